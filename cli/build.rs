@@ -10,9 +10,9 @@ use walkdir::WalkDir;
 
 fn main() -> io::Result<()> {
     let mut digest = SipHasher13::new();
-    for folder in ["../core/src", "../lab/src"] {
-        println!("cargo::rerun-if-changed={folder}");
-        for entry in WalkDir::new(folder).sort_by_file_name() {
+    for dir in ["../core/src", "../lab/src"] {
+        println!("cargo::rerun-if-changed={dir}");
+        for entry in WalkDir::new(dir).sort_by_file_name() {
             let entry = entry?;
             if entry.file_type().is_file() && entry.path().extension().is_some_and(|end| end == "rs") {
                 // Normalize line endings, which may differ between checkouts.

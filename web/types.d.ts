@@ -3,7 +3,7 @@
 // The build generates these modules, most of them with wasm-bindgen. Their exports are untyped here, so that the type
 // check needs no wasm build and no copy of the Rust signatures.
 declare module "*/quorumscope_web.js";
-declare module "*/quorumscope_story.js";
+declare module "*/quorumscope_analysis.js";
 declare module "*/quorumscope_tab.js";
 declare module "*/map_engine.js";
 declare module "*/glue.js";

@@ -49,7 +49,7 @@ served("the laboratory is served with brotli and a CSP, and elects a leader", SE
 });
 
 served("the log viewer shows its example", SERVE, async (tab) => {
-  await tab.goto("/story.html");
+  await tab.goto("/analysis.html");
   await tab.getByTestId("example").click();
   await tab.getByTestId("lanes").waitFor();
 });
@@ -69,6 +69,6 @@ served("documentation figures and search work", SERVE, async (tab) => {
 });
 
 served("`analyze --web` shows the analysis of a log", ANALYZE, async (tab) => {
-  await tab.goto("/story.html#story.json");
+  await tab.goto("/analysis.html#analysis.json");
   await tab.getByTestId("lanes").waitFor();
 });

@@ -43,7 +43,7 @@ impl Node {
     /// Handles a client's read, write or cas. Serving it from the local store is only correct for a single node.
     fn on_request(&mut self, client: &str, request: &Value) {
         let result = self.execute(request);
-        self.answer(client, request, result);
+        self.respond(client, request, result);
     }
 
     /// Applies a request to the store and returns the response.
@@ -73,7 +73,7 @@ impl Node {
         println!("{}", json!({ "src": self.name, "dest": dest, "body": body }));
     }
 
-    fn answer(&self, client: &str, request: &Value, mut body: Value) {
+    fn respond(&self, client: &str, request: &Value, mut body: Value) {
         body["in_reply_to"] = request["msg_id"].clone();
         self.send(client, body);
     }
@@ -107,7 +107,7 @@ async fn main() {
     let all = init["node_ids"].as_array().expect("the first message is init");
     let mut node =
         Node::new(text(&init["node_id"]), all.iter().filter(|id| **id != init["node_id"]).map(text).collect());
-    node.answer(&client, &init, json!({ "type": "init_ok" }));
+    node.respond(&client, &init, json!({ "type": "init_ok" }));
     loop {
         tokio::select! {
             () = sleep_until(node.deadline.unwrap_or_else(Instant::now)), if node.deadline.is_some() => {

@@ -18,15 +18,15 @@ use std::time::Instant;
 
 use quorumscope_core::types::Time;
 use quorumscope_federation::agent::Wasm;
-use quorumscope_federation::rules::{NotARule, Rule, Rules};
+use quorumscope_federation::rules::{UnknownRule, Rule, Rules};
 use quorumscope_federation::shard;
-use quorumscope_federation_lab::agents::{self, Options, Script, draw, named};
+use quorumscope_federation_lab::agents::{self, Options, Script, generate, named};
 use quorumscope_federation_lab::scenario::{self, Player, Scenario};
 use quorumscope_federation_lab::sim::Report;
 use serde_json::{Value, json};
 
 use crate::failure::Failure;
-use crate::number::whole;
+use crate::number::integer;
 use crate::report::{Format, Output, exit_code, millis};
 
 /// Simulate a federation of agents, or manage the nodes of a running one
@@ -44,12 +44,12 @@ enum Command {
     #[command(after_help = "Examples:
   quorumscope federation run host-lost
   quorumscope federation run fence-records --rule-off fence-records")]
-    Run(Run),
+    Run(RunOptions),
     /// Check many seeded runs
     #[command(after_help = "Examples:
   quorumscope federation explore --seeds 20
   quorumscope federation explore --sharded --seeds 100..200")]
-    Explore(Explore),
+    Explore(ExploreOptions),
     /// List the rules that --rule-off accepts
     #[command(after_help = "Example:\n  quorumscope federation rules")]
     Rules,
@@ -68,15 +68,15 @@ enum Command {
 }
 
 #[derive(Debug, clap::Args)]
-struct Run {
+struct RunOptions {
     /// A scenario FILE.toml, an example such as host-lost, or a rule name to run its witness [default: heavy faults]
     #[arg(value_name = "SCRIPT")]
     script: Option<String>,
     /// The seed [default: 1]
-    #[arg(long, value_name = "N", value_parser = whole::<u64>(0..=u64::MAX))]
+    #[arg(long, value_name = "N", value_parser = integer::<u64>(0..=u64::MAX))]
     seed: Option<u64>,
     /// Run this case of `explore --migration`
-    #[arg(long, value_name = "CASE", conflicts_with = "script", value_parser = whole::<usize>(1..=48))]
+    #[arg(long, value_name = "CASE", conflicts_with = "script", value_parser = integer::<usize>(1..=48))]
     kills: Option<usize>,
     /// Run this seed of `explore --multi-region`
     #[arg(long, alias = "regions", conflicts_with_all = ["script", "kills", "sharded"])]
@@ -93,12 +93,12 @@ struct Run {
 }
 
 #[derive(Debug, clap::Args)]
-struct Explore {
+struct ExploreOptions {
     /// Seeds to run: a range (end exclusive), or a count that starts at 0
     #[arg(long, value_name = "A..B|N", default_value = "0..1000", value_parser = crate::explore::seeds)]
     seeds: Range<u64>,
     /// An offset for the seeds. `--first A --seeds N` is the old spelling of a range
-    #[arg(long, hide = true, default_value = "0", value_parser = whole::<u64>(0..=1 << 53))]
+    #[arg(long, hide = true, default_value = "0", value_parser = integer::<u64>(0..=1 << 53))]
     first: u64,
     /// For each seed, kill the source or target of a migration at each step, and both at each pair of steps (48 cases)
     #[arg(long)]
@@ -113,7 +113,7 @@ struct Explore {
     #[arg(long, alias = "without", value_name = "RULE", value_parser = rule_name)]
     rule_off: Vec<String>,
     /// Number of threads [default: one per core]
-    #[arg(long, value_name = "N", value_parser = whole::<usize>(1..=1_024))]
+    #[arg(long, value_name = "N", value_parser = integer::<usize>(1..=1_024))]
     jobs: Option<usize>,
 }
 
@@ -131,7 +131,7 @@ enum Measurement {
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let format = arguments.format;
     match &arguments.command {
-        Command::Run(run) => return tell(run, format),
+        Command::Run(run) => return run_script(run, format),
         Command::Explore(explore) => return sweep(explore, format),
         Command::Members(command) => return crate::native::members::run(command, format),
         Command::Rules => {
@@ -153,7 +153,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
 }
 
 /// Validates a rule name from either the agent or the shard simulation.
-fn rule_name(name: &str) -> Result<String, NotARule> {
+fn rule_name(name: &str) -> Result<String, UnknownRule> {
     Rule::from_str(name).map(drop).or(shard::Rule::from_str(name).map(drop))?;
     Ok(name.to_owned())
 }
@@ -169,23 +169,23 @@ fn options(without: &[String]) -> Options {
 
 /// Generates the script for `seed`: the migration crash case `case` (1-based) if given, otherwise heavy faults in one
 /// cluster or across regions.
-fn drawn(seed: u64, case: Option<usize>, regions: bool) -> Script {
-    match case.and_then(|case| draw::kills().nth(case - 1)) {
-        Some(kills) => draw::migration(seed, kills),
-        None if regions => draw::regions(seed),
-        None => draw::heavy(seed),
+fn generate_script(seed: u64, case: Option<usize>, regions: bool) -> Script {
+    match case.and_then(|case| generate::kills().nth(case - 1)) {
+        Some(kills) => generate::migration(seed, kills),
+        None if regions => generate::regions(seed),
+        None => generate::heavy(seed),
     }
 }
 
-fn tell(run: &Run, format: Format) -> Result<ExitCode, Failure> {
+fn run_script(run: &RunOptions, format: Format) -> Result<ExitCode, Failure> {
     if let Some(file) = run.script.as_ref().filter(|name| name.contains(['.', '/'])) {
-        return tell_file(Path::new(file), run, format);
+        return run_file(Path::new(file), run, format);
     }
     if let Some(script) = shards::script(run) {
-        return shards::tell(script, run.shrink, format);
+        return shards::run_script(script, run.shrink, format);
     }
     let mut script = match &run.script {
-        None => drawn(run.seed.unwrap_or(1), run.kills, run.multi_region),
+        None => generate_script(run.seed.unwrap_or(1), run.kills, run.multi_region),
         Some(name) => named::script(name).ok_or_else(|| {
             Failure::input(format!(
                 "unknown script \"{name}\": expected a rule name or one of {}, {}",
@@ -199,12 +199,12 @@ fn tell(run: &Run, format: Format) -> Result<ExitCode, Failure> {
         script = agents::shrink(script, &options(&run.rule_off));
     }
     let report =
-        agents::run(&script, &Options { tell: true, runtime: Arc::new(Wasm::shipped()), ..options(&run.rule_off) });
-    format.print(time_line(&report, &totals(&report)))?;
+        agents::run(&script, &Options { timeline: true, runtime: Arc::new(Wasm::builtin()), ..options(&run.rule_off) });
+    format.print(timeline(&report, &totals(&report)))?;
     Ok(exit_code(report.violation.is_some(), false))
 }
 
-fn tell_file(path: &Path, run: &Run, format: Format) -> Result<ExitCode, Failure> {
+fn run_file(path: &Path, run: &RunOptions, format: Format) -> Result<ExitCode, Failure> {
     if run.shrink {
         return Err(Failure::input("--shrink cannot be used with a file, whose expectations need all steps"));
     }
@@ -212,13 +212,13 @@ fn tell_file(path: &Path, run: &Run, format: Format) -> Result<ExitCode, Failure
     let read = File::open(path).and_then(|file| file.take(scenario::MAX_BYTES as u64 + 1).read_to_string(&mut text));
     read.map_err(|error| Failure::reading(path, &error))?;
     let wrong = |error| Failure::input(format!("{}: {error}", path.display()));
-    if scenario::ShardScenario::is_meant(&text) {
-        return shards::tell_file(scenario::ShardScenario::read(&text).map_err(wrong)?.script, run, format);
+    if scenario::ShardScenario::is_shard_scenario(&text) {
+        return shards::run_file(scenario::ShardScenario::read(&text).map_err(wrong)?.script, run, format);
     }
     let mut scenario = Scenario::read(&text).map_err(wrong)?;
     scenario.script.seed = run.seed.unwrap_or(scenario.script.seed);
     scenario.without.extend(rules::<Rule>(&run.rule_off));
-    let mut player = Player::new(scenario, Arc::new(Wasm::shipped()));
+    let mut player = Player::new(scenario, Arc::new(Wasm::builtin()));
     player.run_until(player.scenario().end);
     let mut results = String::new();
     let mut failed = false;
@@ -231,13 +231,13 @@ fn tell_file(path: &Path, run: &Run, format: Format) -> Result<ExitCode, Failure
     let mut questions = Vec::new();
     for (number, question) in player.scenario().questions.iter().enumerate() {
         let choice = player.answer(number).and_then(|(choice, _)| question.page.choices.get(choice));
-        let answer = choice.map(|choice| choice.say.as_str());
-        let text = &question.page.ask.text;
+        let answer = choice.map(|choice| choice.statement.as_str());
+        let text = &question.page.question.text;
         let _ = writeln!(results, "{:<9}  {text} {}", "question", answer.unwrap_or("No choice came true"));
         questions.push(json!({ "text": text, "answer": answer }));
     }
     let report = player.report();
-    let mut output = time_line(&report, &totals(&report));
+    let mut output = timeline(&report, &totals(&report));
     output.text += &results;
     output.json["expectations"] = expectations.into();
     output.json["questions"] = questions.into();
@@ -254,7 +254,7 @@ fn totals(report: &agents::Report) -> String {
 }
 
 /// Formats a run as a timeline. The last line shows the violation, or `totals` if there is none.
-fn time_line<C>(report: &Report<impl Display, C, impl Display>, totals: &str) -> Output {
+fn timeline<C>(report: &Report<impl Display, C, impl Display>, totals: &str) -> Output {
     let mut text = String::new();
     let regions = (1..).map(Some).zip(&report.regions);
     let levels = [(None::<u32>, &report.lines)].into_iter().chain(regions);
@@ -293,8 +293,8 @@ fn outcome<C, L>(report: &Report<impl Display, C, L>, mut counters: Vec<(String,
     (counters, report.violation.as_ref().map(ToString::to_string))
 }
 
-fn sweep(explore: &Explore, format: Format) -> Result<ExitCode, Failure> {
-    let cases = if explore.migration { draw::kills().count() as u64 } else { 1 };
+fn sweep(explore: &ExploreOptions, format: Format) -> Result<ExitCode, Failure> {
+    let cases = if explore.migration { generate::kills().count() as u64 } else { 1 };
     let first = explore.first + explore.seeds.start;
     let runs = (explore.seeds.end - explore.seeds.start) * cases;
     let nth = |run: u64| (first + run / cases, explore.migration.then_some((run % cases) as usize + 1));
@@ -304,7 +304,7 @@ fn sweep(explore: &Explore, format: Format) -> Result<ExitCode, Failure> {
         if explore.sharded {
             return shards::explore(explore, seed);
         }
-        let report = agents::run(&drawn(seed, case, explore.multi_region), &options);
+        let report = agents::run(&generate_script(seed, case, explore.multi_region), &options);
         outcome(&report, report.coverage.counters())
     };
     // Runs start in order and none starts after a failure, so the first failure is found regardless of scheduling.

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use clap::value_parser;
 use quorumscope_core::types::Time;
-use quorumscope_figure::{Error, Figure, FrameOptions, MAX_RECORDS, Options, Panel, Script, Theme, read_time};
+use quorumscope_figure::{Error, Figure, FrameOptions, MAX_RECORDS, Overrides, Panel, Script, Theme, read_time};
 
 use crate::failure::Failure;
 use crate::report::Format;
@@ -91,7 +91,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
 
 fn draw(source: &str, arguments: &Arguments) -> Result<String, Error> {
     let &Arguments { at, from, until, lanes, logs, theme, nodes, seed, .. } = arguments;
-    let options = Options { protocol: arguments.protocol.clone(), nodes, seed, start: from.or(at), end: until };
+    let options = Overrides { protocol: arguments.protocol.clone(), nodes, seed, start: from.or(at), end: until };
     let mut figure = Figure::new(Script::read(source, &options)?)?;
     let at = until.or(at).unwrap_or(figure.script().poster());
     while !figure.prepare(at) {}
@@ -108,16 +108,16 @@ fn draw(source: &str, arguments: &Arguments) -> Result<String, Error> {
     let at = until.or(arguments.at).unwrap_or_else(|| figure.opening());
     let panels = arguments.panels.iter().copied().chain(logs.then_some(Panel::Logs)).collect();
     let (width, height) = (arguments.width.into(), arguments.height.map(f64::from));
-    let look = FrameOptions { width, height, panels, theme, ..FrameOptions::default() };
+    let frame_options = FrameOptions { width, height, panels, theme, ..FrameOptions::default() };
     if lanes {
-        let half = figure.lanes_span(&look) as u64 / 2;
+        let half = figure.lanes_span(&frame_options) as u64 / 2;
         let around = (Time(at.0.saturating_sub(half)), Time(at.0.max(half) + half));
         let window = Some(from.zip(until).unwrap_or(around));
-        return Ok(figure.frame(at, &FrameOptions { panels: vec![Panel::Lanes], window, ..look }));
+        return Ok(figure.frame(at, &FrameOptions { panels: vec![Panel::Lanes], window, ..frame_options }));
     }
-    let Some(from) = from else { return Ok(figure.frame(at, &look)) };
+    let Some(from) = from else { return Ok(figure.frame(at, &frame_options)) };
     loop {
-        if let Some(svg) = figure.animation(from, at, &look)? {
+        if let Some(svg) = figure.animation(from, at, &frame_options)? {
             return Ok(svg);
         }
     }

@@ -22,7 +22,7 @@ pub struct Arguments {
     #[arg(long)]
     events: bool,
     /// Base URL of the page for the printed link
-    #[arg(long, alias = "page", value_name = "URL", default_value = report::PAGE, value_parser = report::page)]
+    #[arg(long, alias = "page", value_name = "URL", default_value = report::DEFAULT_BASE_URL, value_parser = report::page)]
     base_url: String,
     #[command(flatten)]
     format: Format,
@@ -36,7 +36,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let mut pages = Vec::new();
     // Writing to a string cannot fail.
     for (number, (page, checked)) in (1..).zip(lesson.file.pages.iter().zip(lesson.check())) {
-        let (ask, verdict) = (plain(&page.ask.text), page.verdict(None, checked.answer));
+        let (ask, verdict) = (plain(&page.question.text), page.verdict(None, checked.answer));
         let _ = writeln!(text, "page {number}, up to {} ms: {ask} {verdict}", report::millis(checked.end));
         let mut events = Vec::new();
         for (at, line) in checked.lines.iter().filter(|_| arguments.events) {
@@ -50,7 +50,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         pages.push(json!({
             "end_ms": report::millis(checked.end),
             "question": ask,
-            "answer": checked.answer.and_then(|index| page.choices.get(index)).map(|choice| &choice.say),
+            "answer": checked.answer.and_then(|index| page.choices.get(index)).map(|choice| &choice.statement),
             "events": events,
             "problems": checked.problems.iter().map(located).collect::<Vec<_>>(),
         }));

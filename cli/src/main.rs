@@ -4,7 +4,7 @@
 //! *undecided* (nothing failed, but a check exhausted its budget or cannot evaluate the input).
 
 mod completions;
-mod exhaust;
+mod model_check;
 mod explore;
 mod failure;
 mod federation;
@@ -24,7 +24,7 @@ mod run;
 mod scenario;
 mod serve;
 mod show;
-mod story;
+mod analysis;
 mod test;
 #[cfg(test)]
 mod tests;
@@ -76,11 +76,11 @@ enum Command {
     Run(run::Arguments),
     Explore(explore::Arguments),
     #[command(alias = "exhaust")]
-    ModelCheck(exhaust::Arguments),
+    ModelCheck(model_check::Arguments),
     Test(test::Arguments),
     #[command(alias = "open")]
-    Analyze(story::open::Arguments),
-    Watch(story::watch::Arguments),
+    Analyze(analysis::analyze::Arguments),
+    Watch(analysis::watch::Arguments),
     Trace(trace::Arguments),
     Figure(figure::Arguments),
     Lesson(lesson::Arguments),
@@ -99,7 +99,7 @@ fn main() -> ExitCode {
     let matches = program().try_get_matches();
     let arguments = match matches.and_then(|matches| Arguments::from_arg_matches(&matches)) {
         Ok(arguments) => arguments,
-        Err(error) => return refuse(&error),
+        Err(error) => return report_usage_error(&error),
     };
     let done = match &arguments.command {
         Command::Reference => reference::run(program()),
@@ -107,11 +107,11 @@ fn main() -> ExitCode {
         Command::Relay(arguments) => relay::run(arguments),
         Command::Run(arguments) => run::run(arguments),
         Command::Explore(arguments) => explore::run(arguments),
-        Command::ModelCheck(arguments) => exhaust::run(arguments),
+        Command::ModelCheck(arguments) => model_check::run(arguments),
         Command::Test(arguments) => test::run(arguments),
         Command::BecomeNode(arguments) => test::become_node(arguments),
-        Command::Analyze(arguments) => story::open::run(arguments),
-        Command::Watch(arguments) => story::watch::run(arguments),
+        Command::Analyze(arguments) => analysis::analyze::run(arguments),
+        Command::Watch(arguments) => analysis::watch::run(arguments),
         Command::Trace(arguments) => trace::run(arguments),
         Command::Figure(arguments) => figure::run(arguments),
         Command::Lesson(arguments) => lesson::run(arguments),
@@ -123,7 +123,7 @@ fn main() -> ExitCode {
 }
 
 /// Prints help or the version, or else reports bad input in one line.
-fn refuse(error: &clap::Error) -> ExitCode {
+fn report_usage_error(error: &clap::Error) -> ExitCode {
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
             // Ignore write errors, such as a closed pipe.

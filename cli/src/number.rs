@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use clap::Command;
 
 /// Returns a parser for integers in `range`.
-pub fn whole<N: TryFrom<u64> + 'static>(
+pub fn integer<N: TryFrom<u64> + 'static>(
     range: RangeInclusive<u64>,
 ) -> impl Fn(&str) -> Result<N, String> + Clone + Send + Sync + 'static {
     move |text| {

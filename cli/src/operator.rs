@@ -7,15 +7,15 @@
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::scenario::ProtocolName;
-use quorumscope_lab::trace::operator::Answer;
-use quorumscope_lab::trace::why;
+use quorumscope_lab::trace::operator::OperatorOutcome;
+use quorumscope_lab::trace::explanation;
 use serde::Serialize;
 
 use crate::report;
 
 /// One response to an operator request, or one change that had no effect.
 #[derive(Serialize)]
-pub struct AnswerReport {
+pub struct ResponseReport {
     /// The virtual time of the first node's response, in milliseconds.
     pub at_ms: f64,
     /// The outcome: `accepted`, `refused`, `committed`, `rolled back`, `unknown`, `caught up`, `handed over`,
@@ -25,76 +25,76 @@ pub struct AnswerReport {
     pub text: String,
 }
 
-impl AnswerReport {
+impl ResponseReport {
     /// Whether the request was rejected.
-    pub fn is_refusal(&self) -> bool {
-        self.what == REFUSED
+    pub fn is_rejection(&self) -> bool {
+        self.what == REJECTED
     }
 }
 
-const REFUSED: &str = "refused";
+const REJECTED: &str = "refused";
 
 /// Returns the responses to operator requests in chronological order. `records` must cover a whole run.
-pub fn answers(records: &[Record], protocol: ProtocolName) -> Vec<AnswerReport> {
-    let mut groups: Vec<Group<'_>> = Vec::new();
+pub fn responses(records: &[Record], protocol: ProtocolName) -> Vec<ResponseReport> {
+    let mut groups: Vec<OutcomeGroup<'_>> = Vec::new();
     for record in records {
-        let (Some(node), Some(what)) = (record.node, Answer::of(record)) else { continue };
+        let (Some(node), Some(what)) = (record.node, OperatorOutcome::of(record)) else { continue };
         if is_unprompted(what, record, records) {
             continue;
         }
-        let same = |group: &&mut Group<'_>| match what {
-            Answer::NewDisk => group.what == Answer::NewDisk && group.nodes.contains(&node),
-            _ => what == Answer::Invalid && group.record.body == record.body && !group.nodes.contains(&node),
+        let same = |group: &&mut OutcomeGroup<'_>| match what {
+            OperatorOutcome::NewDisk => group.response == OperatorOutcome::NewDisk && group.nodes.contains(&node),
+            _ => what == OperatorOutcome::Invalid && group.record.body == record.body && !group.nodes.contains(&node),
         };
         match groups.iter_mut().find(same) {
             // The node restarted from the same new disk; report it only once.
-            Some(_) if what == Answer::NewDisk => {}
+            Some(_) if what == OperatorOutcome::NewDisk => {}
             Some(group) => group.nodes.push(node),
-            None => groups.push(Group { record, what, nodes: vec![node] }),
+            None => groups.push(OutcomeGroup { record, response: what, nodes: vec![node] }),
         }
     }
-    groups.iter().map(|group| group.told(protocol)).collect()
+    groups.iter().map(|group| group.to_report(protocol)).collect()
 }
 
 /// Whether the leader initiated a transfer by itself (its disk hangs, or another zone is preferred). Such a transfer is
 /// triggered by a timer rather than by a request.
-fn is_unprompted(what: Answer, record: &Record, records: &[Record]) -> bool {
+fn is_unprompted(what: OperatorOutcome, record: &Record, records: &[Record]) -> bool {
     let cause = |record: &Record| records.binary_search_by_key(&record.cause?, |cause| cause.id).ok();
-    matches!(what, Answer::TransferBegan | Answer::TransferRefused)
+    matches!(what, OperatorOutcome::TransferBegan | OperatorOutcome::TransferRejected)
         && cause(record).is_some_and(|at| records[at].body == Body::DeadlineReached)
 }
 
 /// Returns the label of an outcome in reports.
-fn name(answer: Answer) -> &'static str {
-    match answer {
-        Answer::Accepted | Answer::TransferBegan => "accepted",
-        Answer::Refused | Answer::Invalid | Answer::TransferRefused => REFUSED,
-        Answer::Committed => "committed",
-        Answer::RolledBack => "rolled back",
-        Answer::Unknown => "unknown",
-        Answer::CaughtUp => "caught up",
-        Answer::HandedOver => "handed over",
-        Answer::NotHandedOver => "not handed over",
-        Answer::NewDisk => "new disk",
+fn name(response: OperatorOutcome) -> &'static str {
+    match response {
+        OperatorOutcome::Accepted | OperatorOutcome::TransferBegan => "accepted",
+        OperatorOutcome::Rejected | OperatorOutcome::Invalid | OperatorOutcome::TransferRejected => REJECTED,
+        OperatorOutcome::Committed => "committed",
+        OperatorOutcome::RolledBack => "rolled back",
+        OperatorOutcome::Unknown => "unknown",
+        OperatorOutcome::CaughtUp => "caught up",
+        OperatorOutcome::Transferred => "handed over",
+        OperatorOutcome::NotTransferred => "not handed over",
+        OperatorOutcome::NewDisk => "new disk",
     }
 }
 
 /// An outcome that one or more nodes reported.
-struct Group<'a> {
+struct OutcomeGroup<'a> {
     record: &'a Record,
-    what: Answer,
+    response: OperatorOutcome,
     nodes: Vec<NodeId>,
 }
 
-impl Group<'_> {
-    fn told(&self, protocol: ProtocolName) -> AnswerReport {
-        let mut text = why::explain(self.record, protocol, |_| None).sentence;
+impl OutcomeGroup<'_> {
+    fn to_report(&self, protocol: ProtocolName) -> ResponseReport {
+        let mut text = explanation::explain(self.record, protocol, |_| None).sentence;
         if let [_, others @ ..] = self.nodes.as_slice()
             && !others.is_empty()
         {
             let names: Vec<String> = others.iter().map(ToString::to_string).collect();
             text = format!("{}; the same at {}.", text.trim_end_matches('.'), names.join(", "));
         }
-        AnswerReport { at_ms: report::millis(self.record.at), what: name(self.what), text }
+        ResponseReport { at_ms: report::millis(self.record.at), what: name(self.response), text }
     }
 }

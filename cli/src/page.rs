@@ -5,18 +5,18 @@ use std::path::Path;
 use quorumscope_relay::Page;
 
 /// The hint to print when no web assets are found.
-pub const GET_A_PAGE: &str =
+pub const NO_PAGE_HINT: &str =
     "build it with `cargo xtask page`, or install an executable that contains it with `cargo xtask install`";
 
-/// Returns the page in `folder` if given, otherwise the default page.
-pub fn choose(folder: Option<&Path>) -> Page {
-    folder.map_or_else(default, |folder| Page::Folder(folder.into()))
+/// Returns the page in `dir` if given, otherwise the default page.
+pub fn choose(dir: Option<&Path>) -> Page {
+    dir.map_or_else(default, |dir| Page::Directory(dir.into()))
 }
 
 /// Returns the output directory of `cargo xtask page`, relative to the repository root.
 #[cfg(not(feature = "embed-page"))]
 fn default() -> Page {
-    Page::Folder("dist".into())
+    Page::Directory("dist".into())
 }
 
 /// Returns the page embedded in this binary.

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use quorumscope_figure::glossary::{WORDS, plain};
 use quorumscope_figure::lessons::{self, Lesson};
-use quorumscope_figure::scenarios::{self, Built};
+use quorumscope_figure::scenarios::{self, BuiltInScenario};
 use quorumscope_lab::scenario::{ProtocolName, Scenario};
 use serde_json::{Value, json};
 
@@ -34,7 +34,7 @@ fn commands(command: &mut clap::Command) -> Vec<Value> {
     [own].into_iter().chain(below.flat_map(commands)).collect()
 }
 
-fn scenario(built: &Built) -> Result<Value, Failure> {
+fn scenario(built: &BuiltInScenario) -> Result<Value, Failure> {
     let scenario = Scenario::from_toml(built.toml).map_err(|error| Failure::input(error.in_file(built.id)))?;
     Ok(json!({
         "id": built.id,
@@ -50,13 +50,13 @@ fn lesson(lesson: &Lesson) -> Value {
     let pages = lesson.file.pages.iter().zip(&lesson.slides).zip(lesson.check()).map(|((page, slide), checked)| {
         json!({
             "text": plain(&page.text.text),
-            "question": plain(&page.ask.text),
-            "choices": page.choices.iter().map(|choice| &choice.say).collect::<Vec<_>>(),
+            "question": plain(&page.question.text),
+            "choices": page.choices.iter().map(|choice| &choice.statement).collect::<Vec<_>>(),
             "answer": checked.answer,
             "panels": slide.show.panels,
             "start_ms": report::millis(slide.start),
             "end_ms": report::millis(checked.end),
-            "why": plain(&page.why.text),
+            "why": plain(&page.explanation.text),
             "source": page.source,
         })
     });

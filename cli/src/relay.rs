@@ -9,15 +9,15 @@ use quorumscope_relay::{Relay, Settings, Switch, SwitchSettings};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::failure::Failure;
-use crate::native::told_to_stop;
-use crate::number::whole;
+use crate::native::shutdown_signal;
+use crate::number::integer;
 use crate::{page, serve};
 
 /// The default connection limit, about twice what 2,000 followers need.
 pub const MAX_CONNECTIONS: usize = 4_096;
 
 /// The number of file descriptors reserved for purposes other than connections.
-const OTHER_FILES: u64 = 128;
+const RESERVED_FILES: u64 = 128;
 
 /// Relay messages between browser tabs, and serve the page that they run
 #[derive(Debug, clap::Args)]
@@ -33,7 +33,7 @@ pub struct Arguments {
     #[arg(long, value_name = "FILE")]
     token_file: PathBuf,
     /// Maximum number of connections
-    #[arg(long, value_name = "N", default_value_t = MAX_CONNECTIONS, value_parser = whole::<usize>(1..=1_000_000))]
+    #[arg(long, value_name = "N", default_value_t = MAX_CONNECTIONS, value_parser = integer::<usize>(1..=1_000_000))]
     max_connections: usize,
     /// PEM file with the certificate chain; enables TLS
     #[arg(long, value_name = "FILE", requires = "tls_key")]
@@ -69,14 +69,14 @@ async fn serve(arguments: &Arguments) -> Result<(), Failure> {
     let tls = tls.map_err(|error| Failure::input(error.to_string()))?;
     let page = Some(page::choose(arguments.web_dir.as_deref())).filter(|page| page.text("tab.html").is_some());
     match (&page, &arguments.web_dir) {
-        (None, Some(folder)) => {
-            let problem = format!("{} contains no tab.html; pass the directory of a built page", folder.display());
+        (None, Some(dir)) => {
+            let problem = format!("{} contains no tab.html; pass the directory of a built page", dir.display());
             return Err(Failure::input(problem));
         }
-        (None, None) => eprintln!("note: no page found, so invitation links will not work: {}", page::GET_A_PAGE),
+        (None, None) => eprintln!("note: no page found, so invitation links will not work: {}", page::NO_PAGE_HINT),
         (Some(_), _) => {}
     }
-    let settings = SwitchSettings { token, max_connections: allow_connections(arguments.max_connections) };
+    let settings = SwitchSettings { token, max_connections: raise_file_limit(arguments.max_connections) };
     if settings.max_connections < arguments.max_connections {
         eprintln!("note: the open file limit allows only {} connections; raise `ulimit -Hn`", settings.max_connections);
     }
@@ -86,7 +86,7 @@ async fn serve(arguments: &Arguments) -> Result<(), Failure> {
     let relay = Relay::bind(settings).await.map_err(|error| Failure::environment(error.to_string()))?;
     println!("relay         {}://{}", if tls.is_some() { "https" } else { "http" }, serve::reachable(relay.address()));
     println!("Pass this address to `quorumscope serve --relay`. Stop with Ctrl-C.");
-    let served = relay.with_switch(switch).run_with(tls, told_to_stop()).await;
+    let served = relay.with_switch(switch).run_with(tls, shutdown_signal()).await;
     served.map_err(|error| Failure::environment(error.to_string()))
 }
 
@@ -114,13 +114,13 @@ pub fn read_token(file: &Path) -> Result<String, String> {
 }
 
 /// Tries to raise the open-file limit for `wanted` connections. Returns how many of them the limit allows.
-pub fn allow_connections(wanted: usize) -> usize {
-    let (needed, limit) = (wanted as u64 + OTHER_FILES, getrlimit(Resource::Nofile));
+pub fn raise_file_limit(wanted: usize) -> usize {
+    let (needed, limit) = (wanted as u64 + RESERVED_FILES, getrlimit(Resource::Nofile));
     if limit.current.is_some_and(|current| current < needed) {
         // Ignore errors: the limit is read again below.
         let _ =
             setrlimit(Resource::Nofile, Rlimit { current: Some(needed.min(limit.maximum.unwrap_or(needed))), ..limit });
     }
-    let files = getrlimit(Resource::Nofile).current.unwrap_or(needed).saturating_sub(OTHER_FILES).max(1);
+    let files = getrlimit(Resource::Nofile).current.unwrap_or(needed).saturating_sub(RESERVED_FILES).max(1);
     usize::try_from(files).map_or(wanted, |files| files.min(wanted))
 }

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 
 use quorumscope_core::types::{Digest, Time};
 use quorumscope_lab::scenario::Scenario;
-use quorumscope_lab::scenario::share::{self, Link};
+use quorumscope_lab::scenario::share::{self, ShareLink};
 use quorumscope_lab::sim::Coverage;
 use quorumscope_lab::view::Violation;
 use serde::Serialize;
@@ -17,7 +17,7 @@ use serde_json::Value;
 use crate::failure::Failure;
 
 /// The default base URL of the page.
-pub const PAGE: &str = "http://127.0.0.1:8080/";
+pub const DEFAULT_BASE_URL: &str = "http://127.0.0.1:8080/";
 
 /// The `--json` option of a command and all its subcommands.
 #[derive(Clone, Copy, Debug, clap::Args)]
@@ -116,12 +116,12 @@ pub fn counters(coverage: &Coverage) -> BTreeMap<&'static str, u64> {
 /// Fails unless the scheme is `http`, `https` or `file`, because a browser could not open the link.
 pub fn page(text: &str) -> Result<String, String> {
     let known = ["http://", "https://", "file://"].iter().any(|scheme| text.starts_with(scheme));
-    if known { Ok(text.to_owned()) } else { Err(format!("expected a full URL, such as {PAGE}")) }
+    if known { Ok(text.to_owned()) } else { Err(format!("expected a full URL, such as {DEFAULT_BASE_URL}")) }
 }
 
 /// Returns a link that opens the scenario in the page at time `cursor`.
 pub fn link(page: &str, scenario: &Scenario, cursor: Time, digest: Option<Digest>) -> String {
-    let link = Link { cursor, digest, ..Link::to(scenario.clone()) };
+    let link = ShareLink { cursor, digest, ..ShareLink::to(scenario.clone()) };
     let page = page.trim_end_matches('#');
     format!("{page}{}", share::encode(&link))
 }

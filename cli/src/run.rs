@@ -20,14 +20,14 @@ use quorumscope_lab::view::Violation;
 use serde::Serialize;
 
 use crate::failure::Failure;
-use crate::operator::{AnswerReport, answers};
+use crate::operator::{ResponseReport, responses};
 use crate::report::{self, Format, ViolationReport};
 
 /// The maximum number of events in a run. Their records take several gigabytes.
 pub const MAX_EVENTS: u64 = 4_000_000;
 
 /// The status of an expectation after a failed step ended the run.
-const NOT_JUDGED: &str = "not checked: the run ended early";
+const NOT_EVALUATED: &str = "not checked: the run ended early";
 
 /// Run one scenario and check its expectations
 #[derive(Debug, clap::Args)]
@@ -51,7 +51,7 @@ pub struct Arguments {
     #[arg(long, value_name = "FILE")]
     trace: Option<PathBuf>,
     /// Base URL of the page for the printed link
-    #[arg(long, alias = "page", value_name = "URL", default_value = report::PAGE, value_parser = report::page)]
+    #[arg(long, alias = "page", value_name = "URL", default_value = report::DEFAULT_BASE_URL, value_parser = report::page)]
     base_url: String,
 }
 
@@ -73,9 +73,9 @@ struct Report {
     undecided: bool,
     expectations: Vec<ExpectationReport>,
     /// The accepted membership changes and leadership transfers, with their outcomes.
-    accepted: Vec<AnswerReport>,
+    accepted: Vec<ResponseReport>,
     /// The operator requests that were rejected or had no effect.
-    refused: Vec<AnswerReport>,
+    refused: Vec<ResponseReport>,
     /// Why the cluster cannot commit at the end, if it cannot.
     lacks: Option<String>,
     /// Epoch changes, and the times at which the number of Byzantine nodes exceeded f.
@@ -104,7 +104,7 @@ struct VotersReport {
 impl From<&ExpectationResult> for ExpectationReport {
     fn from(result: &ExpectationResult) -> Self {
         let (held, undecided) = (result.held == Some(true), result.is_undecided());
-        let detail = if result.settled.is_some() { &result.detail } else { NOT_JUDGED };
+        let detail = if result.settled.is_some() { &result.detail } else { NOT_EVALUATED };
         Self { text: result.text.clone(), held, undecided, detail: detail.to_owned() }
     }
 }
@@ -165,21 +165,21 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         || run.expectations().iter().any(|result| result.held == Some(false))
         || !violations.is_empty() && !expects_violation;
     let undecided = undecided || run.expectations().iter().any(ExpectationResult::is_undecided);
-    let voters = voters_told(&records);
-    let (refused, accepted) = answers(&records, scenario.protocol).into_iter().partition(AnswerReport::is_refusal);
+    let voters = voter_reports(&records);
+    let (refused, accepted) = responses(&records, scenario.protocol).into_iter().partition(ResponseReport::is_rejection);
     let report = Report { accepted, refused, voters, undecided, ..make_report(&run, &violations, &arguments.base_url) };
     if arguments.format.json {
         report::print_json(&report)?;
     } else {
-        report::print(&for_people(&report, &scenario, &file, failed || undecided, arguments.seed))?;
+        report::print(&to_text(&report, &scenario, &file, failed || undecided, arguments.seed))?;
     }
     Ok(report::exit_code(failed, undecided))
 }
 
 /// Reports the voter changes of a Byzantine protocol, and whether more than f nodes are Byzantine.
-fn voters_told(records: &[Record]) -> Vec<VotersReport> {
-    let told = voters::changes(records).into_iter();
-    told.map(|told| VotersReport { at_ms: report::millis(told.at), warning: told.too_many, text: told.text }).collect()
+fn voter_reports(records: &[Record]) -> Vec<VotersReport> {
+    let change = voters::changes(records).into_iter();
+    change.map(|change| VotersReport { at_ms: report::millis(change.at), warning: change.too_many, text: change.text }).collect()
 }
 
 fn is_violation(fact: &Fact) -> bool {
@@ -221,7 +221,7 @@ fn make_report(run: &Run, violations: &[Violation], page: &str) -> Report {
         undecided: false,
         expectations,
         accepted: Vec::new(),
-        lacks: simulation.view().lacks(),
+        lacks: simulation.view().explain_stall(),
         refused: Vec::new(),
         voters: Vec::new(),
         coverage: report::counters(simulation.coverage()),
@@ -229,7 +229,7 @@ fn make_report(run: &Run, violations: &[Violation], page: &str) -> Report {
     }
 }
 
-fn for_people(report: &Report, scenario: &Scenario, file: &str, again: bool, seed: Option<u64>) -> String {
+fn to_text(report: &Report, scenario: &Scenario, file: &str, again: bool, seed: Option<u64>) -> String {
     let mut text = String::new();
     let profile = report.profile.map(|profile| format!(", profile {profile}")).unwrap_or_default();
     // Writing to a string cannot fail.
@@ -256,12 +256,12 @@ fn for_people(report: &Report, scenario: &Scenario, file: &str, again: bool, see
     if report.undecided && !report.expectations.iter().any(|expectation| expectation.undecided) {
         let _ = writeln!(text, "  undecided  linearizability ({UNDECIDED})");
     }
-    for answer in report.accepted.iter().chain(&report.refused) {
-        let _ = writeln!(text, "  {} at {} ms: {}", answer.what, answer.at_ms, answer.text);
+    for response in report.accepted.iter().chain(&report.refused) {
+        let _ = writeln!(text, "  {} at {} ms: {}", response.what, response.at_ms, response.text);
     }
-    for told in &report.voters {
-        let warning = if told.warning { "warning: " } else { "" };
-        let _ = writeln!(text, "  {warning}at {} ms: {}", told.at_ms, told.text);
+    for change in &report.voters {
+        let warning = if change.warning { "warning: " } else { "" };
+        let _ = writeln!(text, "  {warning}at {} ms: {}", change.at_ms, change.text);
     }
     let _ = writeln!(
         text,

@@ -13,22 +13,22 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use quorumscope_core::protocols::raft::{AllOn, Config, Profile, Snapshots};
+use quorumscope_core::protocols::raft::{AllOn, Config, Profile, SnapshotConfig};
 use quorumscope_core::types::{NodeId, TimeDelta};
 use quorumscope_node::config::{ConfigError, NodeConfig};
-use quorumscope_node::{Daemon, Host, HostError, HostSettings, NoEntropy, Presenter, ROOM, Tabs, random_token};
+use quorumscope_node::{Daemon, Host, HostError, HostSettings, EntropyError, Presenter, ROOM, Tabs, random_token};
 use quorumscope_relay::{
-    Desk, PEER_PATH, Page, Relay, RelayError, RoomSettings, Settings, Switch, SwitchSettings, Tokens,
+    PresenterChannels, PEER_PATH, Page, Relay, RelayError, RoomSettings, Settings, Switch, SwitchSettings, Tokens,
 };
 
-use crate::native::told_to_stop;
-use crate::number::whole;
-use crate::page::{self, GET_A_PAGE};
-use crate::relay::{MAX_CONNECTIONS, allow_connections, read_token};
+use crate::native::shutdown_signal;
+use crate::number::integer;
+use crate::page::{self, NO_PAGE_HINT};
+use crate::relay::{MAX_CONNECTIONS, raise_file_limit, read_token};
 
 /// Snapshot settings for native nodes. The log stays far below the frame size limit, and a briefly disconnected node
 /// can catch up without a snapshot.
-const SNAPSHOTS: Snapshots = Snapshots {
+const SNAPSHOTS: SnapshotConfig = SnapshotConfig {
     threshold: 1_024,
     threshold_bytes: 1 << 20,
     interval: TimeDelta(0),
@@ -51,10 +51,10 @@ pub struct Serve {
     #[arg(long)]
     listener_on_stdin: bool,
     /// Number of native nodes
-    #[arg(long, value_name = "N", default_value_t = 3, value_parser = whole::<u32>(1..=16))]
+    #[arg(long, value_name = "N", default_value_t = 3, value_parser = integer::<u32>(1..=16))]
     nodes: u32,
     /// Number of spare nodes, which you can add to the cluster on the page
-    #[arg(long, value_name = "N", default_value_t = 0, value_parser = whole::<u32>(0..=16))]
+    #[arg(long, value_name = "N", default_value_t = 0, value_parser = integer::<u32>(0..=16))]
     spares: u32,
     /// Network profile for timeouts and windows: lan, wan or throughput
     #[arg(long, value_name = "PROFILE", default_value = "lan", value_parser = crate::explore::settings)]
@@ -91,7 +91,7 @@ pub enum ServeError {
     HostEnded,
     #[error("{0} contains no index.html; pass the directory of a built page")]
     NoPage(PathBuf),
-    #[error("no page found in this binary or in dist: {GET_A_PAGE}, or pass a directory with --web-dir DIR")]
+    #[error("no page found in this binary or in dist: {NO_PAGE_HINT}, or pass a directory with --web-dir DIR")]
     NotBuilt,
     #[error(transparent)]
     Config(#[from] ConfigError),
@@ -102,7 +102,7 @@ pub enum ServeError {
     #[error(transparent)]
     Host(#[from] HostError),
     #[error(transparent)]
-    Entropy(#[from] NoEntropy),
+    Entropy(#[from] EntropyError),
     #[error("cannot start threads: {0}")]
     Runtime(io::Error),
 }
@@ -164,40 +164,40 @@ async fn serve(arguments: &Serve) -> Result<(), ServeError> {
         relay.watch(ROOM, cluster.clone());
         if options.tabs.is_none() {
             announce(address, &tokens, None, &watching);
-            return Ok(relay.with_desk(Desk::default(), tokens).run(told_to_stop()).await?);
+            return Ok(relay.with_presenter(PresenterChannels::default(), tokens).run(shutdown_signal()).await?);
         }
     }
     let tabs = Tabs::open(options.settings(relay.address(), data)?, relay_token)?;
-    let switch = SwitchSettings { token: tabs.token(), max_connections: allow_connections(MAX_CONNECTIONS) };
+    let switch = SwitchSettings { token: tabs.token(), max_connections: raise_file_limit(MAX_CONNECTIONS) };
     let settings = host_settings(arguments, address, &tokens);
     let (what_runs, (host, presenter)) = match watched {
         Some((cluster, config)) => {
             let key: String = tabs.key().0.iter().map(|byte| format!("{byte:02x}")).collect();
             let text = format!("{watching}\nA node accepts tabs if its [relay] has tabs_host = \"{key}\".");
-            (text, Host::beside_daemons(settings, tabs, &config, cluster)?)
+            (text, Host::for_daemons(settings, tabs, &config, cluster)?)
         }
-        None if options.class => (options.what_runs(), Host::start_with(settings, tabs)?),
+        None if options.class => (options.startup_message(), Host::start_with(settings, tabs)?),
         None => {
-            (what_runs(arguments.nodes, arguments.spares, arguments.profile, data), Host::start_with(settings, tabs)?)
+            (startup_message(arguments.nodes, arguments.spares, arguments.profile, data), Host::start_with(settings, tabs)?)
         }
     };
-    let Presenter { link, overview, wishes, mut trouble } = presenter;
+    let Presenter { link, overview, commands: wishes, mut error } = presenter;
     if options.class {
-        print!("{}", tabs::printable_code(&link));
+        print!("{}", tabs::terminal_qr_code(&link));
     }
     announce(address, &tokens, Some(&link), &what_runs);
     // This task ends when the host stops.
     let mut troubles = tokio::spawn(async move {
-        while trouble.changed().await.is_ok() {
-            match trouble.borrow_and_update().as_deref() {
-                Some(trouble) => eprintln!("quorumscope serve: tabs cannot join: {trouble}"),
+        while error.changed().await.is_ok() {
+            match error.borrow_and_update().as_deref() {
+                Some(error) => eprintln!("quorumscope serve: tabs cannot join: {error}"),
                 None => eprintln!("quorumscope serve: tabs can join again"),
             }
         }
     });
-    let relay = relay.with_desk(Desk { overview, wishes }, tokens).with_switch(Arc::new(Switch::new(switch)));
+    let relay = relay.with_presenter(PresenterChannels { overview, commands: wishes }, tokens).with_switch(Arc::new(Switch::new(switch)));
     let served = tokio::select! {
-        served = relay.run(told_to_stop()) => served.map_err(ServeError::from),
+        served = relay.run(shutdown_signal()) => served.map_err(ServeError::from),
         _ = &mut troubles => Err(ServeError::HostEnded),
     };
     host.stop().await;
@@ -265,7 +265,7 @@ fn config(profile: Profile, nodes: u32) -> Config<AllOn> {
     Config { snapshots: SNAPSHOTS, ..Config::of(profile, (1..=nodes).map(NodeId).collect(), AllOn) }
 }
 
-fn what_runs(nodes: u32, spares: u32, profile: Profile, data: Option<&Path>) -> String {
+fn startup_message(nodes: u32, spares: u32, profile: Profile, data: Option<&Path>) -> String {
     let waiting = match spares {
         0 => String::new(),
         1 => " and 1 spare".into(),
@@ -283,7 +283,7 @@ fn find_page(named: Option<&Path>) -> Result<Page, ServeError> {
     let page = page::choose(named);
     match (page.text("index.html"), named) {
         (Some(_), _) => Ok(page),
-        (None, Some(folder)) => Err(ServeError::NoPage(folder.into())),
+        (None, Some(dir)) => Err(ServeError::NoPage(dir.into())),
         (None, None) => Err(ServeError::NotBuilt),
     }
 }
@@ -313,9 +313,9 @@ mod tests {
 
     #[test]
     fn missing_page_error_names_directory_and_fix() {
-        let folder = Path::new("/nonexistent");
-        assert!(find_page(Some(folder)).unwrap_err().to_string().contains("/nonexistent"));
-        assert_eq!(find_page(Some(folder)).unwrap_err().code(), 2);
+        let dir = Path::new("/nonexistent");
+        assert!(find_page(Some(dir)).unwrap_err().to_string().contains("/nonexistent"));
+        assert_eq!(find_page(Some(dir)).unwrap_err().code(), 2);
         assert!(ServeError::NotBuilt.to_string().contains("cargo xtask page"));
     }
 
@@ -330,8 +330,8 @@ mod tests {
 
     #[test]
     fn startup_message_lists_nodes_and_profile() {
-        assert!(what_runs(3, 0, Profile::Lan, None).starts_with("3 native nodes, profile lan, in memory:"));
-        assert!(what_runs(3, 2, Profile::Wan, None).starts_with("3 native nodes and 2 spares, profile wan,"));
+        assert!(startup_message(3, 0, Profile::Lan, None).starts_with("3 native nodes, profile lan, in memory:"));
+        assert!(startup_message(3, 2, Profile::Wan, None).starts_with("3 native nodes and 2 spares, profile wan,"));
     }
 
     #[test]

@@ -9,9 +9,9 @@ use std::path::PathBuf;
 
 use quorumscope_core::record::{Body, Endpoint, Record};
 use quorumscope_core::types::{NodeId, RecordId, Time};
-use quorumscope_lab::scenario::{ProtocolName, is_kind, read_span, unknown};
+use quorumscope_lab::scenario::{ProtocolName, is_kind, parse_duration, unknown};
 use quorumscope_lab::trace::narrate;
-use quorumscope_lab::trace::why::{self, Explanation};
+use quorumscope_lab::trace::explanation::{self, Explanation};
 use quorumscope_lab::view::Content;
 use serde_json::json;
 
@@ -20,7 +20,7 @@ use crate::report::{self, Format, Output};
 
 /// What to show of a trace.
 #[derive(Debug, clap::Args)]
-pub struct Show {
+pub struct ShowOptions {
     /// The trace
     pub file: PathBuf,
     /// Show only this node's events and messages; may be repeated
@@ -51,7 +51,7 @@ fn node(text: &str) -> Result<NodeId, String> {
 }
 
 fn time(text: &str) -> Result<Time, String> {
-    read_span(text).map(|span| Time(span.0))
+    parse_duration(text).map(|span| Time(span.0))
 }
 
 fn kind(text: &str) -> Result<&'static str, String> {
@@ -65,7 +65,7 @@ struct Message {
     content: Content,
 }
 
-impl Show {
+impl ShowOptions {
     /// Checks that every `--node` occurs in the trace.
     ///
     /// # Errors
@@ -79,28 +79,28 @@ impl Show {
         match self.node.iter().find(|node| !nodes.contains(node)) {
             None => Ok(()),
             Some(node) => {
-                let (file, nodes) = (self.file.display(), listed(nodes));
+                let (file, nodes) = (self.file.display(), comma_list(nodes));
                 Err(Failure::input(format!("--node {node}: {file} has no such node; its nodes: {nodes}")))
             }
         }
     }
 
     /// Explains an empty result by listing what the trace contains.
-    pub fn nothing(&self, records: &BTreeMap<RecordId, Record>) -> String {
+    pub fn explain_empty(&self, records: &BTreeMap<RecordId, Record>) -> String {
         let times = || records.values().map(|record| record.at);
         let (Some(first), Some(last)) = (times().min(), times().max()) else {
             return format!("{} contains no records", self.file.display());
         };
         let messages: Vec<Message> = records.values().filter_map(message).collect();
         let is_there = |kind: &&str| messages.iter().any(|message| is_kind(kind, &message.content));
-        let kinds = listed(ProtocolName::all_kinds().into_iter().filter(is_there));
+        let kinds = comma_list(ProtocolName::all_kinds().into_iter().filter(is_there));
         let (first, last) = (report::millis(first), report::millis(last));
         let file = self.file.display();
         format!("nothing to show: {file} covers {first} to {last} ms; its message kinds: {kinds}")
     }
 
     /// Formats the records that match the filters, in the given order.
-    pub fn told(&self, order: &[RecordId], records: &BTreeMap<RecordId, Record>, protocol: ProtocolName) -> String {
+    pub fn format_records(&self, order: &[RecordId], records: &BTreeMap<RecordId, Record>, protocol: ProtocolName) -> String {
         let lookup = |id: RecordId| records.get(&id);
         let mut text = String::new();
         let in_time = |record: &&Record| {
@@ -108,21 +108,21 @@ impl Show {
         };
         for record in order.iter().filter_map(|id| records.get(id)).filter(in_time) {
             let message = of_message(record).and_then(lookup).and_then(message);
-            if !self.is_asked_for(record, message.as_ref(), records) {
+            if !self.matches_filters(record, message.as_ref(), records) {
                 continue;
             }
             let line = narrate::line(record, protocol, lookup).map(|line| line.text);
-            if line.is_none() && !self.is_told(&record.body) {
+            if line.is_none() && !self.is_selected(&record.body) {
                 continue;
             }
-            let why = why::explain(record, protocol, lookup);
-            let reasons = if self.reasons { reasons(&why) } else { String::new() };
+            let explanation = explanation::explain(record, protocol, lookup);
+            let reasons = if self.reasons { reasons(&explanation) } else { String::new() };
             // With `--reasons`, print the full explanation, which adds the deciding values to the short line.
-            let told = line.filter(|_| !self.reasons).unwrap_or(why.sentence);
+            let sentence = line.filter(|_| !self.reasons).unwrap_or(explanation.sentence);
             let at_ms = report::millis(record.at);
-            let mut lines = format!("{at_ms:>12.3} ms  {}\n", told.trim_end_matches('.'));
+            let mut lines = format!("{at_ms:>12.3} ms  {}\n", sentence.trim_end_matches('.'));
             let node = record.node.map(|node| node.to_string());
-            let mut event = json!({ "at_ms": at_ms, "node": node, "text": told });
+            let mut event = json!({ "at_ms": at_ms, "node": node, "text": sentence });
             if !reasons.is_empty() {
                 // Writing to a string cannot fail.
                 let _ = writeln!(lines, "{:17}{reasons}", "");
@@ -134,7 +134,7 @@ impl Show {
     }
 
     /// Whether the options select a record that has no line in the default event list.
-    fn is_told(&self, body: &Body) -> bool {
+    fn is_selected(&self, body: &Body) -> bool {
         match body {
             Body::Delivered { .. } => self.arrivals || !self.kind.is_empty(),
             Body::Sent { .. } => !self.kind.is_empty(),
@@ -143,7 +143,7 @@ impl Show {
         }
     }
 
-    fn is_asked_for(&self, record: &Record, message: Option<&Message>, records: &BTreeMap<RecordId, Record>) -> bool {
+    fn matches_filters(&self, record: &Record, message: Option<&Message>, records: &BTreeMap<RecordId, Record>) -> bool {
         let at = |node: &NodeId| {
             let end = Endpoint::Node(*node);
             record.node == Some(*node) || message.is_some_and(|message| message.ends.contains(&end))
@@ -166,14 +166,14 @@ impl Show {
 }
 
 /// Formats the rule's purpose, its source in the paper and its name.
-fn reasons(why: &Explanation) -> String {
-    let rules = why.rules.join(", ");
-    let sources: Vec<&str> = [why.paper, &rules].into_iter().filter(|source| !source.is_empty()).collect();
+fn reasons(explanation: &Explanation) -> String {
+    let rules = explanation.rules.join(", ");
+    let sources: Vec<&str> = [explanation.paper, &rules].into_iter().filter(|source| !source.is_empty()).collect();
     let sources = if sources.is_empty() { String::new() } else { format!("[{}]", sources.join("; ")) };
-    format!("{} {sources}", quorumscope_figure::glossary::plain(why.principle)).trim().to_owned()
+    format!("{} {sources}", quorumscope_figure::glossary::plain(explanation.principle)).trim().to_owned()
 }
 
-fn listed(names: impl IntoIterator<Item = impl Display>) -> String {
+fn comma_list(names: impl IntoIterator<Item = impl Display>) -> String {
     names.into_iter().map(|name| name.to_string()).collect::<Vec<_>>().join(", ")
 }
 
@@ -206,7 +206,7 @@ fn message(sent: &Record) -> Option<Message> {
         },
         Body::Answered { client, number, outcome } => Message {
             ends: [node?, Endpoint::Client(*client)],
-            content: Content::Answer { number: *number, outcome: outcome.clone() },
+            content: Content::Response { number: *number, outcome: outcome.clone() },
         },
         _ => return None,
     })

@@ -16,8 +16,8 @@ use serde_json::json;
 use crate::failure::Failure;
 use crate::report::{self, Format, Output};
 use crate::run::{MAX_EVENTS, run_within};
-use crate::show::Show;
-use crate::story::convert;
+use crate::show::ShowOptions;
+use crate::analysis::convert;
 
 /// Print or verify a recorded run, or convert another system's trace
 #[derive(Debug, clap::Args)]
@@ -31,7 +31,7 @@ enum Command {
     /// Print one line for each event
     #[command(after_help = "Example:
   quorumscope trace show run.qs-trace --node n2 --from 1.5s --until 2s --reasons")]
-    Show(Show),
+    Show(ShowOptions),
     /// Check that a trace is complete and replays with the same digest
     #[command(after_help = "Example:\n  quorumscope trace verify run.qs-trace")]
     Verify {
@@ -84,7 +84,7 @@ fn read(path: &Path, mut take: impl FnMut(Record)) -> Result<Summary, Failure> {
     }
 }
 
-fn show(arguments: &Show) -> Result<ExitCode, Failure> {
+fn show(arguments: &ShowOptions) -> Result<ExitCode, Failure> {
     let mut records: BTreeMap<RecordId, Record> = BTreeMap::new();
     let mut order = Vec::new();
     let summary = read(&arguments.file, |record| {
@@ -93,11 +93,11 @@ fn show(arguments: &Show) -> Result<ExitCode, Failure> {
     })?;
     let protocol = ProtocolName::named(&summary.header.protocol).unwrap_or(ProtocolName::Raft);
     arguments.check_nodes(&records)?;
-    let told = arguments.told(&order, &records, protocol);
-    if told.is_empty() {
-        eprintln!("quorumscope: {}", arguments.nothing(&records));
+    let lines = arguments.format_records(&order, &records, protocol);
+    if lines.is_empty() {
+        eprintln!("quorumscope: {}", arguments.explain_empty(&records));
     }
-    report::print(&told)?;
+    report::print(&lines)?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -138,7 +138,7 @@ fn replay(path: &Path, summary: &Summary, scenario: &str, records: &[Record]) ->
     }
     // A trace saved by the page skips steps that cannot be executed and may end early. For a very long run, it holds
     // only the records after a gap.
-    run.set_forgiving(true);
+    run.set_lenient(true);
     let gap = records.iter().rposition(|record| matches!(record.body, Body::Gap { .. }));
     let (left_out, held) = records.split_at(gap.map_or(0, |gap| gap + 1));
     let first = held.first().map(|record| record.id);

@@ -8,9 +8,9 @@ use core::hash::Hasher;
 
 /// A running digest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Chain(u64);
+pub struct DigestChain(u64);
 
-impl Chain {
+impl DigestChain {
     /// Creates a digest with no input.
     #[must_use]
     pub const fn new() -> Self {
@@ -23,13 +23,13 @@ impl Chain {
     }
 }
 
-impl Default for Chain {
+impl Default for DigestChain {
     fn default() -> Self {
         Self::new()
     }
 }
 
-impl Hasher for Chain {
+impl Hasher for DigestChain {
     fn finish(&self) -> u64 {
         let mut word = self.0;
         word = (word ^ (word >> 32)).wrapping_mul(0xD6E8_FEB8_6659_FD93);
@@ -84,7 +84,7 @@ mod tests {
     use std::hash::Hash;
 
     fn digest(value: &impl Hash) -> u64 {
-        let mut chain = Chain::new();
+        let mut chain = DigestChain::new();
         value.hash(&mut chain);
         chain.finish()
     }

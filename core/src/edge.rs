@@ -14,8 +14,8 @@
 use std::hash::{Hash as _, Hasher as _};
 use std::sync::Arc;
 
-use crate::digest::Chain;
-pub use crate::entry::LeftOut;
+use crate::digest::DigestChain;
+pub use crate::entry::ElidedPayload;
 use crate::entry::{Entry, EntryKind, Proposal};
 use crate::machine::StateMachine;
 use crate::machine::session;
@@ -39,9 +39,9 @@ pub fn without_body(entry: &Entry) -> Option<Entry> {
         return None;
     }
     let (session, acknowledged) = session::session_of(&entry.payload)?;
-    let mut chain = Chain::new();
+    let mut chain = DigestChain::new();
     entry.hash(&mut chain);
-    let left_out = LeftOut { entry: Digest(chain.finish()), session, acknowledged };
+    let left_out = ElidedPayload { entry: Digest(chain.finish()), session, acknowledged };
     let payload = postcard::to_allocvec(&left_out).ok()?.into();
     Some(Entry { kind: EntryKind::Elided, payload, ..entry.clone() })
 }
@@ -74,7 +74,7 @@ mod tests {
         let elided = entry_for(&[range_of("y")], &whole);
         assert_eq!((elided.index, elided.term, elided.kind), (whole.index, whole.term, EntryKind::Elided));
         assert_eq!((elided.log_time, elided.client, elided.number), (whole.log_time, whole.client, whole.number));
-        let left_out = LeftOut::decode(&elided.payload).expect("what was left out");
+        let left_out = ElidedPayload::decode(&elided.payload).expect("what was left out");
         assert_eq!((left_out.session, left_out.acknowledged), (LogIndex(2), RequestNumber(4)));
         assert_ne!(
             entry_for(&[range_of("y")], &set("x/1", "b")).payload,

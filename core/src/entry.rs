@@ -1,7 +1,7 @@
 //! Log entries.
 //!
 //! All protocols use the same entry format and treat the payload as opaque bytes. Entries are reference-counted in
-//! [runs](Run), so the log, the messages that carry a batch and the write that stores it share the same memory. See
+//! [runs](EntryRun), so the log, the messages that carry a batch and the write that stores it share the same memory. See
 //! `storage` for writes.
 
 mod entries;
@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 pub use self::entries::Entries;
-pub use self::run::Run;
+pub use self::run::EntryRun;
 use crate::types::{ClientId, Digest, LogIndex, RequestNumber, Term, TimeDelta, WallTime};
 
 /// The kind of a log entry.
@@ -29,13 +29,13 @@ pub enum EntryKind {
     /// Carries only a log time. A leader appends it to expire values.
     Tick,
     /// A command without its payload, sent to an edge that does not hold its ranges. Voters never store one. Its
-    /// payload is a [`LeftOut`].
+    /// payload is a [`ElidedPayload`].
     Elided,
 }
 
 /// The durability class of a command, which decides whether it may be acknowledged before it commits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Class {
+pub enum DurabilityClass {
     /// Acknowledged only after it is committed and applied.
     #[default]
     Critical,
@@ -63,7 +63,7 @@ pub struct Entry {
     /// The client's request number.
     pub number: RequestNumber,
     /// Whether the command must commit before it is acknowledged.
-    pub class: Class,
+    pub class: DurabilityClass,
     /// The key ranges that the command touches.
     pub tags: Tags,
     /// The command for the state machine. Opaque to the protocols.
@@ -81,7 +81,7 @@ pub struct EntryRef<'a> {
     pub log_time: WallTime,
     pub client: ClientId,
     pub number: RequestNumber,
-    pub class: Class,
+    pub class: DurabilityClass,
     pub tags: &'a [u64],
     #[serde(with = "crate::readable")]
     pub payload: &'a [u8],
@@ -115,7 +115,7 @@ pub struct Proposal {
     /// The client's request number.
     pub number: RequestNumber,
     /// Whether the command must commit before it is acknowledged.
-    pub class: Class,
+    pub class: DurabilityClass,
     /// The key ranges that the command touches.
     pub tags: Tags,
     /// The command for the state machine.
@@ -128,13 +128,13 @@ impl Proposal {
     /// [`Sessions`](crate::machine::session::Sessions), use [`Proposal::open_session`] and [`Proposal::operation`].
     #[must_use]
     pub fn new(client: ClientId, number: RequestNumber, payload: impl Into<Bytes>) -> Self {
-        Self { client, number, class: Class::Critical, tags: Tags::new(), payload: payload.into() }
+        Self { client, number, class: DurabilityClass::Critical, tags: Tags::new(), payload: payload.into() }
     }
 }
 
 /// The replacement for an elided payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct LeftOut {
+pub struct ElidedPayload {
     /// Digest of the whole entry.
     pub entry: Digest,
     /// The command's session, identified by the index of the entry that opened it.
@@ -143,7 +143,7 @@ pub struct LeftOut {
     pub acknowledged: RequestNumber,
 }
 
-impl LeftOut {
+impl ElidedPayload {
     /// Decodes the payload of an [`EntryKind::Elided`] entry. Returns `None` if it is malformed.
     #[must_use]
     pub fn decode(payload: &[u8]) -> Option<Self> {

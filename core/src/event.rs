@@ -4,13 +4,13 @@
 
 use serde::{Deserialize, Serialize};
 
-pub use crate::protocol::{ChangeFate, ChangeRefusal, TransferRefusal};
+pub use crate::protocol::{ChangeOutcome, ChangeRejection, TransferRejection};
 use crate::protocols::hybrid::{PartEvent, rounds};
 pub use crate::protocols::raft::{
-    CommitReason, FollowerReason, IgnoreReason, Limit, Refusal, SnapshotReason, TimerReason,
+    CommitReason, FollowerReason, IgnoreReason, Limit, VoteRejection, SnapshotReason, TimerReason,
 };
 use crate::protocols::{self, pbft};
-use crate::replica::{Note, epoch, evidence};
+use crate::replica::{ReplicaEvent, epoch, evidence};
 
 macro_rules! any_event {
     ($($variant:ident $module:ident,)+) => {
@@ -40,12 +40,12 @@ macro_rules! any_event {
 
 crate::with_protocols!(any_event);
 
-impl<E: Into<Self>> From<Note<E>> for Event {
-    fn from(note: Note<E>) -> Self {
+impl<E: Into<Self>> From<ReplicaEvent<E>> for Event {
+    fn from(note: ReplicaEvent<E>) -> Self {
         match note {
-            Note::Own(event) => event.into(),
-            Note::Evidence(event) => Self::Evidence(event),
-            Note::Epoch(event) => Self::Epoch(event),
+            ReplicaEvent::Own(event) => event.into(),
+            ReplicaEvent::Evidence(event) => Self::Evidence(event),
+            ReplicaEvent::Epoch(event) => Self::Epoch(event),
         }
     }
 }

@@ -68,7 +68,7 @@ pub mod edge;
 pub mod entry;
 pub mod event;
 pub mod executor;
-pub mod few;
+pub mod small_sort;
 pub mod log;
 pub mod machine;
 pub mod membership;

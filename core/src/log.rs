@@ -1,6 +1,6 @@
 //! The in-memory log.
 //!
-//! The log is a sequence of [runs](Run). An append is O(runs), a search by index O(log runs), a truncation O(removed
+//! The log is a sequence of [runs](EntryRun). An append is O(runs), a search by index O(log runs), a truncation O(removed
 //! runs), and a compaction O(runs). The log starts after its *base*, the last entry that a snapshot replaced (Raft
 //! paper §7). It keeps only the index and term of the base. Without a snapshot the base is index 0, with term 0.
 //!
@@ -10,17 +10,17 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::entry::{Entries, Entry, EntryRef, Run};
-use crate::snapshot::Base;
+use crate::entry::{Entries, Entry, EntryRef, EntryRun};
+use crate::snapshot::LogBase;
 use crate::types::{LogIndex, Term};
 
 /// The log entries that have not been compacted.
 #[derive(Clone, Debug, Default)]
 pub struct Log {
-    base: Base,
+    base: LogBase,
     /// The index and term of the last entry, or the base if the log is empty.
-    last: Base,
-    runs: VecDeque<Run>,
+    last: LogBase,
+    runs: VecDeque<EntryRun>,
     /// The total payload size in bytes.
     bytes: u64,
 }
@@ -37,12 +37,12 @@ impl Log {
     /// Creates a log from entries that start at index 1.
     #[must_use]
     pub fn new(entries: &[Arc<Entry>]) -> Self {
-        Self::after(Base::NONE, entries)
+        Self::after(LogBase::NONE, entries)
     }
 
     /// Creates a log that starts after `base`. Entries that would leave a gap are ignored.
     #[must_use]
-    pub fn after(base: Base, entries: &[Arc<Entry>]) -> Self {
+    pub fn after(base: LogBase, entries: &[Arc<Entry>]) -> Self {
         let mut log = Self { base, last: base, runs: VecDeque::with_capacity(entries.len()), bytes: 0 };
         for entry in entries {
             log.append(Arc::clone(entry));
@@ -52,7 +52,7 @@ impl Log {
 
     /// The index and term of the last compacted entry.
     #[must_use]
-    pub fn base(&self) -> Base {
+    pub fn base(&self) -> LogBase {
         self.base
     }
 
@@ -103,12 +103,12 @@ impl Log {
 
     /// Appends an entry or a run. Returns false and leaves the log unchanged unless it starts at the next index.
     #[inline(always)]
-    pub fn append(&mut self, run: impl Into<Run>) -> bool {
-        let run: Run = run.into();
+    pub fn append(&mut self, run: impl Into<EntryRun>) -> bool {
+        let run: EntryRun = run.into();
         if run.index() != self.last.index.next() {
             return false;
         }
-        self.last = Base { index: LogIndex(self.last.index.0 + run.count() as u64), term: run.term() };
+        self.last = LogBase { index: LogIndex(self.last.index.0 + run.count() as u64), term: run.term() };
         self.bytes += run.all_bytes();
         if let Some(last) = self.runs.back_mut() {
             if last.join(&run) {
@@ -137,21 +137,21 @@ impl Log {
         self.bytes -= self.bytes_after(from.previous());
         self.runs.truncate(run + usize::from(position > 0));
         if let Some(cut) = self.runs.get_mut(run) {
-            cut.keep(0..position);
+            cut.shrink_to(0..position);
         }
-        self.last = self.last().map_or(self.base, |last| Base { index: last.index, term: last.term });
+        self.last = self.last().map_or(self.base, |last| LogBase { index: last.index, term: last.term });
     }
 
     /// Removes all entries up to and including `through`, which becomes the new base. If the log does not contain that
     /// entry, discards the entire log (Raft paper §7). Returns the number of removed entries.
-    pub fn compact(&mut self, through: Base) -> u64 {
+    pub fn compact(&mut self, through: LogBase) -> u64 {
         let holds = self.term_at(through.index) == Some(through.term);
         let removed = if holds { through.index } else { self.last.index }.0 - self.base.index.0;
         if let Some((run, position)) = self.find(through.index.next()).filter(|_| holds) {
             self.bytes = self.bytes_after(through.index);
             self.runs.drain(..run);
             let cut = &mut self.runs[0];
-            cut.keep(position..cut.count());
+            cut.shrink_to(position..cut.count());
         } else {
             self.runs.clear();
             (self.last, self.bytes) = (through, 0);
@@ -224,7 +224,7 @@ impl Log {
     /// Whether `from..=through` is non-empty and lies entirely within the log.
     #[inline]
     #[must_use]
-    pub fn holds(&self, from: LogIndex, through: LogIndex) -> bool {
+    pub fn contains_range(&self, from: LogIndex, through: LogIndex) -> bool {
         self.base.index < from && from <= through && through <= self.last.index
     }
 
@@ -262,7 +262,7 @@ impl Log {
     /// Returns the position of the run that contains `index`, and the entry's offset in that run.
     #[inline(always)]
     fn find(&self, index: LogIndex) -> Option<(usize, usize)> {
-        if !self.holds(index, index) {
+        if !self.contains_range(index, index) {
             return None;
         }
         // Most lookups hit one of the last two runs.
@@ -283,12 +283,12 @@ impl Log {
 
     /// The first index of the run at position `run`, or the last index plus one if there is no such run.
     fn start_of(&self, run: usize) -> LogIndex {
-        self.runs.get(run).map_or(self.last.index.next(), Run::index)
+        self.runs.get(run).map_or(self.last.index.next(), EntryRun::index)
     }
 
     /// Iterates over the runs that overlap `from..=through`, each with the range of offsets that overlaps.
     #[inline]
-    fn parts(&self, from: LogIndex, through: LogIndex) -> impl Iterator<Item = (&Run, Range<usize>)> {
+    fn parts(&self, from: LogIndex, through: LogIndex) -> impl Iterator<Item = (&EntryRun, Range<usize>)> {
         let from = from.max(self.base.index.next());
         let (mut next, mut start) = self.find(from).unwrap_or((self.runs.len(), 0));
         let mut left = usize::try_from(through.0.saturating_sub(from.0 - 1)).unwrap_or(usize::MAX);
@@ -303,13 +303,13 @@ impl Log {
     /// The payload memory that the log keeps alive, in bytes.
     #[cfg(test)]
     pub(crate) fn held_bytes(&self) -> usize {
-        self.runs.iter().map(Run::held_bytes).sum()
+        self.runs.iter().map(EntryRun::held_bytes).sum()
     }
 }
 
-fn part(run: &Run, positions: Range<usize>) -> Run {
+fn part(run: &EntryRun, positions: Range<usize>) -> EntryRun {
     let mut part = run.clone();
-    part.keep(positions);
+    part.shrink_to(positions);
     part
 }
 
@@ -318,8 +318,8 @@ mod tests {
     use super::*;
     use crate::protocols::raft::testing::log_of_terms;
 
-    fn base(index: u64, term: u64) -> Base {
-        Base { index: LogIndex(index), term: Term(term) }
+    fn base(index: u64, term: u64) -> LogBase {
+        LogBase { index: LogIndex(index), term: Term(term) }
     }
 
     #[test]

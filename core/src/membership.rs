@@ -15,7 +15,7 @@ mod edge;
 
 pub use edge::{Edge, MAX_RANGES};
 
-use crate::few;
+use crate::small_sort;
 use crate::types::NodeId;
 
 /// The maximum number of members. A larger configuration is rejected.
@@ -42,7 +42,7 @@ impl Membership {
     /// A configuration of voters only.
     #[must_use]
     pub fn of(voters: Vec<NodeId>) -> Self {
-        Self { voters: few::distinct(voters), ..Self::default() }
+        Self { voters: small_sort::distinct(voters), ..Self::default() }
     }
 
     /// Whether this is a joint configuration.
@@ -108,7 +108,7 @@ impl Membership {
 
     /// The configuration after the joint one, without the outgoing voters (Raft paper §6).
     #[must_use]
-    pub fn left(&self) -> Self {
+    pub fn leave_joint(&self) -> Self {
         Self { outgoing: Vec::new(), ..self.clone() }
     }
 
@@ -116,52 +116,52 @@ impl Membership {
     ///
     /// # Errors
     /// Returns the first reason why the change is invalid for this configuration.
-    pub fn after(&self, change: &MembershipChange) -> Result<Self, InvalidChange> {
+    pub fn after(&self, change: &MembershipChange) -> Result<Self, InvalidMembershipChange> {
         let MembershipChange { add, promote, remove, observe, edge, demote } = change;
         let known = |node: &NodeId| self.contains(*node);
         let subscribe = || edge.iter().map(|edge| &edge.node);
         if let Some(node) = add.iter().chain(observe).chain(subscribe()).find(|node| known(node)) {
-            return Err(InvalidChange::IsMember(*node));
+            return Err(InvalidMembershipChange::IsMember(*node));
         }
         if let Some(node) = observe.iter().chain(subscribe()).find(|node| add.contains(node)) {
-            return Err(InvalidChange::IsMember(*node));
+            return Err(InvalidMembershipChange::IsMember(*node));
         }
         if let Some(node) = subscribe().find(|node| observe.contains(node)) {
-            return Err(InvalidChange::IsMember(*node));
+            return Err(InvalidMembershipChange::IsMember(*node));
         }
         if let Some(edge) = edge.iter().find(|edge| !edge.is_well_formed()) {
-            return Err(InvalidChange::NoSubscription(edge.node));
+            return Err(InvalidMembershipChange::NoSubscription(edge.node));
         }
         if let Some(node) = promote.iter().find(|node| self.is_observer(**node) || self.edge(**node).is_some()) {
-            return Err(InvalidChange::IsObserver(*node));
+            return Err(InvalidMembershipChange::IsObserver(*node));
         }
         if let Some(node) = promote.iter().find(|node| !self.learners.contains(node)) {
-            return Err(InvalidChange::IsNoLearner(*node));
+            return Err(InvalidMembershipChange::IsNoLearner(*node));
         }
         if let Some(node) = remove.iter().find(|node| !known(node) || promote.contains(node)) {
-            return Err(InvalidChange::IsNoMember(*node));
+            return Err(InvalidMembershipChange::IsNoMember(*node));
         }
         if let Some(node) = demote.iter().find(|node| !self.voters.contains(node) || remove.contains(node)) {
-            return Err(InvalidChange::IsNoVoter(*node));
+            return Err(InvalidMembershipChange::IsNoVoter(*node));
         }
         let stays = |node: &&NodeId| !remove.contains(node);
         let votes = |node: &&NodeId| stays(node) && !demote.contains(node);
-        let voters = few::distinct(self.voters.iter().filter(votes).chain(promote).copied());
+        let voters = small_sort::distinct(self.voters.iter().filter(votes).chain(promote).copied());
         let learns = |node: &&NodeId| stays(node) && !promote.contains(node);
-        let learners = few::distinct(self.learners.iter().filter(learns).chain(add).chain(demote).copied());
-        let observers = few::distinct(self.observers.iter().filter(stays).chain(observe).copied());
+        let learners = small_sort::distinct(self.learners.iter().filter(learns).chain(add).chain(demote).copied());
+        let observers = small_sort::distinct(self.observers.iter().filter(stays).chain(observe).copied());
         let mut edges: Vec<Edge> = self.edges.iter().filter(|edge| stays(&&edge.node)).cloned().collect();
         for new in edge {
             match edges.binary_search_by(|known| known.node.cmp(&new.node)) {
-                Ok(_) => return Err(InvalidChange::IsMember(new.node)),
+                Ok(_) => return Err(InvalidMembershipChange::IsMember(new.node)),
                 Err(at) => edges.insert(at, new.clone()),
             }
         }
         let next = Self { voters, outgoing: Vec::new(), learners, observers, edges };
         match next.voters.len() + next.learners.len() + next.observers.len() + next.edges.len() {
-            _ if next.voters.is_empty() => Err(InvalidChange::NobodyVotes),
-            count if count > MAX_MEMBERS => Err(InvalidChange::TooMany),
-            _ if next == self.left() => Err(InvalidChange::Nothing),
+            _ if next.voters.is_empty() => Err(InvalidMembershipChange::NobodyVotes),
+            count if count > MAX_MEMBERS => Err(InvalidMembershipChange::TooMany),
+            _ if next == self.leave_joint() => Err(InvalidMembershipChange::Nothing),
             _ => Ok(next),
         }
     }
@@ -170,7 +170,7 @@ impl Membership {
     pub fn members(&self) -> impl Iterator<Item = NodeId> + use<> {
         let lists = [&self.voters, &self.outgoing, &self.learners, &self.observers];
         let edges = self.edges.iter().map(|edge| edge.node);
-        few::distinct(lists.into_iter().flatten().copied().chain(edges)).into_iter()
+        small_sort::distinct(lists.into_iter().flatten().copied().chain(edges)).into_iter()
     }
 }
 
@@ -196,7 +196,7 @@ pub struct MembershipChange {
 
 /// The reason why a membership change is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
-pub enum InvalidChange {
+pub enum InvalidMembershipChange {
     /// The node is already a member, or the change adds it twice.
     #[error("{0} is already a member")]
     IsMember(NodeId),
@@ -239,7 +239,7 @@ mod tests {
         assert!(joint.contains(c) && joint.contains(d) && !joint.contains(NodeId(5)));
         assert!(joint.is_observer(d) && !joint.is_voter(d) && !joint.is_observer(c));
         assert_eq!(joint.members().collect::<Vec<_>>(), [a, b, c, d]);
-        assert_eq!(joint.left().observers, [d], "observers are no matter of the halves");
+        assert_eq!(joint.leave_joint().observers, [d], "observers are no matter of the halves");
         assert!(!Membership::of(vec![b, a, b]).is_joint());
         assert_eq!(Membership::of(vec![b, a, b]).voters, [a, b]);
     }
@@ -254,12 +254,12 @@ mod tests {
         assert_eq!(before.after(&swap), Ok(after));
         let change =
             |add, promote, remove| before.after(&MembershipChange { add, promote, remove, ..Default::default() });
-        assert_eq!(change(vec![c], vec![], vec![]), Err(InvalidChange::IsMember(c)));
-        assert_eq!(change(vec![], vec![d], vec![]), Err(InvalidChange::IsNoLearner(d)));
-        assert_eq!(change(vec![], vec![], vec![d]), Err(InvalidChange::IsNoMember(d)));
-        assert_eq!(change(vec![], vec![c], vec![c]), Err(InvalidChange::IsNoMember(c)));
-        assert_eq!(change(vec![], vec![], vec![a, b]), Err(InvalidChange::NobodyVotes));
-        assert_eq!(change(vec![], vec![], vec![]), Err(InvalidChange::Nothing));
+        assert_eq!(change(vec![c], vec![], vec![]), Err(InvalidMembershipChange::IsMember(c)));
+        assert_eq!(change(vec![], vec![d], vec![]), Err(InvalidMembershipChange::IsNoLearner(d)));
+        assert_eq!(change(vec![], vec![], vec![d]), Err(InvalidMembershipChange::IsNoMember(d)));
+        assert_eq!(change(vec![], vec![c], vec![c]), Err(InvalidMembershipChange::IsNoMember(c)));
+        assert_eq!(change(vec![], vec![], vec![a, b]), Err(InvalidMembershipChange::NobodyVotes));
+        assert_eq!(change(vec![], vec![], vec![]), Err(InvalidMembershipChange::Nothing));
     }
 
     #[test]
@@ -273,9 +273,9 @@ mod tests {
         let after = |voters, learners| Ok(Membership { voters, learners, ..Membership::default() });
         assert_eq!(demote(&[b], &[], &[]), after(vec![a], vec![b, c]));
         assert_eq!(demote(&[b], &[c], &[]), after(vec![a, c], vec![b]), "they change places in one step");
-        assert_eq!(demote(&[c], &[], &[]), Err(InvalidChange::IsNoVoter(c)));
-        assert_eq!(demote(&[b], &[], &[b]), Err(InvalidChange::IsNoVoter(b)), "it could mean either");
-        assert_eq!(demote(&[a, b], &[], &[]), Err(InvalidChange::NobodyVotes));
+        assert_eq!(demote(&[c], &[], &[]), Err(InvalidMembershipChange::IsNoVoter(c)));
+        assert_eq!(demote(&[b], &[], &[b]), Err(InvalidMembershipChange::IsNoVoter(b)), "it could mean either");
+        assert_eq!(demote(&[a, b], &[], &[]), Err(InvalidMembershipChange::NobodyVotes));
     }
 
     #[test]
@@ -289,11 +289,11 @@ mod tests {
         assert_eq!(observe(&[d], &[], &[], &[]).map(|next| next.observers), Ok(vec![c, d]));
         assert_eq!(observe(&[], &[], &[b], &[]).map(|next| next.observers), Ok(vec![c]), "a promotion keeps them");
         assert_eq!(observe(&[], &[], &[], &[c]).map(|next| next.observers), Ok(vec![]));
-        assert_eq!(observe(&[], &[], &[c], &[]), Err(InvalidChange::IsObserver(c)));
-        assert_eq!(observe(&[c], &[], &[], &[]), Err(InvalidChange::IsMember(c)));
-        assert_eq!(observe(&[b], &[], &[], &[]), Err(InvalidChange::IsMember(b)));
-        assert_eq!(observe(&[a], &[], &[], &[a]), Err(InvalidChange::IsMember(a)));
-        assert_eq!(observe(&[d], &[d], &[], &[]), Err(InvalidChange::IsMember(d)));
+        assert_eq!(observe(&[], &[], &[c], &[]), Err(InvalidMembershipChange::IsObserver(c)));
+        assert_eq!(observe(&[c], &[], &[], &[]), Err(InvalidMembershipChange::IsMember(c)));
+        assert_eq!(observe(&[b], &[], &[], &[]), Err(InvalidMembershipChange::IsMember(b)));
+        assert_eq!(observe(&[a], &[], &[], &[a]), Err(InvalidMembershipChange::IsMember(a)));
+        assert_eq!(observe(&[d], &[d], &[], &[]), Err(InvalidMembershipChange::IsMember(d)));
     }
 
     #[test]
@@ -308,13 +308,13 @@ mod tests {
         let edges = vec![Edge::new(c, [7]), Edge::new(NodeId(4), [1, 2])];
         assert_eq!(join(&[], &edges[1..]).map(|next| next.edges), Ok(edges.clone()));
         assert_eq!(join(&[c], &[]).map(|next| next.edges), Ok(vec![]));
-        assert_eq!(join(&[], &[Edge::new(c, [8])]), Err(InvalidChange::IsMember(c)));
-        assert_eq!(join(&[c], &[Edge::new(c, [8])]), Err(InvalidChange::IsMember(c)), "its removal comes first");
-        assert_eq!(join(&[], &[Edge::new(b, [8])]), Err(InvalidChange::IsMember(b)));
-        assert_eq!(join(&[], &[edges[1].clone(), edges[1].clone()]), Err(InvalidChange::IsMember(NodeId(4))));
-        assert_eq!(join(&[], &[Edge::new(NodeId(4), [])]), Err(InvalidChange::NoSubscription(NodeId(4))));
+        assert_eq!(join(&[], &[Edge::new(c, [8])]), Err(InvalidMembershipChange::IsMember(c)));
+        assert_eq!(join(&[c], &[Edge::new(c, [8])]), Err(InvalidMembershipChange::IsMember(c)), "its removal comes first");
+        assert_eq!(join(&[], &[Edge::new(b, [8])]), Err(InvalidMembershipChange::IsMember(b)));
+        assert_eq!(join(&[], &[edges[1].clone(), edges[1].clone()]), Err(InvalidMembershipChange::IsMember(NodeId(4))));
+        assert_eq!(join(&[], &[Edge::new(NodeId(4), [])]), Err(InvalidMembershipChange::NoSubscription(NodeId(4))));
         let promote = MembershipChange { promote: vec![c], ..MembershipChange::default() };
-        assert_eq!(before.after(&promote), Err(InvalidChange::IsObserver(c)));
+        assert_eq!(before.after(&promote), Err(InvalidMembershipChange::IsObserver(c)));
         assert_eq!(Membership::decode(&before.encode()), Some(before.clone()));
         let twice = Membership { observers: vec![b, c], ..before.clone() };
         assert_eq!(Membership::decode(&twice.encode()), None);

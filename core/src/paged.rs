@@ -13,7 +13,7 @@ use serde::ser::SerializeSeq as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 /// The maximum number of items in a page. The first write to a shared page copies up to this many.
-const PAGE: usize = 64;
+const PAGE_CAPACITY: usize = 64;
 
 /// A page's capacity grows by this many items at a time, to limit unused memory.
 const GROWTH: usize = 8;
@@ -72,8 +72,8 @@ impl<K, V> PagedMap<K, V> {
     {
         let (Bound::Included(key) | Bound::Excluded(key)) = start else { return self.iter_at(0, 0) };
         match self.find(key) {
-            (page, Ok(place)) if matches!(start, Bound::Excluded(_)) => self.iter_at(page, place + 1),
-            (page, Ok(place) | Err(place)) => self.iter_at(page, place),
+            (page, Ok(position)) if matches!(start, Bound::Excluded(_)) => self.iter_at(page, position + 1),
+            (page, Ok(position) | Err(position)) => self.iter_at(page, position),
         }
     }
 
@@ -82,12 +82,12 @@ impl<K, V> PagedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        let (page, place) = self.find(key);
-        place.ok().map(|place| &self.pages[page].items[place].1)
+        let (page, position) = self.find(key);
+        position.ok().map(|position| &self.pages[page].items[position].1)
     }
 
-    fn iter_at(&self, page: usize, place: usize) -> impl Iterator<Item = (&K, &V)> {
-        self.pages[page..].iter().flat_map(|page| page.items.iter()).skip(place).map(|(key, value)| (key, value))
+    fn iter_at(&self, page: usize, position: usize) -> impl Iterator<Item = (&K, &V)> {
+        self.pages[page..].iter().flat_map(|page| page.items.iter()).skip(position).map(|(key, value)| (key, value))
     }
 
     /// Returns the page for `key` and the result of a binary search within that page.
@@ -107,8 +107,8 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        let (page, place) = self.find(key);
-        place.ok().map(|place| &mut self.own(page)[place].1)
+        let (page, position) = self.find(key);
+        position.ok().map(|position| &mut self.make_mut(page)[position].1)
     }
 
     /// Iterates mutably over the values, in key order.
@@ -119,8 +119,8 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
     /// Stores a value, and returns the one that it replaces.
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
         match self.find(&key) {
-            (page, Ok(place)) => return Some(core::mem::replace(&mut self.own(page)[place].1, value)),
-            (page, Err(place)) => self.insert_at(page, place, key, value),
+            (page, Ok(position)) => return Some(core::mem::replace(&mut self.make_mut(page)[position].1, value)),
+            (page, Err(position)) => self.insert_at(page, position, key, value),
         }
         None
     }
@@ -140,10 +140,10 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        let (page, Ok(place)) = self.find(key) else { return None };
+        let (page, Ok(position)) = self.find(key) else { return None };
         self.length -= 1;
-        let items = self.own(page);
-        let (_, value) = items.remove(place);
+        let items = self.make_mut(page);
+        let (_, value) = items.remove(position);
         if items.is_empty() {
             self.pages.remove(page);
         } else if items.capacity() > items.len() + 2 * GROWTH {
@@ -155,23 +155,23 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
     }
 
     /// Returns a page's items for writing, and copies them first if the page is shared.
-    fn own(&mut self, page: usize) -> &mut Vec<(K, V)> {
+    fn make_mut(&mut self, page: usize) -> &mut Vec<(K, V)> {
         Arc::make_mut(&mut self.pages[page].items)
     }
 
-    fn insert_at(&mut self, page: usize, place: usize, key: K, value: V) {
+    fn insert_at(&mut self, page: usize, position: usize, key: K, value: V) {
         self.length += 1;
         // Start a new page instead of splitting the last one, so that ascending inserts produce full pages.
-        if self.pages.is_empty() || place == PAGE && page + 1 == self.pages.len() {
+        if self.pages.is_empty() || position == PAGE_CAPACITY && page + 1 == self.pages.len() {
             return self.pages.push(Page { from: key.clone(), items: Arc::new(vec![(key, value)]) });
         }
-        let items = self.own(page);
+        let items = self.make_mut(page);
         if items.len() == items.capacity() {
             items.reserve_exact(GROWTH);
         }
-        items.insert(place, (key, value));
-        if items.len() > PAGE {
-            let upper = items.split_off(PAGE / 2);
+        items.insert(position, (key, value));
+        if items.len() > PAGE_CAPACITY {
+            let upper = items.split_off(PAGE_CAPACITY / 2);
             items.shrink_to_fit();
             self.pages.insert(page + 1, Page { from: upper[0].0.clone(), items: Arc::new(upper) });
         }
@@ -180,10 +180,10 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
     /// Merges a page with the next one if both are small, so that deletes do not leave many small pages.
     fn join(&mut self, page: usize) {
         if let Some([first, second]) = self.pages.get(page..page + 2)
-            && first.items.len() + second.items.len() <= PAGE / 2
+            && first.items.len() + second.items.len() <= PAGE_CAPACITY / 2
         {
             let mut second = self.pages.remove(page + 1).items;
-            self.own(page).append(Arc::make_mut(&mut second));
+            self.make_mut(page).append(Arc::make_mut(&mut second));
         }
     }
 }
@@ -231,14 +231,14 @@ impl<K: Serialize, V: Serialize> Serialize for PagedMap<K, V> {
 
 impl<'de, K: Deserialize<'de> + Ord + Clone, V: Deserialize<'de> + Clone> Deserialize<'de> for PagedMap<K, V> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_seq(Filling(Self::default()))
+        deserializer.deserialize_seq(MapVisitor(Self::default()))
     }
 }
 
 /// A visitor that deserializes items directly into the map, without an intermediate list.
-struct Filling<K, V>(PagedMap<K, V>);
+struct MapVisitor<K, V>(PagedMap<K, V>);
 
-impl<'de, K: Deserialize<'de> + Ord + Clone, V: Deserialize<'de> + Clone> de::Visitor<'de> for Filling<K, V> {
+impl<'de, K: Deserialize<'de> + Ord + Clone, V: Deserialize<'de> + Clone> de::Visitor<'de> for MapVisitor<K, V> {
     type Value = PagedMap<K, V>;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -260,11 +260,11 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::digest::Chain;
+    use crate::digest::DigestChain;
     use crate::rng::Rng;
 
     fn digest(value: &impl Hash) -> u64 {
-        let mut chain = Chain::new();
+        let mut chain = DigestChain::new();
         value.hash(&mut chain);
         chain.finish()
     }
@@ -273,7 +273,7 @@ mod tests {
         let bytes = postcard::to_allocvec(tree).unwrap();
         assert_eq!((postcard::to_allocvec(map).unwrap(), digest(map)), (bytes.clone(), digest(tree)));
         assert_eq!(postcard::from_bytes(&bytes).as_ref(), Ok(map));
-        assert!(map.pages.iter().all(|page| (1..=PAGE).contains(&page.items.len())));
+        assert!(map.pages.iter().all(|page| (1..=PAGE_CAPACITY).contains(&page.items.len())));
     }
 
     #[test]
@@ -305,7 +305,7 @@ mod tests {
     #[test]
     fn write_after_clone_copies_one_page() {
         let mut map = PagedMap::default();
-        map.extend((0..100 * PAGE).map(|key| (key, 0)));
+        map.extend((0..100 * PAGE_CAPACITY).map(|key| (key, 0)));
         let clone = map.clone();
         map.insert(777, 1);
         let shared = map.pages.iter().zip(&clone.pages).filter(|(own, other)| Arc::ptr_eq(&own.items, &other.items));
@@ -315,8 +315,8 @@ mod tests {
     #[test]
     fn deletes_free_pages() {
         let mut map = PagedMap::default();
-        map.extend((0..100 * PAGE).map(|key| (key, 0)));
-        (0..100 * PAGE).filter(|key| key % PAGE > 0).for_each(|key| _ = map.remove(&key));
+        map.extend((0..100 * PAGE_CAPACITY).map(|key| (key, 0)));
+        (0..100 * PAGE_CAPACITY).filter(|key| key % PAGE_CAPACITY > 0).for_each(|key| _ = map.remove(&key));
         assert!(map.pages.len() < 10, "{} pages for 100 items", map.pages.len());
     }
 

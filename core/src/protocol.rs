@@ -29,15 +29,15 @@ use crate::conviction::Conviction;
 use crate::crypto::SignatureCheck;
 use crate::entry::Proposal;
 use crate::membership::{Edge, MembershipChange};
-use crate::snapshot::Taken;
+use crate::snapshot::TakenSnapshot;
 use crate::storage::{DiskImage, Hard, Write};
 use crate::types::{
     ClientId, Digest, LogIndex, MonoTime, NodeId, Now, RequestNumber, Term, TimeDelta, WallTime, WriteId,
 };
 
 pub use effects::Effects;
-pub use operator::{ChangeFate, ChangeRefusal, OperatorAnswer, TransferRefusal};
-pub use status::{Progress, Role, Status, Timer, TimerKind, Transfer};
+pub use operator::{ChangeOutcome, ChangeRejection, OperatorResponse, TransferRejection};
+pub use status::{Progress, Role, Status, Timer, TimerKind, TransferProgress};
 
 /// An effect of protocol `P`.
 pub type EffectOf<P> = Effect<<P as Protocol>::Message, <P as Protocol>::Hard, <P as Protocol>::Event>;
@@ -165,13 +165,13 @@ pub enum Input<M> {
         /// Last applied index.
         through: LogIndex,
         /// The results of the applied client commands, in log order.
-        results: Vec<Applied>,
+        results: Vec<ApplyResult>,
     },
-    /// An operator requests a membership change. Raft responds with [`Effect::AnswerOperator`]. Byzantine protocols
+    /// An operator requests a membership change. Raft responds with [`Effect::RespondToOperator`]. Byzantine protocols
     /// ignore this input and use ordered requests ([`epoch`](crate::replica::epoch)).
     Reconfigure(Box<MembershipChange>),
     /// The snapshot requested by [`Effect::Snapshot`] is complete.
-    SnapshotTaken(Box<Taken>),
+    SnapshotTaken(Box<TakenSnapshot>),
     /// The partial snapshot requested by [`Effect::Project`] is complete.
     Projected {
         /// The last applied index of the state that was projected.
@@ -190,7 +190,7 @@ pub enum Input<M> {
     Convicted(Vec<Conviction>),
     /// Client reads that bypass the log, in order.
     Read(Vec<ReadRequest>),
-    /// An operator requests a leadership transfer. Raft responds with [`Effect::AnswerOperator`]. The other protocols
+    /// An operator requests a leadership transfer. Raft responds with [`Effect::RespondToOperator`]. The other protocols
     /// ignore this input.
     TransferLeadership {
         /// The next leader.
@@ -201,7 +201,7 @@ pub enum Input<M> {
 impl<M> Input<M> {
     /// Reports a snapshot whose bytes are not hashed yet.
     pub fn snapshot_taken(index: LogIndex, digest: Digest, data: Bytes) -> Self {
-        Self::SnapshotTaken(Box::new(Taken { index, digest, data: data.into(), hash: None }))
+        Self::SnapshotTaken(Box::new(TakenSnapshot { index, digest, data: data.into(), hash: None }))
     }
 
     /// Converts the message type with `own`. Returns `None` if the conversion fails.
@@ -212,7 +212,7 @@ impl<M> Input<M> {
             Self::Propose(proposals) => Input::Propose(proposals),
             Self::Requests(bundles) => Input::Requests(bundles),
             Self::Forged { from } => Input::Forged { from },
-            Self::Written(ticket) => Input::Written(ticket),
+            Self::Written(write_id) => Input::Written(write_id),
             Self::Applied { through, results } => Input::Applied { through, results },
             Self::Reconfigure(change) => Input::Reconfigure(change),
             Self::SnapshotTaken(taken) => Input::SnapshotTaken(taken),
@@ -263,7 +263,7 @@ pub enum ReadConsistency {
 
 /// The result of one applied command.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Applied {
+pub struct ApplyResult {
     /// The command's log index.
     pub index: LogIndex,
     /// The client that proposed the command.
@@ -363,7 +363,7 @@ pub enum Effect<M, H, E> {
         edge: Arc<Edge>,
     },
     /// Respond to a client.
-    Answer {
+    Respond {
         /// The client.
         client: ClientId,
         /// The client's request number.
@@ -372,7 +372,7 @@ pub enum Effect<M, H, E> {
         outcome: Outcome,
     },
     /// Respond to an operator's membership change or leadership transfer request.
-    AnswerOperator(OperatorAnswer),
+    RespondToOperator(OperatorResponse),
     /// Stop the node, because the stated internal invariant is violated.
     Fatal(&'static str),
     /// An event for observers. The executor may drop it.
@@ -385,6 +385,6 @@ pub enum Effect<M, H, E> {
         /// The read index, which is already applied.
         index: LogIndex,
         /// The consistency of the read.
-        how: ReadConsistency,
+        consistency: ReadConsistency,
     },
 }

@@ -7,7 +7,7 @@ use core::fmt::Debug;
 
 use smallvec::SmallVec;
 
-use crate::few;
+use crate::small_sort;
 use crate::membership::Membership;
 use crate::types::{LogIndex, NodeId, Term};
 
@@ -29,19 +29,19 @@ pub trait QuorumSystem: Clone + Debug {
     fn is_quorum(&self, has: impl Fn(NodeId) -> bool) -> bool;
 
     /// Returns the highest index replicated on a quorum. `holds` returns each voter's match index.
-    fn held_by_quorum(&self, holds: impl Fn(NodeId) -> LogIndex) -> LogIndex;
+    fn quorum_index(&self, holds: impl Fn(NodeId) -> LogIndex) -> LogIndex;
 }
 
 /// Majority quorums (Raft paper §5.2): any two majorities share a voter. A joint configuration requires a majority of
 /// both the old and the new voters (§6).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Majority {
-    incoming: Half,
-    outgoing: Option<Half>,
+    incoming: VoterSet,
+    outgoing: Option<VoterSet>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Half {
+struct VoterSet {
     voters: SmallVec<[NodeId; 8]>,
     needed: u32,
 }
@@ -58,7 +58,7 @@ pub fn half(voters: u32) -> u32 {
     voters.div_ceil(2)
 }
 
-impl Half {
+impl VoterSet {
     fn of(voters: &[NodeId], weakened: bool) -> Self {
         let count = u32::try_from(voters.len()).unwrap_or(u32::MAX);
         let needed = if weakened { majority(count).saturating_sub(1).max(1) } else { majority(count) };
@@ -84,15 +84,15 @@ impl Half {
         for (held, voter) in held.iter_mut().zip(&self.voters) {
             *held = holds(*voter);
         }
-        few::sort(held, |a, b| a > b);
+        small_sort::sort(held, |a, b| a > b);
         held.get(self.needed as usize - 1).copied().unwrap_or(LogIndex::ZERO)
     }
 }
 
 impl QuorumSystem for Majority {
     fn of(members: &Membership, weakened: bool) -> Self {
-        let outgoing = members.is_joint().then(|| Half::of(&members.outgoing, weakened));
-        Self { incoming: Half::of(&members.voters, weakened), outgoing }
+        let outgoing = members.is_joint().then(|| VoterSet::of(&members.outgoing, weakened));
+        Self { incoming: VoterSet::of(&members.voters, weakened), outgoing }
     }
 
     fn needed(&self) -> u32 {
@@ -103,7 +103,7 @@ impl QuorumSystem for Majority {
         self.incoming.is_quorum(&has) && self.outgoing.as_ref().is_none_or(|half| half.is_quorum(&has))
     }
 
-    fn held_by_quorum(&self, holds: impl Fn(NodeId) -> LogIndex) -> LogIndex {
+    fn quorum_index(&self, holds: impl Fn(NodeId) -> LogIndex) -> LogIndex {
         let incoming = self.incoming.held(&holds);
         self.outgoing.as_ref().map_or(incoming, |half| half.held(&holds).min(incoming))
     }
@@ -114,7 +114,7 @@ impl QuorumSystem for Majority {
 /// This is the largest f for which any two quorums share an honest voter and the honest voters alone form a quorum
 /// (PBFT §3).
 #[must_use]
-pub fn faulty(voters: u32) -> u32 {
+pub fn max_faulty(voters: u32) -> u32 {
     voters.saturating_sub(1) / 3
 }
 
@@ -122,29 +122,29 @@ pub fn faulty(voters: u32) -> u32 {
 /// least one honest voter.
 #[must_use]
 pub fn byzantine_quorum(voters: u32) -> u32 {
-    (voters + faulty(voters)) / 2 + 1
+    (voters + max_faulty(voters)) / 2 + 1
 }
 
 /// The smallest number of voters that must include an honest one: f+1.
 #[must_use]
 pub fn one_honest(voters: u32) -> u32 {
-    faulty(voters) + 1
+    max_faulty(voters) + 1
 }
 
 /// Byzantine quorums over a fixed set of voters.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Byzantine {
+pub struct ByzantineQuorum {
     voters: SmallVec<[NodeId; 8]>,
     needed: u32,
 }
 
-impl Byzantine {
+impl ByzantineQuorum {
     /// Creates the quorum system for `voters`. If `weakened` is set, quorums are one vote too small. This is unsafe and
     /// used only by the laboratory.
     #[must_use]
     pub fn of(voters: &[NodeId], weakened: bool) -> Self {
         let mut sorted: SmallVec<[NodeId; 8]> = voters.into();
-        few::sort(&mut sorted, |a, b| a < b);
+        small_sort::sort(&mut sorted, |a, b| a < b);
         let needed = byzantine_quorum(count(&sorted));
         Self { voters: sorted, needed: if weakened { needed.saturating_sub(1).max(1) } else { needed } }
     }
@@ -163,8 +163,8 @@ impl Byzantine {
 
     /// The number of Byzantine voters that can be tolerated, f.
     #[must_use]
-    pub fn faulty(&self) -> u32 {
-        faulty(count(&self.voters))
+    pub fn max_faulty(&self) -> u32 {
+        max_faulty(count(&self.voters))
     }
 
     /// The smallest number of voters that must include an honest one: f+1.
@@ -181,7 +181,7 @@ impl Byzantine {
 
     /// Returns the primary of `view`, chosen round-robin (PBFT §4.1: p = v mod |R|), or `None` if there are no voters.
     #[must_use]
-    pub fn in_turn(&self, view: Term) -> Option<NodeId> {
+    pub fn primary_of(&self, view: Term) -> Option<NodeId> {
         let turn = view.0.checked_rem(self.voters.len() as u64)?;
         self.voters.get(usize::try_from(turn).ok()?).copied()
     }
@@ -189,7 +189,7 @@ impl Byzantine {
     /// Returns the next voter to try if `source` does not respond, skipping `own`.
     #[must_use]
     pub fn after(&self, source: NodeId, own: NodeId) -> NodeId {
-        few::after(&self.voters, source, own)
+        small_sort::next_peer(&self.voters, source, own)
     }
 
     /// Whether `named` contains a quorum of voters. Duplicates count once, even if they are not adjacent.
@@ -217,7 +217,7 @@ mod tests {
 
     #[test]
     fn byzantine_thresholds_match_papers() {
-        let of = |n| (faulty(n), byzantine_quorum(n), one_honest(n));
+        let of = |n| (max_faulty(n), byzantine_quorum(n), one_honest(n));
         assert_eq!([4, 7, 10, 31, 100].map(of), [(1, 3, 2), (2, 5, 3), (3, 7, 4), (10, 21, 11), (33, 67, 34)]);
         assert_eq!([1, 2, 3, 5, 6].map(of), [(0, 1, 1), (0, 2, 1), (0, 2, 1), (1, 4, 2), (1, 4, 2)]);
     }
@@ -226,7 +226,7 @@ mod tests {
     #[test]
     fn byzantine_quorums_intersect_and_are_available() {
         for n in 1..=300 {
-            let (f, q) = (faulty(n), byzantine_quorum(n));
+            let (f, q) = (max_faulty(n), byzantine_quorum(n));
             assert!(2 * q > n + f, "two quorums of {n} share more than the liars");
             assert!(n - f >= q, "the honest of {n} make a quorum");
             assert!(2 * (q - 1) <= n + f, "no fewer are enough with {n}");
@@ -235,11 +235,11 @@ mod tests {
 
     #[test]
     fn quorum_ignores_duplicates_and_non_members() {
-        let quorum = Byzantine::of(&[3, 1, 4, 2].map(NodeId), false);
+        let quorum = ByzantineQuorum::of(&[3, 1, 4, 2].map(NodeId), false);
         assert!(!quorum.is_quorum([1, 2, 2, 1, 9, 8].map(NodeId).into_iter()));
         assert!(quorum.is_quorum([1, 2, 2, 1, 9, 4].map(NodeId).into_iter()));
-        assert_eq!([0, 1, 5].map(|view| quorum.in_turn(Term(view))), [1, 2, 2].map(|id| Some(NodeId(id))));
-        assert_eq!(Byzantine::of(&[], false).in_turn(Term(3)), None);
+        assert_eq!([0, 1, 5].map(|view| quorum.primary_of(Term(view))), [1, 2, 2].map(|id| Some(NodeId(id))));
+        assert_eq!(ByzantineQuorum::of(&[], false).primary_of(Term(3)), None);
     }
 
     fn voters(count: u32) -> Membership {
@@ -267,7 +267,7 @@ mod tests {
     fn quorum_index_matches_brute_force() {
         let system = Majority::of(&voters(5), false);
         let holds = [9, 3, 7, 5, 1];
-        let held = system.held_by_quorum(|node| LogIndex(holds[node.0 as usize - 1]));
+        let held = system.quorum_index(|node| LogIndex(holds[node.0 as usize - 1]));
         let brute = (0..=9)
             .rev()
             .map(LogIndex)
@@ -295,7 +295,7 @@ mod tests {
             }
             let holds = |node: NodeId| LogIndex(u64::from(node.0 * 7 % 5));
             let brute = (0..5).rev().map(LogIndex).find(|index| system.is_quorum(|node| holds(node) >= *index));
-            assert_eq!(Some(system.held_by_quorum(holds)), brute, "{joint:?}");
+            assert_eq!(Some(system.quorum_index(holds)), brute, "{joint:?}");
         }
     }
 }

@@ -22,7 +22,7 @@ use strum::IntoStaticStr;
 
 use crate::event::Event;
 use crate::protocol::{Outcome, Status};
-use crate::snapshot::{Base, SnapshotMeta};
+use crate::snapshot::{LogBase, SnapshotMeta};
 use crate::storage::Write;
 use crate::types::{
     ClientId, Digest, Incarnation, LogIndex, MonoTime, NodeId, RecordId, RequestNumber, Term, Time, WriteId,
@@ -34,7 +34,7 @@ mod command;
 pub use any::{AnyHard, AnyMessage, Detail, Recordable};
 pub use command::{Addressing, Command, CommandOf, Direction, Ids, Translate};
 
-pub use crate::protocol::{Progress, Role, Timer, TimerKind, Transfer};
+pub use crate::protocol::{Progress, Role, Timer, TimerKind, TransferProgress};
 
 /// One event in a trace.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,7 +70,7 @@ pub struct NodeState {
     /// The node's volatile log, after `base`.
     pub log: Vec<Arc<crate::entry::Entry>>,
     /// The last compacted entry.
-    pub base: Base,
+    pub base: LogBase,
     /// The metadata of the node's latest snapshot.
     pub snapshot: Option<SnapshotMeta>,
     /// Whether the node's store was never formatted or was lost.
@@ -81,7 +81,7 @@ pub struct NodeState {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Body {
     /// A run or a live stream begins.
-    Began(Began),
+    Began(StreamStart),
     /// A node started from its store.
     Started {
         /// The number of times that the node has started, including this start.
@@ -281,7 +281,7 @@ pub enum Body {
         /// That leader's term.
         term: Term,
         /// The outcome.
-        fate: Fate,
+        fate: EarlyAckOutcome,
     },
     /// The node is Byzantine from now on. Checkers ignore its state.
     Lies {
@@ -344,7 +344,7 @@ impl Body {
 /// The outcome of a request that was acknowledged before a quorum stored it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, IntoStaticStr)]
 #[strum(serialize_all = "kebab-case")]
-pub enum Fate {
+pub enum EarlyAckOutcome {
     /// The request is not yet committed and may still be lost.
     Open,
     /// The request is committed.
@@ -356,7 +356,7 @@ pub enum Fate {
 
 /// The first record of a stream.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Began {
+pub struct StreamStart {
     /// The protocol's name, such as `raft`.
     pub protocol: String,
     /// The display name of the scenario or cluster.

@@ -39,7 +39,7 @@ impl Rng {
     }
 
     /// Returns a uniformly distributed duration in the inclusive range `between`.
-    pub fn span(&mut self, between: (TimeDelta, TimeDelta)) -> TimeDelta {
+    pub fn duration(&mut self, between: (TimeDelta, TimeDelta)) -> TimeDelta {
         let (low, high) = between;
         TimeDelta(low.0 + self.below(high.0.saturating_sub(low.0).saturating_add(1)))
     }

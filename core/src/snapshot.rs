@@ -1,7 +1,7 @@
 //! Snapshots and their transfer in chunks.
 //!
 //! A snapshot is the state at one index, with sessions and membership (Raft paper §7; thesis §5.1): a node that has it
-//! needs no entry up to that index. [`Assembly`] reassembles the chunks within a memory limit. It tolerates loss,
+//! needs no entry up to that index. [`SnapshotAssembler`] reassembles the chunks within a memory limit. It tolerates loss,
 //! duplication and reordering. `raft/snapshot` decides when to make, send and install a snapshot.
 
 mod blob;
@@ -15,21 +15,21 @@ use crate::types::{Digest, LogIndex, Term, WallTime};
 
 /// The last compacted entry, after which the log starts. Index and term are 0 if nothing has been compacted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Base {
+pub struct LogBase {
     /// The entry's index.
     pub index: LogIndex,
     /// The entry's term.
     pub term: Term,
 }
 
-impl Base {
+impl LogBase {
     /// The base of a log that has never been compacted.
     pub const NONE: Self = Self { index: LogIndex::ZERO, term: Term(0) };
 }
 
 /// The state that an executor has serialized for a protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Taken {
+pub struct TakenSnapshot {
     /// The last entry applied to the state.
     pub index: LogIndex,
     /// Digest of that state.
@@ -60,8 +60,8 @@ pub struct SnapshotMeta {
 impl SnapshotMeta {
     /// The base of a log that starts from this snapshot.
     #[must_use]
-    pub fn base(&self) -> Base {
-        Base { index: self.index, term: self.term }
+    pub fn base(&self) -> LogBase {
+        LogBase { index: self.index, term: self.term }
     }
 }
 
@@ -79,18 +79,18 @@ pub struct Snapshot {
 #[error("cannot decode the snapshot: it was written by a different version of the state machine")]
 pub struct InvalidSnapshot;
 
-/// An [`Assembly`] reserves at most this multiple of the bytes received so far.
+/// An [`SnapshotAssembler`] reserves at most this multiple of the bytes received so far.
 const GROWTH: usize = 8;
 
 /// A snapshot that is being reassembled from chunks.
 #[derive(Clone, Debug)]
-pub struct Assembly {
+pub struct SnapshotAssembler {
     meta: SnapshotMeta,
     total: u64,
     data: Vec<u8>,
 }
 
-impl Assembly {
+impl SnapshotAssembler {
     /// Starts to assemble a snapshot of `total` bytes. Returns `None` if `total` exceeds `limit`. Memory is allocated
     /// as chunks arrive, so a peer cannot force a large allocation just by announcing a large size.
     #[must_use]
@@ -159,8 +159,8 @@ mod tests {
         SnapshotMeta { index, term: Term(1), log_time: WallTime(0), membership, digest, subscription: None }
     }
 
-    fn assembly(total: usize) -> Assembly {
-        Assembly::new(meta(9), total as u64, u32::MAX).expect("within the limit")
+    fn assembly(total: usize) -> SnapshotAssembler {
+        SnapshotAssembler::new(meta(9), total as u64, u32::MAX).expect("within the limit")
     }
 
     /// With random data and chunk sizes, and with loss, duplication and reordering, the assembly either yields the
@@ -215,8 +215,8 @@ mod tests {
 
     #[test]
     fn oversized_snapshot_is_rejected_up_front() {
-        assert!(Assembly::new(meta(1), 101, 100).is_none());
-        assert!(Assembly::new(meta(1), 100, 100).is_some());
+        assert!(SnapshotAssembler::new(meta(1), 101, 100).is_none());
+        assert!(SnapshotAssembler::new(meta(1), 100, 100).is_some());
     }
 
     #[test]

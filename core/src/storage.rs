@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::entry::{Entries, Entry};
 use crate::membership::Membership;
-use crate::snapshot::{Base, Blob, Snapshot};
+use crate::snapshot::{LogBase, Blob, Snapshot};
 use crate::types::{Incarnation, LogIndex, NodeId, WriteId};
 
 /// A protocol's durable state apart from its log.
@@ -19,7 +19,7 @@ use crate::types::{Incarnation, LogIndex, NodeId, WriteId};
 /// A write may carry only the changed part. The store holds the complete state.
 pub trait Hard: Clone + Default {
     /// Merges a later write. By default it replaces the state.
-    fn absorb(&mut self, later: Self) {
+    fn merge(&mut self, later: Self) {
         *self = later;
     }
 }
@@ -39,7 +39,7 @@ pub struct Write<H> {
     /// A snapshot that replaces the previous one.
     pub snapshot: Option<Arc<Snapshot>>,
     /// Remove all entries up to this one, or the whole log if it lacks this entry.
-    pub compact: Option<Base>,
+    pub compact: Option<LogBase>,
 }
 
 impl<H: Clone> Write<H> {
@@ -63,7 +63,7 @@ impl<H: Clone> Write<H> {
 
 /// The store's identity, which bootstrap writes and syncs before the first step.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Format {
+pub struct StoreIdentity {
     /// The cluster id, which prevents using a store in another cluster.
     pub cluster: u64,
     /// The node that owns the store.
@@ -77,7 +77,7 @@ pub struct Format {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct DiskImage<H> {
     /// The store's identity, or `None` if it was never formatted or was lost. A node with such a store does not vote.
-    pub format: Option<Arc<Format>>,
+    pub format: Option<Arc<StoreIdentity>>,
     /// The number of starts. It is incremented and synced before each start.
     pub incarnation: Incarnation,
     /// The state that the protocol must not forget, such as term and vote.
@@ -85,7 +85,7 @@ pub struct DiskImage<H> {
     /// The synced log, after `base`.
     pub log: Vec<Arc<Entry>>,
     /// The last compacted entry.
-    pub base: Base,
+    pub base: LogBase,
     /// The newest synced snapshot.
     pub snapshot: Option<Arc<Snapshot>>,
 }
@@ -94,7 +94,7 @@ impl<H: Hard> DiskImage<H> {
     /// Creates a freshly formatted store for `node`, with the cluster's initial `members`.
     #[must_use]
     pub fn formatted(cluster: u64, node: NodeId, members: Membership) -> Self {
-        Self { format: Some(Arc::new(Format { cluster, node, members })), ..Self::empty() }
+        Self { format: Some(Arc::new(StoreIdentity { cluster, node, members })), ..Self::empty() }
     }
 
     /// A store that was never formatted, or was lost.
@@ -105,7 +105,7 @@ impl<H: Hard> DiskImage<H> {
             incarnation: Incarnation(0),
             hard: H::default(),
             log: Vec::new(),
-            base: Base::NONE,
+            base: LogBase::NONE,
             snapshot: None,
         }
     }
@@ -117,10 +117,10 @@ impl<H> DiskImage<H> {
     ///
     /// # Errors
     /// Returns the actual and the expected owner if they differ.
-    pub fn belongs_to(&self, cluster: u64, node: NodeId) -> Result<(), Foreign> {
+    pub fn belongs_to(&self, cluster: u64, node: NodeId) -> Result<(), ForeignStore> {
         match &self.format {
             Some(found) if (found.cluster, found.node) != (cluster, node) => {
-                Err(Foreign { found: (found.cluster, found.node), expected: (cluster, node) })
+                Err(ForeignStore { found: (found.cluster, found.node), expected: (cluster, node) })
             }
             Some(_) | None => Ok(()),
         }
@@ -128,7 +128,7 @@ impl<H> DiskImage<H> {
 
     /// The cluster's initial members, or `None` if the store was never formatted or was lost.
     #[must_use]
-    pub fn first_members(&self) -> Option<&Membership> {
+    pub fn initial_members(&self) -> Option<&Membership> {
         self.format.as_ref().map(|format| &format.members)
     }
 }
@@ -142,7 +142,7 @@ impl<H> DiskImage<H> {
     expected.1,
     expected.0
 )]
-pub struct Foreign {
+pub struct ForeignStore {
     /// The cluster and node that the store belongs to.
     pub found: (u64, NodeId),
     /// The expected cluster and node.
@@ -154,10 +154,10 @@ impl<H: Hard> DiskImage<H> {
     ///
     /// # Errors
     /// Rejects a write that would leave a gap in the log. The image is then unchanged.
-    pub fn apply(&mut self, write: &Write<H>) -> Result<(), Gap> {
+    pub fn apply(&mut self, write: &Write<H>) -> Result<(), LogGap> {
         change_log(&mut self.base, &mut self.log, write)?;
         if let Some(hard) = &write.hard {
-            self.hard.absorb(hard.clone());
+            self.hard.merge(hard.clone());
         }
         if write.snapshot.is_some() {
             self.snapshot.clone_from(&write.snapshot);
@@ -184,17 +184,17 @@ impl<H: Hard> DiskImage<H> {
 ///
 /// # Errors
 /// Rejects a write that would leave a gap. The log is then unchanged.
-pub fn change_log<H>(base: &mut Base, log: &mut Vec<Arc<Entry>>, write: &Write<H>) -> Result<(), Gap> {
+pub fn change_log<H>(base: &mut LogBase, log: &mut Vec<Arc<Entry>>, write: &Write<H>) -> Result<(), LogGap> {
     cut_log(base, log, write)?;
     log.extend(write.append.shared());
     Ok(())
 }
 
 /// Checks that the write's entries continue the log, and then applies its compaction and truncation.
-fn cut_log<H>(base: &mut Base, log: &mut Vec<Arc<Entry>>, write: &Write<H>) -> Result<(), Gap> {
+fn cut_log<H>(base: &mut LogBase, log: &mut Vec<Arc<Entry>>, write: &Write<H>) -> Result<(), LogGap> {
     let last = LogIndex(base.index.0 + log.len() as u64);
     if let Some(compact) = write.compact.filter(|compact| compact.index >= LogIndex::MAX) {
-        return Err(Gap { expected: LogIndex::MAX, found: compact.index });
+        return Err(LogGap { expected: LogIndex::MAX, found: compact.index });
     }
     let (new_base, dropped) = match write.compact {
         Some(compact) => (compact, covered(*base, log, compact)),
@@ -204,7 +204,7 @@ fn cut_log<H>(base: &mut Base, log: &mut Vec<Arc<Entry>>, write: &Write<H>) -> R
     let kept = write.truncate.map_or(last, |from| from.previous().min(last).max(new_base.index));
     let follows = write.append.iter().zip(kept.0 + 1..).find(|(entry, expected)| entry.index.0 != *expected);
     if let Some((entry, expected)) = follows {
-        return Err(Gap { expected: LogIndex(expected), found: entry.index });
+        return Err(LogGap { expected: LogIndex(expected), found: entry.index });
     }
     *base = new_base;
     log.drain(..dropped);
@@ -214,7 +214,7 @@ fn cut_log<H>(base: &mut Base, log: &mut Vec<Arc<Entry>>, write: &Write<H>) -> R
 
 /// Returns the number of entries that a compaction removes: those up to `compact`, or all of them if the log does not
 /// contain that entry (Raft paper §7).
-fn covered(base: Base, log: &[Arc<Entry>], compact: Base) -> usize {
+fn covered(base: LogBase, log: &[Arc<Entry>], compact: LogBase) -> usize {
     if compact == base {
         return 0;
     }
@@ -228,7 +228,7 @@ fn covered(base: Base, log: &[Arc<Entry>], compact: Base) -> usize {
 /// The error for a write that would leave a gap in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the write starts at index {found}, but the next log index is {expected}")]
-pub struct Gap {
+pub struct LogGap {
     /// The next index of the log.
     pub expected: LogIndex,
     /// The index that the write has instead.
@@ -243,9 +243,9 @@ mod tests {
     impl Hard for u64 {}
 
     fn write(change: impl FnOnce(&mut Write<u64>)) -> Write<u64> {
-        let ticket = WriteId { incarnation: Incarnation(1), sequence: 1 };
+        let write_id = WriteId { incarnation: Incarnation(1), sequence: 1 };
         let append = Entries::new();
-        let mut write = Write { ticket, hard: None, truncate: None, append, snapshot: None, compact: None };
+        let mut write = Write { ticket: write_id, hard: None, truncate: None, append, snapshot: None, compact: None };
         change(&mut write);
         write
     }
@@ -258,8 +258,8 @@ mod tests {
         image
     }
 
-    fn base(index: u64, term: u64) -> Base {
-        Base { index: LogIndex(index), term: Term(term) }
+    fn base(index: u64, term: u64) -> LogBase {
+        LogBase { index: LogIndex(index), term: Term(term) }
     }
 
     fn held(image: &DiskImage<u64>) -> Vec<u64> {
@@ -300,8 +300,8 @@ mod tests {
         let next =
             |index| [Arc::new(crate::protocols::raft::testing::entry(index, 3))].into_iter().collect::<Entries>();
         let gap = write(|write| (write.compact, write.append) = (Some(base(5, 2)), next(7)));
-        assert_eq!(image.apply(&gap), Err(Gap { expected: LogIndex(6), found: LogIndex(7) }));
-        assert_eq!((image.base, held(&image)), (Base::NONE, vec![1, 2]));
+        assert_eq!(image.apply(&gap), Err(LogGap { expected: LogIndex(6), found: LogIndex(7) }));
+        assert_eq!((image.base, held(&image)), (LogBase::NONE, vec![1, 2]));
         let follows = write(|write| (write.compact, write.append) = (Some(base(5, 2)), next(6)));
         assert_eq!(image.apply(&follows), Ok(()));
         assert_eq!(image.entries(LogIndex(6), LogIndex(6)).len(), 1);

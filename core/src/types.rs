@@ -3,14 +3,14 @@
 //! These are newtypes rather than aliases, so passing a term as an index does not compile. Nothing that is hashed,
 //! serialized or randomly generated contains a `usize`. Read `protocol` next.
 
-mod span;
+mod duration;
 
 use core::fmt;
 use core::ops::{Add, Sub};
 
 use serde::{Deserialize, Serialize};
 
-pub use span::{NotASpan, scaled_decimal};
+pub use duration::{ParseDurationError, scaled_decimal};
 
 /// Defines a newtype over an unsigned integer with the traits all of them share.
 macro_rules! number {
@@ -259,13 +259,13 @@ impl fmt::Display for Digest {
 }
 
 impl core::str::FromStr for NodeId {
-    type Err = NotANode;
+    type Err = ParseNodeIdError;
 
     /// Parses `n1`, `n2`, …
-    fn from_str(text: &str) -> Result<Self, NotANode> {
+    fn from_str(text: &str) -> Result<Self, ParseNodeIdError> {
         match text.strip_prefix('n').map(str::parse) {
             Some(Ok(number)) if number > 0 => Ok(Self(number)),
-            _ => Err(NotANode(text.into())),
+            _ => Err(ParseNodeIdError(text.into())),
         }
     }
 }
@@ -273,7 +273,7 @@ impl core::str::FromStr for NodeId {
 /// The error for a string that is not a node id.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("\"{0}\" is not a node ID: expected n1, n2, …")]
-pub struct NotANode(pub String);
+pub struct ParseNodeIdError(pub String);
 
 #[cfg(test)]
 mod tests {

@@ -67,13 +67,13 @@ pub enum Frame {
     /// The relay admits the connection with this role.
     Welcome(Role),
     /// The description of the room's cluster. The host sends it to the relay, which forwards it to all connections.
-    Cluster(Cluster),
+    Cluster(ClusterInfo),
     /// A message between nodes.
     Peer(Envelope),
     /// A client's request to a node.
     Request(Request),
     /// A node's response to a client.
-    Answer(Answer),
+    Answer(ClientResponse),
     /// The relay could not deliver a message, or dropped it on a cut link. The sender records the loss.
     Returned {
         /// The id of the record that sent the message.
@@ -115,7 +115,7 @@ pub enum Frame {
     /// A fatal error. The relay closes the connection after sending it.
     Problem(Problem),
     /// A client's read request that bypasses the log.
-    Read(Question),
+    Read(ClientRead),
 }
 
 /// A connection's role, which determines its permissions.
@@ -146,7 +146,7 @@ pub struct Hello {
 
 /// The description of a room's cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Cluster {
+pub struct ClusterInfo {
     /// The cluster id, which keeps nodes of other clusters out of the room.
     pub id: u64,
     /// The display name.
@@ -162,14 +162,14 @@ pub struct Cluster {
     /// The start of global time, in microseconds since the Unix epoch.
     pub epoch_unix_us: u64,
     /// The supported kinds of commands, sorted.
-    pub abilities: Vec<Ability>,
+    pub abilities: Vec<Capability>,
     /// The kind of storage that the nodes use.
     pub store: StoreKind,
 }
 
 /// A group of commands that a cluster may support.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Ability {
+pub enum Capability {
     /// Propose operations.
     Propose,
     /// Crash and restart.
@@ -228,7 +228,7 @@ pub struct Request {
 
 /// A client's read request that bypasses the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Question {
+pub struct ClientRead {
     /// The receiving node.
     pub to: NodeId,
     /// The id of the record that sent the request, which also identifies the request.
@@ -239,7 +239,7 @@ pub struct Question {
 
 /// A node's response to a client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Answer {
+pub struct ClientResponse {
     /// The responding node.
     pub from: NodeId,
     /// The receiving client.
@@ -269,7 +269,7 @@ pub struct Records {
 #[error("{text}")]
 pub struct Problem {
     /// The machine-readable error code.
-    pub code: Code,
+    pub code: ErrorCode,
     /// A one-sentence message that tells the user what to do.
     pub text: String,
 }
@@ -277,7 +277,7 @@ pub struct Problem {
 /// The reason why a frame or a command was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, IntoStaticStr)]
 #[strum(serialize_all = "kebab-case")]
-pub enum Code {
+pub enum ErrorCode {
     /// The bytes are not a frame.
     Malformed,
     /// The frame uses another version of the wire format.
@@ -314,7 +314,7 @@ pub enum Code {
     ShuttingDown,
 }
 
-impl Code {
+impl ErrorCode {
     /// The name that JavaScript and logs see.
     #[must_use]
     pub fn name(self) -> &'static str {
@@ -365,14 +365,14 @@ pub enum WireError {
 impl WireError {
     /// The error code to report to the sender.
     #[must_use]
-    pub fn code(self) -> Code {
+    pub fn code(self) -> ErrorCode {
         match self {
-            Self::Version { .. } => Code::WrongVersion,
-            Self::TooLarge { .. } | Self::PartTooLarge { .. } => Code::TooLarge,
-            Self::Empty | Self::Malformed | Self::Trailing => Code::Malformed,
+            Self::Version { .. } => ErrorCode::WrongVersion,
+            Self::TooLarge { .. } | Self::PartTooLarge { .. } => ErrorCode::TooLarge,
+            Self::Empty | Self::Malformed | Self::Trailing => ErrorCode::Malformed,
         }
     }
 }
 
 mod codec;
-pub use codec::{Batch, decode_message, encode_message};
+pub use codec::{RecordBatch, decode_message, encode_message};

@@ -21,7 +21,7 @@ const images = new Map();
 const shell = await import(`data:text/javascript,${encodeURIComponent(read("web/static/shell/parts.js"))}`);
 
 /** Maps an application's source file to its URL, so that a link to the source opens the application. */
-const APPLICATIONS = { "web/index.html": "", "web/static/story.html": "story.html", "web/static/map.html": "map.html" };
+const APPLICATIONS = { "web/index.html": "", "web/static/analysis.html": "analysis.html", "web/static/map.html": "map.html" };
 
 /** Converts a link between repository files into a relative link within the site. "/" is the site's root. */
 function resolve(href, { source, base }) {

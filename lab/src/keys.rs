@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use litemap::LiteMap;
 use quorumscope_core::crypto::{
-    Ed25519Ring, Ed25519Signer, Forged, Hasher256, Identity, Signature, SignatureCheck, Signer, Statement, Verifier,
+    Ed25519Ring, Ed25519Signer, InvalidSignature, Hasher256, Identity, Signature, SignatureCheck, Signer, Statement, Verifier,
 };
 use quorumscope_core::types::{ClientId, NodeId};
 use serde::{Deserialize, Serialize};
@@ -86,7 +86,7 @@ impl Keys {
             }
             Scheme::Cheap => {
                 let secrets = identities.map(|identity| (identity, self.cheap(identity)));
-                Arc::new(CheapRing { secrets: quorumscope_core::few::map(secrets) })
+                Arc::new(CheapVerifier { secrets: quorumscope_core::small_sort::map(secrets) })
             }
         }
     }
@@ -155,18 +155,18 @@ impl Signer for CheapSigner {
 
 /// Verifies SipHash tags. Only [`Keys`] can construct one.
 #[derive(Debug)]
-pub struct CheapRing {
+pub struct CheapVerifier {
     secrets: LiteMap<Identity, Secret>,
 }
 
-impl Verifier for CheapRing {
-    fn verify(&self, claims: &[SignatureCheck]) -> Result<(), Forged> {
+impl Verifier for CheapVerifier {
+    fn verify(&self, claims: &[SignatureCheck]) -> Result<(), InvalidSignature> {
         let holds = |claim: &&SignatureCheck| {
             let secret = self.secrets.get(&claim.by);
             secret.is_some_and(|secret| secret.sign(claim.by, &claim.statement) == claim.signature)
         };
         match claims.iter().find(|claim| !holds(claim)) {
-            Some(claim) => Err(Forged { by: claim.by }),
+            Some(claim) => Err(InvalidSignature { by: claim.by }),
             None => Ok(()),
         }
     }
@@ -202,7 +202,7 @@ mod tests {
             assert_eq!(claims[0], claims[2]);
             assert_eq!(verifier(Keys::new(7, scheme)).verify(&claims), Ok(()));
             let other = verifier(Keys::new(8, scheme));
-            assert_eq!(other.verify(&claims), Err(Forged { by: NODE }));
+            assert_eq!(other.verify(&claims), Err(InvalidSignature { by: NODE }));
         }
     }
 
@@ -214,14 +214,14 @@ mod tests {
             let honest = claim(keys, NODE, 5);
             for by in [CLIENT, Identity::Node(NodeId(2)), Identity::Node(NodeId(3)), Identity::Client(ClientId(2))] {
                 let stolen = SignatureCheck { by, ..honest.clone() };
-                assert_eq!(verifier.verify(&[honest.clone(), stolen]), Err(Forged { by }), "{scheme:?}");
+                assert_eq!(verifier.verify(&[honest.clone(), stolen]), Err(InvalidSignature { by }), "{scheme:?}");
             }
             let moved = SignatureCheck { statement: said(6), ..honest.clone() };
-            assert_eq!(verifier.verify(&[honest.clone(), moved]), Err(Forged { by: NODE }), "{scheme:?}");
+            assert_eq!(verifier.verify(&[honest.clone(), moved]), Err(InvalidSignature { by: NODE }), "{scheme:?}");
             for bit in 0..512 {
                 let mut flipped = honest.clone();
                 flipped.signature.0[bit / 8] ^= 1 << (bit % 8);
-                assert_eq!(verifier.verify(&[flipped]), Err(Forged { by: NODE }), "{scheme:?}, bit {bit}");
+                assert_eq!(verifier.verify(&[flipped]), Err(InvalidSignature { by: NODE }), "{scheme:?}, bit {bit}");
             }
         }
     }
@@ -229,8 +229,8 @@ mod tests {
     #[test]
     fn verifier_rejects_signatures_of_other_scheme() {
         let [real, cheap] = SCHEMES.map(|scheme| Keys::new(7, scheme));
-        assert_eq!(verifier(real).verify(&[claim(cheap, NODE, 5)]), Err(Forged { by: NODE }));
-        assert_eq!(verifier(cheap).verify(&[claim(real, NODE, 5)]), Err(Forged { by: NODE }));
+        assert_eq!(verifier(real).verify(&[claim(cheap, NODE, 5)]), Err(InvalidSignature { by: NODE }));
+        assert_eq!(verifier(cheap).verify(&[claim(real, NODE, 5)]), Err(InvalidSignature { by: NODE }));
     }
 
     #[test]

@@ -30,9 +30,9 @@
 
 pub mod adversary;
 pub mod check;
-pub mod exhaust;
+pub mod model_check;
 pub mod explore;
-pub mod guest;
+pub mod maelstrom;
 pub mod keys;
 pub mod protocols;
 pub mod scenario;

@@ -178,7 +178,7 @@ pub(crate) fn members(members: &Membership) -> String {
 }
 
 /// Formats a membership change request: `n1 is asked to change the members: add n4, remove n2`.
-pub(crate) fn change_of_members(node: NodeId, change: &MembershipChange) -> String {
+pub(crate) fn membership_change(node: NodeId, change: &MembershipChange) -> String {
     let MembershipChange { add, promote, remove, observe, edge, demote } = change;
     let part = |verb: &str, nodes: &[NodeId]| (!nodes.is_empty()).then(|| format!("{verb} {}", list(nodes)));
     let observe = part("add observers", observe);
@@ -193,41 +193,41 @@ pub(crate) fn change_of_members(node: NodeId, change: &MembershipChange) -> Stri
 ///
 /// The text is part of those file formats and is never translated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Recorded<'a> {
+pub(crate) enum OperationResult<'a> {
     /// The operation returns no value.
     Done,
     /// The key had no value.
     Nothing,
     /// The state machine rejected the operation for the given reason.
-    Refused(&'a str),
+    Rejected(&'a str),
     /// The operation returned this value.
     Value(&'a str),
 }
 
-impl<'a> Recorded<'a> {
+impl<'a> OperationResult<'a> {
     pub(crate) fn parse(result: &'a str) -> Self {
         match result {
             "" | "done" => Self::Done,
             "nothing" => Self::Nothing,
-            _ => result.strip_prefix("refused: ").map_or(Self::Value(result), Self::Refused),
+            _ => result.strip_prefix("refused: ").map_or(Self::Value(result), Self::Rejected),
         }
     }
 }
 
-impl fmt::Display for Recorded<'_> {
+impl fmt::Display for OperationResult<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Done => f.write_str("done"),
             Self::Nothing => f.write_str("nothing"),
-            Self::Refused(reason) => write!(f, "refused: {reason}"),
+            Self::Rejected(reason) => write!(f, "refused: {reason}"),
             Self::Value(value) => f.write_str(value),
         }
     }
 }
 
 /// Formats a recorded result for display: `nothing` becomes `no value`.
-pub(crate) fn answered(result: &str) -> &str {
-    if Recorded::parse(result) == Recorded::Nothing { "no value" } else { result }
+pub(crate) fn display_result(result: &str) -> &str {
+    if OperationResult::parse(result) == OperationResult::Nothing { "no value" } else { result }
 }
 
 #[cfg(test)]
@@ -236,8 +236,8 @@ mod tests {
 
     #[test]
     fn recorded_result_round_trips() {
-        for result in [Recorded::Done, Recorded::Nothing, Recorded::Refused("too old"), Recorded::Value("1")] {
-            assert_eq!(Recorded::parse(&result.to_string()), result);
+        for result in [OperationResult::Done, OperationResult::Nothing, OperationResult::Rejected("too old"), OperationResult::Value("1")] {
+            assert_eq!(OperationResult::parse(&result.to_string()), result);
         }
     }
 

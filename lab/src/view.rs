@@ -9,10 +9,10 @@ use std::sync::Arc;
 
 use quorumscope_core::entry::Entry;
 use quorumscope_core::protocol::Outcome;
-use quorumscope_core::record::{AnyHard, AnyMessage, Endpoint, Fate, NodeStatus, Verdict};
+use quorumscope_core::record::{AnyHard, AnyMessage, Endpoint, EarlyAckOutcome, NodeStatus, Verdict};
 use quorumscope_core::replica::epoch::EpochProof;
 use quorumscope_core::replica::evidence::Conviction;
-use quorumscope_core::snapshot::{Base, SnapshotMeta};
+use quorumscope_core::snapshot::{LogBase, SnapshotMeta};
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::{
     ClientId, Incarnation, LogIndex, MonoTime, NodeId, RecordId, RequestNumber, Term, Time, WriteId,
@@ -88,7 +88,7 @@ pub struct NodeView {
     /// The node's lifecycle state.
     pub liveness: Liveness,
     /// Whether the node is Byzantine. If so, its reported state cannot be trusted.
-    pub lies: bool,
+    pub is_byzantine: bool,
     /// The number of times the node has started.
     pub incarnation: Incarnation,
     /// Whether the disk is blank: never formatted, or the replacement for a lost one.
@@ -98,13 +98,13 @@ pub struct NodeView {
     /// Role, term, commit index, timer, votes and replication progress. Empty while the node is down.
     pub status: NodeStatus,
     /// The last compacted entry. `log` starts right after it.
-    pub base: Base,
+    pub base: LogBase,
     /// The in-memory log, or the durable log while the node is down.
     pub log: Vec<Arc<Entry>>,
     /// The metadata of the newest snapshot, which may not be durable yet.
     pub snapshot: Option<SnapshotMeta>,
     /// The last compacted entry of the log on disk.
-    pub stored_base: Base,
+    pub stored_base: LogBase,
     /// The log on disk. It differs from `log` while a truncation or a snapshot is being written.
     pub stored: Vec<Arc<Entry>>,
     /// The metadata of the snapshot on disk.
@@ -212,7 +212,7 @@ pub enum Content {
         operation: String,
     },
     /// A response to a client.
-    Answer {
+    Response {
         /// The number of the request that this responds to.
         number: RequestNumber,
         /// The outcome of the request.
@@ -235,22 +235,22 @@ pub struct OperationView {
     /// The operation as text.
     pub operation: String,
     /// The time of the first attempt.
-    pub asked: Time,
+    pub invoked_at: Time,
     /// The number of attempts so far.
     pub attempts: u32,
     /// The target node of the latest attempt.
     pub to: NodeId,
     /// The newest signed reply of each replica.
-    pub heard: Vec<Heard>,
+    pub replies: Vec<ReplyView>,
     /// The completion time, verdict and result text; `None` while the operation is pending.
-    pub told: Option<(Time, Verdict, String)>,
+    pub completion: Option<(Time, Verdict, String)>,
     /// Whether the operation committed or was lost, if it was acknowledged before a quorum had it.
-    pub early: Option<Fate>,
+    pub early: Option<EarlyAckOutcome>,
 }
 
 /// One replica's reply to a client. It proves nothing until enough replies match.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Heard {
+pub struct ReplyView {
     /// The replica that sent the reply.
     pub by: NodeId,
     /// The result as text.

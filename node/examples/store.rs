@@ -2,7 +2,7 @@
 //!
 //! `cargo run --release -p quorumscope-node --example store -- [FOLDER] [MEGABYTES]`
 //!
-//! Runs in a temporary directory inside `FOLDER` (default `.`). The long log has `MEGABYTES` of frames (default 1000).
+//! Runs in a temporary directory inside `DIR` (default `.`). The long log has `MEGABYTES` of frames (default 1000).
 
 use std::error::Error;
 use std::fs::File;
@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use quorumscope_core::entry::{Class, Entry, EntryKind, Tags};
+use quorumscope_core::entry::{DurabilityClass, Entry, EntryKind, Tags};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
@@ -33,13 +33,13 @@ const COMPACT_BYTES: u64 = 128 << 20;
 
 fn main() -> Result<()> {
     let mut arguments = std::env::args().skip(1);
-    let folder = tempfile::tempdir_in(arguments.next().unwrap_or_else(|| ".".into()))?;
+    let dir = tempfile::tempdir_in(arguments.next().unwrap_or_else(|| ".".into()))?;
     let megabytes: u64 = arguments.next().map_or(Ok(1000), |text| text.parse())?;
 
     println!("records of 256 bytes | store, commits/s | append + fdatasync, commits/s | ratio (medians)");
-    let mut log = Log::create(&folder.path().join("commits"))?;
+    let mut log = Log::create(&dir.path().join("commits"))?;
     for records in [1, 16, 256] {
-        let (mut bare, bytes) = (File::create(folder.path().join("bare"))?, RECORD.repeat(records));
+        let (mut bare, bytes) = (File::create(dir.path().join("bare"))?, RECORD.repeat(records));
         let mut rounds = Vec::new();
         for _ in 0..ROUNDS {
             let store = rate(|| log.commit(records, COMPACT_BYTES))?;
@@ -53,7 +53,7 @@ fn main() -> Result<()> {
         println!("{records:20} | {store:16.0} | {bare:29.0} | {ratio:.2}");
     }
 
-    log = Log::create(&folder.path().join("long"))?;
+    log = Log::create(&dir.path().join("long"))?;
     while log.store.disk().usage().log_bytes < megabytes * 1_000_000 {
         log.commit(256, u64::MAX)?;
     }
@@ -82,9 +82,9 @@ struct Log {
 }
 
 impl Log {
-    fn create(folder: &Path) -> Result<Self> {
+    fn create(dir: &Path) -> Result<Self> {
         let identity = Identity { cluster: 1, node: NodeId(1), key: [0; 32], protocol: "raft".into() };
-        let settings = DiskSettings::new(folder, identity);
+        let settings = DiskSettings::new(dir, identity);
         DiskStore::<HardState>::init(&settings, &DiskImage::formatted(1, NodeId(1), Membership::of(vec![NodeId(1)])))?;
         let mut store = DiskStore::new(settings.clone());
         store.open()?;
@@ -100,13 +100,13 @@ impl Log {
         });
         let entry = |_| {
             self.last = self.last.next();
-            let (index, kind, class, tags) = (self.last, EntryKind::Command, Class::Critical, Tags::new());
+            let (index, kind, class, tags) = (self.last, EntryKind::Command, DurabilityClass::Critical, Tags::new());
             let (client, number, payload) = (ClientId(1), RequestNumber(index.0), Bytes::from_static(&RECORD));
             Arc::new(Entry { index, term, kind, log_time, client, number, class, tags, payload })
         };
         let append = (0..records).map(entry).collect();
         let compact = snapshot.as_ref().map(|snapshot| snapshot.meta.base());
-        let ticket = WriteId { incarnation: Incarnation(1), sequence: self.last.0 };
-        Ok(self.store.write(&[Write { ticket, hard: None, truncate: None, append, snapshot, compact }])?)
+        let write_id = WriteId { incarnation: Incarnation(1), sequence: self.last.0 };
+        Ok(self.store.write(&[Write { ticket: write_id, hard: None, truncate: None, append, snapshot, compact }])?)
     }
 }

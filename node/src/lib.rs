@@ -25,6 +25,33 @@
 //! clock, for log time. The global time in its records is a local estimate: the wall-clock time at startup, relative to
 //! the cluster's epoch, plus the monotonic time elapsed since. Nodes in one process share one estimate. Estimates on
 //! different machines differ as much as their wall clocks do.
+//!
+//! # Examples
+//!
+//! Start a single-node cluster with an in-memory store, write a key and read it back.
+//!
+//! ```no_run
+//! use quorumscope_core::protocols::raft::{AllOn, Config};
+//! use quorumscope_core::{machine::kv::Operation, protocol::ReadConsistency, types::NodeId};
+//! use quorumscope_node::{Clock, MemoryStore, Node, NodeSettings, ProposeError, random_seed};
+//!
+//! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+//! let id = NodeId(1);
+//! let config = Config::new(vec![id], AllOn);
+//! let clock = Clock::since_epoch(0);
+//! let settings = NodeSettings { node: id, cluster: 9, config, relay: None, seed: random_seed()?, clock };
+//! let node = Node::start(settings, MemoryStore::formatted(9, id, &[id]))?;
+//!
+//! // The node rejects writes until it has elected itself.
+//! let set = || Operation::Set { key: "x".into(), value: "1".into() };
+//! while let Err(ProposeError::NotLeader { .. }) = node.execute(set(), None).await {
+//!     tokio::time::sleep(std::time::Duration::from_millis(10)).await;
+//! }
+//! assert_eq!(node.read("x".into(), ReadConsistency::Index).await?.value.as_deref(), Some("1"));
+//! node.stop().await;
+//! # Ok(())
+//! # }
+//! ```
 
 pub mod groups;
 mod net;
@@ -35,27 +62,27 @@ mod setup;
 mod storage;
 
 pub use groups::federation;
-pub use net::link::Address;
+pub use net::link::RelayAddress;
 pub use net::peers;
-pub use node::handle::{Commit, Commits, Compacted, Executed, Handle, InSession, Session};
+pub use node::handle::{Commit, Commits, Compacted, ExecuteResponse, Handle, SessionRequest, Session};
 pub use node::hooks::{Hooks, NoHooks};
-pub use node::keys::{Found, Listed, Updated};
-pub use node::observed::{Counters, LATENCY_BOUNDS_US, Observed, TraceSpan};
+pub use node::keys::{GetResponse, ListResponse, UpdateResponse};
+pub use node::observed::{Counters, LATENCY_BOUNDS_US, Observation, TraceSpan};
 pub use node::propose::{ProposeError, ProposeResponse};
 pub use node::replica::change::VoterChange;
 pub use node::settings::ROOM;
 pub use node::{DaemonError, Node, NodeSettings, StartError};
 pub use os::clock::{Clock, unix_now_us};
-pub use os::entropy::{NoEntropy, random_seed, random_token};
-pub use quorumscope_core::executor::Report;
-pub use server::daemon::{Daemon, Retired};
+pub use os::entropy::{EntropyError, random_seed, random_token};
+pub use quorumscope_core::executor::NodeReport;
+pub use server::daemon::{Daemon, RetiredState};
 pub use server::group_daemon::GroupDaemon;
 pub use server::host::{Host, HostError, HostSettings, Presenter, TabSettings, Tabs, qr_code};
 pub use server::{api, telemetry};
-pub use setup::sort::ClusterKind;
+pub use setup::kind::ClusterKind;
 pub use setup::{advice, backup, config, keys, tls, token};
 pub use storage::disk::{
-    Damage, Disk, DiskFaults, DiskSettings, DiskStore, Identity, NEWEST_FORMAT, OLDEST_FORMAT, Opened, Refusal,
-    SharedLog, StorableState, Usage, repair,
+    Damage, Disk, DiskFaults, DiskSettings, DiskStore, Identity, NEWEST_FORMAT, OLDEST_FORMAT, OpenedStore, RepairRejection,
+    SharedLog, StorableState, DiskUsage, repair,
 };
 pub use storage::store::{MemoryStore, Store, StoreError};

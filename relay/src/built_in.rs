@@ -55,8 +55,8 @@ impl fs::Backend for BuiltIn {
 
     /// A directory is considered to exist if it contains `index.html`.
     fn metadata(&self, path: PathBuf) -> Self::MetadataFuture {
-        let folder = |_| Ok(Metadata { is_dir: true, ..self.file(&path.join("index.html"))?.metadata });
-        ready(self.file(&path).map(|file| file.metadata).or_else(folder))
+        let dir = |_| Ok(Metadata { is_dir: true, ..self.file(&path.join("index.html"))?.metadata });
+        ready(self.file(&path).map(|file| file.metadata).or_else(dir))
     }
 }
 

@@ -13,12 +13,12 @@ use axum::extract::ws::{CloseFrame, Message, WebSocket, close_code};
 use bytes::Bytes;
 use futures_util::stream::{SplitSink, SplitStream};
 use futures_util::{SinkExt as _, StreamExt as _};
-use quorumscope_core::wire::{BATCHES_PER_SECOND, Code, Frame, Hello, Problem, Role};
+use quorumscope_core::wire::{BATCHES_PER_SECOND, ErrorCode, Frame, Hello, Problem, Role};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use crate::limits::{
-    HELLO_WITHIN, MAX_HELLO_BYTES, PING_EVERY, QUEUE_FRAMES, Rate, SILENT_FOR, WRITE_WITHIN, frame_rate, largest_frame,
+    HELLO_TIMEOUT, MAX_HELLO_BYTES, PING_INTERVAL, QUEUE_FRAMES, RateLimiter, IDLE_TIMEOUT, WRITE_TIMEOUT, frame_rate, max_frame_bytes,
 };
 use crate::room::{Peer, Room, Rooms};
 use crate::stream::Cursor;
@@ -27,7 +27,7 @@ type Sink = SplitSink<WebSocket, Message>;
 type Source = SplitStream<WebSocket>;
 
 /// Why a connection ended: an error to send to the peer, or `None` if the peer disconnected.
-type Ending = Option<Problem>;
+type CloseReason = Option<Problem>;
 
 static CONNECTIONS: AtomicU64 = AtomicU64::new(1);
 
@@ -35,20 +35,20 @@ static CONNECTIONS: AtomicU64 = AtomicU64::new(1);
 /// accepts large frames.
 pub(crate) async fn serve(socket: WebSocket, rooms: Rooms, may_be_node: bool, mut stop: watch::Receiver<bool>) {
     let (mut sink, mut source) = socket.split();
-    let ending = tokio::select! {
-        ending = converse(&mut sink, &mut source, &rooms, may_be_node) => ending,
-        _ = stop.wait_for(|stop| *stop) => Some(Code::ShuttingDown.with("the relay is stopping")),
+    let close_reason = tokio::select! {
+        close_reason = run_session(&mut sink, &mut source, &rooms, may_be_node) => close_reason,
+        _ = stop.wait_for(|stop| *stop) => Some(ErrorCode::ShuttingDown.with("the relay is stopping")),
     };
     // Do not wait long for the peer to read the last frame.
-    let _ = timeout(Duration::from_secs(1), say_goodbye(&mut sink, ending)).await;
+    let _ = timeout(Duration::from_secs(1), send_close(&mut sink, close_reason)).await;
 }
 
-async fn say_goodbye(sink: &mut Sink, ending: Ending) {
-    let close = match ending {
+async fn send_close(sink: &mut Sink, close_reason: CloseReason) {
+    let close = match close_reason {
         Some(problem) => {
             let code = match problem.code {
-                Code::ShuttingDown => close_code::AWAY,
-                Code::TooLarge => close_code::SIZE,
+                ErrorCode::ShuttingDown => close_code::AWAY,
+                ErrorCode::TooLarge => close_code::SIZE,
                 _ => close_code::POLICY,
             };
             let reason = problem.code.name().into();
@@ -62,10 +62,10 @@ async fn say_goodbye(sink: &mut Sink, ending: Ending) {
     let _ = sink.send(Message::Close(Some(close))).await;
 }
 
-async fn converse(sink: &mut Sink, source: &mut Source, rooms: &Rooms, may_be_node: bool) -> Ending {
-    let (hello, room) = match admit(source, rooms, may_be_node).await {
+async fn run_session(sink: &mut Sink, source: &mut Source, rooms: &Rooms, may_be_node: bool) -> CloseReason {
+    let (hello, room) = match authenticate(source, rooms, may_be_node).await {
         Ok(admitted) => admitted,
-        Err(ending) => return ending,
+        Err(close_reason) => return close_reason,
     };
     let (queue, queued) = mpsc::channel(QUEUE_FRAMES);
     let (end, ended) = watch::channel(None);
@@ -74,29 +74,29 @@ async fn converse(sink: &mut Sink, source: &mut Source, rooms: &Rooms, may_be_no
     if let Err(problem) = room.join(&hello, peer) {
         return Some(problem);
     }
-    let member = Membership { room, role: hello.role, id };
+    let member = RoomGuard { room, role: hello.role, id };
     let cursor = Mutex::new(Cursor::New);
     tokio::select! {
-        ending = read(source, &member, &cursor) => ending,
-        ending = write(sink, &member, &cursor, queued) => ending,
-        ending = told_to_end(ended) => ending,
+        close_reason = read(source, &member, &cursor) => close_reason,
+        close_reason = write(sink, &member, &cursor, queued) => close_reason,
+        close_reason = close_requested(ended) => close_reason,
     }
 }
 
 /// Guard that leaves the room on drop, including when the connection's task is cancelled.
-struct Membership<'a> {
+struct RoomGuard<'a> {
     room: &'a Room,
     role: Role,
     id: u64,
 }
 
-impl Drop for Membership<'_> {
+impl Drop for RoomGuard<'_> {
     fn drop(&mut self) {
         self.room.leave(self.role, self.id);
     }
 }
 
-async fn told_to_end(mut ended: watch::Receiver<Ending>) -> Ending {
+async fn close_requested(mut ended: watch::Receiver<CloseReason>) -> CloseReason {
     match ended.wait_for(Option::is_some).await {
         Ok(problem) => problem.clone(),
         Err(_) => None,
@@ -104,12 +104,12 @@ async fn told_to_end(mut ended: watch::Receiver<Ending>) -> Ending {
 }
 
 /// Waits for the hello frame and authenticates it.
-async fn admit<'a>(source: &mut Source, rooms: &'a Rooms, may_be_node: bool) -> Result<(Hello, &'a Room), Ending> {
-    let late = || Some(Code::HelloExpected.with("the first frame must be a hello and must arrive within 5 seconds"));
-    let bytes = match timeout(HELLO_WITHIN, next_frame(source)).await {
+async fn authenticate<'a>(source: &mut Source, rooms: &'a Rooms, may_be_node: bool) -> Result<(Hello, &'a Room), CloseReason> {
+    let late = || Some(ErrorCode::HelloExpected.with("the first frame must be a hello and must arrive within 5 seconds"));
+    let bytes = match timeout(HELLO_TIMEOUT, next_frame(source)).await {
         Ok(ControlFlow::Continue(Some(bytes))) => bytes,
         Ok(ControlFlow::Continue(None)) | Err(_) => return Err(late()),
-        Ok(ControlFlow::Break(ending)) => return Err(ending),
+        Ok(ControlFlow::Break(close_reason)) => return Err(close_reason),
     };
     match Frame::decode_within(&bytes, MAX_HELLO_BYTES) {
         Ok(Frame::Hello(hello)) => {
@@ -121,7 +121,7 @@ async fn admit<'a>(source: &mut Source, rooms: &'a Rooms, may_be_node: bool) -> 
             let room = rooms.get(&hello.room).filter(|room| right_door && room.admits(&hello));
             let refused =
                 || {
-                    Some(Code::NotAdmitted.with(
+                    Some(ErrorCode::NotAdmitted.with(
                         "the token is wrong, or is from an earlier start of serve; open the link that serve printed",
                     ))
                 };
@@ -133,33 +133,33 @@ async fn admit<'a>(source: &mut Source, rooms: &'a Rooms, may_be_node: bool) -> 
 }
 
 /// Returns the next binary message, or `None` for a ping or pong.
-async fn next_frame(source: &mut Source) -> ControlFlow<Ending, Option<Bytes>> {
+async fn next_frame(source: &mut Source) -> ControlFlow<CloseReason, Option<Bytes>> {
     match source.next().await {
         Some(Ok(Message::Binary(bytes))) => ControlFlow::Continue(Some(bytes)),
         Some(Ok(Message::Ping(_) | Message::Pong(_))) => ControlFlow::Continue(None),
         Some(Ok(Message::Text(_))) => {
-            ControlFlow::Break(Some(Code::Malformed.with("expected a binary WebSocket message, but received text")))
+            ControlFlow::Break(Some(ErrorCode::Malformed.with("expected a binary WebSocket message, but received text")))
         }
         Some(Ok(Message::Close(_))) | None => ControlFlow::Break(None),
         // The message exceeds this endpoint's size limit, or the WebSocket has failed.
         Some(Err(error)) => {
-            ControlFlow::Break(Some(Code::TooLarge.with(format!("the connection was dropped: {error}"))))
+            ControlFlow::Break(Some(ErrorCode::TooLarge.with(format!("the connection was dropped: {error}"))))
         }
     }
 }
 
-async fn read(source: &mut Source, member: &Membership<'_>, cursor: &Mutex<Cursor>) -> Ending {
-    let mut rate: Rate = frame_rate(member.role);
-    let limit = largest_frame(member.role);
+async fn read(source: &mut Source, member: &RoomGuard<'_>, cursor: &Mutex<Cursor>) -> CloseReason {
+    let mut rate: RateLimiter = frame_rate(member.role);
+    let limit = max_frame_bytes(member.role);
     loop {
-        let bytes = match timeout(SILENT_FOR, next_frame(source)).await {
-            Err(_) => return Some(Code::TooSlow.with("nothing was received for 30 seconds")),
-            Ok(ControlFlow::Break(ending)) => return ending,
+        let bytes = match timeout(IDLE_TIMEOUT, next_frame(source)).await {
+            Err(_) => return Some(ErrorCode::TooSlow.with("nothing was received for 30 seconds")),
+            Ok(ControlFlow::Break(close_reason)) => return close_reason,
             Ok(ControlFlow::Continue(None)) => continue,
             Ok(ControlFlow::Continue(Some(bytes))) => bytes,
         };
         if !rate.allows(Instant::now()) {
-            return Some(Code::TooFast.with("the frame rate limit for this role was exceeded"));
+            return Some(ErrorCode::TooFast.with("the frame rate limit for this role was exceeded"));
         }
         let handled = match Frame::decode_within(&bytes, limit) {
             Ok(frame) => member.room.handle(member.role, member.id, frame, cursor),
@@ -173,17 +173,17 @@ async fn read(source: &mut Source, member: &Membership<'_>, cursor: &Mutex<Curso
 
 async fn write(
     sink: &mut Sink,
-    member: &Membership<'_>,
+    member: &RoomGuard<'_>,
     cursor: &Mutex<Cursor>,
     mut queued: mpsc::Receiver<Bytes>,
-) -> Ending {
+) -> CloseReason {
     let observes = match member.role {
         Role::Observer | Role::Controller => true,
         Role::Node(_) | Role::Host => false,
     };
     let mut batches = interval(Duration::from_secs(1) / BATCHES_PER_SECOND);
     batches.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut pings = interval(PING_EVERY);
+    let mut pings = interval(PING_INTERVAL);
     loop {
         let sent = tokio::select! {
             biased;
@@ -191,8 +191,8 @@ async fn write(
             _ = batches.tick(), if observes => send_all(sink, member.room.next(cursor), &mut queued).await,
             _ = pings.tick() => within(sink.send(Message::Ping(Bytes::new()))).await,
         };
-        if let ControlFlow::Break(ending) = sent {
-            return ending;
+        if let ControlFlow::Break(close_reason) = sent {
+            return close_reason;
         }
     }
 }
@@ -202,7 +202,7 @@ async fn send_all(
     sink: &mut Sink,
     frames: impl IntoIterator<Item = Bytes>,
     queued: &mut mpsc::Receiver<Bytes>,
-) -> ControlFlow<Ending> {
+) -> ControlFlow<CloseReason> {
     for frame in frames {
         within(sink.feed(Message::Binary(frame))).await?;
     }
@@ -212,10 +212,10 @@ async fn send_all(
     within(sink.flush()).await
 }
 
-async fn within(sending: impl Future<Output = Result<(), axum::Error>>) -> ControlFlow<Ending> {
-    match timeout(WRITE_WITHIN, sending).await {
+async fn within(sending: impl Future<Output = Result<(), axum::Error>>) -> ControlFlow<CloseReason> {
+    match timeout(WRITE_TIMEOUT, sending).await {
         Ok(Ok(())) => ControlFlow::Continue(()),
         Ok(Err(_)) => ControlFlow::Break(None),
-        Err(_) => ControlFlow::Break(Some(Code::TooSlow.with("timed out after 10 seconds while sending a frame"))),
+        Err(_) => ControlFlow::Break(Some(ErrorCode::TooSlow.with("timed out after 10 seconds while sending a frame"))),
     }
 }

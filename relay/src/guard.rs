@@ -24,16 +24,16 @@ pub(crate) type AllowedHosts = Arc<[String]>;
 pub(crate) async fn guard(State(allowed): State<AllowedHosts>, request: Request, next: Next) -> Response {
     match check(request.headers(), request.version(), request.uri().authority(), &allowed) {
         Ok(()) => next.run(request).await,
-        Err(Refusal::ForeignOrigin(_)) if request.uri().path() == quorumscope_live::frame::PATH => {
+        Err(HeaderRejection::ForeignOrigin(_)) if request.uri().path() == quorumscope_live::frame::PATH => {
             next.run(request).await
         }
-        Err(refusal) => (StatusCode::FORBIDDEN, format!("{refusal}\n")).into_response(),
+        Err(rejection) => (StatusCode::FORBIDDEN, format!("{rejection}\n")).into_response(),
     }
 }
 
 /// Reason for rejecting a request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Refusal {
+pub(crate) enum HeaderRejection {
     /// The `Host` header is missing, malformed or repeated.
     #[error("rejected: the request must specify exactly one host")]
     NoHost,
@@ -45,20 +45,20 @@ pub(crate) enum Refusal {
     ForeignOrigin(String),
 }
 
-fn check(headers: &HeaderMap, version: Version, target: Option<&Authority>, allowed: &[String]) -> Result<(), Refusal> {
+fn check(headers: &HeaderMap, version: Version, target: Option<&Authority>, allowed: &[String]) -> Result<(), HeaderRejection> {
     let mut named = headers.get_all(HOST).iter();
     let host = match (named.next(), named.next(), target) {
         (Some(host), None, _) => {
-            host.to_str().ok().and_then(|text| text.parse::<Authority>().ok()).ok_or(Refusal::NoHost)?
+            host.to_str().ok().and_then(|text| text.parse::<Authority>().ok()).ok_or(HeaderRejection::NoHost)?
         }
         (None, None, Some(target)) if version == Version::HTTP_2 => target.clone(),
-        _ => return Err(Refusal::NoHost),
+        _ => return Err(HeaderRejection::NoHost),
     };
     if host.as_str().contains('@') {
-        return Err(Refusal::NoHost);
+        return Err(HeaderRejection::NoHost);
     }
     if !is_own_name(host.host(), allowed) {
-        return Err(Refusal::ForeignHost(host.host().into()));
+        return Err(HeaderRejection::ForeignHost(host.host().into()));
     }
     let mut origins = headers.get_all(ORIGIN).iter();
     match (origins.next(), origins.next()) {
@@ -69,9 +69,9 @@ fn check(headers: &HeaderMap, version: Version, target: Option<&Authority>, allo
                 .iter()
                 .filter_map(|scheme| text.strip_prefix(scheme))
                 .any(|authority| authority.eq_ignore_ascii_case(host.as_str()));
-            if own { Ok(()) } else { Err(Refusal::ForeignOrigin(text.chars().take(100).collect())) }
+            if own { Ok(()) } else { Err(HeaderRejection::ForeignOrigin(text.chars().take(100).collect())) }
         }
-        (Some(_), Some(_)) => Err(Refusal::ForeignOrigin("several origins".into())),
+        (Some(_), Some(_)) => Err(HeaderRejection::ForeignOrigin("several origins".into())),
     }
 }
 
@@ -87,7 +87,7 @@ fn is_own_name(host: &str, allowed: &[String]) -> bool {
 mod tests {
     use super::*;
 
-    fn asked(host: &str, origin: Option<&str>) -> Result<(), Refusal> {
+    fn check_headers(host: &str, origin: Option<&str>) -> Result<(), HeaderRejection> {
         let mut headers = HeaderMap::new();
         headers.insert(HOST, host.parse().unwrap());
         if let Some(origin) = origin {
@@ -99,21 +99,21 @@ mod tests {
     #[test]
     fn accepts_ips_localhost_and_allowed_hosts() {
         for host in ["127.0.0.1:8080", "localhost:8080", "LOCALHOST", "[::1]:8080", "192.168.1.7", "lab.example:80"] {
-            assert_eq!(asked(host, None), Ok(()), "{host}");
+            assert_eq!(check_headers(host, None), Ok(()), "{host}");
         }
     }
 
     #[test]
     fn rejects_dns_rebinding_hosts() {
         for host in ["evil.example:8080", "127.0.0.1.evil.example", "localhost.evil.example", "lab.example.evil"] {
-            assert!(matches!(asked(host, None), Err(Refusal::ForeignHost(_))), "{host}");
+            assert!(matches!(check_headers(host, None), Err(HeaderRejection::ForeignHost(_))), "{host}");
         }
-        assert_eq!(asked("user@127.0.0.1", None), Err(Refusal::NoHost));
+        assert_eq!(check_headers("user@127.0.0.1", None), Err(HeaderRejection::NoHost));
     }
 
     #[test]
     fn rejects_cross_origin_requests() {
-        assert_eq!(asked("127.0.0.1:8080", Some("http://127.0.0.1:8080")), Ok(()));
+        assert_eq!(check_headers("127.0.0.1:8080", Some("http://127.0.0.1:8080")), Ok(()));
         for origin in [
             "http://evil.example",
             "null",
@@ -122,16 +122,16 @@ mod tests {
             "file://127.0.0.1:8080",
             "",
         ] {
-            assert!(matches!(asked("127.0.0.1:8080", Some(origin)), Err(Refusal::ForeignOrigin(_))), "{origin}");
+            assert!(matches!(check_headers("127.0.0.1:8080", Some(origin)), Err(HeaderRejection::ForeignOrigin(_))), "{origin}");
         }
     }
 
     #[test]
     fn rejects_missing_or_duplicate_host() {
         let mut headers = HeaderMap::new();
-        assert_eq!(check(&headers, Version::HTTP_11, None, &[]), Err(Refusal::NoHost));
+        assert_eq!(check(&headers, Version::HTTP_11, None, &[]), Err(HeaderRejection::NoHost));
         headers.append(HOST, "127.0.0.1".parse().unwrap());
         headers.append(HOST, "evil.example".parse().unwrap());
-        assert_eq!(check(&headers, Version::HTTP_11, None, &[]), Err(Refusal::NoHost));
+        assert_eq!(check(&headers, Version::HTTP_11, None, &[]), Err(HeaderRejection::NoHost));
     }
 }

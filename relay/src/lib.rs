@@ -7,37 +7,62 @@
 //!
 //! Connections are isolated from each other:
 //! - Every queue is bounded. A node or host that stops reading is disconnected. A slow observer loses its backlog
-//!   and resumes after a gap (`stream`). The history sent to a late observer is also bounded (`chronicle`).
+//!   and resumes after a gap (`stream`). The history sent to a late observer is also bounded (`archive`).
 //! - Each role has a maximum frame size and rate (`limits`).
 //! - An invalid frame gets an error code and closes only its own connection (`connection`).
 //! - Cross-origin requests and unknown host names are rejected (`guard`).
 //!
 //! Browser tabs do not trust the relay, so they use the `switch`, which forwards only end-to-end encrypted packets.
 //! Read `room` next.
+//!
+//! # Examples
+//!
+//! Start a relay with one room on a free port. Each role has its own token, which must be long and random.
+//!
+//! ```no_run
+//! use quorumscope_relay::{LIVE_PATH, Relay, RoomSettings, Settings, Tokens};
+//!
+//! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+//! let tokens = Tokens {
+//!     node: std::env::var("NODE_TOKEN")?,
+//!     observer: std::env::var("OBSERVER_TOKEN")?,
+//!     controller: std::env::var("CONTROLLER_TOKEN")?,
+//!     host: std::env::var("HOST_TOKEN")?,
+//! };
+//! let rooms = vec![RoomSettings { name: "main".into(), tokens }];
+//! let settings = Settings { listen: "127.0.0.1:0".parse()?, page: None, allowed_hosts: Vec::new(), rooms };
+//! let relay = Relay::bind(settings).await?;
+//! println!("observers connect to ws://{}{LIVE_PATH}", relay.address());
+//!
+//! // The relay shuts down when the given future completes. This one never does.
+//! relay.run(std::future::pending()).await?;
+//! # Ok(())
+//! # }
+//! ```
 
 mod built_in;
-mod chronicle;
+mod archive;
 mod clock;
 mod connection;
-mod desk;
+mod presenter;
 mod embedding;
 mod guard;
 mod limits;
-mod order;
+mod reorder;
 mod page;
 mod room;
 mod server;
-mod story;
+mod analysis;
 mod stream;
 mod switch;
 mod tls;
 mod tokens;
 
 pub use built_in::{BuiltIn, Content};
-pub use desk::Desk;
+pub use presenter::PresenterChannels;
 pub use page::Page;
 pub use server::{LIVE_PATH, PEER_PATH, Relay, RelayError, Settings};
-pub use story::Published;
+pub use analysis::Published;
 #[cfg(feature = "nats")]
 pub use switch::nats::NatsError;
 pub use switch::{Switch, SwitchSettings};

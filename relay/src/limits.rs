@@ -16,7 +16,7 @@ pub(crate) const MAX_CONNECTIONS: usize = 512;
 pub(crate) const MAX_OBSERVERS: usize = 128;
 
 /// Maximum number of controller commands awaiting a response from the host.
-pub(crate) const MAX_ORDERS: usize = 256;
+pub(crate) const MAX_PENDING_COMMANDS: usize = 256;
 
 /// Maximum number of in-flight messages tracked per node. They are reported as lost if the node disconnects.
 pub(crate) const MAX_IN_FLIGHT: usize = 4_096;
@@ -25,25 +25,25 @@ pub(crate) const MAX_IN_FLIGHT: usize = 4_096;
 pub(crate) const MAX_HELLO_BYTES: usize = 1_024;
 
 /// Time allowed for a new connection to send its hello.
-pub(crate) const HELLO_WITHIN: Duration = Duration::from_secs(5);
+pub(crate) const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Write timeout. The connection is closed if the peer does not accept a frame within this time.
-pub(crate) const WRITE_WITHIN: Duration = Duration::from_secs(10);
+pub(crate) const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Interval between keep-alive pings.
-pub(crate) const PING_EVERY: Duration = Duration::from_secs(10);
+pub(crate) const PING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Idle timeout. The connection is closed if nothing is received for this long, not even a keep-alive.
-pub(crate) const SILENT_FOR: Duration = Duration::from_secs(30);
+pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long a resync round waits for an unresponsive node to send its state.
-pub(crate) const ROUND_WITHIN: Duration = Duration::from_secs(2);
+pub(crate) const ROUND_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Grace period for open connections to close on shutdown.
-pub(crate) const STOP_WITHIN: Duration = Duration::from_secs(3);
+pub(crate) const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Largest frame that a role may send.
-pub(crate) fn largest_frame(role: Role) -> usize {
+pub(crate) fn max_frame_bytes(role: Role) -> usize {
     match role {
         Role::Node(_) | Role::Host => MAX_FRAME_BYTES,
         Role::Observer | Role::Controller => MAX_REQUEST_BYTES,
@@ -51,39 +51,39 @@ pub(crate) fn largest_frame(role: Role) -> usize {
 }
 
 /// Returns the rate limiter for frames sent by `role`.
-pub(crate) fn frame_rate(role: Role) -> Rate {
+pub(crate) fn frame_rate(role: Role) -> RateLimiter {
     match role {
         // A node sends one frame of records and a few messages per step.
-        Role::Node(_) | Role::Host => Rate::new(20_000, 10_000),
+        Role::Node(_) | Role::Host => RateLimiter::new(20_000, 10_000),
         // These frames are triggered by user input.
-        Role::Observer | Role::Controller => Rate::new(100, 50),
+        Role::Observer | Role::Controller => RateLimiter::new(100, 50),
     }
 }
 
 /// Token bucket rate limiter. Each frame consumes one token.
 #[derive(Clone, Debug)]
-pub(crate) struct Rate {
+pub(crate) struct RateLimiter {
     burst: u32,
     per_second: u32,
     /// Remaining tokens in millionths, so that small refills do not round to zero.
-    left: u64,
-    filled: Option<Instant>,
+    tokens: u64,
+    refilled_at: Option<Instant>,
 }
 
-impl Rate {
+impl RateLimiter {
     pub(crate) fn new(burst: u32, per_second: u32) -> Self {
-        Self { burst, per_second, left: u64::from(burst) * 1_000_000, filled: None }
+        Self { burst, per_second, tokens: u64::from(burst) * 1_000_000, refilled_at: None }
     }
 
     /// Consumes one token. Returns `false` if the rate limit is exceeded.
     pub(crate) fn allows(&mut self, now: Instant) -> bool {
-        let passed = self.filled.map_or(Duration::ZERO, |before| now.saturating_duration_since(before));
+        let passed = self.refilled_at.map_or(Duration::ZERO, |before| now.saturating_duration_since(before));
         let gained = u64::try_from(passed.as_micros()).unwrap_or(u64::MAX).saturating_mul(u64::from(self.per_second));
-        self.left = self.left.saturating_add(gained).min(u64::from(self.burst) * 1_000_000);
-        self.filled = Some(now);
-        let allowed = self.left >= 1_000_000;
+        self.tokens = self.tokens.saturating_add(gained).min(u64::from(self.burst) * 1_000_000);
+        self.refilled_at = Some(now);
+        let allowed = self.tokens >= 1_000_000;
         if allowed {
-            self.left -= 1_000_000;
+            self.tokens -= 1_000_000;
         }
         allowed
     }
@@ -96,7 +96,7 @@ mod tests {
     #[test]
     fn rate_allows_burst_then_steady_rate() {
         let start = Instant::now();
-        let mut rate = Rate::new(3, 2);
+        let mut rate = RateLimiter::new(3, 2);
         assert!((0..3).all(|_| rate.allows(start)));
         assert!(!rate.allows(start));
         assert!(!rate.allows(start + Duration::from_millis(499)));
@@ -107,7 +107,7 @@ mod tests {
     #[test]
     fn rate_refill_is_capped_at_burst() {
         let start = Instant::now();
-        let mut rate = Rate::new(3, 2);
+        let mut rate = RateLimiter::new(3, 2);
         assert!(rate.allows(start));
         let later = start + Duration::from_secs(3_600);
         assert_eq!((0..10).filter(|_| rate.allows(later)).count(), 3);

@@ -30,7 +30,7 @@ const RETRY_SECONDS: &str = "3";
 #[derive(Clone, Debug)]
 pub enum Page {
     /// A folder on disk.
-    Folder(PathBuf),
+    Directory(PathBuf),
     /// Files inside the program.
     BuiltIn(BuiltIn),
 }
@@ -40,7 +40,7 @@ impl Page {
     #[must_use]
     pub fn text(&self, name: &str) -> Option<String> {
         match self {
-            Self::Folder(folder) => std::fs::read_to_string(folder.join(name)).ok(),
+            Self::Directory(dir) => std::fs::read_to_string(dir.join(name)).ok(),
             Self::BuiltIn(BuiltIn(find)) => String::from_utf8(find(name)?.0.into_owned()).ok(),
         }
     }
@@ -78,9 +78,9 @@ async fn missing(unfinished: PathBuf) -> Response {
 /// Serves the page at `/`. Without a page, the answer says so.
 pub(crate) fn page(page: Option<&Page>) -> Router {
     let router = match page {
-        Some(Page::Folder(folder)) => {
-            let unfinished = folder.join(UNFINISHED);
-            let files = ServeDir::new(folder).fallback((move || missing(unfinished)).into_service());
+        Some(Page::Directory(dir)) => {
+            let unfinished = dir.join(UNFINISHED);
+            let files = ServeDir::new(dir).fallback((move || missing(unfinished)).into_service());
             Router::new().fallback_service(files.precompressed_br().precompressed_gzip())
         }
         Some(Page::BuiltIn(files)) => {
@@ -116,7 +116,7 @@ mod tests {
     use super::*;
     use crate::built_in::Content;
 
-    async fn ask(from: &Page, path: &str, header: (&str, &str)) -> (u16, HeaderMap, Bytes) {
+    async fn fetch(from: &Page, path: &str, header: (&str, &str)) -> (u16, HeaderMap, Bytes) {
         let request = Request::get(path).header(header.0, header.1).body(Body::empty()).unwrap();
         let (head, body) = page(Some(from)).call(request).await.unwrap().into_parts();
         (head.status.as_u16(), head.headers, to_bytes(body, usize::MAX).await.unwrap())
@@ -135,13 +135,13 @@ mod tests {
         fn find(path: &str) -> Option<Content> {
             FILES.iter().find(|(name, _)| *name == path).map(|(_, text)| (text.as_bytes().into(), CHANGED))
         }
-        let folder = tempfile::tempdir().unwrap();
-        fs::create_dir(folder.path().join("docs")).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        fs::create_dir(dir.path().join("docs")).unwrap();
         for (name, text) in FILES {
-            fs::write(folder.path().join(name), text).unwrap();
-            fs::File::open(folder.path().join(name)).unwrap().set_modified(CHANGED).unwrap();
+            fs::write(dir.path().join(name), text).unwrap();
+            fs::File::open(dir.path().join(name)).unwrap().set_modified(CHANGED).unwrap();
         }
-        let (built_in, on_disk) = (Page::BuiltIn(BuiltIn(find)), Page::Folder(folder.path().into()));
+        let (built_in, on_disk) = (Page::BuiltIn(BuiltIn(find)), Page::Directory(dir.path().into()));
         for (path, header, status, body) in [
             ("/", ("accept-encoding", "br"), 200, FILES[0].1),
             ("/a.wasm", ("accept-encoding", "gzip, br"), 200, "brotli"),
@@ -153,26 +153,26 @@ mod tests {
             ("/docs/../a.wasm", ("accept", "*/*"), 404, ""),
             ("/b.wasm", ("accept", "*/*"), 404, ""),
         ] {
-            let answer = ask(&built_in, path, header).await;
-            assert_eq!((answer.0, &answer.2[..]), (status, body.as_bytes()), "{path}, {header:?}");
-            assert_eq!(answer, ask(&on_disk, path, header).await, "{path}, {header:?}");
+            let response = fetch(&built_in, path, header).await;
+            assert_eq!((response.0, &response.2[..]), (status, body.as_bytes()), "{path}, {header:?}");
+            assert_eq!(response, fetch(&on_disk, path, header).await, "{path}, {header:?}");
         }
     }
 
     #[tokio::test]
     async fn a_missing_file_is_unavailable_until_the_build_has_finished() {
-        let folder = tempfile::tempdir().unwrap();
-        let (page, html) = (Page::Folder(folder.path().into()), ("accept", "text/html"));
-        fs::write(folder.path().join("index.html"), "laboratory").unwrap();
-        fs::write(folder.path().join(UNFINISHED), "building").unwrap();
-        assert_eq!(ask(&page, "/", html).await.2, "laboratory");
+        let dir = tempfile::tempdir().unwrap();
+        let (page, html) = (Page::Directory(dir.path().into()), ("accept", "text/html"));
+        fs::write(dir.path().join("index.html"), "laboratory").unwrap();
+        fs::write(dir.path().join(UNFINISHED), "building").unwrap();
+        assert_eq!(fetch(&page, "/", html).await.2, "laboratory");
         for path in ["/map.html", "/docs/"] {
-            let (status, headers, body) = ask(&page, path, html).await;
+            let (status, headers, body) = fetch(&page, path, html).await;
             assert_eq!((status, &body[..]), (503, &b"building"[..]));
             assert!(headers.contains_key(RETRY_AFTER));
         }
-        fs::remove_file(folder.path().join(UNFINISHED)).unwrap();
-        assert_eq!(ask(&page, "/map.html", html).await.0, 404);
+        fs::remove_file(dir.path().join(UNFINISHED)).unwrap();
+        assert_eq!(fetch(&page, "/map.html", html).await.0, 404);
     }
 
     #[test]

@@ -15,12 +15,12 @@ use std::time::Instant;
 use bytes::Bytes;
 use quorumscope_core::record::{DropReason, Endpoint};
 use quorumscope_core::types::{NodeId, RecordId};
-use quorumscope_core::wire::{Answer, Cluster, Code, Envelope, Frame, Hello, Problem, Question, RELAY, Request, Role};
+use quorumscope_core::wire::{ClientResponse, ClusterInfo, ErrorCode, Envelope, Frame, Hello, Problem, ClientRead, RELAY, Request, Role};
 use tokio::sync::{mpsc, watch};
 
 use crate::clock::RoomClock;
-use crate::limits::{MAX_IN_FLIGHT, MAX_OBSERVERS, MAX_ORDERS};
-use crate::order::Order;
+use crate::limits::{MAX_IN_FLIGHT, MAX_OBSERVERS, MAX_PENDING_COMMANDS};
+use crate::reorder::ReorderBuffer;
 use crate::stream::{Cursor, Next, Stream};
 use crate::tokens::RoomSettings;
 
@@ -48,7 +48,7 @@ impl Peer {
         let sent = self.queue.try_send(frame.encode()).is_ok();
         if !sent {
             let text = "the connection is reading frames too slowly";
-            self.end.send_replace(Some(Code::TooSlow.with(text)));
+            self.end.send_replace(Some(ErrorCode::TooSlow.with(text)));
         }
         sent
     }
@@ -56,24 +56,24 @@ impl Peer {
 
 #[derive(Debug)]
 struct State {
-    cluster: Option<Cluster>,
+    cluster: Option<ClusterInfo>,
     /// Counts from the epoch of `cluster`.
     clock: RoomClock,
     nodes: BTreeMap<NodeId, Member>,
     host: Option<Peer>,
-    watchers: BTreeMap<u64, Peer>,
+    observers: BTreeMap<u64, Peer>,
     cut: BTreeSet<(Endpoint, Endpoint)>,
     stream: Stream,
     /// Commands awaiting the host's response. Maps the relay's command number to the controller's connection ID and its
     /// own command number.
-    orders: BTreeMap<u64, (u64, u64)>,
-    next_order: u64,
+    pending_commands: BTreeMap<u64, (u64, u64)>,
+    next_command: u64,
     /// Sequence counter for records that the relay itself creates, such as `Gap` and `Began`.
     own_records: u64,
     /// Reorder buffer. `Some` if messages bypass the room, because the nodes connect directly or include a tab.
-    order: Option<Order>,
+    reorder: Option<ReorderBuffer>,
     /// Whether the nodes run outside the host, so that the room only observes them.
-    only_watches: bool,
+    observe_only: bool,
     /// Whether the node list has changed because a tab joined or left.
     has_changed: bool,
 }
@@ -92,14 +92,14 @@ impl Room {
             clock: RoomClock::since_epoch(0),
             nodes: BTreeMap::new(),
             host: None,
-            watchers: BTreeMap::new(),
+            observers: BTreeMap::new(),
             cut: BTreeSet::new(),
             stream: Stream::new(),
-            orders: BTreeMap::new(),
-            next_order: 1,
+            pending_commands: BTreeMap::new(),
+            next_command: 1,
             own_records: 0,
-            order: None,
-            only_watches: false,
+            reorder: None,
+            observe_only: false,
             has_changed: false,
         };
         Self { settings, state: Mutex::new(state) }
@@ -111,15 +111,15 @@ impl Room {
     }
 
     /// Makes this room observe a cluster whose nodes connect directly. Such a room needs no host.
-    pub(crate) fn watch(&self, cluster: Cluster) {
+    pub(crate) fn watch(&self, cluster: ClusterInfo) {
         let mut state = self.state();
         state.clock = RoomClock::since_epoch(cluster.epoch_unix_us);
-        (state.cluster, state.order, state.only_watches) = (Some(cluster), Some(Order::default()), true);
+        (state.cluster, state.reorder, state.observe_only) = (Some(cluster), Some(ReorderBuffer::default()), true);
     }
 
     /// Returns whether the hello carries the correct token for its role.
     pub(crate) fn admits(&self, hello: &Hello) -> bool {
-        self.settings.tokens.admit(hello.role, &hello.token)
+        self.settings.tokens.verify(hello.role, &hello.token)
     }
 
     /// Adds an authenticated connection to the room.
@@ -128,24 +128,24 @@ impl Room {
         if let (Some(own), Some(theirs)) = (state.cluster.as_ref().map(|cluster| cluster.id), hello.cluster)
             && own != theirs
         {
-            return Err(Code::WrongCluster.with("this room shows another cluster"));
+            return Err(ErrorCode::WrongCluster.with("this room shows another cluster"));
         }
         match hello.role {
             Role::Node(node) if state.nodes.contains_key(&node) => {
-                return Err(Code::Taken.with(format!("{node} is already in the room")));
+                return Err(ErrorCode::Taken.with(format!("{node} is already in the room")));
             }
             Role::Node(node) if node.0 == 0 || node == RELAY => {
-                return Err(Code::NotAdmitted.with("nodes are numbered from 1"));
+                return Err(ErrorCode::NotAdmitted.with("nodes are numbered from 1"));
             }
             Role::Node(node) if state.cluster.as_ref().is_some_and(|cluster| !cluster.nodes.contains(&node)) => {
-                return Err(Code::WrongCluster.with(format!("{node} is not a node of this room's cluster")));
+                return Err(ErrorCode::WrongCluster.with(format!("{node} is not a node of this room's cluster")));
             }
             Role::Node(_) if state.nodes.len() >= quorumscope_core::wire::MAX_MEMBERS => {
-                return Err(Code::Full.with("the room has reached its node limit"));
+                return Err(ErrorCode::Full.with("the room has reached its node limit"));
             }
-            Role::Host if state.host.is_some() => return Err(Code::Taken.with("the room already has a host")),
-            Role::Observer | Role::Controller if state.watchers.len() >= MAX_OBSERVERS => {
-                return Err(Code::Full.with("the room has reached its observer limit"));
+            Role::Host if state.host.is_some() => return Err(ErrorCode::Taken.with("the room already has a host")),
+            Role::Observer | Role::Controller if state.observers.len() >= MAX_OBSERVERS => {
+                return Err(ErrorCode::Full.with("the room has reached its observer limit"));
             }
             Role::Node(_) | Role::Host | Role::Observer | Role::Controller => {}
         }
@@ -156,7 +156,7 @@ impl Room {
         match hello.role {
             Role::Node(node) => {
                 state.nodes.insert(node, Member { peer, in_flight: BTreeMap::new() });
-                state.tell_host(&Frame::Joined(node));
+                state.send_to_host(&Frame::Joined(node));
             }
             Role::Host => {
                 for node in state.nodes.keys() {
@@ -165,7 +165,7 @@ impl Room {
                 state.host = Some(peer);
             }
             Role::Observer | Role::Controller => {
-                state.watchers.insert(peer.id, peer);
+                state.observers.insert(peer.id, peer);
             }
         }
         Ok(())
@@ -178,53 +178,53 @@ impl Room {
             Role::Node(node) => {
                 if let Some(member) = state.nodes.remove(&node) {
                     for (message, sender) in member.in_flight {
-                        state.give_back(sender, message, DropReason::ReceiverDown);
+                        state.report_dropped(sender, message, DropReason::ReceiverDown);
                     }
                 }
-                state.lose_sight_of(node);
-                state.tell_host(&Frame::Left(node));
+                state.on_node_left(node);
+                state.send_to_host(&Frame::Left(node));
             }
             Role::Host => {
                 state.host = None;
-                for (watcher, number) in std::mem::take(&mut state.orders).into_values() {
-                    state.tell_watcher(watcher, number, Some(Code::NoHost.with("the host has left the room")));
+                for (watcher, number) in std::mem::take(&mut state.pending_commands).into_values() {
+                    state.send_done(watcher, number, Some(ErrorCode::NoHost.with("the host has left the room")));
                 }
             }
             Role::Observer | Role::Controller => {
-                state.watchers.remove(&id);
-                state.orders.retain(|_, (watcher, _)| *watcher != id);
+                state.observers.remove(&id);
+                state.pending_commands.retain(|_, (watcher, _)| *watcher != id);
             }
         }
-        state.stream.left(role, Instant::now());
+        state.stream.on_left(role, Instant::now());
     }
 
     /// Handles a frame from a member. An error closes that member's connection.
     pub(crate) fn handle(&self, role: Role, id: u64, frame: Frame, cursor: &Mutex<Cursor>) -> Result<(), Problem> {
         let mut state = self.state();
         match (role, frame) {
-            (Role::Node(node), Frame::Peer(envelope)) if envelope.from == node => state.carry(envelope),
-            (Role::Node(node), Frame::Answer(answer)) if answer.from == node => state.carry_answer(answer),
+            (Role::Node(node), Frame::Peer(envelope)) if envelope.from == node => state.forward_message(envelope),
+            (Role::Node(node), Frame::Answer(response)) if response.from == node => state.forward_response(response),
             (Role::Node(_) | Role::Host, Frame::Records(records)) => return state.publish(role, records),
-            (Role::Host, Frame::Request(request)) => state.carry_request(request),
-            (Role::Host, Frame::Read(question)) => state.carry_question(question),
+            (Role::Host, Frame::Request(request)) => state.forward_request(request),
+            (Role::Host, Frame::Read(read)) => state.forward_read(read),
             (Role::Host, Frame::Cluster(cluster)) => state.set_cluster(cluster),
             (Role::Host, Frame::Links { cut }) => state.cut = cut.into_iter().collect(),
             (Role::Host, Frame::Done { number, problem }) => {
-                if let Some((watcher, number)) = state.orders.remove(&number) {
-                    state.tell_watcher(watcher, number, problem);
+                if let Some((watcher, number)) = state.pending_commands.remove(&number) {
+                    state.send_done(watcher, number, problem);
                 }
             }
             (Role::Controller, Frame::Command { number, command }) => {
-                if let Err(problem) = state.order(id, number, command) {
-                    state.tell_watcher(id, number, Some(problem));
+                if let Err(problem) = state.forward_command(id, number, command) {
+                    state.send_done(id, number, Some(problem));
                 }
             }
             (Role::Observer | Role::Controller, Frame::Resync { .. }) => {
-                state.stream.start_over(&mut cursor.lock().unwrap_or_else(PoisonError::into_inner));
+                state.stream.skip_ahead(&mut cursor.lock().unwrap_or_else(PoisonError::into_inner));
                 state.begin_round();
             }
             (Role::Node(_) | Role::Observer | Role::Controller | Role::Host, _) => {
-                return Err(Code::NotAllowed.with("this role may not send this frame"));
+                return Err(ErrorCode::NotAllowed.with("this role may not send this frame"));
             }
         }
         Ok(())
@@ -244,13 +244,13 @@ impl Room {
                 state.begin_round();
                 Vec::new()
             }
-            Next::Past(part) => {
-                let marks = state.start_marks(part.at, new, part.missing);
+            Next::Archived(part) => {
+                let marks = state.start_markers(part.at, new, part.missing);
                 marks.into_iter().chain(part.frames()).collect()
             }
             Next::Start { at, missing } => {
                 let mut frames: Vec<Bytes> = Vec::new();
-                frames.extend(state.start_marks(at, false, missing));
+                frames.extend(state.start_markers(at, false, missing));
                 if let Next::Records(batch) = state.stream.next(&mut cursor, Instant::now()) {
                     frames.push(batch.finish(state.clock.now()));
                 }
@@ -262,51 +262,51 @@ impl Room {
 }
 
 impl State {
-    fn tell_host(&self, frame: &Frame) {
+    fn send_to_host(&self, frame: &Frame) {
         if let Some(host) = &self.host {
             host.send(frame);
         }
     }
 
-    fn tell_all(&self, frame: &Frame) {
+    fn broadcast(&self, frame: &Frame) {
         let nodes = self.nodes.values().map(|member| &member.peer);
-        for peer in nodes.chain(self.watchers.values()) {
+        for peer in nodes.chain(self.observers.values()) {
             peer.send(frame);
         }
     }
 
     /// Updates the cluster description. The host resends it when a tab joins or leaves, and sends a new cluster ID when
     /// it replaces the cluster.
-    fn set_cluster(&mut self, cluster: Cluster) {
+    fn set_cluster(&mut self, cluster: ClusterInfo) {
         if self.cluster.as_ref().is_none_or(|last| last.epoch_unix_us != cluster.epoch_unix_us) {
             self.clock = RoomClock::since_epoch(cluster.epoch_unix_us);
         }
         match self.cluster.replace(cluster.clone()) {
             Some(last) if (last.id, last.epoch_unix_us) == (cluster.id, cluster.epoch_unix_us) => {
                 if last.nodes != cluster.nodes {
-                    self.order.get_or_insert_default();
+                    self.reorder.get_or_insert_default();
                     self.has_changed = true;
-                    self.name_nodes();
+                    self.record_nodes();
                 }
             }
             Some(last) if last.id != cluster.id => {
-                (self.stream, self.order) = (Stream::new(), None);
-                for watcher in std::mem::take(&mut self.watchers).values() {
-                    watcher.end.send_replace(Some(Code::WrongCluster.with("a new round has begun; reload the page")));
+                (self.stream, self.reorder) = (Stream::new(), None);
+                for watcher in std::mem::take(&mut self.observers).values() {
+                    watcher.end.send_replace(Some(ErrorCode::WrongCluster.with("a new round has begun; reload the page")));
                 }
             }
-            Some(_) | None => self.tell_all(&Frame::Cluster(cluster)),
+            Some(_) | None => self.broadcast(&Frame::Cluster(cluster)),
         }
     }
 
-    fn tell_watcher(&self, watcher: u64, number: u64, problem: Option<Problem>) {
-        if let Some(peer) = self.watchers.get(&watcher) {
+    fn send_done(&self, watcher: u64, number: u64, problem: Option<Problem>) {
+        if let Some(peer) = self.observers.get(&watcher) {
             peer.send(&Frame::Done { number, problem });
         }
     }
 
     /// Notifies the sender that a message was dropped, or the host if the sender has disconnected.
-    fn give_back(&self, sender: Role, message: RecordId, reason: DropReason) {
+    fn report_dropped(&self, sender: Role, message: RecordId, reason: DropReason) {
         let frame = Frame::Returned { message, reason };
         match sender {
             Role::Node(node) if self.nodes.contains_key(&node) => {
@@ -314,7 +314,7 @@ impl State {
                     member.peer.send(&frame);
                 }
             }
-            Role::Node(_) | Role::Host | Role::Observer | Role::Controller => self.tell_host(&frame),
+            Role::Node(_) | Role::Host | Role::Observer | Role::Controller => self.send_to_host(&frame),
         }
     }
 
@@ -322,10 +322,10 @@ impl State {
     fn forward(&mut self, sender: Role, link: (Endpoint, NodeId), message: RecordId, frame: &Frame) {
         let (from, to) = link;
         if self.cut.contains(&(from, Endpoint::Node(to))) {
-            return self.give_back(sender, message, DropReason::Cut);
+            return self.report_dropped(sender, message, DropReason::Cut);
         }
         let Some(member) = self.nodes.get_mut(&to) else {
-            return self.give_back(sender, message, DropReason::ReceiverDown);
+            return self.report_dropped(sender, message, DropReason::ReceiverDown);
         };
         if member.peer.send(frame) {
             member.in_flight.insert(message, sender);
@@ -333,48 +333,48 @@ impl State {
                 member.in_flight.pop_first();
             }
         } else {
-            self.give_back(sender, message, DropReason::ReceiverDown);
+            self.report_dropped(sender, message, DropReason::ReceiverDown);
         }
     }
 
-    fn carry(&mut self, envelope: Envelope) {
+    fn forward_message(&mut self, envelope: Envelope) {
         let link = (Endpoint::Node(envelope.from), envelope.to);
         self.forward(Role::Node(envelope.from), link, envelope.id, &Frame::Peer(envelope));
     }
 
-    fn carry_request(&mut self, request: Request) {
+    fn forward_request(&mut self, request: Request) {
         let link = (Endpoint::Client(request.proposal.client), request.to);
         self.forward(Role::Host, link, request.id, &Frame::Request(request));
     }
 
-    fn carry_question(&mut self, question: Question) {
-        let link = (Endpoint::Client(question.request.client), question.to);
-        self.forward(Role::Host, link, question.id, &Frame::Read(question));
+    fn forward_read(&mut self, read: ClientRead) {
+        let link = (Endpoint::Client(read.request.client), read.to);
+        self.forward(Role::Host, link, read.id, &Frame::Read(read));
     }
 
-    fn carry_answer(&mut self, answer: Answer) {
-        let (sender, message) = (Role::Node(answer.from), answer.id);
-        let link = (Endpoint::Node(answer.from), Endpoint::Client(answer.client));
+    fn forward_response(&mut self, response: ClientResponse) {
+        let (sender, message) = (Role::Node(response.from), response.id);
+        let link = (Endpoint::Node(response.from), Endpoint::Client(response.client));
         if self.cut.contains(&link) {
-            self.give_back(sender, message, DropReason::Cut);
+            self.report_dropped(sender, message, DropReason::Cut);
         } else if self.host.is_none() {
-            self.give_back(sender, message, DropReason::ReceiverDown);
+            self.report_dropped(sender, message, DropReason::ReceiverDown);
         } else {
-            self.tell_host(&Frame::Answer(answer));
+            self.send_to_host(&Frame::Answer(response));
         }
     }
 
     /// Forwards a controller's command to the host under a relay-assigned number.
-    fn order(&mut self, watcher: u64, number: u64, command: quorumscope_core::record::Command) -> Result<(), Problem> {
+    fn forward_command(&mut self, watcher: u64, number: u64, command: quorumscope_core::record::Command) -> Result<(), Problem> {
         let Some(host) = &self.host else {
-            return Err(Code::NoHost.with("no connection in this room can execute commands"));
+            return Err(ErrorCode::NoHost.with("no connection in this room can execute commands"));
         };
-        if self.orders.len() >= MAX_ORDERS {
-            return Err(Code::Busy.with("too many commands are pending; try again"));
+        if self.pending_commands.len() >= MAX_PENDING_COMMANDS {
+            return Err(ErrorCode::Busy.with("too many commands are pending; try again"));
         }
-        let order = self.next_order;
-        self.next_order += 1;
-        self.orders.insert(order, (watcher, number));
+        let order = self.next_command;
+        self.next_command += 1;
+        self.pending_commands.insert(order, (watcher, number));
         host.send(&Frame::Command { number: order, command });
         Ok(())
     }

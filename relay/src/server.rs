@@ -1,7 +1,7 @@
 //! The listener and its shutdown.
 //!
 //! One listener serves the page and the WebSocket endpoints: `/live` for observers and controllers, `/peer` for nodes
-//! and hosts, `/tab` for the switch, and `/desk` for the presenter. On shutdown the relay notifies every connection and waits briefly for it to close.
+//! and hosts, `/tab` for the switch, and `/presenter` for the presenter. On shutdown the relay notifies every connection and waits briefly for it to close.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -17,18 +17,18 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{any, get};
 use axum::serve::{Listener, ListenerExt as _};
-use quorumscope_core::wire::{Cluster, MAX_FRAME_BYTES, MAX_REQUEST_BYTES};
+use quorumscope_core::wire::{ClusterInfo, MAX_FRAME_BYTES, MAX_REQUEST_BYTES};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::{Semaphore, watch};
 use tokio_rustls::TlsAcceptor;
 
-use crate::limits::{MAX_CONNECTIONS, STOP_WITHIN, WRITE_WITHIN};
+use crate::limits::{MAX_CONNECTIONS, SHUTDOWN_TIMEOUT, WRITE_TIMEOUT};
 use crate::room::{Room, Rooms};
-use crate::story::{self, Published};
+use crate::analysis::{self, Published};
 use crate::switch::{Switch, party};
-use crate::tls::Tls;
+use crate::tls::TlsListener;
 use crate::tokens::{RoomSettings, Tokens};
-use crate::{Desk, connection, desk, guard, page};
+use crate::{PresenterChannels, connection, presenter, guard, page};
 
 /// Where observers and controllers connect.
 pub const LIVE_PATH: &str = "/live";
@@ -83,7 +83,7 @@ pub enum RelayError {
 #[derive(Clone, Debug)]
 struct ServerState {
     rooms: Rooms,
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     stop: watch::Receiver<bool>,
 }
 
@@ -121,7 +121,7 @@ impl Relay {
         let rooms = Arc::new(rooms.collect::<BTreeMap<_, _>>());
         let (stop, stopped) = watch::channel(false);
         let server =
-            ServerState { rooms: Arc::clone(&rooms), places: Arc::new(Semaphore::new(MAX_CONNECTIONS)), stop: stopped };
+            ServerState { rooms: Arc::clone(&rooms), permits: Arc::new(Semaphore::new(MAX_CONNECTIONS)), stop: stopped };
         let hosts: guard::AllowedHosts = settings.allowed_hosts.into();
         let router =
             Router::new().route(LIVE_PATH, any(live)).route(PEER_PATH, any(peer)).with_state(server).merge(
@@ -130,10 +130,10 @@ impl Relay {
         Ok(Self { listener, address, router, hosts, rooms, stop })
     }
 
-    /// Also serves the newest value of `story` at `/story.json`.
+    /// Also serves the newest value of `analysis` at `/analysis.json`.
     #[must_use]
-    pub fn with_story(self, story: watch::Receiver<Published>) -> Self {
-        Self { router: self.router.merge(story::route(story)), ..self }
+    pub fn with_analysis(self, analysis: watch::Receiver<Published>) -> Self {
+        Self { router: self.router.merge(analysis::route(analysis)), ..self }
     }
 
     /// Also carries the packets of tabs, and serves `/health` and `/metrics`.
@@ -153,12 +153,12 @@ impl Relay {
 
     /// Also lets a page with the controller's token talk to the host of tabs.
     #[must_use]
-    pub fn with_desk(self, desk: Desk, tokens: Tokens) -> Self {
-        Self { router: self.router.merge(desk::route(desk, tokens)), ..self }
+    pub fn with_presenter(self, presenter: PresenterChannels, tokens: Tokens) -> Self {
+        Self { router: self.router.merge(presenter::route(presenter, tokens)), ..self }
     }
 
     /// Lets a room show a cluster whose nodes talk to each other directly. The room has no host and takes no commands.
-    pub fn watch(&self, room: &str, cluster: Cluster) {
+    pub fn watch(&self, room: &str, cluster: ClusterInfo) {
         if let Some(room) = self.rooms.get(room) {
             room.watch(cluster);
         }
@@ -191,7 +191,7 @@ impl Relay {
         // Small frames that wait for each other would cost an election its time.
         let plain = self.listener.tap_io(|stream| _ = stream.set_nodelay(true));
         match tls {
-            Some(acceptor) => serve(Tls::new(plain, acceptor), guarded, self.stop, stop).await,
+            Some(acceptor) => serve(TlsListener::new(plain, acceptor), guarded, self.stop, stop).await,
             None => serve(plain, guarded, self.stop, stop).await,
         }
     }
@@ -219,7 +219,7 @@ async fn serve(
     let overdue = async move {
         drop(stopped.wait_for(|stop| *stop).await);
         drop(stopped);
-        tokio::time::sleep(STOP_WITHIN).await;
+        tokio::time::sleep(SHUTDOWN_TIMEOUT).await;
     };
     let serving = async {
         axum::serve(listener, router).with_graceful_shutdown(stopping).await.map_err(RelayError::Serve)?;
@@ -243,7 +243,7 @@ async fn peer(State(server): State<ServerState>, upgrade: WebSocketUpgrade) -> R
 }
 
 fn open(server: ServerState, upgrade: WebSocketUpgrade, may_be_node: bool) -> Response {
-    let Ok(place) = server.places.try_acquire_owned() else {
+    let Ok(permit) = server.permits.try_acquire_owned() else {
         return (StatusCode::SERVICE_UNAVAILABLE, "the relay has reached its connection limit\n").into_response();
     };
     let largest = if may_be_node { MAX_FRAME_BYTES } else { MAX_REQUEST_BYTES };
@@ -254,11 +254,11 @@ fn open(server: ServerState, upgrade: WebSocketUpgrade, may_be_node: bool) -> Re
         .max_write_buffer_size(2 * MAX_FRAME_BYTES + 64 * 1024)
         .on_upgrade(move |socket| async move {
             connection::serve(socket, server.rooms, may_be_node, server.stop).await;
-            drop(place);
+            drop(permit);
         })
 }
 
 /// A farewell fits into the time that stopping leaves for it.
 const _: () = assert!(
-    STOP_WITHIN.as_millis() < WRITE_WITHIN.as_millis() && Duration::from_secs(1).as_millis() < STOP_WITHIN.as_millis()
+    SHUTDOWN_TIMEOUT.as_millis() < WRITE_TIMEOUT.as_millis() && Duration::from_secs(1).as_millis() < SHUTDOWN_TIMEOUT.as_millis()
 );

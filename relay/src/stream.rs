@@ -5,7 +5,7 @@
 //!
 //! Records are only meaningful relative to earlier state, so the relay requests the full state of all nodes in *resync
 //! rounds*. Once all have responded, the position at which the round began becomes a *sync point*, from which the
-//! stream can be read. An observer that joins late reads the archive (`chronicle`) and then the ring buffer from its
+//! stream can be read. An observer that joins late reads the archive (`archive`) and then the ring buffer from its
 //! oldest sync point. A slow observer skips to the newest sync point.
 
 use std::collections::{BTreeSet, VecDeque};
@@ -13,10 +13,10 @@ use std::time::Instant;
 
 use quorumscope_core::record::Record;
 use quorumscope_core::types::Time;
-use quorumscope_core::wire::{Batch, Role};
+use quorumscope_core::wire::{RecordBatch, Role};
 
-use crate::chronicle::{Archive, Entry, Kind};
-use crate::limits::ROUND_WITHIN;
+use crate::archive::{Archive, Entry, Retention};
+use crate::limits::ROUND_TIMEOUT;
 
 /// Ring buffer capacity in records: about a minute for an idle three-node cluster.
 const MAX_RECORDS: usize = 32_768;
@@ -40,7 +40,7 @@ pub(crate) struct Stream {
     rounds: u64,
     /// Position where the last round began.
     last_round: u64,
-    chronicle: Archive,
+    archive: Archive,
 }
 
 /// A resync round in progress: a request for every member's state.
@@ -58,13 +58,13 @@ pub(crate) enum Cursor {
     /// The observer has just joined.
     New,
     /// Reading the archive from this position.
-    Recalls(u64),
+    InArchive(u64),
     /// Catching up from this position. `MAX_LAG` does not apply while the ring buffer still holds the position.
-    CatchesUp(u64),
+    CatchingUp(u64),
     /// Following the live stream from this position.
     At(u64),
     /// Waiting for a recent sync point to skip to.
-    StartsOver {
+    AwaitingSyncPoint {
         /// Position at which the observer stopped reading.
         from: u64,
         /// Lowest acceptable sync point.
@@ -87,9 +87,9 @@ pub(crate) enum Next {
         missing: u64,
     },
     /// Records from the archive, preceded by a gap if any were omitted.
-    Past(crate::chronicle::Part),
+    Archived(crate::archive::ArchiveRead),
     /// The next batch of records.
-    Records(Batch),
+    Records(RecordBatch),
 }
 
 impl Stream {
@@ -102,7 +102,7 @@ impl Stream {
             round: None,
             rounds: 0,
             last_round: 0,
-            chronicle: Archive::default(),
+            archive: Archive::default(),
         }
     }
 
@@ -113,12 +113,12 @@ impl Stream {
 
     /// Appends a record, evicting the oldest records if the ring buffer is full.
     pub(crate) fn push(&mut self, record: &Record) {
-        let (bytes, kind) = (Batch::encode(record), self.chronicle.kind_of(record));
+        let (bytes, kind) = (RecordBatch::encode(record), self.archive.kind_of(record));
         self.bytes += bytes.len();
         self.records.push_back(Entry { position: self.end(), at: record.at, kind, bytes });
         while self.records.len() > MAX_RECORDS || self.bytes > MAX_BYTES {
             if self.points.front() == Some(&self.first) {
-                self.close_chapter();
+                self.archive_segment();
             }
             let Some(oldest) = self.records.pop_front() else { break };
             self.bytes -= oldest.bytes.len();
@@ -127,13 +127,13 @@ impl Stream {
     }
 
     /// Archives the records between the oldest sync point and the next one, before the first of them is evicted.
-    fn close_chapter(&mut self) {
+    fn archive_segment(&mut self) {
         self.points.retain(|point| *point > self.first);
         let pending = self.round.as_ref().map(|round| round.position).filter(|position| *position > self.first);
         let end = self.points.front().copied().or(pending).unwrap_or(self.end());
         let turns: Vec<Time> =
-            self.records.iter().filter(|entry| entry.kind == Kind::Turn).map(|turn| turn.at).collect();
-        self.chronicle.add(self.records.iter().take_while(|entry| entry.position < end), &turns);
+            self.records.iter().filter(|entry| entry.kind == Retention::KeyEvent).map(|turn| turn.at).collect();
+        self.archive.add(self.records.iter().take_while(|entry| entry.position < end), &turns);
     }
 
     fn end(&self) -> u64 {
@@ -141,7 +141,7 @@ impl Stream {
     }
 
     /// Returns whether a resync round is due: the newest sync point is getting old and no round is in progress.
-    pub(crate) fn wants_round(&self) -> bool {
+    pub(crate) fn is_round_due(&self) -> bool {
         let half = MAX_RECORDS as u64 / 2;
         let heavy = self.bytes > MAX_BYTES / 2 && self.points.back().is_none_or(|point| *point <= self.first);
         self.round.is_none() && (self.end() - self.last_round > half || (heavy && self.end() > self.last_round))
@@ -155,32 +155,32 @@ impl Stream {
         self.rounds += 1;
         self.last_round = self.end();
         self.round = Some(Round { number: self.rounds, position: self.end(), since: now, missing: members });
-        self.settle_round(now);
+        self.try_finish_round(now);
         Some(self.rounds)
     }
 
     /// Records that `member` has responded to round `number`, so its state is in the stream.
-    pub(crate) fn answered(&mut self, member: Role, number: u64, now: Instant) {
+    pub(crate) fn on_response(&mut self, member: Role, number: u64, now: Instant) {
         if let Some(round) = &mut self.round
             && round.number == number
         {
             round.missing.remove(&member);
         }
-        self.settle_round(now);
+        self.try_finish_round(now);
     }
 
     /// Stops waiting for a member that has disconnected.
-    pub(crate) fn left(&mut self, member: Role, now: Instant) {
+    pub(crate) fn on_left(&mut self, member: Role, now: Instant) {
         if let Some(round) = &mut self.round {
             round.missing.remove(&member);
         }
-        self.settle_round(now);
+        self.try_finish_round(now);
     }
 
     /// Completes the round if all members have responded or the round has timed out.
-    fn settle_round(&mut self, now: Instant) {
+    fn try_finish_round(&mut self, now: Instant) {
         if let Some(round) = &self.round
-            && (round.missing.is_empty() || now.saturating_duration_since(round.since) > ROUND_WITHIN)
+            && (round.missing.is_empty() || now.saturating_duration_since(round.since) > ROUND_TIMEOUT)
         {
             if round.position >= self.first {
                 self.points.push_back(round.position);
@@ -191,32 +191,32 @@ impl Stream {
 
     /// Returns the next output for an observer and advances its cursor.
     pub(crate) fn next(&mut self, cursor: &mut Cursor, now: Instant) -> Next {
-        self.settle_round(now);
+        self.try_finish_round(now);
         match *cursor {
-            Cursor::New | Cursor::Recalls(_) => {
-                let from = if let Cursor::Recalls(from) = *cursor { from } else { 0 };
+            Cursor::New | Cursor::InArchive(_) => {
+                let from = if let Cursor::InArchive(from) = *cursor { from } else { 0 };
                 let Some(point) = self.points.front().copied() else { return Next::NeedsRound };
-                let part = self.chronicle.read(from, point, self.time_at(point));
-                *cursor = if part.next < point { Cursor::Recalls(part.next) } else { Cursor::CatchesUp(part.next) };
-                Next::Past(part)
+                let part = self.archive.read(from, point, self.time_at(point));
+                *cursor = if part.next < point { Cursor::InArchive(part.next) } else { Cursor::CatchingUp(part.next) };
+                Next::Archived(part)
             }
-            Cursor::CatchesUp(position) if position >= self.first && self.end() - position > MAX_LAG / 2 => {
+            Cursor::CatchingUp(position) if position >= self.first && self.end() - position > MAX_LAG / 2 => {
                 let (next, position) = self.read(position);
-                *cursor = Cursor::CatchesUp(position);
+                *cursor = Cursor::CatchingUp(position);
                 next
             }
-            Cursor::CatchesUp(position) => {
+            Cursor::CatchingUp(position) => {
                 *cursor = Cursor::At(position);
                 self.next(cursor, now)
             }
-            Cursor::StartsOver { from, after } => match self.points.back().copied() {
+            Cursor::AwaitingSyncPoint { from, after } => match self.points.back().copied() {
                 Some(point) if point >= after => self.start(cursor, from, point),
                 Some(_) | None => Next::NeedsRound,
             },
             Cursor::At(position) if position < self.first || self.end() - position > MAX_LAG => {
                 // Require a recent sync point, or the observer would exceed `MAX_LAG` again right away.
                 let after = self.end().saturating_sub(MAX_LAG / 2).max(position + 1);
-                *cursor = Cursor::StartsOver { from: position, after };
+                *cursor = Cursor::AwaitingSyncPoint { from: position, after };
                 self.next(cursor, now)
             }
             Cursor::At(position) => {
@@ -228,9 +228,9 @@ impl Stream {
     }
 
     /// Makes the observer skip ahead to the next sync point at or after the current end of the stream.
-    pub(crate) fn start_over(&self, cursor: &mut Cursor) {
-        if let Cursor::At(from) | Cursor::CatchesUp(from) | Cursor::Recalls(from) = *cursor {
-            *cursor = Cursor::StartsOver { from, after: self.end() };
+    pub(crate) fn skip_ahead(&self, cursor: &mut Cursor) {
+        if let Cursor::At(from) | Cursor::CatchingUp(from) | Cursor::InArchive(from) = *cursor {
+            *cursor = Cursor::AwaitingSyncPoint { from, after: self.end() };
         }
     }
 
@@ -249,7 +249,7 @@ impl Stream {
 
     /// Returns the records from position `from` that fit in one frame, and the position after them.
     fn read(&self, from: u64) -> (Next, u64) {
-        let mut batch = Batch::default();
+        let mut batch = RecordBatch::default();
         let mut position = from;
         while let Some(entry) = self.record_at(position) {
             if !batch.push(&entry.bytes) {
@@ -300,7 +300,7 @@ mod tests {
         let (mut stream, now) = (Stream::new(), Instant::now());
         let mut cursor = Cursor::New;
         push(&mut stream, 2);
-        assert!(matches!(stream.next(&mut cursor, now), Next::Past(part) if part.missing == 0));
+        assert!(matches!(stream.next(&mut cursor, now), Next::Archived(part) if part.missing == 0));
         assert_eq!(sequences(stream.next(&mut cursor, now)), [1, 2]);
         assert!(matches!(stream.next(&mut cursor, now), Next::Nothing));
         push(&mut stream, 1);
@@ -311,15 +311,15 @@ mod tests {
     fn full_ring_evicts_oldest_after_resync() {
         let (mut stream, now) = (Stream::new(), Instant::now());
         push(&mut stream, MAX_RECORDS as u64 / 2 + 1);
-        assert!(stream.wants_round());
+        assert!(stream.is_round_due());
         let number = stream.begin_round(members(), now).expect("none is under way");
-        assert!(!stream.wants_round());
-        stream.answered(Role::Host, number, now);
-        stream.answered(Role::Node(NodeId(1)), number, now);
+        assert!(!stream.is_round_due());
+        stream.on_response(Role::Host, number, now);
+        stream.on_response(Role::Node(NodeId(1)), number, now);
         push(&mut stream, MAX_RECORDS as u64 - 1);
         assert_eq!(stream.records.len(), MAX_RECORDS);
         let mut late = Cursor::New;
-        let Next::Past(part) = stream.next(&mut late, now) else { panic!("a point is left") };
+        let Next::Archived(part) = stream.next(&mut late, now) else { panic!("a point is left") };
         assert_eq!(part.missing, MAX_RECORDS as u64 / 2 + 1);
         assert_eq!(sequences(stream.next(&mut late, now)).len(), MAX_RECORDS - 1, "it lags, and loses nothing");
     }
@@ -334,7 +334,7 @@ mod tests {
                 record(&mut stream, Time(fault * 1_000), Body::Paused);
             }
             push(&mut stream, 1);
-            if stream.wants_round() {
+            if stream.is_round_due() {
                 stream.begin_round(BTreeSet::new(), now);
             }
         }
@@ -342,7 +342,7 @@ mod tests {
         let (mut late, mut past, mut counted) = (Cursor::New, Vec::new(), 0);
         loop {
             match stream.next(&mut late, now) {
-                Next::Past(part) => {
+                Next::Archived(part) => {
                     counted += part.missing + part.records.len() as u64;
                     past.extend(part.records);
                 }
@@ -351,7 +351,7 @@ mod tests {
             }
         }
         assert_eq!(counted, stream.end());
-        let turns: Vec<Time> = past.iter().filter(|entry| entry.kind == Kind::Turn).map(|turn| turn.at).collect();
+        let turns: Vec<Time> = past.iter().filter(|entry| entry.kind == Retention::KeyEvent).map(|turn| turn.at).collect();
         assert_eq!(turns, [Time(fault * 1_000)]);
         assert_eq!(past.len(), 1_501, "a second before it, and half a second after");
     }
@@ -363,10 +363,10 @@ mod tests {
         push(&mut stream, MAX_LAG + 5);
         assert!(matches!(stream.next(&mut slow, now), Next::NeedsRound));
         let number = stream.begin_round(members(), now).expect("none is under way");
-        stream.answered(Role::Host, number, now);
+        stream.on_response(Role::Host, number, now);
         assert!(matches!(stream.next(&mut slow, now), Next::NeedsRound), "one has not answered");
         push(&mut stream, 1);
-        stream.left(Role::Node(NodeId(1)), now);
+        stream.on_left(Role::Node(NodeId(1)), now);
         assert!(matches!(stream.next(&mut slow, now), Next::Start { missing, .. } if missing == MAX_LAG + 5));
         assert_eq!(sequences(stream.next(&mut slow, now)), [MAX_LAG + 6]);
     }
@@ -388,7 +388,7 @@ mod tests {
         push(&mut stream, MAX_LAG + 1);
         assert!(matches!(stream.next(&mut slow, now), Next::NeedsRound));
         stream.begin_round(members(), now);
-        let later = now + ROUND_WITHIN + Duration::from_millis(1);
+        let later = now + ROUND_TIMEOUT + Duration::from_millis(1);
         assert!(matches!(stream.next(&mut slow, later), Next::Start { .. }));
     }
 }

@@ -10,24 +10,24 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-use crate::limits::HELLO_WITHIN;
+use crate::limits::HELLO_TIMEOUT;
 
 /// Maximum number of concurrent handshakes. Further clients wait in the kernel's accept backlog.
 const MAX_HANDSHAKES: usize = 512;
 
-pub(crate) struct Tls<L> {
+pub(crate) struct TlsListener<L> {
     plain: L,
     acceptor: TlsAcceptor,
     handshakes: JoinSet<Option<(TlsStream<TcpStream>, SocketAddr)>>,
 }
 
-impl<L> Tls<L> {
+impl<L> TlsListener<L> {
     pub(crate) fn new(plain: L, acceptor: TlsAcceptor) -> Self {
         Self { plain, acceptor, handshakes: JoinSet::new() }
     }
 }
 
-impl<L: Listener<Io = TcpStream, Addr = SocketAddr>> Listener for Tls<L> {
+impl<L: Listener<Io = TcpStream, Addr = SocketAddr>> Listener for TlsListener<L> {
     type Io = TlsStream<TcpStream>;
     type Addr = SocketAddr;
 
@@ -35,7 +35,7 @@ impl<L: Listener<Io = TcpStream, Addr = SocketAddr>> Listener for Tls<L> {
         loop {
             tokio::select! {
                 (stream, address) = self.plain.accept(), if self.handshakes.len() < MAX_HANDSHAKES => {
-                    let handshake = timeout(HELLO_WITHIN, self.acceptor.accept(stream));
+                    let handshake = timeout(HELLO_TIMEOUT, self.acceptor.accept(stream));
                     self.handshakes.spawn(async move { Some((handshake.await.ok()?.ok()?, address)) });
                 }
                 Some(done) = self.handshakes.join_next() => {

@@ -34,7 +34,7 @@ impl core::fmt::Debug for Tokens {
 
 impl Tokens {
     /// Returns whether `token` is the token for `role`, using a constant-time comparison.
-    pub(crate) fn admit(&self, role: Role, token: &str) -> bool {
+    pub(crate) fn verify(&self, role: Role, token: &str) -> bool {
         let secret = match role {
             Role::Node(_) => &self.node,
             Role::Observer => &self.observer,

@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use futures_util::{SinkExt as _, StreamExt as _};
-use quorumscope_live::frame::{self, Down, Entrance, Up};
+use quorumscope_live::frame::{self, DownFrame, Registration, UpFrame};
 use quorumscope_live::trust::{Credential, Entropy, Key, Room};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::TcpSocket;
@@ -30,30 +30,30 @@ async fn enter(address: &str, room: Room, credential: Credential, key: &Key) -> 
     stream.set_nodelay(true).unwrap();
     let (url, config) = (format!("ws://{address}{}", frame::PATH), WebSocketConfig::default().read_buffer_size(1_024));
     let (mut socket, _) = client_async_with_config(url, stream, Some(config)).await.unwrap();
-    let Some(Down::Challenge(challenge)) = next(&mut socket).await else { panic!("the relay sends no challenge") };
-    send(&mut socket, &Up::Enter(Box::new(Entrance::new(&challenge, room, credential, 1, key)))).await;
-    assert!(matches!(next(&mut socket).await, Some(Down::Entered(_))));
+    let Some(DownFrame::Challenge(challenge)) = next(&mut socket).await else { panic!("the relay sends no challenge") };
+    send(&mut socket, &UpFrame::Enter(Box::new(Registration::new(&challenge, room, credential, 1, key)))).await;
+    assert!(matches!(next(&mut socket).await, Some(DownFrame::Entered(_))));
     socket
 }
 
-async fn next(socket: &mut Socket) -> Option<Down> {
+async fn next(socket: &mut Socket) -> Option<DownFrame> {
     frame::decode(&socket.next().await?.ok()?.into_data())
 }
 
-async fn send(socket: &mut Socket, frame: &Up) {
+async fn send(socket: &mut Socket, frame: &UpFrame) {
     socket.send(Message::Binary(frame::encode(frame))).await.unwrap();
 }
 
 async fn follow(mut socket: Socket, began: Instant, delays: mpsc::UnboundedSender<Duration>) {
     let mut pinged = Instant::now();
     while let Some(frame) = next(&mut socket).await {
-        if let Down::Broadcast(bytes) = frame {
+        if let DownFrame::Broadcast(bytes) = frame {
             let sent = Duration::from_micros(u64::from_le_bytes(*bytes.first_chunk().unwrap()));
             delays.send(began.elapsed() - sent).unwrap();
         }
         if pinged.elapsed() > Duration::from_secs(5) {
             pinged = Instant::now();
-            send(&mut socket, &Up::Ping).await;
+            send(&mut socket, &UpFrame::Ping).await;
         }
     }
 }
@@ -103,7 +103,7 @@ async fn main() {
             ticks.tick().await;
             let mut bulletin = u64::try_from(began.elapsed().as_micros()).unwrap().to_le_bytes().to_vec();
             bulletin.resize(300, 0);
-            send(&mut host, &Up::Broadcast(bulletin.into())).await;
+            send(&mut host, &UpFrame::Broadcast(bulletin.into())).await;
             next(&mut host).await;
         }
         tokio::time::sleep(5 * EVERY).await;

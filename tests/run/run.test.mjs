@@ -187,7 +187,7 @@ test("an open tab keeps its run and its build through both handovers", async (co
 test("a warm run serves the optimised build at once", async (context) => {
   const run = new Run(context, "--no-open");
   const url = await run.address();
-  for (const path of ["", "story.html", "map.html", "snippets.html"]) {
+  for (const path of ["", "analysis.html", "map.html", "snippets.html"]) {
     const tab = await open(context, url + path);
     await tab.waitForLoadState("load");
     await until("a module", () => tab.fetched.some((path) => path.endsWith(".wasm")));

@@ -10,18 +10,18 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::http::{Connection, Reply};
-use crate::process::{Process, Signal, Site};
-use crate::{PATIENCE, eventually};
+use crate::process::{Process, Signal, Sandbox};
+use crate::{TIMEOUT, eventually};
 
 /// The names of the protocols.
 pub const PROTOCOLS: [&str; 5] = ["raft", "paxos", "pbft", "hotstuff", "hybrid"];
 
 /// How long a status request or one attempt of a retried request may take.
-const ATTEMPT: Duration = Duration::from_secs(3);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The parameters of a test cluster.
 #[derive(Clone, Debug)]
-pub struct Plan {
+pub struct ClusterPlan {
     /// The `quorumscope` program.
     pub binary: PathBuf,
     /// The directory in which the cluster's directory is created.
@@ -40,7 +40,7 @@ pub struct Plan {
     pub overrides: BTreeMap<&'static str, String>,
 }
 
-impl Plan {
+impl ClusterPlan {
     /// Returns a plan for the smallest cluster that tolerates one fault, with fault injection enabled.
     pub fn new(binary: &Path, protocol: &str) -> Self {
         let nodes = if matches!(protocol, "raft" | "paxos") { 3 } else { 4 };
@@ -78,7 +78,7 @@ impl Plan {
 #[derive(Debug)]
 pub struct Cluster {
     /// The settings that nodes are started with.
-    pub plan: Plan,
+    pub plan: ClusterPlan,
     /// The administrator's token.
     pub token: String,
     /// Extra environment variables for each node's process.
@@ -86,44 +86,44 @@ pub struct Cluster {
     processes: BTreeMap<u16, Process>,
     paused: Option<u16>,
     /// The cluster's directory and ports.
-    pub site: Site,
+    pub sandbox: Sandbox,
 }
 
 impl Cluster {
     /// Generates keys and configuration, for restoring `backup` if given. Does not format or start any node.
-    pub fn generate(plan: Plan, backup: Option<&Path>) -> Self {
-        let site = Site::new(&plan.parent);
+    pub fn generate(plan: ClusterPlan, backup: Option<&Path>) -> Self {
+        let site = Sandbox::new(&plan.parent);
         let mut cluster = Self {
             plan,
             token: String::new(),
             environment: BTreeMap::new(),
             processes: BTreeMap::new(),
             paused: None,
-            site,
+            sandbox: site,
         };
-        let (Plan { nodes, protocol, .. }, port) = (&cluster.plan, cluster.site.port);
+        let (ClusterPlan { nodes, protocol, .. }, port) = (&cluster.plan, cluster.sandbox.port);
         let mut command = format!("config generate --dir cluster --nodes {nodes} --protocol {protocol} --port {port}");
         command.extend(cluster.plan.federation.as_ref().map(|options| format!(" --federation {}", options.trim())));
         command.extend(cluster.plan.regions.iter().map(|region| format!(" --regions {region}")));
         command.extend(cluster.plan.shards.map(|shards| format!(" --shards {shards}")));
         if let Some(backup) = backup {
-            std::fs::copy(backup, cluster.site.folder.join("backup")).expect("the backup is a file");
+            std::fs::copy(backup, cluster.sandbox.dir.join("backup")).expect("the backup is a file");
             command.push_str(" --backup backup");
             if !matches!(cluster.plan.protocol.as_str(), "raft" | "paxos") {
                 let signers =
-                    std::fs::copy(backup.with_file_name("cluster/cluster.toml"), cluster.site.folder.join("old.toml"));
+                    std::fs::copy(backup.with_file_name("cluster/cluster.toml"), cluster.sandbox.dir.join("old.toml"));
                 signers.expect("a signed backup lies in the folder of its cluster");
                 command.push_str(" --trust old.toml");
             }
         }
         cluster.run(&command);
-        let token = std::fs::read_to_string(cluster.site.folder.join("cluster/admin.token"));
+        let token = std::fs::read_to_string(cluster.sandbox.dir.join("cluster/admin.token"));
         cluster.token = token.expect("`config generate` writes a token").trim().into();
         cluster
     }
 
     /// Generates, formats and starts a cluster, and waits until every node is ready.
-    pub fn launch(plan: Plan) -> Self {
+    pub fn launch(plan: ClusterPlan) -> Self {
         let mut cluster = Self::generate(plan, None);
         cluster.nodes().iter().for_each(|node| cluster.format(*node, "--init"));
         cluster.start_all();
@@ -131,7 +131,7 @@ impl Cluster {
     }
 
     /// Like [`Self::launch`], but the new cluster starts from a backup.
-    pub fn restore(plan: Plan, backup: &Path) -> Self {
+    pub fn restore(plan: ClusterPlan, backup: &Path) -> Self {
         let mut cluster = Self::generate(plan, Some(backup));
         cluster.nodes().iter().for_each(|node| cluster.format(*node, "--restore backup"));
         cluster.start_all();
@@ -150,14 +150,14 @@ impl Cluster {
     }
 
     /// The nodes that run and are not paused.
-    pub fn awake(&self) -> Vec<u16> {
+    pub fn active(&self) -> Vec<u16> {
         self.processes.keys().copied().filter(|node| self.paused != Some(*node)).collect()
     }
 
     /// Builds a `quorumscope` command that runs in the cluster's directory. `arguments` is split at spaces.
     pub fn command(&self, arguments: &str) -> Command {
         let mut command = Command::new(std::path::absolute(&self.plan.binary).expect("the binary has a path"));
-        command.args(arguments.split(' ')).current_dir(&self.site.folder);
+        command.args(arguments.split(' ')).current_dir(&self.sandbox.dir);
         command.envs(self.plan.overrides.iter().map(|(key, value)| (format!("QUORUMSCOPE_{key}"), value)));
         command.env("QUORUMSCOPE_CLIENT", "cluster/client.toml");
         command
@@ -186,7 +186,7 @@ impl Cluster {
     pub fn start(&mut self, node: u16) {
         let mut command = self.command(&format!("node --config cluster/n{node}/node.toml"));
         command.envs(self.environment.get(&node).cloned().unwrap_or_default());
-        let replaced = self.processes.insert(node, Process::start(&mut command, &self.site.log(node)));
+        let replaced = self.processes.insert(node, Process::start(&mut command, &self.sandbox.log(node)));
         assert!(replaced.is_none(), "n{node} was running already");
     }
 
@@ -247,18 +247,18 @@ impl Cluster {
 
     /// A connection to a node's API with the administrator's token.
     pub fn connect(&self, node: u16, timeout: Duration) -> Connection {
-        Connection::new(self.site.port + node, &self.token, timeout)
+        Connection::new(self.sandbox.port + node, &self.token, timeout)
     }
 
     /// A node's `/raft/status`, if it answers.
     pub fn status(&self, node: u16) -> Option<Value> {
-        let reply = self.connect(node, ATTEMPT).ask("GET /raft/status", "").ok()?;
+        let reply = self.connect(node, ATTEMPT_TIMEOUT).request("GET /raft/status", "").ok()?;
         (reply.status == 200).then(|| reply.json())
     }
 
     /// Returns a node's complete output, across restarts.
     pub fn log(&self, node: u16) -> String {
-        std::fs::read_to_string(self.site.log(node)).expect("the node has a log")
+        std::fs::read_to_string(self.sandbox.log(node)).expect("the node has a log")
     }
 
     /// Whether a node is ready and has applied `index`.
@@ -267,7 +267,7 @@ impl Cluster {
     /// the others commit, but has no primary and is not ready until they change view too. In a federation or a sharded
     /// cluster, only readiness is checked.
     pub fn has_applied(&self, node: u16, index: u64) -> bool {
-        let is_ready = || self.connect(node, ATTEMPT).ask("GET /ready", "").is_ok_and(|reply| reply.status == 200);
+        let is_ready = || self.connect(node, ATTEMPT_TIMEOUT).request("GET /ready", "").is_ok_and(|reply| reply.status == 200);
         if self.plan.federation.is_some() || self.plan.shards.is_some() {
             return is_ready();
         }
@@ -282,7 +282,7 @@ impl Cluster {
             let done = self.has_applied(node, index);
             if !done && self.plan.protocol == "hotstuff" {
                 // An idle HotStuff cluster sends nothing, so a replica catches up only with the next request.
-                let _ = self.connect(node, ATTEMPT).ask("GET /kv/traffic", "");
+                let _ = self.connect(node, ATTEMPT_TIMEOUT).request("GET /kv/traffic", "");
             }
             done.then_some(())
         });
@@ -294,7 +294,7 @@ impl Cluster {
     /// shards, this is the global group's leader.
     pub fn leader(&self) -> u16 {
         eventually("a majority names a leader", || {
-            let awake = self.awake();
+            let awake = self.active();
             let named: Vec<_> = awake.iter().filter_map(|node| self.leader_at(*node)).collect();
             let votes = |node: u16| named.iter().filter(|leader| **leader == node).count();
             let needed = if self.plan.protocol == "hotstuff" { 1 } else { awake.len() / 2 + 1 };
@@ -305,31 +305,31 @@ impl Cluster {
     fn leader_at(&self, node: u16) -> Option<u16> {
         match self.plan.shards {
             None => number(&self.status(node)?["leader"]),
-            Some(_) => number(&self.connect(node, ATTEMPT).ask("GET /shards", "").ok()?.json()["groups"][0]["leader"]),
+            Some(_) => number(&self.connect(node, ATTEMPT_TIMEOUT).request("GET /shards", "").ok()?.json()["groups"][0]["leader"]),
         }
     }
 
     /// Replaces a node's injected faults.
     pub fn inject(&self, node: u16, faults: &Value) {
-        let reply = self.connect(node, PATIENCE).ask("PUT /faults", &faults.to_string());
+        let reply = self.connect(node, TIMEOUT).request("PUT /faults", &faults.to_string());
         assert!(reply.as_ref().is_ok_and(|reply| reply.status < 300), "n{node} did not take {faults}: {reply:?}");
     }
 
     /// Retries on each unpaused node in turn until one responds definitively. The request may be applied more than
     /// once.
     #[track_caller]
-    pub fn insist(&self, request: &str, headers: &str, body: &str) -> Reply {
-        let mut nodes = self.awake().into_iter().cycle();
+    pub fn retry(&self, request: &str, headers: &str, body: &str) -> Reply {
+        let mut nodes = self.active().into_iter().cycle();
         eventually(&format!("`{request}` is answered"), || {
-            let reply = self.connect(nodes.next()?, ATTEMPT).ask_with(request, headers, body).ok()?;
-            (!reply.is_refusal() && reply.status != 504).then_some(reply)
+            let reply = self.connect(nodes.next()?, ATTEMPT_TIMEOUT).request_with(request, headers, body).ok()?;
+            (!reply.is_rejection() && reply.status != 504).then_some(reply)
         })
     }
 
     /// Sets a key and returns the index of the write.
     #[track_caller]
     pub fn set(&self, key: &str, value: &str) -> u64 {
-        let reply = self.insist(&format!("PUT /kv/{key}"), "", value);
+        let reply = self.retry(&format!("PUT /kv/{key}"), "", value);
         assert_eq!(reply.status, 200, "{reply:?}");
         reply.json()["index"].as_u64().or(reply.revision()).expect("a write has an index, or on shards a revision")
     }
@@ -337,7 +337,7 @@ impl Cluster {
     /// Reads a key linearizably.
     #[track_caller]
     pub fn get(&self, key: &str) -> Option<String> {
-        let reply = self.insist(&format!("GET /kv/{key}"), "", "");
+        let reply = self.retry(&format!("GET /kv/{key}"), "", "");
         assert!(matches!(reply.status, 200 | 404), "{reply:?}");
         reply.text("value")
     }
@@ -345,13 +345,13 @@ impl Cluster {
     /// Checks that a node's own state holds these keys and values once it has applied `index`.
     pub fn assert_holds(&mut self, node: u16, index: u64, pairs: &[(String, String)]) {
         self.await_applied(node, index);
-        let mut connection = self.connect(node, PATIENCE);
+        let mut connection = self.connect(node, TIMEOUT);
         // A sharded node answers a linearizable read from its own state.
         let query = if self.plan.shards.is_some() { "" } else { "?consistency=stale" };
         for (key, value) in pairs {
             let request = format!("GET /kv/{key}{query}");
             let reply = eventually(&format!("n{node} answers `{request}`"), || {
-                connection.ask(&request, "").ok().filter(|reply| !reply.is_refusal())
+                connection.request(&request, "").ok().filter(|reply| !reply.is_rejection())
             });
             assert_eq!(reply.text("value").as_ref(), Some(value), "n{node} lost the acknowledged {key}: {reply:?}");
         }

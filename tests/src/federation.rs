@@ -5,29 +5,29 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Plan};
+use crate::cluster::{Cluster, ClusterPlan};
 use crate::eventually;
 use crate::http::Connection;
 
 /// The timeout of one attempt, just above a node's own request timeout of 5 s.
-const ATTEMPT: Duration = Duration::from_secs(6);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// A federation of voters in the zones a, b and c. `options` are further options of `config generate`.
-pub fn plan(binary: &Path, nodes: u16, options: &str) -> Plan {
-    Plan { nodes, federation: Some(format!("--zones a,b,c {options}")), ..Plan::new(binary, "raft") }
+pub fn plan(binary: &Path, nodes: u16, options: &str) -> ClusterPlan {
+    ClusterPlan { nodes, federation: Some(format!("--zones a,b,c {options}")), ..ClusterPlan::new(binary, "raft") }
 }
 
 /// The regions of [`regions`]. Their gateways are n1, n2 and n3.
 pub const REGIONS: [&str; 3] = ["eu", "us", "ap"];
 
 /// Three regions, each with a gateway and one voter.
-pub fn regions(binary: &Path, options: &str) -> Plan {
-    Plan { regions: &REGIONS, ..plan(binary, 1, options) }
+pub fn regions(binary: &Path, options: &str) -> ClusterPlan {
+    ClusterPlan { regions: &REGIONS, ..plan(binary, 1, options) }
 }
 
 /// The gateway and the running nodes of a region.
 pub fn processes(cluster: &Cluster, region: &str) -> Vec<u16> {
-    cluster.awake().into_iter().filter(|node| region_of(*node) == region).collect()
+    cluster.active().into_iter().filter(|node| region_of(*node) == region).collect()
 }
 
 /// Returns a node's region. Nodes are assigned to regions round-robin.
@@ -37,8 +37,8 @@ pub fn region_of(node: u16) -> &'static str {
 
 /// Retries a request until a node accepts it, and returns the response body. Panics unless the status is 200.
 #[track_caller]
-pub fn ask(cluster: &Cluster, request: &str, body: &Value) -> Value {
-    let reply = cluster.insist(request, "", &if body.is_null() { String::new() } else { body.to_string() });
+pub fn send_request(cluster: &Cluster, request: &str, body: &Value) -> Value {
+    let reply = cluster.retry(request, "", &if body.is_null() { String::new() } else { body.to_string() });
     assert_eq!(reply.status, 200, "{request}: {reply:?}");
     reply.json()
 }
@@ -46,25 +46,25 @@ pub fn ask(cluster: &Cluster, request: &str, body: &Value) -> Value {
 /// Returns an agent's status, as reported by the leader.
 #[track_caller]
 pub fn agent(cluster: &Cluster, name: &str) -> Value {
-    ask(cluster, &format!("GET /federation/agents/{name}"), &Value::Null)
+    send_request(cluster, &format!("GET /federation/agents/{name}"), &Value::Null)
 }
 
 /// Returns the federation's status, as reported by a voter.
 #[track_caller]
 pub fn status(cluster: &Cluster) -> Value {
-    ask(cluster, "GET /federation/status", &Value::Null)
+    send_request(cluster, "GET /federation/status", &Value::Null)
 }
 
 /// A session-based client of one agent. It fails over to the next voter on errors.
 #[derive(Debug)]
-pub struct Caller {
+pub struct AgentClient {
     request: String,
     session: String,
     number: u64,
     connections: Vec<Connection>,
 }
 
-impl Caller {
+impl AgentClient {
     /// Creates a client that starts at voter index `first` (0-based, modulo the number of voters).
     pub fn new(cluster: &Cluster, agent: &str, session: &str, first: usize) -> Self {
         let mut nodes = cluster.nodes();
@@ -74,7 +74,7 @@ impl Caller {
 
     /// A client that knows only these nodes.
     pub fn through(cluster: &Cluster, nodes: &[u16], agent: &str, session: &str) -> Self {
-        let connections = nodes.iter().map(|node| cluster.connect(*node, ATTEMPT)).collect();
+        let connections = nodes.iter().map(|node| cluster.connect(*node, ATTEMPT_TIMEOUT)).collect();
         Self {
             request: format!("POST /federation/agents/{agent}/call"),
             session: session.into(),
@@ -85,7 +85,7 @@ impl Caller {
 
     /// Adds a node that joined later to the failover list.
     pub fn add_node(&mut self, cluster: &Cluster, node: u16) {
-        self.connections.push(cluster.connect(node, ATTEMPT));
+        self.connections.push(cluster.connect(node, ATTEMPT_TIMEOUT));
     }
 
     /// Sends the session's next request, retrying until it gets a response.
@@ -101,8 +101,8 @@ impl Caller {
         body["session"] = json!({ "id": self.session, "number": self.number });
         let body = body.to_string();
         let reply = eventually(&format!("`{}` is answered", self.request), || {
-            let reply = self.connections[0].ask(&self.request, &body).ok();
-            let reply = reply.filter(|reply| !reply.is_refusal() && reply.status != 504);
+            let reply = self.connections[0].request(&self.request, &body).ok();
+            let reply = reply.filter(|reply| !reply.is_rejection() && reply.status != 504);
             self.connections.rotate_left(usize::from(reply.is_none()));
             reply
         });

@@ -37,18 +37,18 @@ impl Reply {
     }
 
     /// Whether the API guarantees that the request had no effect and that a retry may succeed.
-    pub fn is_refusal(&self) -> bool {
+    pub fn is_rejection(&self) -> bool {
         matches!(self.status, 307 | 429 | 503)
     }
 }
 
 /// The reason why a request got no response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Failure {
+pub enum RequestError {
     /// The client could not connect.
     NotSent,
     /// The request may have reached the server, but no response arrived.
-    Unanswered,
+    NoResponse,
 }
 
 /// A connection to a loopback port. It reconnects when needed.
@@ -68,35 +68,35 @@ impl Connection {
     }
 
     /// Sends a request such as `PUT /kv/x` and waits for the response.
-    pub fn ask(&mut self, request: &str, body: &str) -> Result<Reply, Failure> {
-        self.ask_with(request, "", body)
+    pub fn request(&mut self, request: &str, body: &str) -> Result<Reply, RequestError> {
+        self.request_with(request, "", body)
     }
 
-    /// Like [`Self::ask`], with more header lines. Each ends in CRLF.
-    pub fn ask_with(&mut self, request: &str, headers: &str, body: &str) -> Result<Reply, Failure> {
+    /// Like [`Self::request`], with more header lines. Each ends in CRLF.
+    pub fn request_with(&mut self, request: &str, headers: &str, body: &str) -> Result<Reply, RequestError> {
         self.send(request, headers, body)?;
         self.receive()
     }
 
     /// Sends a request without waiting.
-    pub fn send(&mut self, request: &str, headers: &str, body: &str) -> Result<(), Failure> {
+    pub fn send(&mut self, request: &str, headers: &str, body: &str) -> Result<(), RequestError> {
         let kept = self.stream.take().filter(is_idle);
-        let mut stream = kept.map_or_else(|| self.connect(), Ok).map_err(|_| Failure::NotSent)?;
+        let mut stream = kept.map_or_else(|| self.connect(), Ok).map_err(|_| RequestError::NotSent)?;
         let kind = if body.starts_with('{') { "Content-Type: application/json\r\n" } else { "" };
         let text = message(self.port, request, &format!("{}{kind}{headers}", self.authorization), body);
-        stream.write_all(text.as_bytes()).map_err(|_| Failure::Unanswered)?;
+        stream.write_all(text.as_bytes()).map_err(|_| RequestError::NoResponse)?;
         self.stream = Some(stream);
         Ok(())
     }
 
     /// Waits for the response to the last request.
-    pub fn receive(&mut self) -> Result<Reply, Failure> {
-        let mut stream = self.stream.take().ok_or(Failure::NotSent)?;
+    pub fn receive(&mut self) -> Result<Reply, RequestError> {
+        let mut stream = self.stream.take().ok_or(RequestError::NotSent)?;
         let (mut received, mut body, mut buffer) = (Vec::new(), Vec::new(), [0; 16 << 10]);
         loop {
             match stream.read(&mut buffer) {
                 Err(error) if error.kind() == ErrorKind::Interrupted => continue,
-                Ok(0) | Err(_) => return Err(Failure::Unanswered),
+                Ok(0) | Err(_) => return Err(RequestError::NoResponse),
                 Ok(count) => received.extend_from_slice(&buffer[..count]),
             }
             if let Some(status) = parse(&received, &mut body) {

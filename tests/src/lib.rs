@@ -14,12 +14,12 @@ pub mod process;
 use std::time::{Duration, Instant};
 
 /// How long the harness waits for something that must happen. It is generous, because tests share a loaded machine.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Polls until `attempt` returns a value.
 ///
 /// # Panics
-/// Panics if that takes longer than [`PATIENCE`].
+/// Panics if that takes longer than [`TIMEOUT`].
 #[track_caller]
 pub fn eventually<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
     let start = Instant::now();
@@ -27,7 +27,7 @@ pub fn eventually<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
         if let Some(value) = attempt() {
             return value;
         }
-        assert!(start.elapsed() < PATIENCE, "waited {PATIENCE:?} in vain until {what}");
+        assert!(start.elapsed() < TIMEOUT, "waited {TIMEOUT:?} in vain until {what}");
         std::thread::sleep(Duration::from_millis(10));
     }
 }

@@ -59,16 +59,16 @@ impl Drop for Process {
 /// A temporary directory and a block of free loopback ports. On panic, the directory is kept and the tail of each log
 /// is printed.
 #[derive(Debug)]
-pub struct Site {
+pub struct Sandbox {
     /// The temporary directory.
-    pub folder: PathBuf,
+    pub dir: PathBuf,
     /// The base port. The ports at offsets 1 to 9 and 101 to 109 are free.
     pub port: u16,
     /// Listening on `port` reserves the block against other tests, also in other processes.
     _reservation: TcpListener,
 }
 
-impl Site {
+impl Sandbox {
     /// Creates the directory in `parent`. Ports are below the ephemeral range, so no client takes a stopped node's
     /// port.
     pub fn new(parent: &Path) -> Self {
@@ -79,23 +79,23 @@ impl Site {
             (1..10).chain(101..110).all(|offset| bind(port + offset).is_some()).then_some((port, reservation))
         });
         let (port, _reservation) = free.next().expect("a block of ports between 20000 and 32000 is free");
-        let folder = parent.join(format!("quorumscope-{}-{port}", std::process::id()));
+        let dir = parent.join(format!("quorumscope-{}-{port}", std::process::id()));
         // Remove leftovers from a failed run with the same process id.
-        let _ = fs::remove_dir_all(&folder);
-        fs::create_dir_all(&folder).unwrap_or_else(|error| panic!("cannot make {}: {error}", folder.display()));
-        Self { folder, port, _reservation }
+        let _ = fs::remove_dir_all(&dir);
+        fs::create_dir_all(&dir).unwrap_or_else(|error| panic!("cannot make {}: {error}", dir.display()));
+        Self { dir, port, _reservation }
     }
 
     /// The log file of node `node`.
     pub fn log(&self, node: u16) -> PathBuf {
-        self.folder.join(format!("n{node}.log"))
+        self.dir.join(format!("n{node}.log"))
     }
 }
 
-impl Drop for Site {
+impl Drop for Sandbox {
     fn drop(&mut self) {
         if !std::thread::panicking() {
-            let _ = fs::remove_dir_all(&self.folder);
+            let _ = fs::remove_dir_all(&self.dir);
             return;
         }
         for path in (1..10).map(|node| self.log(node)) {
@@ -103,6 +103,6 @@ impl Drop for Site {
             let lines: Vec<_> = text.lines().collect();
             eprintln!("--- {}\n{}", path.display(), lines[lines.len().saturating_sub(LOG_LINES)..].join("\n"));
         }
-        eprintln!("logs and data are kept in {}", self.folder.display());
+        eprintln!("logs and data are kept in {}", self.dir.display());
     }
 }

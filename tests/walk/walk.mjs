@@ -66,8 +66,8 @@ const STEPS = {
     assert.equal(await tab.run(nodes), before);
   },
 
-  async story(tab) {
-    // Simulate dropping log files on the laboratory, which passes them to the log viewer (story.html).
+  async analysis(tab) {
+    // Simulate dropping log files on the laboratory, which passes them to the log viewer (analysis.html).
     await tab.run(async () => {
       const dataTransfer = new DataTransfer();
       for (const name of [1, 2, 3].map((member) => `hashicorp-raft-${member}.log`)) {
@@ -113,7 +113,7 @@ process.once("SIGINT", () => process.exit(130));
 
 const site = await serve(DIST);
 const built = (name) => readFileSync(join(DIST, name), "utf8");
-for (const [name, html] of Object.entries({ "index.html": built("index.html"), "story.html": built("story.html"), "figure.html": FIGURE })) {
+for (const [name, html] of Object.entries({ "index.html": built("index.html"), "analysis.html": built("analysis.html"), "figure.html": FIGURE })) {
   site.files.set(`/${name}`, html.replace('<meta charset="utf-8">', `$&<script>(${listen})()</script>`));
 }
 const folder = join(ROOT, "target/walk");

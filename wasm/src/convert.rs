@@ -7,7 +7,7 @@
 use js_sys::{Array, Error as JsError, Reflect};
 use quorumscope_core::machine::any::{AnyCommand, MachineKind};
 use quorumscope_core::machine::kv::Operation;
-use quorumscope_core::types::{NodeId, NotANode, RecordId, Time};
+use quorumscope_core::types::{NodeId, ParseNodeIdError, RecordId, Time};
 use quorumscope_lab::scenario::{MAX_NODES, unknown};
 use serde::Serialize;
 use serde_wasm_bindgen::Serializer;
@@ -51,20 +51,20 @@ impl From<Error> for JsValue {
 }
 
 /// Reads the properties of a JavaScript object. Errors are user-facing messages.
-struct Members<'a>(Option<&'a JsValue>);
+struct Properties<'a>(Option<&'a JsValue>);
 
-impl<'a> Members<'a> {
+impl<'a> Properties<'a> {
     /// Rejects non-objects and unknown properties. `undefined` and `null` count as an empty object.
     fn of(value: &'a JsValue, known: &[&str]) -> Result<Self, String> {
         if value.is_undefined() || value.is_null() {
             return Ok(Self(None));
         }
         if !value.is_object() || Array::is_array(value) {
-            return Err(format!("{} is not an options object", shown(value)));
+            return Err(format!("{} is not an options object", describe_value(value)));
         }
         let names = Reflect::own_keys(value).map_err(|_| "its property names cannot be read")?;
         for name in names.iter() {
-            let name = name.as_string().unwrap_or_else(|| shown(&name));
+            let name = name.as_string().unwrap_or_else(|| describe_value(&name));
             if !known.contains(&name.as_str()) {
                 return Err(unknown("option", &name, known.iter().copied()));
             }
@@ -79,7 +79,7 @@ impl<'a> Members<'a> {
         if member.is_undefined() || member.is_null() {
             return Ok(None);
         }
-        read(&member).map(Some).ok_or_else(|| format!("{name} is {}; expected a {kind}", shown(&member)))
+        read(&member).map(Some).ok_or_else(|| format!("{name} is {}; expected a {kind}", describe_value(&member)))
     }
 
     fn text(&self, name: &str) -> Result<Option<String>, String> {
@@ -101,7 +101,7 @@ impl<'a> Members<'a> {
 /// An unknown option, or one of the wrong type.
 pub fn options(value: &JsValue) -> Result<Options, Error> {
     let read = || -> Result<Options, String> {
-        let members = Members::of(value, &["scenario", "protocol", "nodes", "seed", "until", "records"])?;
+        let members = Properties::of(value, &["scenario", "protocol", "nodes", "seed", "until", "records"])?;
         Ok(Options {
             scenario: members.text("scenario")?,
             protocol: members.text("protocol")?,
@@ -132,7 +132,7 @@ pub fn whole(value: f64, what: &str) -> Result<u64, Error> {
 /// The operation is unknown, lacks a field, or belongs to a different kind of state machine.
 pub fn operation(value: &JsValue, machine: MachineKind) -> Result<AnyCommand, Error> {
     let read = || -> Result<AnyCommand, String> {
-        let verbs = Members::of(value, &["set", "get", "delete", "command"])?;
+        let verbs = Properties::of(value, &["set", "get", "delete", "command"])?;
         if machine != MachineKind::Kv {
             let text = verbs.text("command")?.ok_or("this run's state machine expects { command: \"…\" }")?;
             return AnyCommand::read(machine, &text);
@@ -141,15 +141,15 @@ pub fn operation(value: &JsValue, machine: MachineKind) -> Result<AnyCommand, Er
             return AnyCommand::read(machine, &text);
         }
         let verb = |name| verbs.read(name, "object", |member| member.is_object().then(|| member.clone()));
-        let key = |of: &Members<'_>| of.text("key")?.ok_or_else(|| String::from("the key is missing"));
+        let key = |of: &Properties<'_>| of.text("key")?.ok_or_else(|| String::from("the key is missing"));
         match (verb("set")?, verb("get")?, verb("delete")?) {
             (Some(set), None, None) => {
-                let members = Members::of(&set, &["key", "value"])?;
+                let members = Properties::of(&set, &["key", "value"])?;
                 let value = members.text("value")?.ok_or("the value is missing")?;
                 Ok(Operation::Set { key: key(&members)?, value }.into())
             }
-            (None, Some(get), None) => Ok(Operation::Get { key: key(&Members::of(&get, &["key"])?)? }.into()),
-            (None, None, Some(delete)) => Ok(Operation::Delete { key: key(&Members::of(&delete, &["key"])?)? }.into()),
+            (None, Some(get), None) => Ok(Operation::Get { key: key(&Properties::of(&get, &["key"])?)? }.into()),
+            (None, None, Some(delete)) => Ok(Operation::Delete { key: key(&Properties::of(&delete, &["key"])?)? }.into()),
             (None, None, None) => Err("no action specified".into()),
             (Some(_), ..) | (None, Some(_), Some(_)) => Err("more than one action specified".into()),
         }
@@ -179,7 +179,7 @@ pub fn groups(value: &JsValue) -> Result<Vec<Vec<NodeId>>, Error> {
 /// # Errors
 /// The value is not a valid node ID.
 pub fn node(value: &JsValue) -> Result<NodeId, Error> {
-    let text = value.as_string().ok_or_else(|| NotANode(shown(value)))?;
+    let text = value.as_string().ok_or_else(|| ParseNodeIdError(describe_value(value)))?;
     Ok(text.parse::<NodeId>()?)
 }
 
@@ -200,7 +200,7 @@ pub fn node_count(value: f64) -> Result<u32, Error> {
 /// An option is unknown or has the wrong type, or `since` is not a record ID.
 pub fn records_options(value: &JsValue) -> Result<RecordsOptions, Error> {
     let read = || -> Result<RecordsOptions, String> {
-        let members = Members::of(value, &["since", "lines"])?;
+        let members = Properties::of(value, &["since", "lines"])?;
         let since = members.read("since", "record id, such as \"17\"", |id| {
             Some(RecordId { origin: NodeId(0), sequence: id.as_string()?.parse().ok()? })
         });
@@ -214,7 +214,7 @@ pub fn records_options(value: &JsValue) -> Result<RecordsOptions, Error> {
 /// # Errors
 /// The value is not a number, or `milliseconds` rejects it.
 pub fn time(value: &JsValue) -> Result<Time, Error> {
-    value.as_f64().map_or_else(|| Err(Error::Time(shown(value))), milliseconds)
+    value.as_f64().map_or_else(|| Err(Error::Time(describe_value(value))), milliseconds)
 }
 
 /// Converts milliseconds to a `Time`, rounded to the nearest microsecond.
@@ -230,7 +230,7 @@ pub fn milliseconds(value: f64) -> Result<Time, Error> {
 }
 
 /// Formats an invalid value for an error message, truncated to 60 characters.
-fn shown(value: &JsValue) -> String {
+fn describe_value(value: &JsValue) -> String {
     const LONGEST: usize = 60;
     let text = match value.as_string() {
         Some(text) => format!("\"{text}\""),

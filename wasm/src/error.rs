@@ -1,6 +1,6 @@
 //! Errors of the JavaScript API.
 
-use quorumscope_core::types::NotANode;
+use quorumscope_core::types::ParseNodeIdError;
 use quorumscope_lab::scenario::ScenarioError;
 
 /// An invalid call to the API. Thrown as a JavaScript `Error` with a `code` property.
@@ -17,7 +17,7 @@ pub enum Error {
     Operation(String),
     /// The value is not a valid node ID.
     #[error(transparent)]
-    Node(#[from] NotANode),
+    Node(#[from] ParseNodeIdError),
     /// The node does not exist in this run.
     #[error("{0}")]
     UnknownNode(String),

@@ -14,7 +14,7 @@
 mod convert;
 mod error;
 mod memory;
-pub mod past;
+pub mod history;
 pub mod shapes;
 mod simulation;
 

@@ -8,8 +8,8 @@ use quorumscope_core::record::{Endpoint, Record};
 use quorumscope_core::types::{MonoTime, RecordId, Time};
 use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::scenario::ExpectationResult;
-use quorumscope_lab::trace::narrate::{self, Weight};
-use quorumscope_lab::trace::{face, file};
+use quorumscope_lab::trace::narrate::{self, Importance};
+use quorumscope_lab::trace::{view_model, file};
 use quorumscope_lab::view::{MessageView, NodeView, OperationView, View, Violation};
 use serde::Serialize;
 
@@ -154,7 +154,7 @@ impl RecordShape {
             cause: record.cause.map(|cause| cause.to_string()),
             at: millis(record.at),
             node: record.node.map(|node| node.to_string()),
-            headline: words.as_ref().is_some_and(|words| words.weight == Weight::Headline),
+            headline: words.as_ref().is_some_and(|words| words.importance == Importance::Headline),
             text: words.map(|words| words.text),
             line: line.then(|| file::record_line(record)),
         }
@@ -233,7 +233,7 @@ fn node_shape(id: String, node: &NodeView, view: &View) -> NodeShape {
             .map(|entry| EntryShape {
                 index: entry.index.0,
                 term: entry.term.0,
-                text: face::entry(entry.borrowed()).label,
+                text: view_model::entry(entry.borrowed()).label,
                 committed: view.decided.get(&entry.index) == Some(&entry.term),
             })
             .collect(),
@@ -245,7 +245,7 @@ fn message_shape(id: RecordId, copy: u32, message: &MessageView) -> MessageShape
         id: if copy == 0 { id.to_string() } else { format!("{id}+{copy}") },
         from: endpoint(message.from),
         to: endpoint(message.to),
-        name: face::message(&message.content).name,
+        name: view_model::message(&message.content).name,
         departed: millis(message.departed),
         arrives: message.arrives.map(millis),
         held: message.held,
@@ -253,11 +253,11 @@ fn message_shape(id: RecordId, copy: u32, message: &MessageView) -> MessageShape
 }
 
 fn operation_shape(operation: &OperationView) -> OperationShape {
-    let told = operation.told.as_ref();
+    let told = operation.completion.as_ref();
     OperationShape {
         number: operation.number.0,
         operation: operation.operation.clone(),
-        asked: millis(operation.asked),
+        asked: millis(operation.invoked_at),
         attempts: operation.attempts,
         to: operation.to.to_string(),
         told: told.map(|(at, _, _)| millis(*at)),

@@ -2,7 +2,7 @@
 //!
 //! Every argument arrives as a raw `JsValue` and is validated here or in `convert`. An invalid argument throws an
 //! `Error` with a `code` and leaves the run unchanged. A method called after `free()` also throws, but without a code,
-//! because the Rust object no longer exists. Time advances only on request: call `runUntil` from a timer. Read `past`
+//! because the Rust object no longer exists. Time advances only on request: call `runUntil` from a timer. Read `history`
 //! next.
 
 use quorumscope_core::record::Command;
@@ -15,7 +15,7 @@ use wasm_bindgen::prelude::wasm_bindgen;
 use crate::convert;
 use crate::error::Error;
 use crate::memory;
-use crate::past::{ByHand, History};
+use crate::history::{ManualSteps, History};
 use crate::shapes::{ExpectationShape, ViewShape, ViolationShape, millis};
 
 /// The default number of nodes: the smallest cluster that survives two crashes.
@@ -36,7 +36,7 @@ const SLICE_MICROS: u64 = 250_000;
 #[derive(Clone)]
 pub struct Simulation {
     run: Run,
-    by_hand: ByHand,
+    by_hand: ManualSteps,
     /// `None` if recording is off.
     history: Option<History>,
 }
@@ -55,7 +55,7 @@ impl Simulation {
         let options = convert::options(options)?;
         let run = Run::new(&scenario(&options)?)?;
         let mut simulation =
-            Self { run, by_hand: ByHand::default(), history: options.records.unwrap_or(true).then(History::default) };
+            Self { run, by_hand: ManualSteps::default(), history: options.records.unwrap_or(true).then(History::default) };
         simulation.run.set_recording(simulation.history.is_some());
         simulation.collect();
         Ok(simulation)
@@ -241,10 +241,10 @@ impl Simulation {
     #[wasm_bindgen(js_name = shareLink)]
     pub fn share_link(&self) -> String {
         let simulation = self.run.simulation();
-        share::encode(&share::Link {
+        share::encode(&share::ShareLink {
             cursor: simulation.now(),
             digest: self.run.finished().then(|| simulation.digest()),
-            ..share::Link::to(self.run.scenario().clone())
+            ..share::ShareLink::to(self.run.scenario().clone())
         })
     }
 }
@@ -286,7 +286,7 @@ impl Simulation {
             CommandError::UnknownNode(_) => Error::UnknownNode(error.to_string()),
             other => Error::Command(other.to_string()),
         })?;
-        self.by_hand.note(self.run.steps_done());
+        self.by_hand.record(self.run.steps_done());
         self.collect();
         Ok(())
     }

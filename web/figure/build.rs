@@ -38,8 +38,8 @@ fn rows(file: &Path) -> Result<String, Box<dyn Error>> {
     let mut rows = String::new();
     for (number, page) in (1..).zip(&lesson.pages) {
         let mut toml = lesson.script(page, &scenario)?.text;
-        for event in page.events.iter().filter(|event| !event.say.is_empty()) {
-            writeln!(toml, "#: {} {}", event.at.as_ref().map_or("", |at| &at.text), event.say)?;
+        for event in page.events.iter().filter(|event| !event.statement.is_empty()) {
+            writeln!(toml, "#: {} {}", event.at.as_ref().map_or("", |at| &at.text), event.statement)?;
         }
         let show: Vec<_> = page.show.iter().map(|word| &word.text).collect();
         let (start, end) = (&page.at.text, page.until.as_ref().map_or("", |until| &until.text));

@@ -8,7 +8,7 @@ use web_sys::Element;
 use yew::prelude::*;
 
 use crate::js::{self, FrameTimes, SizeWatch};
-use crate::model::lesson::Learn;
+use crate::model::lesson::LessonAction;
 use crate::model::selection::{Selection, Sheet, Views};
 use crate::model::{Action, Effect, Model, Notice};
 use crate::parts::emits;
@@ -20,10 +20,10 @@ use crate::parts::timeline::TimelineBar;
 use crate::parts::{inspector, lesson};
 use crate::scene::layout::Size;
 use crate::scene::motion::Pace;
-use crate::scene::room::Viewport;
+use crate::scene::viewport::Viewport;
 use crate::shared::Shared;
 use crate::source::file::Trace;
-use crate::source::{Answer, Source, live, worker};
+use crate::source::{Response, Source, live, worker};
 use crate::words::{inspect, regions};
 
 mod address;
@@ -39,7 +39,7 @@ mod shell;
 const PROGRESS: &str = "quorumscope.lessons";
 
 /// The media query for reduced motion.
-const LESS_MOTION: &str = "(prefers-reduced-motion: reduce)";
+const REDUCED_MOTION: &str = "(prefers-reduced-motion: reduce)";
 
 fn pace(still: bool) -> Pace {
     if still { Pace::Steps } else { Pace::Smooth }
@@ -55,7 +55,7 @@ pub struct App {
     reseed: Callback<Option<u64>>,
     files: Callback<web_sys::File>,
     /// Identifies the file that is being read.
-    turn: files::Turn,
+    read_id: files::ReadId,
     ring: NodeRef,
     strip: NodeRef,
     stage: NodeRef,
@@ -67,11 +67,11 @@ pub struct App {
     ring_watch: Option<(Element, SizeWatch)>,
     address: address::Address,
     /// The selector of the element to focus after the next render.
-    wanted: Option<&'static str>,
+    pending_focus: Option<&'static str>,
     /// The state at the last render: whether a lesson was open, and whether the lesson list was.
     staged: Option<(bool, bool)>,
     /// Whether to scroll to a question's answer after the next render.
-    answered: bool,
+    reveal_answer: bool,
     /// The scenario list's filter text and highlighted index at the last render.
     listed: Option<(String, usize)>,
     /// The element of the help dialog into which the symbol legend is rendered.
@@ -83,7 +83,7 @@ pub struct App {
     ticking: bool,
     last_frame: Option<f64>,
     /// The last notice, and the number of notices so far.
-    noticed: (Option<Notice>, u32),
+    last_notice: (Option<Notice>, u32),
 }
 
 /// Messages of the root component.
@@ -103,7 +103,7 @@ pub enum Message {
     /// The window was resized.
     WindowSize(Size),
     /// The notice with this number has timed out.
-    Forget(u32),
+    DismissNotice(u32),
     /// The URL fragment has changed.
     Address,
     /// The timer for the delayed URL update has fired.
@@ -111,11 +111,11 @@ pub enum Message {
     /// The user has supplied a file.
     File(web_sys::File),
     /// The file has been read.
-    Read(files::Turn, Result<Trace, String>),
+    Read(files::ReadId, Result<Trace, String>),
     /// Reruns the scenario with this seed, or with the next seed if `None`.
     Reseed(Option<u64>),
     /// The preference for reduced motion has changed.
-    Still(bool),
+    ReducedMotion(bool),
 }
 
 impl Component for App {
@@ -123,9 +123,9 @@ impl Component for App {
     type Properties = worker::Props;
 
     fn create(context: &Context<Self>) -> Self {
-        let pace = pace(js::media(LESS_MOTION));
+        let pace = pace(js::media(REDUCED_MOTION));
         let link = context.link().clone();
-        js::watch_media(LESS_MOTION, move |still| link.send_message(Message::Still(still)));
+        js::watch_media(REDUCED_MOTION, move |still| link.send_message(Message::ReducedMotion(still)));
         let link = context.link().clone();
         js::watch_fragment(move || link.send_message(Message::Address));
         let link = context.link().clone();
@@ -133,18 +133,18 @@ impl Component for App {
         let link = context.link().clone();
         js::shell::watch_commands(move |name, value| link.send_message(Message::Command(name, value)));
         let on = context.link().callback(Message::Action);
-        let answer: Callback<Answer> = on.reform(Action::Answered);
+        let respond: Callback<Response> = on.reform(Action::Response);
         let attached = live::Attachment::from_fragment(&js::fragment());
         let source: Box<dyn Source> = match &attached {
-            Some(attachment) => Box::new(live::Live::open(attachment.clone(), answer)),
-            None => worker::open(context.props(), answer),
+            Some(attachment) => Box::new(live::LiveSource::open(attachment.clone(), respond)),
+            None => worker::open(context.props(), respond),
         };
         let mut app = Self {
             model: Model::new(source.offers(), pace),
             source,
             reseed: context.link().callback(Message::Reseed),
             files: context.link().callback(Message::File),
-            turn: (0, 0),
+            read_id: (0, 0),
             sides: pair::receivers(context.link()),
             on,
             ring: NodeRef::default(),
@@ -157,9 +157,9 @@ impl Component for App {
             watches: Vec::new(),
             ring_watch: None,
             address: address::Address::default(),
-            wanted: None,
+            pending_focus: None,
             staged: None,
-            answered: false,
+            reveal_answer: false,
             listed: None,
             help: None,
             names: Shared::default(),
@@ -167,55 +167,55 @@ impl Component for App {
             frames: FrameTimes::default(),
             ticking: false,
             last_frame: None,
-            noticed: (None, 0),
+            last_notice: (None, 0),
         };
-        app.model.progress = js::kept(PROGRESS).unwrap_or_default();
+        app.model.progress = js::load_local(PROGRESS).unwrap_or_default();
         app.frames.publish();
         if attached.is_none() {
-            app.open_what_the_address_says(context);
+            app.open_from_url(context);
         }
-        app.let_pass(context);
+        app.start_notice_timer(context);
         app
     }
 
     fn update(&mut self, context: &Context<Self>, message: Message) -> bool {
         match message {
-            Message::Action(action) => self.act(context, action),
+            Message::Action(action) => self.dispatch(context, action),
             Message::Frame(now) => {
                 self.ticking = false;
                 let elapsed = self.last_frame.map_or(0.0, |last| now - last);
                 self.last_frame = Some(now);
-                self.act(context, Action::Frame(elapsed));
+                self.dispatch(context, Action::Frame(elapsed));
             }
-            Message::Command(name, value) => self.obey(context, &name, &value),
-            Message::Forget(number) => self.forget(context, number),
-            Message::Address => self.follow_the_address(context),
-            Message::WriteAddress => self.write_address_now(),
+            Message::Command(name, value) => self.run_command(context, &name, &value),
+            Message::DismissNotice(number) => self.dismiss(context, number),
+            Message::Address => self.on_url_change(context),
+            Message::WriteAddress => self.write_url_now(),
             Message::File(file) => self.read_file(context, file),
             Message::Read(turn, trace) => self.open_file(context, turn, trace),
             Message::RingSize(size) => self.ring_size = size,
             Message::StripSize(size) => self.strip_width = size.width,
             Message::StageSize(size) => self.stage_width = size.width,
             Message::WindowSize(size) => self.window = size,
-            Message::Still(still) => self.model.pace = pace(still),
+            Message::ReducedMotion(still) => self.model.pace = pace(still),
             Message::Reseed(seed) => {
                 if let Some(scenario) = self.model.scenario.reseeded(seed) {
-                    self.act(context, Action::Open { scenario, at: None });
+                    self.dispatch(context, Action::Open { scenario, at: None });
                 }
             }
         }
-        self.model.has_two = self.room().has_two() && !(self.model.pair.is_some() && self.room().is_phone());
+        self.model.has_two = self.viewport().has_two() && !(self.model.pair.is_some() && self.viewport().is_phone());
         // A panel that fits beside the stage is always visible, so it cannot be open as a sheet.
         self.model.sheet = self.model.sheet.filter(|sheet| self.is_sheet(*sheet));
-        self.let_pass(context);
-        self.keep_address(context);
+        self.start_notice_timer(context);
+        self.sync_url(context);
         self.tick(context);
         true
     }
 
     fn view(&self, _context: &Context<Self>) -> Html {
         if self.model.is_outside() {
-            return self.door();
+            return self.connect_page();
         }
         let model = &self.model;
         if let Some(learning) = &model.learning {
@@ -234,10 +234,10 @@ impl Component for App {
         let name = model.name();
         // While the screen is blanked, the content behind the overlay must not receive keys or focus.
         let inert = model.blank;
-        let room = self.room();
+        let viewport = self.viewport();
         let focus = self.focus.clone();
         html! {
-            <div class={classes!("app", room.names(), model.lecture.then_some("lecture"), model.playing.then_some("playing"), model.pair.as_ref().map(|_| "paired"))} style={model.lecture.then(|| format!("zoom:{0:.3};--scale:{0:.3}", room.scale))} onclick={Callback::from(|event: MouseEvent| js::release(&event))} onchange={Callback::from(move |_: Event| focus.leave_list())}>
+            <div class={classes!("app", viewport.names(), model.lecture.then_some("lecture"), model.playing.then_some("playing"), model.pair.as_ref().map(|_| "paired"))} style={model.lecture.then(|| format!("zoom:{0:.3};--scale:{0:.3}", viewport.scale))} onclick={Callback::from(|event: MouseEvent| js::release(&event))} onchange={Callback::from(move |_: Event| focus.leave_list())}>
                 { self.top(true) }
                 <aside class={classes!("panel", "lesson", sheet(Sheet::Lesson))} {inert} aria-label={regions::LESSON}>
                     { self.sheet_close() }
@@ -283,15 +283,15 @@ impl Component for App {
                 .and_then(|body| SizeWatch::new(body, move |size| link.send_message(Message::WindowSize(size))));
             self.watches = [strip, stage, window].into_iter().flatten().collect();
         }
-        if let Some(wanted) = self.wanted.take() {
+        if let Some(wanted) = self.pending_focus.take() {
             js::focus(wanted);
         }
-        if core::mem::take(&mut self.answered) {
-            js::bring_into_view(".verdict");
+        if core::mem::take(&mut self.reveal_answer) {
+            js::scroll_into_view(".verdict");
         }
         // Other renders must leave the list where the user has scrolled it.
         if core::mem::replace(&mut self.listed, self.model.list.clone()) != self.listed && self.listed.is_some() {
-            js::bring_into_view("[role=option][aria-selected=true]");
+            js::scroll_into_view("[role=option][aria-selected=true]");
         }
         self.focus.restore();
         // The picture element is recreated when the views change or a comparison opens, so observe the new one.
@@ -308,37 +308,37 @@ fn watch(node: &NodeRef, callback: impl Fn(Size) + 'static) -> Option<SizeWatch>
 }
 
 impl App {
-    fn act(&mut self, context: &Context<Self>, action: Action) {
+    fn dispatch(&mut self, context: &Context<Self>, action: Action) {
         if matches!(
             action,
-            Action::Open { .. } | Action::Trace(_) | Action::RunAgain | Action::Learn(Learn::Open(..) | Learn::Leave)
+            Action::Open { .. } | Action::Trace(_) | Action::RunAgain | Action::Learn(LessonAction::Open(..) | LessonAction::Leave)
         ) || pair::is_new_page(&action)
         {
             self.leave_in_history();
         }
-        if matches!(action, Action::Learn(Learn::Open(..) | Learn::Resume)) {
+        if matches!(action, Action::Learn(LessonAction::Open(..) | LessonAction::Resume)) {
             self.leave_for_lesson();
         }
         // If the inspector is a sheet, a tap on a node or a log entry opens it. Lecture mode keeps the stage in view.
         let picture = self.model.shown_views().has_picture();
         let wanted = matches!(action, Action::Select(Some(Selection::Node(_)))) && picture
             || matches!(action, Action::Select(Some(Selection::Entry(..))));
-        if wanted && self.room().is_narrow() && !self.model.lecture {
+        if wanted && self.viewport().is_narrow() && !self.model.lecture {
             self.model.sheet = Some(Sheet::Inspector);
         }
         for effect in self.model.update(action) {
             match effect {
-                Effect::Ask(request) => self.source.ask(request),
-                Effect::ShowAnswer => self.answered = true,
-                Effect::KeepProgress(progress) => js::keep(PROGRESS, &progress),
-                Effect::Break(number, chore) => self.do_chore(number, chore),
+                Effect::Send(request) => self.source.request(request),
+                Effect::ShowAnswer => self.reveal_answer = true,
+                Effect::SaveProgress(progress) => js::store_local(PROGRESS, &progress),
+                Effect::Break(number, chore) => self.run_search_task(number, chore),
                 Effect::Save => self.save(),
                 Effect::Share { lecture } => self.share(context, lecture),
             }
         }
     }
 
-    fn say(&mut self, text: String, bad: bool) {
+    fn notify(&mut self, text: String, bad: bool) {
         self.model.notice = Some(Notice { text, bad, undo: false });
     }
 
@@ -361,15 +361,15 @@ impl App {
         });
     }
 
-    fn room(&self) -> Viewport {
+    fn viewport(&self) -> Viewport {
         Viewport::new(self.window, self.model.lecture)
     }
 
     /// Whether the panel overlays the stage because it does not fit beside it.
     fn is_sheet(&self, sheet: Sheet) -> bool {
         match sheet {
-            Sheet::Lesson => self.room().is_snug(),
-            Sheet::Inspector => self.room().is_narrow(),
+            Sheet::Lesson => self.viewport().is_snug(),
+            Sheet::Inspector => self.viewport().is_narrow(),
         }
     }
 
@@ -382,8 +382,8 @@ impl App {
         let (model, live) = (&self.model, !self.model.offers.past);
         html! {
             <TimelineBar second={self.second_lane()} marks={model.cursor.marks.clone()} hits={model.search.as_ref().map(|search| search.hits.clone())}
-                protocol={model.cursor.view.runs()} time={model.cursor.time} position={model.cursor.position} shown={model.shown()}
-                width={self.strip_width} playing={model.playing} following={(live && !model.gone).then_some(model.following)} speed={model.speed}
+                protocol={model.cursor.view.protocol_name()} time={model.cursor.time} position={model.cursor.position} shown={model.shown()}
+                width={self.strip_width} playing={model.playing} following={(live && !model.disconnected).then_some(model.following)} speed={model.speed}
                 strip={self.strip.clone()} on={self.on.clone()} />
         }
     }

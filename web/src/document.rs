@@ -5,7 +5,7 @@
 
 use std::rc::Rc;
 
-use quorumscope_core::few;
+use quorumscope_core::small_sort;
 use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::Time;
@@ -79,7 +79,7 @@ impl Document {
 
     /// The speed at which a viewer can follow an election or a request.
     pub fn speed(&self) -> Speed {
-        self.parsed().map_or(Speed::NORMAL, |scenario| Speed::suiting(latency(scenario)))
+        self.parsed().map_or(Speed::NORMAL, |scenario| Speed::for_latency(latency(scenario)))
     }
 
     /// Returns the distinct first path segments of the keys that edges subscribe to.
@@ -88,7 +88,7 @@ impl Document {
             Some(StepCommand::Subscribe { keys, .. }) => Some(keys),
             Some(_) | None => None,
         });
-        few::distinct(keys.flatten().map(|key| key.split('/').next().unwrap_or_default().to_owned()))
+        small_sort::distinct(keys.flatten().map(|key| key.split('/').next().unwrap_or_default().to_owned()))
     }
 
     /// Returns the disabled rules.
@@ -107,7 +107,7 @@ impl Document {
                 let is_violation = |fact: &Fact| matches!(fact, Fact::Violation(_));
                 scenario.expect.retain(|expect| !expect.facts.iter().any(is_violation));
             } else {
-                scenario.rules_off = few::distinct(scenario.rules_off.iter().copied().chain([rule]));
+                scenario.rules_off = small_sort::distinct(scenario.rules_off.iter().copied().chain([rule]));
             }
         })
     }

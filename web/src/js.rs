@@ -91,7 +91,7 @@ pub fn body() -> Option<Element> {
 
 /// Whether any element matches `selector`.
 #[must_use]
-pub fn is_there(selector: &str) -> bool {
+pub fn exists(selector: &str) -> bool {
     find(selector).is_some()
 }
 
@@ -113,12 +113,12 @@ pub fn leave_field(tags: &[&str]) -> bool {
 
 /// Reads a value from `localStorage`.
 #[must_use]
-pub fn kept(name: &str) -> Option<String> {
+pub fn load_local(name: &str) -> Option<String> {
     window()?.local_storage().ok()??.get_item(name).ok()?
 }
 
 /// Writes a value to `localStorage`, if the browser allows it.
-pub fn keep(name: &str, value: &str) {
+pub fn store_local(name: &str, value: &str) {
     if let Some(storage) = window().and_then(|window| window.local_storage().ok().flatten()) {
         // A full or forbidden storage only means that the next visit starts afresh.
         let _ = storage.set_item(name, value);
@@ -173,7 +173,7 @@ pub fn copy(text: String, done: impl FnOnce(bool) + 'static) {
 }
 
 /// Scrolls just enough to show the first element that matches this selector.
-pub fn bring_into_view(selector: &str) {
+pub fn scroll_into_view(selector: &str) {
     if let Some(element) = find(selector) {
         let options = ScrollIntoViewOptions::new();
         options.set_block(ScrollLogicalPosition::Nearest);
@@ -238,7 +238,7 @@ fn listen(kinds: &[&str], callback: impl Fn(Event) + 'static) {
 
 /// The closest element around the event's target that matches this selector. Events are handled at the root of the
 /// page, so the event's "current target" is the root and not the component's element.
-fn place_of(event: &PointerEvent, selector: &str) -> Option<Element> {
+fn closest_to(event: &PointerEvent, selector: &str) -> Option<Element> {
     event.target()?.dyn_into::<Element>().ok()?.closest(selector).ok()?
 }
 
@@ -246,7 +246,7 @@ fn place_of(event: &PointerEvent, selector: &str) -> Option<Element> {
 /// the page is zoomed, these are the element's own pixels, as in [`SizeWatch`].
 #[must_use]
 pub fn pointer_in(event: &PointerEvent, selector: &str) -> Option<Point> {
-    let element = place_of(event, selector)?;
+    let element = closest_to(event, selector)?;
     let rect = element.get_bounding_client_rect();
     // Some browsers report no client width for an SVG element.
     let scale = match element.client_width() {
@@ -263,7 +263,7 @@ pub fn pointer_in(event: &PointerEvent, selector: &str) -> Option<Point> {
 
 /// Captures the pointer in the enclosing element that matches this selector.
 pub fn capture(event: &PointerEvent, selector: &str) {
-    if let Some(element) = place_of(event, selector) {
+    if let Some(element) = closest_to(event, selector) {
         // Capturing fails harmlessly if the pointer is no longer active.
         let _ = element.set_pointer_capture(event.pointer_id());
     }
@@ -315,10 +315,10 @@ pub fn release(event: &MouseEvent) {
 
 /// Script times of the last frames, in milliseconds, oldest first.
 #[derive(Clone, Default)]
-pub struct FrameTimes(Rc<RefCell<Ring>>);
+pub struct FrameTimes(Rc<RefCell<RingBuffer>>);
 
 #[derive(Default)]
-struct Ring {
+struct RingBuffer {
     times: Vec<f64>,
     next: usize,
 }
@@ -355,11 +355,11 @@ impl FrameTimes {
 
 /// A user's interaction with a glossary term, or with anything else.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Touch {
+pub struct TermEvent {
     /// The term's index in the glossary; `None` if the target is not a term.
     pub word: Option<usize>,
     /// Whether this is a hover, which shows the tooltip only after a delay.
-    pub rests: bool,
+    pub is_hover: bool,
     /// The tooltip's horizontal anchor, in pixels from the window's left edge.
     pub x: f64,
     /// The tooltip's vertical anchor, in pixels from the window's top, or from its bottom if `above`.
@@ -370,7 +370,7 @@ pub struct Touch {
 
 /// Calls back when a glossary term is hovered, focused or tapped, and when that ends. Passes `None` while the pointer
 /// is over the tooltip. Escape only closes the tooltip. The listener lasts for the lifetime of the page.
-pub fn watch_words(callback: Callback<Option<Touch>>) {
+pub fn watch_terms(callback: Callback<Option<TermEvent>>) {
     const TIP: &str = ".tip";
     listen(&["pointerover", "focusin", "click", "keydown"], move |event| {
         let Some(target) = event.target().and_then(|target| target.dyn_into::<Element>().ok()) else { return };
@@ -383,7 +383,7 @@ pub fn watch_words(callback: Callback<Option<Touch>>) {
             "keydown" => {
                 let key = event.dyn_ref::<KeyboardEvent>().map(KeyboardEvent::key).unwrap_or_default();
                 match key.as_str() {
-                    "Escape" if is_there(TIP) => word = None,
+                    "Escape" if exists(TIP) => word = None,
                     "Enter" | " " if word.is_some() && !is_drawn => {}
                     _ => return,
                 }
@@ -408,9 +408,9 @@ pub fn watch_words(callback: Callback<Option<Touch>>) {
         let height = window().and_then(|window| window.inner_height().ok()?.as_f64()).unwrap_or_default();
         let (x, top, bottom) = rect.map_or((0.0, 0.0, 0.0), |rect| (rect.left(), rect.top(), rect.bottom()));
         let above = bottom > height * 0.7;
-        callback.emit(Some(Touch {
+        callback.emit(Some(TermEvent {
             word: word.and_then(|word| word.get_attribute("data-word")?.parse().ok()),
-            rests: kind == "pointerover",
+            is_hover: kind == "pointerover",
             x,
             y: if above { height - top } else { bottom },
             above,

@@ -8,7 +8,7 @@ use quorumscope_core::record::Command as World;
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::view::Liveness;
 
-use crate::model::lesson::{Learn, Learning, Phase};
+use crate::model::lesson::{LessonAction, LessonState, Phase};
 use crate::model::selection::{Selection, Sheet, Tool, Views};
 use crate::model::speed::Speed;
 use crate::model::{Action, Model, Notice};
@@ -42,27 +42,27 @@ pub fn command(name: &str, value: &str, model: &Model) -> Option<Command> {
         return Some(Command::Do(Action::Blank(false)));
     }
     let in_lesson = model.learning.as_ref().and_then(|learning| in_lesson(name, value, learning));
-    in_lesson.map(|learn| Command::Do(Action::Learn(learn))).or_else(|| meaning(name, value, model))
+    in_lesson.map(|learn| Command::Do(Action::Learn(learn))).or_else(|| resolve(name, value, model))
 }
 
 /// Resolves the commands that have a different meaning in a lesson.
-fn in_lesson(name: &str, value: &str, learning: &Learning) -> Option<Learn> {
+fn in_lesson(name: &str, value: &str, learning: &LessonState) -> Option<LessonAction> {
     match name {
-        "lead-on" => Some(Learn::Forward),
-        "lead-back" => Some(Learn::Back),
-        "play" if learning.phase == Phase::Asked || learning.listing => Some(Learn::Forward),
-        "number" => Some(Learn::Predict(value.parse::<usize>().ok()?.checked_sub(1)?)),
-        "escape" if learning.listing => Some(Learn::List(false)),
+        "lead-on" => Some(LessonAction::Forward),
+        "lead-back" => Some(LessonAction::Back),
+        "play" if learning.phase == Phase::Asked || learning.listing => Some(LessonAction::Forward),
+        "number" => Some(LessonAction::Predict(value.parse::<usize>().ok()?.checked_sub(1)?)),
+        "escape" if learning.listing => Some(LessonAction::List(false)),
         _ => None,
     }
 }
 
-fn meaning(name: &str, value: &str, model: &Model) -> Option<Command> {
+fn resolve(name: &str, value: &str, model: &Model) -> Option<Command> {
     if !is_offered(name, model) {
-        return refusal(model).map(|text| Command::Do(said(text)));
+        return rejection(model).map(|text| Command::Do(notice_action(text)));
     }
     let action = match name {
-        "lead-on" => Action::LeadOn,
+        "lead-on" => Action::PlayToMark,
         "lead-back" | "previous-mark" => Action::PreviousMark,
         "blank" => Action::Blank(true),
         "lecture" => Action::Lecture(!model.lecture),
@@ -130,16 +130,16 @@ fn is_offered(name: &str, model: &Model) -> bool {
 }
 
 /// Returns the reason why the source rejects commands. After a failed live connection, the notice already gives it.
-fn refusal(model: &Model) -> Option<&'static str> {
+fn rejection(model: &Model) -> Option<&'static str> {
     match model.file {
         Some(_) => Some(words::ONLY_RECORDED),
         None if model.is_outside() => None,
-        None if model.gone => Some(words::DISCONNECTED),
+        None if model.disconnected => Some(words::DISCONNECTED),
         None => Some(words::NOT_OFFERED),
     }
 }
 
-fn said(text: &str) -> Action {
+fn notice_action(text: &str) -> Action {
     Action::Notice(Some(Notice { text: text.into(), bad: false, undo: false }))
 }
 
@@ -179,7 +179,7 @@ fn escape(model: &Model) -> Action {
 /// Crashes or restarts the selected node, pauses or resumes it, or makes it time out.
 fn on_selected(name: &str, model: &Model) -> Option<Action> {
     let Some(id) = model.selection.and_then(Selection::node) else {
-        return Some(said(words::SELECT_FIRST));
+        return Some(notice_action(words::SELECT_FIRST));
     };
     let liveness = model.cursor.view.nodes.get(&id)?.liveness;
     let command = match (name, liveness) {
@@ -197,21 +197,21 @@ fn on_selected(name: &str, model: &Model) -> Option<Action> {
 mod tests {
     use super::*;
     use crate::scene::motion::Pace;
-    use crate::source::Offers;
+    use crate::source::Capabilities;
 
-    fn model(offers: Offers) -> Model {
+    fn model(offers: Capabilities) -> Model {
         Model::new(offers, Pace::Smooth)
     }
 
     #[test]
     fn unsupported_command_shows_reason() {
-        let (mut file, mut outside) = (model(Offers::RECORDED), model(Offers::LIVE));
-        (file.file, outside.gone) = (Some("run.qs-trace".into()), true);
-        let told = |text| Some(Command::Do(said(text)));
+        let (mut file, mut outside) = (model(Capabilities::RECORDED), model(Capabilities::LIVE));
+        (file.file, outside.disconnected) = (Some("run.qs-trace".into()), true);
+        let told = |text| Some(Command::Do(notice_action(text)));
         for name in ["crash", "pause-node", "time-out", "partition", "heal", "propose", "rules"] {
-            assert!(is_offered(name, &model(Offers::SIMULATION)), "{name}");
+            assert!(is_offered(name, &model(Capabilities::SIMULATION)), "{name}");
             assert_eq!(command(name, "", &file), told(words::ONLY_RECORDED), "{name}");
-            assert_eq!(command(name, "", &model(Offers::LIVE)), told(words::NOT_OFFERED), "{name}");
+            assert_eq!(command(name, "", &model(Capabilities::LIVE)), told(words::NOT_OFFERED), "{name}");
             assert_eq!(command(name, "", &outside), None, "{name}");
         }
     }
@@ -226,20 +226,20 @@ mod tests {
         // The shell handles the first two itself. The others need a run and are covered by the browser tests.
         let elsewhere = ["share", "theme", "number", "confirm", "undo", "redo"];
         for name in names.into_iter().filter(|name| !elsewhere.contains(name)) {
-            assert!(command(name, "", &model(Offers::SIMULATION)).is_some(), "{name}");
+            assert!(command(name, "", &model(Capabilities::SIMULATION)).is_some(), "{name}");
         }
     }
 
     #[test]
     fn digit_without_matching_node_is_ignored() {
-        assert_eq!(command("number", "7", &model(Offers::SIMULATION)), None);
-        assert_eq!(command("number", "0", &model(Offers::SIMULATION)), None);
+        assert_eq!(command("number", "7", &model(Capabilities::SIMULATION)), None);
+        assert_eq!(command("number", "0", &model(Capabilities::SIMULATION)), None);
     }
 
     /// In lecture mode, digits select views, and any key ends a blank screen.
     #[test]
     fn lecture_digits_select_view_or_unblank() {
-        let mut model = model(Offers::SIMULATION);
+        let mut model = model(Capabilities::SIMULATION);
         model.lecture = true;
         assert_eq!(command("number", "3", &model), Some(Command::Do(Action::Views(Views::Log))));
         assert_eq!(command("number", "4", &model), None, "a run of Raft has no board");
@@ -249,7 +249,7 @@ mod tests {
 
     #[test]
     fn escape_closes_innermost_layer_first() {
-        let mut model = model(Offers::SIMULATION);
+        let mut model = model(Capabilities::SIMULATION);
         model.tool = Tool::Partition(BTreeSet::new());
         model.sheet = Some(Sheet::Inspector);
         assert_eq!(escape(&model), Action::Sheet(None));

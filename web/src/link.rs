@@ -5,15 +5,15 @@
 //! `layout` holds the other scenario after its first line, and `branch` is the inspected side.
 
 use quorumscope_lab::scenario::Scenario;
-use quorumscope_lab::scenario::share::{self, Link};
+use quorumscope_lab::scenario::share::{self, ShareLink};
 
 use crate::document::Document;
 use crate::lessons;
 use crate::model::Model;
-use crate::model::cursor::{Place, instant};
+use crate::model::cursor::{CursorPosition, instant};
 use crate::model::pair::Side;
 use crate::model::selection::Views;
-use crate::scenarios::{self, Built};
+use crate::scenarios::{self, BuiltInScenario};
 use crate::words::{self, notice};
 
 /// The suffix of the views' name in a link that opens in lecture mode.
@@ -27,11 +27,11 @@ pub const LABORATORY: &str = "#laboratory";
 
 /// The content of an opened link.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Opened {
+pub struct LinkContent {
     /// The scenario.
     pub scenario: Document,
     /// The cursor's position.
-    pub place: Option<Place>,
+    pub cursor: Option<CursorPosition>,
     /// The views to show.
     pub views: Views,
     /// Whether the link opens in lecture mode.
@@ -44,13 +44,13 @@ pub struct Opened {
     pub other_engine: bool,
 }
 
-impl Opened {
+impl LinkContent {
     /// A built-in scenario, as it opens at the start of a visit.
     #[must_use]
-    pub fn of(built: &Built) -> Self {
+    pub fn of(built: &BuiltInScenario) -> Self {
         Self {
             scenario: Document::from(built.toml).prolonged(),
-            place: None,
+            cursor: None,
             views: Views::Both,
             lecture: false,
             note: String::new(),
@@ -62,12 +62,12 @@ impl Opened {
 
 /// Opens the link in a fragment. `None` if there is none, and a one-sentence error if it is invalid.
 #[must_use]
-pub fn open(fragment: &str) -> Option<Result<Opened, String>> {
+pub fn open(fragment: &str) -> Option<Result<LinkContent, String>> {
     if fragment.len() < 2 {
         return None;
     }
     if fragment == LABORATORY {
-        return Some(Ok(Opened::of(scenarios::first())));
+        return Some(Ok(LinkContent::of(scenarios::first())));
     }
     if let Some(name) = fragment.strip_prefix("#without=") {
         return Some(without(name).ok_or_else(|| words::rules::unknown(name)));
@@ -78,12 +78,12 @@ pub fn open(fragment: &str) -> Option<Result<Opened, String>> {
     Some(share::decode(fragment).map_err(|error| error.to_string()).and_then(read))
 }
 
-fn read(link: Link) -> Result<Opened, String> {
+fn read(link: ShareLink) -> Result<LinkContent, String> {
     let (layout, other) = link.layout.split_once('\n').map_or((&*link.layout, None), |(own, other)| (own, Some(other)));
     let other = other.map(Scenario::from_toml).transpose().map_err(|error| words::pair::bad_link(&error.message))?;
-    Ok(Opened {
+    Ok(LinkContent {
         other_engine: link.is_of_another_engine(),
-        place: Some(Place { time: link.cursor.0 as f64, position: link.position }),
+        cursor: Some(CursorPosition { time: link.cursor.0 as f64, position: link.position }),
         views: Views::named(layout.trim_end_matches(LECTURE)),
         lecture: layout.ends_with(LECTURE),
         pair: other.map(|other| (other.into(), if link.branch == 0 { Side::A } else { Side::B })),
@@ -93,10 +93,10 @@ fn read(link: Link) -> Result<Opened, String> {
 }
 
 /// The first built-in scenario of a rule's protocol, with that rule off.
-fn without(name: &str) -> Option<Opened> {
+fn without(name: &str) -> Option<LinkContent> {
     let rule = quorumscope_core::rules::Rule::named(name)?;
-    let mut all = scenarios::all().map(Opened::of).filter(|opened| opened.scenario.off().is_empty());
-    all.find_map(|opened| Some(Opened { scenario: opened.scenario.with_rule(rule, false)?, ..opened }))
+    let mut all = scenarios::all().map(LinkContent::of).filter(|opened| opened.scenario.off().is_empty());
+    all.find_map(|opened| Some(LinkContent { scenario: opened.scenario.with_rule(rule, false)?, ..opened }))
 }
 
 /// Builds a link to the current moment, optionally in lecture mode.
@@ -107,7 +107,7 @@ pub fn make(model: &Model, lecture: bool) -> Option<String> {
     }
     let scenario = model.scenario.parsed()?.clone();
     let other = model.pair.as_ref().map(|pair| format!("\n{}", pair.other.scenario.text())).unwrap_or_default();
-    let link = Link {
+    let link = ShareLink {
         scenario,
         engine: share::ENGINE.into(),
         cursor: instant(model.cursor.time),

@@ -3,7 +3,7 @@
 //! The documentation site generates its reference with a debug binary, so the release binary, which embeds the site, is
 //! linked only once. Read next: `docs/how-to/releasing.md`.
 
-use crate::{package, place, site, size, tools};
+use crate::{package, paths, site, size, tools};
 use anyhow::Result;
 use std::fs;
 use std::process::Command;
@@ -12,24 +12,24 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Builds the executable, the npm tarball, the static site and their checksums.
 pub fn build() -> Result<()> {
-    let out = place::root().join("target/dist");
-    place::empty(&out)?;
+    let out = paths::root().join("target/dist");
+    paths::empty(&out)?;
     site::build_with_page()?;
-    size::compress(&place::dist())?;
+    size::compress(&paths::dist())?;
     let release = ["build", "--locked", "--release", "-p", "quorumscope", "--features", "embed-page"];
-    let (binary, package) = place::join(|| place::run(&mut place::cargo(&release)), package::build);
+    let (binary, package) = paths::join(|| paths::run(&mut paths::cargo(&release)), package::build);
     binary.and(package)?;
 
     let (tarball, archive) = (format!("quorumscope-{VERSION}.tgz"), format!("quorumscope-site-{VERSION}.tar.gz"));
-    fs::copy(place::target().join("release/quorumscope"), out.join("quorumscope"))?;
-    place::run(Command::new("npm").args(["pack", "--loglevel=warn"]).arg(package::folder()).current_dir(&out))?;
-    place::run(Command::new("tar").args(["-czf", &archive, "-C"]).arg(place::dist()).arg(".").current_dir(&out))?;
+    fs::copy(paths::target().join("release/quorumscope"), out.join("quorumscope"))?;
+    paths::run(Command::new("npm").args(["pack", "--loglevel=warn"]).arg(package::output_dir()).current_dir(&out))?;
+    paths::run(Command::new("tar").args(["-czf", &archive, "-C"]).arg(paths::dist()).arg(".").current_dir(&out))?;
     // macOS has only `shasum`. Both print the same format.
     let (program, options) = if tools::has("sha256sum") { ("sha256sum", &[][..]) } else { ("shasum", &["-a256"][..]) };
     let sums =
-        place::output(Command::new(program).args(options).args(["quorumscope", &tarball, &archive]).current_dir(&out))?;
+        paths::output(Command::new(program).args(options).args(["quorumscope", &tarball, &archive]).current_dir(&out))?;
     fs::write(out.join("SHA256SUMS"), sums)?;
     eprintln!("the release is in {}", out.display());
 
-    place::run(Command::new("node").arg(place::root().join("xtask/dist.test.mjs")).arg(out.join("quorumscope")))
+    paths::run(Command::new("node").arg(paths::root().join("xtask/dist.test.mjs")).arg(out.join("quorumscope")))
 }

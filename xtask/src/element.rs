@@ -4,7 +4,7 @@
 //! `wasm/package/element/build.mjs`, which bundles the scripts. Read next: `docs/reference/element.md` for the output
 //! files.
 
-use crate::{package, place, tools};
+use crate::{package, paths, tools};
 use anyhow::Result;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,31 +14,31 @@ const ENGINE: &str = "quorumscope_engine.wasm";
 
 /// The compiled engine, before wasm-bindgen.
 pub fn engine() -> PathBuf {
-    place::target().join("wasm32-unknown-unknown/wasm-page").join(ENGINE)
+    paths::target().join("wasm32-unknown-unknown/wasm-page").join(ENGINE)
 }
 
 /// Writes the loader, the player, the engine and the standalone script into `out`.
 pub fn build(out: &Path) -> Result<()> {
-    place::run(&mut bundler(out)?)
+    paths::run(&mut bundler(out)?)
 }
 
 /// Like [`build`], for the unoptimised engine in `modules`. That engine is not split.
 pub fn build_unsplit(modules: &Path, out: &Path) -> Result<()> {
     tools::npm()?;
-    let glue = place::root().join("target/element-dev");
-    place::empty(&glue)?;
+    let glue = paths::root().join("target/element-dev");
+    paths::empty(&glue)?;
     tools::bindgen(&modules.join(ENGINE), "engine").web(true)?.omit_default_module_path(true).generate(&glue)?;
-    place::run(&mut bundle_script(&glue, out))
+    paths::run(&mut bundle_script(&glue, out))
 }
 
 /// Writes the files of [`build`], and `quorumscope/element` with its types.
 pub fn package(out: &Path) -> Result<()> {
-    place::run(bundler(out)?.arg("--package"))
+    paths::run(bundler(out)?.arg("--package"))
 }
 
 fn bundler(out: &Path) -> Result<Command> {
     tools::npm()?;
-    let glue = place::root().join("target/element");
+    let glue = paths::root().join("target/element");
     fs::create_dir_all(&glue)?;
     crate::size::split(&engine(), "engine", &glue)?;
     Ok(bundle_script(&glue, out))
@@ -52,11 +52,11 @@ fn bundle_script(glue: &Path, out: &Path) -> Command {
 
 /// Runs the browser tests against `dist/`.
 pub fn test() -> Result<()> {
-    if !place::dist().join("quorum-scope.js").exists() {
+    if !paths::dist().join("quorum-scope.js").exists() {
         crate::page::build(crate::page::Build::Release)?;
     }
     tools::npm()?;
     let tests = package::sources().join("element/test");
-    place::run(Command::new("npm").args(["ci", "--no-audit", "--no-fund", "--prefix"]).arg(&tests))?;
-    place::run(Command::new("node").args(["--test", "--test-reporter=spec"]).arg(tests.join("all.mjs")))
+    paths::run(Command::new("npm").args(["ci", "--no-audit", "--no-fund", "--prefix"]).arg(&tests))?;
+    paths::run(Command::new("node").args(["--test", "--test-reporter=spec"]).arg(tests.join("all.mjs")))
 }

@@ -5,7 +5,7 @@
 //! commit.
 
 use crate::median::median;
-use crate::{package, place};
+use crate::{package, paths};
 use anyhow::{Context as _, Result, bail};
 use serde_json::{Value, json};
 use std::fs;
@@ -18,17 +18,17 @@ const RATIO_MAX: f64 = 1.35;
 /// The number of untimed warm-up scenarios. Wasm engines use tiered compilation, and real runs outlast the first tier.
 const WARM_UP: usize = 20;
 
-const PLACES: [&str; 3] = ["native", "node", "chromium"];
+const PLATFORMS: [&str; 3] = ["native", "node", "chromium"];
 
 /// Measures `rounds` times over `seeds` heavy seeds, and prints the medians.
 pub fn run(seeds: u64, rounds: u32) -> Result<()> {
-    let binary = build(&place::root(), &place::target())?;
+    let binary = build(&paths::root(), &paths::target())?;
     package::build()?;
     let file = write_scenarios(&binary, seeds)?;
-    let mut speeds = [const { Vec::new() }; PLACES.len()];
+    let mut speeds = [const { Vec::new() }; PLATFORMS.len()];
     let mut first: Option<Value> = None;
     for round in 1..=rounds {
-        for (name, speeds) in PLACES.iter().zip(&mut speeds) {
+        for (name, speeds) in PLATFORMS.iter().zip(&mut speeds) {
             let seen = if *name == "native" { native(&binary, &file) } else { in_package(name, &file) }?;
             let speed = events_per_second(&seen)?;
             eprintln!("round {round}: {name}: {speed:.0} events/s");
@@ -43,7 +43,7 @@ pub fn run(seeds: u64, rounds: u32) -> Result<()> {
     println!("\n{seeds} heavy seeds, {events} events, {rounds} rounds, all digests match");
     println!("{:<16} {:>12} {:>8} {:>24}", "", "events/s", "time", "slowest to fastest");
     let medians = speeds.each_mut().map(|speeds| median(speeds));
-    for ((name, speeds), median) in PLACES.iter().zip(&speeds).zip(medians) {
+    for ((name, speeds), median) in PLATFORMS.iter().zip(&speeds).zip(medians) {
         let (slowest, fastest) = (speeds.first().unwrap_or(&median), speeds.last().unwrap_or(&median));
         let ratio = medians[0] / median;
         println!("{name:<16} {median:>12.0} {ratio:>7.2}x {:>24}", format!("{slowest:.0} to {fastest:.0}"));
@@ -60,9 +60,9 @@ pub fn run(seeds: u64, rounds: u32) -> Result<()> {
 /// The older commit is built in `target/against`. It generates the scenarios, because newer ones may use features that
 /// it lacks.
 pub fn against(commit: &str, seeds: u64, rounds: u32) -> Result<()> {
-    let root = place::root();
+    let root = paths::root();
     let (commit, source) = check_out(commit)?;
-    let binaries = [build(&source, &source.join("target"))?, build(&root, &place::target())?];
+    let binaries = [build(&source, &source.join("target"))?, build(&root, &paths::target())?];
     let file = write_scenarios(&binaries[0], seeds)?;
     let mut speeds = [const { Vec::new() }; 2];
     for _ in 0..rounds {
@@ -79,48 +79,48 @@ pub fn against(commit: &str, seeds: u64, rounds: u32) -> Result<()> {
 
 /// Checks out `commit` in `target/against`. Returns its short hash and that directory.
 pub fn check_out(commit: &str) -> Result<(String, PathBuf)> {
-    let root = place::root();
-    let git = |folder: &Path| {
+    let root = paths::root();
+    let git = |dir: &Path| {
         let mut git = Command::new("git");
-        git.arg("-C").arg(folder);
+        git.arg("-C").arg(dir);
         git
     };
-    let known = place::output(git(&root).args(["rev-parse", "--verify", "--short", &format!("{commit}^{{commit}}")]))?;
+    let known = paths::output(git(&root).args(["rev-parse", "--verify", "--short", &format!("{commit}^{{commit}}")]))?;
     let commit = String::from_utf8(known)?.trim().to_owned();
     let source = root.join("target/against");
     if !source.exists() {
-        place::run(git(&root).args(["clone", "--quiet", "--shared", "--no-checkout", "."]).arg(&source))?;
+        paths::run(git(&root).args(["clone", "--quiet", "--shared", "--no-checkout", "."]).arg(&source))?;
     }
-    place::run(git(&source).args(["checkout", "--quiet", "--force", "--detach", &commit]))?;
+    paths::run(git(&source).args(["checkout", "--quiet", "--force", "--detach", &commit]))?;
     Ok((commit, source))
 }
 
 /// Builds the native benchmark of the tree at `root` and returns the path of the executable.
 fn build(root: &Path, target: &Path) -> Result<PathBuf> {
     let example = ["build", "--locked", "--release", "-p", "quorumscope-wasm", "--example", "events"];
-    place::run(place::cargo(&example).current_dir(root).env("CARGO_TARGET_DIR", target))?;
+    paths::run(paths::cargo(&example).current_dir(root).env("CARGO_TARGET_DIR", target))?;
     Ok(target.join("release/examples/events").with_extension(std::env::consts::EXE_EXTENSION))
 }
 
 fn native(binary: &Path, scenarios: &Path) -> Result<Value> {
-    seen(Command::new(binary).args(["run", &WARM_UP.to_string()]).arg(scenarios))
+    json_output(Command::new(binary).args(["run", &WARM_UP.to_string()]).arg(scenarios))
 }
 
 /// Runs the scenarios of a file in the package, under Node or in Chromium.
 fn in_package(place: &str, scenarios: &Path) -> Result<Value> {
-    seen(Command::new("node").arg(package::sources().join("bench/replay.mjs")).arg(place).arg(scenarios))
+    json_output(Command::new("node").arg(package::sources().join("bench/replay.mjs")).arg(place).arg(scenarios))
 }
 
 /// Has `binary` generate the scenarios for the first `seeds` seeds, and returns the path of the resulting file.
 fn write_scenarios(binary: &Path, seeds: u64) -> Result<PathBuf> {
-    let scenarios = seen(Command::new(binary).args(["write", &seeds.to_string()]))?;
-    let file = place::target().join("bench-events.json");
+    let scenarios = json_output(Command::new(binary).args(["write", &seeds.to_string()]))?;
+    let file = paths::target().join("bench-events.json");
     fs::write(&file, json!({ "scenarios": scenarios, "warmUp": WARM_UP }).to_string())?;
     Ok(file)
 }
 
-fn seen(command: &mut Command) -> Result<Value> {
-    Ok(serde_json::from_slice(&place::output(command)?)?)
+fn json_output(command: &mut Command) -> Result<Value> {
+    Ok(serde_json::from_slice(&paths::output(command)?)?)
 }
 
 fn events_per_second(seen: &Value) -> Result<f64> {

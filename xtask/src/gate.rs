@@ -7,7 +7,7 @@
 
 mod quick;
 
-use crate::{element, house, licences, package, page, place, site, size, tools};
+use crate::{element, architecture, licences, package, page, paths, site, size, tools};
 use anyhow::{Result, bail};
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
@@ -20,7 +20,7 @@ struct Step {
 }
 
 const STEPS: [Step; 18] = [
-    Step { name: "architecture", shows: "the dependency rules are met", check: house::check },
+    Step { name: "architecture", shows: "the dependency rules are met", check: architecture::check },
     Step { name: "licences", shows: "every dependency's licence is allowed", check: licences::check },
     Step { name: "format", shows: "the code is formatted", check: format },
     Step { name: "js", shows: "the JavaScript passes Biome and tsc", check: javascript },
@@ -67,7 +67,7 @@ pub fn run(names: &[String]) -> Result<ExitCode> {
         .partition(|step| matches!(step.name, "tests" | "element" | "tabs" | "site" | "run"));
     let (shipped, others) = builds.into_iter().partition(|step| matches!(step.name, "page" | "package" | "format"));
     let lane = |steps: Vec<_>| steps.into_iter().map(perform).collect::<Vec<_>>();
-    let (others, shipped) = place::join(|| lane(others), || lane(shipped));
+    let (others, shipped) = paths::join(|| lane(others), || lane(shipped));
     let outcomes = [others, shipped, lane(last)].concat();
 
     println!("\n{:<14} {:>8}  {:<7} shows that", "step", "seconds", "");
@@ -99,15 +99,15 @@ fn perform(step: &'static Step) -> (&'static Step, Duration, bool) {
 }
 
 fn format() -> Result<()> {
-    place::run(&mut place::cargo(&["fmt", "--all", "--check"]))
+    paths::run(&mut paths::cargo(&["fmt", "--all", "--check"]))
 }
 
 /// Lints all JavaScript (`biome.json`), and type-checks the shipped scripts (`web/tsconfig.json`).
 fn javascript() -> Result<()> {
     tools::npm()?;
     let run = |tool: &str, arguments: &[&str]| {
-        let program = place::root().join("xtask/node_modules/.bin").join(tool);
-        place::run(Command::new(program).args(arguments).current_dir(place::root()))
+        let program = paths::root().join("xtask/node_modules/.bin").join(tool);
+        paths::run(Command::new(program).args(arguments).current_dir(paths::root()))
     };
     let lint = run("biome", &["ci", "--error-on-warnings"]);
     let types = run("tsc", &["--project", "web"]);
@@ -115,8 +115,8 @@ fn javascript() -> Result<()> {
 }
 
 fn clippy() -> Result<()> {
-    let mut command = place::cargo(&["clippy", "--locked", "--workspace", "--all-targets", "--features", "xtask/run"]);
-    place::run(command.args(["--", "-D", "warnings"]))
+    let mut command = paths::cargo(&["clippy", "--locked", "--workspace", "--all-targets", "--features", "xtask/run"]);
+    paths::run(command.args(["--", "-D", "warnings"]))
 }
 
 fn clippy_wasm() -> Result<()> {
@@ -126,18 +126,18 @@ fn clippy_wasm() -> Result<()> {
         "quorumscope-figure",
         "quorumscope-wasm",
         "quorumscope-web",
-        "quorumscope-story-page",
+        "quorumscope-analysis-page",
         "quorumscope-tab",
         "quorumscope-federation-lab",
     ];
-    let mut command = place::cargo(&["clippy", "--locked", "--target", "wasm32-unknown-unknown"]);
+    let mut command = paths::cargo(&["clippy", "--locked", "--target", "wasm32-unknown-unknown"]);
     command.args(crates.iter().flat_map(|name| ["-p", name])).args(["--", "-D", "warnings"]);
-    place::run(&mut command)
+    paths::run(&mut command)
 }
 
 fn docs() -> Result<()> {
-    place::run(
-        place::cargo(&["doc", "--locked", "--no-deps", "--workspace", "--features", "xtask/run"])
+    paths::run(
+        paths::cargo(&["doc", "--locked", "--no-deps", "--workspace", "--features", "xtask/run"])
             .env("RUSTDOCFLAGS", "-D warnings"),
     )
 }
@@ -148,7 +148,7 @@ fn page_in_budget() -> Result<()> {
 }
 
 fn build_tests() -> Result<()> {
-    place::run(&mut place::cargo(&["test", "--locked", "--no-run"]))
+    paths::run(&mut paths::cargo(&["test", "--locked", "--no-run"]))
 }
 
 /// The tests that start processes and browsers find what they start in the
@@ -157,12 +157,12 @@ fn build_tests() -> Result<()> {
 /// a build of the program alone would compile core and laboratory once more.
 fn tests() -> Result<()> {
     build_missing()?;
-    let mut command = place::cargo(&["test", "--locked", "--no-fail-fast"]);
+    let mut command = paths::cargo(&["test", "--locked", "--no-fail-fast"]);
     command.env_remove("QUORUMSCOPE_QUICK");
-    place::run(command.env("QUORUMSCOPE_BIN", place::binary()).env("QUORUMSCOPE_PAGE", place::dist()))?;
+    paths::run(command.env("QUORUMSCOPE_BIN", paths::binary()).env("QUORUMSCOPE_PAGE", paths::dist()))?;
     // With this program's own features, so that its dependencies are built already.
     let features = if cfg!(feature = "wasm-pack") { "run wasm-pack" } else { "run" };
-    place::run(&mut place::cargo(&["test", "--locked", "-p", "xtask", "--features", features]))
+    paths::run(&mut paths::cargo(&["test", "--locked", "-p", "xtask", "--features", features]))
 }
 
 /// `tests/tabs` drives real browsers against the program and the page.
@@ -172,8 +172,8 @@ fn tabs_work() -> Result<()> {
     tools::npm()?;
     tools::npm_in("tests/tabs")?;
     let mut command = Command::new("node");
-    command.args(["--test", "--test-reporter=spec"]).arg(place::root().join("tests/tabs/all.mjs"));
-    place::run(command.env("QUORUMSCOPE_BIN", place::binary()))
+    command.args(["--test", "--test-reporter=spec"]).arg(paths::root().join("tests/tabs/all.mjs"));
+    paths::run(command.env("QUORUMSCOPE_BIN", paths::binary()))
 }
 
 fn site_works() -> Result<()> {
@@ -184,10 +184,10 @@ fn site_works() -> Result<()> {
 
 /// Builds the page and the package for a step that runs alone.
 fn build_missing() -> Result<()> {
-    if !place::dist().join("story.html").exists() {
+    if !paths::dist().join("analysis.html").exists() {
         page::build(page::Build::Release)?;
     }
-    if !package::folder().join("package.json").exists() {
+    if !package::output_dir().join("package.json").exists() {
         package::build()?;
     }
     Ok(())
@@ -199,9 +199,9 @@ fn run_works() -> Result<()> {
     build_tests()?;
     tools::npm()?;
     let mut command = Command::new("node");
-    command.args(["--test", "--test-reporter=spec"]).arg(place::root().join("tests/run/run.test.mjs"));
-    command.env("XTASK", std::env::current_exe()?).env("QUORUMSCOPE_BIN", place::binary());
-    place::run(command.env("QUORUMSCOPE_MODULES", place::target().join("wasm32-unknown-unknown/wasm-page")))
+    command.args(["--test", "--test-reporter=spec"]).arg(paths::root().join("tests/run/run.test.mjs"));
+    command.env("XTASK", std::env::current_exe()?).env("QUORUMSCOPE_BIN", paths::binary());
+    paths::run(command.env("QUORUMSCOPE_MODULES", paths::target().join("wasm32-unknown-unknown/wasm-page")))
 }
 
 fn wasm_in_node() -> Result<()> {
@@ -220,5 +220,5 @@ fn wasm_pack(needed: &str, command_line: &str) -> Result<()> {
     let mut command: Command = tools::command("wasm-pack")?;
     // The runner allows 20 s for all tests, and other builds run beside them.
     command.env("WASM_BINDGEN_TEST_TIMEOUT", "300");
-    place::run(command.args(["test", "--mode", "no-install"]).args(command_line.split(' ').skip(2)).arg("--locked"))
+    paths::run(command.args(["test", "--mode", "no-install"]).args(command_line.split(' ').skip(2)).arg("--locked"))
 }

@@ -1,6 +1,6 @@
 //! Installs the executable, with the pages and the documentation inside.
 
-use crate::{page, place, site, size};
+use crate::{page, paths, site, size};
 use anyhow::Result;
 use std::path::PathBuf;
 
@@ -19,17 +19,17 @@ impl Install {
     pub fn run(self) -> Result<()> {
         if page::has_node() {
             site::build_with_page()?;
-            size::compress(&place::dist())?;
+            size::compress(&paths::dist())?;
         } else {
             page::build(page::Build::Release)?;
         }
-        let mut install = place::cargo(&["install", "--locked", "--path", "cli", "--features", "embed-page"]);
+        let mut install = paths::cargo(&["install", "--locked", "--path", "cli", "--features", "embed-page"]);
         install.args(self.debug.then_some("--debug"));
         if let Some(root) = self.root {
             // Cargo runs in the repository's root, which need not be the working directory.
             install.arg("--root").arg(std::path::absolute(root)?);
         }
-        place::run(&mut install)?;
+        paths::run(&mut install)?;
         if !page::has_node() {
             eprintln!("note: built without figures and documentation, which need Node 20 or newer with npm");
         }

@@ -3,7 +3,7 @@
 //! The declared licences of all dependencies for the host and wasm targets are compared with an allowlist. Any other
 //! package needs an exception with a reason.
 
-use crate::place;
+use crate::paths;
 use anyhow::{Context as _, Result, bail};
 use serde_json::Value;
 use spdx::{Expression, ParseMode};
@@ -32,23 +32,23 @@ const EXCEPTIONS: [(&str, &str); 3] = [
 
 /// Reports every package with a disallowed licence.
 pub fn check() -> Result<()> {
-    let host = String::from_utf8(place::output(std::process::Command::new("rustc").arg("-vV"))?)?;
+    let host = String::from_utf8(paths::output(std::process::Command::new("rustc").arg("-vV"))?)?;
     let host =
         host.lines().find_map(|line| line.strip_prefix("host: ")).context("the output of `rustc -vV` has no host")?;
     let arguments = ["metadata", "--locked", "--all-features", "--format-version", "1", "--filter-platform"];
-    let mut command = place::cargo(&arguments);
+    let mut command = paths::cargo(&arguments);
     command.args([host, "--filter-platform", "wasm32-unknown-unknown"]);
-    let metadata: Value = serde_json::from_slice(&place::output(&mut command)?)?;
+    let metadata: Value = serde_json::from_slice(&paths::output(&mut command)?)?;
     let packages = metadata["packages"].as_array().context("cargo metadata lists no packages")?;
-    let refused: Vec<String> = packages.iter().filter_map(refusal).collect();
-    if !refused.is_empty() {
-        bail!("{}", refused.join("\n"));
+    let rejected: Vec<String> = packages.iter().filter_map(violation).collect();
+    if !rejected.is_empty() {
+        bail!("{}", rejected.join("\n"));
     }
     eprintln!("{} packages, each with an allowed licence", packages.len());
     Ok(())
 }
 
-fn refusal(package: &Value) -> Option<String> {
+fn violation(package: &Value) -> Option<String> {
     let name = package["name"].as_str().unwrap_or("a package without a name");
     let licence = package["license"].as_str().unwrap_or("no licence");
     let allowed = Expression::parse_mode(licence, ParseMode::LAX).is_ok_and(|expression| {
@@ -65,10 +65,10 @@ mod tests {
 
     #[test]
     fn licence_check_evaluates_spdx_expressions() {
-        let refused = |licence: &str| refusal(&json!({ "name": "a", "license": licence })).is_some();
-        assert!(!refused("MIT/Apache-2.0"));
-        assert!(!refused("GPL-3.0-only OR MIT"));
-        assert!(refused("MIT AND GPL-3.0-only"));
-        assert!(refused("words that are no licence"));
+        let rejected = |licence: &str| violation(&json!({ "name": "a", "license": licence })).is_some();
+        assert!(!rejected("MIT/Apache-2.0"));
+        assert!(!rejected("GPL-3.0-only OR MIT"));
+        assert!(rejected("MIT AND GPL-3.0-only"));
+        assert!(rejected("words that are no licence"));
     }
 }

@@ -1,6 +1,6 @@
 //! Compares the page's load time with that of an older commit. `tests/bench/node/load.mjs` drives the browser.
 
-use crate::{events, page, place};
+use crate::{events, page, paths};
 use anyhow::Result;
 use std::process::Command;
 
@@ -9,14 +9,14 @@ pub fn against(commit: &str, rounds: u32) -> Result<()> {
     let (_, older) = events::check_out(commit)?;
     let server = ["build", "--locked", "-p", "quorumscope"];
     for arguments in [&["xtask", "page"][..], &server] {
-        place::run(place::cargo(arguments).current_dir(&older).env_remove("CARGO_TARGET_DIR"))?;
+        paths::run(paths::cargo(arguments).current_dir(&older).env_remove("CARGO_TARGET_DIR"))?;
     }
     page::build(page::Build::Release)?;
-    place::run(&mut place::cargo(&server))?;
+    paths::run(&mut paths::cargo(&server))?;
     let mut command = Command::new("node");
-    command.arg(place::root().join("tests/bench/node/load.mjs")).arg(rounds.to_string());
-    for (target, dist) in [(older.join("target"), older.join("dist")), (place::target(), place::dist())] {
+    command.arg(paths::root().join("tests/bench/node/load.mjs")).arg(rounds.to_string());
+    for (target, dist) in [(older.join("target"), older.join("dist")), (paths::target(), paths::dist())] {
         command.arg(target.join("debug/quorumscope")).arg(dist);
     }
-    place::run(&mut command)
+    paths::run(&mut command)
 }

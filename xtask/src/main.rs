@@ -5,12 +5,12 @@
 //! libraries, so `Cargo.lock` pins them to the workspace's `wasm-bindgen` and nothing has to be installed. Read next:
 //! `gate.rs` for the test steps, `page.rs` for the web assets.
 
-mod circles;
+mod cycles;
 mod dist;
 mod element;
 mod events;
 mod gate;
-mod house;
+mod architecture;
 mod install;
 mod licences;
 mod load;
@@ -20,7 +20,7 @@ mod native;
 mod package;
 mod page;
 mod peers;
-mod place;
+mod paths;
 #[cfg(feature = "run")]
 mod run;
 mod site;
@@ -168,7 +168,7 @@ fn start(task: Task) -> Result<ExitCode> {
     match task {
         Task::Page { dev, out, laboratory } => {
             let build = if dev { page::Build::Dev } else { page::Build::Release };
-            let out = out.unwrap_or_else(place::dist);
+            let out = out.unwrap_or_else(paths::dist);
             if laboratory {
                 page::build_laboratory(build, &out)?;
             } else {

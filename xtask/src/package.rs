@@ -4,19 +4,19 @@
 //! `wasm-bindgen`, and the files that `wasm/package/build.mjs` adds. Its version is the workspace's. This module does
 //! not publish. Read next: `events.rs`, which benchmarks the package.
 
-use crate::{element, page, place, tools};
+use crate::{element, page, paths, tools};
 use anyhow::{Result, ensure};
 use std::path::PathBuf;
 use std::process::Command;
 
 /// The output directory of the package.
-pub fn folder() -> PathBuf {
-    place::root().join("target/package")
+pub fn output_dir() -> PathBuf {
+    paths::root().join("target/package")
 }
 
 /// The source directory of the package.
 pub fn sources() -> PathBuf {
-    place::root().join("wasm/package")
+    paths::root().join("wasm/package")
 }
 
 /// Builds the package.
@@ -25,36 +25,36 @@ pub fn build() -> Result<()> {
     let modules = page::compile(page::Build::Release)?;
     let (profile, wasm) = ("wasm-release", "wasm32-unknown-unknown");
     let arguments = ["build", "--locked", "-p", "quorumscope-wasm", "--lib", "--target", wasm, "--profile", profile];
-    place::run(&mut place::cargo(&arguments))?;
-    let module = place::target().join(wasm).join(profile).join("quorumscope_wasm.wasm");
+    paths::run(&mut paths::cargo(&arguments))?;
+    let module = paths::target().join(wasm).join(profile).join("quorumscope_wasm.wasm");
 
-    let folder = folder();
-    place::empty(&folder)?;
+    let dir = output_dir();
+    paths::empty(&dir)?;
     tools::bindgen(&module, "quorumscope")
         .web(true)?
         .typescript(true)
         .omit_default_module_path(true)
-        .generate(&folder)?;
-    page::bind(&modules.join(page::TAB).with_extension("wasm"), page::TAB, page::Build::Release, &folder.join("tab"))?;
-    element::package(&folder)?;
-    place::run(Command::new("node").arg(sources().join("build.mjs")).arg(&folder))?;
-    eprintln!("the package is in {}", folder.display());
+        .generate(&dir)?;
+    page::bind(&modules.join(page::TAB).with_extension("wasm"), page::TAB, page::Build::Release, &dir.join("tab"))?;
+    element::package(&dir)?;
+    paths::run(Command::new("node").arg(sources().join("build.mjs")).arg(&dir))?;
+    eprintln!("the package is in {}", dir.display());
     Ok(())
 }
 
 /// Builds the package and runs the named rows of `docs/reference/embed-matrix.md`, or all.
 pub fn matrix(names: &[String]) -> Result<()> {
     build()?;
-    place::run(Command::new("node").arg(sources().join("matrix/run.mjs")).args(names))
+    paths::run(Command::new("node").arg(sources().join("matrix/run.mjs")).args(names))
 }
 
 /// Builds the package and runs its tests in Node, importing it by name as a user would.
 pub fn test() -> Result<()> {
     build()?;
-    let user = place::root().join("target/package-user");
+    let user = paths::root().join("target/package-user");
     let installed = user.join("node_modules/quorumscope");
-    place::empty(&user)?;
-    place::copy_files(&folder(), &installed, |_| true)?;
-    place::copy_files(&sources().join("test"), &user, |_| true)?;
-    place::run(Command::new("node").arg("--test").current_dir(&user))
+    paths::empty(&user)?;
+    paths::copy_files(&output_dir(), &installed, |_| true)?;
+    paths::copy_files(&sources().join("test"), &user, |_| true)?;
+    paths::run(Command::new("node").arg("--test").current_dir(&user))
 }

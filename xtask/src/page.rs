@@ -1,13 +1,13 @@
 //! Builds the page into `dist/`.
 //!
-//! One wasm module serves the laboratory and its worker. Another reads and writes trace files, a third is `story.html`,
+//! One wasm module serves the laboratory and its worker. Another reads and writes trace files, a third is `analysis.html`,
 //! a fourth `map.html`, a fifth runs the figures, and a sixth is the node of `tab.html`. The build assembles the page in
 //! a staging directory, so an interrupted build leaves the old page. Read next: `run/`, which serves each part as soon
 //! as it is built.
 //!
 //! The output mirrors `web/static`. Each wasm module and its bindings go into the directory of its page's scripts.
 
-use crate::{element, place, size, tools};
+use crate::{element, paths, size, tools};
 use anyhow::{Context as _, Result};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -19,8 +19,8 @@ const PAGE: &str = "quorumscope_web";
 /// The wasm module for trace files, which is loaded on first use.
 pub const TRACES: &str = "quorumscope_traces";
 
-/// The module of `story.html`.
-const STORY: &str = "quorumscope_story";
+/// The module of `analysis.html`.
+const ANALYSIS: &str = "quorumscope_analysis";
 
 /// The module of `tab.html`.
 pub const TAB: &str = "quorumscope_tab";
@@ -28,7 +28,7 @@ pub const TAB: &str = "quorumscope_tab";
 /// The module of `map.html`.
 const MAP: &str = "map_engine";
 
-/// The samples that `story.html` offers as its example.
+/// The samples that `analysis.html` offers as its example.
 const EXAMPLE: [&str; 3] = ["hashicorp-raft-1.log", "hashicorp-raft-2.log", "hashicorp-raft-3.log"];
 
 /// The build profile of the page.
@@ -47,22 +47,22 @@ pub fn compile(build: Build) -> Result<PathBuf> {
 
 /// Compiles `targets`. Always selects all packages, so that feature unification is stable and libraries compile once.
 fn compile_only(build: Build, targets: &[&str]) -> Result<PathBuf> {
-    let (profile, folder) = match build {
+    let (profile, dir) = match build {
         Build::Dev => ("dev", "debug"),
         Build::Release => ("wasm-page", "wasm-page"),
     };
     let wasm = "wasm32-unknown-unknown";
-    let mut command = place::cargo(&["build", "--locked", "--target", wasm, "--profile", profile]);
-    for package in ["web", "story-page", "figure", "federation-lab", "tab"] {
+    let mut command = paths::cargo(&["build", "--locked", "--target", wasm, "--profile", profile]);
+    for package in ["web", "analysis-page", "figure", "federation-lab", "tab"] {
         command.args(["-p", &format!("quorumscope-{package}")]);
     }
-    place::run(command.args(targets))?;
-    Ok(place::target().join(wasm).join(folder))
+    paths::run(command.args(targets))?;
+    Ok(paths::target().join(wasm).join(dir))
 }
 
 /// Builds the whole page into `dist/`.
 pub fn build(build: Build) -> Result<()> {
-    build_into(build, &place::dist())
+    build_into(build, &paths::dist())
 }
 
 /// Replaces `out` with the whole page.
@@ -70,12 +70,12 @@ pub fn build_into(build: Build, out: &Path) -> Result<()> {
     let modules = compile(build)?;
     let staging = stage_laboratory(&modules, build, out)?;
     copy_static(&staging, is_page)?;
-    for (name, dir) in [(TAB, "tab"), (TRACES, "laboratory"), (STORY, "analysis"), (MAP, "map")] {
+    for (name, dir) in [(TAB, "tab"), (TRACES, "laboratory"), (ANALYSIS, "analysis"), (MAP, "map")] {
         bind(&modules.join(name).with_extension("wasm"), name, build, &staging.join(dir))?;
     }
     fs::create_dir(staging.join("example"))?;
     for name in EXAMPLE {
-        fs::copy(place::root().join("tests/samples").join(name), staging.join("example").join(name))?;
+        fs::copy(paths::root().join("tests/samples").join(name), staging.join("example").join(name))?;
     }
     match (has_node(), build) {
         (false, _) => eprintln!("note: without Node 20 and npm, the page is not compressed and has no figures"),
@@ -110,10 +110,10 @@ pub fn build_laboratory(build: Build, out: &Path) -> Result<()> {
 
 /// Writes the laboratory into an empty staging directory for `out`, and returns that directory.
 fn stage_laboratory(modules: &Path, build: Build, out: &Path) -> Result<PathBuf> {
-    let web = place::root().join("web");
+    let web = paths::root().join("web");
     // A rename cannot cross file systems, and `CARGO_TARGET_DIR` may be on a different one than `dist/`.
-    let staging = if out == place::dist() { place::root().join("target/page.new") } else { out.with_extension("new") };
-    place::empty(&staging)?;
+    let staging = if out == paths::dist() { paths::root().join("target/page.new") } else { out.with_extension("new") };
+    paths::empty(&staging)?;
     copy_static(&staging, |file| !is_page(file))?;
     let mut index = fs::read_to_string(web.join("index.html"))?;
     for picture in ["wide.svg", "phone.svg"] {
@@ -121,7 +121,7 @@ fn stage_laboratory(modules: &Path, build: Build, out: &Path) -> Result<PathBuf>
     }
     fs::write(staging.join("index.html"), index)?;
     // The page fetches a rule's witness scenario if its own search finds no failing run.
-    place::copy_files(&place::root().join("tests/scenarios/witness"), &staging.join("laboratory/witness"), |_| true)?;
+    paths::copy_files(&paths::root().join("tests/scenarios/witness"), &staging.join("laboratory/witness"), |_| true)?;
     bind(&modules.join("quorumscope-web.wasm"), PAGE, build, &staging.join("laboratory"))?;
     Ok(staging)
 }
@@ -131,24 +131,24 @@ fn is_page(file: &Path) -> bool {
 }
 
 fn copy_static(to: &Path, is_wanted: fn(&Path) -> bool) -> Result<()> {
-    place::copy_files(&place::root().join("web/static"), to, is_wanted)
+    paths::copy_files(&paths::root().join("web/static"), to, is_wanted)
 }
 
 /// Whether Node 20 or newer and npm are installed.
 pub fn has_node() -> bool {
     let check = "process.exit(parseInt(process.versions.node) >= 20 ? 0 : 1)";
-    tools::has("npm") && place::output(Command::new("node").args(["--eval", check])).is_ok()
+    tools::has("npm") && paths::output(Command::new("node").args(["--eval", check])).is_ok()
 }
 
-/// Runs wasm-bindgen on `module` and writes the output into `folder`.
-pub fn bind(module: &Path, name: &str, build: Build, folder: &Path) -> Result<()> {
+/// Runs wasm-bindgen on `module` and writes the output into `dir`.
+pub fn bind(module: &Path, name: &str, build: Build, dir: &Path) -> Result<()> {
     let dev = build == Build::Dev;
-    tools::bindgen(module, name).web(true)?.debug(dev).demangle(dev).remove_name_section(!dev).generate(folder)
+    tools::bindgen(module, name).web(true)?.debug(dev).demangle(dev).remove_name_section(!dev).generate(dir)
 }
 
 fn replace(out: &Path, staging: &Path) -> Result<()> {
     let old = staging.with_extension("old");
-    place::empty(&old)?;
+    paths::empty(&old)?;
     if out.exists() {
         fs::rename(out, old.join("page"))?;
     }
@@ -158,7 +158,7 @@ fn replace(out: &Path, staging: &Path) -> Result<()> {
 
 /// Runs `page` in parallel with a build of the `quorumscope` binary, since an optimised wasm build uses only one core.
 pub fn with_server(page: impl FnOnce() -> Result<()> + Send) -> Result<()> {
-    let server = || place::run(&mut place::cargo(&["build", "--locked", "--quiet", "-p", "quorumscope"]));
-    let (page, server) = place::join(page, server);
+    let server = || paths::run(&mut paths::cargo(&["build", "--locked", "--quiet", "-p", "quorumscope"]));
+    let (page, server) = paths::join(page, server);
     page.and(server)
 }

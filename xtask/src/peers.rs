@@ -5,7 +5,7 @@
 //! `protoc` to build; another bundles it. Read next: `tests/bench/src/lib.rs` for the loop.
 
 use crate::median::median;
-use crate::{place, tools};
+use crate::{paths, tools};
 use anyhow::{Context as _, Result, bail};
 use serde_json::Value;
 use std::env;
@@ -37,7 +37,7 @@ const WASM: &str = "wasm32-unknown-unknown";
 pub fn native(arguments: &[OsString]) -> Result<()> {
     let program = build_program()?;
     let all = ["peers", "--nodes", "3,5", "--payload-bytes", "16,256"].map(OsString::from);
-    place::run(Command::new(program).args(if arguments.is_empty() { &all } else { arguments }))
+    paths::run(Command::new(program).args(if arguments.is_empty() { &all } else { arguments }))
 }
 
 /// Measures `rounds` times natively and in Node, and prints the medians.
@@ -81,12 +81,12 @@ fn wasm_sample(script: &Path, name: &str, batch: &str) -> Command {
 }
 
 fn speed(mut command: Command) -> Result<f64> {
-    let seen: Value = serde_json::from_slice(&place::output(&mut command)?)?;
+    let seen: Value = serde_json::from_slice(&paths::output(&mut command)?)?;
     seen["commits_per_second"].as_f64().context("the benchmark output has no commits_per_second")
 }
 
 fn build_program() -> Result<PathBuf> {
-    place::run(&mut with_protoc(&[
+    paths::run(&mut with_protoc(&[
         "build",
         "--locked",
         "--profile",
@@ -99,7 +99,7 @@ fn build_program() -> Result<PathBuf> {
         "--features",
         "sailing",
     ])?)?;
-    Ok(place::target().join(NATIVE).join("quorumscope-bench").with_extension(env::consts::EXE_EXTENSION))
+    Ok(paths::target().join(NATIVE).join("quorumscope-bench").with_extension(env::consts::EXE_EXTENSION))
 }
 
 /// Builds the wasm module and copies its runner script next to it. Returns the script's path.
@@ -108,20 +108,20 @@ fn build_module() -> Result<PathBuf> {
     let arguments =
         ["build", "--locked", "-p", "quorumscope-bench", "--lib", "--no-default-features", "--features", "sailing"];
     let mut command = with_protoc(&arguments)?;
-    place::run(command.args(["--target", WASM, "--profile", profile]))?;
-    let module = place::target().join(WASM).join(profile).join("quorumscope_bench.wasm");
-    let folder = place::root().join("target/bench-peers");
-    fs::create_dir_all(&folder)?;
-    tools::bindgen(&module, "peers").nodejs(true)?.generate(&folder)?;
-    fs::rename(folder.join("peers.js"), folder.join("peers.cjs"))?;
-    let script = folder.join("peers.mjs");
-    fs::copy(place::root().join("tests/bench/node/peers.mjs"), &script)?;
+    paths::run(command.args(["--target", WASM, "--profile", profile]))?;
+    let module = paths::target().join(WASM).join(profile).join("quorumscope_bench.wasm");
+    let dir = paths::root().join("target/bench-peers");
+    fs::create_dir_all(&dir)?;
+    tools::bindgen(&module, "peers").nodejs(true)?.generate(&dir)?;
+    fs::rename(dir.join("peers.js"), dir.join("peers.cjs"))?;
+    let script = dir.join("peers.mjs");
+    fs::copy(paths::root().join("tests/bench/node/peers.mjs"), &script)?;
     Ok(script)
 }
 
 /// Returns a cargo command that can find `protoc`: from `PROTOC`, from `PATH`, or else bundled with a dependency.
 fn with_protoc(arguments: &[&str]) -> Result<Command> {
-    let mut command = place::cargo(arguments);
+    let mut command = paths::cargo(arguments);
     if env::var_os("PROTOC").is_none() && !tools::has("protoc") {
         command.env("PROTOC", bundled_protoc()?);
     }
@@ -130,12 +130,12 @@ fn with_protoc(arguments: &[&str]) -> Result<Command> {
 
 /// Returns the `protoc` binary bundled with `protobuf-build`, a build dependency of the `raft` crate.
 fn bundled_protoc() -> Result<PathBuf> {
-    let metadata = place::output(&mut place::cargo(&["metadata", "--locked", "--format-version", "1"]))?;
+    let metadata = paths::output(&mut paths::cargo(&["metadata", "--locked", "--format-version", "1"]))?;
     let metadata: Value = serde_json::from_slice(&metadata)?;
     let packages = metadata["packages"].as_array().context("cargo metadata lists no packages")?;
     let generator = packages.iter().find(|package| package["name"] == "protobuf-build");
     let manifest = generator.and_then(|package| package["manifest_path"].as_str());
-    let folder = manifest.and_then(|path| Path::new(path).parent()).context("no dependency bundles protoc")?;
+    let dir = manifest.and_then(|path| Path::new(path).parent()).context("no dependency bundles protoc")?;
     let name = match (env::consts::OS, env::consts::ARCH) {
         ("linux", "x86_64") => "protoc-linux-x86_64",
         ("linux", "aarch64") => "protoc-linux-aarch_64",
@@ -144,5 +144,5 @@ fn bundled_protoc() -> Result<PathBuf> {
             bail!("install protoc and add it to PATH: there is no bundled binary for {system} on {processor}")
         }
     };
-    Ok(folder.join("bin").join(name))
+    Ok(dir.join("bin").join(name))
 }

@@ -3,21 +3,21 @@
 //! The scripts in `docs/site/` do the work. They get the generated reference data from the `quorumscope` binary. Read
 //! next: `docs/explanation/decisions/site.md`.
 
-use crate::{page, place, tools};
+use crate::{page, paths, tools};
 use anyhow::{Result, ensure};
 use std::path::Path;
 use std::process::Command;
 
 /// Adds the site to `dist/`. The caller has built the page and the binary.
 pub fn build() -> Result<()> {
-    build_into(&place::dist().join("docs"))
+    build_into(&paths::dist().join("docs"))
 }
 
 /// Replaces `out` with the site. The caller has built the binary.
 pub fn build_into(out: &Path) -> Result<()> {
     ensure!(page::has_node(), "the documentation site needs Node 20 or newer with npm");
     tools::npm_in("docs/site")?;
-    place::run(node().arg("docs/site/build.js").arg(out))
+    paths::run(node().arg("docs/site/build.js").arg(out))
 }
 
 /// Builds the page, the binary and the site.
@@ -31,11 +31,11 @@ pub fn test() -> Result<()> {
     build()?;
     tools::npm()?;
     let files = ["examples", "figures", "pages", "shell"].map(|name| format!("docs/site/test/{name}.test.js"));
-    place::run(node().args(["--test", "--test-reporter=spec", "--test-concurrency=2"]).args(files))
+    paths::run(node().args(["--test", "--test-reporter=spec", "--test-concurrency=2"]).args(files))
 }
 
 fn node() -> Command {
     let mut command = Command::new("node");
-    command.current_dir(place::root()).env("QUORUMSCOPE_BIN", place::binary());
+    command.current_dir(paths::root()).env("QUORUMSCOPE_BIN", paths::binary());
     command
 }

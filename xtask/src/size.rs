@@ -2,7 +2,7 @@
 //!
 //! The scripts in `xtask/split` do the work. Read next: `docs/explanation/decisions/download-size.md`.
 
-use crate::{place, tools};
+use crate::{paths, tools};
 use anyhow::{Result, ensure};
 use std::fs;
 use std::path::Path;
@@ -15,7 +15,7 @@ type Files = fn(&str) -> bool;
 const BUDGETS: [(&str, u64, Files); 8] = [
     ("the page", 1_060_000, opens_the_page),
     ("trace files", 236_000, |name| name.contains(crate::page::TRACES)),
-    ("the log analyzer", 700_000, shows_a_story),
+    ("the log analyzer", 700_000, shows_an_analysis),
     ("the map", 500_000, |name| name.starts_with("map")),
     ("a tab as a node", 300_000, |name| {
         name.starts_with("tab") || ["shell/style.css", "shell/theme.js"].contains(&name)
@@ -28,11 +28,11 @@ const BUDGETS: [(&str, u64, Files); 8] = [
 /// Whether a file counts towards the main page. This is the default for files that belong to no other download.
 fn opens_the_page(name: &str) -> bool {
     let others = ["quorum-scope.", "embed", "snippets.html", "map", "tab", "docs/", "example/", "laboratory/witness/"];
-    !others.iter().any(|other| name.starts_with(other)) && !name.contains(crate::page::TRACES) && !shows_a_story(name)
+    !others.iter().any(|other| name.starts_with(other)) && !name.contains(crate::page::TRACES) && !shows_an_analysis(name)
 }
 
-fn shows_a_story(name: &str) -> bool {
-    name == "story.html" || name.starts_with("analysis/")
+fn shows_an_analysis(name: &str) -> bool {
+    name == "analysis.html" || name.starts_with("analysis/")
 }
 
 fn runs_a_figure(name: &str) -> bool {
@@ -41,30 +41,30 @@ fn runs_a_figure(name: &str) -> bool {
 
 fn script(name: &str) -> Command {
     let mut command = Command::new("node");
-    command.arg(place::root().join("xtask/split").join(name));
+    command.arg(paths::root().join("xtask/split").join(name));
     command
 }
 
-/// Writes `name.js`, the complete `name_bg.wasm`, and its parts `name.first.wasm` and `name.rest.wasm` into `folder`.
+/// Writes `name.js`, the complete `name_bg.wasm`, and its parts `name.first.wasm` and `name.rest.wasm` into `dir`.
 ///
 /// The first part contains the code that `xtask/split/visit-figure.mjs` executes.
-pub fn split(module: &Path, name: &str, folder: &Path) -> Result<()> {
+pub fn split(module: &Path, name: &str, dir: &Path) -> Result<()> {
     tools::npm()?;
     let mut bindgen = tools::bindgen(module, name);
-    bindgen.web(true)?.omit_default_module_path(true).remove_name_section(false).generate(folder)?;
-    place::run(script("main.mjs").arg(module).arg(folder.join(name)))
+    bindgen.web(true)?.omit_default_module_path(true).remove_name_section(false).generate(dir)?;
+    paths::run(script("main.mjs").arg(module).arg(dir.join(name)))
 }
 
-/// Writes `.br` and `.gz` variants of the text and wasm files under `folder`.
-pub fn compress(folder: &Path) -> Result<()> {
-    place::run(script("compress.mjs").arg(folder))
+/// Writes `.br` and `.gz` variants of the text and wasm files under `dir`.
+pub fn compress(dir: &Path) -> Result<()> {
+    paths::run(script("compress.mjs").arg(dir))
 }
 
 /// Prints the download sizes of the built page, checks the budgets, and tests the wasm split.
 pub fn test() -> Result<()> {
     let mut files = Vec::new();
-    for file in place::files_in(&place::dist())? {
-        let path = place::dist().join(&file);
+    for file in paths::files_in(&paths::dist())? {
+        let path = paths::dist().join(&file);
         if path.extension().is_none_or(|end| end != "br" && end != "gz") {
             let name = file.to_string_lossy().into_owned();
             let sent = fs::metadata(path.with_added_extension("br")).or_else(|_| fs::metadata(&path))?;
@@ -72,7 +72,7 @@ pub fn test() -> Result<()> {
         }
     }
     files.sort();
-    check(&files).and(place::run(&mut script("split.test.mjs")))
+    check(&files).and(paths::run(&mut script("split.test.mjs")))
 }
 
 fn check(files: &[(String, u64)]) -> Result<()> {

@@ -3,7 +3,7 @@
 //! This binary hard-links itself under the tools' names into a subdirectory of the target directory, and prepends that
 //! to the PATH of the tools it starts. `wasm-opt` is not used (see `docs/explanation/decisions/build-time.md`).
 
-use crate::place;
+use crate::paths;
 use anyhow::{Context as _, Result, ensure};
 use std::env;
 use std::fs;
@@ -39,20 +39,20 @@ pub fn answer_to_another_name() -> Option<std::process::ExitCode> {
 /// Returns a command for one of the tools, with the others on its PATH.
 pub fn command(name: &str) -> Result<Command> {
     ensure!(cfg!(feature = "wasm-pack"), "this build has no {name}; run ./test wasm-node wasm-browser");
-    let folder = link()?;
-    let mut path = vec![folder.clone()];
+    let dir = link()?;
+    let mut path = vec![dir.clone()];
     path.extend(env::split_paths(&env::var_os("PATH").unwrap_or_default()));
-    let mut command = Command::new(folder.join(name).with_extension(env::consts::EXE_EXTENSION));
-    command.env("PATH", env::join_paths(path)?).current_dir(place::root());
+    let mut command = Command::new(dir.join(name).with_extension(env::consts::EXE_EXTENSION));
+    command.env("PATH", env::join_paths(path)?).current_dir(paths::root());
     Ok(command)
 }
 
 fn link() -> Result<PathBuf> {
-    let folder = place::target().join("wasm-tools");
-    fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
+    let dir = paths::target().join("wasm-tools");
+    fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
     let this = env::current_exe()?;
     for name in NAMES {
-        let link = folder.join(name).with_extension(env::consts::EXE_EXTENSION);
+        let link = dir.join(name).with_extension(env::consts::EXE_EXTENSION);
         if link.exists() {
             fs::remove_file(&link)?; // it may be an older build
         }
@@ -60,7 +60,7 @@ fn link() -> Result<PathBuf> {
             .or_else(|_| fs::copy(&this, &link).map(drop))
             .with_context(|| format!("cannot link {}", link.display()))?;
     }
-    Ok(folder)
+    Ok(dir)
 }
 
 /// Prepares wasm-bindgen to write `name.js` and `name_bg.wasm` for a module, without function names.
@@ -75,21 +75,21 @@ pub fn npm() -> Result<()> {
     npm_in("xtask")
 }
 
-/// Like `npm`, for the lock file in `folder`.
-pub fn npm_in(folder: &str) -> Result<()> {
+/// Like `npm`, for the lock file in `dir`.
+pub fn npm_in(dir: &str) -> Result<()> {
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
     let _turn = ONE_AT_A_TIME.lock();
-    let folder = place::root().join(folder);
-    let (wanted, stamp) = (fs::read(folder.join("package-lock.json"))?, folder.join("node_modules/.installed"));
+    let dir = paths::root().join(dir);
+    let (wanted, stamp) = (fs::read(dir.join("package-lock.json"))?, dir.join("node_modules/.installed"));
     if fs::read(&stamp).is_ok_and(|installed| installed == wanted) {
         return Ok(());
     }
-    place::run(Command::new("npm").args(["ci", "--no-audit", "--no-fund", "--prefix"]).arg(&folder))?;
+    paths::run(Command::new("npm").args(["ci", "--no-audit", "--no-fund", "--prefix"]).arg(&dir))?;
     Ok(fs::write(stamp, wanted)?)
 }
 
 /// Whether a program of this name is in PATH.
 pub fn has(program: &str) -> bool {
     let name = Path::new(program).with_extension(env::consts::EXE_EXTENSION);
-    env::split_paths(&env::var_os("PATH").unwrap_or_default()).any(|folder| folder.join(&name).is_file())
+    env::split_paths(&env::var_os("PATH").unwrap_or_default()).any(|dir| dir.join(&name).is_file())
 }

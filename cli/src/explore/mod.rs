@@ -25,14 +25,14 @@ use quorumscope_lab::view::Violation;
 use quorumscope_node::config::parse_duration;
 
 use crate::failure::Failure;
-use crate::number::whole;
+use crate::number::integer;
 use crate::report as output;
-use report::{Failed, for_people, make_report};
-use search::{Plans, Search, command, understand};
+use report::{FailureReport, to_text, make_report};
+use search::{SearchPlan, SearchOptions, command, validate};
 pub(crate) use search::{seeds, settings};
 use shard::{Merge, Shard};
 pub(crate) use sweep::progress;
-use sweep::{Swept, sweep};
+use sweep::{SweepResult, sweep};
 
 /// The upper bound for `--jobs`, above any realistic core count.
 const MAX_JOBS: u64 = 1_024;
@@ -52,9 +52,9 @@ const EXAMPLES: &str = "Examples:
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
     #[command(flatten)]
-    search: Search,
+    search: SearchOptions,
     /// Number of threads [default: one per core]
-    #[arg(long, value_name = "N", value_parser = whole::<usize>(1..=MAX_JOBS))]
+    #[arg(long, value_name = "N", value_parser = integer::<usize>(1..=MAX_JOBS))]
     jobs: Option<usize>,
     /// Print one JSON object
     #[arg(long)]
@@ -63,7 +63,7 @@ pub struct Arguments {
     #[arg(long)]
     shrink: bool,
     /// Base URL of the page for the printed link
-    #[arg(long, alias = "page", value_name = "URL", default_value = output::PAGE, value_parser = output::page)]
+    #[arg(long, alias = "page", value_name = "URL", default_value = output::DEFAULT_BASE_URL, value_parser = output::page)]
     base_url: String,
     /// Run only part I of N equal parts of the seeds; I counts from 1
     #[arg(long, value_name = "I/N")]
@@ -84,7 +84,7 @@ pub struct Arguments {
     idle: Option<Duration>,
 }
 
-/// The argument ids of [`Search`]. `--merge` and `--worker` take these options from the reports or the coordinator.
+/// The argument ids of [`SearchOptions`]. `--merge` and `--worker` take these options from the reports or the coordinator.
 const SEARCH: [&str; 11] = [
     "protocol",
     "nodes",
@@ -114,33 +114,33 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
             merge.add(&path.display().to_string(), &read(path)?).map_err(Failure::input)?;
         }
         let shrinks = arguments.shrink || merge.was_shrunk();
-        let (plans, swept) = merge.finish().map_err(Failure::input)?;
-        return conclude(arguments, &plans, swept, shrinks);
+        let (search_plan, sweep_result) = merge.finish().map_err(Failure::input)?;
+        return conclude(arguments, &search_plan, sweep_result, shrinks);
     }
-    let plans = understand(&arguments.search).map_err(Failure::input)?;
-    let swept = match &arguments.nats {
+    let search_plan = validate(&arguments.search).map_err(Failure::input)?;
+    let sweep_result = match &arguments.nats {
         Some(_) if arguments.jobs.is_some() => {
             return Err(Failure::input(
                 "--jobs: with --nats, the workers run the seeds; pass it to `explore --worker`",
             ));
         }
-        Some(url) => queue::coordinate(url, &plans)?,
-        None => sweep(&plans, arguments.shard.unwrap_or_default().of(&plans.seeds), threads)
+        Some(url) => queue::coordinate(url, &search_plan)?,
+        None => sweep(&search_plan, arguments.shard.unwrap_or_default().of(&search_plan.seeds), threads)
             .map_err(|error| Failure::input(error.to_string()))?,
     };
-    conclude(arguments, &plans, swept, arguments.shrink)
+    conclude(arguments, &search_plan, sweep_result, arguments.shrink)
 }
 
 /// Prints the report, and chooses the exit code.
-fn conclude(arguments: &Arguments, plans: &Plans, swept: Swept, shrinks: bool) -> Result<ExitCode, Failure> {
-    let Swept { tally, failure, took } = swept;
+fn conclude(arguments: &Arguments, search_plan: &SearchPlan, sweep_result: SweepResult, shrinks: bool) -> Result<ExitCode, Failure> {
+    let SweepResult { tally, failure, elapsed: took } = sweep_result;
     let first_failure =
-        tally.first_failed.map(|seed| describe(arguments, plans, seed, failure, shrinks)).transpose()?;
-    let report = make_report(plans, arguments.shard, tally, took, first_failure);
+        tally.first_failed.map(|seed| describe(arguments, search_plan, seed, failure, shrinks)).transpose()?;
+    let report = make_report(search_plan, arguments.shard, tally, took, first_failure);
     if arguments.json {
         output::print_json(&report)?;
     } else {
-        output::print(&for_people(&report, took))?;
+        output::print(&to_text(&report, took))?;
     }
     let failed = report.tally.seeds_failed > 0 || !report.not_covered.is_empty();
     Ok(output::exit_code(failed, report.tally.undecided > 0))
@@ -159,21 +159,21 @@ fn read(path: &Path) -> Result<Vec<u8>, Failure> {
 /// Describes the first failure, shrinking it if requested. A seed that ran in another process is replayed first.
 fn describe(
     arguments: &Arguments,
-    plans: &Plans,
+    search_plan: &SearchPlan,
     seed: u64,
     outcome: Option<Outcome>,
     shrinks: bool,
-) -> Result<Failed, Failure> {
-    let (mut scenario, mut shrunk) = (plans.scenario(seed), None);
+) -> Result<FailureReport, Failure> {
+    let (mut scenario, mut shrunk) = (search_plan.scenario(seed), None);
     let mut outcome =
         outcome.map_or_else(|| explore(&scenario), Ok).map_err(|error| Failure::input(error.to_string()))?;
-    if !plans.is_failure(&outcome) {
+    if !search_plan.is_failure(&outcome) {
         return Err(Failure::environment(format!(
             "seed {seed} is reported as failed, but it passes here; compare `{}` on both machines",
-            command(plans, seed, false)
+            command(search_plan, seed, false)
         )));
     }
-    let found = |outcome: &Outcome| match plans.property {
+    let found = |outcome: &Outcome| match search_plan.property {
         Some(property) => outcome.violations.iter().find(|found| found.property == property).cloned(),
         None => outcome.violations.first().cloned(),
     };
@@ -186,16 +186,16 @@ fn describe(
     }
     let cursor = found(&outcome).map_or(Time(0), |finding| finding.at);
     let mut violations: Vec<&Violation> = outcome.violations.iter().collect();
-    if let Some(property) = plans.property {
+    if let Some(property) = search_plan.property {
         // List violations of the requested property first.
         violations.sort_by_key(|found| found.property != property);
     }
-    Ok(Failed {
+    Ok(FailureReport {
         seed,
-        spares: scenario.nodes.len().saturating_sub(plans.search.nodes as usize),
+        spares: scenario.nodes.len().saturating_sub(search_plan.search.nodes as usize),
         violations: violations.into_iter().map(Into::into).collect(),
         undecided: outcome.undecided,
-        command: command(plans, seed, shrinks),
+        command: command(search_plan, seed, shrinks),
         replay: output::link(&arguments.base_url, &scenario, cursor, Some(outcome.digest)),
         shrunk,
     })
@@ -203,7 +203,7 @@ fn describe(
 
 #[cfg(not(feature = "nats"))]
 mod queue {
-    use super::{Duration, Failure, Plans, Swept};
+    use super::{Duration, Failure, SearchPlan, SweepResult};
 
     const MISSING: &str = "--nats: built without the `nats` feature; rebuild with it, or use --shard";
 
@@ -211,7 +211,7 @@ mod queue {
         Err(Failure::input(MISSING))
     }
 
-    pub(super) fn coordinate(_: &str, _: &Plans) -> Result<Swept, Failure> {
+    pub(super) fn coordinate(_: &str, _: &SearchPlan) -> Result<SweepResult, Failure> {
         Err(Failure::input(MISSING))
     }
 }

@@ -9,22 +9,22 @@ use quorumscope_lab::scenario::{UNDECIDED, slug};
 use quorumscope_lab::sim::Coverage;
 use serde::Serialize;
 
-use super::search::{ENGINE, Plans, Search};
+use super::search::{ENGINE, SearchPlan, SearchOptions};
 use super::shard::Shard;
-use super::tally::{Broken, Tally};
+use super::tally::{ViolationCount, Tally};
 use crate::report::{self as output, ViolationReport};
 
 /// A sweep with at least this many runs must hit every coverage counter that its profile requires.
-const COVERAGE_FROM: u64 = 100;
+const COVERAGE_MIN_RUNS: u64 = 100;
 
 /// The minimum cluster size for the coverage check. Some counted events cannot occur with fewer nodes.
-const COVERAGE_NODES: u32 = 3;
+const COVERAGE_MIN_NODES: u32 = 3;
 
 #[derive(Serialize)]
 pub(super) struct Report {
     engine: &'static str,
     /// The options of the whole sweep.
-    options: Search,
+    options: SearchOptions,
     /// The part of the sweep that this report covers; `None` for all of it.
     shard: Option<Shard>,
     protocol: &'static str,
@@ -40,13 +40,13 @@ pub(super) struct Report {
     property: Option<String>,
     #[serde(flatten)]
     pub(super) tally: Tally,
-    first_failure: Option<Failed>,
+    first_failure: Option<FailureReport>,
     events_per_second: u64,
     pub(super) not_covered: Vec<&'static str>,
 }
 
 #[derive(Serialize)]
-pub(super) struct Failed {
+pub(super) struct FailureReport {
     pub(super) seed: u64,
     /// The number of spare (initially non-voting) nodes, in addition to `--nodes`.
     pub(super) spares: usize,
@@ -61,30 +61,30 @@ pub(super) struct Failed {
 
 /// The report of a sweep, or of one shard of it.
 pub(super) fn make_report(
-    plans: &Plans,
+    search_plan: &SearchPlan,
     shard: Option<Shard>,
     tally: Tally,
     took: Duration,
-    first_failure: Option<Failed>,
+    first_failure: Option<FailureReport>,
 ) -> Report {
-    let seeds = shard.unwrap_or_default().of(&plans.seeds);
+    let seeds = shard.unwrap_or_default().of(&search_plan.seeds);
     // Check coverage only for a whole sweep, because another shard may cover what this one misses.
-    let enough = tally.runs >= COVERAGE_FROM && plans.search.nodes >= COVERAGE_NODES && seeds == plans.seeds;
+    let enough = tally.runs >= COVERAGE_MIN_RUNS && search_plan.search.nodes >= COVERAGE_MIN_NODES && seeds == search_plan.seeds;
     // With a fixed number of Byzantine nodes, runs may fail before they cover every fault.
-    let must = plans.profile.filter(|_| plans.rules_off.is_empty() && enough && plans.search.liars.is_none());
-    let must = must.filter(|_| plans.property.is_none());
-    let must = must.map(|profile| profile.must_cover(plans.protocol)).unwrap_or_default();
+    let must = search_plan.profile.filter(|_| search_plan.rules_off.is_empty() && enough && search_plan.search.liars.is_none());
+    let must = must.filter(|_| search_plan.property.is_none());
+    let must = must.map(|profile| profile.must_cover(search_plan.protocol)).unwrap_or_default();
     Report {
         engine: ENGINE,
-        options: plans.search.clone(),
+        options: search_plan.search.clone(),
         shard,
-        protocol: plans.protocol.name(),
-        nodes: plans.search.nodes,
-        profile: plans.settings.name(),
+        protocol: search_plan.protocol.name(),
+        nodes: search_plan.search.nodes,
+        profile: search_plan.settings.name(),
         runs_asked: seeds.end - seeds.start,
-        rules_off: plans.rules_off.iter().map(|rule| rule.name()).collect(),
-        also_off: plans.plan.rules_off.iter().map(|rule| rule.name()).collect(),
-        property: plans.property.map(slug),
+        rules_off: search_plan.rules_off.iter().map(|rule| rule.name()).collect(),
+        also_off: search_plan.plan.rules_off.iter().map(|rule| rule.name()).collect(),
+        property: search_plan.property.map(slug),
         first_failure,
         events_per_second: (tally.events as f64 / took.as_secs_f64().max(1e-6)) as u64,
         not_covered: must.iter().copied().filter(|name| count(&tally, name) == 0).collect(),
@@ -97,7 +97,7 @@ fn count(tally: &Tally, counter: &str) -> u64 {
 }
 
 /// Formats the report as human-readable text.
-pub(super) fn for_people(report: &Report, took: Duration) -> String {
+pub(super) fn to_text(report: &Report, took: Duration) -> String {
     let tally = &report.tally;
     let mut text = report.shard.map(|shard| format!("shard {shard}: ")).unwrap_or_default();
     let spare = match tally.with_spare {
@@ -154,7 +154,7 @@ pub(super) fn for_people(report: &Report, took: Duration) -> String {
     }
     // Per-property counts are meaningless if the sweep stopped at its first failure.
     if tally.runs == report.runs_asked || report.property.is_some() {
-        for Broken { property, runs, first_seed } in &tally.broken {
+        for ViolationCount { property, runs, first_seed } in &tally.broken {
             let times = if *runs == 1 { "run" } else { "runs" };
             let _ = writeln!(text, "broken  {property} in {runs} {times}, first with seed {first_seed}");
         }

@@ -5,15 +5,15 @@ use std::ops::Range;
 
 use quorumscope_core::protocols::raft::{self, Rule};
 use quorumscope_core::types::Time;
-use quorumscope_lab::explore::{Outcome, hunt};
+use quorumscope_lab::explore::{Outcome, targeted_search};
 use quorumscope_lab::keys::Scheme;
-use quorumscope_lab::scenario::profile::{Liars, Plan, Profile, SHORTEST_RUN, generate};
+use quorumscope_lab::scenario::profile::{ByzantineCount, FaultPlan, Profile, SHORTEST_RUN, generate};
 use quorumscope_lab::scenario::{
-    MAX_NODES, ProtocolName, Scenario, properties_of, property, protocol, read_span, rule, slug, unknown,
+    MAX_NODES, ProtocolName, Scenario, properties_of, property, protocol, parse_duration, rule, slug, unknown,
 };
 use serde::{Deserialize, Serialize};
 
-use crate::number::whole;
+use crate::number::integer;
 
 /// The crate version plus the digest of the simulator's sources from `build.rs`. A different engine may produce a
 /// different run for the same seed.
@@ -21,12 +21,12 @@ pub(super) const ENGINE: &str = concat!(env!("CARGO_PKG_VERSION"), "+", env!("EN
 
 // The raw, unvalidated options. Each field is named after its command-line flag.
 #[derive(Clone, Debug, clap::Args, Serialize, Deserialize)]
-pub(super) struct Search {
+pub(super) struct SearchOptions {
     #[arg(long, value_name = "PROTOCOL", required_unless_present_any = ["merge", "worker"])]
     #[arg(help = format!("The protocol: {}", ProtocolName::ALL.map(ProtocolName::name).join(", ")))]
     protocol: Option<String>,
     /// Number of nodes
-    #[arg(long, value_name = "N", default_value_t = 5, value_parser = whole::<u32>(1..=u64::from(MAX_NODES)))]
+    #[arg(long, value_name = "N", default_value_t = 5, value_parser = integer::<u32>(1..=u64::from(MAX_NODES)))]
     pub(super) nodes: u32,
     /// Seeds to run: a range (end exclusive), or a count that starts at 0
     #[arg(long, allow_hyphen_values = true, value_name = "A..B|N", default_value = "0..100")]
@@ -36,7 +36,7 @@ pub(super) struct Search {
     #[arg(long, value_name = "FAULTS")]
     faults: Option<String>,
     /// Number of Byzantine nodes, with --faults byzantine [default: random, at most as many as the protocol tolerates]
-    #[arg(long, value_name = "N", value_parser = whole::<u32>(0..=u64::from(MAX_NODES)))]
+    #[arg(long, value_name = "N", value_parser = integer::<u32>(0..=u64::from(MAX_NODES)))]
     pub(super) liars: Option<u32>,
     /// Network profile for timeouts, windows and faults: lan, wan or throughput
     #[arg(long, value_name = "PROFILE", default_value = "lan")]
@@ -59,20 +59,20 @@ pub(super) struct Search {
 }
 
 /// The validated options.
-pub(super) struct Plans {
+pub(super) struct SearchPlan {
     /// The normalized options, with canonical names and the default fault profile filled in.
-    pub(super) search: Search,
+    pub(super) search: SearchOptions,
     pub(super) protocol: ProtocolName,
     pub(super) seeds: Range<u64>,
     pub(super) profile: Option<Profile>,
     pub(super) settings: raft::Profile,
-    pub(super) plan: Plan,
+    pub(super) plan: FaultPlan,
     until: Time,
     pub(super) rules_off: Vec<Rule>,
     pub(super) property: Option<&'static str>,
 }
 
-impl Plans {
+impl SearchPlan {
     /// Generates the scenario for `seed`.
     pub(super) fn scenario(&self, seed: u64) -> Scenario {
         generate(self.protocol, self.search.nodes, seed, &self.plan, self.until, &self.rules_off)
@@ -80,7 +80,7 @@ impl Plans {
 
     /// Whether the run violates the requested property or, without `--property`, failed in any way.
     pub(super) fn is_failure(&self, outcome: &Outcome) -> bool {
-        self.property.map_or_else(|| outcome.failed(), |property| outcome.breaks(property))
+        self.property.map_or_else(|| outcome.failed(), |property| outcome.violates(property))
     }
 
     /// Returns the first option that differs, formatted for `self` and for `other`.
@@ -91,7 +91,7 @@ impl Plans {
     /// Formats every option canonically, so that equivalent values compare equal.
     fn options(&self) -> [String; 11] {
         // Destructure exhaustively, so that adding an option causes a compile error here.
-        let Search { protocol, nodes, seeds, faults, liars, profile, until: _, signer, rule_off, keep_going, property } =
+        let SearchOptions { protocol, nodes, seeds, faults, liars: byzantine, profile, until: _, signer, rule_off, keep_going, property } =
             &self.search;
         let optional = |name: &str, value: Option<&str>| match value {
             Some(value) => format!("--{name} {value}"),
@@ -103,7 +103,7 @@ impl Plans {
             format!("--seeds {seeds}"),
             optional("rule-off", Some(rule_off.join(" --rule-off ").as_str()).filter(|rules| !rules.is_empty())),
             optional("faults", faults.as_deref()),
-            optional("liars", liars.map(|liars| liars.to_string()).as_deref()),
+            optional("liars", byzantine.map(|byzantine| byzantine.to_string()).as_deref()),
             format!("--profile {profile}"),
             format!("--until {}s", self.until.0 as f64 / 1e6),
             format!("--signer {signer}"),
@@ -114,14 +114,14 @@ impl Plans {
 }
 
 /// Validates the options. They come from the command line, from a report or from a coordinator.
-pub(super) fn understand(search: &Search) -> Result<Plans, String> {
+pub(super) fn validate(search: &SearchOptions) -> Result<SearchPlan, String> {
     let protocol = protocol(search.protocol.as_deref().unwrap_or_default())?;
     if !(1..=MAX_NODES).contains(&search.nodes) {
         return Err(format!("--nodes {}: expected an integer from 1 to {MAX_NODES}", search.nodes));
     }
     let rules_off = search.rule_off.iter().map(|name| rule(name)).collect::<Result<Vec<_>, _>>()?;
     let profile = search.faults.as_deref().map(faults).transpose()?;
-    let until = Time(read_span(&search.until).map_err(|error| format!("--until {error}"))?.0);
+    let until = Time(parse_duration(&search.until).map_err(|error| format!("--until {error}"))?.0);
     if until < SHORTEST_RUN || until > Time(3_600_000_000) {
         return Err(format!("--until {}: expected a duration from 30s to 3600s", search.until));
     }
@@ -133,15 +133,15 @@ pub(super) fn understand(search: &Search) -> Result<Plans, String> {
     if let Some(rule) = rules_off.iter().find(|rule| !protocol.has(**rule)) {
         return Err(format!("--rule-off {}: this rule cannot be disabled in a {} run", rule.name(), protocol.name()));
     }
-    let property = search.property.as_deref().map(|word| sought(protocol, word)).transpose()?;
+    let property = search.property.as_deref().map(|word| target_property(protocol, word)).transpose()?;
     let plan = match profile {
         Some(profile) => profile.plan().paced(settings),
-        None if settings == raft::Profile::Lan => hunt::plan_for(&rules_off),
+        None if settings == raft::Profile::Lan => targeted_search::plan_for(&rules_off),
         None => return Err("--profile: a targeted search uses its own settings; also pass --faults".into()),
     };
-    let plan = Plan { signer, liars: liars(search, protocol, &plan)?, ..plan };
+    let plan = FaultPlan { signer, byzantine: byzantine_count(search, protocol, &plan)?, ..plan };
     let seeds = seeds(&search.seeds)?;
-    let search = Search {
+    let search = SearchOptions {
         protocol: Some(protocol.name().into()),
         seeds: format!("{seeds:?}"),
         faults: profile.map(|profile| profile.name().into()),
@@ -149,7 +149,7 @@ pub(super) fn understand(search: &Search) -> Result<Plans, String> {
         property: property.map(slug),
         ..search.clone()
     };
-    Ok(Plans { search, protocol, seeds, profile, settings, plan, until, rules_off, property })
+    Ok(SearchPlan { search, protocol, seeds, profile, settings, plan, until, rules_off, property })
 }
 
 fn faults(name: &str) -> Result<Profile, String> {
@@ -158,7 +158,7 @@ fn faults(name: &str) -> Result<Profile, String> {
 }
 
 /// Resolves the value of `--property` for `protocol`.
-fn sought(protocol: ProtocolName, word: &str) -> Result<&'static str, String> {
+fn target_property(protocol: ProtocolName, word: &str) -> Result<&'static str, String> {
     property(protocol, word).map_err(|_| {
         let known: Vec<String> = properties_of(protocol).collect();
         format!("--property {word}: {} has no such property; available: {}", protocol.name(), known.join(", "))
@@ -166,15 +166,15 @@ fn sought(protocol: ProtocolName, word: &str) -> Result<&'static str, String> {
 }
 
 /// Validates `--liars` and returns the number of Byzantine nodes.
-fn liars(search: &Search, protocol: ProtocolName, plan: &Plan) -> Result<Liars, String> {
-    if plan.liars != Liars::None && !protocol.signs() {
+fn byzantine_count(search: &SearchOptions, protocol: ProtocolName, plan: &FaultPlan) -> Result<ByzantineCount, String> {
+    if plan.byzantine != ByzantineCount::None && !protocol.signs() {
         return Err(format!("--faults byzantine: {} does not tolerate Byzantine nodes", protocol.name()));
     }
     match search.liars {
-        Some(_) if plan.liars == Liars::None => Err("--liars needs --faults byzantine".into()),
-        Some(liars) if liars >= search.nodes => Err(format!("--liars {liars}: at least one node must be honest")),
-        Some(liars) => Ok(Liars::Exactly(liars)),
-        None => Ok(plan.liars),
+        Some(_) if plan.byzantine == ByzantineCount::None => Err("--liars needs --faults byzantine".into()),
+        Some(byzantine) if byzantine >= search.nodes => Err(format!("--liars {byzantine}: at least one node must be honest")),
+        Some(byzantine) => Ok(ByzantineCount::Exactly(byzantine)),
+        None => Ok(plan.byzantine),
     }
 }
 
@@ -204,34 +204,34 @@ pub(crate) fn seeds(text: &str) -> Result<Range<u64>, String> {
 }
 
 /// Returns the command line that reproduces `seed`, with `--shrink` if `shrink` is set.
-pub(super) fn command(plans: &Plans, seed: u64, shrink: bool) -> String {
-    let search = &plans.search;
+pub(super) fn command(search_plan: &SearchPlan, seed: u64, shrink: bool) -> String {
+    let search = &search_plan.search;
     let mut text = format!(
         "quorumscope explore --protocol {} --nodes {} --seeds {seed}..{}",
-        plans.protocol.name(),
+        search_plan.protocol.name(),
         search.nodes,
         seed + 1
     );
     // Writing to a string cannot fail.
-    if let Some(profile) = plans.profile {
+    if let Some(profile) = search_plan.profile {
         let _ = write!(text, " --faults {}", profile.name());
     }
-    if let Some(liars) = search.liars {
-        let _ = write!(text, " --liars {liars}");
+    if let Some(byzantine) = search.liars {
+        let _ = write!(text, " --liars {byzantine}");
     }
-    if plans.settings != raft::Profile::Lan {
-        let _ = write!(text, " --profile {}", plans.settings.name());
+    if search_plan.settings != raft::Profile::Lan {
+        let _ = write!(text, " --profile {}", search_plan.settings.name());
     }
-    if plans.until != SHORTEST_RUN {
+    if search_plan.until != SHORTEST_RUN {
         let _ = write!(text, " --until {}", search.until);
     }
-    if plans.plan.signer != Scheme::Cheap {
-        let _ = write!(text, " --signer {}", plans.plan.signer.name());
+    if search_plan.plan.signer != Scheme::Cheap {
+        let _ = write!(text, " --signer {}", search_plan.plan.signer.name());
     }
-    if let Some(property) = plans.property {
+    if let Some(property) = search_plan.property {
         let _ = write!(text, " --property {}", slug(property));
     }
-    for rule in &plans.rules_off {
+    for rule in &search_plan.rules_off {
         let _ = write!(text, " --rule-off {}", rule.name());
     }
     if shrink {

@@ -9,15 +9,15 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::search::{ENGINE, Plans, Search, understand};
-use super::sweep::Swept;
+use super::search::{ENGINE, SearchPlan, SearchOptions, validate};
+use super::sweep::SweepResult;
 use super::tally::Tally;
 
 /// The upper bound for the shard count, above what a batch system would start at once.
 const MAX_SHARDS: u64 = 1_000_000;
 
 /// The maximum number of missing shards that an error message lists.
-const MAX_NAMED: usize = 20;
+const MAX_LISTED: usize = 20;
 
 /// Shard `index` of `count`. `index` starts at 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,8 +77,8 @@ impl From<Shard> for String {
 
 /// The fields of a report that a merge reads.
 #[derive(Deserialize)]
-struct Part {
-    options: Search,
+struct ShardReport {
+    options: SearchOptions,
     shard: Option<Shard>,
     #[serde(flatten)]
     tally: Tally,
@@ -89,10 +89,10 @@ struct Part {
 #[derive(Default)]
 pub(super) struct Merge {
     /// The first report's file, options and shard. All others must agree with it.
-    first: Option<(String, Plans, Shard)>,
+    first: Option<(String, SearchPlan, Shard)>,
     /// The name of the report file for each shard index.
     files: BTreeMap<u64, String>,
-    swept: Swept,
+    result: SweepResult,
     was_shrunk: bool,
 }
 
@@ -122,14 +122,14 @@ impl Merge {
                 engine.escape_debug()
             ));
         }
-        let part = Part::deserialize(report).map_err(|error| no_report(&error.to_string()))?;
-        let plans = understand(&part.options).map_err(|error| no_report(&error))?;
+        let part = ShardReport::deserialize(report).map_err(|error| no_report(&error.to_string()))?;
+        let search_plan = validate(&part.options).map_err(|error| no_report(&error))?;
         let shard = part.shard.unwrap_or_default();
         let (first_file, first_plans, first_shard) = match &self.first {
-            Some((file, plans, shard)) => (file.as_str(), plans, *shard),
-            None => (file, &plans, shard),
+            Some((file, search_plan, shard)) => (file.as_str(), search_plan, *shard),
+            None => (file, &search_plan, shard),
         };
-        if let Some((own, other)) = plans.difference(first_plans) {
+        if let Some((own, other)) = search_plan.difference(first_plans) {
             return Err(format!(
                 "{file} has {own}, but {first_file} has {other}; run all shards with the same options"
             ));
@@ -142,16 +142,16 @@ impl Merge {
         if let Some(other) = self.files.insert(shard.index, file.to_owned()) {
             return Err(format!("shard {shard} appears twice, in {other} and in {file}; pass each shard once"));
         }
-        let seeds = shard.of(&plans.seeds);
-        if !part.tally.fits(&seeds, plans.search.keep_going) {
+        let seeds = shard.of(&search_plan.seeds);
+        if !part.tally.is_consistent(&seeds, search_plan.search.keep_going) {
             return Err(format!("the counts in {file} do not match its seeds {seeds:?}; run shard {shard} again"));
         }
         // Shards run in parallel, so the sweep takes as long as the slowest one.
         let seconds = part.tally.events as f64 / part.events_per_second.max(1) as f64;
-        self.swept.took = self.swept.took.max(Duration::try_from_secs_f64(seconds).unwrap_or_default());
-        self.swept.tally.add(part.tally);
+        self.result.elapsed = self.result.elapsed.max(Duration::try_from_secs_f64(seconds).unwrap_or_default());
+        self.result.tally.add(part.tally);
         self.was_shrunk |= report["first_failure"]["shrunk"].is_string();
-        self.first.get_or_insert((file.to_owned(), plans, shard));
+        self.first.get_or_insert((file.to_owned(), search_plan, shard));
         Ok(())
     }
 
@@ -161,14 +161,14 @@ impl Merge {
     }
 
     /// Returns the merged sweep, or an error if a shard is missing.
-    pub(super) fn finish(self) -> Result<(Plans, Swept), String> {
-        let (_, plans, Shard { count, .. }) = self.first.ok_or("pass the report of each shard")?;
+    pub(super) fn finish(self) -> Result<(SearchPlan, SweepResult), String> {
+        let (_, search_plan, Shard { count, .. }) = self.first.ok_or("pass the report of each shard")?;
         let missing = count - self.files.len() as u64;
         let absent = (1..=count).filter(|index| !self.files.contains_key(index));
-        let named: Vec<String> = absent.take(MAX_NAMED).map(|index| Shard { index, count }.into()).collect();
+        let named: Vec<String> = absent.take(MAX_LISTED).map(|index| Shard { index, count }.into()).collect();
         let (list, others) = (named.join(", "), missing - named.len() as u64);
         match (missing, others) {
-            (0, _) => Ok((plans, self.swept)),
+            (0, _) => Ok((search_plan, self.result)),
             (1, _) => Err(format!("shard {list} is missing; run it, and pass its report too")),
             (_, 0) => Err(format!("shards {list} are missing; run them, and pass their reports too")),
             _ => Err(format!("shards {list} and {others} more are missing; run them, and pass their reports too")),

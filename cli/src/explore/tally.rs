@@ -16,7 +16,7 @@ pub(super) struct Tally {
     /// The lowest seed that failed.
     pub(super) first_failed: Option<u64>,
     /// The violated properties, sorted by name. Includes properties other than the one given with `--property`.
-    pub(super) broken: Vec<Broken>,
+    pub(super) broken: Vec<ViolationCount>,
     pub(super) events: u64,
     pub(super) committed: u64,
     pub(super) undecided: u64,
@@ -27,7 +27,7 @@ pub(super) struct Tally {
 
 /// The number of runs that violated a property, and the lowest such seed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Broken {
+pub(super) struct ViolationCount {
     pub(super) property: String,
     pub(super) runs: u64,
     pub(super) first_seed: u64,
@@ -44,7 +44,7 @@ impl Tally {
             with_spare: has_spare.into(),
             seeds_failed: failed.into(),
             first_failed: failed.then_some(seed),
-            broken: properties.into_iter().map(|property| Broken { property, runs: 1, first_seed: seed }).collect(),
+            broken: properties.into_iter().map(|property| ViolationCount { property, runs: 1, first_seed: seed }).collect(),
             events: outcome.events,
             committed: outcome.committed,
             undecided: outcome.undecided.into(),
@@ -70,18 +70,18 @@ impl Tally {
         }
         for broken in other.broken {
             match self.broken.binary_search_by(|own| own.property.cmp(&broken.property)) {
-                Ok(place) => {
-                    let own = &mut self.broken[place];
+                Ok(index) => {
+                    let own = &mut self.broken[index];
                     add(&mut own.runs, broken.runs);
                     own.first_seed = own.first_seed.min(broken.first_seed);
                 }
-                Err(place) => self.broken.insert(place, broken),
+                Err(index) => self.broken.insert(index, broken),
             }
         }
     }
 
     /// Whether this tally is consistent with a finished sweep of `seeds`.
-    pub(super) fn fits(&self, seeds: &std::ops::Range<u64>, keep_going: bool) -> bool {
+    pub(super) fn is_consistent(&self, seeds: &std::ops::Range<u64>, keep_going: bool) -> bool {
         let all = seeds.end - seeds.start;
         match self.first_failed {
             None => self.seeds_failed == 0 && self.runs == all,

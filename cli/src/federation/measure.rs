@@ -85,7 +85,7 @@ pub fn scheduler(picture: Option<&Path>, format: Format) -> Result<(), Failure> 
         rows.push((agents, [applied, alone]));
     }
     picture.map_or(Ok(()), |path| {
-        std::fs::write(path, scheduler::picture(&rows)).map_err(|error| Failure::writing(path, &error))
+        std::fs::write(path, scheduler::render_chart(&rows)).map_err(|error| Failure::writing(path, &error))
     })
 }
 

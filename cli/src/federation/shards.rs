@@ -5,35 +5,35 @@ use std::process::ExitCode;
 use quorumscope_federation::shard::Rules;
 use quorumscope_federation_lab::shards;
 
-use super::{Explore, Outcome, Run, outcome, rules, time_line};
+use super::{ExploreOptions, Outcome, RunOptions, outcome, rules, timeline};
 use crate::failure::Failure;
 use crate::report::{Format, exit_code};
 
 /// Returns the script selected by `run`, if it is a shard script.
-pub fn script(run: &Run) -> Option<shards::Script> {
+pub fn script(run: &RunOptions) -> Option<shards::Script> {
     let seed = run.seed.unwrap_or(1);
     let script = run.script.as_deref().map_or_else(|| run.sharded.then(|| shards::heavy(seed)), shards::named)?;
-    Some(without(shards::Script { seed, ..script }, &run.rule_off))
+    Some(disable_rules(shards::Script { seed, ..script }, &run.rule_off))
 }
 
-pub fn tell_file(mut script: shards::Script, run: &Run, format: Format) -> Result<ExitCode, Failure> {
+pub fn run_file(mut script: shards::Script, run: &RunOptions, format: Format) -> Result<ExitCode, Failure> {
     script.seed = run.seed.unwrap_or(script.seed);
-    tell(without(script, &run.rule_off), false, format)
+    run_script(disable_rules(script, &run.rule_off), false, format)
 }
 
-pub fn tell(script: shards::Script, shrink: bool, format: Format) -> Result<ExitCode, Failure> {
+pub fn run_script(script: shards::Script, shrink: bool, format: Format) -> Result<ExitCode, Failure> {
     let report = shards::run(&if shrink { shards::shrink(script) } else { script });
     let totals = format!("{} answers, {} writes", report.coverage.answers, report.coverage.writes);
-    format.print(time_line(&report, &totals))?;
+    format.print(timeline(&report, &totals))?;
     Ok(exit_code(report.violation.is_some(), false))
 }
 
-pub fn explore(explore: &Explore, seed: u64) -> Outcome {
-    let report = shards::run(&without(shards::heavy(seed), &explore.rule_off));
+pub fn explore(explore: &ExploreOptions, seed: u64) -> Outcome {
+    let report = shards::run(&disable_rules(shards::heavy(seed), &explore.rule_off));
     outcome(&report, report.coverage.counters())
 }
 
-fn without(mut script: shards::Script, names: &[String]) -> shards::Script {
+fn disable_rules(mut script: shards::Script, names: &[String]) -> shards::Script {
     script.settings.rules = rules(names).fold(script.settings.rules, Rules::without);
     script
 }

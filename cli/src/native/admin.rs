@@ -11,7 +11,7 @@ use clap::{Args, Subcommand};
 use quorumscope_core::quorum;
 use quorumscope_core::types::NodeId;
 use quorumscope_node::api::client::Client;
-use quorumscope_node::backup::groups::Saved;
+use quorumscope_node::backup::groups::GroupsBackup;
 use quorumscope_node::{ClusterKind, NEWEST_FORMAT, backup};
 use serde_json::{Value, json};
 
@@ -52,7 +52,7 @@ enum Command {
         #[arg(long, value_name = "NODE", conflicts_with = "observer")]
         replaces: Option<NodeId>,
         #[command(flatten)]
-        key: Key,
+        key: KeyOptions,
     },
     /// Promote a learner to voter once it has caught up
     #[command(after_help = "Example:\n  quorumscope admin promote n4 --config demo/client.toml")]
@@ -66,7 +66,7 @@ enum Command {
         /// The member
         node: NodeId,
         #[command(flatten)]
-        key: Key,
+        key: KeyOptions,
     },
     /// Transfer leadership to a voter
     #[command(after_help = "Example:\n  quorumscope admin transfer n3 --config demo/client.toml")]
@@ -97,7 +97,7 @@ enum Command {
 }
 
 #[derive(Debug, Args)]
-struct Key {
+struct KeyOptions {
     /// With pbft, hotstuff and hybrid: the ca.key that signs the change [default: next to the cluster's ca.crt]
     #[arg(long = "ca-key", alias = "key", id = "ca_key", value_name = "FILE")]
     file: Option<PathBuf>,
@@ -108,7 +108,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     arguments.target.with_client(async |mut client| {
         let output = match &arguments.command {
             Command::Status => return status(&client, arguments.format).await,
-            Command::Add { node, observer: true, key: Key { file: None }, .. } => {
+            Command::Add { node, observer: true, key: KeyOptions { file: None }, .. } => {
                 change(&mut client, "observe", *node).await?
             }
             Command::Add { observer: true, .. } => return Err(Failure::input("an observer needs no --ca-key")),
@@ -122,20 +122,20 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
             },
             Command::Remove { node, key } => add_or_remove(&mut client, (None, Some(*node)), key).await?,
             Command::Transfer { node } => {
-                let answer = client.post("/raft/transfer", &json!({ "to": node.to_string() })).await?;
-                let text = format!("{node} is the leader in term {}", answer["term"]);
-                Output::new(answer, text)
+                let response = client.post("/raft/transfer", &json!({ "to": node.to_string() })).await?;
+                let text = format!("{node} is the leader in term {}", response["term"]);
+                Output::new(response, text)
             }
             Command::Snapshot => {
-                let answer = client.post("/raft/snapshot", &json!({})).await?;
-                let text = format!("snapshot at index {}, {} bytes", answer["index"], answer["bytes"]);
-                Output::new(answer, text)
+                let response = client.post("/raft/snapshot", &json!({})).await?;
+                let text = format!("snapshot at index {}, {} bytes", response["index"], response["bytes"]);
+                Output::new(response, text)
             }
             Command::Backup { file, skip_region } => save(&mut client, file, skip_region).await?,
             Command::Upgrade { level } => {
-                let answer = client.post("/raft/format", &json!({ "level": level })).await?;
-                let text = format!("disk format {level} from index {}", answer["index"]);
-                Output::new(answer, text)
+                let response = client.post("/raft/format", &json!({ "level": level })).await?;
+                let text = format!("disk format {level} from index {}", response["index"]);
+                Output::new(response, text)
             }
         };
         arguments.format.print(output).map(|()| ExitCode::SUCCESS)
@@ -146,7 +146,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
 async fn add_or_remove(
     client: &mut Client,
     nodes: (Option<NodeId>, Option<NodeId>),
-    key: &Key,
+    key: &KeyOptions,
 ) -> Result<Output, Failure> {
     let Some(now) = voters::status(client).await else {
         return match (nodes, &key.file) {
@@ -160,21 +160,21 @@ async fn add_or_remove(
     };
     let beside = client.ca().map(|ca| ca.with_file_name("ca.key"));
     let file = key.file.clone().or(beside).unwrap_or_else(|| "ca.key".into());
-    let answer = voters::change(client, now, nodes, &file).await?;
-    if quorum::faulty(names(&answer["voters"]).count() as u32) == 0 {
+    let response = voters::change(client, now, nodes, &file).await?;
+    if quorum::max_faulty(names(&response["voters"]).count() as u32) == 0 {
         eprintln!("warning: fewer than four voters cannot tolerate a Byzantine node");
     }
-    Ok(members(&answer))
+    Ok(members(&response))
 }
 
-async fn change(client: &mut Client, how: &str, node: NodeId) -> Result<Output, Failure> {
-    Ok(members(&groups::change(client, &json!({ how: [node.to_string()] })).await?))
+async fn change(client: &mut Client, action: &str, node: NodeId) -> Result<Output, Failure> {
+    Ok(members(&groups::change(client, &json!({ action: [node.to_string()] })).await?))
 }
 
-fn members(answer: &Value) -> Output {
-    let groups = KINDS.iter().map(|kind| (kind, names(&answer[kind]).collect::<Vec<_>>().join(", ")));
+fn members(response: &Value) -> Output {
+    let groups = KINDS.iter().map(|kind| (kind, names(&response[kind]).collect::<Vec<_>>().join(", ")));
     let groups = groups.filter(|(_, nodes)| !nodes.is_empty()).map(|(kind, nodes)| format!("{kind}: {nodes}"));
-    let json = KINDS.into_iter().map(|kind| (kind, names(&answer[kind]).collect::<Value>())).collect();
+    let json = KINDS.into_iter().map(|kind| (kind, names(&response[kind]).collect::<Value>())).collect();
     Output::new(json, groups.collect::<Vec<_>>().join("; "))
 }
 
@@ -190,7 +190,7 @@ async fn save(client: &mut Client, file: &Path, skipped: &[String]) -> Result<Ou
     }
     let bytes = client.backup().await?;
     let unusable = |error: backup::BackupError| Failure::environment(error.to_string());
-    let mut saved = Saved::decode(&bytes).map_err(unusable)?;
+    let mut saved = GroupsBackup::decode(&bytes).map_err(unusable)?;
     verify(client, &bytes)?;
     groups::complete(client, &mut saved, skipped).await?;
     let (content, bytes) = match saved {
@@ -205,8 +205,8 @@ async fn save(client: &mut Client, file: &Path, skipped: &[String]) -> Result<Ou
 /// Verifies a signed backup. The replica that produced it may be Byzantine, and a forgery should be detected now rather
 /// than at restore time.
 fn verify(client: &Client, bytes: &[u8]) -> Result<(), Failure> {
-    if !backup::sort(bytes).is_ok_and(ClusterKind::is_byzantine)
-        && trusted(client).is_none_or(|it| !it.cluster.sort().is_byzantine())
+    if !backup::kind(bytes).is_ok_and(ClusterKind::is_byzantine)
+        && trusted(client).is_none_or(|it| !it.cluster.kind().is_byzantine())
     {
         return Ok(());
     }
@@ -218,8 +218,8 @@ fn verify(client: &Client, bytes: &[u8]) -> Result<(), Failure> {
     backup::verify(bytes, Some(&trust)).map(drop).map_err(forged)
 }
 
-fn trusted(client: &Client) -> Option<backup::Trust> {
-    backup::Trust::load(&client.ca()?.with_file_name("cluster.toml")).ok()
+fn trusted(client: &Client) -> Option<backup::TrustAnchor> {
+    backup::TrustAnchor::load(&client.ca()?.with_file_name("cluster.toml")).ok()
 }
 
 /// Writes the file atomically and durably. Only the owner may read it, because a backup contains every value.
@@ -233,11 +233,11 @@ fn write_durably(file: &Path, bytes: &[u8]) -> io::Result<()> {
         drop(fs::remove_file(&partial));
         return Err(error);
     }
-    File::open(file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new(".")))?.sync_all()
+    File::open(file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new(".")))?.sync_all()
 }
 
 /// One endpoint's status response.
-struct Row {
+struct StatusRow {
     endpoint: String,
     status: Result<Value, String>,
 }
@@ -246,16 +246,16 @@ struct Row {
 async fn status(client: &Client, format: Format) -> Result<ExitCode, Failure> {
     let mut rows = Vec::new();
     for endpoint in client.endpoints() {
-        rows.push(Row { endpoint: endpoint.clone(), status: client.status_of(endpoint).await });
+        rows.push(StatusRow { endpoint: endpoint.clone(), status: client.status_of(endpoint).await });
     }
-    let answers = || rows.iter().filter_map(|row| row.status.as_ref().ok());
-    let Some(newest) = answers().max_by_key(|status| status["applied"].as_u64()).cloned() else {
+    let responses = || rows.iter().filter_map(|row| row.status.as_ref().ok());
+    let Some(newest) = responses().max_by_key(|status| status["applied"].as_u64()).cloned() else {
         let reasons = rows.iter().filter_map(|row| Some(format!("{}: {}", row.endpoint, row.status.as_ref().err()?)));
         return Err(Failure::environment(format!("no node responded ({})", reasons.collect::<Vec<_>>().join("; "))));
     };
-    let mut complete = answers().any(|it| it["leader"].is_string() && roles::member(&newest, &it["node"]).is_some());
+    let mut complete = responses().any(|it| it["leader"].is_string() && roles::member(&newest, &it["node"]).is_some());
     for member in KINDS.iter().flat_map(|kind| names(&newest[kind])) {
-        let is_member = |row: &Row| row.status.as_ref().is_ok_and(|status| status["node"] == member);
+        let is_member = |row: &StatusRow| row.status.as_ref().is_ok_and(|status| status["node"] == member);
         if rows.iter().any(is_member) {
             continue;
         }
@@ -269,14 +269,14 @@ async fn status(client: &Client, format: Format) -> Result<ExitCode, Failure> {
         };
         complete &= status.is_ok();
         let status = status.or_else(|error| Ok(json!({ "node": member, "role": "unreachable", "error": error })));
-        rows.push(Row { endpoint: endpoint.unwrap_or("-").into(), status });
+        rows.push(StatusRow { endpoint: endpoint.unwrap_or("-").into(), status });
     }
-    let mut rows: Vec<_> = rows.into_iter().map(Row::into_json).collect();
-    let told = |row: &Value| Vec::from_iter(items(&row["lost"]).map(|loss| (text(&row["node"]), loss.clone())));
-    let lost = Vec::from_iter(rows.iter().flat_map(told));
+    let mut rows: Vec<_> = rows.into_iter().map(StatusRow::into_json).collect();
+    let losses_of = |row: &Value| Vec::from_iter(items(&row["lost"]).map(|loss| (text(&row["node"]), loss.clone())));
+    let lost = Vec::from_iter(rows.iter().flat_map(losses_of));
     for row in rows.iter_mut().filter(|row| row["node"].is_string()) {
         if roles::member(&newest, &row["node"]).is_none() {
-            row["role"] = roles::outsider(row).into();
+            row["role"] = roles::non_member(row).into();
         } else if let Some((witness, loss)) = lost.iter().find(|(_, loss)| loss["node"] == row["node"]) {
             (complete, row["error"]) = (false, format!("{witness} reports: {}", text(&loss["detail"])).into());
         }
@@ -286,7 +286,7 @@ async fn status(client: &Client, format: Format) -> Result<ExitCode, Failure> {
     Ok(if complete { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-impl Row {
+impl StatusRow {
     fn into_json(self) -> Value {
         let status =
             self.status.and_then(|status| if status.is_object() { Ok(status) } else { Err("not a node".into()) });

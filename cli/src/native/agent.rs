@@ -22,7 +22,7 @@ use crate::failure::Failure;
 use crate::report::{Format, Output};
 
 /// How often `migrate` polls for completion. The cluster aborts a migration after 30 s.
-const POLL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
 
@@ -47,10 +47,10 @@ enum Command {
     #[command(after_help = "Examples:
   quorumscope agent run counter --replicas 3 --config demo/client.toml
   quorumscope agent run my-agent.wasm --global --config demo/client.toml")]
-    Run(Run),
+    Run(RunOptions),
     /// Send a request and print the response. The request runs only once, even if retried
     #[command(after_help = "Example:\n  quorumscope agent call counter --number 1 --config demo/client.toml")]
-    Call(Call),
+    Call(CallOptions),
     /// Print one row for each agent
     #[command(after_help = "Example:\n  quorumscope agent list --config demo/client.toml")]
     List {
@@ -100,7 +100,7 @@ enum Command {
 }
 
 #[derive(Debug, Args)]
-struct Run {
+struct RunOptions {
     /// A .wasm or .wat file, the digest of an uploaded one, or counter, queue, cache or relay
     program: String,
     /// The agent's name [default: the program's]
@@ -133,7 +133,7 @@ struct Run {
 }
 
 #[derive(Debug, Args)]
-struct Call {
+struct CallOptions {
     /// The agent's name or id
     agent: String,
     /// The request, as text
@@ -152,9 +152,9 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     arguments.target.with_client(async |mut client| {
         let output = match &arguments.command {
             Command::Run(run) => start(&mut client, run).await?,
-            Command::Call(asked) => call(&mut client, asked).await?,
+            Command::Call(request) => call(&mut client, request).await?,
             Command::List { global } => {
-                let list = client.request(Method::GET, &on_level("/federation/agents", *global), "").await?;
+                let list = client.request(Method::GET, &with_level("/federation/agents", *global), "").await?;
                 rows(list)
             }
             Command::Mailboxes => mailboxes(client.request(Method::GET, "/federation/mailboxes", "").await?),
@@ -162,7 +162,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
                 return migrate(&mut client, agent, to.as_deref(), *stop_start, arguments.format).await;
             }
             Command::Upgrade { agent, program } => upgrade(&mut client, agent, program).await?,
-            Command::Why { agent } => why(client.request(Method::GET, &path(agent, "/why"), "").await?),
+            Command::Why { agent } => format_placement(client.request(Method::GET, &path(agent, "/why"), "").await?),
             Command::Delete { agent, yes } => {
                 if !yes && io::stdin().is_terminal() {
                     confirm_deletion(agent)?;
@@ -192,12 +192,12 @@ fn path(agent: &str, action: &str) -> String {
 }
 
 /// Appends `?global=true` if `global` is set. A regional node redirects such a request to a gateway.
-fn on_level(path: &str, global: bool) -> String {
+fn with_level(path: &str, global: bool) -> String {
     format!("{path}{}", if global { "?global=true" } else { "" })
 }
 
 /// Uploads the program if it is a file. Returns its name in the cluster.
-async fn stored(client: &mut Client, program: &str, global: bool) -> Result<String, Failure> {
+async fn upload_if_file(client: &mut Client, program: &str, global: bool) -> Result<String, Failure> {
     if !program.contains(['.', '/']) {
         return Ok(program.into());
     }
@@ -206,20 +206,20 @@ async fn stored(client: &mut Client, program: &str, global: bool) -> Result<Stri
     if read.map_err(|error| Failure::reading(file, &error))? > MAX_PROGRAM_BYTES {
         return Err(Failure::input(format!("{} exceeds the size limit of 1 MiB", file.display())));
     }
-    Ok(text(&client.request(Method::POST, &on_level("/federation/programs", global), bytes).await?["program"]))
+    Ok(text(&client.request(Method::POST, &with_level("/federation/programs", global), bytes).await?["program"]))
 }
 
 async fn upgrade(client: &mut Client, agent: &str, program: &str) -> Result<Output, Failure> {
     let id = text(&client.request(Method::GET, &path(agent, ""), "").await?["id"]);
-    let asked = json!({ "program": stored(client, program, id.starts_with('g')).await? });
-    let now = client.request(Method::POST, &path(&id, "/upgrade"), asked.to_string()).await?;
+    let request = json!({ "program": upload_if_file(client, program, id.starts_with('g')).await? });
+    let now = client.request(Method::POST, &path(&id, "/upgrade"), request.to_string()).await?;
     let program: String = text(&now["program"]).chars().take(12).collect();
     let line = format!("{id} runs {program}, epoch {}", now["epoch"]);
     Ok(Output::new(now, line))
 }
 
-async fn start(client: &mut Client, run: &Run) -> Result<Output, Failure> {
-    let (file, program) = (Path::new(&run.program), stored(client, &run.program, run.global).await?);
+async fn start(client: &mut Client, run: &RunOptions) -> Result<Output, Failure> {
+    let (file, program) = (Path::new(&run.program), upload_if_file(client, &run.program, run.global).await?);
     let spawn = json!({
         "name": run.name.clone().unwrap_or_else(|| file.file_stem().unwrap_or_default().to_string_lossy().into()),
         "program": program,
@@ -231,10 +231,10 @@ async fn start(client: &mut Client, run: &Run) -> Result<Output, Failure> {
         "data": run.data_node.iter().map(NodeId::to_string).collect::<Vec<_>>(),
         "beside": run.beside,
     });
-    Ok(rows(client.request(Method::POST, &on_level("/federation/agents", run.global), spawn.to_string()).await?))
+    Ok(rows(client.request(Method::POST, &with_level("/federation/agents", run.global), spawn.to_string()).await?))
 }
 
-async fn call(client: &mut Client, call: &Call) -> Result<Output, Failure> {
+async fn call(client: &mut Client, call: &CallOptions) -> Result<Output, Failure> {
     let mut request = json!({ "text": call.text, "number": call.number, "read": call.read });
     if !call.read {
         let id = quorumscope_node::random_token().map_err(|error| Failure::environment(error.to_string()))?;
@@ -242,17 +242,17 @@ async fn call(client: &mut Client, call: &Call) -> Result<Output, Failure> {
         request["session"] = json!({ "id": id, "number": 1, "seen": agent["record"] });
     }
     let digits = call.text.as_ref().filter(|text| text.parse::<u64>().is_ok());
-    let answer = match (client.request(Method::POST, &path(&call.agent, "/call"), request.to_string()).await, digits) {
-        (Err(ClientError::Refused { status: 422, detail, .. }), Some(digits)) => {
+    let response = match (client.request(Method::POST, &path(&call.agent, "/call"), request.to_string()).await, digits) {
+        (Err(ClientError::Rejected { status: 422, detail, .. }), Some(digits)) => {
             return Err(Failure::input(format!(
                 "{detail}; the request was sent as text; use `--number {digits}` to send a number"
             )));
         }
-        (answer, _) => answer?,
+        (response, _) => response?,
     };
-    let shown = ["text", "number", "base64"].into_iter().map(|form| &answer[form]).find(|form| !form.is_null());
-    let text = shown.map_or_else(|| answer.to_string(), text) + "\n";
-    Ok(Output { json: answer, text })
+    let shown = ["text", "number", "base64"].into_iter().map(|form| &response[form]).find(|form| !form.is_null());
+    let text = shown.map_or_else(|| response.to_string(), text) + "\n";
+    Ok(Output { json: response, text })
 }
 
 async fn migrate(
@@ -262,11 +262,11 @@ async fn migrate(
     stop_start: bool,
     format: Format,
 ) -> Result<ExitCode, Failure> {
-    let asked = json!({ "to": to, "stop_start": stop_start });
-    let begun = client.post(&path(agent, "/migrate"), &asked).await?;
+    let request = json!({ "to": to, "stop_start": stop_start });
+    let begun = client.post(&path(agent, "/migrate"), &request).await?;
     let mut now = begun.clone();
     while now["state"] == "moving" && now["epoch"] == begun["epoch"] {
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         now = client.request(Method::GET, &path(agent, ""), "").await?;
     }
     let (id, source, target) = (text(&now["id"]), text(&begun["host"]), text(&begun["target"]));
@@ -282,7 +282,7 @@ fn rows(list: Value) -> Output {
     let row = |agent: &Value| {
         let mut cells =
             ["id", "name", "program", "state", "epoch", "host", "standbys", "mailbox"].map(|key| text(&agent[key]));
-        cells[7] = waiting(&agent["mailbox"]);
+        cells[7] = format_backlog(&agent["mailbox"]);
         // The name may be empty, because only the global group stores a global agent's name.
         cells[1] = if cells[1].is_empty() { "-".into() } else { cells[1].clone() };
         cells[4] = agent["epoch"].as_u64().map(|epoch| Epoch(epoch).number()).unwrap_or_default();
@@ -296,13 +296,13 @@ fn rows(list: Value) -> Output {
 }
 
 fn mailboxes(list: Value) -> Output {
-    let row = |it: &Value| [text(&it["name"]), text(&it["agent"]), text(&it["bytes"]), waiting(it), text(&it["fault"])];
+    let row = |it: &Value| [text(&it["name"]), text(&it["agent"]), text(&it["bytes"]), format_backlog(it), text(&it["fault"])];
     let text = table(["NAME", "AGENT", "BYTES", "EFFECTS", "LAST-FAULT"], items(&list["mailboxes"]).map(row));
     Output::new(list, text)
 }
 
 /// Formats a mailbox's number of pending messages and any problems.
-fn waiting(mailbox: &Value) -> String {
+fn format_backlog(mailbox: &Value) -> String {
     let parts = [
         Some(text(&mailbox["waiting"])),
         (mailbox["full"] == true).then(|| "full".into()),
@@ -312,16 +312,16 @@ fn waiting(mailbox: &Value) -> String {
     parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }
 
-fn why(why: Value) -> Output {
+fn format_placement(placement: Value) -> Output {
     let row = |copy: &Value| {
         let [data, zone, affinity, load] = ["data", "zone", "affinity", "load"].map(|key| text(&copy["score"][key]));
         [text(&copy["node"]), text(&copy["role"]), text(&copy["index"]), data, zone, affinity, load]
     };
     let mut output =
-        table(["NODE", "ROLE", "ENTRY", "DATA", "ZONE", "AFFINITY", "LOAD"], items(&why["copies"]).map(row));
-    for decision in items(&why["decisions"]) {
+        table(["NODE", "ROLE", "ENTRY", "DATA", "ZONE", "AFFINITY", "LOAD"], items(&placement["copies"]).map(row));
+    for decision in items(&placement["decisions"]) {
         let lines = text(&decision["text"]).replace('\n', "\n    ");
         let _ = write!(output, "\nentry {}: {lines}", decision["index"]);
     }
-    Output::new(why, output.trim_end().to_owned())
+    Output::new(placement, output.trim_end().to_owned())
 }

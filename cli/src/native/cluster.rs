@@ -19,7 +19,7 @@ use tokio::net::TcpStream;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
-use super::keys::{Shape, failure, generate};
+use super::keys::{ClusterOptions, failure, generate};
 use super::{preflight, roles};
 use crate::failure::Failure;
 
@@ -27,10 +27,10 @@ use crate::failure::Failure;
 const SUPERVISED: &str = "QUORUMSCOPE_SUPERVISED";
 
 /// How often this command polls its child processes.
-const POLL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A node that has not stopped after this time is killed.
-const GRACE: Duration = Duration::from_secs(10);
+const GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 const EXAMPLES: &str = "Examples:
   quorumscope cluster --dir one --nodes 1
@@ -49,7 +49,7 @@ pub struct Arguments {
     #[arg(long)]
     dir: PathBuf,
     #[command(flatten)]
-    shape: Shape,
+    shape: ClusterOptions,
 }
 
 struct Process {
@@ -82,12 +82,12 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
                 dir.display()
             )));
         }
-        preflight::options_fit(&arguments.shape, dir, &keys::node_files(dir).map_err(failure)?)?;
-        say(&format!("Starting the existing cluster in {}, with its own settings.", dir.display()));
+        preflight::check_options(&arguments.shape, dir, &keys::node_files(dir).map_err(failure)?)?;
+        print_line(&format!("Starting the existing cluster in {}, with its own settings.", dir.display()));
     } else {
         // Format only a new cluster. A node that lost its data directory must not vote again under its old id.
         let (plan, is_ours) = (arguments.shape.plan()?, !dir.exists());
-        preflight::ports_are_free(&plan)?;
+        preflight::check_ports(&plan)?;
         let files = generate(dir, &plan)?;
         let formatted = files.iter().try_for_each(|file| format(file, arguments.shape.backup.as_deref()));
         if formatted.is_err() && is_ours {
@@ -123,14 +123,14 @@ impl Processes {
         for mut process in std::mem::take(&mut self.0) {
             match process.listening().await {
                 Ok(()) => self.0.push(process),
-                Err(failure) => say(&failure.to_string()),
+                Err(failure) => print_line(&failure.to_string()),
             }
         }
         let federation = self.0.iter().filter(|process| process.config.cluster.agents.is_some());
         // Wait for readiness, because an agent started before all nodes are up would be placed poorly.
-        drop(tokio::time::timeout(GRACE, await_ready(federation)).await);
+        drop(tokio::time::timeout(GRACE_PERIOD, await_ready(federation)).await);
         // Query the current roles: membership changes are recorded in the log, not in the configuration files.
-        let (mut current, deadline) = (Vec::new(), tokio::time::Instant::now() + GRACE);
+        let (mut current, deadline) = (Vec::new(), tokio::time::Instant::now() + GRACE_PERIOD);
         for process in self.0.iter().filter(|_| has_run) {
             current.push(tokio::time::timeout_at(deadline, roles::current(&process.config)).await.ok().flatten());
         }
@@ -138,8 +138,8 @@ impl Processes {
             self.announce(dir, &current);
         }
         while !self.0.is_empty() {
-            sleep(POLL).await;
-            self.0.retain_mut(|process| process.ended().inspect(|how| say(how)).is_none());
+            sleep(POLL_INTERVAL).await;
+            self.0.retain_mut(|process| process.exit_message().inspect(|message| print_line(message)).is_none());
         }
         Err(Failure::environment("all nodes have stopped; see their logs"))
     }
@@ -154,13 +154,13 @@ impl Processes {
             let role = current.get(at).map_or(member.role.name(), |role| role.unwrap_or("unknown"));
             let (role, zone) = if regions.is_gateway(member.id) { ("gateway", "") } else { (role, &*zone) };
             let (node, api, pid) = (member.id, &member.api, child.id());
-            say(&format!("{node}  {api}  {role:8}{region}{zone}  pid {pid}  log {}", log.display()));
+            print_line(&format!("{node}  {api}  {role:8}{region}{zone}  pid {pid}  log {}", log.display()));
         }
         let regions = self.0.first().map(|process| process.config.cluster.regions.clone()).unwrap_or_default();
         for region in &regions.0 {
             let own = self.0.iter().filter(|process| regions.name_of(process.config.node.id) == Some(region));
             let pids: String = own.map(|process| format!(" {}", process.child.id())).collect();
-            say(&format!("To fail the region {region}: kill -9{pids}"));
+            print_line(&format!("To fail the region {region}: kill -9{pids}"));
         }
         let client = dir.join("client.toml");
         let client = client.display();
@@ -170,18 +170,18 @@ impl Processes {
             false if self.0.iter().any(|it| it.config.cluster.shards.is_some()) => ["kv set x 1", "shards show"],
             false => ["kv set x 1", "admin status"],
         };
-        say(&format!("\nTry, in another terminal:\n  quorumscope {first} --config {client}"));
-        say(&format!("  quorumscope {second} --config {client}\nCtrl-C stops the nodes and keeps their data."));
+        print_line(&format!("\nTry, in another terminal:\n  quorumscope {first} --config {client}"));
+        print_line(&format!("  quorumscope {second} --config {client}\nCtrl-C stops the nodes and keeps their data."));
     }
 }
 
 impl Drop for Processes {
     fn drop(&mut self) {
         self.0.iter_mut().for_each(|process| drop(process.child.stdin.take()));
-        let deadline = Instant::now() + GRACE;
+        let deadline = Instant::now() + GRACE_PERIOD;
         for Process { child, .. } in &mut self.0 {
             while matches!(child.try_wait(), Ok(None)) && Instant::now() < deadline {
-                std::thread::sleep(POLL);
+                std::thread::sleep(POLL_INTERVAL);
             }
             // This is harmless if the process has already exited.
             let _ = child.kill().and_then(|()| child.wait());
@@ -203,16 +203,16 @@ impl Process {
 
     async fn listening(&mut self) -> Result<(), Failure> {
         while TcpStream::connect(self.config.node.listen_api).await.is_err() {
-            if let Some(how) = self.ended() {
-                return Err(Failure::environment(how));
+            if let Some(message) = self.exit_message() {
+                return Err(Failure::environment(message));
             }
-            sleep(POLL).await;
+            sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
 
     /// Returns a description of the process's exit, or `None` if it is still running.
-    fn ended(&mut self) -> Option<String> {
+    fn exit_message(&mut self) -> Option<String> {
         let status = self.child.try_wait().ok()??;
         let log = if status.code().is_some_and(|code| code != 0) { std::fs::read(&self.log).ok() } else { None };
         let reason = log.map(|log| format!(": {}", last_line(&log))).unwrap_or_default();
@@ -227,7 +227,7 @@ async fn await_ready(processes: impl Iterator<Item = &Process>) {
             continue;
         };
         while node.send(Request::get("/ready"), Default::default(), 1 << 10).await.is_ok_and(|it| it.status() != 200) {
-            sleep(POLL).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 }
@@ -268,7 +268,7 @@ fn last_line(output: &[u8]) -> String {
 }
 
 /// Prints a line, ignoring errors so that the cluster keeps running if standard output is closed.
-fn say(line: &str) {
+fn print_line(line: &str) {
     let _ = writeln!(io::stdout(), "{line}");
 }
 

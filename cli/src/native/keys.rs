@@ -5,10 +5,10 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use quorumscope_core::types::NodeId;
-use quorumscope_node::backup::groups::Saved;
-use quorumscope_node::backup::{self, Trust, Verified};
+use quorumscope_node::backup::groups::GroupsBackup;
+use quorumscope_node::backup::{self, TrustAnchor, VerifiedBackup};
 use quorumscope_node::config::{Capacity, NodeConfig, ProtocolKind, Regions, parse_duration};
-use quorumscope_node::keys::{self, KeysError, Plan};
+use quorumscope_node::keys::{self, KeysError, ClusterPlan};
 use quorumscope_node::token::Operation;
 use quorumscope_node::{ClusterKind, advice};
 use serde_json::json;
@@ -36,7 +36,7 @@ enum Command {
         #[arg(long)]
         dir: PathBuf,
         #[command(flatten)]
-        shape: Shape,
+        shape: ClusterOptions,
         /// The DNS name or IP address of all nodes
         #[arg(long, default_value = "127.0.0.1")]
         host: String,
@@ -85,7 +85,7 @@ enum Command {
 
 /// The options that describe a new cluster.
 #[derive(Debug, clap::Args)]
-pub struct Shape {
+pub struct ClusterOptions {
     /// The number of voters [default: 3, or 4 for pbft, hotstuff and hybrid]
     #[arg(long, value_name = "N")]
     pub nodes: Option<u16>,
@@ -130,16 +130,16 @@ pub struct Shape {
     pub memory_mib: Option<u32>,
 }
 
-impl Shape {
+impl ClusterOptions {
     /// The plan for this cluster on the loopback address.
-    pub fn plan(&self) -> Result<Plan, Failure> {
+    pub fn plan(&self) -> Result<ClusterPlan, Failure> {
         let (observers, latency) = (self.observers.unwrap_or(0), self.latency);
-        let (protocol, port) = (self.protocol.unwrap_or_default(), self.port.unwrap_or(Plan::default().port));
+        let (protocol, port) = (self.protocol.unwrap_or_default(), self.port.unwrap_or(ClusterPlan::default().port));
         // Four nodes is the smallest cluster that tolerates one Byzantine node.
         let nodes = self.nodes.unwrap_or(if protocol.is_byzantine() { 4 } else { 3 });
         let (cpu_milli, memory_mib) = (self.cpu_milli.unwrap_or(4_000), self.memory_mib.unwrap_or(4_096));
         let agents = self.federation.then_some(Capacity { cpu_milli, memory_mib });
-        let plan = Plan {
+        let plan = ClusterPlan {
             nodes,
             observers,
             zones: self.zones.clone(),
@@ -149,31 +149,31 @@ impl Shape {
             agents,
             shards: self.shards,
             regions: Regions(self.regions.clone()),
-            ..Plan::default()
+            ..ClusterPlan::default()
         };
-        let backup = self.backup.as_deref().map(|file| self.admit(file, plan.sort())).transpose()?;
-        Ok(Plan { backup, ..plan })
+        let backup = self.backup.as_deref().map(|file| self.check_backup(file, plan.kind())).transpose()?;
+        Ok(ClusterPlan { backup, ..plan })
     }
 
-    /// Checks that a cluster of kind `sort` can be restored from the backup, and returns the backup's name.
-    fn admit(&self, file: &Path, sort: ClusterKind) -> Result<String, Failure> {
+    /// Checks that a cluster of kind `kind` can be restored from the backup, and returns the backup's name.
+    fn check_backup(&self, file: &Path, kind: ClusterKind) -> Result<String, Failure> {
         let bytes = std::fs::read(file).map_err(|error| Failure::reading(file, &error))?;
-        let refused = |error| Failure::input(format!("{}: {error}", file.display()));
-        backup::check_sort(&bytes, sort).map_err(refused)?;
-        if let Some(saved) = Saved::decode(&bytes).map_err(refused)? {
+        let to_failure = |error| Failure::input(format!("{}: {error}", file.display()));
+        backup::check_kind(&bytes, kind).map_err(to_failure)?;
+        if let Some(saved) = GroupsBackup::decode(&bytes).map_err(to_failure)? {
             let fits = saved.check_shape(self.shards, &Regions(self.regions.clone()));
             fits.map_err(|problem| Failure::input(format!("{}: {problem}", file.display())))?;
             eprintln!("{} contains {saved}", file.display());
         }
-        let trust = self.trust.as_deref().map(Trust::load).transpose();
+        let trust = self.trust.as_deref().map(TrustAnchor::load).transpose();
         let voters = (!self.voters.is_empty()).then(|| self.voters.clone());
-        let trust = trust.map_err(|error| Failure::input(error.to_string()))?.map(|trust| Trust { voters, ..trust });
-        if let Some(Verified { voters, signers }) = backup::verify(&bytes, trust.as_ref()).map_err(refused)? {
+        let trust = trust.map_err(|error| Failure::input(error.to_string()))?.map(|trust| TrustAnchor { voters, ..trust });
+        if let Some(VerifiedBackup { voters, signers }) = backup::verify(&bytes, trust.as_ref()).map_err(to_failure)? {
             let [voters, signers] =
                 [voters, signers].map(|nodes| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", "));
             eprintln!("{} is signed by {signers}, a quorum of the voters {voters}", file.display());
         }
-        backup::name(&bytes).map_err(refused)
+        backup::name(&bytes).map_err(to_failure)
     }
 }
 
@@ -182,7 +182,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let output = match &arguments.command {
         Command::Generate { dir, shape, host, hosts } => {
             let hosts = if hosts.is_empty() { vec![host.clone()] } else { hosts.clone() };
-            let files = generate(dir, &Plan { hosts, ..shape.plan()? })?;
+            let files = generate(dir, &ClusterPlan { hosts, ..shape.plan()? })?;
             let starts: String = files.iter().map(|file| start(file, shape.backup.as_deref())).collect();
             let text = format!(
                 "Wrote {}. Keep ca.key, token.key and admin.token secret.\n\
@@ -206,7 +206,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
 }
 
 /// Generates the files of a new cluster, and warns if it cannot tolerate any fault.
-pub fn generate(dir: &Path, plan: &Plan) -> Result<Vec<PathBuf>, Failure> {
+pub fn generate(dir: &Path, plan: &ClusterPlan) -> Result<Vec<PathBuf>, Failure> {
     let files = keys::generate(dir, plan).map_err(failure)?;
     if let Some(warning) = plan.warning() {
         eprintln!("quorumscope: warning: {warning}");
@@ -218,12 +218,12 @@ pub fn generate(dir: &Path, plan: &Plan) -> Result<Vec<PathBuf>, Failure> {
 fn next_steps(dir: &Path, file: &Path) -> Result<String, Failure> {
     let NodeConfig { cluster, node, .. } =
         NodeConfig::load_with(file, []).map_err(|error| Failure::input(error.to_string()))?;
-    let (folder, client) = (file.parent().unwrap_or(file).display(), keys::client_file(dir, &cluster.regions, node.id));
+    let (node_dir, client) = (file.parent().unwrap_or(file).display(), keys::client_file(dir, &cluster.regions, node.id));
     let line = |command: &String| format!("  quorumscope {command} --config {}\n", client.display());
-    let admission: String = advice::admission(cluster.sort(), node.id).iter().map(line).collect();
-    if cluster.sort() == ClusterKind::Federation {
+    let admission: String = advice::admission(cluster.kind(), node.id).iter().map(line).collect();
+    if cluster.kind() == ClusterKind::Federation {
         return Ok(format!(
-            "Wrote {folder}. Invite the node, copy both to its machine, let it join, and start it:\n  \
+            "Wrote {node_dir}. Invite the node, copy both to its machine, let it join, and start it:\n  \
              quorumscope federation invite --config {} > invitation\n  \
              quorumscope federation join --config {file} --invitation invitation && quorumscope node --config {file}\n\
              To make it a voter:\n{admission}",
@@ -233,7 +233,7 @@ fn next_steps(dir: &Path, file: &Path) -> Result<String, Failure> {
     }
     let start = start(file, None);
     Ok(format!(
-        "Wrote {folder}. Copy it to its machine, start the node, and add it to the cluster:\n{start}{admission}"
+        "Wrote {node_dir}. Copy it to its machine, start the node, and add it to the cluster:\n{start}{admission}"
     ))
 }
 

@@ -53,7 +53,7 @@ enum Command {
         #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
         ttl: Option<Duration>,
         #[command(flatten)]
-        only: Only,
+        only: ConditionOptions,
         /// Only if the key does not exist
         #[arg(long, conflicts_with_all = ["if_revision", "if_present"])]
         if_absent: bool,
@@ -82,7 +82,7 @@ enum Command {
         /// The key
         key: String,
         #[command(flatten)]
-        only: Only,
+        only: ConditionOptions,
     },
     /// Reset a key's time to live without changing its value or revision
     #[command(after_help = "Example:\n  quorumscope kv renew locks/report --ttl 30s --config demo/client.toml")]
@@ -139,7 +139,7 @@ enum Command {
 
 /// The condition of a write.
 #[derive(Debug, Args)]
-struct Only {
+struct ConditionOptions {
     /// Only if the key has this revision
     #[arg(long, value_name = "REVISION")]
     if_revision: Option<u64>,
@@ -155,7 +155,7 @@ enum Consistency {
     Stale,
 }
 
-impl Only {
+impl ConditionOptions {
     fn condition(&self) -> Condition {
         let otherwise = if self.if_present { Condition::Present } else { Condition::Always };
         self.if_revision.map_or(otherwise, Condition::Revision)
@@ -226,7 +226,7 @@ pub fn with_client<T>(
 impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Self {
         match error {
-            ClientError::Config(_) | ClientError::Refused { .. } => Self::input(error.to_string()),
+            ClientError::Config(_) | ClientError::Rejected { .. } => Self::input(error.to_string()),
             ClientError::ConditionFailed(_) => Self::with_code(CONDITION_FAILED, error.to_string()),
             ClientError::Compacted(_) => Self::with_code(COMPACTED, error.to_string()),
             ClientError::Unavailable(_) | ClientError::Unknown(_) => Self::environment(error.to_string()),

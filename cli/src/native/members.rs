@@ -40,7 +40,7 @@ pub enum Command {
     /// Join the federation with an invitation, and format the node's data directory
     #[command(after_help = "Example:
   quorumscope federation join --config demo/n6/node.toml --invitation invitation")]
-    Join(Join),
+    Join(JoinOptions),
     /// Promote a node to voter, and wait until it has caught up
     #[command(after_help = "Example:\n  quorumscope federation promote n6 --config demo/client.toml")]
     Promote {
@@ -76,7 +76,7 @@ pub enum Command {
 }
 
 #[derive(Debug, clap::Args)]
-pub struct Join {
+pub struct JoinOptions {
     /// The new node's node.toml; `quorumscope config add-node` writes one
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
@@ -108,28 +108,28 @@ pub fn run(command: &Command, format: Format) -> Result<ExitCode, Failure> {
     let named = |node: &NodeId| json!({ "node": node.to_string() }).to_string();
     let output = match command {
         Command::Status { target } => {
-            let answer = ask(target, Method::GET, "/federation/status", String::new())?;
-            let text = match answer["region"].as_str().filter(|_| !is_global(&answer)) {
-                None => status(&answer),
+            let response = ask(target, Method::GET, "/federation/status", String::new())?;
+            let text = match response["region"].as_str().filter(|_| !is_global(&response)) {
+                None => status(&response),
                 // The JSON output is the regional status alone, so there is no need to query a gateway.
                 Some(_) if format.json => String::new(),
-                Some(region) if answer["gateway"].is_null() => {
-                    format!("region {region}\n{}\n\nNo gateway responded.", status(&answer))
+                Some(region) if response["gateway"].is_null() => {
+                    format!("region {region}\n{}\n\nNo gateway responded.", status(&response))
                 }
                 Some(region) => {
-                    report::print(&format!("region {region}\n{}\n\n", status(&answer)))?;
+                    report::print(&format!("region {region}\n{}\n\n", status(&response)))?;
                     status(&ask(target, Method::GET, "/federation/status?global=true", String::new())?)
                 }
             };
-            Output::new(answer, text)
+            Output::new(response, text)
         }
         Command::Invite { expires, no_host, target } => {
-            let asked = json!({ "expires_ms": expires.as_millis() as u64, "host": !no_host });
-            let response = ask(target, Method::POST, "/federation/invitations", asked.to_string())?;
+            let request = json!({ "expires_ms": expires.as_millis() as u64, "host": !no_host });
+            let response = ask(target, Method::POST, "/federation/invitations", request.to_string())?;
             let invitation = text(&response["invitation"]);
             Output::new(response, invitation)
         }
-        Command::Join(asked) => join(asked)?,
+        Command::Join(request) => join(request)?,
         Command::Promote { node, target } => {
             change_vote(target, "/federation/promote", *node, "held")?;
             node_state(*node, "voter", format!("{node} votes."))
@@ -175,7 +175,7 @@ fn change_vote(target: &Target, path: &str, node: NodeId, wanted: &str) -> Resul
     })
 }
 
-fn join(join: &Join) -> Result<Output, Failure> {
+fn join(join: &JoinOptions) -> Result<Output, Failure> {
     let config = NodeConfig::load(&join.config).map_err(|error| Failure::input(error.to_string()))?;
     let (node, cluster) = (config.node.id, &config.cluster);
     let (Some(member), Some(usual)) = (cluster.member(node).filter(|own| own.role == Role::Joining), cluster.agents)
@@ -188,12 +188,12 @@ fn join(join: &Join) -> Result<Output, Failure> {
         memory_mib: join.memory_mib.unwrap_or(usual.memory_mib),
     };
     let permissions = Permissions { host: !join.no_host, invite: false };
-    let asked = json!({ "application": invitation(&join.invitation)?.application(member, capacity, permissions) });
+    let request = json!({ "application": invitation(&join.invitation)?.join_request(member, capacity, permissions) });
     let others = cluster.members.iter().filter(|member| member.id != node).map(|member| member.api.clone());
     let endpoints = if join.bootstrap.is_empty() { others.collect() } else { join.bootstrap.clone() };
     let bootstrap = ClientConfig { endpoints, token_file: None, ca: Some(config.federation.tls.ca.clone()) };
     kv::with_client(&bootstrap, join.timeout, async |mut client| {
-        Ok(client.request(Method::POST, "/federation/join", asked.to_string()).await?)
+        Ok(client.request(Method::POST, "/federation/join", request.to_string()).await?)
     })?;
     match Daemon::init(&config) {
         Ok(()) | Err(DaemonError::Store(StoreError::Formatted)) => {

@@ -46,7 +46,7 @@ pub fn run(command: &Command) -> Result<ExitCode, Failure> {
 }
 
 /// Completes when the process receives SIGINT or SIGTERM.
-pub async fn told_to_stop() {
+pub async fn shutdown_signal() {
     let listen = |kind| async move {
         match signal(kind) {
             Ok(mut signal) => drop(signal.recv().await),

@@ -8,9 +8,9 @@ use std::process::ExitCode;
 
 use quorumscope_core::types::NodeId;
 use quorumscope_node::config::NodeConfig;
-use quorumscope_node::{Daemon, DaemonError, GroupDaemon, Retired, StoreError, telemetry};
+use quorumscope_node::{Daemon, DaemonError, GroupDaemon, RetiredState, StoreError, telemetry};
 
-use super::told_to_stop;
+use super::shutdown_signal;
 use crate::failure::Failure;
 
 /// Run a native node, or prepare its data directory
@@ -67,7 +67,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
 async fn serve(config: NodeConfig) -> Result<(), Failure> {
     let own = config.clone();
     let stopped = |fact: String| Failure::environment(format!("the node stopped: {fact}"));
-    let mut stop = std::pin::pin!(told_to_stop());
+    let mut stop = std::pin::pin!(shutdown_signal());
     if config.cluster.agents.is_some() || config.cluster.shards.is_some() {
         let run = async { Ok(GroupDaemon::start(config).await?.failure().await) };
         let ended = tokio::select! { biased; () = stop => return Ok(()), ended = run => ended };
@@ -82,7 +82,7 @@ async fn serve(config: NodeConfig) -> Result<(), Failure> {
         () = stop => {}
         fact = daemon.failure() => return Err(stopped(fact)),
     }
-    tokio::select! { () = daemon.stop() => {}, () = told_to_stop() => {} }
+    tokio::select! { () = daemon.stop() => {}, () = shutdown_signal() => {} }
     Ok(())
 }
 
@@ -92,7 +92,7 @@ fn retire(config: &NodeConfig, lost: &[NodeId], path: &Path) -> Result<(), Failu
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     let mut file = options.write(true).create_new(true).open(path).map_err(|error| Failure::writing(path, &error))?;
-    let Retired { backup, last, survivors } = Daemon::retire(config, lost).map_err(|error| {
+    let RetiredState { backup, last, survivors } = Daemon::retire(config, lost).map_err(|error| {
         // Remove the empty file created above.
         drop(std::fs::remove_file(path));
         failure(config, &error)

@@ -4,13 +4,13 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
 use quorumscope_node::config::{NodeConfig, Role};
-use quorumscope_node::keys::Plan;
+use quorumscope_node::keys::ClusterPlan;
 
-use super::keys::Shape;
+use super::keys::ClusterOptions;
 use crate::failure::Failure;
 
 /// Checks that the plan's ports are free. A cluster's ports are fixed once its directory is created.
-pub fn ports_are_free(plan: &Plan) -> Result<(), Failure> {
+pub fn check_ports(plan: &ClusterPlan) -> Result<(), Failure> {
     for port in plan.ports() {
         TcpListener::bind(("127.0.0.1", port)).map_err(|error| {
             let fix = "stop the process that uses it, or choose another --port";
@@ -21,7 +21,7 @@ pub fn ports_are_free(plan: &Plan) -> Result<(), Failure> {
 }
 
 /// Checks that every given option matches the existing cluster, whose settings cannot be changed.
-pub fn options_fit(shape: &Shape, dir: &Path, files: &[PathBuf]) -> Result<(), Failure> {
+pub fn check_options(shape: &ClusterOptions, dir: &Path, files: &[PathBuf]) -> Result<(), Failure> {
     let Some(file) = files.first() else { return Ok(()) };
     let config = NodeConfig::load_with(file, []).map_err(|error| Failure::input(error.to_string()))?;
     let (cluster, regions) = (&config.cluster, &config.cluster.regions);

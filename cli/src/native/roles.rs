@@ -17,7 +17,7 @@ pub fn member(status: &Value, node: &Value) -> Option<&'static str> {
 }
 
 /// Returns the role of a non-member, based on its own status. A federation's hosts need not be members.
-pub fn outsider(own: &Value) -> &'static str {
+pub fn non_member(own: &Value) -> &'static str {
     match own["applied"].as_u64() {
         None => "host",
         Some(0) if member(own, &own["node"]).is_none() => "joining",
@@ -38,7 +38,7 @@ pub async fn current(config: &NodeConfig) -> Option<&'static str> {
             }
             return match member(&status, &own.id.to_string().into()) {
                 None if config.cluster.agents.is_some() => Some(Role::Observer.name()),
-                None => client.status_of(&own.api).await.ok().as_ref().map(outsider),
+                None => client.status_of(&own.api).await.ok().as_ref().map(non_member),
                 role => role,
             };
         }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::kv::Target;
 use crate::failure::Failure;
-use crate::number::whole;
+use crate::number::integer;
 use crate::report::{Format, Output};
 
 /// Show, split and move the ranges of a sharded cluster
@@ -37,14 +37,14 @@ enum Command {
     #[command(after_help = "Example:\n  quorumscope shards split 1000 --config demo/client.toml")]
     Split {
         /// The first slot of the new range
-        #[arg(value_parser = whole::<u32>(0..=u64::from(SLOTS - 1)))]
+        #[arg(value_parser = integer::<u32>(0..=u64::from(SLOTS - 1)))]
         slot: u32,
     },
     /// Move a range to another group, and wait for the move to finish
     #[command(after_help = "Example:\n  quorumscope shards move 1000 g2 --config demo/client.toml")]
     Move {
         /// Any slot of the range
-        #[arg(value_parser = whole::<u32>(0..=u64::from(SLOTS - 1)))]
+        #[arg(value_parser = integer::<u32>(0..=u64::from(SLOTS - 1)))]
         slot: u32,
         /// The group, such as g2
         to: String,

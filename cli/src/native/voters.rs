@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::failure::Failure;
 
 /// The maximum number of attempts. A replica may still report the epoch before the last change.
-const ATTEMPTS: u32 = 3;
+const MAX_ATTEMPTS: u32 = 3;
 
 /// Returns the status of a voter that is neither stale nor falsely reporting a later epoch, or `None` if no endpoint
 /// reports epochs.
@@ -32,8 +32,8 @@ pub async fn status(client: &Client) -> Option<Value> {
     }
     all.retain(|status| has_vote(status, status["node"].as_str().unwrap_or_default()));
     all.sort_by_key(|status| std::cmp::Reverse(status["epoch"].as_u64()));
-    let liars = quorum::faulty(all.len() as u32);
-    all.into_iter().nth(liars as usize)
+    let byzantine = quorum::max_faulty(all.len() as u32);
+    all.into_iter().nth(byzantine as usize)
 }
 
 /// Whether `status` lists `node` as a voter.
@@ -51,20 +51,20 @@ pub async fn change(
     let key = SecretKey::read(key_file).map_err(|error| {
         Failure::input(format!("{error}; a BFT membership change requires the cluster's ca.key; pass it with --ca-key"))
     })?;
-    let mut attempts = 1..ATTEMPTS;
+    let mut attempts = 1..MAX_ATTEMPTS;
     loop {
         let cluster = now["cluster"].as_str().and_then(|id| u64::from_str_radix(id, 16).ok()).unwrap_or_default();
         let (add, remove) = (add.into_iter().collect(), remove.into_iter().collect());
         let change =
             VoterChange { add, remove, epoch: now["epoch"].as_u64().unwrap_or_default(), number: unix_now_us() };
         match client.post("/raft/members", &change.signed(cluster, &key)).await {
-            Err(ClientError::Refused { status: 409, .. })
+            Err(ClientError::Rejected { status: 409, .. })
                 if attempts.next().is_some()
                     && let Some(later) = status(client).await.filter(|later| later["epoch"] != now["epoch"]) =>
             {
                 now = later;
             }
-            answer => return Ok(answer?),
+            response => return Ok(response?),
         }
     }
 }

@@ -10,13 +10,13 @@ use quorumscope_live::policy::Mode;
 use quorumscope_node::{TabSettings, qr_code};
 
 use super::{ServeError, reachable};
-use crate::number::whole;
+use crate::number::integer;
 
 /// The default and maximum number of tabs outside class mode. These are small because the live view draws every tab.
-const PLACES: (usize, usize) = (8, 32);
+const MAX_TABS: (usize, usize) = (8, 32);
 
 /// The default and maximum number of phones in class mode. A phone that is the leader must send to all others.
-const CLASS_PLACES: (usize, usize) = (100, 200);
+const MAX_CLASS_TABS: (usize, usize) = (100, 200);
 
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Browser tabs")]
@@ -25,13 +25,13 @@ pub struct Options {
     #[arg(long, conflicts_with_all = ["nodes", "spares", "profile", "data", "watch"])]
     pub class: bool,
     /// Number of phones that vote
-    #[arg(long, value_name = "N", default_value_t = 5, requires = "class", value_parser = whole::<usize>(1..=9))]
+    #[arg(long, value_name = "N", default_value_t = 5, requires = "class", value_parser = integer::<usize>(1..=9))]
     seats: usize,
     /// Maximum number of tabs that are nodes [default: 8, or 100 with --class]
-    #[arg(long, alias = "places", value_name = "N", value_parser = whole::<usize>(1..=CLASS_PLACES.1 as u64))]
+    #[arg(long, alias = "places", value_name = "N", value_parser = integer::<usize>(1..=MAX_CLASS_TABS.1 as u64))]
     max_tabs: Option<usize>,
     /// How long an invitation is valid [default: 2h]
-    #[arg(long, value_name = "DURATION", value_parser = lasting)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_lifetime)]
     invitation_lasts: Option<TimeDelta>,
     /// URL at which browsers reach the relay [default: the --relay URL, or else this machine's address]
     #[arg(long, value_name = "URL", value_parser = origin)]
@@ -47,7 +47,7 @@ pub struct Options {
     pub tabs: Option<PathBuf>,
 }
 
-fn lasting(text: &str) -> Result<TimeDelta, String> {
+fn parse_lifetime(text: &str) -> Result<TimeDelta, String> {
     let span = text.parse::<TimeDelta>().map_err(|error| error.to_string())?;
     if span >= TimeDelta::from_secs(1) { Ok(span) } else { Err("must be at least 1s".into()) }
 }
@@ -76,7 +76,7 @@ impl Options {
 
     /// The settings for a server that listens on this address.
     pub fn settings(&self, listens: SocketAddr, data: Option<&Path>) -> Result<TabSettings, ServeError> {
-        let (usual, most) = if self.class { CLASS_PLACES } else { PLACES };
+        let (usual, most) = if self.class { MAX_CLASS_TABS } else { MAX_TABS };
         let places = self.max_tabs.unwrap_or(usual);
         if places > most {
             return Err(ServeError::Input(format!(
@@ -91,12 +91,12 @@ impl Options {
         }
         let public_relay = match self.public_url.clone().or_else(|| self.relay.clone()) {
             Some(url) => url,
-            None => format!("http://{}", self.own_address(listens)?),
+            None => format!("http://{}", self.lan_address(listens)?),
         };
         Ok(TabSettings {
             mode: if self.class { Mode::Class { seats: self.seats } } else { Mode::Natives },
-            places,
-            invitation_lasts: self.invitation_lasts.unwrap_or(TimeDelta::from_secs(120 * 60)),
+            max_tabs: places,
+            invitation_ttl: self.invitation_lasts.unwrap_or(TimeDelta::from_secs(120 * 60)),
             relay: self.relay.clone().unwrap_or_else(|| format!("http://{}", reachable(listens))),
             public_relay,
             file: self.tabs.clone().or_else(|| data.map(|data| data.join("tabs.json"))),
@@ -104,7 +104,7 @@ impl Options {
     }
 
     /// Returns this machine's LAN address. Connecting a UDP socket consults the routing table without sending a packet.
-    fn own_address(&self, listens: SocketAddr) -> Result<SocketAddr, ServeError> {
+    fn lan_address(&self, listens: SocketAddr) -> Result<SocketAddr, ServeError> {
         let routed = || {
             let socket = UdpSocket::bind("0.0.0.0:0").ok()?;
             socket.connect("198.51.100.1:9").and_then(|()| socket.local_addr()).ok()
@@ -117,7 +117,7 @@ impl Options {
     }
 
     /// Returns the startup message for class mode.
-    pub fn what_runs(&self) -> String {
+    pub fn startup_message(&self) -> String {
         format!(
             "A class with {} seats. Open the live cluster on the projector, and let the phones scan the code.",
             self.seats
@@ -127,7 +127,7 @@ impl Options {
 
 /// Renders a link as a QR code for the terminal, two module rows per line. Scanners need dark modules on a light
 /// background with a margin.
-pub fn printable_code(link: &str) -> String {
+pub fn terminal_qr_code(link: &str) -> String {
     const MARGIN: usize = 2;
     let rows = qr_code(link);
     let is_dark = |x: usize, y: usize| {
@@ -160,7 +160,7 @@ mod tests {
     #[test]
     fn printed_qr_code_matches_modules() {
         let link = "http://192.168.1.7:8080/tab.html#join=abc";
-        let (rows, printed) = (qr_code(link), printable_code(link).replace("\x1b[30;107m", "").replace("\x1b[0m", ""));
+        let (rows, printed) = (qr_code(link), terminal_qr_code(link).replace("\x1b[30;107m", "").replace("\x1b[0m", ""));
         let half = |line: &str, dark: char| {
             line.chars().map(|cell| if cell == '█' || cell == dark { '1' } else { '0' }).collect()
         };

@@ -19,16 +19,16 @@ use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
 use quorumscope_core::types::{Time, TimeDelta};
-use quorumscope_lab::guest::{self, Faults, MAX_NODES, MAX_UNTIL, Scenario, Trial};
-use quorumscope_lab::scenario::{print_span, read_span};
-use quorumscope_story::journal::Failure as Finding;
+use quorumscope_lab::maelstrom::{self, FaultLevel, MAX_NODES, MAX_UNTIL, Scenario, Trial};
+use quorumscope_lab::scenario::{format_duration, parse_duration};
+use quorumscope_analysis::journal::Failure as Finding;
 
 use crate::failure::Failure;
-use crate::number::whole;
+use crate::number::integer;
 use crate::run::{read_text, seed};
-use report::{Failed, Report, Shrunk};
+use report::{FailureReport, Report, ShrinkReport};
 pub use runner::{BecomeNode, become_node};
-use runner::{Checked, Runner};
+use runner::{CheckedRun, Runner};
 
 const EXAMPLES: &str = "The program must speak Maelstrom's protocol and serve the lin-kv workload. It runs with your
 privileges and is not sandboxed.
@@ -43,7 +43,7 @@ Examples:
 #[command(after_help = EXAMPLES)]
 pub struct Arguments {
     /// Number of nodes
-    #[arg(long, value_name = "N", default_value = "3", value_parser = whole::<u32>(1..=MAX_NODES.into()))]
+    #[arg(long, value_name = "N", default_value = "3", value_parser = integer::<u32>(1..=MAX_NODES.into()))]
     nodes: u32,
     /// Run only this seed
     #[arg(long, value_name = "N", value_parser = seed, conflicts_with = "seeds")]
@@ -56,7 +56,7 @@ pub struct Arguments {
     until: Time,
     /// Faults to inject: none, light (cut links) or heavy (also node pauses, and lost or delayed messages)
     #[arg(long, value_name = "FAULTS", default_value = "heavy", value_parser = faults)]
-    faults: Faults,
+    faults: FaultLevel,
     /// Run the requests and faults of this file
     #[arg(long, value_name = "FILE")]
     #[arg(conflicts_with_all = ["nodes", "seed", "seeds", "until", "faults", "keep_going", "shrink_timeout"])]
@@ -65,13 +65,13 @@ pub struct Arguments {
     #[arg(long)]
     keep_going: bool,
     /// Time limit for shrinking the first failure; 0s disables shrinking
-    #[arg(long, alias = "shrink", value_name = "DURATION", default_value = "30s", value_parser = read_span)]
+    #[arg(long, alias = "shrink", value_name = "DURATION", default_value = "30s", value_parser = parse_duration)]
     shrink_timeout: TimeDelta,
     /// Use the wall clock. Such a run cannot be reproduced or shrunk
     #[arg(long, conflicts_with = "shrink_timeout")]
     real_time: bool,
     /// Number of parallel runs [default: one per core]
-    #[arg(long, value_name = "N", value_parser = whole::<usize>(1..=1_024))]
+    #[arg(long, value_name = "N", value_parser = integer::<usize>(1..=1_024))]
     jobs: Option<usize>,
     /// Directory for the journal and the shrunk scenario
     #[arg(long, alias = "out", value_name = "DIR", default_value = "quorumscope-test")]
@@ -85,12 +85,12 @@ pub struct Arguments {
 }
 
 fn until(text: &str) -> Result<Time, String> {
-    let until = Time(read_span(text)?.0);
-    if until <= MAX_UNTIL { Ok(until) } else { Err(format!("must be at most {}", print_span(TimeDelta(MAX_UNTIL.0)))) }
+    let until = Time(parse_duration(text)?.0);
+    if until <= MAX_UNTIL { Ok(until) } else { Err(format!("must be at most {}", format_duration(TimeDelta(MAX_UNTIL.0)))) }
 }
 
-fn faults(text: &str) -> Result<Faults, &'static str> {
-    Faults::ALL.into_iter().find(|faults| faults.name() == text).ok_or("expected none, light or heavy")
+fn faults(text: &str) -> Result<FaultLevel, &'static str> {
+    FaultLevel::ALL.into_iter().find(|faults| faults.name() == text).ok_or("expected none, light or heavy")
 }
 
 /// Runs the command.
@@ -100,31 +100,31 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let seeds = alone.map_or(arguments.seeds.clone(), |seed| seed..seed + 1);
     let runner = Runner::new(&arguments.command, arguments.real_time);
     let run_seed = |seed| match &file {
-        Some(file) => runner.run(file, Faults::None),
-        None => runner.run(&Scenario::drawn(arguments.nodes, seed, arguments.until), arguments.faults),
+        Some(file) => runner.run(file, FaultLevel::None),
+        None => runner.run(&Scenario::generate(arguments.nodes, seed, arguments.until), arguments.faults),
     };
     let jobs = arguments.jobs.unwrap_or_else(|| thread::available_parallelism().map_or(1, usize::from));
     let swept = sweep::sweep(&runner, seeds, jobs, arguments.keep_going, &run_seed)?;
     let mut report = Report::new(&swept, runner.is_virtual());
-    if let Some(checked) = &swept.kept {
-        let seed = checked.ran.scenario.seed;
+    if let Some(checked) = &swept.reported {
+        let seed = checked.run.scenario.seed;
         let name = if file.is_some() { "scenario".into() } else { format!("seed-{seed}") };
         // Print the failure first, so that the user sees it during shrinking and even if writing a file fails.
         if let Some(finding) = checked.verdict.failure.as_ref().filter(|_| !arguments.json) {
             crate::report::print(&finding.to_string())?;
         }
-        let journal = write(arguments, &format!("{name}.jsonl"), &checked.ran.journal.to_string())?;
+        let journal = write(arguments, &format!("{name}.jsonl"), &checked.run.journal.to_string())?;
         if let Some(finding) = &checked.verdict.failure {
-            runner.settle(0);
-            let repeats = runner.is_virtual() && run_seed(seed)?.ran.digest() == checked.ran.digest();
+            runner.pin_thread(0);
+            let repeats = runner.is_virtual() && run_seed(seed)?.run.digest() == checked.run.digest();
             let shrinks = repeats && file.is_none() && arguments.shrink_timeout > TimeDelta(0);
             let shrunk = shrinks.then(|| shrink(arguments, &runner, checked, finding, &name)).transpose()?.flatten();
             let command = command(arguments, arguments.scenario.as_deref(), seed);
-            report.first_failure = Some(Failed::new(checked, finding, repeats, command, shrunk));
+            report.first_failure = Some(FailureReport::new(checked, finding, repeats, command, shrunk));
         }
         report.journal = Some(journal.display().to_string());
     }
-    if arguments.json { crate::report::print_json(&report) } else { crate::report::print(&report.for_people()) }?;
+    if arguments.json { crate::report::print_json(&report) } else { crate::report::print(&report.to_text()) }?;
     Ok(crate::report::exit_code(swept.seeds_failed > 0, swept.seeds_undecided > 0))
 }
 
@@ -136,17 +136,17 @@ fn read_scenario(path: &Path) -> Result<Scenario, Failure> {
 fn shrink(
     arguments: &Arguments,
     runner: &Runner,
-    checked: &Checked,
+    checked: &CheckedRun,
     finding: &Finding,
     name: &str,
-) -> Result<Option<Shrunk>, Failure> {
+) -> Result<Option<ShrinkReport>, Failure> {
     let (began, bar) = (Instant::now(), ProgressBar::new_spinner());
     let fails = |scenario: &Scenario| {
-        let Checked { ran, verdict } = runner.run(scenario, Faults::None).ok()?;
+        let CheckedRun { run: ran, verdict } = runner.run(scenario, FaultLevel::None).ok()?;
         verdict.failure.filter(|found| found.check == finding.check).map(|found| (found.at, ran))
     };
-    let mut last_digest = checked.ran.digest();
-    let scenario = guest::shrink(&checked.ran.scenario, finding.at, |candidate| {
+    let mut last_digest = checked.run.digest();
+    let scenario = maelstrom::shrink(&checked.run.scenario, finding.at, |candidate| {
         if began.elapsed() >= Duration::from_micros(arguments.shrink_timeout.0) {
             return Trial::Stop;
         }
@@ -162,7 +162,7 @@ fn shrink(
         return Ok(None);
     }
     let file = write(arguments, &format!("{name}.toml"), &scenario.to_toml())?;
-    Ok(Some(Shrunk::new(&scenario, &file, command(arguments, Some(&file), scenario.seed))))
+    Ok(Some(ShrinkReport::new(&scenario, &file, command(arguments, Some(&file), scenario.seed))))
 }
 
 fn write(arguments: &Arguments, name: &str, text: &str) -> Result<PathBuf, Failure> {
@@ -180,7 +180,7 @@ fn command(arguments: &Arguments, scenario: Option<&Path>, seed: u64) -> String 
         None => {
             format!(
                 "--nodes {nodes} --until {} --faults {} --seed {seed}",
-                print_span(TimeDelta(until.0)),
+                format_duration(TimeDelta(until.0)),
                 faults.name()
             )
         }

@@ -8,14 +8,14 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use quorumscope_core::types::{Time, TimeDelta};
-use quorumscope_lab::guest::{Guest, Input, Output, Trouble};
+use quorumscope_lab::maelstrom::{NodeUnderTest, Input, Output, NodeFailure};
 use rustix::process::{Pid, Signal, kill_process_group};
 
 /// How often a node's output is polled.
-const POLL: TimeDelta = TimeDelta::from_millis(1);
+const POLL_INTERVAL: TimeDelta = TimeDelta::from_millis(1);
 
 /// How long to wait for remaining output after a node has exited or its stdin was closed.
-const LAST_WORDS: Duration = Duration::from_secs(1);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The buffer limit per output stream: (number of chunks, bytes per chunk). When it is full, the node's writes block.
 const CHUNKS: (usize, usize) = (64, 64 << 10);
@@ -23,25 +23,25 @@ const CHUNKS: (usize, usize) = (64, 64 << 10);
 /// A shell script that leads the node's process group and kills the group when its stdin closes. The node therefore
 /// dies with this command, even after SIGKILL. SIGHUP is ignored because the kernel sends it, with SIGCONT, to a
 /// stopped group that has been orphaned.
-const KEEPER: &str = "trap '' HUP; read -r line; kill -s KILL 0";
+const REAPER_SCRIPT: &str = "trap '' HUP; read -r line; kill -s KILL 0";
 
 /// A node process that runs in real time.
-pub struct RealTime {
-    keeper: Child,
+pub struct RealTimeNode {
+    reaper: Child,
     node: Child,
     /// The start of the run.
-    began: Instant,
+    started: Instant,
     stdin: Option<Sender<String>>,
     stdout: Receiver<Vec<u8>>,
     stderr: Receiver<Vec<u8>>,
 }
 
-impl RealTime {
+impl RealTimeNode {
     /// Starts the program.
     pub fn start(command: &[String], began: Instant) -> io::Result<Self> {
         let (program, arguments) = command.split_first().ok_or(io::ErrorKind::NotFound)?;
         let mut keeper = Command::new("/bin/sh");
-        keeper.args(["-c", KEEPER]).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+        keeper.args(["-c", REAPER_SCRIPT]).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
         let keeper = keeper.process_group(0).spawn()?;
         let mut node = Command::new(program);
         node.args(arguments).process_group(keeper.id().cast_signed());
@@ -52,32 +52,32 @@ impl RealTime {
         };
         let (stdin, lines) = mpsc::channel::<String>();
         thread::Builder::new().spawn(move || lines.iter().try_for_each(|line| pipe.write_all(line.as_bytes())))?;
-        Ok(Self { keeper, node, began, stdin: Some(stdin), stdout: chunks(stdout)?, stderr: chunks(stderr)? })
+        Ok(Self { reaper: keeper, node, started: began, stdin: Some(stdin), stdout: chunks(stdout)?, stderr: chunks(stderr)? })
     }
 
     fn signal(&self, signal: Signal) {
         // Ignore the error if the process group has already exited.
-        let _ = kill_process_group(Pid::from_child(&self.keeper), signal);
+        let _ = kill_process_group(Pid::from_child(&self.reaper), signal);
     }
 }
 
-impl Guest for RealTime {
+impl NodeUnderTest for RealTimeNode {
     fn step(&mut self, now: Time, input: Input<'_>) -> Output {
-        thread::sleep(Duration::from_micros(now.0).saturating_sub(self.began.elapsed()));
+        thread::sleep(Duration::from_micros(now.0).saturating_sub(self.started.elapsed()));
         match (input, &self.stdin) {
             (Input::Line(line), Some(stdin)) => _ = stdin.send(format!("{line}\n")),
             (Input::End, _) => self.stdin = None,
             (Input::Line(_) | Input::Nothing, _) => {}
         }
-        let trouble = self.node.try_wait().ok().flatten().map(|status| match status.code() {
-            Some(code) => Trouble::Exited(code),
-            None => Trouble::Killed(status.signal().unwrap_or(0)),
+        let failure = self.node.try_wait().ok().flatten().map(|status| match status.code() {
+            Some(code) => NodeFailure::Exited(code),
+            None => NodeFailure::Killed(status.signal().unwrap_or(0)),
         });
-        let patience = if trouble.is_some() || self.stdin.is_none() { LAST_WORDS } else { Duration::ZERO };
+        let timeout = if failure.is_some() || self.stdin.is_none() { DRAIN_TIMEOUT } else { Duration::ZERO };
         let take = |stream: &Receiver<Vec<u8>>| {
-            std::iter::from_fn(|| stream.recv_timeout(patience).ok()).take(CHUNKS.0).collect::<Vec<_>>().concat()
+            std::iter::from_fn(|| stream.recv_timeout(timeout).ok()).take(CHUNKS.0).collect::<Vec<_>>().concat()
         };
-        Output { stdout: take(&self.stdout), stderr: take(&self.stderr), next: Some(now + POLL), trouble }
+        Output { stdout: take(&self.stdout), stderr: take(&self.stderr), next: Some(now + POLL_INTERVAL), failure }
     }
 
     fn set_paused(&mut self, paused: bool) {
@@ -85,11 +85,11 @@ impl Guest for RealTime {
     }
 }
 
-impl Drop for RealTime {
+impl Drop for RealTimeNode {
     fn drop(&mut self) {
         self.signal(Signal::KILL);
         // Also kill the node directly, in case it left its process group.
-        let _ = (self.node.kill(), self.node.wait(), self.keeper.wait());
+        let _ = (self.node.kill(), self.node.wait(), self.reaper.wait());
     }
 }
 

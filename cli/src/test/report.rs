@@ -3,12 +3,12 @@
 use std::borrow::Cow;
 use std::path::Path;
 
-use quorumscope_lab::guest::Scenario;
-use quorumscope_story::journal::Failure as Finding;
+use quorumscope_lab::maelstrom::Scenario;
+use quorumscope_analysis::journal::Failure as Finding;
 use serde::Serialize;
 
-use super::runner::Checked;
-use super::sweep::Swept;
+use super::runner::CheckedRun;
+use super::sweep::SweepResult;
 use crate::report::millis;
 
 #[derive(Serialize)]
@@ -27,11 +27,11 @@ pub struct Report {
     digest: Option<String>,
     /// The path of that run's journal.
     pub journal: Option<String>,
-    pub first_failure: Option<Failed>,
+    pub first_failure: Option<FailureReport>,
 }
 
 #[derive(Serialize)]
-pub struct Failed {
+pub struct FailureReport {
     seed: u64,
     check: String,
     at_ms: f64,
@@ -41,11 +41,11 @@ pub struct Failed {
     /// Whether a second run had the same digest.
     repeats: bool,
     command: String,
-    shrunk: Option<Shrunk>,
+    shrunk: Option<ShrinkReport>,
 }
 
 #[derive(Serialize)]
-pub struct Shrunk {
+pub struct ShrinkReport {
     file: String,
     #[serde(flatten)]
     size: Size,
@@ -59,23 +59,23 @@ struct Size {
 }
 
 impl Report {
-    pub fn new(swept: &Swept, is_virtual: bool) -> Self {
+    pub fn new(swept: &SweepResult, is_virtual: bool) -> Self {
         Self {
             time: if is_virtual { "virtual" } else { "real" },
             runs: swept.runs,
             seeds_failed: swept.seeds_failed,
             seeds_undecided: swept.seeds_undecided,
-            checks: swept.held.iter().cloned().collect(),
+            checks: swept.passed.iter().cloned().collect(),
             simulated_ms: millis(swept.simulated),
-            digest: swept.kept.as_ref().filter(|_| is_virtual).map(|kept| kept.ran.digest().to_string()),
+            digest: swept.reported.as_ref().filter(|_| is_virtual).map(|kept| kept.run.digest().to_string()),
             journal: None,
             first_failure: None,
         }
     }
 
-    pub fn for_people(&self) -> String {
+    pub fn to_text(&self) -> String {
         let Self { time, runs, seeds_failed, seeds_undecided, .. } = self;
-        let (runs, seconds) = (counted(*runs, "run"), self.simulated_ms / 1_000.0);
+        let (runs, seconds) = (pluralize(*runs, "run"), self.simulated_ms / 1_000.0);
         let mut lines = vec![match &self.first_failure {
             Some(failed) => format!("\n{seeds_failed} of {runs} failed. The report above is for seed {}.", failed.seed),
             None => format!("No check failed in {runs} ({seconds:.0} s of {time} time)."),
@@ -84,7 +84,7 @@ impl Report {
             lines.push(format!("Checked: {}.", self.checks.join(", ")));
         }
         if *seeds_undecided > 0 {
-            lines.push(format!("The linearizability check ran out of budget in {}.", counted(*seeds_undecided, "run")));
+            lines.push(format!("The linearizability check ran out of budget in {}.", pluralize(*seeds_undecided, "run")));
         }
         lines.extend(self.first_failure.iter().map(|failed| self.repetition(failed)));
         lines.extend(self.journal.iter().map(|file| format!("to see:  quorumscope analyze {} --web", quoted(file))));
@@ -95,7 +95,7 @@ impl Report {
         lines.join("\n") + "\n"
     }
 
-    fn repetition(&self, failed: &Failed) -> String {
+    fn repetition(&self, failed: &FailureReport) -> String {
         let Some(digest) = &self.digest else {
             return "This run used real time, so the same command will not reproduce it.".into();
         };
@@ -105,7 +105,7 @@ impl Report {
                 .into();
         }
         let shrunk = failed.shrunk.as_ref().map(|shrunk| {
-            let (before, after) = (failed.size.in_words(), shrunk.size.in_words());
+            let (before, after) = (failed.size.describe(), shrunk.size.describe());
             let rest =
                 if shrunk.size.requests == 0 { ", besides the write and the reads that end each run" } else { "" };
             format!("\nIt had {before}. The same check fails with {after}{rest}.")
@@ -114,9 +114,9 @@ impl Report {
     }
 }
 
-impl Failed {
-    pub fn new(checked: &Checked, finding: &Finding, repeats: bool, command: String, shrunk: Option<Shrunk>) -> Self {
-        let (scenario, report) = (&checked.ran.scenario, finding.to_string());
+impl FailureReport {
+    pub fn new(checked: &CheckedRun, finding: &Finding, repeats: bool, command: String, shrunk: Option<ShrinkReport>) -> Self {
+        let (scenario, report) = (&checked.run.scenario, finding.to_string());
         let Finding { check, at, .. } = finding.clone();
         Self {
             seed: scenario.seed,
@@ -131,7 +131,7 @@ impl Failed {
     }
 }
 
-impl Shrunk {
+impl ShrinkReport {
     pub fn new(scenario: &Scenario, file: &Path, command: String) -> Self {
         Self { file: file.display().to_string(), size: Size::of(scenario), command }
     }
@@ -142,12 +142,12 @@ impl Size {
         Self { requests: scenario.requests(), faults: scenario.faults() }
     }
 
-    fn in_words(&self) -> String {
-        format!("{} and {}", counted(self.requests as u64, "request"), counted(self.faults as u64, "fault"))
+    fn describe(&self) -> String {
+        format!("{} and {}", pluralize(self.requests as u64, "request"), pluralize(self.faults as u64, "fault"))
     }
 }
 
-fn counted(count: u64, one: &str) -> String {
+fn pluralize(count: u64, one: &str) -> String {
     format!("{count} {one}{}", if count == 1 { "" } else { "s" })
 }
 

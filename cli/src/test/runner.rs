@@ -5,17 +5,17 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use quorumscope_core::rng::Rng;
-use quorumscope_lab::guest::journal::Header;
-use quorumscope_lab::guest::{self, Faults, Guest, Ran, Scenario};
-use quorumscope_story::journal::{self, Verdict};
+use quorumscope_lab::maelstrom::journal::Header;
+use quorumscope_lab::maelstrom::{self, FaultLevel, NodeUnderTest, FinishedRun, Scenario};
+use quorumscope_analysis::journal::{self, Verdict};
 
-use super::real_time::RealTime;
+use super::real_time::RealTimeNode;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 use super::supervisor;
 use crate::failure::Failure;
 
 /// The RNG stream id for node 0's random bytes. Node `n` uses `CONCERN + n`.
-const CONCERN: u64 = 0x_B17E_0000;
+const RNG_STREAM: u64 = 0x_B17E_0000;
 
 /// Runs the user's program.
 pub struct Runner {
@@ -24,8 +24,8 @@ pub struct Runner {
 }
 
 /// A run with its verdict.
-pub struct Checked {
-    pub ran: Ran,
+pub struct CheckedRun {
+    pub run: FinishedRun,
     pub verdict: Verdict,
 }
 
@@ -53,30 +53,30 @@ impl Runner {
     }
 
     /// In virtual time, pins the calling thread to a core. Concurrent threads must pass distinct values of `number`.
-    pub fn settle(&self, number: usize) {
+    pub fn pin_thread(&self, number: usize) {
         if self.is_virtual {
             supervisor::pin(number);
         }
     }
 
     /// Runs a scenario with additional randomly generated faults.
-    pub fn run(&self, scenario: &Scenario, faults: Faults) -> Result<Checked, Failure> {
+    pub fn run(&self, scenario: &Scenario, faults: FaultLevel) -> Result<CheckedRun, Failure> {
         let ran = if self.is_virtual {
-            let rng = |node| Rng::new(scenario.seed, CONCERN + u64::from(node));
-            self.play(scenario, faults, |node| supervisor::Supervised::start(&self.command, rng(node)))?
+            let rng = |node| Rng::new(scenario.seed, RNG_STREAM + u64::from(node));
+            self.run_with(scenario, faults, |node| supervisor::SupervisedNode::start(&self.command, rng(node)))?
         } else {
             let began = Instant::now();
-            self.play(scenario, faults, |_| RealTime::start(&self.command, began))?
+            self.run_with(scenario, faults, |_| RealTimeNode::start(&self.command, began))?
         };
-        Ok(Checked { verdict: journal::verdict(&ran.journal), ran })
+        Ok(CheckedRun { verdict: journal::verdict(&ran.journal), run: ran })
     }
 
-    fn play<G: Guest>(
+    fn run_with<G: NodeUnderTest>(
         &self,
         scenario: &Scenario,
-        faults: Faults,
+        faults: FaultLevel,
         start: impl Fn(u32) -> io::Result<G>,
-    ) -> Result<Ran, Failure> {
+    ) -> Result<FinishedRun, Failure> {
         let Scenario { nodes, seed, .. } = *scenario;
         let guests = (0..nodes).map(start).collect::<io::Result<_>>().map_err(|error| {
             let (program, error) = (self.command.first().map_or("", String::as_str), error.to_string());
@@ -84,7 +84,7 @@ impl Runner {
             Failure::input(format!("cannot start {program}: {}; {advice}", error.trim_start_matches("quorumscope: ")))
         })?;
         let header = Header { nodes, seed, command: self.command.clone(), is_virtual: self.is_virtual };
-        guest::run(header, scenario, faults, guests).map_err(|why| Failure::with_code(4, format!("seed {seed}: {why}")))
+        maelstrom::run(header, scenario, faults, guests).map_err(|why| Failure::with_code(4, format!("seed {seed}: {why}")))
     }
 }
 
@@ -100,12 +100,12 @@ mod supervisor {
     use std::convert::Infallible;
     use std::io;
 
-    use super::{RealTime, Rng};
+    use super::{RealTimeNode, Rng};
 
     pub struct Supervised;
 
     impl Supervised {
-        pub fn start(_: &[String], _: Rng) -> io::Result<RealTime> {
+        pub fn start(_: &[String], _: Rng) -> io::Result<RealTimeNode> {
             Err(absent())
         }
     }

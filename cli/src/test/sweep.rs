@@ -10,22 +10,22 @@ use std::thread;
 
 use quorumscope_core::types::Time;
 
-use super::runner::{Checked, Runner};
+use super::runner::{CheckedRun, Runner};
 use crate::explore::progress;
 use crate::failure::Failure;
 
 /// The result of a sweep.
 #[derive(Default)]
-pub struct Swept {
+pub struct SweepResult {
     pub runs: u64,
     pub seeds_failed: u64,
     pub seeds_undecided: u64,
     /// The checks that passed in at least one successful run.
-    pub held: BTreeSet<String>,
+    pub passed: BTreeSet<String>,
     /// The total duration of all runs.
     pub simulated: Time,
     /// The failing run with the lowest seed, or the only run.
-    pub kept: Option<Checked>,
+    pub reported: Option<CheckedRun>,
 }
 
 /// Runs all seeds, or those up to the first that fails.
@@ -34,8 +34,8 @@ pub fn sweep(
     seeds: Range<u64>,
     jobs: usize,
     keep_going: bool,
-    run_seed: &(impl Fn(u64) -> Result<Checked, Failure> + Sync),
-) -> Result<Swept, Failure> {
+    run_seed: &(impl Fn(u64) -> Result<CheckedRun, Failure> + Sync),
+) -> Result<SweepResult, Failure> {
     let count = seeds.end - seeds.start;
     let (next, stop, bar) = (AtomicU64::new(seeds.start), AtomicU64::new(seeds.end), progress(count));
     let (to_main, results) = mpsc::sync_channel(0);
@@ -44,7 +44,7 @@ pub fn sweep(
         for job in (0..jobs).take(count as usize) {
             let (to_main, next, stop) = (to_main.clone(), &next, &stop);
             scope.spawn(move || {
-                runner.settle(job);
+                runner.pin_thread(job);
                 while let seed = next.fetch_add(1, Ordering::Relaxed)
                     && seed < stop.load(Ordering::Relaxed)
                 {
@@ -59,7 +59,7 @@ pub fn sweep(
             });
         }
         drop(to_main);
-        let mut swept = Swept::default();
+        let mut swept = SweepResult::default();
         for result in results {
             swept.add(result?, count == 1);
             bar.inc(1);
@@ -70,17 +70,17 @@ pub fn sweep(
     swept
 }
 
-impl Swept {
-    fn add(&mut self, checked: Checked, is_alone: bool) {
+impl SweepResult {
+    fn add(&mut self, checked: CheckedRun, is_alone: bool) {
         let has_failed = checked.verdict.failure.is_some();
         self.runs += 1;
         self.seeds_failed += u64::from(has_failed);
         self.seeds_undecided += u64::from(checked.verdict.is_undecided);
-        self.held.extend(checked.verdict.held.iter().cloned());
-        self.simulated.0 += checked.ran.journal.entries.last().map_or(0, |entry| entry.at.0);
-        let is_lowest = self.kept.as_ref().is_none_or(|kept| checked.ran.scenario.seed < kept.ran.scenario.seed);
+        self.passed.extend(checked.verdict.held.iter().cloned());
+        self.simulated.0 += checked.run.journal.entries.last().map_or(0, |entry| entry.at.0);
+        let is_lowest = self.reported.as_ref().is_none_or(|kept| checked.run.scenario.seed < kept.run.scenario.seed);
         if is_alone || (has_failed && is_lowest) {
-            self.kept = Some(checked);
+            self.reported = Some(checked);
         }
     }
 }

@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use quorumscope_node::Daemon;
 use quorumscope_node::config::NodeConfig;
-use quorumscope_node::keys::{self, Plan};
+use quorumscope_node::keys::{self, ClusterPlan};
 use serde_json::{Value, json};
 
-use super::{folder, quorumscope, refused, text};
+use super::{test_dir, quorumscope, expect_error, text};
 
 #[test]
 fn kv_and_admin_output_and_exit_codes() {
-    let dir = folder("clients");
-    let files = keys::generate(&dir, &Plan { nodes: 1, ..Plan::default() }).unwrap();
+    let dir = test_dir("clients");
+    let files = keys::generate(&dir, &ClusterPlan { nodes: 1, ..ClusterPlan::default() }).unwrap();
     let mut config = NodeConfig::load_with(&files[0], []).unwrap();
     config.node.listen_api.set_port(0);
     config.node.listen_peer.set_port(0);
@@ -35,7 +35,7 @@ fn kv_and_admin_output_and_exit_codes() {
     assert_eq!(run(&["kv", "get", "a/b"], 1), "");
     conditions_lists_and_watches(run);
     json_output(run);
-    assert!(refused(&["kv", "get", "a", "--endpoint", &endpoint]).contains("token"));
+    assert!(expect_error(&["kv", "get", "a", "--endpoint", &endpoint]).contains("token"));
 
     assert_eq!(run(&["admin", "add", "n2"], 0), "voters: n1; learners: n2\n");
     let status = run(&["admin", "status"], 1);

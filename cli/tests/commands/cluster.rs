@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::{folder, quorumscope, refused, text};
+use super::{test_dir, quorumscope, expect_error, text};
 
 /// A running `quorumscope cluster`, killed on drop.
 struct Cluster {
@@ -69,7 +69,7 @@ fn eventually(what: &str, holds: impl Fn() -> bool) {
 /// The cluster keeps its data and membership, survives the loss of a node, and stops with its supervisor.
 #[test]
 fn cluster_survives_restarts_and_leaves_no_orphans() {
-    let (dir, port) = (folder("cluster").display().to_string(), free_base());
+    let (dir, port) = (test_dir("cluster").display().to_string(), free_base());
     let client = format!("{dir}/client.toml");
     let stopped = || ports(port).all(|address| TcpStream::connect(address).is_err());
 
@@ -77,11 +77,11 @@ fn cluster_survives_restarts_and_leaves_no_orphans() {
     eventually("a write succeeds", || quorumscope(&["kv", "set", "x", "kept", "--config", &client]).status.success());
     let second = quorumscope(&["cluster", "--dir", &dir]);
     assert!(second.status.code() == Some(3) && text(&second.stderr).contains("n1 cannot listen"), "{second:?}");
-    let other = folder("second").join("cluster");
+    let other = test_dir("second").join("cluster");
     let second = quorumscope(&["cluster", "--dir", &other.display().to_string(), "--port", &port.to_string()]);
     assert!(second.status.code() == Some(3) && !other.exists(), "{second:?}");
     for option in [["--port", "7400"], ["--nodes", "5"], ["--protocol", "paxos"], ["--shards", "2"], ["--zones", "a"]] {
-        assert!(refused(&["cluster", "--dir", &dir, option[0], option[1]]).contains(option[0]));
+        assert!(expect_error(&["cluster", "--dir", &dir, option[0], option[1]]).contains(option[0]));
     }
     assert!(quorumscope(&["config", "add-node", "--dir", &dir]).status.success());
     let mut init = Command::new(env!("CARGO_BIN_EXE_quorumscope"));
@@ -109,9 +109,9 @@ fn cluster_survives_restarts_and_leaves_no_orphans() {
     assert!(cluster.child.wait().expect("it ends").success());
 
     let mut cluster = Cluster::start(&dir, port);
-    let told = &cluster.announcement;
+    let report_text = &cluster.announcement;
     // On an overloaded machine, the command may time out waiting for a leader and print "unknown".
-    assert!(has(told, "n4", "voter") && has(told, "n3", "removed") || told.contains("unknown"), "{told}");
+    assert!(has(report_text, "n4", "voter") && has(report_text, "n3", "removed") || report_text.contains("unknown"), "{report_text}");
     eventually("n3 is still removed", || has(&admin(&["status"]), "n3", "removed"));
     kill_process(cluster.nodes[0], Signal::KILL).expect("it runs");
     cluster.read_until("n1 stopped");
@@ -124,20 +124,20 @@ fn cluster_survives_restarts_and_leaves_no_orphans() {
 
 #[test]
 fn config_validates_input_and_prints_token() {
-    let dir = folder("keys").display().to_string();
+    let dir = test_dir("keys").display().to_string();
     let token = ["config", "token", "--dir", &dir, "--subject", "alice", "--allow"];
-    assert!(refused(&[&token[..], &["get"]].concat()).contains("`quorumscope config generate` writes one"));
-    assert!(refused(&["config", "generate", "--dir", &dir, "--hosts", "a,b"]).contains("got 2 hosts for 3 nodes"));
-    assert!(refused(&["cluster", "--dir", &dir, "--latency", "40ms"]).contains("add --zones"));
+    assert!(expect_error(&[&token[..], &["get"]].concat()).contains("`quorumscope config generate` writes one"));
+    assert!(expect_error(&["config", "generate", "--dir", &dir, "--hosts", "a,b"]).contains("got 2 hosts for 3 nodes"));
+    assert!(expect_error(&["cluster", "--dir", &dir, "--latency", "40ms"]).contains("add --zones"));
 
-    let weak = folder("weak").display().to_string();
+    let weak = test_dir("weak").display().to_string();
     let warned = quorumscope(&["config", "generate", "--dir", &weak, "--protocol", "pbft", "--nodes", "3"]);
     assert!(warned.status.success() && text(&warned.stderr).contains("tolerates no fault"), "{warned:?}");
     let generated = quorumscope(&["config", "generate", "--dir", &dir, "--protocol", "pbft"]);
     assert!(generated.status.success() && generated.stderr.is_empty(), "{generated:?}");
-    assert!(refused(&["config", "generate", "--dir", &dir]).contains("never overwritten"));
+    assert!(expect_error(&["config", "generate", "--dir", &dir]).contains("never overwritten"));
     assert!(text(&quorumscope(&["config", "add-node", "--dir", &dir]).stdout).contains("admin add n5"));
-    assert!(refused(&[&token[..], &["read"]].concat()).contains("expected get, set, delete or admin"));
+    assert!(expect_error(&[&token[..], &["read"]].concat()).contains("expected get, set, delete or admin"));
     let printed = text(&quorumscope(&[&token[..], &["get,set"]].concat()).stdout);
     assert_eq!((printed.lines().count(), printed.split('.').count()), (1, 3));
 }

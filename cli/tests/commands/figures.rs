@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use super::{folder, quorumscope, refused, shipped, text};
+use super::{test_dir, quorumscope, expect_error, shipped, text};
 
 fn figure(arguments: &str) -> String {
     let output = quorumscope(&["figure"].into_iter().chain(arguments.split(' ')).collect::<Vec<_>>());
@@ -25,14 +25,14 @@ fn figure_renders_frame_diagram_and_animation() {
 
 #[test]
 fn figure_from_file_matches_built_in_scenario() {
-    let out = folder("figure").join("f.svg").display().to_string();
+    let out = test_dir("figure").join("f.svg").display().to_string();
     assert!(quorumscope(&["figure", &shipped("snapshot.toml"), "--at", "2s", "--out", &out]).status.success());
     assert_eq!(fs::read_to_string(out).expect("it was written"), figure("snapshot --at 2s"));
 }
 
 #[test]
 fn figure_rejects_invalid_input() {
-    let file = folder("bad-figure").join("bad.toml").display().to_string();
+    let file = test_dir("bad-figure").join("bad.toml").display().to_string();
     fs::write(&file, "nodes = 3\nsede = 2\n").expect("it can be written");
     for (arguments, part) in [
         (&[file.as_str()][..], "bad.toml:2: "),
@@ -44,7 +44,7 @@ fn figure_rejects_invalid_input() {
         (&["split-brain", "--panels", "lane"], "lanes"),
         (&["split-brain", "--out", "f.png"], ".svg"),
     ] {
-        let line = refused(&[&["figure"], arguments].concat());
+        let line = expect_error(&[&["figure"], arguments].concat());
         assert!(line.contains(part), "{line}");
     }
 }

@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use super::{folder, quorumscope, refused, sweep, text};
+use super::{test_dir, quorumscope, expect_error, sweep, text};
 
 #[test]
 fn bash_completion_omits_hidden_commands() {
@@ -20,14 +20,14 @@ fn completions_accepts_only_known_shells() {
     for shell in ["zsh", "fish", "elvish", "powershell"] {
         assert!(text(&quorumscope(&["completions", shell]).stdout).contains("allow-host"), "{shell}");
     }
-    assert!(refused(&["completions", "csh"]).contains("zsh"));
+    assert!(expect_error(&["completions", "csh"]).contains("zsh"));
 }
 
 #[test]
 #[cfg(not(feature = "embed-page"))]
 fn serve_without_page_suggests_install() {
     let mut serve = Command::new(env!("CARGO_BIN_EXE_quorumscope"));
-    let output = serve.arg("serve").current_dir(folder("no-page")).output().expect("the binary starts");
+    let output = serve.arg("serve").current_dir(test_dir("no-page")).output().expect("the binary starts");
     assert_eq!(output.status.code(), Some(3));
     assert!(text(&output.stderr).contains("cargo xtask install"));
 }
@@ -42,7 +42,7 @@ fn help_examples_run_in_an_empty_directory() {
     for example in examples {
         let mut command = Command::new(env!("CARGO_BIN_EXE_quorumscope"));
         command.args(example.replace("0..20", if sweep::is_whole() { "0..20" } else { "0..1" }).split(' '));
-        let output = command.current_dir(folder("help-examples")).output().expect("the binary starts");
+        let output = command.current_dir(test_dir("help-examples")).output().expect("the binary starts");
         assert!(output.status.success(), "{example}: {}", text(&output.stderr));
     }
 }
@@ -55,13 +55,13 @@ fn listed_scenarios_run_by_name() {
         let output = quorumscope(&["run", name]);
         assert!(output.status.success(), "{name}: {}{}", text(&output.stdout), text(&output.stderr));
     }
-    assert!(refused(&["run", "leader-crsh"]).contains("did you mean \"leader-crash\""));
-    assert!(refused(&["run", "no/such/file"]).contains("no such file"));
+    assert!(expect_error(&["run", "leader-crsh"]).contains("did you mean \"leader-crash\""));
+    assert!(expect_error(&["run", "no/such/file"]).contains("no such file"));
 }
 
 #[test]
 fn files_take_precedence_over_built_in_names() {
-    let dir = folder("shadowed-names");
+    let dir = test_dir("shadowed-names");
     for (command, name) in [("run", "leader-crash"), ("analyze", "etcd-slow-disk")] {
         fs::write(dir.join(name), "neither a scenario nor a log").expect("the directory is writable");
         let output = Command::new(env!("CARGO_BIN_EXE_quorumscope")).args([command, name]).current_dir(&dir).output();

@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::Value;
 
-use super::{folder, quorumscope, shipped, text};
+use super::{test_dir, quorumscope, shipped, text};
 
 /// Runs a command with `--json`, checks its exit code, and parses each line of its output.
 #[track_caller]
@@ -32,7 +32,7 @@ fn lists_and_lookups_print_json() {
 
 #[test]
 fn trace_commands_print_json() {
-    let trace = folder("json-trace").join("run.qs-trace").display().to_string();
+    let trace = test_dir("json-trace").join("run.qs-trace").display().to_string();
     json(&["run", &shipped("first-election.toml"), "--trace", &trace]);
     assert_eq!(json(&["trace", "verify", &trace])["valid"], true);
     let events = json_lines(&["trace", "show", &trace], 0);
@@ -51,7 +51,7 @@ fn lesson_json_has_answers_and_link() {
 
 #[test]
 fn config_commands_print_json() {
-    let dir = folder("json-config").display().to_string();
+    let dir = test_dir("json-config").display().to_string();
     assert_eq!(json(&["config", "generate", "--dir", &dir])["configs"].as_array().unwrap().len(), 3);
     let added = json(&["config", "add-node", "--dir", &dir]);
     assert!(fs::exists(added["config"].as_str().unwrap()).unwrap(), "{added}");

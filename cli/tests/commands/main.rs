@@ -13,10 +13,10 @@ mod cluster;
 mod figures;
 mod install;
 mod json;
-mod machines;
-mod own_nodes;
-mod sought;
-mod stories;
+mod distributed;
+mod maelstrom;
+mod properties;
+mod analyses;
 #[path = "../../../tests/sweep.rs"]
 mod sweep;
 mod traces;
@@ -31,11 +31,11 @@ fn text(bytes: &[u8]) -> String {
 }
 
 /// A folder of its own for one test, emptied.
-fn folder(name: &str) -> PathBuf {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
-    let _ = fs::remove_dir_all(&folder);
-    fs::create_dir_all(&folder).expect("a folder of its own");
-    folder
+fn test_dir(name: &str) -> PathBuf {
+    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
+    let _ = fs::remove_dir_all(&dir);
+    fs::create_dir_all(&dir).expect("a folder of its own");
+    dir
 }
 
 fn scenarios() -> PathBuf {
@@ -48,7 +48,7 @@ fn shipped(name: &str) -> String {
 
 /// Runs what must be refused, and returns its one line.
 #[track_caller]
-fn refused(arguments: &[&str]) -> String {
+fn expect_error(arguments: &[&str]) -> String {
     let output = quorumscope(arguments);
     let line = text(&output.stderr);
     assert_eq!(output.status.code(), Some(2), "{arguments:?}: {line}");
@@ -79,13 +79,13 @@ fn explore_and_serve_share_network_profiles() {
         let report: Value = serde_json::from_slice(&output.stdout).expect("JSON");
         assert_eq!(report["profile"], profile);
     }
-    let line = refused(&[&explore[..], &["--profile", "wam"]].concat());
+    let line = expect_error(&[&explore[..], &["--profile", "wam"]].concat());
     assert!(line.contains("unknown profile \"wam\"; did you mean \"wan\"?"), "{line}");
-    let line = refused(&["serve", "--profile", "wam"]);
+    let line = expect_error(&["serve", "--profile", "wam"]);
     assert!(line.contains("did you mean \"wan\"?"), "{line}");
-    assert!(refused(&["serve", "--spares", "17"]).contains("--spares"));
+    assert!(expect_error(&["serve", "--spares", "17"]).contains("--spares"));
     let hunt = ["explore", "--protocol", "raft", "--rule-off", "raft.majority-quorum", "--profile", "wan"];
-    assert!(refused(&hunt).contains("also pass --faults"));
+    assert!(expect_error(&hunt).contains("also pass --faults"));
 }
 
 #[test]
@@ -127,7 +127,7 @@ fn run_reports_profile_only_for_raft() {
 
 #[test]
 fn failed_expectation_exits_with_1() {
-    let path = folder("fails").join("fails.toml");
+    let path = test_dir("fails").join("fails.toml");
     fs::write(&path, "protocol = \"raft\"\nnodes = 3\nuntil = \"1s\"\n[[expect]]\nat = \"900ms\"\nleaders = 2\n")
         .expect("it is written");
     let output = quorumscope(&["run", &path.display().to_string()]);
@@ -145,15 +145,15 @@ fn undecided_run_exits_with_4() {
         format!("[[step]]\nat = \"{at}ms\"\npropose = {{ set = {{ key = \"x\", value = \"{value}\" }} }}\n")
     };
     let steps: String = (5_000..8_000).map(step).collect();
-    let path = folder("undecided").join("undecided.toml");
+    let path = test_dir("undecided").join("undecided.toml");
     let rest = "[network]\nlatency = \"200ms\"\n[[expect]]\nat = \"10s\"\nlinearizable = true\n";
     fs::write(&path, format!("protocol = \"raft\"\nnodes = 1\nuntil = \"10s\"\n{rest}{steps}")).expect("it is written");
     let path = path.display().to_string();
     let output = quorumscope(&["run", &path]);
-    let told = text(&output.stdout);
-    assert_eq!(output.status.code(), Some(4), "{told}");
-    assert!(told.contains("  undecided  at 10s: linearizable = true (inconclusive: "), "{told}");
-    assert!(!told.contains("FAILED") && told.contains("again:   quorumscope run "), "{told}");
+    let report_text = text(&output.stdout);
+    assert_eq!(output.status.code(), Some(4), "{report_text}");
+    assert!(report_text.contains("  undecided  at 10s: linearizable = true (inconclusive: "), "{report_text}");
+    assert!(!report_text.contains("FAILED") && report_text.contains("again:   quorumscope run "), "{report_text}");
     let output = quorumscope(&["run", &path, "--json"]);
     let report: Value = serde_json::from_slice(&output.stdout).expect("JSON");
     assert_eq!(output.status.code(), Some(4), "{report}");
@@ -167,53 +167,53 @@ fn undecided_run_exits_with_4() {
 /// Timers of a microsecond would fill any memory, and so would a file without an end.
 #[test]
 fn oversized_input_files_are_rejected() {
-    let folder = folder("endless");
-    let path = folder.join("endless.toml").display().to_string();
+    let dir = test_dir("endless");
+    let path = dir.join("endless.toml").display().to_string();
     fs::write(&path, " ".repeat(5 << 20)).expect("it is written");
-    assert!(refused(&["run", &path]).contains("a scenario must not exceed"));
-    let trace = folder.join("endless.qs-trace").display().to_string();
+    assert!(expect_error(&["run", &path]).contains("a scenario must not exceed"));
+    let trace = dir.join("endless.qs-trace").display().to_string();
     fs::write(&trace, " ".repeat(65 << 20)).expect("it is written");
-    assert!(refused(&["trace", "show", &trace]).contains("line 1: the line has "));
+    assert!(expect_error(&["trace", "show", &trace]).contains("line 1: the line has "));
 }
 
 #[test]
 fn expectations_after_early_end_are_unchecked() {
-    let path = folder("ended").join("ended.toml");
+    let path = test_dir("ended").join("ended.toml");
     let steps = "[[step]]\nat = \"1s\"\nrestart = \"n1\"\n[[expect]]\nat = \"2s\"\nleaders = 1\n";
     fs::write(&path, format!("protocol = \"raft\"\nnodes = 3\nuntil = \"3s\"\n{steps}")).expect("it is written");
     let output = quorumscope(&["run", &path.display().to_string()]);
-    let told = text(&output.stdout);
-    assert_eq!(output.status.code(), Some(1), "{told}");
-    assert!(told.contains("at 2s: leaders = 1 (not checked: the run ended early)"), "{told}");
+    let report_text = text(&output.stdout);
+    assert_eq!(output.status.code(), Some(1), "{report_text}");
+    assert!(report_text.contains("at 2s: leaders = 1 (not checked: the run ended early)"), "{report_text}");
 }
 
 #[test]
 fn run_reports_lost_disk_once_with_remedy() {
-    let path = folder("wiped").join("wiped.toml");
+    let path = test_dir("wiped").join("wiped.toml");
     let steps = "[[step]]\nat = \"1s\"\ncrash = \"n2\"\n[[step]]\nat = \"1100ms\"\nlose-disk = \"n2\"\n\
                  [[step]]\nat = \"1200ms\"\nrestart = \"n2\"\n[[step]]\nat = \"2s\"\ncrash = \"n2\"\n\
                  [[step]]\nat = \"2100ms\"\nrestart = \"n2\"\n[[expect]]\nat = \"1900ms\"\nagree = true\n";
     fs::write(&path, format!("protocol = \"raft\"\nnodes = 3\nuntil = \"3s\"\n{steps}")).expect("it is written");
-    let told = text(&quorumscope(&["run", &path.display().to_string()]).stdout);
+    let report_text = text(&quorumscope(&["run", &path.display().to_string()]).stdout);
     let line = "  new disk at 1200 ms: n2 started with a new disk. It has lost its earlier votes and promises";
-    assert!(told.contains(line) && told.contains("Remove n2 from the cluster and add a new node"), "{told}");
-    assert_eq!(told.matches("new disk at").count(), 1, "{told}");
-    assert!(told.contains("FAILED  at 1900ms: agree = true (") && told.contains("; n2 has lost its disk)"), "{told}");
+    assert!(report_text.contains(line) && report_text.contains("Remove n2 from the cluster and add a new node"), "{report_text}");
+    assert_eq!(report_text.matches("new disk at").count(), 1, "{report_text}");
+    assert!(report_text.contains("FAILED  at 1900ms: agree = true (") && report_text.contains("; n2 has lost its disk)"), "{report_text}");
 }
 
 #[test]
 fn run_warns_when_removal_exceeds_fault_bound() {
-    let path = folder("fewer").join("fewer.toml");
+    let path = test_dir("fewer").join("fewer.toml");
     let steps = "[[step]]\nat = \"500ms\"\nbyzantine = { node = \"n2\", as = [\"repeat\"] }\n\
                  [[step]]\nat = \"1s\"\nmembers = { to = \"n1\", remove = \"n4\" }\n";
     fs::write(&path, format!("protocol = \"hybrid\"\nnodes = 4\nseed = 3\nuntil = \"4s\"\n{steps}"))
         .expect("it is written");
     let path = path.display().to_string();
-    let told = text(&quorumscope(&["run", &path]).stdout);
-    assert!(told.contains("epoch 1 with voters n1, n2, n3; no faults are tolerated"), "{told}");
+    let report_text = text(&quorumscope(&["run", &path]).stdout);
+    assert!(report_text.contains("epoch 1 with voters n1, n2, n3; no faults are tolerated"), "{report_text}");
     assert!(
-        told.contains("  warning: at ") && told.contains("n2 is Byzantine, but only 0 of 3 can be tolerated"),
-        "{told}"
+        report_text.contains("  warning: at ") && report_text.contains("n2 is Byzantine, but only 0 of 3 can be tolerated"),
+        "{report_text}"
     );
     let report: Value = serde_json::from_slice(&quorumscope(&["run", &path, "--json"]).stdout).expect("JSON");
     let warns = |at: usize| report["voters"][at]["warning"].as_bool();
@@ -222,50 +222,50 @@ fn run_warns_when_removal_exceeds_fault_bound() {
 
 #[test]
 fn run_reports_rolled_back_membership_change() {
-    let told = text(&quorumscope(&["run", &shipped("change-rolled-back.toml")]).stdout);
+    let report_text = text(&quorumscope(&["run", &shipped("change-rolled-back.toml")]).stdout);
     let lines = [
         "caught up at 1",
         "accepted at 1500 ms: n1 accepted the membership change at index ",
         "accepted at 2010 ms: n1 accepted the membership change at index ",
         "rolled back at 2",
     ];
-    let mut rest = told.as_str();
+    let mut rest = report_text.as_str();
     for line in lines {
-        rest = rest.split_once(line).unwrap_or_else(|| panic!("{line} in {told}")).1;
+        rest = rest.split_once(line).unwrap_or_else(|| panic!("{line} in {report_text}")).1;
     }
-    assert!(!rest.contains("refused at"), "{told}");
+    assert!(!rest.contains("refused at"), "{report_text}");
 }
 
 #[test]
 fn run_omits_automatic_leadership_transfer() {
-    let told = text(&quorumscope(&["run", &shipped("leaders-disk-hangs.toml")]).stdout);
-    assert!(told.contains("held  ") && !told.contains(" accepted at ") && !told.contains(" handed over at "), "{told}");
+    let report_text = text(&quorumscope(&["run", &shipped("leaders-disk-hangs.toml")]).stdout);
+    assert!(report_text.contains("held  ") && !report_text.contains(" accepted at ") && !report_text.contains(" handed over at "), "{report_text}");
 }
 
 #[test]
 fn run_reports_rejected_operator_requests() {
-    let path = folder("asks").join("asks.toml");
+    let path = test_dir("asks").join("asks.toml");
     let steps =
         "[[step]]\nat = \"1s\"\nmembers = { add = \"n1\" }\n[[step]]\nat = \"2s\"\ntransfer = { to = \"n4\" }\n";
     fs::write(&path, format!("protocol = \"raft\"\nnodes = 4\nvoters = 3\nuntil = \"3s\"\n{steps}"))
         .expect("it is written");
     let path = path.display().to_string();
     let output = quorumscope(&["run", &path]);
-    let told = text(&output.stdout);
-    assert_eq!(output.status.code(), Some(0), "{told}");
+    let report_text = text(&output.stdout);
+    assert_eq!(output.status.code(), Some(0), "{report_text}");
     assert!(
-        told.contains("refused at 1000 ms: ")
-            && told.contains(" rejected the membership change: n1 is already a member"),
-        "{told}"
+        report_text.contains("refused at 1000 ms: ")
+            && report_text.contains(" rejected the membership change: n1 is already a member"),
+        "{report_text}"
     );
-    assert!(told.contains("refused at 2000 ms: ") && told.contains(" does not transfer leadership to n4: "), "{told}");
+    assert!(report_text.contains("refused at 2000 ms: ") && report_text.contains(" does not transfer leadership to n4: "), "{report_text}");
     let report: Value = serde_json::from_slice(&quorumscope(&["run", &path, "--json"]).stdout).expect("JSON");
     assert_eq!(report["refused"].as_array().map(Vec::len), Some(2), "{report}");
 }
 
 #[test]
 fn scenario_errors_give_location_and_suggestion() {
-    let folder = folder("wrong");
+    let dir = test_dir("wrong");
     for (name, content, expected) in [
         ("key", "protocol = \"raft\"\nnods = 3\n", ":2: unknown key \"nods\"; did you mean \"nodes\"?"),
         ("protocol", "protocol = \"raff\"\nnodes = 3\n", ":1: unknown protocol \"raff\"; did you mean \"raft\"?"),
@@ -296,29 +296,29 @@ fn scenario_errors_give_location_and_suggestion() {
         ),
         ("syntax", "protocol = \"raft\nnodes = 3\n", ":1: "),
     ] {
-        let path = folder.join(format!("{name}.toml"));
+        let path = dir.join(format!("{name}.toml"));
         fs::write(&path, content).expect("it is written");
         let path = path.display().to_string();
-        let line = refused(&["run", &path]);
+        let line = expect_error(&["run", &path]);
         assert!(line.contains(&format!("{path}{expected}")), "{line}");
     }
-    let binary = folder.join("binary.toml");
+    let binary = dir.join("binary.toml");
     fs::write(&binary, [0xFF, 0xFE, 0x00]).expect("it is written");
-    assert!(refused(&["run", &binary.display().to_string()]).contains("not valid UTF-8 text"));
+    assert!(expect_error(&["run", &binary.display().to_string()]).contains("not valid UTF-8 text"));
 }
 
 #[test]
 fn invalid_arguments_print_one_line_hint() {
-    let explore = |more: &[&str]| refused(&[&["explore"], more].concat());
+    let explore = |more: &[&str]| expect_error(&[&["explore"], more].concat());
     for (line, expected) in [
-        (refused(&["run", "/nonexistent/x.toml"]), "no such file"),
-        (refused(&["run"]), "SCENARIO"),
-        (refused(&["rum"]), "run"),
+        (expect_error(&["run", "/nonexistent/x.toml"]), "no such file"),
+        (expect_error(&["run"]), "SCENARIO"),
+        (expect_error(&["rum"]), "run"),
         (
-            refused(&["run", &shipped("first-election.toml"), "--seed", "x"]),
+            expect_error(&["run", &shipped("first-election.toml"), "--seed", "x"]),
             "for '--seed <N>': expected a non-negative",
         ),
-        (refused(&["run", &shipped("first-election.toml"), "--seed", "-1"]), "expected a non-negative integer"),
+        (expect_error(&["run", &shipped("first-election.toml"), "--seed", "-1"]), "expected a non-negative integer"),
         (explore(&[]), "--protocol"),
         (explore(&["--protocol", "raft", "--seeds", "-1..5"]), "expected a range such as 0..100"),
         (explore(&["--protocol", "rafft"]), "did you mean \"raft\"?"),
@@ -331,12 +331,12 @@ fn invalid_arguments_print_one_line_hint() {
         (explore(&["--protocol", "raft", "--nodes", "-1"]), "expected an integer from 1 to 99"),
         (explore(&["--protocol", "raft", "--jobs", "100000"]), "expected an integer from 1 to 1024"),
         (explore(&["--protocol", "raft", "--until", "-1s"]), "is not a duration"),
-        (refused(&["model-check", "--terms", "300"]), "expected an integer from 0 to 15"),
-        (refused(&["model-check", "--max-seconds", "1.5"]), "expected an integer from 1 to"),
-        (refused(&["trace", "show", "x", "--from", "-1s"]), "is not a duration"),
-        (refused(&["serve", "--nodes", "x"]), "expected an integer from 1 to 16"),
+        (expect_error(&["model-check", "--terms", "300"]), "expected an integer from 0 to 15"),
+        (expect_error(&["model-check", "--max-seconds", "1.5"]), "expected an integer from 1 to"),
+        (expect_error(&["trace", "show", "x", "--from", "-1s"]), "is not a duration"),
+        (expect_error(&["serve", "--nodes", "x"]), "expected an integer from 1 to 16"),
         (
-            refused(&["serve", "--listen", "localhost:8080"]),
+            expect_error(&["serve", "--listen", "localhost:8080"]),
             "expected an IP address and a port, such as 127.0.0.1:8080",
         ),
         (explore(&["--protocol", "raft", "--faults", "byzantine"]), "raft does not tolerate Byzantine nodes"),
@@ -396,7 +396,7 @@ fn explore_failure_replays_from_link_and_command() {
     let link = failure["replay"].as_str().expect("a link");
     let link = quorumscope_lab::scenario::share::decode(link).expect("it can be read");
     let outcome = quorumscope_lab::explore::explore(&link.scenario).expect("it can run");
-    assert!(outcome.breaks(property));
+    assert!(outcome.violates(property));
     assert_eq!(Some(outcome.digest), link.digest);
     assert_eq!(Some(link.cursor), outcome.first().map(|finding| finding.at));
 
@@ -428,37 +428,37 @@ fn model_check_exhausts_small_state_space() {
 #[test]
 fn model_check_prints_shortest_counterexample() {
     let output = quorumscope(&["model-check", "--terms", "2", "--rule-off", "raft.up-to-date-check"]);
-    let told = text(&output.stdout);
-    assert_eq!(output.status.code(), Some(1), "{told}");
-    assert!(told.contains("FAILED  Leader completeness violated after 8 steps: "), "{told}");
-    assert_eq!(told.lines().filter(|line| line.starts_with("  ")).count(), 8, "{told}");
+    let report_text = text(&output.stdout);
+    assert_eq!(output.status.code(), Some(1), "{report_text}");
+    assert!(report_text.contains("FAILED  Leader completeness violated after 8 steps: "), "{report_text}");
+    assert_eq!(report_text.lines().filter(|line| line.starts_with("  ")).count(), 8, "{report_text}");
 }
 
 #[test]
 fn model_check_reports_rules_without_effect() {
-    let told = |rule| {
+    let report_text = |rule| {
         let small = ["model-check", "--terms", "1", "--commands", "0", "--rule-off", rule];
         text(&quorumscope(&small).stdout)
     };
     let outside = "has no effect within these bounds";
     for rule in ["session.exactly-once", "raft.lease-from-send", "raft.check-quorum"] {
-        assert!(told(rule).contains(&format!("{rule} {outside}")), "{rule}");
+        assert!(report_text(rule).contains(&format!("{rule} {outside}")), "{rule}");
     }
-    assert!(!told("raft.commit-own-term-only").contains(outside));
+    assert!(!report_text("raft.commit-own-term-only").contains(outside));
 }
 
 #[test]
 fn model_check_stops_at_state_limit() {
     let output = quorumscope(&["model-check", "--terms", "3", "--max-states", "20000"]);
-    let told = text(&output.stdout);
-    assert_eq!(output.status.code(), Some(0), "{told}");
-    assert!(told.contains("stopped early by max-states: all states less than "), "{told}");
+    let report_text = text(&output.stdout);
+    assert_eq!(output.status.code(), Some(0), "{report_text}");
+    assert!(report_text.contains("stopped early by max-states: all states less than "), "{report_text}");
 }
 
 #[test]
 fn model_check_rejects_invalid_bounds() {
-    assert!(refused(&["model-check", "--terms", "9"]).contains("--terms must be between 1 and 7, got 9"));
-    assert!(refused(&["model-check", "--lost-stores", "1"]).contains("must not exceed --crashes, which is 0"));
-    assert!(refused(&["model-check", "--rule-off", "raft.one-vote-per-trem"]).contains("raft.one-vote-per-term"));
-    assert!(refused(&["model-check", "--max-seconds", "0"]).contains("from 1 to"));
+    assert!(expect_error(&["model-check", "--terms", "9"]).contains("--terms must be between 1 and 7, got 9"));
+    assert!(expect_error(&["model-check", "--lost-stores", "1"]).contains("must not exceed --crashes, which is 0"));
+    assert!(expect_error(&["model-check", "--rule-off", "raft.one-vote-per-trem"]).contains("raft.one-vote-per-term"));
+    assert!(expect_error(&["model-check", "--max-seconds", "0"]).contains("from 1 to"));
 }

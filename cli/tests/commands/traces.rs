@@ -7,20 +7,20 @@ use quorumscope_core::types::{NodeId, Time};
 use quorumscope_lab::scenario::{Run, Scenario};
 use quorumscope_lab::trace::file::{self, Header};
 
-use super::{folder, quorumscope, refused, shipped, text};
+use super::{test_dir, quorumscope, expect_error, shipped, text};
 
 #[test]
 fn trace_is_written_shown_and_verified() {
-    let folder = folder("trace");
-    let trace = folder.join("run.jsonl").display().to_string();
+    let dir = test_dir("trace");
+    let trace = dir.join("run.jsonl").display().to_string();
     let output = quorumscope(&["run", &shipped("leader-lost.toml"), "--trace", &trace]);
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
-    assert_eq!(fs::read_dir(&folder).expect("the folder").count(), 1, "nothing is left beside the trace");
+    assert_eq!(fs::read_dir(&dir).expect("the folder").count(), 1, "nothing is left beside the trace");
     let verified = quorumscope(&["trace", "verify", &trace]);
     assert_eq!(verified.status.code(), Some(0), "{}", text(&verified.stderr));
     assert!(text(&verified.stdout).contains("replays with the same digest"));
     let sealed = fs::read_to_string(&trace).expect("the trace");
-    let unsealed = folder.join("unsealed.jsonl");
+    let unsealed = dir.join("unsealed.jsonl");
     let header = sealed.lines().next().and_then(|header| header.split_once(",\"records\"")).expect("a seal").0;
     let rest = sealed.split_once('\n').expect("records").1.replacen("\"mono\":1", "\"mono\":2", 1);
     fs::write(&unsealed, format!("{header}}}\n{rest}")).expect("it is written");
@@ -31,18 +31,18 @@ fn trace_is_written_shown_and_verified() {
     assert!(text(&shown.stdout).lines().count() > 10);
 
     let whole = fs::read_to_string(&trace).expect("the trace");
-    let broken = folder.join("broken.jsonl");
+    let broken = dir.join("broken.jsonl");
     let mut lines: Vec<&str> = whole.lines().collect();
     let half = &lines[6][..lines[6].len() / 2];
     lines[6] = half;
     fs::write(&broken, lines.join("\n")).expect("it is written");
-    let line = refused(&["trace", "verify", &broken.display().to_string()]);
+    let line = expect_error(&["trace", "verify", &broken.display().to_string()]);
     assert!(line.contains("line 7"), "{line}");
     fs::write(&broken, &whole[..whole.len() / 2]).expect("it is written");
-    refused(&["trace", "show", &broken.display().to_string()]);
+    expect_error(&["trace", "show", &broken.display().to_string()]);
     fs::write(&broken, "").expect("it is written");
-    refused(&["trace", "verify", &broken.display().to_string()]);
-    refused(&["trace", "verify", "/nonexistent/trace.jsonl"]);
+    expect_error(&["trace", "verify", &broken.display().to_string()]);
+    expect_error(&["trace", "verify", "/nonexistent/trace.jsonl"]);
 }
 
 /// The page writes no digest, and as much of a run as it has computed.
@@ -56,7 +56,7 @@ fn verify_compares_records_without_digest() {
     let records = run.take_records();
     let mut late = records[200..].to_vec();
     (late[0].cause, late[0].body) = (None, Body::Gap { missing: Some(200) });
-    let path = folder("saved").join("saved.qs-trace");
+    let path = test_dir("saved").join("saved.qs-trace");
     let verified = |scenario: String, records: &[Record]| {
         let header = Header { scenario: Some(scenario), ..Header::recording("raft", "A run") };
         fs::write(&path, file::write(header, records)).expect("it is written");
@@ -64,16 +64,16 @@ fn verify_compares_records_without_digest() {
         (output.status.code(), text(&output.stdout))
     };
     for records in [&records, &late] {
-        let (code, told) = verified(run.scenario().to_toml(), records);
-        assert!(code == Some(0) && told.contains("its run replays with the same records"), "{told}");
+        let (code, report_text) = verified(run.scenario().to_toml(), records);
+        assert!(code == Some(0) && report_text.contains("its run replays with the same records"), "{report_text}");
     }
-    let (code, told) = verified(scenario, &records);
-    assert!(code == Some(1) && told.contains("its run diverges on replay at line "), "{told}");
+    let (code, report_text) = verified(scenario, &records);
+    assert!(code == Some(1) && report_text.contains("its run diverges on replay at line "), "{report_text}");
 }
 
 #[test]
 fn trace_show_applies_filters_and_options() {
-    let trace = folder("shown").join("run.jsonl").display().to_string();
+    let trace = test_dir("shown").join("run.jsonl").display().to_string();
     assert!(quorumscope(&["run", &shipped("leader-lost.toml"), "--trace", &trace]).status.success());
     let shown = |options: &[&str]| {
         let output = quorumscope(&[&["trace", "show", &trace], options].concat());
@@ -94,23 +94,23 @@ fn trace_show_applies_filters_and_options() {
     let late =
         |line: &str| line.split_whitespace().next().and_then(|at| at.parse().ok()).is_none_or(|at: f64| at > 500.0);
     assert!(!arrivals.lines().any(late), "{arrivals}");
-    let line = refused(&["trace", "show", &trace, "--kind", "hartbeat"]);
+    let line = expect_error(&["trace", "show", &trace, "--kind", "hartbeat"]);
     assert!(line.contains("--kind") && line.contains("did you mean \"heartbeat\"?"), "{line}");
-    assert!(refused(&["trace", "show", &trace, "--node", "two"]).contains("--node"));
-    let line = refused(&["trace", "show", &trace, "--node", "n1", "--node", "n9"]);
+    assert!(expect_error(&["trace", "show", &trace, "--node", "two"]).contains("--node"));
+    let line = expect_error(&["trace", "show", &trace, "--node", "n1", "--node", "n9"]);
     assert!(line.contains("--node n9: ") && line.contains("no such node; its nodes: n1, n2, n3, n4, n5"), "{line}");
     for nothing in [&["--kind", "prepare"][..], &["--from", "9s"], &["--from", "2s", "--until", "1s"]] {
         let output = quorumscope(&[&["trace", "show", &trace], nothing].concat());
-        let (told, said) = (text(&output.stdout), text(&output.stderr));
-        assert!(output.status.success() && told.is_empty(), "{told}");
-        assert!(said.contains("nothing to show: ") && said.contains(" covers 0 to 39"), "{said}");
-        assert!(said.contains("message kinds: pre-vote, ") && !said.contains("prepare"), "{said}");
+        let (report_text, printed) = (text(&output.stdout), text(&output.stderr));
+        assert!(output.status.success() && report_text.is_empty(), "{report_text}");
+        assert!(printed.contains("nothing to show: ") && printed.contains(" covers 0 to 39"), "{printed}");
+        assert!(printed.contains("message kinds: pre-vote, ") && !printed.contains("prepare"), "{printed}");
     }
 }
 
 #[test]
 fn reasons_do_not_repeat_the_event() {
-    let trace = folder("reasons").join("run.jsonl").display().to_string();
+    let trace = test_dir("reasons").join("run.jsonl").display().to_string();
     assert!(quorumscope(&["run", &shipped("leader-lost.toml"), "--trace", &trace]).status.success());
     let shown = text(&quorumscope(&["trace", "show", &trace, "--reasons"]).stdout);
     let vote = shown.lines().find(|line| line.contains(" voted for ")).expect("somebody votes");
@@ -124,11 +124,11 @@ fn reasons_do_not_repeat_the_event() {
 
 #[test]
 fn stalled_cluster_and_lost_disk_are_explained() {
-    let trace = folder("new-disk").join("run.jsonl").display().to_string();
+    let trace = test_dir("new-disk").join("run.jsonl").display().to_string();
     let output = quorumscope(&["run", &shipped("new-disk.toml"), "--trace", &trace]);
-    let said = text(&output.stdout);
-    assert!(said.contains("stalled at the end: A decision needs 2 of 3 voters, and 1 can take part."), "{said}");
-    assert!(said.contains("New disk, so no vote: n"), "{said}");
+    let printed = text(&output.stdout);
+    assert!(printed.contains("stalled at the end: A decision needs 2 of 3 voters, and 1 can take part."), "{printed}");
+    assert!(printed.contains("New disk, so no vote: n"), "{printed}");
     let shown = text(&quorumscope(&["trace", "show", &trace, "--reasons"]).stdout);
     assert_eq!(shown.matches("started with a new disk. It has lost its earlier votes").count(), 2, "{shown}");
     assert!(shown.contains("add a new node in its place"), "{shown}");
@@ -137,17 +137,17 @@ fn stalled_cluster_and_lost_disk_are_explained() {
 
 #[test]
 fn failed_trace_write_leaves_no_file() {
-    let missing = folder("missing").join("no/such/folder/run.jsonl").display().to_string();
-    let line = refused(&["run", &shipped("first-election.toml"), "--trace", &missing]);
+    let missing = test_dir("missing").join("no/such/folder/run.jsonl").display().to_string();
+    let line = expect_error(&["run", &shipped("first-election.toml"), "--trace", &missing]);
     assert!(line.contains("parent directory does not exist"), "{line}");
 }
 
 #[test]
 fn trace_and_scenario_files_are_distinguished() {
-    let trace = folder("apart").join("run.qs-trace").display().to_string();
+    let trace = test_dir("apart").join("run.qs-trace").display().to_string();
     assert!(quorumscope(&["run", &shipped("first-election.toml"), "--trace", &trace]).status.success());
-    assert!(refused(&["run", &trace]).contains("is a trace: print it with quorumscope trace show "));
-    let line = refused(&["trace", "show", &shipped("first-election.toml")]);
+    assert!(expect_error(&["run", &trace]).contains("is a trace: print it with quorumscope trace show "));
+    let line = expect_error(&["trace", "show", &shipped("first-election.toml")]);
     assert!(line.contains("is a scenario: quorumscope run "), "{line}");
 }
 
@@ -155,13 +155,13 @@ fn trace_and_scenario_files_are_distinguished() {
 #[cfg(unix)]
 #[test]
 fn trace_write_follows_symlink() {
-    let folder = folder("link");
-    let (link, there) = (folder.join("link"), folder.join("there"));
+    let dir = test_dir("link");
+    let (link, there) = (dir.join("link"), dir.join("there"));
     std::os::unix::fs::symlink(&there, &link).expect("a link");
     let name = link.display().to_string();
     assert!(quorumscope(&["run", &shipped("first-election.toml"), "--trace", &name]).status.success());
     assert!(fs::symlink_metadata(&link).expect("the link").is_symlink());
     assert!(fs::read_to_string(&there).expect("the trace").starts_with("{\"quorumscope_trace\""));
-    let line = refused(&["run", &shipped("first-election.toml"), "--trace", &folder.display().to_string()]);
+    let line = expect_error(&["run", &shipped("first-election.toml"), "--trace", &dir.display().to_string()]);
     assert!(line.contains("is a directory; expected a file"), "{line}");
 }

@@ -2,14 +2,14 @@
 
 use std::fs;
 
-use super::{folder, quorumscope, refused, text};
+use super::{test_dir, quorumscope, expect_error, text};
 
 fn sample(name: &str) -> String {
     format!("{}/../tests/samples/{name}", env!("CARGO_MANIFEST_DIR"))
 }
 
 fn file(name: &str, content: impl AsRef<[u8]>) -> String {
-    let path = folder(&format!("verdict-{name}")).join(name);
+    let path = test_dir(&format!("verdict-{name}")).join(name);
     fs::write(&path, content).unwrap();
     path.display().to_string()
 }
@@ -40,8 +40,8 @@ fn first_line_and_exit_code_give_verdict() {
         (sample("otlp-rust-http.json"), 0, "No check applies"),
     ] {
         let output = quorumscope(&["analyze", &path]);
-        let told = text(&output.stdout);
-        assert!(told.starts_with(start) && output.status.code() == Some(code), "{path}: {output:?}");
+        let report_text = text(&output.stdout);
+        assert!(report_text.starts_with(start) && output.status.code() == Some(code), "{path}: {output:?}");
     }
 }
 
@@ -69,7 +69,7 @@ fn unsupported_file_error_gives_format_and_remedy() {
         (file("zip", b"PK\x03\x04\0\0"), "zip archive", "unpack"),
         (file("journal", b"LPKSHHRH\0\0"), "journal", "journalctl"),
     ] {
-        let line = refused(&["analyze", &path]);
+        let line = expect_error(&["analyze", &path]);
         assert!(line.contains(kind) && line.contains(step), "{line}");
     }
 }
@@ -85,7 +85,7 @@ fn ccf_script_with_default_pre_vote_passes() {
 #[test]
 fn federation_survives_leader_crash_during_migration() {
     let output = quorumscope(&["federation", "run", &sample("pasted/federation-leader.toml")]);
-    let told = text(&output.stdout);
+    let report_text = text(&output.stdout);
     assert_eq!(output.status.code(), Some(0), "{output:?}");
-    assert!((1..=3).any(|voter| told.contains(&format!("script  n{voter} crashes for 1"))), "{told}");
+    assert!((1..=3).any(|voter| report_text.contains(&format!("script  n{voter} crashes for 1"))), "{report_text}");
 }

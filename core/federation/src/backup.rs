@@ -10,7 +10,7 @@
 //!
 //! [`shard::join`](crate::shard::join) does the same for a sharded cluster.
 
-use crate::cluster::{Cluster, ClusterGroup};
+use crate::cluster::{ClusterState, ClusterGroup};
 use crate::data::DataGroup;
 
 /// The error returned if the groups' snapshots are inconsistent with each other.
@@ -23,13 +23,13 @@ pub struct Mismatch;
 ///
 /// # Errors
 /// Returns `Mismatch` if `data` was copied after `old`, or if only one of the two cluster groups is global.
-pub fn join(old: &Cluster, new: &mut ClusterGroup, data: &mut DataGroup) -> Result<(), Mismatch> {
-    let is_dropped = old.own_agents().any(|(id, _)| data.refuses(id));
+pub fn join(old: &ClusterState, new: &mut ClusterGroup, data: &mut DataGroup) -> Result<(), Mismatch> {
+    let is_dropped = old.own_agents().any(|(id, _)| data.rejects(id));
     if is_dropped || data.last_agent() > Some(old.born) || old.is_global() != new.state().is_global() {
         return Err(Mismatch);
     }
-    new.inherit(old);
-    data.inherit(|agent| new.state().agents.contains_key(&agent));
+    new.restore_from(old);
+    data.restore_from(|agent| new.state().agents.contains_key(&agent));
     Ok(())
 }
 

@@ -12,7 +12,7 @@
 //!
 //! A record also contains the messages that the request sent. `mail` stores them until they are delivered.
 
-mod inherit;
+mod restore;
 mod load;
 mod mail;
 mod requests;
@@ -22,20 +22,20 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use quorumscope_core::entry::{EntryKind, EntryRef};
-use quorumscope_core::executor::Machine;
+use quorumscope_core::executor::LogApplier;
 use quorumscope_core::machine::InvalidSnapshot;
-use quorumscope_core::protocol::Applied;
+use quorumscope_core::protocol::ApplyResult;
 use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::types::{ClientId, Digest, NodeId, RequestNumber};
 use serde::{Deserialize, Serialize};
 
-pub use load::{Load, Loaded, Memory};
-pub use mail::{MAILBOX, MAILBOX_BYTES, Mail, Mailbox, Posted};
+pub use load::{LoadRequest, LoadResponse, LoadedState};
+pub use mail::{MAILBOX, MAILBOX_BYTES, Mail, Mailbox, QueuedMessage};
 
-use crate::agent::{Answer, Change, Effect, Fault, is_name};
+use crate::agent::{AgentResponse, WriteSet, AgentMessage, Fault, is_name};
 use crate::rules::{Rule, Rules};
 use crate::types::{AgentId, Epoch, Seq, decode, digest, encode, sender};
-use load::{CHUNK_BYTES, Stored};
+use load::{CHUNK_BYTES, StoredState};
 
 /// The maximum number of client sessions per agent. Each session caches one response.
 pub const MAX_SESSIONS: usize = 4_096;
@@ -56,11 +56,11 @@ pub struct Record {
     /// The request payload.
     pub request: Bytes,
     /// The program's writes to the state.
-    pub change: Change,
+    pub change: WriteSet,
     /// The program's response.
-    pub answer: Answer,
+    pub answer: AgentResponse,
     /// The messages that the program sent. If they do not fit, the record is stored as a fault with no writes.
-    pub effects: Vec<Effect>,
+    pub effects: Vec<AgentMessage>,
 }
 
 /// A command that a host proposes to the data group.
@@ -93,7 +93,7 @@ pub enum Operation {
     /// Reject all future commands from this node. The command's agent and epoch are ignored.
     Ban(NodeId),
     /// `Acquire` and load in one step. This saves a round trip of downtime if the host has most of the state.
-    Resume(String, Load),
+    Resume(String, LoadRequest),
     /// Acknowledge the named device's messages up to this number. The command's agent and epoch are ignored.
     Acknowledge(String, RequestNumber),
 }
@@ -108,7 +108,7 @@ pub struct Receipt {
     /// The sequence number of the record.
     pub seq: Seq,
     /// The program's response.
-    pub answer: Answer,
+    pub answer: AgentResponse,
 }
 
 /// The result of applying a command.
@@ -129,12 +129,12 @@ pub enum Outcome {
     /// The command could not be decoded.
     Malformed,
     /// The epoch was acquired. Contains the next chunk of the state.
-    Resumed(Loaded),
+    Resumed(LoadResponse),
 }
 
 /// A message that is ready for delivery to an agent.
 #[derive(Clone, Copy, Debug)]
-pub struct Due<'a> {
+pub struct DueMessage<'a> {
     /// The receiving agent.
     pub agent: AgentId,
     /// The host that most recently acquired an epoch for the agent.
@@ -142,7 +142,7 @@ pub struct Due<'a> {
     /// That epoch and the agent's last message record. While both are unchanged, another delivery is a duplicate.
     pub attempt: (Epoch, Seq),
     /// The message.
-    pub effect: &'a Posted,
+    pub message: &'a QueuedMessage,
 }
 
 /// Size limits, which short simulations lower. They must be the same on all replicas.
@@ -164,9 +164,9 @@ struct History {
     /// The name of the agent's mailbox, or empty if it has none.
     name: String,
     epoch: Epoch,
-    stored: Stored,
+    stored: StoredState,
     sessions: BTreeMap<ClientId, Receipt>,
-    requests: requests::Requests,
+    requests: requests::Fingerprints,
     /// The receipt of the last delivered message, kept to deduplicate retries of that record. Never expires.
     effect: Option<Receipt>,
     /// The latest record whose session has expired.
@@ -194,7 +194,7 @@ impl History {
         limits: Limits,
         rules: Rules,
     ) -> Outcome {
-        let Record { seq, client, number, seen, request, mut change, mut answer, mut effects, .. } = record;
+        let Record { seq, client, number, seen, request, mut change, answer: mut response, mut effects, .. } = record;
         if !rules.on(Rule::EffectsWithRecord) {
             mail.post((agent, epoch, seq), core::mem::take(&mut effects));
         }
@@ -227,18 +227,18 @@ impl History {
             return Outcome::Diverged;
         }
         let fits = match client {
-            MAILBOX => mail.take(&self.name, (answer.as_ref().err().copied(), &effects), limits.mailbox_bytes, rules),
+            MAILBOX => mail.take(&self.name, (response.as_ref().err().copied(), &effects), limits.mailbox_bytes, rules),
             _ => mail.fits(&effects, limits.mailbox_bytes, rules),
         };
         // A record that does not fit still uses its sequence number. Otherwise a delayed duplicate could be accepted
         // later without the host's knowledge.
         if !fits || agent.is_global() && !effects.is_empty() {
-            (answer, change) = (Err(if fits { Fault::Global } else { Fault::Full }), Change::default());
+            (response, change) = (Err(if fits { Fault::Global } else { Fault::Full }), WriteSet::default());
         } else {
             mail.post((agent, epoch, seq), effects);
         }
         self.stored.append(change, limits.chunk_bytes);
-        let receipt = Receipt { number, epoch, seq, answer };
+        let receipt = Receipt { number, epoch, seq, answer: response };
         match client {
             MAILBOX => self.effect = Some(receipt.clone()),
             _ => {
@@ -259,13 +259,13 @@ impl History {
 
 /// The agents and nodes whose commands are permanently rejected.
 #[derive(Clone, Debug, Default, Hash, Serialize, Deserialize)]
-struct Refused {
+struct Denylist {
     /// The dropped agents, as inclusive ID ranges (first to last). Only live agents lie between two ranges.
     agents: BTreeMap<AgentId, AgentId>,
     nodes: BTreeSet<NodeId>,
 }
 
-impl Refused {
+impl Denylist {
     fn has(&self, agent: AgentId) -> bool {
         self.agents.range(..=agent).next_back().is_some_and(|(_, last)| agent <= *last)
     }
@@ -286,7 +286,7 @@ pub struct DataGroup {
     rules: Rules,
     limits: Limits,
     histories: BTreeMap<AgentId, History>,
-    refused: Refused,
+    denylist: Denylist,
     mail: Mail,
 }
 
@@ -322,19 +322,19 @@ impl DataGroup {
     }
 
     /// Returns the next message of each agent that is not blocked on a full mailbox, round-robin after `last`.
-    pub fn due_after(&self, last: AgentId) -> impl Iterator<Item = Due<'_>> {
+    pub fn due_after(&self, last: AgentId) -> impl Iterator<Item = DueMessage<'_>> {
         let agents = self.mail.due.range((Excluded(last), Unbounded)).chain(self.mail.due.range(..=last));
         agents.filter_map(|agent| {
             let history = self.histories.get(agent).filter(|history| self.mail.waits_for(&history.name).is_none())?;
             let attempt = (history.epoch, history.effect.as_ref().map_or(Seq(0), |last| last.seq));
             let mailbox = self.mail.get(&history.name)?;
-            Some(Due { agent: *agent, host: mailbox.receiver?.1, attempt, effect: mailbox.effects.front()? })
+            Some(DueMessage { agent: *agent, host: mailbox.receiver?.1, attempt, message: mailbox.effects.front()? })
         })
     }
 
     /// Returns whether a history is stored for `agent`.
     #[must_use]
-    pub fn holds(&self, agent: AgentId) -> bool {
+    pub fn has_history(&self, agent: AgentId) -> bool {
         self.histories.contains_key(&agent)
     }
 
@@ -353,25 +353,25 @@ impl DataGroup {
     /// Returns a digest of the state, for comparing replicas.
     #[must_use]
     pub fn digest(&self) -> Digest {
-        digest(&(&self.histories, &self.refused, &self.mail))
+        digest(&(&self.histories, &self.denylist, &self.mail))
     }
 
     /// Applies a command sent by node `from`.
     pub fn execute(&mut self, from: NodeId, Command { agent, epoch, operation }: Command) -> Outcome {
         let history = match operation {
             Operation::Ban(node) => {
-                self.refused.nodes.insert(node);
+                self.denylist.nodes.insert(node);
                 return Outcome::Done;
             }
             Operation::Drop => {
                 if let Some(history) = self.histories.remove(&agent) {
                     self.mail.set_receiver(&history.name, None);
                 }
-                self.refused.add(agent);
+                self.denylist.add(agent);
                 return Outcome::Done;
             }
             Operation::Acknowledge(name, number) => return self.mail.acknowledge(&name, number, self.rules),
-            _ if self.refused.has(agent) && self.rules.on(Rule::EndForGood) => return Outcome::Fenced,
+            _ if self.denylist.has(agent) && self.rules.on(Rule::EndForGood) => return Outcome::Fenced,
             _ => self.histories.entry(agent).or_default(),
         };
         match operation {
@@ -404,21 +404,21 @@ impl DataGroup {
 
     /// Returns the next chunk of an agent's state.
     #[must_use]
-    pub fn load(&self, load: Load) -> Loaded {
-        let (empty, chunk_bytes) = (Stored::default(), self.limits.chunk_bytes);
+    pub fn load(&self, load: LoadRequest) -> LoadResponse {
+        let (empty, chunk_bytes) = (StoredState::default(), self.limits.chunk_bytes);
         self.histories.get(&load.agent).map_or(&empty, |history| &history.stored).load(load, chunk_bytes)
     }
 }
 
-impl Machine for DataGroup {
-    fn apply(&mut self, entry: EntryRef<'_>) -> Option<Applied> {
+impl LogApplier for DataGroup {
+    fn apply(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
         (entry.kind == EntryKind::Command).then(|| {
             let from = sender(entry.client);
-            let outcome = match self.refused.nodes.contains(&from) && self.rules.on(Rule::BanInData) {
+            let outcome = match self.denylist.nodes.contains(&from) && self.rules.on(Rule::BanInData) {
                 true => Outcome::Fenced,
                 false => decode(entry.payload).map_or(Outcome::Malformed, |command| self.execute(from, command)),
             };
-            Applied { index: entry.index, client: entry.client, number: entry.number, result: encode(&outcome) }
+            ApplyResult { index: entry.index, client: entry.client, number: entry.number, result: encode(&outcome) }
         })
     }
 
@@ -427,7 +427,7 @@ impl Machine for DataGroup {
     }
 
     fn snapshot(&self, _ranges: Option<&[u64]>) -> (Digest, Bytes) {
-        (self.digest(), encode(&(&self.histories, &self.refused, &self.mail)))
+        (self.digest(), encode(&(&self.histories, &self.denylist, &self.mail)))
     }
 
     fn allows_replay(&self) -> bool {
@@ -436,7 +436,7 @@ impl Machine for DataGroup {
 
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
         let bytes = snapshot.data.load()?;
-        (self.histories, self.refused, self.mail) = decode(&bytes).ok_or(InvalidSnapshot)?;
+        (self.histories, self.denylist, self.mail) = decode(&bytes).ok_or(InvalidSnapshot)?;
         Ok(())
     }
 }
@@ -447,10 +447,10 @@ mod tests {
 
     const AGENT: AgentId = AgentId(1);
 
-    fn append(group: &mut DataGroup, seq: u64, client: u64, bytes: usize) -> (Change, Outcome) {
-        let change = Change([(Bytes::from(vec![seq as u8 % 3]), Some(Bytes::from(vec![seq as u8; bytes])))].into());
+    fn append(group: &mut DataGroup, seq: u64, client: u64, bytes: usize) -> (WriteSet, Outcome) {
+        let change = WriteSet([(Bytes::from(vec![seq as u8 % 3]), Some(Bytes::from(vec![seq as u8; bytes])))].into());
         let (seq, client, number) = (Seq(seq), ClientId(client), RequestNumber(seq));
-        let (request, answer, effects) = (Bytes::new(), Ok(Bytes::new()), Vec::new());
+        let (request, response, effects) = (Bytes::new(), Ok(Bytes::new()), Vec::new());
         let record = Record {
             seq,
             before: Digest(0),
@@ -459,7 +459,7 @@ mod tests {
             seen: Seq(0),
             request,
             change: change.clone(),
-            answer,
+            answer: response,
             effects,
         };
         (
@@ -481,9 +481,9 @@ mod tests {
 
     #[test]
     fn adjacent_dropped_agent_ids_merge_into_ranges() {
-        let mut refused = Refused::default();
-        [2, 4, 7, 3, 1, 3].into_iter().for_each(|agent| refused.add(AgentId(agent)));
-        assert_eq!((0..9).filter(|agent| refused.has(AgentId(*agent))).collect::<Vec<_>>(), [1, 2, 3, 4, 7]);
-        assert_eq!(refused.agents.len(), 2);
+        let mut denylist = Denylist::default();
+        [2, 4, 7, 3, 1, 3].into_iter().for_each(|agent| denylist.add(AgentId(agent)));
+        assert_eq!((0..9).filter(|agent| denylist.has(AgentId(*agent))).collect::<Vec<_>>(), [1, 2, 3, 4, 7]);
+        assert_eq!(denylist.agents.len(), 2);
     }
 }

@@ -43,10 +43,10 @@ macro_rules! rules {
         }
 
         impl core::str::FromStr for Rule {
-            type Err = $crate::rules::NotARule;
+            type Err = $crate::rules::UnknownRule;
 
-            fn from_str(text: &str) -> Result<Self, $crate::rules::NotARule> {
-                Self::ALL.iter().copied().find(|rule| rule.name() == text).ok_or($crate::rules::NotARule)
+            fn from_str(text: &str) -> Result<Self, $crate::rules::UnknownRule> {
+                Self::ALL.iter().copied().find(|rule| rule.name() == text).ok_or($crate::rules::UnknownRule)
             }
         }
 
@@ -217,4 +217,4 @@ rules! {
 /// The error returned when parsing an unknown rule name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("unknown rule: run `quorumscope federation rules` for a list")]
-pub struct NotARule;
+pub struct UnknownRule;

@@ -9,17 +9,17 @@ use quorumscope_core::types::{MonoTime, NodeId, TimeDelta};
 use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
-use crate::detector::{Detection, Verdict};
-use crate::types::{Kind, MAX_NODES, Profile, digest};
+use crate::detector::{DetectorSettings, Verdict};
+use crate::types::{NodeKind, MAX_NODES, NodeProfile, digest};
 
 /// The number of nodes that each node monitors in the gossip topology.
-const WATCHED: usize = 5;
+const MONITORED: usize = 5;
 /// The number of monitored nodes that are in other zones, so that a zone outage is still detected.
-const WATCHED_ELSEWHERE: usize = 2;
+const MONITORED_REMOTE: usize = 2;
 /// The number of peers contacted in each gossip round.
 const FANOUT: usize = 3;
 /// The interval between gossip rounds.
-const ROUND: TimeDelta = TimeDelta::from_millis(200);
+const GOSSIP_INTERVAL: TimeDelta = TimeDelta::from_millis(200);
 /// The maximum number of verdicts per message, chosen to fit a datagram of 1,400 bytes.
 const MAX_RUMOURS: usize = 40;
 
@@ -40,7 +40,7 @@ pub enum Topology {
 
 /// One node's neighbours in a topology.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Links {
+pub struct Neighbours {
     /// The nodes that this node probes.
     pub watched: Vec<NodeId>,
     /// The nodes that this node uses for indirect probes and gossip.
@@ -60,24 +60,24 @@ impl Topology {
 
     /// Returns the neighbours of `node` among the live `nodes`.
     #[must_use]
-    pub fn links(self, node: NodeId, mut nodes: Vec<(NodeId, Profile)>) -> Links {
-        let Some((_, own)) = nodes.iter().copied().find(|(id, _)| *id == node) else { return Links::default() };
+    pub fn links(self, node: NodeId, mut nodes: Vec<(NodeId, NodeProfile)>) -> Neighbours {
+        let Some((_, own)) = nodes.iter().copied().find(|(id, _)| *id == node) else { return Neighbours::default() };
         nodes.retain(|(id, _)| *id != node);
-        let ids = |nodes: &[(NodeId, Profile)]| nodes.iter().map(|(id, _)| *id).collect::<Vec<_>>();
+        let ids = |nodes: &[(NodeId, NodeProfile)]| nodes.iter().map(|(id, _)| *id).collect::<Vec<_>>();
         match self {
-            Self::HubAndSpoke if own.kind != Kind::Voter => Links::default(),
-            Self::Mesh | Self::HubAndSpoke => Links { watched: ids(&nodes), peers: ids(&nodes) },
+            Self::HubAndSpoke if own.kind != NodeKind::Voter => Neighbours::default(),
+            Self::Mesh | Self::HubAndSpoke => Neighbours { watched: ids(&nodes), peers: ids(&nodes) },
             Self::Gossip => {
                 // The nodes form a ring, ordered by hash. Gossip via the peers at distances 1, 2, 4, … reaches every
                 // node.
                 let start = digest(&node).0;
                 nodes.sort_by_cached_key(|(id, _)| digest(id).0.wrapping_sub(start));
-                let elsewhere = nodes.iter().filter(|(_, profile)| profile.zone != own.zone).take(WATCHED_ELSEWHERE);
+                let elsewhere = nodes.iter().filter(|(_, profile)| profile.zone != own.zone).take(MONITORED_REMOTE);
                 let mut watched: Vec<NodeId> = elsewhere.map(|(id, _)| *id).collect();
                 let nearest = nodes.iter().map(|(id, _)| *id).filter(|id| !watched.contains(id));
-                watched.extend(nearest.take(WATCHED - watched.len()).collect::<Vec<_>>());
+                watched.extend(nearest.take(MONITORED - watched.len()).collect::<Vec<_>>());
                 let peers = (0..usize::BITS).map_while(|power| nodes.get((1 << power) - 1));
-                Links { watched, peers: peers.map(|(id, _)| *id).collect() }
+                Neighbours { watched, peers: peers.map(|(id, _)| *id).collect() }
             }
         }
     }
@@ -87,7 +87,7 @@ impl Topology {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timing {
     /// The failure detector's settings.
-    pub detection: Detection,
+    pub detection: DetectorSettings,
     /// The duration of a node's lease.
     pub lease: TimeDelta,
 }
@@ -100,7 +100,7 @@ impl Timing {
 
     const fn of(probe_ms: u64, deviation_ms: u64, lease_ms: u64) -> Self {
         let (probe, least_deviation) = (TimeDelta::from_millis(probe_ms), TimeDelta::from_millis(deviation_ms));
-        let detection = Detection { probe, allowed_pause: probe, least_deviation, history: 100, helpers: 3 };
+        let detection = DetectorSettings { probe, allowed_pause: probe, least_deviation, history: 100, helpers: 3 };
         Self { detection, lease: TimeDelta::from_millis(lease_ms) }
     }
 
@@ -126,7 +126,7 @@ impl Timing {
 
 /// The verdicts that a node has received. Each is gossiped once to each peer.
 #[derive(Clone, Debug, Default)]
-pub struct Rumours {
+pub struct GossipState {
     /// The latest verdict on each node, and the number of peers it has been sent to.
     known: BTreeMap<NodeId, (Verdict, usize)>,
     /// Round-robin index into the peers.
@@ -134,9 +134,9 @@ pub struct Rumours {
     next_round: MonoTime,
 }
 
-impl Rumours {
+impl GossipState {
     /// Records a verdict. Returns whether it is new.
-    pub fn hear(&mut self, verdict: Verdict) -> bool {
+    pub fn record(&mut self, verdict: Verdict) -> bool {
         let known = self.known.get(&verdict.node);
         let news = known.map_or(self.known.len() < MAX_NODES, |(known, _)| known.since < verdict.since);
         if news {
@@ -146,8 +146,8 @@ impl Rumours {
     }
 
     /// Schedules the verdict on `node` to be sent to all peers again.
-    pub fn repeat(&mut self, node: NodeId) {
-        self.known.entry(node).and_modify(|(_, told)| *told = 0);
+    pub fn resend(&mut self, node: NodeId) {
+        self.known.entry(node).and_modify(|(_, verdicts)| *verdicts = 0);
     }
 
     /// The latest verdict on each node.
@@ -160,12 +160,12 @@ impl Rumours {
         if now < self.next_round {
             return;
         }
-        self.next_round = now + ROUND;
+        self.next_round = now + GOSSIP_INTERVAL;
         for _ in 0..FANOUT {
             let mut rumours = Vec::new();
-            for (verdict, told) in self.known.values_mut().filter(|(_, told)| *told < peers.len()).take(MAX_RUMOURS) {
+            for (verdict, verdicts) in self.known.values_mut().filter(|(_, verdicts)| *verdicts < peers.len()).take(MAX_RUMOURS) {
                 rumours.push(*verdict);
-                *told += 1;
+                *verdicts += 1;
             }
             self.turn = (self.turn + 1) % peers.len().max(1);
             if let Some(peer) = peers.get(self.turn).filter(|_| !rumours.is_empty()) {
@@ -185,7 +185,7 @@ mod tests {
 
     #[test]
     fn gossip_node_watches_five_and_has_cross_zone_watcher() {
-        let profile = |id: u32| Profile { zone: Zone(id % 3), kind: Kind::Observer, capacity: Resources::default() };
+        let profile = |id: u32| NodeProfile { zone: Zone(id % 3), kind: NodeKind::Observer, capacity: Resources::default() };
         let nodes: Vec<_> = (1..=60).map(|id| (NodeId(id), profile(id))).collect();
         let links: Vec<_> = nodes.iter().map(|(id, _)| (*id, Topology::Gossip.links(*id, nodes.clone()))).collect();
         for (id, own) in &links {
@@ -196,15 +196,15 @@ mod tests {
 
     #[test]
     fn rumours_reach_each_peer_once_within_datagram_size() {
-        let (mut rumours, peers) = (Rumours::default(), [1, 2, 3, 4, 5].map(NodeId));
+        let (mut rumours, peers) = (GossipState::default(), [1, 2, 3, 4, 5].map(NodeId));
         let cause = Cause::Silent { phi: Phi::MAX, silence: TimeDelta(u64::MAX), helpers: 3 };
         for node in (0..100).map(|below| NodeId(u32::MAX - below)) {
             let verdict = Verdict { node, since: LogIndex::MAX, by: node, cause };
-            assert!(rumours.hear(verdict) && !rumours.hear(verdict));
+            assert!(rumours.record(verdict) && !rumours.record(verdict));
         }
         let mut told = Vec::new();
         for round in 0..20 {
-            rumours.tick(MonoTime(round * ROUND.0), &peers, |peer, verdicts| {
+            rumours.tick(MonoTime(round * GOSSIP_INTERVAL.0), &peers, |peer, verdicts| {
                 assert!(encode(&verdicts).len() < 1_400);
                 told.extend(verdicts.iter().map(|verdict| (peer, verdict.node)));
             });

@@ -3,7 +3,7 @@
 use core::fmt;
 use core::hash::{Hash, Hasher as _};
 
-use quorumscope_core::digest::Chain;
+use quorumscope_core::digest::DigestChain;
 use quorumscope_core::types::{ClientId, Digest, Incarnation, NodeId};
 use serde::{Deserialize, Serialize};
 
@@ -138,7 +138,7 @@ pub struct ProcessId {
 
 /// A node's role in the consensus groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Kind {
+pub enum NodeKind {
     /// A voting member of at least one group.
     Voter,
     /// A non-voting node.
@@ -165,7 +165,7 @@ impl Resources {
 
     /// Subtracts `need` from each resource, saturating at zero.
     #[must_use]
-    pub fn less(self, need: Self) -> Self {
+    pub fn saturating_sub(self, need: Self) -> Self {
         Self {
             cpu_milli: self.cpu_milli.saturating_sub(need.cpu_milli),
             memory_mib: self.memory_mib.saturating_sub(need.memory_mib),
@@ -174,7 +174,7 @@ impl Resources {
 
     /// Adds `need` to each resource, saturating on overflow.
     #[must_use]
-    pub fn more(self, need: Self) -> Self {
+    pub fn saturating_add(self, need: Self) -> Self {
         Self {
             cpu_milli: self.cpu_milli.saturating_add(need.cpu_milli),
             memory_mib: self.memory_mib.saturating_add(need.memory_mib),
@@ -184,11 +184,11 @@ impl Resources {
 
 /// The properties of a node that the scheduler considers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Profile {
+pub struct NodeProfile {
     /// The node's failure domain.
     pub zone: Zone,
     /// The node's role.
-    pub kind: Kind,
+    pub kind: NodeKind,
     /// The total resources available to agents.
     pub capacity: Resources,
 }
@@ -200,7 +200,7 @@ pub fn sender(client: ClientId) -> NodeId {
 
 /// Computes a non-cryptographic digest that is identical on native and wasm targets.
 pub fn digest(value: &impl Hash) -> Digest {
-    let mut chain = Chain::new();
+    let mut chain = DigestChain::new();
     value.hash(&mut chain);
     Digest(chain.finish())
 }

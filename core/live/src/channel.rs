@@ -15,7 +15,7 @@ use snow::resolvers::{CryptoResolver, DefaultResolver};
 use snow::types::{Cipher, Dh, Hash, Random};
 use snow::{Builder, HandshakeState};
 
-use crate::frame::{self, Lane, PART_BYTES};
+use crate::frame::{self, Lane, FRAGMENT_BYTES};
 use crate::trust::{self, Address, Credential, Key, Room};
 
 const PATTERN: &str = "Noise_NN_25519_ChaChaPoly_SHA256";
@@ -25,7 +25,7 @@ pub(crate) const MAX_MESSAGE_BYTES: usize = MAX_FRAME_BYTES;
 
 /// Identifies a frame in a tab's store. `start` is random for each startup, so that diverged copies of a store differ.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Mark {
+pub(crate) struct JournalMark {
     pub(crate) frame: u64,
     pub(crate) start: u64,
 }
@@ -60,20 +60,20 @@ pub(crate) struct Hello {
     /// The intended recipient.
     pub(crate) to: Address,
     /// The latest frame of the recipient's store that the sender knows of.
-    pub(crate) seen: Mark,
+    pub(crate) seen: JournalMark,
     signature: Signature,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Part {
-    mark: Mark,
+struct Fragment {
+    mark: JournalMark,
     is_first: bool,
     is_last: bool,
     bytes: Bytes,
 }
 
 /// The initiator's side of a handshake that is waiting for a response.
-pub(crate) struct Opening {
+pub(crate) struct Handshake {
     state: HandshakeState,
     pub(crate) message: Bytes,
 }
@@ -98,9 +98,9 @@ struct Counters {
 
 /// Supplies Noise with its single ephemeral key, because this crate has no source of randomness.
 #[derive(Clone)]
-struct Seeded([u8; 32]);
+struct SeededResolver([u8; 32]);
 
-impl Random for Seeded {
+impl Random for SeededResolver {
     fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> Result<(), snow::Error> {
         let key: &mut [u8; 32] = bytes.try_into().map_err(|_| snow::Error::Rng)?;
         *key = self.0;
@@ -108,7 +108,7 @@ impl Random for Seeded {
     }
 }
 
-impl CryptoResolver for Seeded {
+impl CryptoResolver for SeededResolver {
     fn resolve_rng(&self) -> Option<Box<dyn Random>> {
         Some(Box::new(self.clone()))
     }
@@ -127,7 +127,7 @@ impl CryptoResolver for Seeded {
 }
 
 fn builder(random: [u8; 32]) -> Option<Builder<'static>> {
-    Some(Builder::with_resolver(PATTERN.parse().ok()?, Box::new(Seeded(random))))
+    Some(Builder::with_resolver(PATTERN.parse().ok()?, Box::new(SeededResolver(random))))
 }
 
 fn next_message(state: &mut HandshakeState) -> Option<Bytes> {
@@ -136,15 +136,15 @@ fn next_message(state: &mut HandshakeState) -> Option<Bytes> {
     message.get(..length).map(Bytes::copy_from_slice)
 }
 
-impl Opening {
+impl Handshake {
     pub(crate) fn new(random: [u8; 32]) -> Option<Self> {
         let mut state = builder(random)?.build_initiator().ok()?;
         Some(Self { message: next_message(&mut state)?, state })
     }
 
     /// Processes the handshake response. After an invalid response, a valid one can still be processed.
-    pub(crate) fn finish(&mut self, answer: &[u8]) -> Option<Session> {
-        self.state.read_message(answer, &mut []).ok()?;
+    pub(crate) fn finish(&mut self, response: &[u8]) -> Option<Session> {
+        self.state.read_message(response, &mut []).ok()?;
         Session::of(&mut self.state)
     }
 }
@@ -154,8 +154,8 @@ impl Session {
     pub(crate) fn accept(first: &[u8], random: [u8; 32]) -> Option<(Self, Bytes)> {
         let mut state = builder(random)?.build_responder().ok()?;
         state.read_message(first, &mut []).ok()?;
-        let answer = next_message(&mut state)?;
-        Some((Self::of(&mut state)?, answer))
+        let response = next_message(&mut state)?;
+        Some((Self::of(&mut state)?, response))
     }
 
     fn of(state: &mut HandshakeState) -> Option<Self> {
@@ -174,7 +174,7 @@ impl Session {
 
     /// Signs the handshake hash. A man in the middle has two handshakes with different hashes, so it cannot forward
     /// this.
-    pub(crate) fn hello(&mut self, key: &Key, credential: Credential, to: Address, seen: Mark) -> Sealed {
+    pub(crate) fn hello(&mut self, key: &Key, credential: Credential, to: Address, seen: JournalMark) -> Sealed {
         let signature = key.sign("hello", &(&self.hash, self.is_initiator, credential, to, seen));
         self.seal(Lane::Control, &frame::write(&Hello { credential, to, seen, signature }))
     }
@@ -185,25 +185,25 @@ impl Session {
         let Hello { credential, to, seen, signature } = &hello;
         let signed = (&self.hash, !self.is_initiator, credential, to, seen);
         let holds = (credential.address(), *to) == (from, own)
-            && credential.holds_in(room)
+            && credential.is_valid_in(room)
             && trust::verify(credential.key(), "hello", &signed, signature);
         holds.then_some(hello)
     }
 
     /// Encrypts a message as one or more fragments.
-    pub(crate) fn send(&mut self, lane: Lane, mark: Mark, message: &Bytes) -> Vec<Sealed> {
+    pub(crate) fn send(&mut self, lane: Lane, mark: JournalMark, message: &Bytes) -> Vec<Sealed> {
         let seal = |start: usize| {
-            let end = message.len().min(start + PART_BYTES);
+            let end = message.len().min(start + FRAGMENT_BYTES);
             let part =
-                Part { mark, is_first: start == 0, is_last: end == message.len(), bytes: message.slice(start..end) };
+                Fragment { mark, is_first: start == 0, is_last: end == message.len(), bytes: message.slice(start..end) };
             self.seal(lane, &frame::write(&part))
         };
-        (0..message.len()).step_by(PART_BYTES).map(seal).collect()
+        (0..message.len()).step_by(FRAGMENT_BYTES).map(seal).collect()
     }
 
     /// Decrypts one fragment and returns the message if it is now complete. Drops messages longer than `limit` bytes.
-    pub(crate) fn receive(&mut self, sealed: &Sealed, limit: usize) -> Option<(Mark, Vec<u8>)> {
-        let Part { mark, is_first, is_last, bytes } = frame::read(&self.unseal(sealed)?)?;
+    pub(crate) fn receive(&mut self, sealed: &Sealed, limit: usize) -> Option<(JournalMark, Vec<u8>)> {
+        let Fragment { mark, is_first, is_last, bytes } = frame::read(&self.unseal(sealed)?)?;
         let parts = &mut self.lanes[sealed.lane as usize].parts;
         let mut message = if is_first { Vec::new() } else { parts.take()? };
         message.extend_from_slice(&bytes);

@@ -7,16 +7,16 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use quorumscope_core::types::{MonoTime, TimeDelta};
 
-use crate::channel::{Hello, MAX_MESSAGE_BYTES, Mark, Opening, Packet, Sealed, Session};
-use crate::frame::{self, Down, Entrance, Lane, Refusal, Up};
+use crate::channel::{Hello, MAX_MESSAGE_BYTES, JournalMark, Handshake, Packet, Sealed, Session};
+use crate::frame::{self, DownFrame, Registration, Lane, RelayRejection, UpFrame};
 use crate::message::Message;
 use crate::trust::{Address, Credential, Entropy, Key, Room};
 
 /// The interval between pings to the relay.
-pub const PING_EVERY: TimeDelta = TimeDelta::from_secs(5);
+pub const PING_INTERVAL: TimeDelta = TimeDelta::from_secs(5);
 
 /// The retransmission timeout of a handshake.
-const REOPEN_AFTER: TimeDelta = TimeDelta::from_millis(400);
+const HANDSHAKE_TIMEOUT: TimeDelta = TimeDelta::from_millis(400);
 
 /// The number of messages buffered per peer during its handshake. The oldest is dropped first.
 const MAX_WAITING: usize = 4;
@@ -32,35 +32,35 @@ const COSTS: (TimeDelta, TimeDelta) = (TimeDelta::from_millis(1), TimeDelta::fro
 
 /// The burst size of the per-peer rate limit. Without the limit, one learner could overload a leader, or make it
 /// respond faster than the relay allows.
-const ALLOWANCE: TimeDelta = TimeDelta::from_secs(1);
+const BURST: TimeDelta = TimeDelta::from_secs(1);
 
 /// The result of handling a frame.
 #[derive(Debug)]
 #[allow(clippy::large_enum_variant, reason = "nearly all events are messages, and none is stored")]
 pub(crate) enum Event {
     /// The relay has admitted this endpoint.
-    Entered,
+    Registered,
     /// A message from the peer with this credential.
     Message(Credential, Message),
     /// A peer reports the latest frame of our store that it knows of.
-    Seen(Credential, Mark),
+    Seen(Credential, JournalMark),
     Broadcast(Bytes),
     Gone(Address),
-    Refused(Refusal),
+    Rejected(RelayRejection),
 }
 
 pub(crate) struct Endpoint {
     /// Outgoing frames for the relay.
     pub(crate) frames: Vec<Bytes>,
     /// The frame of a tab's store that the next outgoing messages depend on.
-    pub(crate) mark: Mark,
+    pub(crate) mark: JournalMark,
     pub(crate) room: Room,
     pub(crate) key: Key,
     pub(crate) entropy: Entropy,
     credential: Credential,
     start: u64,
     challenge: Option<[u8; 32]>,
-    is_entered: bool,
+    is_registered: bool,
     next_ping: MonoTime,
     peers: BTreeMap<Address, Peer>,
 }
@@ -69,12 +69,12 @@ pub(crate) struct Endpoint {
 struct Peer {
     /// The established sessions, newest first. Two are kept, in case both sides started a handshake at once.
     sessions: VecDeque<(Session, Credential)>,
-    opening: Option<(Opening, MonoTime)>,
+    opening: Option<(Handshake, MonoTime)>,
     /// An inbound handshake that awaits the initiator's hello: its first message, our response, and the session.
     accepted: Option<(Bytes, Bytes, Session)>,
     waiting: VecDeque<(Lane, Bytes)>,
-    seen: Mark,
-    heard: MonoTime,
+    seen: JournalMark,
+    last_contact: MonoTime,
     /// The time at which the peer's rate-limit allowance is fully replenished.
     paid_until: MonoTime,
 }
@@ -83,66 +83,66 @@ impl Endpoint {
     pub(crate) fn new(room: Room, key: Key, credential: Credential, start: u64, entropy: Entropy) -> Self {
         Self {
             frames: Vec::new(),
-            mark: Mark::default(),
+            mark: JournalMark::default(),
             room,
             key,
             entropy,
             credential,
             start,
             challenge: None,
-            is_entered: false,
+            is_registered: false,
             next_ping: MonoTime(0),
             peers: BTreeMap::new(),
         }
     }
 
-    pub(crate) fn is_entered(&self) -> bool {
-        self.is_entered
+    pub(crate) fn is_registered(&self) -> bool {
+        self.is_registered
     }
 
     /// Switches to a new identity. Drops all sessions, so that peers learn of it through new handshakes.
     pub(crate) fn set_credential(&mut self, key: Key, credential: Credential) {
-        (self.key, self.credential, self.is_entered) = (key, credential, false);
+        (self.key, self.credential, self.is_registered) = (key, credential, false);
         self.peers.values_mut().for_each(|peer| *peer = Peer { seen: peer.seen, ..Peer::default() });
-        self.enter();
+        self.register();
     }
 
     pub(crate) fn on_closed(&mut self) {
-        (self.challenge, self.is_entered) = (None, false);
+        (self.challenge, self.is_registered) = (None, false);
         self.frames.clear();
     }
 
     pub(crate) fn on_wake(&mut self, now: MonoTime) {
-        if self.is_entered && now >= self.next_ping {
-            self.next_ping = now + PING_EVERY;
-            self.frames.push(frame::encode(&Up::Ping));
+        if self.is_registered && now >= self.next_ping {
+            self.next_ping = now + PING_INTERVAL;
+            self.frames.push(frame::encode(&UpFrame::Ping));
         }
     }
 
     /// Handles a frame from the relay. Drops packets from addresses for which `hears` returns false.
     pub(crate) fn on_frame(&mut self, now: MonoTime, bytes: &[u8], hears: impl Fn(Address) -> bool) -> Option<Event> {
-        match frame::decode(bytes).unwrap_or(Down::Refused(Refusal::Malformed)) {
-            Down::Challenge(challenge) => {
-                (self.challenge, self.is_entered) = (Some(challenge), false);
-                self.enter();
+        match frame::decode(bytes).unwrap_or(DownFrame::Refused(RelayRejection::Malformed)) {
+            DownFrame::Challenge(challenge) => {
+                (self.challenge, self.is_registered) = (Some(challenge), false);
+                self.register();
                 None
             }
-            Down::Entered(address) => {
-                self.is_entered = address == self.credential.address();
-                self.is_entered.then_some(Event::Entered)
+            DownFrame::Entered(address) => {
+                self.is_registered = address == self.credential.address();
+                self.is_registered.then_some(Event::Registered)
             }
-            Down::Deliver { from, packet } if hears(from) => self.on_packet(now, from, frame::read(&packet)?),
-            Down::Broadcast(bytes) => Some(Event::Broadcast(bytes)),
-            Down::Gone(address) => Some(Event::Gone(address)),
-            Down::Deliver { .. } | Down::Pong => None,
-            Down::Refused(refusal) => Some(Event::Refused(refusal)),
+            DownFrame::Deliver { from, packet } if hears(from) => self.on_packet(now, from, frame::read(&packet)?),
+            DownFrame::Broadcast(bytes) => Some(Event::Broadcast(bytes)),
+            DownFrame::Gone(address) => Some(Event::Gone(address)),
+            DownFrame::Deliver { .. } | DownFrame::Pong => None,
+            DownFrame::Refused(rejection) => Some(Event::Rejected(rejection)),
         }
     }
 
     /// Sends a message on a best-effort basis. Returns `false` if it was dropped immediately.
     pub(crate) fn send(&mut self, now: MonoTime, to: Address, message: &Message) -> bool {
         let (lane, bytes) = (message.lane(), frame::write(message));
-        if !self.is_entered || bytes.len() > MAX_MESSAGE_BYTES {
+        if !self.is_registered || bytes.len() > MAX_MESSAGE_BYTES {
             return false;
         }
         let peer = self.peer(to);
@@ -155,26 +155,26 @@ impl Endpoint {
     }
 
     pub(crate) fn broadcast(&mut self, bytes: Bytes) {
-        if self.is_entered {
-            self.frames.push(frame::encode(&Up::Broadcast(bytes)));
+        if self.is_registered {
+            self.frames.push(frame::encode(&UpFrame::Broadcast(bytes)));
         }
     }
 
     #[cfg(test)]
     pub(crate) fn pretend_to_have_seen(&mut self, peer: Address, frame: u64) {
-        self.peer(peer).seen = Mark { frame, start: 0 };
+        self.peer(peer).seen = JournalMark { frame, start: 0 };
     }
 
-    fn enter(&mut self) {
+    fn register(&mut self) {
         if let Some(challenge) = &self.challenge {
-            let entrance = Entrance::new(challenge, self.room, self.credential, self.start, &self.key);
-            self.frames.push(frame::encode(&Up::Enter(Box::new(entrance))));
+            let entrance = Registration::new(challenge, self.room, self.credential, self.start, &self.key);
+            self.frames.push(frame::encode(&UpFrame::Enter(Box::new(entrance))));
         }
     }
 
     fn peer(&mut self, address: Address) -> &mut Peer {
         if self.peers.len() >= MAX_PEERS && !self.peers.contains_key(&address) {
-            let worth = |(address, peer): &(&Address, &Peer)| (!matches!(address, Address::Guest(_)), peer.heard);
+            let worth = |(address, peer): &(&Address, &Peer)| (!matches!(address, Address::Guest(_)), peer.last_contact);
             let least = self.peers.iter().min_by_key(worth).map(|(address, _)| *address);
             self.peers.remove(&least.unwrap_or(address));
         }
@@ -192,10 +192,10 @@ impl Endpoint {
             return;
         }
         if peer.opening.is_none() {
-            peer.opening = Opening::new(self.entropy.bytes()).map(|opening| (opening, now));
+            peer.opening = Handshake::new(self.entropy.bytes()).map(|opening| (opening, now));
         }
         if let Some((opening, due)) = peer.opening.as_mut().filter(|(_, due)| now >= *due) {
-            *due = now + REOPEN_AFTER;
+            *due = now + HANDSHAKE_TIMEOUT;
             self.frames.push(addressed(to, Lane::Control, &Packet::Open(opening.message.clone())));
         }
     }
@@ -208,15 +208,15 @@ impl Endpoint {
             Some(_) => COSTS.0,
             None => COSTS.1,
         };
-        if cost > TimeDelta(0) && peer.paid_until > now + ALLOWANCE {
+        if cost > TimeDelta(0) && peer.paid_until > now + BURST {
             return None;
         }
         peer.paid_until = peer.paid_until.max(now) + cost;
         match packet {
             Packet::Open(first) => self.on_open(now, from, first).and(None),
-            Packet::Accept(answer, hello) => {
+            Packet::Accept(response, hello) => {
                 let peer = self.peers.get_mut(&from)?;
-                let mut session = peer.opening.as_mut()?.0.finish(&answer)?;
+                let mut session = peer.opening.as_mut()?.0.finish(&response)?;
                 peer.opening = None;
                 let hello = session.check(&hello, &self.room, from, self.credential.address())?;
                 let own = session.hello(&self.key, self.credential, from, peer.seen);
@@ -241,11 +241,11 @@ impl Endpoint {
     /// A retransmitted first message gets the same response, because the initiator may already be using that response.
     fn on_open(&mut self, now: MonoTime, from: Address, first: Bytes) -> Option<()> {
         let peer = self.peer(from);
-        peer.heard = now;
+        peer.last_contact = now;
         let seen = peer.seen;
         if peer.accepted.as_ref().is_none_or(|(known, ..)| *known != first) {
-            let (mut session, answer) = Session::accept(&first, self.entropy.bytes())?;
-            let accept = Packet::Accept(answer, session.hello(&self.key, self.credential, from, seen));
+            let (mut session, response) = Session::accept(&first, self.entropy.bytes())?;
+            let accept = Packet::Accept(response, session.hello(&self.key, self.credential, from, seen));
             self.peer(from).accepted = Some((first, addressed(from, Lane::Control, &accept), session));
         }
         self.frames.push(self.peers.get(&from)?.accepted.as_ref()?.1.clone());
@@ -262,7 +262,7 @@ impl Endpoint {
 
     fn on_sealed(&mut self, now: MonoTime, from: Address, sealed: &Sealed) -> Option<Event> {
         let is_meant = |(session, _): &&mut (Session, Credential)| session.id == sealed.session;
-        let found = self.peers.get_mut(&from).and_then(|Peer { sessions, seen, heard, .. }| {
+        let found = self.peers.get_mut(&from).and_then(|Peer { sessions, seen, last_contact: heard, .. }| {
             sessions.iter_mut().find(is_meant).map(|found| (found, seen, heard))
         });
         let Some(((session, credential), seen, heard)) = found else {
@@ -277,5 +277,5 @@ impl Endpoint {
 }
 
 fn addressed(to: Address, lane: Lane, packet: &Packet) -> Bytes {
-    frame::encode(&Up::Send { to, lane, packet: frame::write(packet) })
+    frame::encode(&UpFrame::Send { to, lane, packet: frame::write(packet) })
 }

@@ -1,7 +1,7 @@
 //! The WebSocket protocol between a room's participants and the relay.
 //!
-//! Each frame is one binary message: a version byte followed by postcard data. The relay sends [`Down::Challenge`], the
-//! participant responds with [`Up::Enter`], and the relay confirms with [`Down::Entered`]. A participant enters again
+//! Each frame is one binary message: a version byte followed by postcard data. The relay sends [`DownFrame::Challenge`], the
+//! participant responds with [`UpFrame::Enter`], and the relay confirms with [`DownFrame::Entered`]. A participant enters again
 //! when its credential changes. The relay may drop any other frame.
 
 use bytes::Bytes;
@@ -18,10 +18,10 @@ pub const PATH: &str = "/tab";
 pub const VERSION: u8 = 2;
 
 /// The fragment size of encrypted messages, so that a relay needs only small buffers for untrusted clients.
-pub const PART_BYTES: usize = 32 << 10;
+pub const FRAGMENT_BYTES: usize = 32 << 10;
 
 /// The maximum size of a frame.
-pub const MAX_FRAME_BYTES: usize = PART_BYTES + 256;
+pub const MAX_FRAME_BYTES: usize = FRAGMENT_BYTES + 256;
 
 /// A traffic class. Frames are ordered only within a lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,9 +34,9 @@ pub enum Lane {
 
 /// A frame from a participant to the relay.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Up {
+pub enum UpFrame {
     /// Registers the sender under its credential's address.
-    Enter(Box<Entrance>),
+    Enter(Box<Registration>),
     /// Sends a packet to one participant.
     Send {
         /// The receiver.
@@ -54,7 +54,7 @@ pub enum Up {
 
 /// A frame from the relay to a participant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Down {
+pub enum DownFrame {
     /// A random nonce for this connection, which the participant must sign.
     Challenge([u8; 32]),
     /// Confirms that the participant is registered under this address.
@@ -73,12 +73,12 @@ pub enum Down {
     /// The response to a ping.
     Pong,
     /// The relay closes the connection after this frame.
-    Refused(Refusal),
+    Refused(RelayRejection),
 }
 
 /// The reason a relay closes a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-pub enum Refusal {
+pub enum RelayRejection {
     /// The frame is malformed, has another version, or is not allowed from this sender.
     #[error("the relay uses a different protocol version; run the same release on both ends")]
     Malformed,
@@ -104,7 +104,7 @@ pub enum Refusal {
 
 /// A signed request to register an address, valid for one connection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Entrance {
+pub struct Registration {
     /// The room to enter.
     pub room: Room,
     /// The participant's identity.
@@ -114,7 +114,7 @@ pub struct Entrance {
     signature: Signature,
 }
 
-impl Entrance {
+impl Registration {
     /// Creates the signed response to a relay's challenge.
     #[must_use]
     pub fn new(challenge: &[u8; 32], room: Room, credential: Credential, start: u64, key: &Key) -> Self {
@@ -123,10 +123,10 @@ impl Entrance {
 
     /// Verifies the room against the relay's `token`, the credential, and the signature over `challenge`.
     #[must_use]
-    pub fn holds(&self, challenge: &[u8; 32], token: &str) -> bool {
+    pub fn is_valid(&self, challenge: &[u8; 32], token: &str) -> bool {
         let Self { room, credential, start, signature } = self;
         room.has_token(token)
-            && credential.holds_in(room)
+            && credential.is_valid_in(room)
             && trust::verify(credential.key(), "enter", &(challenge, room, credential, start), signature)
     }
 }

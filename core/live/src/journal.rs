@@ -11,7 +11,7 @@ use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::storage::{DiskImage, Write};
 use serde::{Deserialize, Serialize};
 
-use crate::channel::Mark;
+use crate::channel::JournalMark;
 use crate::frame;
 use crate::message::Admission;
 
@@ -29,7 +29,7 @@ pub(crate) enum Frame {
     /// Marks a startup, identified by a random number.
     Start(u64),
     /// The node's complete state, which supersedes all earlier frames.
-    Checkpoint(Box<Saved>),
+    Checkpoint(Box<SavedState>),
     /// The writes of one turn. May be empty.
     Turn(Vec<Write<HardState>>),
     /// The node has given up its id.
@@ -38,7 +38,7 @@ pub(crate) enum Frame {
 
 /// The node's identity and state, stored as one value so that neither can survive without the other.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Saved {
+pub(crate) struct SavedState {
     pub(crate) secret: [u8; 32],
     pub(crate) admission: Admission,
     pub(crate) image: DiskImage<HardState>,
@@ -46,7 +46,7 @@ pub(crate) struct Saved {
 
 /// A frame that the caller must persist.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Store {
+pub struct JournalWrite {
     /// The frame's key. The write must fail if the key already exists.
     pub key: u64,
     /// The encoded frame.
@@ -58,7 +58,7 @@ pub struct Store {
 #[derive(Debug, Default)]
 pub(crate) struct Journal {
     last: u64,
-    starts: Vec<Mark>,
+    starts: Vec<JournalMark>,
     /// The key ranges that the next checkpoint supersedes.
     replaced: Vec<(u64, u64)>,
     /// The size of the last checkpoint, and of the frames after it.
@@ -67,8 +67,8 @@ pub(crate) struct Journal {
 
 impl Journal {
     /// Replays frames in key order. Returns the journal and the recovered node state, if any.
-    pub(crate) fn recover(frames: impl IntoIterator<Item = (u64, Vec<u8>)>) -> (Self, Option<Box<Saved>>) {
-        let (mut journal, mut saved) = (Self::default(), None::<Box<Saved>>);
+    pub(crate) fn recover(frames: impl IntoIterator<Item = (u64, Vec<u8>)>) -> (Self, Option<Box<SavedState>>) {
+        let (mut journal, mut saved) = (Self::default(), None::<Box<SavedState>>);
         for (key, bytes) in frames {
             let frame = bytes.strip_prefix(&[FORMAT]).and_then(frame::read::<Frame>);
             if key != journal.last + 1 {
@@ -94,22 +94,22 @@ impl Journal {
     }
 
     /// Appends a frame and returns the write that the caller must persist.
-    pub(crate) fn append(&mut self, frame: &Frame) -> Store {
+    pub(crate) fn append(&mut self, frame: &Frame) -> JournalWrite {
         let bytes: Bytes = postcard::to_extend(frame, vec![FORMAT]).expect("encoding into a Vec cannot fail").into();
         let replaces = matches!(frame, Frame::Checkpoint(_) | Frame::Retired);
         let prune = if replaces { core::mem::take(&mut self.replaced) } else { Vec::new() };
         self.last += 1;
         self.count(frame, bytes.len());
-        Store { key: self.last, bytes, prune }
+        JournalWrite { key: self.last, bytes, prune }
     }
 
     /// Returns the mark of the last frame.
-    pub(crate) fn last(&self) -> Mark {
-        Mark { frame: self.last, start: self.start().start }
+    pub(crate) fn last(&self) -> JournalMark {
+        JournalMark { frame: self.last, start: self.start().start }
     }
 
     /// Returns the mark of the latest start frame.
-    pub(crate) fn start(&self) -> Mark {
+    pub(crate) fn start(&self) -> JournalMark {
         self.starts.last().copied().unwrap_or_default()
     }
 
@@ -128,14 +128,14 @@ impl Journal {
 
     /// Returns whether the marked frame was written to this store. Merely counting startups would not detect that one
     /// of them lost its last frames.
-    pub(crate) fn has_held(&self, mark: Mark) -> bool {
+    pub(crate) fn was_written(&self, mark: JournalMark) -> bool {
         let writer = self.starts.iter().rfind(|start| start.frame <= mark.frame);
-        mark == Mark::default() || (mark.frame <= self.last && writer.is_some_and(|start| start.start == mark.start))
+        mark == JournalMark::default() || (mark.frame <= self.last && writer.is_some_and(|start| start.start == mark.start))
     }
 
     fn count(&mut self, frame: &Frame, bytes: usize) {
         match frame {
-            Frame::Start(start) => return self.starts.push(Mark { frame: self.last, start: *start }),
+            Frame::Start(start) => return self.starts.push(JournalMark { frame: self.last, start: *start }),
             Frame::Checkpoint(_) | Frame::Retired => self.bytes = (bytes, 0),
             Frame::Turn(_) => self.bytes.1 += bytes + FRAME_BYTES,
         }

@@ -12,6 +12,32 @@
 //!
 //! Caveats: Raft trusts its voters, so a malicious voting tab can harm the cluster. A tab detects a rollback of its
 //! store only if a running peer remembers a later frame. Read `trust` next.
+//!
+//! # Examples
+//!
+//! A new tab signs the relay's challenge to enter a room. Real keys, secrets, seeds and challenges must be random.
+//!
+//! ```
+//! use quorumscope_core::types::MonoTime;
+//! use quorumscope_live::frame::{self, DownFrame, UpFrame};
+//! use quorumscope_live::tab::{Input, Tab};
+//! use quorumscope_live::trust::{Invitation, Key, Room};
+//!
+//! let room = Room::new("relay token", &Key::new([1; 32]).public());
+//! // A real caller persists `_write` before the first turn.
+//! let (mut tab, _write) = Tab::start(Invitation { room, secret: [2; 16] }, Vec::new(), [3; 32], MonoTime(0));
+//!
+//! let challenge = [4; 32];
+//! tab.push(Input::Frame(frame::encode(&DownFrame::Challenge(challenge)).to_vec()));
+//! assert!(tab.begin_turn(MonoTime(0)).is_none(), "a tab has no Raft state to persist before admission");
+//! let output = tab.end_turn();
+//!
+//! let Some(UpFrame::Enter(registration)) = frame::decode::<UpFrame>(&output.frames[0]) else {
+//!     panic!("expected a registration");
+//! };
+//! assert!(registration.is_valid(&challenge, "relay token"));
+//! assert!(!registration.is_valid(&challenge, "another token"));
+//! ```
 
 mod channel;
 pub mod client;

@@ -8,16 +8,16 @@ use quorumscope_core::crypto::{PublicKey, Signature};
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::protocol::{ReadRequest, Role};
-use quorumscope_core::protocols::raft::{self, AllOn, Config, Snapshots};
+use quorumscope_core::protocols::raft::{self, AllOn, Config, SnapshotConfig};
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, Term, Time, TimeDelta, WallTime};
-use quorumscope_core::wire::Answer;
+use quorumscope_core::wire::ClientResponse;
 use serde::{Deserialize, Serialize};
 
 use crate::frame::{self, Lane};
 use crate::trust::{self, Grant, Key, Room};
 
 /// A tab's snapshot settings, which keep its log small enough to fit easily in one state record.
-const SNAPSHOTS: Snapshots = Snapshots {
+const SNAPSHOTS: SnapshotConfig = SnapshotConfig {
     threshold: 1_024,
     threshold_bytes: 1 << 20,
     interval: TimeDelta(0),
@@ -39,7 +39,7 @@ pub(crate) enum Message {
     Refused(Rejection),
     Notice(Box<Notice>),
     Report(Box<Report>),
-    Order(Order),
+    Order(HostCommand),
     /// Sets the tab's display name.
     Name(String),
     /// A tab gives up its id.
@@ -68,7 +68,7 @@ pub(crate) enum Message {
     /// A client proposal. The host's client includes the ID of the record that logged the request.
     Propose(Option<RecordId>, Proposal),
     Read(Option<RecordId>, ReadRequest),
-    Answer(Answer),
+    Answer(ClientResponse),
 }
 
 impl Message {
@@ -82,12 +82,12 @@ impl Message {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Admission {
     pub(crate) grant: Grant,
-    pub(crate) terms: Terms,
+    pub(crate) terms: ClusterParams,
 }
 
 /// The cluster parameters shared by all nodes of a room.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Terms {
+pub struct ClusterParams {
     /// The cluster's id.
     pub cluster: u64,
     /// The cluster's initial voters.
@@ -102,7 +102,7 @@ pub struct Terms {
     pub is_class: bool,
 }
 
-impl Terms {
+impl ClusterParams {
     /// Returns a tab's Raft configuration: the `wan` profile, adapted to the native nodes.
     ///
     /// A shorter election timeout than theirs would break their leases, and slower heartbeats would cost a tab its
@@ -168,7 +168,7 @@ pub(crate) struct Report {
 
 /// A command from the host to a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Order {
+pub enum HostCommand {
     /// Propose this membership change, but only if the current configuration equals the given one.
     Change(Box<(Membership, MembershipChange)>),
     /// Transfer leadership.
@@ -212,7 +212,7 @@ impl Bulletin {
 }
 
 /// Sanitizes a display name: one line, no invisible characters, and at most [`MAX_NAME_CHARS`] characters.
-pub(crate) fn tidy(name: &str) -> String {
+pub(crate) fn sanitize_name(name: &str) -> String {
     let is_invisible = |letter: char| {
         letter.is_control()
             || matches!(letter, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}')

@@ -30,13 +30,13 @@ pub enum Mode {
 
 /// The host's view of one node's status.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Seen {
+pub struct NodeHealth {
     /// The node's ID.
     pub node: NodeId,
     /// Whether the node is a native node rather than a tab.
     pub is_native: bool,
     /// Whether the node is responsive.
-    pub is_awake: bool,
+    pub is_responsive: bool,
     /// The time since the node's last report.
     pub silent_for: TimeDelta,
     /// Whether the node has nearly all of the leader's log.
@@ -53,7 +53,7 @@ pub struct Seen {
 
 /// The host's next action.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Step {
+pub enum PolicyAction {
     /// Grant these tabs the right to vote. They must persist the grant before they are promoted.
     Trust(Vec<NodeId>),
     /// Ask the leader for this change.
@@ -64,13 +64,13 @@ pub enum Step {
 ///
 /// `nodes` are the native nodes and the admitted tabs. `starts_early` starts a class with fewer tabs than seats.
 #[must_use]
-pub fn next(mode: Mode, members: &Membership, nodes: &[Seen], starts_early: bool) -> Option<Step> {
+pub fn next(mode: Mode, members: &Membership, nodes: &[NodeHealth], starts_early: bool) -> Option<PolicyAction> {
     if members.is_joint() {
         return None;
     }
     let room = Room { members, nodes };
     room.learners().or_else(|| match mode {
-        Mode::Natives => room.beside_natives(),
+        Mode::Natives => room.with_natives(),
         Mode::Class { seats } if room.voters().any(|voter| voter.is_native) => room.founding(seats, starts_early),
         Mode::Class { seats } => room.seated(seats),
     })
@@ -78,49 +78,49 @@ pub fn next(mode: Mode, members: &Membership, nodes: &[Seen], starts_early: bool
 
 /// Returns the maximum number of voting tabs that leaves `natives` native voters in the majority.
 #[must_use]
-pub fn votes_beside(natives: usize) -> usize {
+pub fn max_voting_tabs(natives: usize) -> usize {
     natives.saturating_sub(1)
 }
 
 struct Room<'a> {
     members: &'a Membership,
-    nodes: &'a [Seen],
+    nodes: &'a [NodeHealth],
 }
 
 impl Room<'_> {
     /// Returns a node's status. A tab that is no longer admitted counts as permanently unresponsive.
-    fn seen(&self, node: NodeId) -> Seen {
-        let gone = Seen { node, silent_for: TimeDelta(u64::MAX), is_dismissed: true, ..Seen::default() };
+    fn health(&self, node: NodeId) -> NodeHealth {
+        let gone = NodeHealth { node, silent_for: TimeDelta(u64::MAX), is_dismissed: true, ..NodeHealth::default() };
         self.nodes.iter().find(|seen| seen.node == node).copied().unwrap_or(gone)
     }
 
-    fn voters(&self) -> impl Iterator<Item = Seen> {
-        self.members.voters.iter().map(|node| self.seen(*node))
+    fn voters(&self) -> impl Iterator<Item = NodeHealth> {
+        self.members.voters.iter().map(|node| self.health(*node))
     }
 
     /// Returns the learners that are eligible for promotion, in priority order.
-    fn ready(&self) -> Vec<Seen> {
-        let learners = self.members.learners.iter().map(|node| self.seen(*node));
-        let mut ready: Vec<Seen> = learners.filter(|it| !it.is_native && it.is_awake && it.is_caught_up).collect();
+    fn ready(&self) -> Vec<NodeHealth> {
+        let learners = self.members.learners.iter().map(|node| self.health(*node));
+        let mut ready: Vec<NodeHealth> = learners.filter(|it| !it.is_native && it.is_responsive && it.is_caught_up).collect();
         ready.sort_by_key(|it| (!it.is_wanted, it.turns, it.node));
         ready
     }
 
     /// Adds new tabs as learners and removes learners that are no longer admitted. Does not affect any quorum.
-    fn learners(&self) -> Option<Step> {
-        let is_new = |it: &&Seen| !it.is_native && it.is_awake && !self.members.contains(it.node);
+    fn learners(&self) -> Option<PolicyAction> {
+        let is_new = |it: &&NodeHealth| !it.is_native && it.is_responsive && !self.members.contains(it.node);
         let add: Vec<NodeId> = self.nodes.iter().filter(is_new).map(|it| it.node).collect();
         let has_left = |node: &&NodeId| !self.nodes.iter().any(|it| it.node == **node);
         let remove: Vec<NodeId> = self.members.learners.iter().filter(has_left).copied().collect();
         (!add.is_empty() || !remove.is_empty())
-            .then(|| Step::Change(MembershipChange { add, remove, ..MembershipChange::default() }))
+            .then(|| PolicyAction::Change(MembershipChange { add, remove, ..MembershipChange::default() }))
     }
 
     /// Demotes unresponsive tabs. With two such voters, three native nodes could no longer tolerate a crash.
-    fn beside_natives(&self) -> Option<Step> {
-        let (natives, tabs): (Vec<Seen>, Vec<Seen>) = self.voters().partition(|it| it.is_native);
-        let most = votes_beside(natives.len());
-        let leaves = |it: &&Seen| it.is_dismissed || it.silent_for >= DEMOTE_AFTER || tabs.len() > most;
+    fn with_natives(&self) -> Option<PolicyAction> {
+        let (natives, tabs): (Vec<NodeHealth>, Vec<NodeHealth>) = self.voters().partition(|it| it.is_native);
+        let most = max_voting_tabs(natives.len());
+        let leaves = |it: &&NodeHealth| it.is_dismissed || it.silent_for >= DEMOTE_AFTER || tabs.len() > most;
         if let Some(tab) = tabs.iter().filter(leaves).max_by_key(|it| it.silent_for) {
             return self.exchange(&[], &[*tab]);
         }
@@ -129,8 +129,8 @@ impl Room<'_> {
     }
 
     /// Replaces the native node with the tabs in a single change, so that the tabs hold their own election.
-    fn founding(&self, seats: usize, starts_early: bool) -> Option<Step> {
-        let (mut ready, founders): (_, Vec<Seen>) = (self.ready(), self.voters().collect());
+    fn founding(&self, seats: usize, starts_early: bool) -> Option<PolicyAction> {
+        let (mut ready, founders): (_, Vec<NodeHealth>) = (self.ready(), self.voters().collect());
         ready.truncate(seats);
         (ready.len() == seats || starts_early).then(|| self.exchange(&ready, &founders))?
     }
@@ -138,13 +138,13 @@ impl Room<'_> {
     /// Replaces one voter at a time. Replacing an unresponsive voter weakens neither half of the joint configuration. A
     /// responsive voter is replaced only while all voters respond: with two of them down, a failure of the new voter
     /// would block the joint configuration.
-    fn seated(&self, seats: usize) -> Option<Step> {
+    fn seated(&self, seats: usize) -> Option<PolicyAction> {
         let newcomer = *self.ready().first()?;
-        let is_overdue = |it: &Seen| !it.is_awake && (it.is_dismissed || it.silent_for >= SWAP_AFTER);
+        let is_overdue = |it: &NodeHealth| !it.is_responsive && (it.is_dismissed || it.silent_for >= SWAP_AFTER);
         if let Some(silent) = self.voters().filter(is_overdue).max_by_key(|it| it.silent_for) {
             return self.exchange(&[newcomer], &[silent]);
         }
-        if !self.voters().all(|it| it.is_awake) {
+        if !self.voters().all(|it| it.is_responsive) {
             return None;
         }
         match self.voters().find(|it| it.is_dismissed) {
@@ -155,21 +155,21 @@ impl Room<'_> {
     }
 
     /// Changes the voters if both the old and new sets have a responsive majority. Otherwise the cluster would stall.
-    fn exchange(&self, entering: &[Seen], leaving: &[Seen]) -> Option<Step> {
-        let old: Vec<Seen> = self.voters().collect();
-        let new: Vec<Seen> = old.iter().filter(|it| !leaving.contains(it)).chain(entering).copied().collect();
-        let has_majority = |half: &[Seen]| 2 * half.iter().filter(|it| it.is_awake).count() > half.len();
+    fn exchange(&self, entering: &[NodeHealth], leaving: &[NodeHealth]) -> Option<PolicyAction> {
+        let old: Vec<NodeHealth> = self.voters().collect();
+        let new: Vec<NodeHealth> = old.iter().filter(|it| !leaving.contains(it)).chain(entering).copied().collect();
+        let has_majority = |half: &[NodeHealth]| 2 * half.iter().filter(|it| it.is_responsive).count() > half.len();
         if !has_majority(&old) || !has_majority(&new) {
             return None;
         }
-        let ids = |nodes: &[Seen], which: fn(&Seen) -> bool| -> Vec<NodeId> {
+        let ids = |nodes: &[NodeHealth], which: fn(&NodeHealth) -> bool| -> Vec<NodeId> {
             nodes.iter().filter(|it| which(it)).map(|it| it.node).collect()
         };
         let untrusted = ids(entering, |it| !it.may_vote);
         if !untrusted.is_empty() {
-            return Some(Step::Trust(untrusted));
+            return Some(PolicyAction::Trust(untrusted));
         }
-        Some(Step::Change(MembershipChange {
+        Some(PolicyAction::Change(MembershipChange {
             promote: ids(entering, |_| true),
             demote: ids(leaving, |it| !it.is_native),
             remove: ids(leaving, |it| it.is_native),

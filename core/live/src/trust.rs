@@ -29,20 +29,20 @@ fn statement(purpose: &str, value: &impl Serialize) -> Vec<u8> {
 #[derive(Clone)]
 pub struct Entropy {
     seed: [u8; 32],
-    drawn: u64,
+    counter: u64,
 }
 
 impl Entropy {
     /// Creates a generator whose output is as secret as `seed`. Never reuse a seed.
     #[must_use]
     pub fn new(seed: [u8; 32]) -> Self {
-        Self { seed, drawn: 0 }
+        Self { seed, counter: 0 }
     }
 
     /// Returns the next `N` random bytes. `N` must be at most 32.
     pub fn bytes<const N: usize>(&mut self) -> [u8; N] {
-        self.drawn += 1;
-        digest("entropy", &(self.seed, self.drawn))
+        self.counter += 1;
+        digest("entropy", &(self.seed, self.counter))
     }
 
     /// Returns a random `u64`.
@@ -224,7 +224,7 @@ impl Credential {
     }
 
     /// Returns whether the credential is valid in `room`.
-    pub(crate) fn holds_in(&self, room: &Room) -> bool {
+    pub(crate) fn is_valid_in(&self, room: &Room) -> bool {
         match self {
             Self::Host(key) => room.has_host(key),
             Self::Node(Grant { rights, host, signature }) => {

@@ -70,19 +70,19 @@ impl Reply {
 
 /// The replies received for one request. Only the latest reply from each replica is kept.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Replies(Vec<Reply>);
+pub struct ReplyQuorum(Vec<Reply>);
 
-impl Replies {
+impl ReplyQuorum {
     /// Adds a verified reply. Returns it if at least `needed` distinct replicas have sent a matching reply.
-    pub fn take(&mut self, reply: Reply, needed: u32) -> Option<&Reply> {
+    pub fn add(&mut self, reply: Reply, needed: u32) -> Option<&Reply> {
         self.0.retain(|known| known.by != reply.by);
         self.0.push(reply);
-        (self.equal() >= needed).then_some(self.0.last()?)
+        (self.matching() >= needed).then_some(self.0.last()?)
     }
 
     /// The number of distinct replicas whose reply matches the latest reply.
     #[must_use]
-    pub fn equal(&self) -> u32 {
+    pub fn matching(&self) -> u32 {
         let agree = |newest| self.0.iter().filter(|known: &&Reply| known.agrees_with(newest)).count();
         self.0.last().map_or(0, |newest| u32::try_from(agree(newest)).unwrap_or(u32::MAX))
     }

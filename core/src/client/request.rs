@@ -9,7 +9,7 @@ use smallvec::SmallVec;
 
 use super::session;
 use crate::crypto::{Hash256, Hasher256, Identity, Signature, SignatureCheck, Signer, Statement};
-use crate::entry::{Class, Proposal};
+use crate::entry::{DurabilityClass, Proposal};
 use crate::types::{ClientId, NodeId};
 
 /// The maximum number of requests in a bundle.
@@ -46,7 +46,7 @@ pub fn is_node(client: ClientId) -> bool {
 
 /// A batch of requests from one client, with a single signature.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(from = "Parts", into = "Parts")]
+#[serde(from = "BundleWire", into = "BundleWire")]
 pub struct Bundle {
     proposals: SmallVec<[Proposal; 1]>,
     signature: Signature,
@@ -55,19 +55,19 @@ pub struct Bundle {
 
 /// The wire form of a bundle. The receiver recomputes the hash.
 #[derive(Clone, Serialize, Deserialize)]
-struct Parts {
+struct BundleWire {
     proposals: SmallVec<[Proposal; 1]>,
     signature: Signature,
 }
 
-impl From<Parts> for Bundle {
-    fn from(Parts { proposals, signature }: Parts) -> Self {
+impl From<BundleWire> for Bundle {
+    fn from(BundleWire { proposals, signature }: BundleWire) -> Self {
         let hash = hash(&proposals);
         Self { proposals, signature, hash }
     }
 }
 
-impl From<Bundle> for Parts {
+impl From<Bundle> for BundleWire {
     fn from(Bundle { proposals, signature, .. }: Bundle) -> Self {
         Self { proposals, signature }
     }
@@ -79,8 +79,8 @@ fn hash(proposals: &[Proposal]) -> Hash256 {
     hasher.number(proposals.len() as u64);
     for proposal in proposals {
         let class = match proposal.class {
-            Class::Critical => 0,
-            Class::Relaxed => 1,
+            DurabilityClass::Critical => 0,
+            DurabilityClass::Relaxed => 1,
         };
         hasher.number(proposal.client.0).number(proposal.number.0).number(class).number(proposal.tags.len() as u64);
         for tag in &proposal.tags {

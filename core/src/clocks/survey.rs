@@ -2,13 +2,13 @@
 //!
 //! A survey reports each clock's skew and whether the skew prevents progress. No protocol decision depends on it.
 
-use super::{Clocks, FRESH, TOLERANCE, ahead_us, latest};
-use crate::quorum::{faulty, majority};
+use super::{Clocks, MAX_READING_AGE, TOLERANCE, ahead_us, latest};
+use crate::quorum::{max_faulty, majority};
 use crate::types::{NodeId, Now, TimeDelta, WallTime};
 
 /// The clocks of a cluster, as one node sees them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Survey {
+pub struct ClockSurvey {
     /// The time according to the majority's wall clocks.
     pub wall: WallTime,
     /// Each clock's offset from `wall` in microseconds, negative if it is behind. This node comes first. Silent peers
@@ -25,10 +25,10 @@ impl Clocks {
     /// Compares all clocks with those of a majority of `voters`. Returns `None` without recent readings from a
     /// majority.
     #[must_use]
-    pub fn survey(&self, now: Now, voters: &[NodeId]) -> Option<Survey> {
+    pub fn survey(&self, now: Now, voters: &[NodeId]) -> Option<ClockSurvey> {
         let alone = [self.node];
         let voters = if voters.is_empty() { &alone } else { voters };
-        let heard = |node: &NodeId| Some((*node, self.reading_of(*node, now, FRESH)?));
+        let heard = |node: &NodeId| Some((*node, self.reading_of(*node, now, MAX_READING_AGE)?));
         let walls = || voters.iter().filter_map(heard).map(|(_, reading)| reading.wall);
         let (needed, time) = (majority(voters.len() as u32), self.agreed().read(now).wall);
         // If the clocks are split evenly, trust the half that is closer to the agreed time.
@@ -40,9 +40,9 @@ impl Clocks {
         let others = voters.iter().filter(|voter| **voter != self.node).filter_map(heard);
         let mut opposed_by: Vec<_> =
             others.filter(|(_, reading)| reading.floor - time > TOLERANCE).map(|(node, _)| node).collect();
-        if !self.stamps_are_checked || opposed_by.len() as u32 <= faulty(voters.len() as u32) {
+        if !self.stamps_are_checked || opposed_by.len() as u32 <= max_faulty(voters.len() as u32) {
             opposed_by.clear();
         }
-        Some(Survey { wall, skews_us, lead: time - wall, opposed_by })
+        Some(ClockSurvey { wall, skews_us, lead: time - wall, opposed_by })
     }
 }

@@ -10,7 +10,7 @@ const HOUR: i64 = 3_600 * SECOND;
 const START: u64 = 1_000 * HOUR as u64;
 
 /// A fully connected cluster whose nodes exchange clock readings ten times per second.
-struct Room {
+struct TestCluster {
     mono: MonoTime,
     offsets: Vec<i64>,
     /// `None` for a node that is down.
@@ -18,12 +18,12 @@ struct Room {
     voters: Vec<NodeId>,
 }
 
-impl Room {
+impl TestCluster {
     fn of(offsets: &[i64]) -> Self {
         let voters: Vec<_> = (0..offsets.len() as u32).map(NodeId).collect();
         let mut room = Self { mono: MonoTime(0), offsets: offsets.to_vec(), nodes: vec![None; offsets.len()], voters };
         (0..offsets.len()).for_each(|node| room.start(node, WallTime(0)));
-        room.pass(1);
+        room.advance(1);
         room
     }
 
@@ -37,16 +37,16 @@ impl Room {
         Now { mono: self.mono, wall: WallTime((START + self.mono.0).saturating_add_signed(self.offsets[node])) }
     }
 
-    fn pass(&mut self, seconds: u64) {
+    fn advance(&mut self, seconds: u64) {
         for _ in 0..seconds * 10 {
-            self.mono = self.mono + REVIEW_EVERY;
+            self.mono = self.mono + REVIEW_INTERVAL;
             let read = |node: usize| Some((self.voters[node], self.nodes[node].as_ref()?.reading(self.now(node))));
             let readings: Vec<_> = (0..self.nodes.len()).filter_map(read).collect();
             for node in 0..self.nodes.len() {
                 let now = self.now(node);
                 let Some(clocks) = &mut self.nodes[node] else { continue };
                 let others = readings.iter().filter(|(from, _)| *from != self.voters[node]);
-                others.for_each(|(from, reading)| clocks.hear(now.mono, *from, *reading));
+                others.for_each(|(from, reading)| clocks.on_reading(now.mono, *from, *reading));
                 clocks.review(now, &self.voters);
             }
         }
@@ -58,7 +58,7 @@ impl Room {
         (0..self.nodes.len()).filter_map(time).map(|time| ahead_us(time, WallTime(START + self.mono.0))).collect()
     }
 
-    fn survey(&self, node: usize) -> Survey {
+    fn survey(&self, node: usize) -> ClockSurvey {
         self.nodes[node].as_ref().unwrap().survey(self.now(node), &self.voters).unwrap()
     }
 }
@@ -73,10 +73,10 @@ proptest! {
     ) {
         let mut all = vec![0; voters];
         all[0] = offsets[0];
-        let mut room = Room::of(&all);
+        let mut room = TestCluster::of(&all);
         for offset in offsets {
             room.offsets[0] = offset;
-            room.pass(2);
+            room.advance(2);
             prop_assert!(room.errors().iter().all(|error| error.unsigned_abs() <= SLACK.0), "{:?}", room.errors());
         }
     }
@@ -85,11 +85,11 @@ proptest! {
 #[test]
 fn faulty_clock_is_outvoted_with_one_voter_down() {
     for (voters, offset) in [(3, HOUR), (3, -HOUR), (4, HOUR), (4, -HOUR)] {
-        let mut room = Room::of(&vec![0; voters]);
+        let mut room = TestCluster::of(&vec![0; voters]);
         room.nodes[1] = None;
-        room.pass(5);
+        room.advance(5);
         room.offsets[0] = offset;
-        room.pass(20);
+        room.advance(20);
         assert_eq!(room.errors(), vec![0; voters - 1]);
         assert_eq!(room.survey(2).skews_us[..2], [(NodeId(2), 0), (NodeId(0), offset)]);
     }
@@ -97,57 +97,57 @@ fn faulty_clock_is_outvoted_with_one_voter_down() {
 
 #[test]
 fn lagging_clock_learns_time_from_half_the_voters() {
-    let mut room = Room::of(&[-HOUR, 0, 0, 0]);
+    let mut room = TestCluster::of(&[-HOUR, 0, 0, 0]);
     room.nodes[1] = None;
     room.start(0, WallTime(0));
-    room.pass(5);
+    room.advance(5);
     assert!(room.errors().iter().all(|error| error.unsigned_abs() <= SLACK.0), "{:?}", room.errors());
 }
 
 #[test]
 fn evenly_split_clocks_agree_on_earlier_time() {
-    let room = Room::of(&[0, 0, 3 * SECOND, 3 * SECOND]);
+    let room = TestCluster::of(&[0, 0, 3 * SECOND, 3 * SECOND]);
     assert_eq!(room.errors(), [0; 4]);
     assert_eq!((room.survey(3).skews_us[0], room.survey(3).opposed_by), ((NodeId(3), 3 * SECOND), vec![]));
 }
 
 #[test]
 fn majority_forward_jump_is_followed_immediately() {
-    let mut room = Room::of(&[0; 3]);
+    let mut room = TestCluster::of(&[0; 3]);
     room.offsets = vec![72 * HOUR, 72 * HOUR, 0];
-    room.pass(1);
+    room.advance(1);
     assert_eq!(room.errors(), [72 * HOUR; 3]);
 }
 
 #[test]
 fn majority_backward_jump_slews_at_nine_tenths() {
-    let mut room = Room::of(&[10 * SECOND; 4]);
+    let mut room = TestCluster::of(&[10 * SECOND; 4]);
     room.offsets = vec![0; 4];
-    room.pass(20);
+    room.advance(20);
     room.start(0, WallTime(START));
-    room.pass(30);
+    room.advance(30);
     assert_eq!(room.errors(), [5 * SECOND; 4]);
     assert_eq!(room.survey(0).lead, TimeDelta::from_secs(5));
-    room.pass(50);
+    room.advance(50);
     assert_eq!(room.errors(), [0; 4]);
 }
 
 #[test]
 fn time_resumes_from_log_ahead_of_clocks() {
-    let mut room = Room::of(&[0; 3]);
+    let mut room = TestCluster::of(&[0; 3]);
     (0..3).for_each(|node| room.start(node, WallTime(START + room.mono.0 + HOUR as u64)));
-    room.pass(10);
+    room.advance(10);
     assert_eq!(room.errors(), [HOUR - SECOND; 3]);
 }
 
 #[test]
 fn delayed_readings_do_not_turn_time_back() {
-    let mut room = Room::of(&[0; 3]);
+    let mut room = TestCluster::of(&[0; 3]);
     let late = room.nodes[1].as_ref().unwrap().reading(room.now(1));
     room.mono = room.mono + TimeDelta::from_secs(20);
     let now = room.now(0);
     let clocks = room.nodes[0].as_mut().unwrap();
-    room.voters[1..].iter().for_each(|peer| clocks.hear(now.mono, *peer, late));
+    room.voters[1..].iter().for_each(|peer| clocks.on_reading(now.mono, *peer, late));
     clocks.review(now, &room.voters);
     assert_eq!(clocks.agreed().read(now), now);
 }
@@ -168,11 +168,11 @@ fn leader_without_majority_keeps_log_time() {
 
 #[test]
 fn survey_lists_opposing_voters() {
-    let mut room = Room::of(&[0; 4]);
+    let mut room = TestCluster::of(&[0; 4]);
     let now = room.now(0);
-    let other = Reading { wall: now.wall, floor: WallTime(START + HOUR as u64) };
+    let other = ClockReading { wall: now.wall, floor: WallTime(START + HOUR as u64) };
     for (peer, opposed) in [(1, vec![]), (2, vec![NodeId(1), NodeId(2)])] {
-        room.nodes[0].as_mut().unwrap().hear(now.mono, NodeId(peer), other);
+        room.nodes[0].as_mut().unwrap().on_reading(now.mono, NodeId(peer), other);
         assert_eq!(room.survey(0).opposed_by, opposed);
     }
 }

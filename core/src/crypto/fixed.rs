@@ -31,15 +31,15 @@ pub(super) fn serialize<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S:
 
 pub(super) fn deserialize<'de, D: Deserializer<'de>, const N: usize>(deserializer: D) -> Result<[u8; N], D::Error> {
     if deserializer.is_human_readable() {
-        deserializer.deserialize_str(Fixed::<N>)
+        deserializer.deserialize_str(FixedVisitor::<N>)
     } else {
-        deserializer.deserialize_tuple(N, Fixed::<N>)
+        deserializer.deserialize_tuple(N, FixedVisitor::<N>)
     }
 }
 
-struct Fixed<const N: usize>;
+struct FixedVisitor<const N: usize>;
 
-impl<'de, const N: usize> Visitor<'de> for Fixed<N> {
+impl<'de, const N: usize> Visitor<'de> for FixedVisitor<N> {
     type Value = [u8; N];
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -3,7 +3,7 @@
 //! A node or client (an [`Identity`]) signs a [`Statement`]: canonical bytes that identify the cluster, the
 //! configuration, the instance, the protocol and the message kind. A [`SignatureCheck`] combines the signer, the statement and
 //! the signature, and a [`Verifier`] checks claims. Executors batch-verify all claims of a message before they deliver
-//! it to the protocol. [`Verified`] caches the claims that a node has verified.
+//! it to the protocol. [`SignatureCache`] caches the claims that a node has verified.
 //!
 //! **Validity rules.** Signatures are verified according to ZIP 215: `s` must be canonical, `R` may use any encoding
 //! that decodes, and the verification equation is cofactored. Only the cofactored equation makes single and batch
@@ -29,11 +29,11 @@ mod verified;
 
 use core::fmt::Debug;
 
-pub use ed25519::{BATCH_FROM, Ed25519Ring, Ed25519Signer, KeyError};
+pub use ed25519::{MIN_BATCH_SIZE, Ed25519Ring, Ed25519Signer, KeyError};
 pub use hash::{Hash256, Hasher256};
 pub use identity::{Identity, PublicKey, Signature};
 pub use statement::{Domain, Family, Statement};
-pub use verified::{Counts, Verified};
+pub use verified::{CacheStats, SignatureCache};
 
 /// A statement, its alleged signer and the signature.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -67,14 +67,14 @@ pub trait Verifier: Debug + Send + Sync {
     /// Verifies all claims.
     ///
     /// # Errors
-    /// Returns `Forged` with the alleged signer of the first invalid claim. A claim by an unknown signer is invalid.
-    fn verify(&self, claims: &[SignatureCheck]) -> Result<(), Forged>;
+    /// Returns `InvalidSignature` with the alleged signer of the first invalid claim. A claim by an unknown signer is invalid.
+    fn verify(&self, claims: &[SignatureCheck]) -> Result<(), InvalidSignature>;
 }
 
 /// The error returned for an invalid signature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid signature for {by}")]
-pub struct Forged {
+pub struct InvalidSignature {
     /// The alleged signer, which need not be the sender.
     pub by: Identity,
 }

@@ -7,53 +7,53 @@
 
 use std::collections::VecDeque;
 
-use super::{Forged, Hash256, Hasher256, SignatureCheck, Verifier};
-use crate::few;
+use super::{InvalidSignature, Hash256, Hasher256, SignatureCheck, Verifier};
+use crate::small_sort;
 
 /// At least this many new claims are merged in a single pass, because each individual insertion shifts half of the
 /// cache on average.
-const MANY: usize = 8;
+const MIN_MERGE_BATCH: usize = 8;
 
 /// Maximum number of claims merged in one pass. This keeps the work linear in the number of claims in a message.
-const TOGETHER: usize = 512;
+const MAX_MERGE_BATCH: usize = 512;
 
 /// A bounded cache of valid claims.
 #[derive(Clone, Debug)]
-pub struct Verified {
+pub struct SignatureCache {
     capacity: usize,
     /// The hashes of the cached claims, sorted for binary search.
     known: Vec<Hash256>,
     /// The same hashes, oldest first.
     order: VecDeque<Hash256>,
-    counts: Counts,
+    stats: CacheStats,
 }
 
 /// Cache statistics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Counts {
+pub struct CacheStats {
     /// The number of claims passed to the verifier.
     pub verified: u64,
     /// The number of cache hits.
-    pub found: u64,
+    pub hits: u64,
 }
 
-impl Verified {
+impl SignatureCache {
     /// A cache of at most `capacity` claims. 0 disables it.
     #[must_use]
     pub fn new(capacity: usize) -> Self {
-        Self { capacity, known: Vec::new(), order: VecDeque::new(), counts: Counts::default() }
+        Self { capacity, known: Vec::new(), order: VecDeque::new(), stats: CacheStats::default() }
     }
 
     /// Verifies the claims that are not cached, and caches them.
     ///
     /// # Errors
     /// The verifier's error for the first invalid claim. No claim is then added to the cache.
-    pub fn check(&mut self, verifier: &dyn Verifier, claims: &[SignatureCheck]) -> Result<(), Forged> {
+    pub fn check(&mut self, verifier: &dyn Verifier, claims: &[SignatureCheck]) -> Result<(), InvalidSignature> {
         if self.capacity == 0 {
-            self.counts.verified += claims.len() as u64; // a `usize` always fits in a `u64`
+            self.stats.verified += claims.len() as u64; // a `usize` always fits in a `u64`
             return verifier.verify(claims);
         }
-        let names: Vec<_> = claims.iter().map(name).collect();
+        let names: Vec<_> = claims.iter().map(cache_key).collect();
         let is_new = |name: &Hash256| self.known.binary_search(name).is_err();
         let new = names.iter().filter(|name| is_new(name)).count();
         let result = if new == 0 {
@@ -64,13 +64,13 @@ impl Verified {
             let left = claims.iter().zip(&names).filter(|(_, name)| is_new(name)).map(|(claim, _)| claim.clone());
             verifier.verify(&left.collect::<Vec<_>>())
         };
-        self.counts.verified += new as u64;
-        self.counts.found += (claims.len() - new) as u64;
+        self.stats.verified += new as u64;
+        self.stats.hits += (claims.len() - new) as u64;
         if new > 0 && result.is_ok() {
-            if new < MANY {
-                names.into_iter().for_each(|name| self.remember(name));
+            if new < MIN_MERGE_BATCH {
+                names.into_iter().for_each(|name| self.insert(name));
             } else {
-                names.chunks(TOGETHER).for_each(|names| self.remember_all(names));
+                names.chunks(MAX_MERGE_BATCH).for_each(|names| self.insert_all(names));
             }
         }
         result
@@ -78,17 +78,17 @@ impl Verified {
 
     /// Returns the cache statistics.
     #[must_use]
-    pub fn counts(&self) -> Counts {
-        self.counts
+    pub fn stats(&self) -> CacheStats {
+        self.stats
     }
 
-    /// Like [`remember`](Self::remember) for a list. Claims of one list count as equally old.
-    fn remember_all(&mut self, names: &[Hash256]) {
+    /// Like [`insert`](Self::insert) for a list. Claims of one list count as equally old.
+    fn insert_all(&mut self, names: &[Hash256]) {
         let is_new = |name: &&Hash256| self.known.binary_search(name).is_err();
-        let new = few::distinct(names.iter().filter(is_new).copied());
+        let new = small_sort::distinct(names.iter().filter(is_new).copied());
         self.order.extend(&new);
         let excess = self.order.len().saturating_sub(self.capacity);
-        let gone = few::distinct(self.order.drain(..excess));
+        let gone = small_sort::distinct(self.order.drain(..excess));
         let mut merged = Vec::with_capacity(self.order.len());
         let mut keep = |name: Hash256| {
             if gone.binary_search(&name).is_err() {
@@ -106,7 +106,7 @@ impl Verified {
         self.known = merged;
     }
 
-    fn remember(&mut self, name: Hash256) {
+    fn insert(&mut self, name: Hash256) {
         let Err(at) = self.known.binary_search(&name) else { return };
         self.known.insert(at, name);
         self.order.push_back(name);
@@ -122,7 +122,7 @@ impl Verified {
 }
 
 /// The cache key of a claim. The fixed-width signer and signature come first, so the hashed bytes are unambiguous.
-fn name(claim: &SignatureCheck) -> Hash256 {
+fn cache_key(claim: &SignatureCheck) -> Hash256 {
     Hasher256::new().update(&claim.by.bytes()).update(&claim.signature.0).update(claim.statement.bytes()).finish()
 }
 
@@ -156,23 +156,23 @@ mod tests {
         SignatureCheck::new(&signer(by), Statement::new(&DOMAIN, 1).number(says))
     }
 
-    fn counts(verified: u64, found: u64) -> Counts {
-        Counts { verified, found }
+    fn stats(verified: u64, found: u64) -> CacheStats {
+        CacheStats { verified, hits: found }
     }
 
     #[test]
     fn cached_signature_is_not_verified_again() {
-        let (ring, mut memory) = (ring(), Verified::new(8));
+        let (ring, mut memory) = (ring(), SignatureCache::new(8));
         let (first, second) = (claim(1, 1), claim(2, 1));
         assert_eq!(memory.check(&ring, std::slice::from_ref(&first)), Ok(()));
         assert_eq!(memory.check(&ring, &[first.clone(), second.clone()]), Ok(()));
         assert_eq!(memory.check(&ring, &[second, first]), Ok(()));
-        assert_eq!(memory.counts(), counts(2, 3));
+        assert_eq!(memory.stats(), stats(2, 3));
     }
 
     #[test]
     fn forged_signature_is_always_rejected() {
-        let (ring, mut memory) = (ring(), Verified::new(8));
+        let (ring, mut memory) = (ring(), SignatureCache::new(8));
         let held = claim(1, 1);
         assert_eq!(memory.check(&ring, std::slice::from_ref(&held)), Ok(()));
         let mut flipped = held.clone();
@@ -182,57 +182,57 @@ mod tests {
         for forged in [flipped, stolen, moved] {
             let by = forged.by;
             for _ in 0..2 {
-                assert_eq!(memory.check(&ring, &[held.clone(), forged.clone()]), Err(Forged { by }));
+                assert_eq!(memory.check(&ring, &[held.clone(), forged.clone()]), Err(InvalidSignature { by }));
             }
         }
     }
 
     #[test]
     fn failed_batch_is_not_cached() {
-        let (ring, mut memory) = (ring(), Verified::new(8));
+        let (ring, mut memory) = (ring(), SignatureCache::new(8));
         let unknown = SignatureCheck { by: node(9), ..claim(1, 1) };
-        assert_eq!(memory.check(&ring, &[claim(1, 1), unknown]), Err(Forged { by: node(9) }));
+        assert_eq!(memory.check(&ring, &[claim(1, 1), unknown]), Err(InvalidSignature { by: node(9) }));
         assert_eq!(memory.check(&ring, &[claim(1, 1)]), Ok(()));
-        assert_eq!(memory.counts(), counts(3, 0));
+        assert_eq!(memory.stats(), stats(3, 0));
     }
 
     #[test]
     fn caches_are_independent() {
-        let (ring, mut one, mut other) = (ring(), Verified::new(8), Verified::new(8));
+        let (ring, mut one, mut other) = (ring(), SignatureCache::new(8), SignatureCache::new(8));
         for memory in [&mut one, &mut other] {
             assert_eq!(memory.check(&ring, &[claim(1, 1)]), Ok(()));
-            assert_eq!(memory.counts(), counts(1, 0));
+            assert_eq!(memory.stats(), stats(1, 0));
         }
     }
 
     #[test]
     fn cache_evicts_oldest_first() {
-        let (ring, mut memory) = (ring(), Verified::new(2));
+        let (ring, mut memory) = (ring(), SignatureCache::new(2));
         for says in [1, 2, 3] {
             assert_eq!(memory.check(&ring, &[claim(1, says)]), Ok(()));
         }
         assert_eq!(memory.check(&ring, &[claim(1, 2), claim(1, 3)]), Ok(()));
-        assert_eq!(memory.counts(), counts(3, 2));
+        assert_eq!(memory.stats(), stats(3, 2));
         assert_eq!(memory.check(&ring, &[claim(1, 1)]), Ok(()));
-        assert_eq!(memory.counts(), counts(4, 2));
+        assert_eq!(memory.stats(), stats(4, 2));
     }
 
     #[test]
     fn large_batches_evict_oldest_within_capacity() {
-        let (ring, mut memory) = (ring(), Verified::new(24));
+        let (ring, mut memory) = (ring(), SignatureCache::new(24));
         let list = |from: u64| -> Vec<SignatureCheck> { (from..from + 12).map(|says| claim(1, says)).collect() };
         let doubled = [list(0), list(0)].concat();
         assert_eq!(memory.check(&ring, &doubled), Ok(()));
         assert_eq!(memory.check(&ring, &list(12)), Ok(()));
         assert_eq!((memory.known.len(), memory.order.len()), (24, 24));
         assert_eq!(memory.check(&ring, &list(6)), Ok(()), "half of each");
-        assert_eq!(memory.counts(), counts(36, 12));
+        assert_eq!(memory.stats(), stats(36, 12));
         assert_eq!(memory.check(&ring, &list(24)), Ok(()));
         assert_eq!((memory.known.len(), memory.order.len()), (24, 24));
         assert_eq!(memory.check(&ring, &list(12)), Ok(()), "the second list is still there");
-        assert_eq!(memory.counts(), counts(48, 24));
+        assert_eq!(memory.stats(), stats(48, 24));
         assert_eq!(memory.check(&ring, &list(0)), Ok(()), "the first is not");
-        assert_eq!(memory.counts(), counts(60, 24));
+        assert_eq!(memory.stats(), stats(60, 24));
     }
 
     /// Accepts only `Signature([7; 64])`. It uses no curve, so long sequences are cheap.
@@ -240,9 +240,9 @@ mod tests {
     struct Sevens;
 
     impl Verifier for Sevens {
-        fn verify(&self, claims: &[SignatureCheck]) -> Result<(), Forged> {
+        fn verify(&self, claims: &[SignatureCheck]) -> Result<(), InvalidSignature> {
             match claims.iter().find(|claim| claim.signature.0 != [7; 64]) {
-                Some(claim) => Err(Forged { by: claim.by }),
+                Some(claim) => Err(InvalidSignature { by: claim.by }),
                 None => Ok(()),
             }
         }
@@ -255,7 +255,7 @@ mod tests {
             capacity in 0..6usize,
             lists in proptest::collection::vec(proptest::collection::vec((1..4u32, 0..8u64, any::<bool>()), 0..14), 0..30),
         ) {
-            let mut memory = Verified::new(capacity);
+            let mut memory = SignatureCache::new(capacity);
             for list in lists {
                 let claims: Vec<_> = list.iter().map(|(by, says, holds)| SignatureCheck {
                     by: node(*by),

@@ -11,14 +11,14 @@ use serde::ser::SerializeSeq as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use smallvec::SmallVec;
 
-use super::{Entry, EntryRef, Run};
+use super::{Entry, EntryRef, EntryRun};
 
 /// A list of entries. Cloning increments one reference count per run. A list with a single run is stored inline.
 ///
 /// Collecting [`Entry`] values packs them into runs, as does deserializing. Collecting `Arc<Entry>` values copies
 /// nothing.
 #[derive(Clone, Default)]
-pub struct Entries(SmallVec<[Run; 1]>);
+pub struct Entries(SmallVec<[EntryRun; 1]>);
 
 impl Entries {
     /// Creates an empty list.
@@ -32,7 +32,7 @@ impl Entries {
     #[inline]
     #[must_use]
     pub fn len(&self) -> usize {
-        self.0.iter().map(Run::count).sum()
+        self.0.iter().map(EntryRun::count).sum()
     }
 
     /// Whether the list is empty.
@@ -46,7 +46,7 @@ impl Entries {
     #[inline]
     #[must_use]
     pub fn first(&self) -> Option<EntryRef<'_>> {
-        self.0.first().map(Run::first)
+        self.0.first().map(EntryRun::first)
     }
 
     /// The last entry.
@@ -58,7 +58,7 @@ impl Entries {
     /// The runs, in order.
     #[inline]
     #[must_use]
-    pub fn runs(&self) -> &[Run] {
+    pub fn runs(&self) -> &[EntryRun] {
         &self.0
     }
 
@@ -74,7 +74,7 @@ impl Entries {
 
     /// Adds a run or an entry at the end.
     #[inline]
-    pub fn push(&mut self, run: impl Into<Run>) {
+    pub fn push(&mut self, run: impl Into<EntryRun>) {
         self.0.push(run.into());
     }
 
@@ -94,7 +94,7 @@ impl Entries {
             let (skipped, all) = (count.min(run.count()), run.count());
             count -= skipped;
             if skipped < all {
-                run.keep(skipped..all);
+                run.shrink_to(skipped..all);
             }
             skipped < all
         });
@@ -104,7 +104,7 @@ impl Entries {
     fn packed(first: Entry, second: Entry, mut rest: impl Iterator<Item = Entry>) -> Self {
         let (mut all, mut pair) = (Self::new(), Some((first, Some(second))));
         while let Some((first, second)) = pair {
-            let (run, next) = Run::pack(first, second, &mut rest);
+            let (run, next) = EntryRun::pack(first, second, &mut rest);
             all.push(run);
             pair = next.map(|next| (next, rest.next()));
         }
@@ -112,9 +112,9 @@ impl Entries {
     }
 }
 
-impl From<Run> for Entries {
+impl From<EntryRun> for Entries {
     #[inline]
-    fn from(run: Run) -> Self {
+    fn from(run: EntryRun) -> Self {
         Self(SmallVec::from_buf([run]))
     }
 }
@@ -122,7 +122,7 @@ impl From<Run> for Entries {
 impl From<Arc<Entry>> for Entries {
     #[inline]
     fn from(entry: Arc<Entry>) -> Self {
-        Run::from(entry).into()
+        EntryRun::from(entry).into()
     }
 }
 

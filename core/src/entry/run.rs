@@ -6,7 +6,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::{Class, Entry, EntryKind, EntryRef};
+use super::{DurabilityClass, Entry, EntryKind, EntryRef};
 use crate::types::{ClientId, LogIndex, RequestNumber, Term, WallTime};
 
 /// Limits on a run's entry count and payload size. They bound the memory that one entry can keep alive.
@@ -20,11 +20,11 @@ const MAX_PACKED_PAYLOAD: usize = 1_024;
 ///
 /// Only commands share a run, so a configuration is always the [first](Self::first) of its run.
 #[derive(Clone, Debug)]
-pub struct Run(Form);
+pub struct EntryRun(Repr);
 
 #[derive(Clone, Debug)]
-enum Form {
-    Alone(Arc<Entry>),
+enum Repr {
+    Single(Arc<Entry>),
     /// The commands `start..end` of `pack`. The range is never empty.
     Part {
         start: u16,
@@ -39,27 +39,27 @@ struct Pack {
     first: LogIndex,
     term: Term,
     log_time: WallTime,
-    class: Class,
-    commands: Vec<Command>,
+    class: DurabilityClass,
+    commands: Vec<PackedCommand>,
     payloads: Vec<u8>,
 }
 
 #[derive(Debug)]
-struct Command {
+struct PackedCommand {
     client: ClientId,
     number: RequestNumber,
     /// The command's byte range in `Pack::payloads`.
     payload: Range<u32>,
 }
 
-impl From<Arc<Entry>> for Run {
+impl From<Arc<Entry>> for EntryRun {
     #[inline]
     fn from(entry: Arc<Entry>) -> Self {
-        Self(Form::Alone(entry))
+        Self(Repr::Single(entry))
     }
 }
 
-impl Run {
+impl EntryRun {
     /// The first entry.
     #[inline]
     #[must_use]
@@ -72,8 +72,8 @@ impl Run {
     #[must_use]
     pub fn count(&self) -> usize {
         match &self.0 {
-            Form::Alone(_) => 1,
-            Form::Part { start, end, .. } => usize::from(end - start),
+            Repr::Single(_) => 1,
+            Repr::Part { start, end, .. } => usize::from(end - start),
         }
     }
 
@@ -82,8 +82,8 @@ impl Run {
     #[must_use]
     pub fn index(&self) -> LogIndex {
         match &self.0 {
-            Form::Alone(entry) => entry.index,
-            Form::Part { start, pack, .. } => LogIndex(pack.first.0 + u64::from(*start)),
+            Repr::Single(entry) => entry.index,
+            Repr::Part { start, pack, .. } => LogIndex(pack.first.0 + u64::from(*start)),
         }
     }
 
@@ -92,8 +92,8 @@ impl Run {
     #[must_use]
     pub fn term(&self) -> Term {
         match &self.0 {
-            Form::Alone(entry) => entry.term,
-            Form::Part { pack, .. } => pack.term,
+            Repr::Single(entry) => entry.term,
+            Repr::Part { pack, .. } => pack.term,
         }
     }
 
@@ -101,8 +101,8 @@ impl Run {
     #[inline]
     pub(crate) fn entry(&self, position: usize) -> EntryRef<'_> {
         match &self.0 {
-            Form::Alone(entry) => entry.borrowed(),
-            Form::Part { start, pack, .. } => pack.entry(usize::from(*start) + position),
+            Repr::Single(entry) => entry.borrowed(),
+            Repr::Part { start, pack, .. } => pack.entry(usize::from(*start) + position),
         }
     }
 
@@ -110,8 +110,8 @@ impl Run {
     /// alive.
     pub(crate) fn shared(&self, position: usize) -> Arc<Entry> {
         match &self.0 {
-            Form::Alone(entry) => Arc::clone(entry),
-            Form::Part { .. } => Arc::new(self.entry(position).into()),
+            Repr::Single(entry) => Arc::clone(entry),
+            Repr::Part { .. } => Arc::new(self.entry(position).into()),
         }
     }
 
@@ -119,8 +119,8 @@ impl Run {
     #[inline]
     pub(crate) fn all_bytes(&self) -> u64 {
         match &self.0 {
-            Form::Alone(entry) => entry.payload.len() as u64,
-            Form::Part { .. } => self.bytes(0..self.count()),
+            Repr::Single(entry) => entry.payload.len() as u64,
+            Repr::Part { .. } => self.bytes(0..self.count()),
         }
     }
 
@@ -128,8 +128,8 @@ impl Run {
     #[inline]
     pub(crate) fn visit(&self, positions: Range<usize>, mut visit: impl FnMut(EntryRef<'_>)) {
         match &self.0 {
-            Form::Alone(entry) => positions.for_each(|_| visit(entry.borrowed())),
-            Form::Part { start, pack, .. } => positions.for_each(|at| visit(pack.entry(usize::from(*start) + at))),
+            Repr::Single(entry) => positions.for_each(|_| visit(entry.borrowed())),
+            Repr::Part { start, pack, .. } => positions.for_each(|at| visit(pack.entry(usize::from(*start) + at))),
         }
     }
 
@@ -138,8 +138,8 @@ impl Run {
     pub(crate) fn bytes(&self, positions: Range<usize>) -> u64 {
         match &self.0 {
             _ if positions.is_empty() => 0,
-            Form::Alone(entry) => entry.payload.len() as u64,
-            Form::Part { start, pack, .. } => {
+            Repr::Single(entry) => entry.payload.len() as u64,
+            Repr::Part { start, pack, .. } => {
                 let payload = |position: usize| &pack.commands[usize::from(*start) + position].payload;
                 u64::from(payload(positions.end - 1).end - payload(positions.start).start)
             }
@@ -148,8 +148,8 @@ impl Run {
 
     /// Shrinks the run to `positions`, which must not be empty.
     #[inline]
-    pub(crate) fn keep(&mut self, positions: Range<usize>) {
-        if let Form::Part { start, end, .. } = &mut self.0 {
+    pub(crate) fn shrink_to(&mut self, positions: Range<usize>) {
+        if let Repr::Part { start, end, .. } = &mut self.0 {
             (*start, *end) = (*start + narrow::<u16>(positions.start), *start + narrow::<u16>(positions.end));
         }
     }
@@ -158,20 +158,20 @@ impl Run {
     #[inline]
     pub(crate) fn join(&mut self, next: &Self) -> bool {
         match (&mut self.0, &next.0) {
-            (Form::Part { end, pack, .. }, Form::Part { start, end: last, pack: same })
+            (Repr::Part { end, pack, .. }, Repr::Part { start, end: last, pack: same })
                 if end == start && Arc::ptr_eq(pack, same) =>
             {
                 *end = *last;
                 true
             }
-            (Form::Alone(_) | Form::Part { .. }, _) => false,
+            (Repr::Single(_) | Repr::Part { .. }, _) => false,
         }
     }
 
     /// Copies the entries out of their pack if they use less than half of it, so that the pack can be freed.
     #[inline]
     pub(crate) fn trim(&mut self) {
-        if let Form::Part { start, end, pack } = &self.0
+        if let Repr::Part { start, end, pack } = &self.0
             && (2 * self.count() < pack.commands.len() || 2 * self.all_bytes() < pack.payloads.len() as u64)
         {
             *self = pack.copy(usize::from(*start)..usize::from(*end));
@@ -194,7 +194,7 @@ impl Run {
         let mut pack = Pack::like(first.borrowed(), expected, (expected * first.payload.len()).min(MAX_BYTES));
         pack.push(first.borrowed());
         pack.push(second.borrowed());
-        let next = rest.find(|entry| !pack.take(entry.borrowed()));
+        let next = rest.find(|entry| !pack.try_push(entry.borrowed()));
         (pack.close(), next)
     }
 
@@ -202,8 +202,8 @@ impl Run {
     #[cfg(test)]
     pub(crate) fn held_bytes(&self) -> usize {
         match &self.0 {
-            Form::Alone(entry) => entry.payload.len(),
-            Form::Part { pack, .. } => pack.payloads.capacity(),
+            Repr::Single(entry) => entry.payload.len(),
+            Repr::Part { pack, .. } => pack.payloads.capacity(),
         }
     }
 }
@@ -217,7 +217,7 @@ impl Pack {
 
     /// Appends the entry if it fits and can follow the last one. Returns whether it was appended.
     #[inline]
-    fn take(&mut self, entry: EntryRef<'_>) -> bool {
+    fn try_push(&mut self, entry: EntryRef<'_>) -> bool {
         let has_room = self.commands.len() < MAX_ENTRIES && self.payloads.len() + entry.payload.len() <= MAX_BYTES;
         let fits = has_room
             && is_packable(entry)
@@ -233,17 +233,17 @@ impl Pack {
     fn push(&mut self, EntryRef { client, number, payload, .. }: EntryRef<'_>) {
         let start = narrow(self.payloads.len());
         self.payloads.extend_from_slice(payload);
-        self.commands.push(Command { client, number, payload: start..narrow(self.payloads.len()) });
+        self.commands.push(PackedCommand { client, number, payload: start..narrow(self.payloads.len()) });
     }
 
-    fn close(mut self) -> Run {
+    fn close(mut self) -> EntryRun {
         self.commands.shrink_to_fit();
         self.payloads.shrink_to_fit();
-        Run(Form::Part { start: 0, end: narrow(self.commands.len()), pack: Arc::new(self) })
+        EntryRun(Repr::Part { start: 0, end: narrow(self.commands.len()), pack: Arc::new(self) })
     }
 
     #[cold]
-    fn copy(&self, positions: Range<usize>) -> Run {
+    fn copy(&self, positions: Range<usize>) -> EntryRun {
         let mut copy = Self::like(self.entry(positions.start), positions.len(), 0);
         positions.for_each(|position| copy.push(self.entry(position)));
         copy.close()
@@ -252,7 +252,7 @@ impl Pack {
     #[inline]
     fn entry(&self, position: usize) -> EntryRef<'_> {
         let Self { first, term, log_time, class, .. } = *self;
-        let Command { client, number, ref payload } = self.commands[position];
+        let PackedCommand { client, number, ref payload } = self.commands[position];
         let payload = &self.payloads[payload.start as usize..payload.end as usize];
         let index = LogIndex(first.0 + position as u64);
         EntryRef { index, term, kind: EntryKind::Command, log_time, client, number, class, tags: &[], payload }

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use proptest::prelude::*;
 
 use super::*;
-use crate::digest::Chain;
+use crate::digest::DigestChain;
 use crate::log::Log;
 use crate::protocols::raft::testing::entry;
-use crate::snapshot::Base;
+use crate::snapshot::LogBase;
 
 fn command(index: u64, term: u64, bytes: usize) -> Entry {
     let payload = (0..bytes as u64).map(|at| (index.wrapping_add(at)).to_le_bytes()[0]).collect();
@@ -19,7 +19,7 @@ fn batch(first: u64, count: u64, term: u64, bytes: usize) -> Entries {
 }
 
 fn counts(entries: &Entries) -> Vec<usize> {
-    entries.runs().iter().map(Run::count).collect()
+    entries.runs().iter().map(EntryRun::count).collect()
 }
 
 /// Generates consecutive commands, some of which differ from the others in one field.
@@ -31,7 +31,7 @@ fn lists() -> impl Strategy<Value = Vec<Entry>> {
             1 => Entry { term: Term(2), ..usual },
             2 => Entry { kind: EntryKind::Configuration, ..usual },
             3 => Entry { log_time: WallTime(5), ..usual },
-            4 => Entry { class: Class::Relaxed, ..usual },
+            4 => Entry { class: DurabilityClass::Relaxed, ..usual },
             5 => Entry { tags: [3].into(), ..usual },
             6 => command(index, 1, 2_000),
             _ => usual,
@@ -50,7 +50,7 @@ proptest! {
         prop_assert!(entries.shared().eq(plain.iter().cloned().map(Arc::new)));
         prop_assert_eq!((entries.len(), entries.last()), (plain.len(), plain.last().map(Entry::borrowed)));
 
-        let (mut ours, mut theirs) = (Chain::new(), Chain::new());
+        let (mut ours, mut theirs) = (DigestChain::new(), DigestChain::new());
         entries.hash(&mut ours);
         plain.hash(&mut theirs);
         prop_assert_eq!(ours.finish(), theirs.finish());
@@ -104,6 +104,6 @@ fn follower_merges_run_slices_without_copying() {
     }
     assert!(follower.iter().zip(leader.iter()).all(|(ours, theirs)| std::ptr::eq(ours.payload, theirs.payload)));
     assert_eq!(counts(&follower.entries(LogIndex(1), LogIndex(512))), [512]);
-    follower.compact(Base { index: LogIndex(512), term: Term(1) });
+    follower.compact(LogBase { index: LogIndex(512), term: Term(1) });
     assert_eq!(follower.held_bytes(), 0);
 }

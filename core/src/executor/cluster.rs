@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use super::{Executor, Fatal, Machine, Output};
+use super::{Executor, Fatal, LogApplier, Output};
 use crate::membership::Membership;
 use crate::protocol::{Input, Protocol};
 use crate::storage::DiskImage;
@@ -13,7 +13,7 @@ use crate::types::{NodeId, Now};
 /// Messages arrive instantly and in order. All nodes are honest, so signatures are not verified. Use the laboratory to
 /// simulate faults.
 #[derive(Clone)]
-pub struct Cluster<P: Protocol, M> {
+pub struct MemoryCluster<P: Protocol, M> {
     ids: Vec<NodeId>,
     nodes: Vec<Executor<P, M>>,
     /// Messages in flight, each with its sender and receiver.
@@ -21,7 +21,7 @@ pub struct Cluster<P: Protocol, M> {
     now: Now,
 }
 
-impl<P: Protocol, M: Machine + Clone> Cluster<P, M> {
+impl<P: Protocol, M: LogApplier + Clone> MemoryCluster<P, M> {
     /// Starts the `voters` of a validated configuration, each with a new store and a copy of `machine`.
     pub fn new(config: &P::Config, voters: &[NodeId], machine: &M) -> Self {
         let now = Now::default();
@@ -49,7 +49,7 @@ impl<P: Protocol, M: Machine + Clone> Cluster<P, M> {
             if let Some((_, node)) = self.ids.iter().zip(&mut self.nodes).find(|(known, _)| **known == id) {
                 node.step(self.now, input, |output| match output {
                     Output::Send(to, message) => self.network.push_back((id, to, message)),
-                    Output::Answer(..) | Output::Operator(_) | Output::Note(_) => outputs.push(output),
+                    Output::Response(..) | Output::Operator(_) | Output::Note(_) => outputs.push(output),
                 })?;
             }
             let Some((from, to, message)) = self.network.pop_front() else { return Ok(outputs) };

@@ -1,15 +1,15 @@
 //! Ready-made executors for running a node.
 //!
 //! - [`Executor`] holds one node of any protocol, with its store and state machine in memory. It executes each effect
-//!   synchronously. A [`Cluster`] connects several of them in one process.
+//!   synchronously. A [`MemoryCluster`] connects several of them in one process.
 //! - [`DurableExecutor`] runs a node on a real disk. It passes each write to the caller, and holds a message until the write
 //!   that it depends on is durable.
 //! - [`RecordingExecutor`] is a durable key-value node that also publishes records.
 
 mod cluster;
 mod durable;
-mod machine;
-mod recorded;
+mod applier;
+mod recording;
 mod store;
 #[cfg(test)]
 pub(crate) mod testing;
@@ -18,13 +18,13 @@ mod tests;
 
 use std::collections::VecDeque;
 
-pub use cluster::Cluster;
-pub use durable::{DurableExecutor, Frozen, Hook, Outbox, Outgoing};
-pub use machine::Machine;
-pub use recorded::{Clock, Recorder, RecordingExecutor, Report};
+pub use cluster::MemoryCluster;
+pub use durable::{DurableExecutor, FrozenState, Hook, Outbox, Outgoing};
+pub use applier::LogApplier;
+pub use recording::{Clock, Recorder, RecordingExecutor, NodeReport};
 
-use self::store::Store;
-use crate::protocol::{Effect, EffectOf, Effects, EffectsOf, Input, OperatorAnswer, Outcome, Protocol};
+use self::store::ImageStore;
+use crate::protocol::{Effect, EffectOf, Effects, EffectsOf, Input, OperatorResponse, Outcome, Protocol};
 use crate::storage::DiskImage;
 use crate::types::{ClientId, LogIndex, MonoTime, NodeId, Now, RequestNumber, WallTime};
 
@@ -34,9 +34,9 @@ pub enum Output<P: Protocol> {
     /// A message for this peer. The state that it depends on is already stored.
     Send(NodeId, P::Message),
     /// The response to a client's request.
-    Answer(ClientId, RequestNumber, Outcome),
+    Response(ClientId, RequestNumber, Outcome),
     /// The response to a membership change or a leadership transfer.
-    Operator(OperatorAnswer),
+    Operator(OperatorResponse),
     /// An event for observers. Emitted only with [`Effects::listening`].
     Note(P::Event),
 }
@@ -53,10 +53,10 @@ pub struct Fatal(pub &'static str);
 #[derive(Clone, Debug)]
 pub struct Executor<P: Protocol, M> {
     pub(crate) protocol: P,
-    pub(crate) store: Store<P::Hard>,
+    pub(crate) store: ImageStore<P::Hard>,
     pub(crate) machine: M,
     pub(crate) applied: LogIndex,
-    pub(crate) broken: Option<&'static str>,
+    pub(crate) fatal: Option<&'static str>,
     /// `None` during a step.
     effects: Option<Box<EffectsOf<P>>>,
     /// Completion reports that have not yet been passed to the protocol.
@@ -67,24 +67,24 @@ pub struct Executor<P: Protocol, M> {
     convictions: usize,
 }
 
-impl<P: Protocol, M: Machine> Executor<P, M> {
+impl<P: Protocol, M: LogApplier> Executor<P, M> {
     /// Starts a node as [`Protocol::recover`] does, and restores `machine` from the store's snapshot. If the machine
     /// rejects that snapshot, every step fails.
     pub fn recover(config: &P::Config, id: NodeId, image: DiskImage<P::Hard>, machine: M, seed: u64, now: Now) -> Self {
         let protocol = P::recover(config, id, &image, seed, now);
         let mut executor = Self {
-            store: Store::of(&image, protocol.written_log().is_none()),
+            store: ImageStore::of(&image, protocol.written_log().is_none()),
             protocol,
             machine,
             applied: LogIndex::ZERO,
-            broken: None,
+            fatal: None,
             effects: Some(Box::new(Effects::immediate())),
             reports: VecDeque::new(),
             expiry: None,
             convictions: 0,
         };
         if executor.store.snapshot.is_some() {
-            executor.broken = executor.restore().err();
+            executor.fatal = executor.restore().err();
         }
         executor
     }
@@ -117,7 +117,7 @@ impl<P: Protocol, M: Machine> Executor<P, M> {
 
     /// The time at which to deliver [`Input::DeadlineReached`]. A stopped node has no deadline.
     pub fn next_deadline(&self) -> Option<MonoTime> {
-        self.protocol.next_deadline().filter(|_| self.broken.is_none())
+        self.protocol.next_deadline().filter(|_| self.fatal.is_none())
     }
 
     /// Passes one input to the node and executes all resulting effects. `emit` receives the outputs in order.
@@ -126,7 +126,7 @@ impl<P: Protocol, M: Machine> Executor<P, M> {
     /// Fails if the node has stopped, in this step or an earlier one.
     #[inline]
     pub fn step(&mut self, now: Now, input: Input<P::Message>, mut emit: impl FnMut(Output<P>)) -> Result<(), Fatal> {
-        if let Some(fact) = self.broken {
+        if let Some(fact) = self.fatal {
             return Err(Fatal(fact));
         }
         let mut effects = self.effects.take().ok_or(Fatal("the previous step completed"))?;
@@ -134,7 +134,7 @@ impl<P: Protocol, M: Machine> Executor<P, M> {
         self.protocol.step(now, input, &mut effects);
         loop {
             for effect in effects.drain() {
-                self.execute(effect, report_all, &mut emit).map_err(|fact| Fatal(self.broken.insert(fact)))?;
+                self.execute(effect, report_all, &mut emit).map_err(|fact| Fatal(self.fatal.insert(fact)))?;
             }
             self.report_expiry();
             self.report_convictions();
@@ -156,7 +156,7 @@ impl<P: Protocol, M: Machine> Executor<P, M> {
         match effect {
             Effect::Send { to, message, .. } => emit(Output::Send(to, message)),
             Effect::Write(mut write) => {
-                self.store.take(&mut write)?;
+                self.store.apply(&mut write)?;
                 if report_all {
                     self.reports.push_back(Input::Written(write.ticket));
                 }
@@ -179,12 +179,12 @@ impl<P: Protocol, M: Machine> Executor<P, M> {
             Effect::Read { index, .. } if index > self.applied => {
                 return Err("a read is served only after its index is applied");
             }
-            Effect::Read { request, how, .. } => {
-                let outcome = Outcome::Read { index: self.applied, how, result: self.machine.read(&request.query) };
-                emit(Output::Answer(request.client, request.number, outcome));
+            Effect::Read { request, consistency, .. } => {
+                let outcome = Outcome::Read { index: self.applied, how: consistency, result: self.machine.read(&request.query) };
+                emit(Output::Response(request.client, request.number, outcome));
             }
-            Effect::Answer { client, number, outcome } => emit(Output::Answer(client, number, outcome)),
-            Effect::AnswerOperator(answer) => emit(Output::Operator(answer)),
+            Effect::Respond { client, number, outcome } => emit(Output::Response(client, number, outcome)),
+            Effect::RespondToOperator(response) => emit(Output::Operator(response)),
             Effect::Note(event) => emit(Output::Note(event)),
             Effect::Fatal(fact) => return Err(fact),
         }
@@ -193,7 +193,7 @@ impl<P: Protocol, M: Machine> Executor<P, M> {
 
     #[inline]
     fn apply(&mut self, from: LogIndex, through: LogIndex, report_all: bool) -> Result<(), &'static str> {
-        let log = self.store.log(&self.protocol).filter(|log| from == self.applied.next() && log.holds(from, through));
+        let log = self.store.log(&self.protocol).filter(|log| from == self.applied.next() && log.contains_range(from, through));
         let Some(log) = log else {
             return Err("only stored entries are applied, in order");
         };

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use crate::log::Log;
 use crate::protocol::Protocol;
 use crate::snapshot::Snapshot;
-use crate::storage::{DiskImage, Format, Hard, Write};
+use crate::storage::{DiskImage, StoreIdentity, Hard, Write};
 use crate::types::Incarnation;
 
 /// The content of a [`DiskImage`], with a log that shares the protocol's runs.
 #[derive(Clone, Debug)]
-pub(crate) struct Store<H> {
-    format: Option<Arc<Format>>,
+pub(crate) struct ImageStore<H> {
+    format: Option<Arc<StoreIdentity>>,
     incarnation: Incarnation,
     hard: H,
     /// `None` if the [protocol's log](Protocol::written_log) is used instead.
@@ -19,7 +19,7 @@ pub(crate) struct Store<H> {
     pub(crate) snapshot: Option<Arc<Snapshot>>,
 }
 
-impl<H: Hard> Store<H> {
+impl<H: Hard> ImageStore<H> {
     pub(crate) fn of(image: &DiskImage<H>, keeps_log: bool) -> Self {
         Self {
             format: image.format.clone(),
@@ -32,9 +32,9 @@ impl<H: Hard> Store<H> {
 
     /// Applies a write, moving its hard state and snapshot out of it. On failure, returns the violated invariant.
     #[inline]
-    pub(crate) fn take(&mut self, write: &mut Write<H>) -> Result<(), &'static str> {
+    pub(crate) fn apply(&mut self, write: &mut Write<H>) -> Result<(), &'static str> {
         if let Some(hard) = write.hard.take() {
-            self.hard.absorb(hard);
+            self.hard.merge(hard);
         }
         if write.snapshot.is_some() {
             self.snapshot = write.snapshot.take();

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{DurableExecutor, Hook, Machine};
+use super::{DurableExecutor, Hook, LogApplier};
 use crate::entry::{Entry, EntryRef};
 use crate::machine::InvalidSnapshot;
-use crate::protocol::{Applied, Effect, EffectOf, Protocol, ReadConsistency};
+use crate::protocol::{ApplyResult, Effect, EffectOf, Protocol, ReadConsistency};
 use crate::snapshot::Snapshot;
 use crate::storage::DiskImage;
 use crate::types::{ClientId, Digest, LogIndex, NodeId, Now, RecordId, RequestNumber, Term, WriteId};
@@ -31,7 +31,7 @@ pub(crate) struct Probe<P: Protocol> {
     pub(crate) may_halt: bool,
 }
 
-impl<P: Protocol, M: Machine> Hook<P, M> for Probe<P> {
+impl<P: Protocol, M: LogApplier> Hook<P, M> for Probe<P> {
     fn on_effect(&mut self, effect: &EffectOf<P>) -> RecordId {
         match effect {
             Effect::Send { message, after, .. } => self.sent.push((message.clone(), after.is_some())),
@@ -45,7 +45,7 @@ impl<P: Protocol, M: Machine> Hook<P, M> for Probe<P> {
                 assert_eq!(stored, Some(*index), "a restored snapshot is durable");
                 self.restored.push(*index);
             }
-            Effect::Read { request, index, how } => self.reads.push((request.number, *index, *how)),
+            Effect::Read { request, index, consistency } => self.reads.push((request.number, *index, *consistency)),
             Effect::Note(event) => self.events.push(event.clone()),
             Effect::Fatal(_) => self.may_halt = true,
             _ => {}
@@ -58,7 +58,7 @@ impl<P: Protocol, M: Machine> Hook<P, M> for Probe<P> {
     }
 }
 
-impl<P: Protocol, M: Machine + Clone> TestNode<P, M> {
+impl<P: Protocol, M: LogApplier + Clone> TestNode<P, M> {
     /// Starts the next incarnation of a node.
     pub(crate) fn start(
         config: &P::Config,
@@ -91,24 +91,24 @@ impl<P: Protocol, M: Machine + Clone> TestNode<P, M> {
 
 /// A state machine that records its calls. Its state is the last index.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Journal {
+pub(crate) struct RecordingMachine {
     last: LogIndex,
     pub(crate) applied: Vec<(LogIndex, Term)>,
     /// The length of a snapshot; 10 by default.
     snapshot_bytes: Option<usize>,
 }
 
-impl Journal {
+impl RecordingMachine {
     pub(crate) fn with_snapshot_bytes(bytes: usize) -> Self {
         Self { snapshot_bytes: Some(bytes), ..Self::default() }
     }
 }
 
-impl Machine for Journal {
-    fn apply(&mut self, EntryRef { index, term, client, number, .. }: EntryRef<'_>) -> Option<Applied> {
+impl LogApplier for RecordingMachine {
+    fn apply(&mut self, EntryRef { index, term, client, number, .. }: EntryRef<'_>) -> Option<ApplyResult> {
         self.last = index;
         self.applied.push((index, term));
-        (client != ClientId(0)).then(|| Applied { index, client, number, result: Bytes::new() })
+        (client != ClientId(0)).then(|| ApplyResult { index, client, number, result: Bytes::new() })
     }
 
     fn read(&self, _: &[u8]) -> Bytes {

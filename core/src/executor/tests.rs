@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use super::testing::Journal;
-use super::{Cluster, Executor, Fatal, Output};
+use super::testing::RecordingMachine;
+use super::{MemoryCluster, Executor, Fatal, Output};
 use crate::machine::kv::KeyValue;
 use crate::machine::session::Sessions;
 use crate::protocol::{Input, Outcome, Protocol};
 use crate::protocols::{hotstuff, hybrid, paxos, pbft, raft};
 use crate::replica::epoch::Epochs;
-use crate::replica::testing::subjects::{TestProtocol, settings};
+use crate::replica::testing::adapters::{TestProtocol, settings};
 use crate::replica::testing::{CLUSTER, TestKeys, bundle, request};
 use crate::rules::{AllOn, Switches};
 use crate::types::{NodeId, Now};
@@ -19,7 +19,7 @@ const VOTERS: [NodeId; 4] = [NodeId(1), NodeId(2), NodeId(3), NodeId(4)];
 /// Commits nine requests, enough to trigger a snapshot. If `signed` is set, all replicas respond; otherwise only the
 /// leader does.
 fn runs<P: Protocol>(config: &P::Config, signed: bool) {
-    let mut cluster = Cluster::<P, _>::new(config, &VOTERS, &Journal::default());
+    let mut cluster = MemoryCluster::<P, _>::new(config, &VOTERS, &RecordingMachine::default());
     cluster.tick().unwrap();
     for number in 1..=9 {
         let input = if signed {
@@ -28,13 +28,13 @@ fn runs<P: Protocol>(config: &P::Config, signed: bool) {
             Input::Propose(vec![request(1, number, 3)])
         };
         let outputs = VOTERS.iter().flat_map(|id| cluster.step(*id, input.clone()).unwrap());
-        let answers = outputs.filter_map(|output| match output {
-            Output::Answer(_, asked, Outcome::Replied(reply)) => Some((asked.0, Some(reply.by))),
-            Output::Answer(_, asked, Outcome::Applied { .. }) => Some((asked.0, None)),
+        let responses = outputs.filter_map(|output| match output {
+            Output::Response(_, asked, Outcome::Replied(reply)) => Some((asked.0, Some(reply.by))),
+            Output::Response(_, asked, Outcome::Applied { .. }) => Some((asked.0, None)),
             _ => None,
         });
         let expected = if signed { VOTERS.map(|id| (number, Some(id))).to_vec() } else { vec![(number, None)] };
-        assert_eq!(crate::few::distinct(answers), expected);
+        assert_eq!(crate::small_sort::distinct(responses), expected);
     }
     cluster.tick().unwrap();
     cluster.step(VOTERS[0], Input::TakeSnapshot).unwrap();

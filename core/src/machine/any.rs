@@ -10,7 +10,7 @@ use bytes::Bytes;
 use strum::IntoStaticStr;
 
 use super::kv::{KeyValue, Operation};
-use super::look::{self, Look};
+use super::lookup::{self, LookupQuery};
 use super::{InvalidSnapshot, StateMachine, cluster, workflow};
 use crate::conviction::Conviction;
 use crate::entry::Tags;
@@ -48,7 +48,7 @@ pub enum AnyMachine {
     /// Workflow cases.
     Workflow(workflow::Workflow),
     /// Cluster state.
-    Cluster(cluster::Cluster),
+    Cluster(cluster::ClusterMachine),
 }
 
 /// A command for any kind of state machine.
@@ -61,7 +61,7 @@ pub enum AnyCommand {
     /// A cluster command.
     Cluster(cluster::Command),
     /// A query for the workflow or cluster state machine.
-    Look(Look),
+    Lookup(LookupQuery),
 }
 
 impl From<Operation> for AnyCommand {
@@ -78,7 +78,7 @@ impl AnyCommand {
             Self::Kv(operation) => operation.encode(),
             Self::Workflow(command) => command.encode(),
             Self::Cluster(command) => command.encode(),
-            Self::Look(look) => look.encode(),
+            Self::Lookup(lookup) => lookup.encode(),
         }
     }
 
@@ -88,7 +88,7 @@ impl AnyCommand {
         match *bytes.first()? {
             workflow::MARK => workflow::Command::decode(bytes).map(Self::Workflow),
             cluster::MARK => cluster::Command::decode(bytes).map(Self::Cluster),
-            look::MARK => Look::decode(bytes).map(Self::Look),
+            lookup::MARK => LookupQuery::decode(bytes).map(Self::Lookup),
             _ => Operation::decode(bytes).map(Self::Kv),
         }
     }
@@ -99,17 +99,17 @@ impl AnyCommand {
     /// Returns a one-line description of this state machine's command syntax.
     pub fn read(kind: MachineKind, text: &str) -> Result<Self, String> {
         if let (true, Some(("get", name))) = (kind != MachineKind::Kv, text.trim().split_once(char::is_whitespace)) {
-            return Look::new(kind, name.trim()).map(Self::Look).map_err(|error| error.to_string());
+            return LookupQuery::new(kind, name.trim()).map(Self::Lookup).map_err(|error| error.to_string());
         }
         match kind {
             MachineKind::Kv => Operation::from_text(text)
                 .map(Self::Kv)
                 .ok_or_else(|| "expected set, get, delete, or a command such as \"set x = 1 if revision 4\"".into()),
             MachineKind::Workflow => {
-                text.parse().map(Self::Workflow).map_err(|error: workflow::NotACommand| error.to_string())
+                text.parse().map(Self::Workflow).map_err(|error: workflow::ParseCommandError| error.to_string())
             }
             MachineKind::Cluster => {
-                text.parse().map(Self::Cluster).map_err(|error: cluster::NotACommand| error.to_string())
+                text.parse().map(Self::Cluster).map_err(|error: cluster::ParseCommandError| error.to_string())
             }
         }
     }
@@ -121,7 +121,7 @@ impl AnyCommand {
             Self::Kv(_) => MachineKind::Kv,
             Self::Workflow(_) => MachineKind::Workflow,
             Self::Cluster(_) => MachineKind::Cluster,
-            Self::Look(look) => look.machine(),
+            Self::Lookup(lookup) => lookup.machine(),
         }
     }
 
@@ -129,21 +129,21 @@ impl AnyCommand {
     ///
     /// # Errors
     /// Returns a one-line description of the valid names.
-    pub fn look(kind: MachineKind, name: &str) -> Result<Self, String> {
+    pub fn lookup(kind: MachineKind, name: &str) -> Result<Self, String> {
         match kind {
             MachineKind::Kv => Ok(Self::Kv(Operation::Get { key: name.into() })),
             MachineKind::Workflow | MachineKind::Cluster => {
-                Look::new(kind, name).map(Self::Look).map_err(|error| error.to_string())
+                LookupQuery::new(kind, name).map(Self::Lookup).map_err(|error| error.to_string())
             }
         }
     }
 
     /// Returns the queried name or key if the command is read-only. Such a command may bypass the log.
     #[must_use]
-    pub fn asks_for(&self) -> Option<&str> {
+    pub fn queried_name(&self) -> Option<&str> {
         match self {
             Self::Kv(Operation::Get { key } | Operation::Read { key }) => Some(key),
-            Self::Look(look) => Some(look.name()),
+            Self::Lookup(lookup) => Some(lookup.name()),
             Self::Kv(
                 Operation::Set { .. } | Operation::SetFor { .. } | Operation::Delete { .. } | Operation::Update(_),
             )
@@ -159,7 +159,7 @@ impl AnyCommand {
             Self::Kv(operation) => operation.label(),
             Self::Workflow(command) => command.label(),
             Self::Cluster(command) => command.label(),
-            Self::Look(look) => look.label(),
+            Self::Lookup(lookup) => lookup.label(),
         }
     }
 }
@@ -170,7 +170,7 @@ impl fmt::Display for AnyCommand {
             Self::Kv(operation) => operation.fmt(f),
             Self::Workflow(command) => command.fmt(f),
             Self::Cluster(command) => command.fmt(f),
-            Self::Look(look) => look.fmt(f),
+            Self::Lookup(lookup) => lookup.fmt(f),
         }
     }
 }
@@ -182,11 +182,11 @@ impl AnyMachine {
         match kind {
             MachineKind::Kv => Self::Kv(KeyValue::without_history()),
             MachineKind::Workflow => Self::Workflow(workflow::Workflow::default()),
-            MachineKind::Cluster => Self::Cluster(cluster::Cluster::default()),
+            MachineKind::Cluster => Self::Cluster(cluster::ClusterMachine::default()),
         }
     }
 
-    /// Lists all names with their values, as returned by [`StateMachine::look`].
+    /// Lists all names with their values, as returned by [`StateMachine::lookup`].
     #[must_use]
     pub fn rows(&self) -> Vec<(String, String)> {
         let names: Vec<String> = match self {
@@ -194,7 +194,7 @@ impl AnyMachine {
             Self::Workflow(machine) => machine.names(),
             Self::Cluster(machine) => machine.names(),
         };
-        names.into_iter().filter_map(|name| self.look(&name).map(|value| (name, value))).collect()
+        names.into_iter().filter_map(|name| self.lookup(&name).map(|value| (name, value))).collect()
     }
 }
 
@@ -232,12 +232,12 @@ impl StateMachine for AnyMachine {
         each!(self, machine => machine.restore(bytes))
     }
 
-    fn convicted(&mut self, log_time: WallTime, conviction: &Conviction) {
-        each!(self, machine => machine.convicted(log_time, conviction));
+    fn on_convicted(&mut self, log_time: WallTime, conviction: &Conviction) {
+        each!(self, machine => machine.on_convicted(log_time, conviction));
     }
 
-    fn reach(&mut self, index: LogIndex) {
-        each!(self, machine => machine.reach(index));
+    fn begin_entry(&mut self, index: LogIndex) {
+        each!(self, machine => machine.begin_entry(index));
     }
 
     fn advance(&mut self, log_time: WallTime) {
@@ -252,18 +252,18 @@ impl StateMachine for AnyMachine {
         each!(self, machine => machine.query(command))
     }
 
-    fn look(&self, name: &str) -> Option<String> {
-        each!(self, machine => machine.look(name))
+    fn lookup(&self, name: &str) -> Option<String> {
+        each!(self, machine => machine.lookup(name))
     }
 
     fn ranges(command: &[u8]) -> Tags {
         match AnyCommand::decode(command) {
             Some(AnyCommand::Kv(_)) => KeyValue::ranges(command),
             Some(AnyCommand::Workflow(_)) => workflow::Workflow::ranges(command),
-            Some(AnyCommand::Look(look)) if look.machine() == MachineKind::Workflow => {
+            Some(AnyCommand::Lookup(lookup)) if lookup.machine() == MachineKind::Workflow => {
                 workflow::Workflow::ranges(command)
             }
-            Some(AnyCommand::Cluster(_) | AnyCommand::Look(_)) | None => Tags::new(),
+            Some(AnyCommand::Cluster(_) | AnyCommand::Lookup(_)) | None => Tags::new(),
         }
     }
 

@@ -14,24 +14,24 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::any::MachineKind;
-use super::expiry::{Due, Expiry};
-use super::kv::Answer;
-use super::look::Look;
+use super::expiry::{ExpiryTime, ExpiryQueue};
+use super::kv::CommandResult;
+use super::lookup::LookupQuery;
 use super::table::Table;
-use super::{InvalidSnapshot, Refusal, StateMachine, read_state};
+use super::{InvalidSnapshot, CommandRejection, StateMachine, read_state};
 use crate::conviction::Conviction;
 use crate::entry::Tags;
 use crate::types::{Digest, LogIndex, TimeDelta, WallTime};
 
 mod command;
 
-pub use command::{Command, MARK, NotACommand, Verb};
+pub use command::{Command, MARK, ParseCommandError, Verb};
 
 /// The kinds of named objects. A full name has the form `kind/name`.
 pub const KINDS: [&str; 5] = ["node", "agent", "resource", "setting", "evidence"];
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-struct Node {
+struct NodeEntry {
     zone: String,
     capacity: u64,
     used: u64,
@@ -43,13 +43,13 @@ struct Node {
 struct Resource {
     agent: String,
     amount: u64,
-    expires: Option<Due>,
+    expires: Option<ExpiryTime>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct State {
     epoch: u64,
-    nodes: Table<Node>,
+    nodes: Table<NodeEntry>,
     /// Maps each agent to its node.
     agents: Table<String>,
     resources: Table<Resource>,
@@ -64,12 +64,12 @@ pub const SLASHED: u64 = 100;
 
 /// The cluster state machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Cluster {
+pub struct ClusterMachine {
     state: State,
-    expiry: Expiry,
+    expiry: ExpiryQueue,
 }
 
-impl Cluster {
+impl ClusterMachine {
     /// All names that have a value, grouped by kind.
     pub(super) fn names(&self) -> Vec<String> {
         let State { nodes, agents, resources, settings, evidence, .. } = &self.state;
@@ -94,9 +94,9 @@ impl Cluster {
         true
     }
 
-    fn execute(&mut self, index: LogIndex, log_time: WallTime, command: Command) -> Result<(), Refusal> {
+    fn execute(&mut self, index: LogIndex, log_time: WallTime, command: Command) -> Result<(), CommandRejection> {
         if command.epoch < self.state.epoch {
-            return Err(Refusal::Epoch(self.state.epoch));
+            return Err(CommandRejection::Epoch(self.state.epoch));
         }
         self.state.epoch = command.epoch;
         let Command { verb, name, word, number, ttl, .. } = command;
@@ -104,45 +104,45 @@ impl Cluster {
         match verb {
             Verb::Join => match state.nodes.get(&name) {
                 Some(node) if node.zone == word && node.capacity == number => {}
-                Some(_) => return Err(Refusal::Taken),
+                Some(_) => return Err(CommandRejection::Taken),
                 None => {
                     state
                         .nodes
-                        .insert(name, Node { zone: word, capacity: number, used: 0, slashed: 0, quarantine: None });
+                        .insert(name, NodeEntry { zone: word, capacity: number, used: 0, slashed: 0, quarantine: None });
                 }
             },
             Verb::Leave => {
                 if state.agents.iter().any(|(_, node)| *node == name) {
-                    return Err(Refusal::InUse);
+                    return Err(CommandRejection::InUse);
                 }
-                state.nodes.remove(&name).ok_or(Refusal::Unknown)?;
+                state.nodes.remove(&name).ok_or(CommandRejection::Unknown)?;
             }
             Verb::Spawn => match state.agents.get(&name) {
                 Some(node) if *node == word => {}
-                Some(_) => return Err(Refusal::Taken),
+                Some(_) => return Err(CommandRejection::Taken),
                 None => {
-                    let node = state.nodes.get(&word).ok_or(Refusal::Unknown)?;
+                    let node = state.nodes.get(&word).ok_or(CommandRejection::Unknown)?;
                     if node.quarantine.is_some() {
-                        return Err(Refusal::Quarantined);
+                        return Err(CommandRejection::Quarantined);
                     }
                     state.agents.insert(name, word);
                 }
             },
             Verb::Kill => return self.kill(&name),
             Verb::Allocate => {
-                let due = (ttl > TimeDelta(0)).then(|| Due { at: log_time + ttl, by: index });
+                let due = (ttl > TimeDelta(0)).then(|| ExpiryTime { at: log_time + ttl, by: index });
                 return self.allocate(name, word, number, due);
             }
-            Verb::Free => return if self.free(&name) { Ok(()) } else { Err(Refusal::Unknown) },
+            Verb::Free => return if self.free(&name) { Ok(()) } else { Err(CommandRejection::Unknown) },
             Verb::Configure => return self.configure(name, word, number),
-            Verb::Quarantine => state.nodes.get_mut(&name).ok_or(Refusal::Unknown)?.quarantine = Some(word),
-            Verb::Release => state.nodes.get_mut(&name).ok_or(Refusal::Unknown)?.quarantine = None,
+            Verb::Quarantine => state.nodes.get_mut(&name).ok_or(CommandRejection::Unknown)?.quarantine = Some(word),
+            Verb::Release => state.nodes.get_mut(&name).ok_or(CommandRejection::Unknown)?.quarantine = None,
             Verb::Slash => return self.slash(name, word, number),
         }
         Ok(())
     }
 
-    fn kill(&mut self, agent: &str) -> Result<(), Refusal> {
+    fn kill(&mut self, agent: &str) -> Result<(), CommandRejection> {
         let mut held = Vec::new();
         for (name, resource) in self.state.resources.iter() {
             if resource.agent == agent {
@@ -152,52 +152,52 @@ impl Cluster {
         for name in held {
             self.free(&name);
         }
-        self.state.agents.remove(agent).map(drop).ok_or(Refusal::Unknown)
+        self.state.agents.remove(agent).map(drop).ok_or(CommandRejection::Unknown)
     }
 
-    fn allocate(&mut self, name: String, agent: String, amount: u64, expires: Option<Due>) -> Result<(), Refusal> {
+    fn allocate(&mut self, name: String, agent: String, amount: u64, expires: Option<ExpiryTime>) -> Result<(), CommandRejection> {
         let node = self.state.agents.get(&agent).and_then(|node| self.state.nodes.get_mut(node));
-        let node = node.ok_or(Refusal::Unknown)?;
+        let node = node.ok_or(CommandRejection::Unknown)?;
         match self.state.resources.get_mut(&name) {
             Some(resource) if resource.agent == agent && resource.amount == amount => {
                 self.expiry.cancel(resource.expires);
                 resource.expires = expires;
             }
-            Some(_) => return Err(Refusal::Taken),
+            Some(_) => return Err(CommandRejection::Taken),
             None => {
                 let free = node.capacity.saturating_sub(node.used);
                 if amount > free {
-                    return Err(Refusal::Full(free));
+                    return Err(CommandRejection::Full(free));
                 }
                 if node.quarantine.is_some() {
-                    return Err(Refusal::Quarantined);
+                    return Err(CommandRejection::Quarantined);
                 }
                 node.used += amount;
                 self.state.resources.insert(name.clone(), Resource { agent, amount, expires });
             }
         }
-        self.expiry.plan(expires, &name);
+        self.expiry.schedule(expires, &name);
         Ok(())
     }
 
-    fn configure(&mut self, name: String, value: String, version: u64) -> Result<(), Refusal> {
+    fn configure(&mut self, name: String, value: String, version: u64) -> Result<(), CommandRejection> {
         let known = self.state.settings.get(&name);
         let now = known.map_or(0, |(_, version)| *version);
         if known.is_some_and(|(held, made)| *held == value && *made == version) {
             return Ok(());
         }
         if now.checked_add(1) != Some(version) {
-            return Err(Refusal::Version(now));
+            return Err(CommandRejection::Version(now));
         }
         self.state.settings.insert(name, (value, version));
         Ok(())
     }
 
-    fn slash(&mut self, name: String, evidence: String, amount: u64) -> Result<(), Refusal> {
-        let node = self.state.nodes.get_mut(&name).ok_or(Refusal::Unknown)?;
+    fn slash(&mut self, name: String, evidence: String, amount: u64) -> Result<(), CommandRejection> {
+        let node = self.state.nodes.get_mut(&name).ok_or(CommandRejection::Unknown)?;
         match self.state.evidence.get(&evidence) {
             Some((against, cost)) if *against == name && *cost == amount => {}
-            Some(_) => return Err(Refusal::Taken),
+            Some(_) => return Err(CommandRejection::Taken),
             None => {
                 node.slashed = node.slashed.saturating_add(amount);
                 self.state.evidence.insert(evidence, (name, amount));
@@ -207,21 +207,21 @@ impl Cluster {
     }
 }
 
-impl StateMachine for Cluster {
+impl StateMachine for ClusterMachine {
     fn apply(&mut self, index: LogIndex, log_time: WallTime, command: &[u8]) -> Bytes {
         self.advance(log_time);
-        let answer = match Command::decode(command) {
+        let response = match Command::decode(command) {
             None => return self.query(command),
             Some(command) => match self.execute(index, log_time, command) {
-                Ok(()) => Answer::Value(None),
-                Err(refusal) => Answer::Refused(refusal),
+                Ok(()) => CommandResult::Value(None),
+                Err(rejection) => CommandResult::Refused(rejection),
             },
         };
-        answer.encode()
+        response.encode()
     }
 
     /// Quarantines the node and slashes it by [`SLASHED`]. Does nothing if no node has joined under that name.
-    fn convicted(&mut self, log_time: WallTime, conviction: &Conviction) {
+    fn on_convicted(&mut self, log_time: WallTime, conviction: &Conviction) {
         self.advance(log_time);
         let name = conviction.culprit.to_string();
         let Some(node) = self.state.nodes.get_mut(&name) else { return };
@@ -231,7 +231,7 @@ impl StateMachine for Cluster {
     }
 
     fn digest(&self) -> Digest {
-        let mut chain = crate::digest::Chain::new();
+        let mut chain = crate::digest::DigestChain::new();
         self.state.hash(&mut chain);
         Digest(chain.finish())
     }
@@ -247,13 +247,13 @@ impl StateMachine for Cluster {
         if !(sorted && settings.is_sorted() && evidence.is_sorted()) {
             return Err(InvalidSnapshot);
         }
-        let expiry = Expiry::of(resources.iter().map(|(name, resource)| (name, resource.expires)));
+        let expiry = ExpiryQueue::of(resources.iter().map(|(name, resource)| (name, resource.expires)));
         *self = Self { state, expiry };
         Ok(())
     }
 
     fn advance(&mut self, log_time: WallTime) {
-        while let Some(name) = self.expiry.take(log_time) {
+        while let Some(name) = self.expiry.pop_expired(log_time) {
             self.free(&name);
         }
     }
@@ -262,13 +262,13 @@ impl StateMachine for Cluster {
         self.expiry.next()
     }
 
-    fn query(&self, question: &[u8]) -> Bytes {
-        let look = Look::decode(question).filter(|look| look.machine() == MachineKind::Cluster);
-        look.map_or(Answer::Malformed, |look| Answer::Value(self.look(look.name()))).encode()
+    fn query(&self, query: &[u8]) -> Bytes {
+        let lookup = LookupQuery::decode(query).filter(|lookup| lookup.machine() == MachineKind::Cluster);
+        lookup.map_or(CommandResult::Malformed, |lookup| CommandResult::Value(self.lookup(lookup.name()))).encode()
     }
 
     /// Looks up a name such as `epoch`, `node/n1`, `agent/a1`, `resource/r1`, `setting/size` or `evidence/e1`.
-    fn look(&self, name: &str) -> Option<String> {
+    fn lookup(&self, name: &str) -> Option<String> {
         let state = &self.state;
         match name.split_once('/') {
             None => (name == "epoch").then(|| state.epoch.to_string()),
@@ -309,63 +309,63 @@ impl StateMachine for Cluster {
 mod tests {
     use super::*;
 
-    fn say(machine: &mut Cluster, at: u64, text: &str) -> Answer {
+    fn apply_text(machine: &mut ClusterMachine, at: u64, text: &str) -> CommandResult {
         let command: Command = text.parse().expect("a command");
-        Answer::decode(&machine.apply(LogIndex(1 + at), WallTime(at), &command.encode())).expect("an answer")
+        CommandResult::decode(&machine.apply(LogIndex(1 + at), WallTime(at), &command.encode())).expect("an answer")
     }
 
-    const DONE: Answer = Answer::Value(None);
+    const DONE: CommandResult = CommandResult::Value(None);
 
-    fn with_agent() -> Cluster {
-        let mut machine = Cluster::default();
-        assert_eq!(say(&mut machine, 0, "join node n1 zone-a 8"), DONE);
-        assert_eq!(say(&mut machine, 0, "spawn agent a1 n1"), DONE);
+    fn with_agent() -> ClusterMachine {
+        let mut machine = ClusterMachine::default();
+        assert_eq!(apply_text(&mut machine, 0, "join node n1 zone-a 8"), DONE);
+        assert_eq!(apply_text(&mut machine, 0, "spawn agent a1 n1"), DONE);
         machine
     }
 
     #[test]
     fn stale_controller_epoch_is_fenced() {
         let mut machine = with_agent();
-        assert_eq!(say(&mut machine, 0, "epoch 2 configure setting size big 1"), DONE);
+        assert_eq!(apply_text(&mut machine, 0, "epoch 2 configure setting size big 1"), DONE);
         let before = machine.digest();
-        assert_eq!(say(&mut machine, 0, "epoch 1 kill agent a1"), Answer::Refused(Refusal::Epoch(2)));
-        assert_eq!(say(&mut machine, 0, "kill agent a1"), Answer::Refused(Refusal::Epoch(2)));
+        assert_eq!(apply_text(&mut machine, 0, "epoch 1 kill agent a1"), CommandResult::Refused(CommandRejection::Epoch(2)));
+        assert_eq!(apply_text(&mut machine, 0, "kill agent a1"), CommandResult::Refused(CommandRejection::Epoch(2)));
         assert_eq!(machine.digest(), before);
-        assert_eq!(machine.look("epoch").as_deref(), Some("2"));
+        assert_eq!(machine.lookup("epoch").as_deref(), Some("2"));
     }
 
     #[test]
     fn allocation_expires_by_log_time_unless_renewed() {
         let mut machine = with_agent();
-        assert_eq!(say(&mut machine, 0, "allocate resource r1 a1 5 for 1"), DONE);
-        assert_eq!(say(&mut machine, 500, "allocate resource r2 a1 4"), Answer::Refused(Refusal::Full(3)));
-        assert_eq!(say(&mut machine, 500, "allocate resource r1 a1 5 for 1"), DONE);
+        assert_eq!(apply_text(&mut machine, 0, "allocate resource r1 a1 5 for 1"), DONE);
+        assert_eq!(apply_text(&mut machine, 500, "allocate resource r2 a1 4"), CommandResult::Refused(CommandRejection::Full(3)));
+        assert_eq!(apply_text(&mut machine, 500, "allocate resource r1 a1 5 for 1"), DONE);
         machine.advance(WallTime(1_499));
-        assert_eq!(machine.look("node/n1").as_deref(), Some("zone-a 5/8"));
+        assert_eq!(machine.lookup("node/n1").as_deref(), Some("zone-a 5/8"));
         assert_eq!(machine.next_expiry(), Some(WallTime(1_500)));
-        assert_eq!(say(&mut machine, 1_500, "allocate resource r2 a1 4"), DONE);
-        assert_eq!((machine.look("resource/r1"), machine.look("resource/r2")), (None, Some("a1 4".into())));
+        assert_eq!(apply_text(&mut machine, 1_500, "allocate resource r2 a1 4"), DONE);
+        assert_eq!((machine.lookup("resource/r1"), machine.lookup("resource/r2")), (None, Some("a1 4".into())));
     }
 
     #[test]
     fn killing_agent_frees_resources_and_node() {
         let mut machine = with_agent();
-        say(&mut machine, 0, "allocate resource r1 a1 5 for 9");
-        assert_eq!(say(&mut machine, 0, "leave node n1"), Answer::Refused(Refusal::InUse));
-        assert_eq!(say(&mut machine, 0, "kill agent a1"), DONE);
-        assert_eq!((machine.look("node/n1").as_deref(), machine.next_expiry()), (Some("zone-a 0/8"), None));
-        assert_eq!(say(&mut machine, 0, "leave node n1"), DONE);
-        assert_eq!(machine, Cluster::default());
+        apply_text(&mut machine, 0, "allocate resource r1 a1 5 for 9");
+        assert_eq!(apply_text(&mut machine, 0, "leave node n1"), CommandResult::Refused(CommandRejection::InUse));
+        assert_eq!(apply_text(&mut machine, 0, "kill agent a1"), DONE);
+        assert_eq!((machine.lookup("node/n1").as_deref(), machine.next_expiry()), (Some("zone-a 0/8"), None));
+        assert_eq!(apply_text(&mut machine, 0, "leave node n1"), DONE);
+        assert_eq!(machine, ClusterMachine::default());
     }
 
     #[test]
     fn lookup_works_as_query_and_as_command() {
         let mut machine = with_agent();
-        say(&mut machine, 0, "allocate resource r1 a1 5 for 1");
-        say(&mut machine, 0, "epoch 2 configure setting size big 1");
-        let ask = |machine: &Cluster, name: &str| {
-            let look = Look::new(MachineKind::Cluster, name).expect("a name").encode();
-            Answer::decode(&machine.query(&look)).expect("an answer")
+        apply_text(&mut machine, 0, "allocate resource r1 a1 5 for 1");
+        apply_text(&mut machine, 0, "epoch 2 configure setting size big 1");
+        let ask = |machine: &ClusterMachine, name: &str| {
+            let lookup = LookupQuery::new(MachineKind::Cluster, name).expect("a name").encode();
+            CommandResult::decode(&machine.query(&lookup)).expect("an answer")
         };
         let known = [
             ("epoch", "2"),
@@ -375,39 +375,39 @@ mod tests {
             ("setting/size", "big v1"),
         ];
         for (name, held) in known {
-            assert_eq!(ask(&machine, name), Answer::Value(Some(held.into())));
+            assert_eq!(ask(&machine, name), CommandResult::Value(Some(held.into())));
         }
         assert_eq!(ask(&machine, "node/n2"), DONE);
         let kinds = KINDS.map(|kind| machine.names().iter().any(|name| name.starts_with(kind)));
         assert_eq!(kinds, [true, true, true, true, false]);
         // A query through the log first expires due allocations, and is not fenced by the epoch.
-        let look = Look::new(MachineKind::Cluster, "resource/r1").expect("a name").encode();
-        assert_eq!(machine.apply(LogIndex(9), WallTime(1_000), &look), DONE.encode());
+        let lookup = LookupQuery::new(MachineKind::Cluster, "resource/r1").expect("a name").encode();
+        assert_eq!(machine.apply(LogIndex(9), WallTime(1_000), &lookup), DONE.encode());
         let changes = "kill agent a1".parse::<Command>().expect("a command").encode();
-        assert_eq!(machine.query(&changes), Answer::Malformed.encode());
+        assert_eq!(machine.query(&changes), CommandResult::Malformed.encode());
     }
 
     #[test]
     fn setting_accepts_only_next_version() {
-        let mut machine = Cluster::default();
-        assert_eq!(say(&mut machine, 0, "configure setting size big 2"), Answer::Refused(Refusal::Version(0)));
-        assert_eq!(say(&mut machine, 0, "configure setting size big 1"), DONE);
-        assert_eq!(say(&mut machine, 0, "configure setting size big 1"), DONE);
-        assert_eq!(say(&mut machine, 0, "configure setting size small 1"), Answer::Refused(Refusal::Version(1)));
-        assert_eq!(machine.look("setting/size").as_deref(), Some("big v1"));
+        let mut machine = ClusterMachine::default();
+        assert_eq!(apply_text(&mut machine, 0, "configure setting size big 2"), CommandResult::Refused(CommandRejection::Version(0)));
+        assert_eq!(apply_text(&mut machine, 0, "configure setting size big 1"), DONE);
+        assert_eq!(apply_text(&mut machine, 0, "configure setting size big 1"), DONE);
+        assert_eq!(apply_text(&mut machine, 0, "configure setting size small 1"), CommandResult::Refused(CommandRejection::Version(1)));
+        assert_eq!(machine.lookup("setting/size").as_deref(), Some("big v1"));
     }
 
     #[test]
     fn quarantine_blocks_placement_and_evidence_counts_once() {
         let mut machine = with_agent();
-        say(&mut machine, 0, "quarantine node n1 lied");
-        assert_eq!(say(&mut machine, 0, "spawn agent a2 n1"), Answer::Refused(Refusal::Quarantined));
-        assert_eq!(say(&mut machine, 0, "allocate resource r1 a1 1"), Answer::Refused(Refusal::Quarantined));
-        assert_eq!(say(&mut machine, 0, "slash node n1 e1 5"), DONE);
-        assert_eq!(say(&mut machine, 0, "slash node n1 e1 5"), DONE);
-        assert_eq!(say(&mut machine, 0, "slash node n1 e1 6"), Answer::Refused(Refusal::Taken));
-        assert_eq!(machine.look("node/n1").as_deref(), Some("zone-a 0/8 slashed 5 quarantined lied"));
-        assert_eq!(say(&mut machine, 0, "release node n1"), DONE);
-        assert_eq!(say(&mut machine, 0, "spawn agent a2 n1"), DONE);
+        apply_text(&mut machine, 0, "quarantine node n1 lied");
+        assert_eq!(apply_text(&mut machine, 0, "spawn agent a2 n1"), CommandResult::Refused(CommandRejection::Quarantined));
+        assert_eq!(apply_text(&mut machine, 0, "allocate resource r1 a1 1"), CommandResult::Refused(CommandRejection::Quarantined));
+        assert_eq!(apply_text(&mut machine, 0, "slash node n1 e1 5"), DONE);
+        assert_eq!(apply_text(&mut machine, 0, "slash node n1 e1 5"), DONE);
+        assert_eq!(apply_text(&mut machine, 0, "slash node n1 e1 6"), CommandResult::Refused(CommandRejection::Taken));
+        assert_eq!(machine.lookup("node/n1").as_deref(), Some("zone-a 0/8 slashed 5 quarantined lied"));
+        assert_eq!(apply_text(&mut machine, 0, "release node n1"), DONE);
+        assert_eq!(apply_text(&mut machine, 0, "spawn agent a2 n1"), DONE);
     }
 }

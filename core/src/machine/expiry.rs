@@ -10,7 +10,7 @@ use crate::types::{LogIndex, WallTime};
 
 /// An expiry time. The entry's index breaks ties between equal log times.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub(super) struct Due {
+pub(super) struct ExpiryTime {
     /// The log time of the expiry.
     pub(super) at: WallTime,
     /// The index of the entry that set the TTL.
@@ -22,34 +22,34 @@ pub(super) struct Due {
 /// New items usually expire last, so a sorted deque performs like a tree with less code. With mixed TTLs, an insertion
 /// moves at most half of the queue.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Expiry(VecDeque<(Due, String)>);
+pub(super) struct ExpiryQueue(VecDeque<(ExpiryTime, String)>);
 
-impl Expiry {
+impl ExpiryQueue {
     /// Builds the queue from names in any order.
-    pub(super) fn of<'a>(names: impl Iterator<Item = (&'a String, Option<Due>)>) -> Self {
+    pub(super) fn of<'a>(names: impl Iterator<Item = (&'a String, Option<ExpiryTime>)>) -> Self {
         let mut heap = BinaryHeap::new();
         names.for_each(|(name, due)| heap.extend(due.map(|due| (due, name.clone()))));
         Self(heap.into_sorted_vec().into())
     }
 
-    fn place(&self, due: Due) -> usize {
+    fn position(&self, due: ExpiryTime) -> usize {
         self.0.partition_point(|(other, _)| *other < due)
     }
 
     /// Schedules `name` to expire at `due`, if given.
-    pub(super) fn plan(&mut self, due: Option<Due>, name: &str) {
+    pub(super) fn schedule(&mut self, due: Option<ExpiryTime>, name: &str) {
         if let Some(due) = due {
-            self.0.insert(self.place(due), (due, name.into()));
+            self.0.insert(self.position(due), (due, name.into()));
         }
     }
 
     /// Cancels the expiry scheduled for `due`, if any.
-    pub(super) fn cancel(&mut self, due: Option<Due>) {
+    pub(super) fn cancel(&mut self, due: Option<ExpiryTime>) {
         if let Some(due) = due
-            && let place = self.place(due)
-            && self.0.get(place).is_some_and(|(other, _)| *other == due)
+            && let position = self.position(due)
+            && self.0.get(position).is_some_and(|(other, _)| *other == due)
         {
-            self.0.remove(place);
+            self.0.remove(position);
         }
     }
 
@@ -59,7 +59,7 @@ impl Expiry {
     }
 
     /// Removes and returns the next name that has expired by `log_time`.
-    pub(super) fn take(&mut self, log_time: WallTime) -> Option<String> {
+    pub(super) fn pop_expired(&mut self, log_time: WallTime) -> Option<String> {
         let due = self.next().is_some_and(|at| at <= log_time);
         if due { self.0.pop_front().map(|(_, name)| name) } else { None }
     }

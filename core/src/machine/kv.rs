@@ -12,9 +12,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::entry::Tags;
-use crate::machine::expiry::{Due, Expiry};
+use crate::machine::expiry::{ExpiryTime, ExpiryQueue};
 use crate::machine::stream::{Sink, collect, length_of, put};
-use crate::machine::{InvalidSnapshot, Refusal, StateMachine, encode, range_of, read_state};
+use crate::machine::{InvalidSnapshot, CommandRejection, StateMachine, encode, range_of, read_state};
 use crate::paged::PagedMap;
 use crate::types::{Digest, LogIndex, TimeDelta, WallTime};
 
@@ -25,11 +25,11 @@ mod text;
 mod update;
 mod watch;
 
-pub use history::{HISTORY_BYTES, History, Note, NoteKind, SAVED_HISTORY_BYTES, SavedHistory};
-pub use page::{List, MAX_PAGE_KEYS, PAGE_BYTES, Page};
-pub use revisions::{RESTORED_ABOVE, restored};
-pub use update::{Action, Condition, Item, MAX_REVISIONS, Revisions, Update, Written};
-pub use watch::{Change, Changes, Cursor, Effect, RUN_BYTES, WatchError};
+pub use history::{HISTORY_BYTES, History, HistoryEvent, HistoryEventKind, SAVED_HISTORY_BYTES, SavedHistory};
+pub use page::{ListRequest, MAX_PAGE_KEYS, PAGE_BYTES, Page};
+pub use revisions::{RESTORE_REVISION_GAP, restored};
+pub use update::{Action, Condition, Item, MAX_REVISIONS, Revisions, Update, WriteResult};
+pub use watch::{KeyChange, ChangeBatch, Cursor, ChangeKind, BATCH_BYTES, WatchError};
 
 /// An operation on the key-value store.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -60,7 +60,7 @@ pub enum Operation {
         /// The time to live, measured from the entry's log time.
         ttl: TimeDelta,
     },
-    /// Changes a key if a condition holds. Returns [`Answer::Written`].
+    /// Changes a key if a condition holds. Returns [`CommandResult::Written`].
     Update(Box<Update>),
     /// Returns the value of `key` with its revision.
     Read {
@@ -71,17 +71,17 @@ pub enum Operation {
 
 /// The result of a command. Shared by all state machines; the key-value store never returns `Refused`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Answer {
+pub enum CommandResult {
     /// The current value for a get, or the previous value for a set or delete.
     Value(Option<String>),
     /// The command could not be decoded. Nothing changed.
     Malformed,
     /// The command is invalid in the current state and was rejected.
-    Refused(Refusal),
+    Refused(CommandRejection),
     /// The result of an update.
     Written {
         /// The outcome of the update.
-        written: Written,
+        written: WriteResult,
         /// The value that was replaced or deleted.
         previous: Option<Bytes>,
     },
@@ -91,17 +91,17 @@ pub enum Answer {
 
 /// A value with its expiry time and revision.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-struct Stored {
+struct StoredValue {
     value: Bytes,
-    expires: Option<Due>,
+    expires: Option<ExpiryTime>,
     revision: u64,
 }
 
 /// The key-value store.
 #[derive(Clone, Debug)]
 pub struct KeyValue {
-    entries: PagedMap<String, Stored>,
-    expiry: Expiry,
+    entries: PagedMap<String, StoredValue>,
+    expiry: ExpiryQueue,
     /// The revision of index 0.
     origin: u64,
     /// `None` if the store was created [without a history](Self::without_history).
@@ -178,7 +178,7 @@ impl core::fmt::Display for Operation {
     }
 }
 
-impl Answer {
+impl CommandResult {
     /// Encodes the result.
     #[must_use]
     pub fn encode(&self) -> Bytes {
@@ -228,46 +228,46 @@ impl KeyValue {
         self.entries.iter().filter_map(|(key, stored)| Some((key.as_str(), str::from_utf8(&stored.value).ok()?)))
     }
 
-    fn set(&mut self, key: String, value: String, expires: Option<Due>) -> Option<Bytes> {
+    fn set(&mut self, key: String, value: String, expires: Option<ExpiryTime>) -> Option<Bytes> {
         let revision = self.revision_at(self.index);
-        self.put(key, Stored { value: value.into(), expires, revision })
+        self.put(key, StoredValue { value: value.into(), expires, revision })
     }
 
-    fn put(&mut self, key: String, new: Stored) -> Option<Bytes> {
-        self.note(Note { revision: new.revision, kind: NoteKind::Set, key: &key, value: &new.value });
+    fn put(&mut self, key: String, new: StoredValue) -> Option<Bytes> {
+        self.record_event(HistoryEvent { revision: new.revision, kind: HistoryEventKind::Set, key: &key, value: &new.value });
         match self.entries.get_mut(&key) {
             Some(stored) => {
                 let before = core::mem::replace(stored, new);
                 self.expiry.cancel(before.expires);
-                self.expiry.plan(stored.expires, &key);
+                self.expiry.schedule(stored.expires, &key);
                 Some(before.value)
             }
             None => {
-                self.expiry.plan(new.expires, &key);
+                self.expiry.schedule(new.expires, &key);
                 self.entries.insert(key, new);
                 None
             }
         }
     }
 
-    fn remove(&mut self, key: &str, kind: NoteKind) -> Option<Bytes> {
+    fn remove(&mut self, key: &str, kind: HistoryEventKind) -> Option<Bytes> {
         let stored = self.entries.remove(key)?;
         self.expiry.cancel(stored.expires);
-        self.note(Note { revision: self.revision_at(self.index), kind, key, value: &[] });
+        self.record_event(HistoryEvent { revision: self.revision_at(self.index), kind, key, value: &[] });
         Some(stored.value)
     }
 
-    fn of(entries: PagedMap<String, Stored>) -> Self {
-        let expiry = Expiry::of(entries.iter().map(|(key, stored)| (key, stored.expires)));
+    fn of(entries: PagedMap<String, StoredValue>) -> Self {
+        let expiry = ExpiryQueue::of(entries.iter().map(|(key, stored)| (key, stored.expires)));
         Self { entries, expiry, origin: 0, history: None, index: LogIndex::ZERO }
     }
 
-    fn read(&self, operation: &Operation) -> Answer {
+    fn read(&self, operation: &Operation) -> CommandResult {
         match operation {
-            Operation::Get { key } => Answer::text(self.entries.get(key).map(|stored| stored.value.clone())),
-            Operation::Read { key } => Answer::Item(self.item(key)),
+            Operation::Get { key } => CommandResult::text(self.entries.get(key).map(|stored| stored.value.clone())),
+            Operation::Read { key } => CommandResult::Item(self.item(key)),
             Operation::Set { .. } | Operation::SetFor { .. } | Operation::Delete { .. } | Operation::Update(_) => {
-                Answer::Malformed
+                CommandResult::Malformed
             }
         }
     }
@@ -284,27 +284,27 @@ impl Eq for KeyValue {}
 
 impl StateMachine for KeyValue {
     fn apply(&mut self, index: LogIndex, log_time: WallTime, command: &[u8]) -> Bytes {
-        self.reach(index);
+        self.begin_entry(index);
         self.advance(log_time);
-        let answer = match Operation::decode(command) {
-            Some(Operation::Set { key, value }) => Answer::text(self.set(key, value, None)),
-            Some(Operation::Delete { key }) => Answer::text(self.remove(&key, NoteKind::Deleted)),
+        let response = match Operation::decode(command) {
+            Some(Operation::Set { key, value }) => CommandResult::text(self.set(key, value, None)),
+            Some(Operation::Delete { key }) => CommandResult::text(self.remove(&key, HistoryEventKind::Deleted)),
             // A TTL of zero expires the key immediately.
             Some(Operation::SetFor { key, ttl: TimeDelta(0), .. }) => {
-                Answer::text(self.remove(&key, NoteKind::Expired))
+                CommandResult::text(self.remove(&key, HistoryEventKind::Expired))
             }
             Some(Operation::SetFor { key, value, ttl }) => {
-                Answer::text(self.set(key, value, Some(Due { at: log_time + ttl, by: index })))
+                CommandResult::text(self.set(key, value, Some(ExpiryTime { at: log_time + ttl, by: index })))
             }
             Some(Operation::Update(update)) => self.update(*update, log_time),
             Some(read @ (Operation::Get { .. } | Operation::Read { .. })) => self.read(&read),
-            None => Answer::Malformed,
+            None => CommandResult::Malformed,
         };
-        answer.encode()
+        response.encode()
     }
 
     fn digest(&self) -> Digest {
-        let mut chain = crate::digest::Chain::new();
+        let mut chain = crate::digest::DigestChain::new();
         (&self.entries, self.origin).hash(&mut chain);
         Digest(chain.finish())
     }
@@ -320,7 +320,7 @@ impl StateMachine for KeyValue {
 
     fn freeze(&self) -> Option<Self> {
         let history = self.history.as_ref().map(|history| history.save(SAVED_HISTORY_BYTES).into());
-        Some(Self { entries: self.entries.clone(), expiry: Expiry::default(), history, ..*self })
+        Some(Self { entries: self.entries.clone(), expiry: ExpiryQueue::default(), history, ..*self })
     }
 
     /// A Byzantine replica rebuilds an earlier state to sign a backup.
@@ -334,15 +334,15 @@ impl StateMachine for KeyValue {
         Ok(())
     }
 
-    fn reach(&mut self, index: LogIndex) {
+    fn begin_entry(&mut self, index: LogIndex) {
         self.index = index;
     }
 
     fn advance(&mut self, log_time: WallTime) {
-        while let Some(key) = self.expiry.take(log_time) {
+        while let Some(key) = self.expiry.pop_expired(log_time) {
             self.entries.remove(&key);
             let revision = self.revision_at(self.index).saturating_sub(1);
-            self.note(Note { revision, kind: NoteKind::Expired, key: &key, value: &[] });
+            self.record_event(HistoryEvent { revision, kind: HistoryEventKind::Expired, key: &key, value: &[] });
         }
     }
 
@@ -351,10 +351,10 @@ impl StateMachine for KeyValue {
     }
 
     fn query(&self, command: &[u8]) -> Bytes {
-        Operation::decode(command).map_or(Answer::Malformed, |operation| self.read(&operation)).encode()
+        Operation::decode(command).map_or(CommandResult::Malformed, |operation| self.read(&operation)).encode()
     }
 
-    fn look(&self, name: &str) -> Option<String> {
+    fn lookup(&self, name: &str) -> Option<String> {
         self.get(name).map(str::to_owned)
     }
 
@@ -380,18 +380,18 @@ mod revision_tests;
 mod tests {
     use super::*;
 
-    fn apply(store: &mut KeyValue, operation: &Operation) -> Answer {
-        Answer::decode(&store.apply(LogIndex(1), WallTime(0), &operation.encode())).expect("an answer")
+    fn apply(store: &mut KeyValue, operation: &Operation) -> CommandResult {
+        CommandResult::decode(&store.apply(LogIndex(1), WallTime(0), &operation.encode())).expect("an answer")
     }
 
     #[test]
     fn set_and_delete_return_previous_value() {
         let mut store = KeyValue::default();
         let set = |value: &str| Operation::Set { key: "x".into(), value: value.into() };
-        assert_eq!(apply(&mut store, &set("1")), Answer::Value(None));
-        assert_eq!(apply(&mut store, &set("2")), Answer::Value(Some("1".into())));
-        assert_eq!(apply(&mut store, &Operation::Get { key: "x".into() }), Answer::Value(Some("2".into())));
-        assert_eq!(apply(&mut store, &Operation::Delete { key: "x".into() }), Answer::Value(Some("2".into())));
+        assert_eq!(apply(&mut store, &set("1")), CommandResult::Value(None));
+        assert_eq!(apply(&mut store, &set("2")), CommandResult::Value(Some("1".into())));
+        assert_eq!(apply(&mut store, &Operation::Get { key: "x".into() }), CommandResult::Value(Some("2".into())));
+        assert_eq!(apply(&mut store, &Operation::Delete { key: "x".into() }), CommandResult::Value(Some("2".into())));
         assert_eq!(store.get("x"), None);
     }
 
@@ -417,7 +417,7 @@ mod tests {
         let mut store = KeyValue::default();
         store.apply(LogIndex(1), WallTime(100), &set_for("1", 50));
         let get = Operation::Get { key: "x".into() }.encode();
-        assert_eq!(Answer::decode(&store.apply(LogIndex(2), WallTime(150), &get)), Some(Answer::Value(None)));
+        assert_eq!(CommandResult::decode(&store.apply(LogIndex(2), WallTime(150), &get)), Some(CommandResult::Value(None)));
     }
 
     #[test]
@@ -436,8 +436,8 @@ mod tests {
         let mut store = KeyValue::default();
         store.apply(LogIndex(1), WallTime(100), &set_for("1", 50));
         let get = Operation::Get { key: "x".into() }.encode();
-        assert_eq!(Answer::decode(&store.query(&get)), Some(Answer::Value(Some("1".into()))));
-        assert_eq!(Answer::decode(&store.query(&set_for("2", 9))), Some(Answer::Malformed));
+        assert_eq!(CommandResult::decode(&store.query(&get)), Some(CommandResult::Value(Some("1".into()))));
+        assert_eq!(CommandResult::decode(&store.query(&set_for("2", 9))), Some(CommandResult::Malformed));
     }
 
     #[test]
@@ -458,7 +458,7 @@ mod tests {
         apply(&mut store, &Operation::Set { key: "x".into(), value: "1".into() });
         let before = store.clone();
         assert_eq!(store.restore(&[9, 9, 9]), Err(InvalidSnapshot));
-        let stored = || Stored { value: "1".into(), expires: None, revision: 2 };
+        let stored = || StoredValue { value: "1".into(), expires: None, revision: 2 };
         for keys in [["y", "x"], ["x", "x"]] {
             let entries = keys.map(|key| (key, stored())).to_vec();
             let bytes = postcard::to_allocvec(&(entries, 0_u64, None::<SavedHistory>)).unwrap();
@@ -473,9 +473,9 @@ mod tests {
         let set = Operation::Set { key: "x".into(), value: "1".into() };
         apply(&mut store, &set);
         let before = store.clone();
-        let read = |query: &Operation| Answer::decode(&before.query(&query.encode())).expect("an answer");
-        assert_eq!(read(&Operation::Get { key: "x".into() }), Answer::Value(Some("1".into())));
-        assert_eq!(read(&set), Answer::Malformed);
+        let read = |query: &Operation| CommandResult::decode(&before.query(&query.encode())).expect("an answer");
+        assert_eq!(read(&Operation::Get { key: "x".into() }), CommandResult::Value(Some("1".into())));
+        assert_eq!(read(&set), CommandResult::Malformed);
         assert_eq!(before, store);
     }
 
@@ -483,7 +483,7 @@ mod tests {
     fn malformed_command_leaves_state_unchanged() {
         let mut store = KeyValue::default();
         let before = store.digest();
-        assert_eq!(Answer::decode(&store.apply(LogIndex(1), WallTime(0), &[9, 9, 9])), Some(Answer::Malformed));
+        assert_eq!(CommandResult::decode(&store.apply(LogIndex(1), WallTime(0), &[9, 9, 9])), Some(CommandResult::Malformed));
         assert_eq!(store.digest(), before);
     }
 }

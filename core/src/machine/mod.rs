@@ -17,8 +17,8 @@ pub mod any;
 pub mod cluster;
 mod expiry;
 pub mod kv;
-pub mod look;
-mod refusal;
+pub mod lookup;
+mod rejection;
 pub(crate) mod rules;
 pub mod session;
 #[cfg(test)]
@@ -29,7 +29,7 @@ mod table;
 mod tests;
 pub mod workflow;
 
-pub use refusal::Refusal;
+pub use rejection::CommandRejection;
 
 pub use crate::snapshot::InvalidSnapshot;
 
@@ -63,18 +63,18 @@ pub trait StateMachine: Clone + Default {
     }
 
     /// Whether the log may be replayed on a second instance to make a snapshot. See
-    /// [`Machine::allows_replay`](crate::executor::Machine::allows_replay) for the conditions.
+    /// [`LogApplier::allows_replay`](crate::executor::LogApplier::allows_replay) for the conditions.
     fn allows_replay(&self) -> bool {
         false
     }
 
     /// The cluster has convicted one of its nodes of a lie. A machine that knows nodes records it; to the others it is
     /// nothing.
-    fn convicted(&mut self, _log_time: WallTime, _conviction: &Conviction) {}
+    fn on_convicted(&mut self, _log_time: WallTime, _conviction: &Conviction) {}
 
     /// Called before the entry at this index is applied, whether or not it holds a command. A state machine may use the
     /// index to number its changes.
-    fn reach(&mut self, _index: LogIndex) {}
+    fn begin_entry(&mut self, _index: LogIndex) {}
 
     /// Advances log time and removes everything that has expired. [`StateMachine::apply`] must call this first, so that
     /// a command never observes expired data.
@@ -89,7 +89,7 @@ pub trait StateMachine: Clone + Default {
     fn query(&self, command: &[u8]) -> Bytes;
 
     /// Looks up the value of a name, for display and for scenario expectations.
-    fn look(&self, name: &str) -> Option<String>;
+    fn lookup(&self, name: &str) -> Option<String>;
 
     /// Returns the key ranges that a command touches. An empty result means that it may touch the whole state.
     fn ranges(command: &[u8]) -> Tags;
@@ -106,7 +106,7 @@ pub trait StateMachine: Clone + Default {
 #[must_use]
 pub fn range_of(name: &str) -> u64 {
     use core::hash::Hasher as _;
-    let mut chain = crate::digest::Chain::new();
+    let mut chain = crate::digest::DigestChain::new();
     chain.write(name.split('/').next().unwrap_or_default().as_bytes());
     chain.finish()
 }

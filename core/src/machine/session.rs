@@ -10,7 +10,7 @@
 //! Each command names its session by the index of the opening entry. A late duplicate of that entry therefore opens a
 //! different session, in which old commands cannot execute.
 //!
-//! Three kinds of request need no session. A replica requests a conviction under its own key ([`decided`]), and this
+//! Three kinds of request need no session. A replica requests a conviction under its own key ([`submission`]), and this
 //! layer records it regardless of the state machine. It also records the cluster's disk format
 //! ([`Payload::RaiseFormat`]). A membership change concerns only the protocols ([`change`]).
 //!
@@ -23,20 +23,20 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::conviction::Conviction;
-use crate::entry::{EntryKind, EntryRef, LeftOut};
+use crate::entry::{EntryKind, EntryRef, ElidedPayload};
 use crate::machine::stream::{Sink, collect, put};
 use crate::machine::{InvalidSnapshot, StateMachine, read_state};
-use crate::protocol::Applied;
+use crate::protocol::ApplyResult;
 use crate::replica::epoch::change;
-use crate::replica::evidence::{Evidence, decided};
+use crate::replica::evidence::{Evidence, submission};
 use crate::types::{ClientId, Digest, LogIndex, RequestNumber, TimeDelta, WallTime};
 
 mod owner;
 mod payload;
 
 pub use owner::{Fingerprint, MAX_OWNED_SESSIONS, Owner};
-use payload::Head;
-pub use payload::{Payload, SessionAnswer, ranges, session_of};
+use payload::PayloadRef;
+pub use payload::{Payload, SessionResponse, ranges, session_of};
 
 /// The maximum number of open sessions. Each session uses memory on every replica.
 pub const MAX_SESSIONS: usize = 4_096;
@@ -111,7 +111,7 @@ impl<S: StateMachine> Sessions<S> {
     }
 
     /// Clears all convictions. A cluster restored from a backup reuses the old ids for different nodes.
-    pub(crate) fn forget_convictions(&mut self) {
+    pub(crate) fn clear_convictions(&mut self) {
         self.convicted.clear();
     }
 
@@ -133,15 +133,15 @@ impl<S: StateMachine> Sessions<S> {
     }
 
     /// Evaluates a read that bypasses the log. Reads have no side effects, so they need no session.
-    pub fn read(&self, query: &[u8]) -> SessionAnswer {
+    pub fn read(&self, query: &[u8]) -> SessionResponse {
         let held = |ranges: &Vec<u64>| {
             let asked = S::ranges(query);
             !asked.is_empty() && asked.iter().all(|range| ranges.contains(range))
         };
         if !self.subscription.as_ref().is_none_or(held) {
-            return SessionAnswer::NotHere;
+            return SessionResponse::NotHere;
         }
-        SessionAnswer::Result(self.machine.query(query))
+        SessionResponse::Result(self.machine.query(query))
     }
 
     /// The ranges that this node holds, or `None` if it holds the full state.
@@ -173,13 +173,13 @@ impl<S: StateMachine> Sessions<S> {
     }
 
     /// Treats a request that arrives after a higher number as a retry (rule `session.each-number-by-itself`).
-    pub fn swallowing_late_numbers(mut self) -> Self {
+    pub fn dropping_late_requests(mut self) -> Self {
         self.swallows_late = true;
         self
     }
 
     /// Accepts commands regardless of their session id (rule `session.named-by-its-opening`).
-    pub fn taking_any_session(mut self) -> Self {
+    pub fn accepting_any_session(mut self) -> Self {
         self.any_session = true;
         self
     }
@@ -303,43 +303,43 @@ impl<S: StateMachine> Sessions<S> {
         client: ClientId,
         number: RequestNumber,
         payload: &[u8],
-    ) -> SessionAnswer {
+    ) -> SessionResponse {
         self.advance(log_time);
-        if decided::is_marked(payload) {
-            return self.judge(log_time, decided::in_payload(client, payload));
+        if submission::is_marked(payload) {
+            return self.apply_conviction(log_time, submission::in_payload(client, payload));
         }
         if change::is_marked(payload) {
-            return SessionAnswer::Result(Bytes::new());
+            return SessionResponse::Result(Bytes::new());
         }
-        match Head::read(payload) {
-            None => SessionAnswer::Malformed,
-            Some(Head::Open) => SessionAnswer::Opened(self.open(client, None, number, index, log_time)),
-            Some(Head::OpenFor { owner }) => {
-                SessionAnswer::Opened(self.open(client, Some(owner), number, index, log_time))
+        match PayloadRef::read(payload) {
+            None => SessionResponse::Malformed,
+            Some(PayloadRef::Open) => SessionResponse::Opened(self.open(client, None, number, index, log_time)),
+            Some(PayloadRef::OpenFor { owner }) => {
+                SessionResponse::Opened(self.open(client, Some(owner), number, index, log_time))
             }
-            Some(Head::Close) => match self.close(client) {
-                true => SessionAnswer::Closed,
-                false => SessionAnswer::NoSession,
+            Some(PayloadRef::Close) => match self.close(client) {
+                true => SessionResponse::Closed,
+                false => SessionResponse::NoSession,
             },
-            Some(Head::Command { session, acknowledged, command }) => {
+            Some(PayloadRef::Command { session, acknowledged, command }) => {
                 self.command(index, log_time, client, number, (session, acknowledged), Some(command))
             }
-            Some(Head::RaiseFormat { level }) => {
+            Some(PayloadRef::RaiseFormat { level }) => {
                 self.format = self.format.max(level);
-                SessionAnswer::Result(Bytes::new())
+                SessionResponse::Result(Bytes::new())
             }
         }
     }
 
     /// Applies one committed entry of any kind. Returns the result of a command, for
     /// [`Input::Applied`](crate::protocol::Input::Applied); other entries have none.
-    pub fn apply_entry(&mut self, entry: EntryRef<'_>) -> Option<Applied> {
+    pub fn apply_entry(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
         let EntryRef { index, log_time, client, number, .. } = entry;
-        self.machine.reach(index);
+        self.machine.begin_entry(index);
         match entry.kind {
             EntryKind::Command => {
                 let result = self.apply(index, log_time, client, number, entry.payload).encode();
-                Some(Applied { index, client, number, result })
+                Some(ApplyResult { index, client, number, result })
             }
             EntryKind::Elided => {
                 self.skip(index, log_time, client, number, entry.payload);
@@ -354,15 +354,15 @@ impl<S: StateMachine> Sessions<S> {
 
     /// Applies a replica's request for a conviction. The replicas that ordered it have verified its signatures, so only
     /// the attestations are checked again. Only the first conviction of a node counts.
-    fn judge(&mut self, log_time: WallTime, evidence: Option<Evidence>) -> SessionAnswer {
+    fn apply_conviction(&mut self, log_time: WallTime, evidence: Option<Evidence>) -> SessionResponse {
         let Some(conviction) = evidence.and_then(|evidence| evidence.verified().ok()) else {
-            return SessionAnswer::Malformed;
+            return SessionResponse::Malformed;
         };
         if self.convicted.iter().all(|known| known.culprit != conviction.culprit) {
             self.convicted.push(conviction);
-            self.machine.convicted(log_time, &conviction);
+            self.machine.on_convicted(log_time, &conviction);
         }
-        SessionAnswer::Result(Bytes::new())
+        SessionResponse::Result(Bytes::new())
     }
 
     /// Applies an elided command, which updates only its session.
@@ -375,7 +375,7 @@ impl<S: StateMachine> Sessions<S> {
         payload: &[u8],
     ) {
         self.advance(log_time);
-        if let Some(LeftOut { session, acknowledged, .. }) = LeftOut::decode(payload) {
+        if let Some(ElidedPayload { session, acknowledged, .. }) = ElidedPayload::decode(payload) {
             self.command(index, log_time, client, number, (session, acknowledged), None);
         }
     }
@@ -413,37 +413,37 @@ impl<S: StateMachine> Sessions<S> {
         number: RequestNumber,
         (named, acknowledged): (LogIndex, RequestNumber),
         command: Option<&[u8]>,
-    ) -> SessionAnswer {
+    ) -> SessionResponse {
         let any = self.any_session;
         let Some(session) = self.sessions.get_mut(&client).filter(|session| any || session.opened == named) else {
-            return SessionAnswer::NoSession;
+            return SessionResponse::NoSession;
         };
         (session.last_used, session.last_used_at) = (index, log_time);
         if acknowledged > session.acknowledged {
             session.acknowledged = acknowledged;
             session.results.drain(..session.results.partition_point(|(number, _)| *number <= acknowledged));
         }
-        let place = session.results.partition_point(|(known, _)| *known < number);
+        let position = session.results.partition_point(|(known, _)| *known < number);
         // An edge stores no results, and therefore no fingerprints.
         let is_bound = self.subscription.is_none() && self.owners.contains_key(&client);
-        let answer = |stored: Bytes| match is_bound.then(|| Fingerprint::split(&stored)).flatten() {
-            Some((request, result)) => SessionAnswer::Bound { request, result },
-            None => SessionAnswer::Result(stored),
+        let response = |stored: Bytes| match is_bound.then(|| Fingerprint::split(&stored)).flatten() {
+            Some((request, result)) => SessionResponse::Bound { request, result },
+            None => SessionResponse::Result(stored),
         };
         if !self.deduplication_off {
-            if let Some((_, result)) = session.results.get(place).filter(|(known, _)| *known == number) {
-                return answer(result.clone());
+            if let Some((_, result)) = session.results.get(position).filter(|(known, _)| *known == number) {
+                return response(result.clone());
             }
             if self.swallows_late
                 && let Some((_, newest)) = session.results.last().filter(|(highest, _)| number < *highest)
             {
-                return answer(newest.clone());
+                return response(newest.clone());
             }
             if number <= session.acknowledged {
-                return SessionAnswer::Forgotten;
+                return SessionResponse::Forgotten;
             }
             if session.results.len() >= MAX_RESULTS {
-                return SessionAnswer::TooManyOutstanding;
+                return SessionResponse::TooManyOutstanding;
             }
         }
         let concerns = |ranges: &Vec<u64>, command: &[u8]| {
@@ -452,7 +452,7 @@ impl<S: StateMachine> Sessions<S> {
         };
         let result = match (command, &self.subscription) {
             (Some(command), None) if is_bound => {
-                Fingerprint::of(command).before(&self.machine.apply(index, log_time, command))
+                Fingerprint::of(command).prepend_to(&self.machine.apply(index, log_time, command))
             }
             (Some(command), None) => self.machine.apply(index, log_time, command),
             (Some(command), Some(ranges)) if concerns(ranges, command) => {
@@ -462,14 +462,14 @@ impl<S: StateMachine> Sessions<S> {
             (Some(_) | None, Some(_) | None) => Bytes::new(),
         };
         if !self.deduplication_off {
-            session.results.insert(place, (number, result.clone()));
+            session.results.insert(position, (number, result.clone()));
         }
-        answer(result)
+        response(result)
     }
 
     /// Returns a digest of the sessions and the state machine.
     pub fn digest(&self) -> Digest {
-        let mut chain = crate::digest::Chain::new();
+        let mut chain = crate::digest::DigestChain::new();
         self.sessions.hash(&mut chain);
         self.machine.digest().hash(&mut chain);
         (&self.convicted, &self.owners, self.format).hash(&mut chain);

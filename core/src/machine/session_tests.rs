@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 
-use super::kv::{Answer, KeyValue, Operation};
+use super::kv::{CommandResult, KeyValue, Operation};
 use super::range_of;
-use super::session::{self, Payload, SessionAnswer, Sessions};
+use super::session::{self, Payload, SessionResponse, Sessions};
 use crate::edge::entry_for;
 use crate::entry::{Entry, EntryKind, Tags};
 use crate::sweep;
@@ -75,30 +75,30 @@ impl Model {
         names.iter().rev().nth(before).copied().unwrap_or_default()
     }
 
-    fn command(&mut self, now: u64, client: u64, name: LogIndex, number: u64, acknowledged: u64) -> SessionAnswer {
+    fn command(&mut self, now: u64, client: u64, name: LogIndex, number: u64, acknowledged: u64) -> SessionResponse {
         let Some(session) = self.sessions.get_mut(&client).filter(|session| session.name == name) else {
-            return SessionAnswer::NoSession;
+            return SessionResponse::NoSession;
         };
         session.last_used = now;
         session.acknowledged = session.acknowledged.max(acknowledged);
         let low = session.acknowledged;
         session.results.retain(|number, _| *number > low);
-        let answer = |value: &Option<String>| SessionAnswer::Result(Answer::Value(value.clone()).encode());
+        let response = |value: &Option<String>| SessionResponse::Result(CommandResult::Value(value.clone()).encode());
         if let Some(result) = session.results.get(&number) {
-            return answer(result);
+            return response(result);
         }
         if number <= low {
-            return SessionAnswer::Forgotten;
+            return SessionResponse::Forgotten;
         }
         let (key, value) = command_of(client, number);
         let before = self.store.insert(key, value);
         *self.executed.entry((client, name, number)).or_default() += 1;
-        let told = answer(&before);
+        let told = response(&before);
         session.results.insert(number, before);
         told
     }
 
-    fn open(&mut self, now: u64, index: LogIndex, client: u64, number: u64) -> SessionAnswer {
+    fn open(&mut self, now: u64, index: LogIndex, client: u64, number: u64) -> SessionResponse {
         let opened = &mut self.opened;
         let fresh = || {
             opened.entry(client).or_default().push(index);
@@ -107,7 +107,7 @@ impl Model {
         };
         let session = self.sessions.entry(client).or_insert_with(fresh);
         session.last_used = now;
-        SessionAnswer::Opened(session.name)
+        SessionResponse::Opened(session.name)
     }
 }
 
@@ -129,25 +129,25 @@ proptest! {
             };
             match *event {
                 Event::Open(client, number) => {
-                    let answer = told(client, number, Payload::Open);
+                    let response = told(client, number, Payload::Open);
                     model.expire(now);
-                    prop_assert_eq!(answer, model.open(now, index, client, number));
+                    prop_assert_eq!(response, model.open(now, index, client, number));
                 }
                 Event::Close(client) => {
-                    let answer = told(client, 0, Payload::Close);
+                    let response = told(client, 0, Payload::Close);
                     model.expire(now);
                     let open = model.sessions.remove(&client).is_some();
-                    prop_assert_eq!(answer, if open { SessionAnswer::Closed } else { SessionAnswer::NoSession });
+                    prop_assert_eq!(response, if open { SessionResponse::Closed } else { SessionResponse::NoSession });
                 }
                 Event::Command(client, before, number, acknowledged) => {
                     let session = model.named(client, before);
                     let (key, value) = command_of(client, number);
                     let command = Operation::Set { key, value }.encode();
                     let low = RequestNumber(acknowledged);
-                    let answer = told(client, number, Payload::Command { session, acknowledged: low, command });
+                    let response = told(client, number, Payload::Command { session, acknowledged: low, command });
                     model.expire(now);
                     let expected = model.command(now, client, session, number, acknowledged);
-                    prop_assert_eq!(answer, expected, "{}", index);
+                    prop_assert_eq!(response, expected, "{}", index);
                 }
                 Event::Restore => {
                     let mut restored = empty();
@@ -162,7 +162,7 @@ proptest! {
             }
             for (key, value) in &model.store {
                 let query = Operation::Get { key: key.clone() }.encode();
-                let read = SessionAnswer::Result(Answer::Value(Some(value.clone())).encode());
+                let read = SessionResponse::Result(CommandResult::Value(Some(value.clone())).encode());
                 prop_assert_eq!(sessions.read(&query), read, "{}", key);
             }
         }
@@ -208,7 +208,7 @@ proptest! {
             let tags = if tagged { session::ranges::<KeyValue>(&payload) } else { Tags::new() };
             let like = crate::protocols::raft::testing::entry(index.0, 1);
             let entry = Arc::new(Entry { log_time: WallTime(now), client, number, tags, payload, ..like });
-            if let SessionAnswer::Opened(name) = whole.apply(index, entry.log_time, client, number, &entry.payload) {
+            if let SessionResponse::Opened(name) = whole.apply(index, entry.log_time, client, number, &entry.payload) {
                 opened.insert(client.0, name);
             }
             let fed = entry_for(&ranges, &entry);
@@ -221,7 +221,7 @@ proptest! {
             prop_assert_eq!(edge.digest(), part.digest(), "{}", index);
             prop_assert_eq!(edge.machine(), part.machine());
             let read = |key: &str| edge.read(&Operation::Get { key: key.into() }.encode());
-            prop_assert_eq!(read("b"), SessionAnswer::NotHere);
+            prop_assert_eq!(read("b"), SessionResponse::NotHere);
             prop_assert_eq!(read("a/1"), whole.read(&Operation::Get { key: "a/1".into() }.encode()));
         }
     }

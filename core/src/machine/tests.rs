@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 
 use super::any::{AnyCommand, AnyMachine, MachineKind};
-use super::kv::{Answer, KeyValue, Operation};
-use super::session::{Payload, SessionAnswer, Sessions};
+use super::kv::{CommandResult, KeyValue, Operation};
+use super::session::{Payload, SessionResponse, Sessions};
 use super::*;
 use crate::types::{ClientId, RequestNumber, TimeDelta};
 
@@ -81,10 +81,10 @@ fn run() -> impl Strategy<Value = (MachineKind, Vec<Step>)> {
 }
 
 /// Applies a step at the next log index.
-fn apply(machine: &mut AnyMachine, now: &mut Now, (passes, command): &Step) -> Answer {
+fn apply(machine: &mut AnyMachine, now: &mut Now, (passes, command): &Step) -> CommandResult {
     now.time += passes;
     now.index += 1;
-    Answer::decode(&machine.apply(LogIndex(now.index), WallTime(now.time), &command.encode())).expect("an answer")
+    CommandResult::decode(&machine.apply(LogIndex(now.index), WallTime(now.time), &command.encode())).expect("an answer")
 }
 
 /// A replica's log time and applied index.
@@ -177,9 +177,9 @@ proptest! {
         for step in &steps {
             let then = now.time + step.0;
             let before = model(then, &writes);
-            let answer = apply(&mut machine, &mut now, step);
+            let response = apply(&mut machine, &mut now, step);
             let AnyCommand::Kv(operation) = &step.1 else { unreachable!("only the store's commands are drawn") };
-            prop_assert_eq!(answer, Answer::Value(before.get(operation.key()).cloned()));
+            prop_assert_eq!(response, CommandResult::Value(before.get(operation.key()).cloned()));
             match operation.clone() {
                 Operation::Set { key, value } => drop(writes.insert(key, (value, None))),
                 Operation::SetFor { key, value, ttl } => drop(writes.insert(key, (value, Some(now.time + ttl.0)))),
@@ -240,10 +240,10 @@ proptest! {
             (AnyMachine::new(MachineKind::Workflow), AnyMachine::new(MachineKind::Workflow), Now::default());
         for at in 0..words.len() {
             apply(&mut once, &mut now, &step(at));
-            prop_assert!(matches!(apply(&mut often, &mut now, &step(at)), Answer::Value(_)));
+            prop_assert!(matches!(apply(&mut often, &mut now, &step(at)), CommandResult::Value(_)));
             for copy in &copies {
-                let answer = apply(&mut often, &mut now, &step(copy.index(at + 1)));
-                prop_assert_eq!(answer, Answer::Value(once.look("c1")));
+                let response = apply(&mut often, &mut now, &step(copy.index(at + 1)));
+                prop_assert_eq!(response, CommandResult::Value(once.lookup("c1")));
             }
             prop_assert_eq!(&once, &often);
         }
@@ -258,13 +258,13 @@ proptest! {
         let mut sessions = Sessions::<KeyValue>::default();
         let client = ClientId(1);
         sessions.apply(LogIndex(1), WallTime(0), client, RequestNumber(1), &Payload::Open.encode());
-        let (mut model, mut answers) = (KeyValue::default(), BTreeMap::new());
+        let (mut model, mut responses) = (KeyValue::default(), BTreeMap::new());
         for (index, number) in (2..).zip(&arrivals) {
             let command = Operation::Set { key: "x".into(), value: number.to_string() }.encode();
             let payload = Payload::Command { session: LogIndex(1), acknowledged: RequestNumber(0), command: command.clone() }.encode();
             let got = sessions.apply(LogIndex(index), WallTime(0), client, RequestNumber(*number), &payload);
-            let first = answers.entry(*number).or_insert_with(|| model.apply(LogIndex(index), WallTime(0), &command));
-            prop_assert_eq!(got, SessionAnswer::Result(first.clone()));
+            let first = responses.entry(*number).or_insert_with(|| model.apply(LogIndex(index), WallTime(0), &command));
+            prop_assert_eq!(got, SessionResponse::Result(first.clone()));
             prop_assert_eq!(sessions.machine(), &model);
         }
     }

@@ -15,10 +15,10 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::any::MachineKind;
-use super::kv::Answer;
-use super::look::Look;
+use super::kv::CommandResult;
+use super::lookup::LookupQuery;
 use super::table::Table;
-use super::{InvalidSnapshot, Refusal, StateMachine, is_word, range_of, read_state};
+use super::{InvalidSnapshot, CommandRejection, StateMachine, is_word, range_of, read_state};
 use crate::entry::Tags;
 use crate::types::{Digest, LogIndex, WallTime};
 
@@ -26,7 +26,7 @@ use crate::types::{Digest, LogIndex, WallTime};
 pub const MARK: u8 = 0x57;
 
 /// The number of recent changes per case that are kept to recognize duplicates. Older duplicates are rejected.
-pub const REMEMBERED: usize = 64;
+pub const MAX_RECENT_CHANGES: usize = 64;
 
 /// A versioned change to one case.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -36,12 +36,12 @@ pub struct Command {
     /// The version that the change creates. Version 1 creates the case.
     pub version: u64,
     /// The change to apply.
-    pub change: Change,
+    pub change: CaseChange,
 }
 
 /// A change to a case.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Change {
+pub enum CaseChange {
     /// Creates the case in this state.
     Create(String),
     /// Moves the case to this state.
@@ -60,7 +60,7 @@ pub enum Change {
     "expected \"create case c1 open\", \"update case c1 v2 done\", \"apply policy c1 v3 strict\", \"deploy overlay c1 \
      v4 eu\", \"custom c1 v5 owner ann\" or \"get c1\""
 )]
-pub struct NotACommand;
+pub struct ParseCommandError;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct Case {
@@ -101,13 +101,13 @@ impl Command {
     }
 
     fn digest(&self) -> u64 {
-        let mut chain = crate::digest::Chain::new();
+        let mut chain = crate::digest::DigestChain::new();
         self.change.hash(&mut chain);
         chain.finish()
     }
 }
 
-impl Change {
+impl CaseChange {
     fn words(&self) -> (&str, Option<&str>) {
         match self {
             Self::Create(word) | Self::Update(word) | Self::Policy(word) | Self::Overlay(word) => (word, None),
@@ -120,12 +120,12 @@ impl fmt::Display for Command {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { case, version, change } = self;
         let verb = match change {
-            Change::Create(state) if *version == 1 => return write!(f, "create case {case} {state}"),
-            Change::Create(_) => "create case",
-            Change::Update(_) => "update case",
-            Change::Policy(_) => "apply policy",
-            Change::Overlay(_) => "deploy overlay",
-            Change::Custom(..) => "custom",
+            CaseChange::Create(state) if *version == 1 => return write!(f, "create case {case} {state}"),
+            CaseChange::Create(_) => "create case",
+            CaseChange::Update(_) => "update case",
+            CaseChange::Policy(_) => "apply policy",
+            CaseChange::Overlay(_) => "deploy overlay",
+            CaseChange::Custom(..) => "custom",
         };
         let (one, two) = change.words();
         write!(f, "{verb} {case} v{version} {one}")?;
@@ -134,21 +134,21 @@ impl fmt::Display for Command {
 }
 
 impl FromStr for Command {
-    type Err = NotACommand;
+    type Err = ParseCommandError;
 
-    fn from_str(text: &str) -> Result<Self, NotACommand> {
+    fn from_str(text: &str) -> Result<Self, ParseCommandError> {
         let words: Vec<&str> = text.split_whitespace().collect();
         let own = |word: &&str| String::from(*word);
         let (case, version, change) = match words.as_slice() {
-            ["create", "case", case, state] => (case, &"v1", Change::Create(own(state))),
-            ["create", "case", case, version, state] => (case, version, Change::Create(own(state))),
-            ["update", "case", case, version, state] => (case, version, Change::Update(own(state))),
-            ["apply", "policy", case, version, policy] => (case, version, Change::Policy(own(policy))),
-            ["deploy", "overlay", case, version, overlay] => (case, version, Change::Overlay(own(overlay))),
-            ["custom", case, version, name, value] => (case, version, Change::Custom(own(name), own(value))),
-            _ => return Err(NotACommand),
+            ["create", "case", case, state] => (case, &"v1", CaseChange::Create(own(state))),
+            ["create", "case", case, version, state] => (case, version, CaseChange::Create(own(state))),
+            ["update", "case", case, version, state] => (case, version, CaseChange::Update(own(state))),
+            ["apply", "policy", case, version, policy] => (case, version, CaseChange::Policy(own(policy))),
+            ["deploy", "overlay", case, version, overlay] => (case, version, CaseChange::Overlay(own(overlay))),
+            ["custom", case, version, name, value] => (case, version, CaseChange::Custom(own(name), own(value))),
+            _ => return Err(ParseCommandError),
         };
-        let version = version.strip_prefix('v').and_then(|number| number.parse().ok()).ok_or(NotACommand)?;
+        let version = version.strip_prefix('v').and_then(|number| number.parse().ok()).ok_or(ParseCommandError)?;
         Ok(Self { case: own(case), version, change })
     }
 }
@@ -166,20 +166,20 @@ impl Case {
             }
         };
         match &command.change {
-            Change::Create(state) | Change::Update(state) => self.state.clone_from(state),
-            Change::Policy(policy) => add(&mut self.policies, policy),
-            Change::Overlay(overlay) => add(&mut self.overlays, overlay),
-            Change::Custom(name, value) => self.facts.insert(name.clone(), value.clone()),
+            CaseChange::Create(state) | CaseChange::Update(state) => self.state.clone_from(state),
+            CaseChange::Policy(policy) => add(&mut self.policies, policy),
+            CaseChange::Overlay(overlay) => add(&mut self.overlays, overlay),
+            CaseChange::Custom(name, value) => self.facts.insert(name.clone(), value.clone()),
         }
         self.version = command.version;
-        if self.changes.len() == REMEMBERED {
+        if self.changes.len() == MAX_RECENT_CHANGES {
             self.changes.remove(0);
         }
         self.changes.push(digest);
     }
 
     /// Whether `command` is a duplicate of the change that created its version.
-    fn knows(&self, command: &Command, digest: u64) -> bool {
+    fn is_duplicate(&self, command: &Command, digest: u64) -> bool {
         let back = self.version.checked_sub(command.version).and_then(|back| usize::try_from(back).ok());
         back.is_some_and(|back| self.changes.iter().rev().nth(back) == Some(&digest))
     }
@@ -200,30 +200,30 @@ impl Workflow {
         names
     }
 
-    fn execute(&mut self, command: &Command) -> Answer {
+    fn execute(&mut self, command: &Command) -> CommandResult {
         let digest = command.digest();
-        let creates = matches!(command.change, Change::Create(_));
+        let creates = matches!(command.change, CaseChange::Create(_));
         let Some(case) = self.cases.get_mut(&command.case) else {
             if !creates || command.version != 1 {
-                return Answer::Refused(Refusal::Unknown);
+                return CommandResult::Refused(CommandRejection::Unknown);
             }
             let mut case = Case::default();
             case.change(command, digest);
             let text = case.text();
             self.cases.insert(command.case.clone(), case);
-            return Answer::Value(Some(text));
+            return CommandResult::Value(Some(text));
         };
-        if case.knows(command, digest) {
-            return Answer::Value(Some(case.text()));
+        if case.is_duplicate(command, digest) {
+            return CommandResult::Value(Some(case.text()));
         }
         if creates {
-            return Answer::Refused(Refusal::Taken);
+            return CommandResult::Refused(CommandRejection::Taken);
         }
         if case.version.checked_add(1) != Some(command.version) {
-            return Answer::Refused(Refusal::Version(case.version));
+            return CommandResult::Refused(CommandRejection::Version(case.version));
         }
         case.change(command, digest);
-        Answer::Value(Some(case.text()))
+        CommandResult::Value(Some(case.text()))
     }
 }
 
@@ -236,7 +236,7 @@ impl StateMachine for Workflow {
     }
 
     fn digest(&self) -> Digest {
-        let mut chain = crate::digest::Chain::new();
+        let mut chain = crate::digest::DigestChain::new();
         self.hash(&mut chain);
         Digest(chain.finish())
     }
@@ -247,7 +247,7 @@ impl StateMachine for Workflow {
 
     fn restore(&mut self, bytes: &[u8]) -> Result<(), InvalidSnapshot> {
         let cases: Table<Case> = read_state(bytes)?;
-        let sound = |case: &Case| case.facts.is_sorted() && case.changes.len() <= REMEMBERED;
+        let sound = |case: &Case| case.facts.is_sorted() && case.changes.len() <= MAX_RECENT_CHANGES;
         if !cases.is_sorted() || !cases.iter().all(|(_, case)| sound(case)) {
             return Err(InvalidSnapshot);
         }
@@ -262,14 +262,14 @@ impl StateMachine for Workflow {
         None
     }
 
-    fn query(&self, question: &[u8]) -> Bytes {
-        let look = Look::decode(question).filter(|look| look.machine() == MachineKind::Workflow);
-        look.map_or(Answer::Malformed, |look| Answer::Value(self.look(look.name()))).encode()
+    fn query(&self, query: &[u8]) -> Bytes {
+        let lookup = LookupQuery::decode(query).filter(|lookup| lookup.machine() == MachineKind::Workflow);
+        lookup.map_or(CommandResult::Malformed, |lookup| CommandResult::Value(self.lookup(lookup.name()))).encode()
     }
 
     /// `c1` returns the case's state and version, `c1/policies` and `c1/overlays` return lists, and any other suffix,
     /// such as `c1/owner`, returns a custom fact.
-    fn look(&self, name: &str) -> Option<String> {
+    fn lookup(&self, name: &str) -> Option<String> {
         let (case, part) = name.split_once('/').unwrap_or((name, ""));
         let case = self.cases.get(case)?;
         match part {
@@ -281,7 +281,7 @@ impl StateMachine for Workflow {
     }
 
     fn ranges(command: &[u8]) -> Tags {
-        let asked = || Look::decode(command).map(|look| range_of(look.name()));
+        let asked = || LookupQuery::decode(command).map(|lookup| range_of(lookup.name()));
         Command::decode(command).map(|command| range_of(&command.case)).or_else(asked).into_iter().collect()
     }
 
@@ -297,83 +297,83 @@ impl StateMachine for Workflow {
 mod tests {
     use super::*;
 
-    fn say(machine: &mut Workflow, text: &str) -> Answer {
+    fn apply_text(machine: &mut Workflow, text: &str) -> CommandResult {
         let command: Command = text.parse().expect("a command");
-        Answer::decode(&machine.apply(LogIndex(1), WallTime(0), &command.encode())).expect("an answer")
+        CommandResult::decode(&machine.apply(LogIndex(1), WallTime(0), &command.encode())).expect("an answer")
     }
 
-    fn value(text: &str) -> Answer {
-        Answer::Value(Some(text.into()))
+    fn value(text: &str) -> CommandResult {
+        CommandResult::Value(Some(text.into()))
     }
 
     #[test]
     fn case_advances_one_version_at_a_time() {
         let mut machine = Workflow::default();
-        assert_eq!(say(&mut machine, "update case c1 v1 open"), Answer::Refused(Refusal::Unknown));
-        assert_eq!(say(&mut machine, "create case c1 open"), value("open v1"));
-        assert_eq!(say(&mut machine, "update case c1 v3 done"), Answer::Refused(Refusal::Version(1)));
-        assert_eq!(say(&mut machine, "update case c1 v2 done"), value("done v2"));
-        assert_eq!(say(&mut machine, "apply policy c1 v3 strict"), value("done v3"));
-        assert_eq!(say(&mut machine, "deploy overlay c1 v4 eu"), value("done v4"));
-        assert_eq!(say(&mut machine, "custom c1 v5 owner ann"), value("done v5"));
-        assert_eq!(machine.look("c1").as_deref(), Some("done v5"));
-        assert_eq!(machine.look("c1/policies").as_deref(), Some("strict"));
-        assert_eq!(machine.look("c1/overlays").as_deref(), Some("eu"));
-        assert_eq!(machine.look("c1/owner").as_deref(), Some("ann"));
-        assert_eq!(machine.look("c2"), None);
+        assert_eq!(apply_text(&mut machine, "update case c1 v1 open"), CommandResult::Refused(CommandRejection::Unknown));
+        assert_eq!(apply_text(&mut machine, "create case c1 open"), value("open v1"));
+        assert_eq!(apply_text(&mut machine, "update case c1 v3 done"), CommandResult::Refused(CommandRejection::Version(1)));
+        assert_eq!(apply_text(&mut machine, "update case c1 v2 done"), value("done v2"));
+        assert_eq!(apply_text(&mut machine, "apply policy c1 v3 strict"), value("done v3"));
+        assert_eq!(apply_text(&mut machine, "deploy overlay c1 v4 eu"), value("done v4"));
+        assert_eq!(apply_text(&mut machine, "custom c1 v5 owner ann"), value("done v5"));
+        assert_eq!(machine.lookup("c1").as_deref(), Some("done v5"));
+        assert_eq!(machine.lookup("c1/policies").as_deref(), Some("strict"));
+        assert_eq!(machine.lookup("c1/overlays").as_deref(), Some("eu"));
+        assert_eq!(machine.lookup("c1/owner").as_deref(), Some("ann"));
+        assert_eq!(machine.lookup("c2"), None);
     }
 
     #[test]
     fn duplicate_update_succeeds_and_conflicting_one_fails() {
         let mut machine = Workflow::default();
-        say(&mut machine, "create case c1 open");
-        say(&mut machine, "update case c1 v2 done");
+        apply_text(&mut machine, "create case c1 open");
+        apply_text(&mut machine, "update case c1 v2 done");
         let before = machine.digest();
-        assert_eq!(say(&mut machine, "create case c1 open"), value("done v2"));
-        assert_eq!(say(&mut machine, "update case c1 v2 done"), value("done v2"));
-        assert_eq!(say(&mut machine, "update case c1 v2 lost"), Answer::Refused(Refusal::Version(2)));
-        assert_eq!(say(&mut machine, "create case c1 other"), Answer::Refused(Refusal::Taken));
+        assert_eq!(apply_text(&mut machine, "create case c1 open"), value("done v2"));
+        assert_eq!(apply_text(&mut machine, "update case c1 v2 done"), value("done v2"));
+        assert_eq!(apply_text(&mut machine, "update case c1 v2 lost"), CommandResult::Refused(CommandRejection::Version(2)));
+        assert_eq!(apply_text(&mut machine, "create case c1 other"), CommandResult::Refused(CommandRejection::Taken));
         assert_eq!(machine.digest(), before);
     }
 
     #[test]
     fn duplicate_older_than_history_is_rejected() {
         let mut machine = Workflow::default();
-        say(&mut machine, "create case c1 s1");
-        for version in 2..=REMEMBERED + 1 {
-            say(&mut machine, &format!("update case c1 v{version} s{version}"));
+        apply_text(&mut machine, "create case c1 s1");
+        for version in 2..=MAX_RECENT_CHANGES + 1 {
+            apply_text(&mut machine, &format!("update case c1 v{version} s{version}"));
         }
-        let now = REMEMBERED as u64 + 1;
-        assert_eq!(say(&mut machine, "update case c1 v2 s2"), value(&format!("s{now} v{now}")));
-        say(&mut machine, &format!("update case c1 v{} late", now + 1));
-        assert_eq!(say(&mut machine, "update case c1 v2 s2"), Answer::Refused(Refusal::Version(now + 1)));
+        let now = MAX_RECENT_CHANGES as u64 + 1;
+        assert_eq!(apply_text(&mut machine, "update case c1 v2 s2"), value(&format!("s{now} v{now}")));
+        apply_text(&mut machine, &format!("update case c1 v{} late", now + 1));
+        assert_eq!(apply_text(&mut machine, "update case c1 v2 s2"), CommandResult::Refused(CommandRejection::Version(now + 1)));
     }
 
     #[test]
     fn case_lookup_works_as_query_and_as_command() {
         let mut machine = Workflow::default();
-        say(&mut machine, "create case c1 open");
-        say(&mut machine, "custom c1 v2 owner ann");
+        apply_text(&mut machine, "create case c1 open");
+        apply_text(&mut machine, "custom c1 v2 owner ann");
         let before = machine.digest();
         for (name, held) in [("c1", Some("open v2")), ("c1/owner", Some("ann")), ("c1/none", None), ("c2", None)] {
-            let look = Look::new(MachineKind::Workflow, name).expect("a name").encode();
-            let wanted = Answer::Value(held.map(str::to_owned)).encode();
-            assert_eq!(machine.query(&look), wanted, "{name}");
-            assert_eq!(machine.apply(LogIndex(9), WallTime(0), &look), wanted, "{name}");
-            assert_eq!(Workflow::ranges(&look).iter().copied().collect::<Vec<_>>(), [range_of(name)]);
+            let lookup = LookupQuery::new(MachineKind::Workflow, name).expect("a name").encode();
+            let wanted = CommandResult::Value(held.map(str::to_owned)).encode();
+            assert_eq!(machine.query(&lookup), wanted, "{name}");
+            assert_eq!(machine.apply(LogIndex(9), WallTime(0), &lookup), wanted, "{name}");
+            assert_eq!(Workflow::ranges(&lookup).iter().copied().collect::<Vec<_>>(), [range_of(name)]);
         }
         assert_eq!(machine.digest(), before);
-        let elsewhere = Look::new(MachineKind::Cluster, "epoch").expect("a name").encode();
+        let elsewhere = LookupQuery::new(MachineKind::Cluster, "epoch").expect("a name").encode();
         let changes = "update case c1 v3 done".parse::<Command>().expect("a command").encode();
         for bytes in [elsewhere, changes] {
-            assert_eq!(machine.query(&bytes), Answer::Malformed.encode());
+            assert_eq!(machine.query(&bytes), CommandResult::Malformed.encode());
         }
     }
 
     #[test]
     fn parse_rejects_invalid_commands() {
         for text in ["", "create case", "update case c1 2 done", "update case c1 vx done", "drop case c1 v2 x"] {
-            assert_eq!(text.parse::<Command>(), Err(NotACommand), "{text}");
+            assert_eq!(text.parse::<Command>(), Err(ParseCommandError), "{text}");
         }
     }
 }

@@ -6,7 +6,7 @@ use std::hash::{Hash as _, Hasher as _};
 
 use serde::{Deserialize, Serialize};
 
-use crate::digest::Chain;
+use crate::digest::DigestChain;
 use crate::types::{Digest, NodeId};
 
 /// The maximum number of ranges per edge. The limit exists because every configuration lists all ranges.
@@ -25,13 +25,13 @@ impl Edge {
     /// Creates an edge that subscribes to `ranges`, which are sorted and deduplicated.
     #[must_use]
     pub fn new(node: NodeId, ranges: impl IntoIterator<Item = u64>) -> Self {
-        Self { node, ranges: crate::few::distinct(ranges) }
+        Self { node, ranges: crate::small_sort::distinct(ranges) }
     }
 
     /// A digest that identifies the subscription. It depends only on the ranges.
     #[must_use]
     pub fn subscription(&self) -> Digest {
-        let mut chain = Chain::new();
+        let mut chain = DigestChain::new();
         self.ranges.hash(&mut chain);
         Digest(chain.finish())
     }

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use super::{Effect, OperatorAnswer, Outcome, ReadConsistency, ReadRequest};
+use super::{Effect, OperatorResponse, Outcome, ReadConsistency, ReadRequest};
 use crate::client::request;
 use crate::membership::Edge;
 use crate::storage::Write;
@@ -49,7 +49,7 @@ impl<M, H, E> Effects<M, H, E> {
 
     /// Creates an empty buffer with the same settings, for a protocol that is nested in another.
     #[must_use]
-    pub fn alike<N, I, F>(&self) -> Effects<N, I, F> {
+    pub fn empty_like<N, I, F>(&self) -> Effects<N, I, F> {
         Effects { list: Vec::new(), listening: self.listening, immediate: self.immediate }
     }
 
@@ -104,17 +104,17 @@ impl<M, H, E> Effects<M, H, E> {
 
     /// Queues a response to a client.
     #[inline]
-    pub fn answer(&mut self, client: ClientId, number: RequestNumber, outcome: Outcome) {
+    pub fn respond(&mut self, client: ClientId, number: RequestNumber, outcome: Outcome) {
         // A replica that submits a request sees the outcome in its own log, so it needs no response.
         if !request::is_node(client) {
-            self.push(|| Effect::Answer { client, number, outcome });
+            self.push(|| Effect::Respond { client, number, outcome });
         }
     }
 
     /// Queues a read of the state machine.
     #[inline]
-    pub fn read(&mut self, request: ReadRequest, index: LogIndex, how: ReadConsistency) {
-        self.list.push(Effect::Read { request, index, how });
+    pub fn read(&mut self, request: ReadRequest, index: LogIndex, consistency: ReadConsistency) {
+        self.list.push(Effect::Read { request, index, consistency });
     }
 
     /// Queues an event. The closure runs only if the buffer keeps events.
@@ -126,8 +126,8 @@ impl<M, H, E> Effects<M, H, E> {
     }
 
     /// Queues a response to an operator.
-    pub fn answer_operator(&mut self, answer: OperatorAnswer) {
-        self.list.push(Effect::AnswerOperator(answer));
+    pub fn respond_to_operator(&mut self, response: OperatorResponse) {
+        self.list.push(Effect::RespondToOperator(response));
     }
 
     /// Checks an invariant, and halts the node with the message `fact` if `holds` is false. Returns `holds`.

@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::membership::InvalidChange;
+use crate::membership::InvalidMembershipChange;
 use crate::types::{LogIndex, NodeId, Term};
 
 /// The response to [`Input::Reconfigure`](super::Input::Reconfigure) and
@@ -15,7 +15,7 @@ use crate::types::{LogIndex, NodeId, Term};
 /// opens. An accepted request gets a second response when it completes, unless the node crashes first. In that case,
 /// check the current configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum OperatorAnswer {
+pub enum OperatorResponse {
     /// The leader has appended the membership change, which takes effect from that index. It is not yet committed.
     ChangeAccepted {
         /// The log index of the configuration entry.
@@ -24,13 +24,13 @@ pub enum OperatorAnswer {
         term: Term,
     },
     /// The membership change was rejected. Nothing was appended.
-    ChangeRefused(ChangeRefusal),
+    ChangeRefused(ChangeRejection),
     /// A previously accepted membership change has finished.
     ChangeOver {
         /// The log index at which the change was accepted.
         index: LogIndex,
         /// The outcome.
-        fate: ChangeFate,
+        fate: ChangeOutcome,
     },
     /// The leadership transfer has started. The leader accepts no proposals while it is in progress.
     TransferBegan {
@@ -38,7 +38,7 @@ pub enum OperatorAnswer {
         to: NodeId,
     },
     /// The leadership transfer was rejected.
-    TransferRefused(TransferRefusal),
+    TransferRefused(TransferRejection),
     /// The leadership transfer has finished. It failed if `leader` differs from `to`.
     TransferOver {
         /// The transfer target.
@@ -50,7 +50,7 @@ pub enum OperatorAnswer {
 
 /// The outcome of an accepted membership change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum ChangeFate {
+pub enum ChangeOutcome {
     /// The change is committed.
     Committed,
     /// Another leader overwrote the entry on this node. It can still commit if a node that holds it is elected.
@@ -61,7 +61,7 @@ pub enum ChangeFate {
 
 /// The reason why a membership change was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum ChangeRefusal {
+pub enum ChangeRejection {
     /// The node is not the leader.
     NotLeader {
         /// The leader, if known.
@@ -78,12 +78,12 @@ pub enum ChangeRefusal {
     NotCaughtUp(NodeId),
     /// The change is invalid for the current configuration.
     #[serde(rename = "Nonsense")]
-    Invalid(InvalidChange),
+    Invalid(InvalidMembershipChange),
 }
 
 /// The reason why a leadership transfer was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum TransferRefusal {
+pub enum TransferRejection {
     /// The node that received the request is not the leader.
     NotLeader,
     /// The target is already the leader.

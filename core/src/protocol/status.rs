@@ -127,12 +127,12 @@ pub struct Progress {
     /// Whether the leader is still probing for the last index at which the logs match.
     pub probing: bool,
     /// The snapshot transfer in progress, if any.
-    pub snapshot: Option<Transfer>,
+    pub snapshot: Option<TransferProgress>,
 }
 
 /// The progress of a snapshot transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Transfer {
+pub struct TransferProgress {
     /// The snapshot's index.
     pub index: LogIndex,
     /// The number of bytes that the follower is known to have received.

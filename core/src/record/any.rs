@@ -12,7 +12,7 @@ use super::NodeStatus;
 use crate::event::Event;
 use crate::protocol::Protocol;
 use crate::protocols::{self, raft};
-use crate::replica::epoch::{self, Kept as _};
+use crate::replica::epoch::{self, EpochStorage as _};
 use crate::replica::evidence::Conviction;
 use crate::storage::Hard;
 
@@ -79,9 +79,9 @@ macro_rules! any_hard {
 
         impl Hard for AnyHard {
             /// A Raft write, or a write from a different protocol than before, replaces the whole state.
-            fn absorb(&mut self, later: Self) {
+            fn merge(&mut self, later: Self) {
                 match (self, later) {
-                    $((Self::$variant(hard), Self::$variant(later)) => hard.absorb(*later),)+
+                    $((Self::$variant(hard), Self::$variant(later)) => hard.merge(*later),)+
                     (hard, later) => *hard = later,
                 }
             }
@@ -100,11 +100,11 @@ macro_rules! any_detail {
         /// The protocol-specific part of a node's status.
         #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
         pub enum Detail {
-            $(#[doc = concat!("A replica of ", stringify!($variant), ".")] $variant(protocols::$module::Replica),)+
+            $(#[doc = concat!("A replica of ", stringify!($variant), ".")] $variant(protocols::$module::ReplicaStatus),)+
         }
 
-        $(impl From<protocols::$module::Replica> for Detail {
-            fn from(replica: protocols::$module::Replica) -> Self {
+        $(impl From<protocols::$module::ReplicaStatus> for Detail {
+            fn from(replica: protocols::$module::ReplicaStatus) -> Self {
                 Self::$variant(replica)
             }
         })+

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::Endpoint;
-use crate::entry::Class;
+use crate::entry::DurabilityClass;
 use crate::membership::MembershipChange;
 use crate::protocol::ReadConsistency;
 use crate::types::{ClientId, NodeId, RecordId, TimeDelta};
@@ -180,7 +180,7 @@ pub enum CommandOf<A: Addressing> {
         #[serde(with = "crate::readable")]
         operation: Bytes,
         /// The durability class.
-        class: Class,
+        class: DurabilityClass,
     },
     /// Make nodes Byzantine from now on. Multiple nodes collude.
     Byzantine {
@@ -201,7 +201,7 @@ pub enum CommandOf<A: Addressing> {
         #[serde(with = "crate::readable")]
         operation: Bytes,
         /// The durability class, or `None` for the client's default.
-        class: Option<Class>,
+        class: Option<DurabilityClass>,
         /// The consistency of a read that bypasses the log, or `None` to go through the log.
         how: Option<ReadConsistency>,
     },
@@ -278,9 +278,9 @@ impl<A: Addressing> CommandOf<A> {
             Self::ProposeAs { to, operation, class } => {
                 To::ProposeAs { to: asked(to)?, operation: operation.clone(), class: *class }
             }
-            Self::Read { to, how, query } => To::Read { to: asked(to)?, how: *how, query: query.clone() },
-            Self::Ask { client, to, operation, class, how } => {
-                To::Ask { client: *client, to: asked(to)?, operation: operation.clone(), class: *class, how: *how }
+            Self::Read { to, how: consistency, query } => To::Read { to: asked(to)?, how: *consistency, query: query.clone() },
+            Self::Ask { client, to, operation, class, how: consistency } => {
+                To::Ask { client: *client, to: asked(to)?, operation: operation.clone(), class: *class, how: *consistency }
             }
             Self::Reconfigure { node, change } => To::Reconfigure {
                 change: with.change(change)?,

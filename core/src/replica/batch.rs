@@ -10,12 +10,12 @@ use serde::{Deserialize, Serialize};
 
 use super::Bundle;
 use crate::crypto::{Hash256, Hasher256, SignatureCheck};
-use crate::entry::{Class, Entries, Entry, EntryKind, Proposal, Tags};
+use crate::entry::{DurabilityClass, Entries, Entry, EntryKind, Proposal, Tags};
 use crate::types::{ClientId, LogIndex, RequestNumber, Term, WallTime};
 
 /// An ordered list of request bundles with the proposer's timestamp.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(from = "Parts", into = "Parts")]
+#[serde(from = "BatchWire", into = "BatchWire")]
 pub struct Batch {
     log_time: Option<WallTime>,
     bundles: Vec<Arc<Bundle>>,
@@ -24,18 +24,18 @@ pub struct Batch {
 
 /// The serialized form of a `Batch`. The receiver recomputes the hash.
 #[derive(Clone, Serialize, Deserialize)]
-struct Parts {
+struct BatchWire {
     log_time: Option<WallTime>,
     bundles: Vec<Arc<Bundle>>,
 }
 
-impl From<Parts> for Batch {
-    fn from(Parts { log_time, bundles }: Parts) -> Self {
+impl From<BatchWire> for Batch {
+    fn from(BatchWire { log_time, bundles }: BatchWire) -> Self {
         Self::new(log_time, bundles)
     }
 }
 
-impl From<Batch> for Parts {
+impl From<Batch> for BatchWire {
     fn from(Batch { log_time, bundles, .. }: Batch) -> Self {
         Self { log_time, bundles }
     }
@@ -152,7 +152,7 @@ fn tick(index: LogIndex, term: Term, log_time: WallTime) -> Entry {
         log_time,
         client: ClientId(0),
         number: RequestNumber(0),
-        class: Class::Critical,
+        class: DurabilityClass::Critical,
         tags: Tags::new(),
         payload: bytes::Bytes::new(),
     }

@@ -2,12 +2,12 @@
 //!
 //! A certificate contains signatures from distinct voters over one statement. The statement is not included: the
 //! receiver derives it from the enclosing message, so a certificate cannot be reused for anything else. The executor
-//! verifies the signatures, and [`Certificate::is_enough`] checks that they form a quorum.
+//! verifies the signatures, and [`Certificate::is_quorum`] checks that they form a quorum.
 
 use serde::{Deserialize, Serialize};
 
 use crate::crypto::{Identity, Signature, SignatureCheck, Statement};
-use crate::quorum::Byzantine;
+use crate::quorum::ByzantineQuorum;
 use crate::types::NodeId;
 
 /// Signatures over one statement, sorted by voter and without duplicates.
@@ -42,7 +42,7 @@ impl Certificate {
     /// Whether the signers form a quorum, are all voters, and are sorted without repeats. This makes the form
     /// canonical.
     #[must_use]
-    pub fn is_enough(&self, quorum: &Byzantine) -> bool {
+    pub fn is_quorum(&self, quorum: &ByzantineQuorum) -> bool {
         let in_order = self.0.windows(2).all(|pair| pair[0].0 < pair[1].0);
         in_order && self.voters().all(|voter| quorum.is_voter(voter)) && quorum.is_quorum(self.voters())
     }

@@ -3,7 +3,7 @@
 //! Replicas sign a [`Checkpoint`], which consists of a sequence number, a log index and the hash of the snapshot. The
 //! snapshot contains the application state and the client sessions with their cached results (PBFT §4.3). A quorum of
 //! signatures makes the checkpoint *stable* ([`StableCheckpoint`]). A replica may then discard the log up to the
-//! checkpoint, and can safely fetch the snapshot from any peer, even a Byzantine one. [`Checkpoints`] collects the
+//! checkpoint, and can safely fetch the snapshot from any peer, even a Byzantine one. [`CheckpointVotes`] collects the
 //! signatures in bounded memory.
 //!
 //! This module does not decide when to take snapshots. See `transfer` for fetching them.
@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::Certificate;
 use crate::crypto::{Domain, Hash256, Identity, Signature, SignatureCheck, Statement};
 use crate::membership::Membership;
-use crate::quorum::Byzantine;
+use crate::quorum::ByzantineQuorum;
 use crate::snapshot::{Snapshot, SnapshotMeta};
 use crate::types::{Digest, LogIndex, NodeId, Sequence, Term, WallTime};
 
@@ -115,10 +115,10 @@ pub struct StableCheckpoint {
 impl StableCheckpoint {
     /// Whether a quorum has signed it and its numbers are in range. Does not verify signatures.
     #[must_use]
-    pub fn is_proven(&self, quorum: &Byzantine) -> bool {
+    pub fn is_proven(&self, quorum: &ByzantineQuorum) -> bool {
         let Checkpoint { sequence, index, term, .. } = self.checkpoint;
         let possible = sequence < Sequence::MAX && index < LogIndex::MAX && term <= Term::MAX;
-        possible && sequence > Sequence(0) && self.certificate.is_enough(quorum)
+        possible && sequence > Sequence(0) && self.certificate.is_quorum(quorum)
     }
 
     /// Appends the certificate's signatures to `claims` for verification.
@@ -139,19 +139,19 @@ struct Vote {
 /// The votes for checkpoints that are not stable yet. At most one vote is kept per voter and sequence number, so the
 /// caller bounds memory use by limiting the range of sequence numbers.
 #[derive(Clone, Debug, Default)]
-pub struct Checkpoints {
+pub struct CheckpointVotes {
     votes: Vec<Vote>,
 }
 
-impl Checkpoints {
+impl CheckpointVotes {
     /// Adds one voter's verified signature. Returns the proof once a quorum has signed the same checkpoint. Only a
     /// voter's first vote for a sequence number counts.
-    pub fn take(
+    pub fn add(
         &mut self,
         voter: NodeId,
         checkpoint: Checkpoint,
         signature: Signature,
-        quorum: &Byzantine,
+        quorum: &ByzantineQuorum,
     ) -> Option<StableCheckpoint> {
         let known = |vote: &Vote| vote.voter == voter && vote.checkpoint.sequence == checkpoint.sequence;
         if !quorum.is_voter(voter) || self.votes.iter().any(known) {
@@ -167,13 +167,13 @@ impl Checkpoints {
 
     /// Returns the vote of `voter` for `sequence`, if any.
     #[must_use]
-    pub fn said(&self, voter: NodeId, sequence: Sequence) -> Option<(Checkpoint, Signature)> {
+    pub fn vote_of(&self, voter: NodeId, sequence: Sequence) -> Option<(Checkpoint, Signature)> {
         let of = |vote: &&Vote| vote.voter == voter && vote.checkpoint.sequence == sequence;
         self.votes.iter().find(of).map(|vote| (vote.checkpoint, vote.signature))
     }
 
     /// Drops all votes up to and including this sequence number.
-    pub fn forget_through(&mut self, sequence: Sequence) {
+    pub fn drop_through(&mut self, sequence: Sequence) {
         self.votes.retain(|vote| vote.checkpoint.sequence > sequence);
     }
 
@@ -209,9 +209,9 @@ mod tests {
 
     #[test]
     fn checkpoint_is_stable_with_matching_quorum() {
-        let quorum = Byzantine::of(&[1, 2, 3, 4].map(NodeId), false);
-        let (mut counted, signature) = (Checkpoints::default(), Signature([0; 64]));
-        let mut take = |voter, checkpoint| counted.take(NodeId(voter), checkpoint, signature, &quorum);
+        let quorum = ByzantineQuorum::of(&[1, 2, 3, 4].map(NodeId), false);
+        let (mut counted, signature) = (CheckpointVotes::default(), Signature([0; 64]));
+        let mut take = |voter, checkpoint| counted.add(NodeId(voter), checkpoint, signature, &quorum);
         assert_eq!(take(1, checkpoint(8, b"a")), None);
         assert_eq!(take(2, checkpoint(8, b"b")), None, "another state");
         assert_eq!(take(2, checkpoint(8, b"a")), None, "the first word counts");
@@ -223,7 +223,7 @@ mod tests {
         assert_eq!(proof.certificate.voters().collect::<Vec<_>>(), [1, 3, 4].map(NodeId));
         assert!(proof.is_proven(&quorum));
         assert_eq!(counted.len(), 5);
-        counted.forget_through(Sequence(8));
+        counted.drop_through(Sequence(8));
         assert_eq!(counted.len(), 1);
     }
 

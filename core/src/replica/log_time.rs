@@ -32,7 +32,7 @@ impl Tolerance {
     /// A step of exactly `jump` towards the clock is also valid, however old it is: an honest proposer stamps a late
     /// tick that way. See [`Self::stamp`].
     #[must_use]
-    pub fn believes(&self, clock: WallTime, timeout: TimeDelta, previous: Option<WallTime>, stamp: WallTime) -> bool {
+    pub fn accepts(&self, clock: WallTime, timeout: TimeDelta, previous: Option<WallTime>, stamp: WallTime) -> bool {
         let not_ahead = stamp - clock <= self.clocks;
         let is_recent = clock <= stamp + self.clocks + timeout;
         let Some(previous) = previous else { return not_ahead && is_recent };

@@ -32,13 +32,13 @@ use std::sync::Arc;
 
 pub use batch::Batch;
 pub use certificate::Certificate;
-pub use checkpoint::{Checkpoint, Checkpoints, StableCheckpoint};
+pub use checkpoint::{Checkpoint, CheckpointVotes, StableCheckpoint};
 pub use log_time::Tolerance;
-pub use note::Note;
+pub use note::ReplicaEvent;
 pub use pool::Pool;
-pub use reply::{Replies, Reply};
+pub use reply::{ReplyQuorum, Reply};
 pub use request::Bundle;
-pub use transfer::{Chunk, FetchChunk, Transfer};
+pub use transfer::{Chunk, FetchChunk, SnapshotTransfer};
 
 pub use crate::client::{reply, request, session};
 use crate::crypto::Signer;

@@ -4,7 +4,7 @@ use super::{epoch, evidence};
 
 /// An event emitted by a replica. `E` is the protocol's own event type.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Note<E> {
+pub enum ReplicaEvent<E> {
     /// An event of the protocol.
     Own(E),
     /// An event about evidence of misbehaviour.
@@ -13,13 +13,13 @@ pub enum Note<E> {
     Epoch(epoch::Event),
 }
 
-impl<E> From<evidence::Event> for Note<E> {
+impl<E> From<evidence::Event> for ReplicaEvent<E> {
     fn from(event: evidence::Event) -> Self {
         Self::Evidence(event)
     }
 }
 
-impl<E> From<epoch::Event> for Note<E> {
+impl<E> From<epoch::Event> for ReplicaEvent<E> {
     fn from(event: epoch::Event) -> Self {
         Self::Epoch(event)
     }

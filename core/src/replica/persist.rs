@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use crate::entry::Entries;
 use crate::protocol::Effects;
-use crate::snapshot::{Base, Snapshot};
+use crate::snapshot::{LogBase, Snapshot};
 use crate::storage::Write;
 use crate::types::{Incarnation, LogIndex, WriteId};
 
@@ -37,7 +37,7 @@ impl<H: Default> Persist<H> {
         self.durable
     }
 
-    fn ticket(&self, sequence: u64) -> WriteId {
+    fn write_id(&self, sequence: u64) -> WriteId {
         WriteId { incarnation: self.incarnation, sequence }
     }
 
@@ -45,10 +45,10 @@ impl<H: Default> Persist<H> {
         if self.open.is_none() {
             self.issued += 1;
         }
-        let ticket = self.ticket(self.issued);
+        let write_id = self.write_id(self.issued);
         self.open.get_or_insert_with(|| {
             let (append, hard) = (Entries::new(), None);
-            Box::new(Write { ticket, hard, truncate: None, append, snapshot: None, compact: None })
+            Box::new(Write { ticket: write_id, hard, truncate: None, append, snapshot: None, compact: None })
         })
     }
 
@@ -63,14 +63,14 @@ impl<H: Default> Persist<H> {
     }
 
     /// Adds a snapshot to this step's write. The log continues after `base`.
-    pub(crate) fn snapshot(&mut self, snapshot: Arc<Snapshot>, base: Base) -> WriteId {
+    pub(crate) fn snapshot(&mut self, snapshot: Arc<Snapshot>, base: LogBase) -> WriteId {
         let open = self.open();
         (open.snapshot, open.compact) = (Some(snapshot), Some(base));
         open.ticket
     }
 
     /// Marks the entries after `known` as not durable, because a snapshot replaces them.
-    pub(crate) fn forget_after(&mut self, known: LogIndex) {
+    pub(crate) fn invalidate_after(&mut self, known: LogIndex) {
         self.durable = self.durable.min(known);
     }
 
@@ -80,12 +80,12 @@ impl<H: Default> Persist<H> {
     }
 
     /// The ticket whose completion makes all writes so far durable. `None` if they already are.
-    pub(crate) fn promise(&self) -> Option<WriteId> {
-        (self.issued > self.completed).then(|| self.ticket(self.issued))
+    pub(crate) fn barrier(&self) -> Option<WriteId> {
+        (self.issued > self.completed).then(|| self.write_id(self.issued))
     }
 
-    pub(crate) fn is_complete(&self, ticket: WriteId) -> bool {
-        ticket.incarnation == self.incarnation && ticket.sequence <= self.completed
+    pub(crate) fn is_complete(&self, write_id: WriteId) -> bool {
+        write_id.incarnation == self.incarnation && write_id.sequence <= self.completed
     }
 
     /// Issues the current step's write, if any, and returns its ticket. The `numbers` callback sets the hard state
@@ -98,10 +98,10 @@ impl<H: Default> Persist<H> {
     ) -> Option<WriteId> {
         let mut write = self.open.take()?;
         numbers(write.hard.get_or_insert_default());
-        let ticket = write.ticket;
-        self.outstanding.push_back((ticket.sequence, last));
+        let write_id = write.ticket;
+        self.outstanding.push_back((write_id.sequence, last));
         out.write(|| *write);
-        Some(ticket)
+        Some(write_id)
     }
 
     /// Allocates a ticket for a write without entries that the caller issues itself. If `is_done` is true, as with an
@@ -110,18 +110,18 @@ impl<H: Default> Persist<H> {
         self.issued += 1;
         self.outstanding.push_back((self.issued, LogIndex::ZERO));
         if is_done {
-            self.complete(self.ticket(self.issued));
+            self.complete(self.write_id(self.issued));
         }
-        self.ticket(self.issued)
+        self.write_id(self.issued)
     }
 
-    /// Marks all writes up to and including `ticket` as durable.
-    pub(crate) fn complete(&mut self, ticket: WriteId) {
-        if ticket.incarnation != self.incarnation {
+    /// Marks all writes up to and including `write_id` as durable.
+    pub(crate) fn complete(&mut self, write_id: WriteId) {
+        if write_id.incarnation != self.incarnation {
             return;
         }
         while let Some((sequence, last)) = self.outstanding.front().copied()
-            && sequence <= ticket.sequence
+            && sequence <= write_id.sequence
         {
             self.outstanding.pop_front();
             self.completed = sequence;

@@ -66,7 +66,7 @@ pub enum Admission {
 
 /// A pending bundle.
 #[derive(Clone, Debug)]
-struct Pending {
+struct PendingBundle {
     /// The arrival number, which increases with each admitted bundle.
     sequence: u64,
     bundle: Arc<Bundle>,
@@ -76,13 +76,13 @@ struct Pending {
 
 /// One client's share of the pool, and its cached replies.
 #[derive(Clone, Debug, Default)]
-struct Client {
+struct ClientState {
     /// The number of pending requests.
     requests: u64,
     /// Pending payload bytes.
     bytes: u64,
-    /// The value of `Pool::answers` at this client's latest reply, or 0 if there was none. Used for LRU eviction.
-    answered: u64,
+    /// The value of `Pool::reply_count` at this client's latest reply, or 0 if there was none. Used for LRU eviction.
+    last_reply: u64,
     /// The client's latest replies, oldest first.
     replies: VecDeque<Reply>,
 }
@@ -92,18 +92,18 @@ struct Client {
 pub struct Pool {
     limits: Limits,
     /// The pending bundles, in arrival order.
-    pending: VecDeque<Pending>,
-    places: LiteMap<Hash256, u64>,
-    clients: LiteMap<ClientId, Client>,
+    pending: VecDeque<PendingBundle>,
+    by_hash: LiteMap<Hash256, u64>,
+    clients: LiteMap<ClientId, ClientState>,
     /// The arrival number of the next bundle.
     next: u64,
     /// All bundles with a lower arrival number are proposed.
     proposed_before: u64,
     requests: u64,
     bytes: u64,
-    /// The number of clients with cached replies. `answers` counts all replies ever cached.
-    answered_clients: u32,
-    answers: u64,
+    /// The number of clients with cached replies. `reply_count` counts all replies ever cached.
+    cached_clients: u32,
+    reply_count: u64,
 }
 
 impl Pool {
@@ -113,14 +113,14 @@ impl Pool {
         Self {
             limits,
             pending: VecDeque::new(),
-            places: LiteMap::new(),
+            by_hash: LiteMap::new(),
             clients: LiteMap::new(),
             next: 0,
             proposed_before: 0,
             requests: 0,
             bytes: 0,
-            answered_clients: 0,
-            answers: 0,
+            cached_clients: 0,
+            reply_count: 0,
         }
     }
 
@@ -142,7 +142,7 @@ impl Pool {
         if let Some(long) = bundle.proposals().iter().find(|proposal| length(&proposal.payload) > longest) {
             return Admission::TooLarge { number: long.number, bytes: length(&long.payload) };
         }
-        if self.places.contains_key(&bundle.hash()) {
+        if self.by_hash.contains_key(&bundle.hash()) {
             return Admission::Known;
         }
         let (requests, bytes) = (bundle.proposals().len() as u64, bundle.bytes());
@@ -160,31 +160,31 @@ impl Pool {
         let client = self.client(bundle.client());
         client.requests += requests;
         client.bytes += bytes;
-        self.places.insert(bundle.hash(), self.next);
-        self.pending.push_back(Pending { sequence: self.next, bundle, arrived: now, is_proposed: false });
+        self.by_hash.insert(bundle.hash(), self.next);
+        self.pending.push_back(PendingBundle { sequence: self.next, bundle, arrived: now, is_proposed: false });
         self.next += 1;
         Admission::Pooled
     }
 
     /// Admits verified bundles from clients. Responds immediately if a bundle is already executed, too large, or does
     /// not fit in the pool.
-    pub fn take_in<M, H, E>(&mut self, now: MonoTime, bundles: Vec<Arc<Bundle>>, out: &mut Effects<M, H, E>) {
+    pub fn admit_requests<M, H, E>(&mut self, now: MonoTime, bundles: Vec<Arc<Bundle>>, out: &mut Effects<M, H, E>) {
         for bundle in bundles {
             match self.admit(now, Arc::clone(&bundle)) {
                 Admission::Pooled | Admission::Known | Admission::Malformed => {}
                 Admission::Executed(replies) => {
                     for reply in replies {
-                        out.answer(reply.client, reply.number, Outcome::Replied(Box::new(reply)));
+                        out.respond(reply.client, reply.number, Outcome::Replied(Box::new(reply)));
                     }
                 }
                 Admission::Overloaded => {
                     for proposal in bundle.proposals() {
-                        out.answer(proposal.client, proposal.number, Outcome::Overloaded);
+                        out.respond(proposal.client, proposal.number, Outcome::Overloaded);
                     }
                 }
                 Admission::TooLarge { number, bytes } => {
                     let limit = self.limits.request_bytes;
-                    out.answer(bundle.client(), number, Outcome::TooLarge { bytes, limit });
+                    out.respond(bundle.client(), number, Outcome::TooLarge { bytes, limit });
                 }
             }
         }
@@ -193,11 +193,11 @@ impl Pool {
     /// Returns unproposed bundles in order of arrival, and marks them as proposed. It respects the limits on requests
     /// and payload bytes, but the first bundle may exceed them, so that none waits forever.
     pub fn take(&mut self, max_requests: u32, max_bytes: u32) -> Vec<Arc<Bundle>> {
-        self.take_but(max_requests, max_bytes, |_| false)
+        self.take_except(max_requests, max_bytes, |_| false)
     }
 
     /// Like `take`, but skips bundles for which `waits` is true.
-    pub fn take_but(&mut self, max_requests: u32, max_bytes: u32, waits: impl Fn(&Bundle) -> bool) -> Vec<Arc<Bundle>> {
+    pub fn take_except(&mut self, max_requests: u32, max_bytes: u32, waits: impl Fn(&Bundle) -> bool) -> Vec<Arc<Bundle>> {
         let (mut taken, mut requests, mut bytes, mut left_out) = (Vec::new(), 0, 0, false);
         let start = self.pending.partition_point(|pending| pending.sequence < self.proposed_before);
         for pending in self.pending.range_mut(start..) {
@@ -222,18 +222,18 @@ impl Pool {
     /// Whether a pending bundle is not proposed yet.
     #[must_use]
     pub fn has_unproposed(&self) -> bool {
-        self.has_unproposed_but(|_| false)
+        self.has_unproposed_except(|_| false)
     }
 
     /// Like `has_unproposed`, but skips bundles for which `waits` is true.
     #[must_use]
-    pub fn has_unproposed_but(&self, waits: impl Fn(&Bundle) -> bool) -> bool {
+    pub fn has_unproposed_except(&self, waits: impl Fn(&Bundle) -> bool) -> bool {
         let start = self.pending.partition_point(|pending| pending.sequence < self.proposed_before);
         self.pending.range(start..).any(|pending| !pending.is_proposed && !waits(&pending.bundle))
     }
 
     /// Marks a bundle as proposed, if it is pending.
-    pub fn mark(&mut self, bundle: &Hash256) {
+    pub fn mark_proposed(&mut self, bundle: &Hash256) {
         if let Some(at) = self.position(bundle)
             && let Some(pending) = self.pending.get_mut(at)
         {
@@ -242,7 +242,7 @@ impl Pool {
     }
 
     /// Marks a bundle as not proposed, because its proposal failed.
-    pub fn undo(&mut self, bundle: &Hash256) {
+    pub fn unmark(&mut self, bundle: &Hash256) {
         if let Some(at) = self.position(bundle)
             && let Some(pending) = self.pending.get_mut(at)
         {
@@ -252,7 +252,7 @@ impl Pool {
     }
 
     /// Marks all pending bundles as not proposed.
-    pub fn undo_all(&mut self) {
+    pub fn unmark_all(&mut self) {
         for pending in &mut self.pending {
             pending.is_proposed = false;
         }
@@ -262,8 +262,8 @@ impl Pool {
     /// Removes an executed bundle, if it is pending.
     pub fn executed(&mut self, bundle: &Hash256) {
         let Some(at) = self.position(bundle) else { return };
-        let Some(Pending { bundle, .. }) = self.pending.remove(at) else { return };
-        self.places.remove(&bundle.hash());
+        let Some(PendingBundle { bundle, .. }) = self.pending.remove(at) else { return };
+        self.by_hash.remove(&bundle.hash());
         let (requests, bytes) = (bundle.proposals().len() as u64, bundle.bytes());
         self.requests -= requests;
         self.bytes -= bytes;
@@ -284,32 +284,32 @@ impl Pool {
     }
 
     /// Caches the reply to an executed request, and evicts older replies beyond the limits.
-    pub fn remember(&mut self, reply: Reply) {
+    pub fn cache_reply(&mut self, reply: Reply) {
         if self.limits.replies == 0 || self.limits.clients == 0 {
             return;
         }
         let (limit, name) = (self.limits.replies as usize, reply.client);
-        self.answers += 1;
-        let answers = self.answers;
+        self.reply_count += 1;
+        let responses = self.reply_count;
         let client = self.client(name);
         let is_new = client.replies.is_empty();
-        client.answered = answers;
+        client.last_reply = responses;
         client.replies.retain(|known| known.number != reply.number);
         client.replies.push_back(reply);
         while client.replies.len() > limit {
             client.replies.pop_front();
         }
-        self.answered_clients += u32::from(is_new);
-        if self.answered_clients > self.limits.clients {
-            self.forget_a_client();
+        self.cached_clients += u32::from(is_new);
+        if self.cached_clients > self.limits.clients {
+            self.evict_client();
         }
     }
 
     /// Evicts the cached replies of the client with the least recent reply.
-    fn forget_a_client(&mut self) {
+    fn evict_client(&mut self) {
         let answered = self.clients.iter().filter(|(_, client)| !client.replies.is_empty());
-        let Some(oldest) = answered.min_by_key(|(_, client)| client.answered).map(|(name, _)| *name) else { return };
-        self.answered_clients -= 1;
+        let Some(oldest) = answered.min_by_key(|(_, client)| client.last_reply).map(|(name, _)| *name) else { return };
+        self.cached_clients -= 1;
         if let Some(client) = self.clients.get_mut(&oldest) {
             client.replies.clear();
             if client.requests == 0 {
@@ -369,11 +369,11 @@ impl Pool {
     }
 
     fn position(&self, bundle: &Hash256) -> Option<usize> {
-        let sequence = self.places.get(bundle)?;
+        let sequence = self.by_hash.get(bundle)?;
         self.pending.binary_search_by_key(sequence, |pending| pending.sequence).ok()
     }
 
-    fn client(&mut self, client: ClientId) -> &mut Client {
+    fn client(&mut self, client: ClientId) -> &mut ClientState {
         self.clients.entry(client).or_default()
     }
 }

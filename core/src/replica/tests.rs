@@ -5,19 +5,19 @@ use std::sync::Arc;
 use bytes::Bytes;
 use proptest::prelude::*;
 
-use super::{Batch, Bundle, Certificate, Replies, Reply, Tolerance};
+use super::{Batch, Bundle, Certificate, ReplyQuorum, Reply, Tolerance};
 use crate::crypto::{
     Domain, Ed25519Ring, Ed25519Signer, Family, Hash256, Identity, Signature, Signer, Statement, Verifier,
 };
-use crate::entry::{Class, EntryKind, Proposal, Tags};
-use crate::quorum::Byzantine;
+use crate::entry::{DurabilityClass, EntryKind, Proposal, Tags};
+use crate::quorum::ByzantineQuorum;
 use crate::types::{ClientId, LogIndex, NodeId, RequestNumber, Term, TimeDelta, WallTime};
 
 const CLUSTER: u64 = 5;
 
 fn proposal(client: u64, number: u64, payload: &'static [u8]) -> Proposal {
     let (client, number) = (ClientId(client), RequestNumber(number));
-    Proposal { client, number, class: Class::Critical, tags: Tags::new(), payload: Bytes::from_static(payload) }
+    Proposal { client, number, class: DurabilityClass::Critical, tags: Tags::new(), payload: Bytes::from_static(payload) }
 }
 
 fn client(id: u64) -> Ed25519Signer {
@@ -113,7 +113,7 @@ const TOLERANCE: Tolerance = Tolerance { clocks: TimeDelta(100), jump: TimeDelta
 #[test]
 fn timestamp_must_be_near_clock_and_monotonic() {
     let believes = |clock, previous, stamp| {
-        TOLERANCE.believes(WallTime(clock), TimeDelta(0), Some(WallTime(previous)), WallTime(stamp))
+        TOLERANCE.accepts(WallTime(clock), TimeDelta(0), Some(WallTime(previous)), WallTime(stamp))
     };
     assert!(believes(5_000, 4_950, 5_100) && believes(5_000, 4_950, 4_950));
     assert!(!believes(5_000, 4_950, 5_101) && !believes(5_000, 4_950, 4_949) && !believes(5_000, 4_000, 4_899));
@@ -122,7 +122,7 @@ fn timestamp_must_be_near_clock_and_monotonic() {
 #[test]
 fn log_time_waits_if_ahead_and_jumps_if_behind() {
     let believes = |clock, previous, stamp| {
-        TOLERANCE.believes(WallTime(clock), TimeDelta(0), Some(WallTime(previous)), WallTime(stamp))
+        TOLERANCE.accepts(WallTime(clock), TimeDelta(0), Some(WallTime(previous)), WallTime(stamp))
     };
     assert!(believes(5_000, 5_101, 5_101) && !believes(5_000, 5_101, 5_102));
     assert!(believes(5_000, 3_000, 4_000) && believes(5_000, 3_000, 4_950) && !believes(5_000, 3_000, 3_999));
@@ -132,7 +132,7 @@ fn log_time_waits_if_ahead_and_jumps_if_behind() {
 #[test]
 fn timeout_extends_tolerance_only_into_the_past() {
     for previous in [None, Some(WallTime(1_000))] {
-        let believes = |stamp| TOLERANCE.believes(WallTime(5_000), TimeDelta(500), previous, WallTime(stamp));
+        let believes = |stamp| TOLERANCE.accepts(WallTime(5_000), TimeDelta(500), previous, WallTime(stamp));
         assert_eq!([4_399, 4_400, 5_100, 5_101].map(believes), [false, true, true, false]);
     }
 }
@@ -142,11 +142,11 @@ proptest! {
     #[test]
     fn honest_nodes_accept_each_others_timestamps(clock in 10_000u64..20_000, off in 0u64..=100, previous in 0u64..30_000) {
         let stamp = TOLERANCE.stamp(WallTime(clock), WallTime(previous));
-        prop_assert!(TOLERANCE.believes(WallTime(clock), TimeDelta(0), Some(WallTime(previous)), stamp));
+        prop_assert!(TOLERANCE.accepts(WallTime(clock), TimeDelta(0), Some(WallTime(previous)), stamp));
         // Near the edge one of two clocks may see log time as ahead and the other not yet.
         let settled = previous + 100 < clock;
         for other in [clock - off, clock + off] {
-            prop_assert!(!settled || TOLERANCE.believes(WallTime(other), TimeDelta(0), Some(WallTime(previous)), stamp));
+            prop_assert!(!settled || TOLERANCE.accepts(WallTime(other), TimeDelta(0), Some(WallTime(previous)), stamp));
         }
     }
 
@@ -154,7 +154,7 @@ proptest! {
     #[test]
     fn accepted_timestamps_are_monotonic_and_bounded(clock: u32, previous: u32, stamp: u32, timeout: u32) {
         let (clock, previous, stamp) = (WallTime(clock.into()), WallTime(previous.into()), WallTime(stamp.into()));
-        if TOLERANCE.believes(clock, TimeDelta(timeout.into()), Some(previous), stamp) {
+        if TOLERANCE.accepts(clock, TimeDelta(timeout.into()), Some(previous), stamp) {
             prop_assert!(previous <= stamp);
             prop_assert!(stamp <= previous.max(clock + TOLERANCE.clocks));
         }
@@ -177,12 +177,12 @@ fn reply(by: u32, index: u64, result: &'static [u8]) -> Reply {
 /// PBFT §4.1: the client waits for f+1 replies with valid signatures from different replicas and the same result.
 #[test]
 fn client_requires_matching_replies_from_distinct_replicas() {
-    let mut replies = Replies::default();
-    assert_eq!(replies.take(reply(1, 4, b"x"), 2), None);
-    assert_eq!(replies.take(reply(1, 4, b"x"), 2), None, "the same replica again");
-    assert_eq!(replies.take(reply(2, 4, b"y"), 2), None, "another result");
-    assert_eq!(replies.take(reply(3, 5, b"x"), 2), None, "another place");
-    assert_eq!(replies.take(reply(4, 4, b"x"), 2).map(|told| told.result.clone()), Some(Bytes::from_static(b"x")));
+    let mut replies = ReplyQuorum::default();
+    assert_eq!(replies.add(reply(1, 4, b"x"), 2), None);
+    assert_eq!(replies.add(reply(1, 4, b"x"), 2), None, "the same replica again");
+    assert_eq!(replies.add(reply(2, 4, b"y"), 2), None, "another result");
+    assert_eq!(replies.add(reply(3, 5, b"x"), 2), None, "another place");
+    assert_eq!(replies.add(reply(4, 4, b"x"), 2).map(|told| told.result.clone()), Some(Bytes::from_static(b"x")));
 }
 
 #[test]
@@ -211,13 +211,13 @@ fn signatures(voters: &[u32]) -> impl Iterator<Item = (NodeId, Signature)> {
 /// A duplicate signer counts only once.
 #[test]
 fn certificate_ignores_duplicates_and_non_members() {
-    let quorum = Byzantine::of(&[1, 2, 3, 4].map(NodeId), false);
-    assert!(Certificate::of(signatures(&[4, 2, 2, 1]), 3).is_enough(&quorum));
-    assert!(!Certificate::of(signatures(&[2, 2, 1]), 3).is_enough(&quorum), "two voters");
-    assert!(!Certificate::of(signatures(&[1, 2, 9]), 3).is_enough(&quorum), "a stranger");
+    let quorum = ByzantineQuorum::of(&[1, 2, 3, 4].map(NodeId), false);
+    assert!(Certificate::of(signatures(&[4, 2, 2, 1]), 3).is_quorum(&quorum));
+    assert!(!Certificate::of(signatures(&[2, 2, 1]), 3).is_quorum(&quorum), "two voters");
+    assert!(!Certificate::of(signatures(&[1, 2, 9]), 3).is_quorum(&quorum), "a stranger");
     let parts: Vec<(NodeId, Signature)> = signatures(&[1, 2, 2]).collect();
     let doubled: Certificate = postcard::from_bytes(&postcard::to_allocvec(&parts).expect("written")).expect("read");
-    assert!(!doubled.is_enough(&quorum), "one that was put together by a liar");
+    assert!(!doubled.is_quorum(&quorum), "one that was put together by a liar");
 }
 
 #[test]

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::StableCheckpoint;
 use crate::crypto::Hash256;
 use crate::membership::Membership;
-use crate::snapshot::{Assembly, Blob, Snapshot};
+use crate::snapshot::{SnapshotAssembler, Blob, Snapshot};
 use crate::types::NodeId;
 
 use super::Checkpoint;
@@ -43,7 +43,7 @@ impl FetchChunk {
     /// Returns the requested chunk of `data`, at most `chunk_bytes` long. `snapshot` is the hash of `data`. Returns
     /// `None` if the request is for another snapshot or its offset is out of range.
     #[must_use]
-    pub fn answer(&self, snapshot: Hash256, data: &Blob, chunk_bytes: u32) -> Option<Chunk> {
+    pub fn respond(&self, snapshot: Hash256, data: &Blob, chunk_bytes: u32) -> Option<Chunk> {
         if self.snapshot != snapshot || self.offset > data.len() as u64 {
             return None;
         }
@@ -53,7 +53,7 @@ impl FetchChunk {
 
 /// The result of receiving a chunk.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Arrival {
+pub enum ChunkOutcome {
     /// The chunk was unexpected or added nothing.
     Ignored,
     /// The snapshot is incomplete. Send this request to the same peer.
@@ -69,21 +69,21 @@ pub enum Arrival {
 
 /// An incoming snapshot transfer.
 #[derive(Clone, Debug)]
-pub struct Transfer {
+pub struct SnapshotTransfer {
     proof: StableCheckpoint,
     members: Membership,
-    assembly: Assembly,
+    assembly: SnapshotAssembler,
     /// The peer that serves the chunks.
     source: NodeId,
     /// Whether all bytes so far came from `source`.
-    is_pure: bool,
+    is_single_source: bool,
     /// Whether all bytes must come from one peer, because an attempt has failed.
-    must_be_pure: bool,
+    needs_single_source: bool,
     /// Whether the hash check is skipped. Only the simulator sets this.
-    is_credulous: bool,
+    skips_hash_check: bool,
 }
 
-impl Transfer {
+impl SnapshotTransfer {
     /// Starts fetching the snapshot of a stable checkpoint from `source`. Returns `None` if `members` does not match
     /// the checkpoint, or if the snapshot is larger than `limit` bytes.
     #[must_use]
@@ -92,15 +92,15 @@ impl Transfer {
         if Checkpoint::membership_hash(&members) != membership {
             return None;
         }
-        let assembly = Assembly::new(proof.checkpoint.meta(members.clone()), bytes, limit)?;
-        Some(Self { proof, members, assembly, source, is_pure: true, must_be_pure: false, is_credulous: false })
+        let assembly = SnapshotAssembler::new(proof.checkpoint.meta(members.clone()), bytes, limit)?;
+        Some(Self { proof, members, assembly, source, is_single_source: true, needs_single_source: false, skips_hash_check: false })
     }
 
     /// Disables the hash check, so that any data of the right length is accepted. Lessons use this to show why the
     /// check is needed.
     #[must_use]
-    pub fn credulous(self) -> Self {
-        Self { is_credulous: true, ..self }
+    pub fn without_hash_check(self) -> Self {
+        Self { skips_hash_check: true, ..self }
     }
 
     /// The checkpoint whose snapshot is being fetched.
@@ -128,48 +128,48 @@ impl Transfer {
     }
 
     /// Switches to another peer. If an earlier attempt failed the hash check, this also restarts the transfer.
-    pub fn ask(&mut self, source: NodeId) {
+    pub fn switch_source(&mut self, source: NodeId) {
         if self.source == source {
             return;
         }
         self.source = source;
-        if self.must_be_pure {
-            self.start_anew();
+        if self.needs_single_source {
+            self.restart();
         } else {
-            self.is_pure = self.received() == 0;
+            self.is_single_source = self.received() == 0;
         }
     }
 
     /// Handles a chunk received from `from`.
-    pub fn take(&mut self, from: NodeId, chunk: &Chunk) -> Arrival {
+    pub fn on_chunk(&mut self, from: NodeId, chunk: &Chunk) -> ChunkOutcome {
         let of_this = chunk.snapshot == self.proof.checkpoint.snapshot && from == self.source;
         let before = self.received();
         if !of_this || chunk.offset != before {
-            return Arrival::Ignored;
+            return ChunkOutcome::Ignored;
         }
         self.assembly.add(chunk.offset, &chunk.data);
         if !self.assembly.is_complete() {
             let news = self.received() > before;
-            return if news { Arrival::More(self.request()) } else { Arrival::Ignored };
+            return if news { ChunkOutcome::More(self.request()) } else { ChunkOutcome::Ignored };
         }
-        let by = self.is_pure.then_some(self.source);
-        let whole = self.start_anew();
-        match whole.and_then(Assembly::finish) {
-            Some(snapshot) if self.is_credulous || snapshot.data.sha256() == self.proof.checkpoint.snapshot => {
-                Arrival::Complete(snapshot)
+        let by = self.is_single_source.then_some(self.source);
+        let whole = self.restart();
+        match whole.and_then(SnapshotAssembler::finish) {
+            Some(snapshot) if self.skips_hash_check || snapshot.data.sha256() == self.proof.checkpoint.snapshot => {
+                ChunkOutcome::Complete(snapshot)
             }
             Some(_) | None => {
-                self.must_be_pure = true;
-                Arrival::Forged { by }
+                self.needs_single_source = true;
+                ChunkOutcome::Forged { by }
             }
         }
     }
 
     /// Restarts the transfer and returns the data received so far.
-    fn start_anew(&mut self) -> Option<Assembly> {
+    fn restart(&mut self) -> Option<SnapshotAssembler> {
         let bytes = self.proof.checkpoint.bytes;
-        let empty = Assembly::new(self.proof.checkpoint.meta(self.members.clone()), bytes, u32::MAX)?;
-        self.is_pure = true;
+        let empty = SnapshotAssembler::new(self.proof.checkpoint.meta(self.members.clone()), bytes, u32::MAX)?;
+        self.is_single_source = true;
         Some(core::mem::replace(&mut self.assembly, empty))
     }
 }
@@ -183,64 +183,64 @@ mod tests {
 
     const STATE: &[u8] = b"all of the state";
 
-    fn transfer() -> Transfer {
+    fn transfer() -> SnapshotTransfer {
         let members = Membership::of(vec![NodeId(1)]);
         let (index, term, log_time, digest) = (LogIndex(4), Term(1), WallTime(5), Digest(7));
         let meta = SnapshotMeta { index, term, log_time, membership: members.clone(), digest, subscription: None };
         let checkpoint = Checkpoint::of(Sequence(2), &Snapshot { meta, data: STATE.to_vec().into() });
         let proof = StableCheckpoint { checkpoint, certificate: Certificate::default() };
-        Transfer::new(proof, members, NodeId(2), 100).expect("short enough")
+        SnapshotTransfer::new(proof, members, NodeId(2), 100).expect("short enough")
     }
 
-    fn chunk(transfer: &Transfer, bytes: &'static [u8]) -> Chunk {
+    fn chunk(transfer: &SnapshotTransfer, bytes: &'static [u8]) -> Chunk {
         let FetchChunk { snapshot, .. } = transfer.request();
-        transfer.request().answer(snapshot, &bytes.to_vec().into(), 6).expect("the one asked for")
+        transfer.request().respond(snapshot, &bytes.to_vec().into(), 6).expect("the one asked for")
     }
 
     #[test]
     fn chunked_transfer_resumes_from_another_source() {
         let mut transfer = transfer();
         let first = chunk(&transfer, STATE);
-        assert!(matches!(transfer.take(NodeId(2), &first), Arrival::More(FetchChunk { offset: 6, .. })));
-        assert_eq!(transfer.take(NodeId(2), &first), Arrival::Ignored, "twice");
+        assert!(matches!(transfer.on_chunk(NodeId(2), &first), ChunkOutcome::More(FetchChunk { offset: 6, .. })));
+        assert_eq!(transfer.on_chunk(NodeId(2), &first), ChunkOutcome::Ignored, "twice");
         let second = chunk(&transfer, STATE);
-        assert_eq!(transfer.take(NodeId(3), &second), Arrival::Ignored, "not asked");
-        transfer.ask(NodeId(3));
-        assert!(matches!(transfer.take(NodeId(3), &second), Arrival::More(FetchChunk { offset: 12, .. })));
+        assert_eq!(transfer.on_chunk(NodeId(3), &second), ChunkOutcome::Ignored, "not asked");
+        transfer.switch_source(NodeId(3));
+        assert!(matches!(transfer.on_chunk(NodeId(3), &second), ChunkOutcome::More(FetchChunk { offset: 12, .. })));
         let third = chunk(&transfer, STATE);
-        let Arrival::Complete(snapshot) = transfer.take(NodeId(3), &third) else { panic!("complete") };
+        let ChunkOutcome::Complete(snapshot) = transfer.on_chunk(NodeId(3), &third) else { panic!("complete") };
         assert_eq!((snapshot.data, snapshot.meta.index), (STATE.to_vec().into(), LogIndex(4)));
     }
 
     #[test]
     fn forged_chunks_are_discarded_and_retry_succeeds() {
         let mut transfer = transfer();
-        let spoilt = chunk(&transfer, b"none of the state");
-        transfer.take(NodeId(2), &spoilt);
-        transfer.ask(NodeId(3));
+        let corrupt = chunk(&transfer, b"none of the state");
+        transfer.on_chunk(NodeId(2), &corrupt);
+        transfer.switch_source(NodeId(3));
         for _ in 0..2 {
             let honest = chunk(&transfer, STATE);
-            if let Arrival::Forged { by } = transfer.take(NodeId(3), &honest) {
+            if let ChunkOutcome::Forged { by } = transfer.on_chunk(NodeId(3), &honest) {
                 assert_eq!(by, None, "who lied is not known");
             }
         }
         assert_eq!(transfer.received(), 0);
-        let spoilt = chunk(&transfer, b"none of the state");
-        assert!(matches!(transfer.take(NodeId(3), &spoilt), Arrival::More(_)));
-        transfer.ask(NodeId(4));
+        let corrupt = chunk(&transfer, b"none of the state");
+        assert!(matches!(transfer.on_chunk(NodeId(3), &corrupt), ChunkOutcome::More(_)));
+        transfer.switch_source(NodeId(4));
         assert_eq!(transfer.received(), 0, "from one source alone");
-        let mut last = Arrival::Ignored;
+        let mut last = ChunkOutcome::Ignored;
         for _ in 0..3 {
             let honest = chunk(&transfer, STATE);
-            last = transfer.take(NodeId(4), &honest);
+            last = transfer.on_chunk(NodeId(4), &honest);
         }
-        assert!(matches!(last, Arrival::Complete(_)));
+        assert!(matches!(last, ChunkOutcome::Complete(_)));
     }
 
     #[test]
     fn transfer_rejects_oversized_snapshot_or_wrong_membership() {
-        let Transfer { proof, members, .. } = transfer();
-        assert!(Transfer::new(proof.clone(), members, NodeId(2), 15).is_none());
-        assert!(Transfer::new(proof, Membership::of(vec![NodeId(9)]), NodeId(2), 100).is_none());
+        let SnapshotTransfer { proof, members, .. } = transfer();
+        assert!(SnapshotTransfer::new(proof.clone(), members, NodeId(2), 15).is_none());
+        assert!(SnapshotTransfer::new(proof, Membership::of(vec![NodeId(9)]), NodeId(2), 100).is_none());
     }
 }

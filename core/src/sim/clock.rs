@@ -53,7 +53,7 @@ impl Clock {
 
     /// The first global time at which the monotonic clock reads at least `mono`.
     #[inline]
-    pub fn when(&self, mono: MonoTime) -> Time {
+    pub fn time_of(&self, mono: MonoTime) -> Time {
         let span = (mono - self.mono).0;
         if self.rate_ppm == TRUE_RATE_PPM {
             return self.at + TimeDelta(span);
@@ -63,27 +63,27 @@ impl Clock {
     }
 
     /// Rebases the clock on `now`, so that a later adjustment does not affect time that has already elapsed.
-    fn settle(&mut self, now: Time) {
+    fn rebase(&mut self, now: Time) {
         let read = self.read(now);
         *self = Self { at: now, mono: read.mono, wall: read.wall, ..*self };
     }
 
     /// Moves both clocks forward.
     pub fn skew(&mut self, now: Time, by: TimeDelta) {
-        self.settle(now);
+        self.rebase(now);
         self.mono = self.mono + by;
         self.wall = self.wall + by;
     }
 
     /// Moves the monotonic clock forward to `mono`; it never goes back.
     pub fn advance_to(&mut self, now: Time, mono: MonoTime) {
-        self.settle(now);
+        self.rebase(now);
         self.mono = self.mono.max(mono);
     }
 
     /// Changes the clock's rate from `now` on.
     pub fn drift(&mut self, now: Time, rate_ppm: u32) {
-        self.settle(now);
+        self.rebase(now);
         self.rate_ppm = rate_ppm;
     }
 }
@@ -97,7 +97,7 @@ mod tests {
         for rate in [1, 333_333, 999_999, 1_000_000, 1_000_001, 7_654_321] {
             let mut clock = Clock::default();
             clock.drift(Time(17), rate);
-            let due = clock.when(MonoTime(1_234));
+            let due = clock.time_of(MonoTime(1_234));
             assert!(clock.read(due).mono >= MonoTime(1_234));
             assert!(clock.read(Time(due.0 - 1)).mono < MonoTime(1_234));
         }

@@ -7,15 +7,15 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::rng::Rng;
-use crate::storage::{DiskImage, Gap, Hard, Write};
+use crate::storage::{DiskImage, LogGap, Hard, Write};
 use crate::types::{LogIndex, RecordId, Time, TimeDelta, WriteId};
 
 /// The sync latency of a hung disk: longer than any run.
-pub const HANGS: TimeDelta = TimeDelta::from_secs(3_600);
+pub const HUNG_LATENCY: TimeDelta = TimeDelta::from_secs(3_600);
 
 /// A write that is not durable yet, and the record that began it.
 #[derive(Clone, Debug)]
-pub struct Pending<H> {
+pub struct PendingWrite<H> {
     /// The write.
     pub write: Write<H>,
     /// The write's `WriteBegan` record.
@@ -28,7 +28,7 @@ pub struct Disk<H> {
     /// The durable content. Forked simulations share it copy-on-write.
     pub image: Arc<DiskImage<H>>,
     /// The writes that are not yet durable, in ticket order.
-    pub pending: VecDeque<Pending<H>>,
+    pub pending: VecDeque<PendingWrite<H>>,
     /// The number of pending writes that the current sync covers; 0 while the disk is idle.
     syncing: usize,
     /// The start time of the current sync.
@@ -47,9 +47,9 @@ pub struct Disk<H> {
 
 /// The result of a completed sync.
 #[derive(Debug)]
-pub struct Completed {
+pub struct CompletedSync {
     /// The last write that the sync covered.
-    pub ticket: WriteId,
+    pub write_id: WriteId,
     /// The record that began that write.
     pub began: RecordId,
     /// The lowest index after the log's base that the sync changed, or `None` if the log is unchanged.
@@ -76,7 +76,7 @@ impl<H: Hard> Disk<H> {
 
     /// Queues a write.
     pub fn write(&mut self, write: Write<H>, began: RecordId) {
-        self.pending.push_back(Pending { write, began });
+        self.pending.push_back(PendingWrite { write, began });
     }
 
     /// Starts a sync if the disk is idle and writes are pending. Returns its completion time.
@@ -86,12 +86,12 @@ impl<H: Hard> Disk<H> {
         }
         self.syncing = self.pending.len();
         self.since = now;
-        self.due = now + rng.span(self.latency);
+        self.due = now + rng.duration(self.latency);
         Some(self.due)
     }
 
     /// The start time of the latest sync, or `None` if no write is pending.
-    pub fn waits_since(&self) -> Option<Time> {
+    pub fn pending_since(&self) -> Option<Time> {
         (!self.pending.is_empty()).then_some(self.since)
     }
 
@@ -108,7 +108,7 @@ impl<H: Hard> Disk<H> {
     }
 
     /// Completes the current sync and makes its writes durable. Returns `None` if no sync is due at `now`.
-    pub fn complete(&mut self, now: Time) -> Option<Result<Completed, Gap>> {
+    pub fn complete(&mut self, now: Time) -> Option<Result<CompletedSync, LogGap>> {
         if now < self.due {
             return None;
         }
@@ -116,10 +116,10 @@ impl<H: Hard> Disk<H> {
         self.make_durable(count)
     }
 
-    fn make_durable(&mut self, count: usize) -> Option<Result<Completed, Gap>> {
-        let mut last: Option<Completed> = None;
+    fn make_durable(&mut self, count: usize) -> Option<Result<CompletedSync, LogGap>> {
+        let mut last: Option<CompletedSync> = None;
         let image = Arc::make_mut(&mut self.image);
-        for Pending { write, began } in self.pending.drain(..count) {
+        for PendingWrite { write, began } in self.pending.drain(..count) {
             let has_hard = write.hard.is_some();
             self.synced.extend(write.hard.clone());
             let compacted = write.compact.map(|compact| compact.index.next());
@@ -134,14 +134,14 @@ impl<H: Hard> Disk<H> {
                 (Some(a), Some(b)) => Some(a.min(b)),
                 (a, b) => a.or(b),
             };
-            last = Some(Completed { ticket: write.ticket, began, from });
+            last = Some(CompletedSync { write_id: write.ticket, began, from });
         }
         last.map(Ok)
     }
 
     /// Simulates a power failure: a random prefix of the pending writes becomes durable and the rest is lost. Returns
     /// the last surviving ticket (`None` if no write was pending) and the number of lost writes.
-    pub fn crash(&mut self, rng: &mut Rng) -> Result<(Option<WriteId>, u64), Gap> {
+    pub fn crash(&mut self, rng: &mut Rng) -> Result<(Option<WriteId>, u64), LogGap> {
         self.syncing = 0;
         if self.pending.is_empty() {
             return Ok((None, 0));
@@ -179,9 +179,9 @@ mod tests {
     impl Hard for Last {}
 
     fn write(sequence: u64) -> Write<Last> {
-        let ticket = WriteId { incarnation: Incarnation(1), sequence };
+        let write_id = WriteId { incarnation: Incarnation(1), sequence };
         let append = Entries::new();
-        Write { ticket, hard: Some(Last(sequence)), truncate: None, append, snapshot: None, compact: None }
+        Write { ticket: write_id, hard: Some(Last(sequence)), truncate: None, append, snapshot: None, compact: None }
     }
 
     fn disk() -> Disk<Last> {
@@ -197,7 +197,7 @@ mod tests {
         disk.write(write(3), RecordId::default());
         assert_eq!(disk.begin_sync(Time(2), &mut rng), None);
         assert!(disk.complete(Time(5)).is_none());
-        assert!(matches!(disk.complete(Time(6)), Some(Ok(Completed { ticket: WriteId { sequence: 2, .. }, .. }))));
+        assert!(matches!(disk.complete(Time(6)), Some(Ok(CompletedSync { write_id: WriteId { sequence: 2, .. }, .. }))));
         assert_eq!(disk.image.hard, Last(2));
         assert_eq!(disk.pending.len(), 1);
     }
@@ -205,12 +205,12 @@ mod tests {
     #[test]
     fn stalled_sync_completes_after_disk_recovers() {
         let (mut disk, mut rng) = (disk(), Rng::new(1, 1));
-        assert_eq!(disk.set_latency(Time(0), (HANGS, HANGS)), None, "nothing is under way");
+        assert_eq!(disk.set_latency(Time(0), (HUNG_LATENCY, HUNG_LATENCY)), None, "nothing is under way");
         disk.write(write(1), RecordId::default());
-        assert_eq!(disk.begin_sync(Time(0), &mut rng), Some(Time(HANGS.0)));
+        assert_eq!(disk.begin_sync(Time(0), &mut rng), Some(Time(HUNG_LATENCY.0)));
         assert_eq!(disk.set_latency(Time(70), (TimeDelta(5), TimeDelta(9))), Some(Time(79)));
         assert!(disk.complete(Time(79)).is_some());
-        assert!(disk.complete(Time(HANGS.0)).is_none(), "its old end means nothing");
+        assert!(disk.complete(Time(HUNG_LATENCY.0)).is_none(), "its old end means nothing");
     }
 
     #[test]
@@ -220,7 +220,7 @@ mod tests {
             let mut disk = disk();
             (1..4).for_each(|sequence| disk.write(write(sequence), RecordId::default()));
             let (survived, lost) = disk.crash(&mut Rng::new(seed, 1)).expect("no gap");
-            assert_eq!(survived.map_or(0, |ticket| ticket.sequence), disk.image.hard.0);
+            assert_eq!(survived.map_or(0, |write_id| write_id.sequence), disk.image.hard.0);
             assert_eq!(disk.image.hard.0 + lost, 3);
             kept[usize::try_from(disk.image.hard.0).expect("at most 3")] = true;
         }

@@ -32,11 +32,11 @@ pub trait Source: Send + Sync {
 pub struct Blob {
     length: usize,
     #[expect(clippy::disallowed_types, reason = "a store moves the bytes from another thread; they stay the same")]
-    place: Arc<std::sync::Mutex<Place>>,
+    backing: Arc<std::sync::Mutex<Backing>>,
 }
 
 #[derive(Clone)]
-enum Place {
+enum Backing {
     /// The data is in memory. If `is_released` is set, it is dropped as soon as a `source` is available.
     Memory {
         bytes: Bytes,
@@ -50,7 +50,7 @@ impl Blob {
     /// Creates a blob of `length` bytes that is backed by `source`.
     #[must_use]
     pub fn of(length: usize, source: Arc<dyn Source>) -> Self {
-        Self { length, place: Arc::new(Place::Stored(source).into()) }
+        Self { length, backing: Arc::new(Backing::Stored(source).into()) }
     }
 
     /// The number of bytes.
@@ -73,9 +73,9 @@ impl Blob {
         let Some(start) = usize::try_from(offset).ok().filter(|start| *start < self.length) else {
             return Some(Bytes::new());
         };
-        let mut part = match self.place() {
-            Place::Memory { bytes, .. } => bytes.slice(start..),
-            Place::Stored(source) => source.try_read(start)?,
+        let mut part = match self.backing() {
+            Backing::Memory { bytes, .. } => bytes.slice(start..),
+            Backing::Stored(source) => source.try_read(start)?,
         };
         part.truncate(limit as usize);
         Some(part)
@@ -84,17 +84,17 @@ impl Blob {
     /// All bytes, if they are in memory.
     #[must_use]
     pub fn in_memory(&self) -> Option<Bytes> {
-        match self.place() {
-            Place::Memory { bytes, .. } => Some(bytes),
-            Place::Stored(_) => None,
+        match self.backing() {
+            Backing::Memory { bytes, .. } => Some(bytes),
+            Backing::Stored(_) => None,
         }
     }
 
     /// Writes all data to `out`, blocking if necessary. Stops at the first failed read.
     pub fn write_to(&self, out: Sink<'_>) {
-        match self.place() {
-            Place::Memory { bytes, .. } => out(&bytes),
-            Place::Stored(source) => {
+        match self.backing() {
+            Backing::Memory { bytes, .. } => out(&bytes),
+            Backing::Stored(source) => {
                 let mut offset = 0;
                 while offset < self.length
                     && let Some(piece) = source.read(offset)
@@ -130,7 +130,7 @@ impl Blob {
 
     /// Registers `kept` as a stored copy of the data. The memory is freed once the blob is also
     /// [released](Self::release).
-    pub fn keep_in(&self, kept: Arc<dyn Source>) {
+    pub fn set_stored_copy(&self, kept: Arc<dyn Source>) {
         self.change(|source, _| *source = Some(kept));
     }
 
@@ -141,26 +141,26 @@ impl Blob {
     }
 
     fn change(&self, change: impl FnOnce(&mut Option<Arc<dyn Source>>, &mut bool)) {
-        let mut place = self.lock();
-        let Place::Memory { source, is_released, .. } = &mut *place else { return };
+        let mut backing = self.lock();
+        let Backing::Memory { source, is_released, .. } = &mut *backing else { return };
         change(source, is_released);
         if let Some(source) = source.take_if(|_| *is_released) {
-            *place = Place::Stored(source);
+            *backing = Backing::Stored(source);
         }
     }
 
-    fn place(&self) -> Place {
+    fn backing(&self) -> Backing {
         self.lock().clone()
     }
 
-    fn lock(&self) -> MutexGuard<'_, Place> {
-        self.place.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, Backing> {
+        self.backing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl From<Bytes> for Blob {
     fn from(bytes: Bytes) -> Self {
-        Self { length: bytes.len(), place: Arc::new(Place::Memory { bytes, source: None, is_released: false }.into()) }
+        Self { length: bytes.len(), backing: Arc::new(Backing::Memory { bytes, source: None, is_released: false }.into()) }
     }
 }
 
@@ -178,7 +178,7 @@ impl Default for Blob {
 
 impl PartialEq for Blob {
     fn eq(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.place, &other.place) || self.length == other.length && self.load() == other.load()
+        Arc::ptr_eq(&self.backing, &other.backing) || self.length == other.length && self.load() == other.load()
     }
 }
 
@@ -231,7 +231,7 @@ mod tests {
 
     #[test]
     fn memory_is_freed_once_stored_and_restored() {
-        let steps: [fn(&Blob); 2] = [|blob| blob.keep_in(Arc::new(Slow(b"a state"))), Blob::release];
+        let steps: [fn(&Blob); 2] = [|blob| blob.set_stored_copy(Arc::new(Slow(b"a state"))), Blob::release];
         for [first, second] in [[0, 1], [1, 0]] {
             let blob = Blob::from(b"a state".to_vec());
             steps[first](&blob.clone());

@@ -7,7 +7,7 @@
 use bytes::Bytes;
 
 use super::{
-    Cluster, Frame, Hello, MAX_FRAME_BYTES, MAX_LINKS, MAX_MEMBERS, MAX_NAME_BYTES, MAX_OPERATION_BYTES,
+    ClusterInfo, Frame, Hello, MAX_FRAME_BYTES, MAX_LINKS, MAX_MEMBERS, MAX_NAME_BYTES, MAX_OPERATION_BYTES,
     MAX_TEXT_BYTES, Problem, Records, VERSION, WireError,
 };
 use crate::edge::MAX_RANGES;
@@ -85,7 +85,7 @@ fn within(part: &'static str, length: usize, limit: usize) -> Result<(), WireErr
     if length > limit { Err(WireError::PartTooLarge { part }) } else { Ok(()) }
 }
 
-fn check_cluster(cluster: &Cluster) -> Result<(), WireError> {
+fn check_cluster(cluster: &ClusterInfo) -> Result<(), WireError> {
     within("a cluster name", cluster.name.len(), MAX_NAME_BYTES)?;
     within("a protocol name", cluster.protocol.len(), MAX_NAME_BYTES)?;
     within("a list of nodes", cluster.nodes.len(), MAX_MEMBERS)?;
@@ -152,13 +152,13 @@ pub fn decode_message(bytes: &[u8]) -> Result<AnyMessage, WireError> {
 
 /// Builds a frame from already encoded records, so that a relay encodes each record only once for all observers.
 #[derive(Clone, Debug, Default)]
-pub struct Batch {
+pub struct RecordBatch {
     count: u64,
     bytes: Vec<u8>,
 }
 
-impl Batch {
-    /// Encodes a record for [`Batch::push`].
+impl RecordBatch {
+    /// Encodes a record for [`RecordBatch::push`].
     #[must_use]
     pub fn encode(record: &Record) -> Bytes {
         postcard::to_allocvec(record).expect("encoding into a Vec cannot fail").into()

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::*;
-use crate::entry::{Class, Entry, EntryKind, Proposal};
+use crate::entry::{DurabilityClass, Entry, EntryKind, Proposal};
 use crate::membership::Membership;
 use crate::protocol::{Outcome, ReadConsistency, ReadRequest};
 use crate::protocols::raft;
@@ -14,7 +14,7 @@ use crate::storage::Write;
 use crate::types::{
     ClientId, Digest, Incarnation, LogIndex, MonoTime, NodeId, RecordId, RequestNumber, Term, WallTime, WriteId,
 };
-use crate::wire::{Ability, Answer, Code, Envelope, MAX_EXPANSION, Question, Request, Role, StoreKind};
+use crate::wire::{Capability, ClientResponse, ErrorCode, Envelope, MAX_EXPANSION, ClientRead, Request, Role, StoreKind};
 
 fn entry(index: u64) -> Arc<Entry> {
     Arc::new(Entry {
@@ -24,7 +24,7 @@ fn entry(index: u64) -> Arc<Entry> {
         log_time: WallTime(1_700_000_000_000_000),
         client: ClientId(1),
         number: RequestNumber(index),
-        class: Class::Critical,
+        class: DurabilityClass::Critical,
         tags: [7].into_iter().collect(),
         payload: Bytes::from_static(b"set x = 1"),
     })
@@ -91,12 +91,12 @@ fn frames() -> Vec<Frame> {
     let proposal = Proposal {
         client: ClientId(1),
         number: RequestNumber(2),
-        class: Class::Critical,
+        class: DurabilityClass::Critical,
         tags: [].into_iter().collect(),
         payload: Bytes::from_static(b"payload"),
     };
-    let (client, number, how) = (ClientId(1), RequestNumber(3), ReadConsistency::Index);
-    let request = ReadRequest { client, number, how, query: Bytes::from_static(b"query") };
+    let (client, number, consistency) = (ClientId(1), RequestNumber(3), ReadConsistency::Index);
+    let request = ReadRequest { client, number, how: consistency, query: Bytes::from_static(b"query") };
     let outcome = Outcome::Applied { index: LogIndex(4), result: Bytes::from_static(b"ok") };
     vec![
         Frame::Hello(Hello {
@@ -106,7 +106,7 @@ fn frames() -> Vec<Frame> {
             cluster: Some(9),
         }),
         Frame::Welcome(Role::Controller),
-        Frame::Cluster(Cluster {
+        Frame::Cluster(ClusterInfo {
             id: 9,
             name: "three nodes".into(),
             protocol: "raft".into(),
@@ -114,7 +114,7 @@ fn frames() -> Vec<Frame> {
             voters: vec![NodeId(1)],
             clients: vec![ClientId(1)],
             epoch_unix_us: 1_700_000_000_000_000,
-            abilities: vec![Ability::Propose, Ability::Crash],
+            abilities: vec![Capability::Propose, Capability::Crash],
             store: StoreKind::Memory,
         }),
         Frame::Peer(Envelope {
@@ -132,17 +132,17 @@ fn frames() -> Vec<Frame> {
             message: encode_message(&install.into()),
         }),
         Frame::Request(Request { to: NodeId(1), id, proposal }),
-        Frame::Read(Question { to: NodeId(1), id, request }),
-        Frame::Answer(Answer { from: NodeId(1), client: ClientId(1), number: RequestNumber(2), id, outcome }),
+        Frame::Read(ClientRead { to: NodeId(1), id, request }),
+        Frame::Answer(ClientResponse { from: NodeId(1), client: ClientId(1), number: RequestNumber(2), id, outcome }),
         Frame::Returned { message: id, reason: DropReason::Cut },
         Frame::Records(Records { round: Some(4), at: Time(6), records: records() }),
         Frame::Resync { round: 4 },
         Frame::Command { number: 1, command: Command::Partition(vec![vec![NodeId(1)], vec![NodeId(2), NodeId(3)]]) },
-        Frame::Done { number: 1, problem: Some(Code::WrongState.with("n1 is down already")) },
+        Frame::Done { number: 1, problem: Some(ErrorCode::WrongState.with("n1 is down already")) },
         Frame::Links { cut: vec![(Endpoint::Node(NodeId(1)), Endpoint::Node(NodeId(2)))] },
         Frame::Joined(NodeId(1)),
         Frame::Left(NodeId(1)),
-        Frame::Problem(Code::TooFast.with("slow down")),
+        Frame::Problem(ErrorCode::TooFast.with("slow down")),
     ]
 }
 
@@ -257,9 +257,9 @@ fn decoded_size_is_bounded_by_frame_size() {
 
 #[test]
 fn batched_records_decode_as_records_frame() {
-    let mut batch = Batch::default();
+    let mut batch = RecordBatch::default();
     for record in records() {
-        assert!(batch.push(&Batch::encode(&record)));
+        assert!(batch.push(&RecordBatch::encode(&record)));
     }
     let expected = Frame::Records(Records { round: None, at: Time(6), records: records() });
     assert_eq!(Frame::decode(&batch.finish(Time(6))), Ok(expected));
@@ -268,7 +268,7 @@ fn batched_records_decode_as_records_frame() {
 #[test]
 fn batch_stops_at_frame_size_limit() {
     let encoded = vec![0; MAX_FRAME_BYTES / 2];
-    let mut batch = Batch::default();
+    let mut batch = RecordBatch::default();
     assert!(batch.push(&encoded));
     assert!(!batch.push(&encoded));
 }

@@ -14,7 +14,7 @@ const PAGES = [
   ["Learn", "#learn", "[data-node]"],
   ["Laboratory", "#laboratory", "[data-node]"],
   ["Live", "#live", "main:not(#still, #not-there)"],
-  ["Your logs", "story.html", "[data-testid=example]"],
+  ["Your logs", "analysis.html", "[data-testid=example]"],
   ["Map", "map.html", "[data-pace=paused] #picture .site"],
   ["Docs", "docs/", "article"],
 ];
@@ -154,7 +154,7 @@ test("without JavaScript, documentation links work and the theme button is hidde
   assert.ok(await tab.getByTestId("theme").isHidden());
   await link(tab, "Docs").click();
   await tab.locator("article").getByRole("link", { name: "Your logs" }).click();
-  assert.equal(tab.url(), `${HOME}story.html`);
+  assert.equal(tab.url(), `${HOME}analysis.html`);
   await tab.close();
 });
 

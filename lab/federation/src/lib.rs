@@ -6,6 +6,22 @@
 //! 2. [`agents`] and [`shards`]: two simulations built on it, each with its own scripts, clients and checker.
 //! 3. [`scenario`]: the file format for simulated runs.
 //! 4. [`map`]: the engine of `map.html`.
+//!
+//! # Examples
+//!
+//! A rule's witness passes with all rules enabled. Without the rule, a paused host serves a stale read as fresh.
+//!
+//! ```
+//! use quorumscope_federation::rules::{Rule, Rules};
+//! use quorumscope_federation_lab::agents::{self, Invariant, Options, named};
+//!
+//! let (script, _) = named::witness(Rule::ClockPerRead);
+//! assert_eq!(agents::run(&script, &Options::default()).violation, None);
+//!
+//! let options = Options { rules: Rules::default().without(Rule::ClockPerRead), ..Options::default() };
+//! let violation = agents::run(&script, &options).violation.expect("the witness fails without its rule");
+//! assert_eq!(violation.invariant, Invariant::OneReader);
+//! ```
 
 // Only tests may unwrap. Other code uses `expect` to state why the value is present.
 #![warn(clippy::unwrap_used)]

@@ -29,7 +29,7 @@ pub struct Lesson {
     /// The learning objective.
     pub about: String,
     /// The built-in scenario that the file builds on.
-    pub scenario: Option<Word>,
+    pub scenario: Option<SpannedString>,
     /// The pages; at least one.
     pub pages: Vec<Page>,
     /// The source text of the file.
@@ -42,21 +42,21 @@ pub struct Lesson {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Page {
     /// The time at which the run pauses for the learner's prediction.
-    pub at: Word,
+    pub at: SpannedString,
     /// The time until which the run continues, even if the question is decided earlier.
-    pub until: Option<Word>,
+    pub until: Option<SpannedString>,
     /// The panels and details to show. Defaults to those of the previous page.
-    pub show: Vec<Word>,
+    pub show: Vec<SpannedString>,
     /// The text that introduces the idea.
-    pub text: Word,
+    pub text: SpannedString,
     /// The question.
-    pub ask: Word,
+    pub question: SpannedString,
     /// The possible answers.
     pub choices: Vec<Claim>,
     /// The events that the page's text mentions.
     pub events: Vec<Claim>,
     /// The explanation of the correct answer.
-    pub why: Word,
+    pub explanation: SpannedString,
     /// A citation for the explanation. May be empty.
     pub source: String,
     /// The page's changes to the scenario.
@@ -65,24 +65,24 @@ pub struct Page {
 
 /// A string value with its position in the file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Word {
+pub struct SpannedString {
     /// The text.
     pub text: String,
     /// The byte offset in the file.
-    pub place: usize,
+    pub offset: usize,
 }
 
 /// A choice or an event: a statement, and the expectation that verifies it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Claim {
     /// The text of a choice, or the caption of an event. May be empty for an event.
-    pub say: String,
+    pub statement: String,
     /// The time at which the expectation must hold, if specified.
-    pub at: Option<Word>,
+    pub at: Option<SpannedString>,
     /// Substrings that must occur in the run's event log.
     pub lines: Vec<String>,
     /// The byte offset in the file.
-    pub place: usize,
+    pub offset: usize,
     /// The keys of the expectation.
     expectation: Vec<Entry>,
 }
@@ -91,7 +91,7 @@ pub struct Claim {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Error {
     /// The byte offset in the file.
-    pub place: usize,
+    pub offset: usize,
     /// The line number, starting at 1.
     pub line: usize,
     /// A description of the error and how to fix it.
@@ -99,9 +99,9 @@ pub struct Error {
 }
 
 impl Error {
-    fn at(text: &str, place: usize, message: impl Into<String>) -> Self {
-        let line = text.bytes().take(place).filter(|byte| *byte == b'\n').count() + 1;
-        Self { place, line, message: message.into() }
+    fn at(text: &str, offset: usize, message: impl Into<String>) -> Self {
+        let line = text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1;
+        Self { offset, line, message: message.into() }
     }
 }
 
@@ -116,15 +116,15 @@ impl core::error::Error for Error {}
 impl Lesson {
     /// Returns whether `text` looks like a lesson rather than a plain scenario. Accepts misspellings of `[[page]]`.
     #[must_use]
-    pub fn is_meant(text: &str) -> bool {
+    pub fn is_lesson(text: &str) -> bool {
         let mut headers = text.lines().filter_map(|line| line.trim_start().strip_prefix('[')?.split_once(']'));
         headers.any(|(name, _)| matches!(name.trim_start_matches('[').trim(), "page" | "pages"))
     }
 
-    /// Creates an error at the byte offset `place` in this file.
+    /// Creates an error at the byte offset `offset` in this file.
     #[must_use]
-    pub fn error(&self, place: usize, message: impl Into<String>) -> Error {
-        Error::at(&self.text, place, message)
+    pub fn error(&self, offset: usize, message: impl Into<String>) -> Error {
+        Error::at(&self.text, offset, message)
     }
 }
 
@@ -145,8 +145,8 @@ pub fn decide<T: Ord + Copy>(came: impl IntoIterator<Item = Option<T>>) -> Optio
 impl Page {
     /// Returns the byte offset of the page's first override of the lesson's scenario, or `None` if it has none.
     #[must_use]
-    pub fn change(&self) -> Option<usize> {
-        self.with.place()
+    pub fn first_override(&self) -> Option<usize> {
+        self.with.offset()
     }
 
     /// Returns the feedback sentence for a learner who picked `chosen`, given the correct choice `answer`.
@@ -155,7 +155,7 @@ impl Page {
         let Some(right) = answer.and_then(|answer| self.choices.get(answer)) else {
             return "None of these happens in this run.".into();
         };
-        let words = right.say.trim_end_matches('.');
+        let words = right.statement.trim_end_matches('.');
         // "No: Yes." would contradict itself.
         let is_yes_or_no = matches!(words.split([' ', ',', ':']).next(), Some("Yes" | "No"));
         match chosen {
@@ -168,18 +168,18 @@ impl Page {
     /// Returns the names and numbers in the page's text, captions and explanation that are not backed by an event or by
     /// the correct choice.
     #[must_use]
-    pub fn unbacked(&self, answer: usize) -> Vec<Word> {
+    pub fn unverified(&self, answer: usize) -> Vec<SpannedString> {
         let claims = || self.events.iter().chain(self.choices.get(answer));
         let facts = claims().flat_map(|claim| &claim.expectation).map(|entry| &entry.value);
         let evidence = facts.chain(claims().flat_map(|claim| &claim.lines));
-        let backed: Vec<&str> = evidence.flat_map(|text| figures(text)).collect();
-        let texts = [&self.text, &self.why].map(|word| (&word.text, word.place));
-        let texts = texts.into_iter().chain(self.events.iter().map(|event| (&event.say, event.place)));
-        let mut unbacked: Vec<Word> = Vec::new();
-        for (text, place) in texts {
-            for figure in figures(text).filter(|figure| !backed.contains(figure)) {
+        let backed: Vec<&str> = evidence.flat_map(|text| numeric_words(text)).collect();
+        let texts = [&self.text, &self.explanation].map(|word| (&word.text, word.offset));
+        let texts = texts.into_iter().chain(self.events.iter().map(|event| (&event.statement, event.offset)));
+        let mut unbacked: Vec<SpannedString> = Vec::new();
+        for (text, offset) in texts {
+            for figure in numeric_words(text).filter(|figure| !backed.contains(figure)) {
                 if unbacked.iter().all(|known| known.text != figure) {
-                    unbacked.push(Word { text: figure.into(), place });
+                    unbacked.push(SpannedString { text: figure.into(), offset });
                 }
             }
         }
@@ -188,7 +188,7 @@ impl Page {
 }
 
 /// Returns the words that contain a digit: numbers, and names such as `n4`.
-fn figures(text: &str) -> impl Iterator<Item = &str> {
+fn numeric_words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|letter: char| !letter.is_ascii_alphanumeric())
         .filter(|word| word.bytes().any(|byte| byte.is_ascii_digit()))
 }

@@ -4,7 +4,7 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use crate::script::{Entry, Layer};
-use crate::{Claim, Error, Lesson, MAX_BYTES, Page, Word};
+use crate::{Claim, Error, Lesson, MAX_BYTES, Page, SpannedString};
 
 const PAGE_KEYS: [&str; 10] = ["at", "until", "show", "with", "text", "ask", "choices", "events", "why", "source"];
 /// More choices would not fit on a slide.
@@ -12,7 +12,7 @@ const MAX_CHOICES: usize = 6;
 /// Bounds the host's work, because it parses one scenario per page.
 const MAX_PAGES: usize = 40;
 
-type Read<T> = Result<T, Error>;
+type ParseResult<T> = Result<T, Error>;
 
 /// A value in the file, with its key.
 #[derive(Clone, Copy)]
@@ -23,15 +23,15 @@ struct Value<'a> {
 }
 
 impl<'a> Value<'a> {
-    fn place(self) -> usize {
+    fn offset(self) -> usize {
         self.tree.span().start
     }
 
     fn error(self, message: impl Into<String>) -> Error {
-        Error::at(self.file, self.place(), message)
+        Error::at(self.file, self.offset(), message)
     }
 
-    fn table(self, example: &str) -> Read<&'a DeTable<'a>> {
+    fn table(self, example: &str) -> ParseResult<&'a DeTable<'a>> {
         self.tree
             .get_ref()
             .as_table()
@@ -42,19 +42,19 @@ impl<'a> Value<'a> {
         Some(Self { key, tree: self.tree.get_ref().as_table()?.get(key)?, ..self })
     }
 
-    fn need(self, owner: &str, key: &'a str, meaning: &str) -> Read<Self> {
+    fn require(self, owner: &str, key: &'a str, meaning: &str) -> ParseResult<Self> {
         self.get(key).ok_or_else(|| self.error(format!("{owner} needs \"{key}\", {meaning}")))
     }
 
-    fn word(self) -> Read<Word> {
+    fn word(self) -> ParseResult<SpannedString> {
         match self.tree.get_ref().as_str().map(str::trim) {
             Some("") => Err(self.error(format!("\"{}\" is empty", self.key))),
-            Some(text) => Ok(Word { text: text.into(), place: self.place() }),
+            Some(text) => Ok(SpannedString { text: text.into(), offset: self.offset() }),
             None => Err(self.error(format!("{}: expected a quoted string", self.key))),
         }
     }
 
-    fn optional(self, key: &'a str) -> Read<Option<Word>> {
+    fn optional(self, key: &'a str) -> ParseResult<Option<SpannedString>> {
         self.get(key).map(Self::word).transpose()
     }
 
@@ -64,12 +64,12 @@ impl<'a> Value<'a> {
         list.map_or_else(|| vec![self], |list| list.iter().map(|tree| Self { tree, ..self }).collect())
     }
 
-    fn words(self) -> Read<Vec<Word>> {
+    fn words(self) -> ParseResult<Vec<SpannedString>> {
         self.items().into_iter().map(Self::word).collect()
     }
 }
 
-pub(crate) fn parse(text: &str) -> Read<DeTable<'_>> {
+pub(crate) fn parse(text: &str) -> ParseResult<DeTable<'_>> {
     let wrong = |error: toml::de::Error| {
         Error::at(text, error.span().map_or(0, |span| span.start), error.message().replace('\n', "; "))
     };
@@ -99,7 +99,7 @@ impl Lesson {
             pages.push(page(table, pages.last())?);
         }
         Ok(Self {
-            name: file.need("a lesson", "name", "its title")?.word()?.text,
+            name: file.require("a lesson", "name", "its title")?.word()?.text,
             about: file.optional("about")?.unwrap_or_default().text,
             scenario: file.optional("scenario")?,
             pages,
@@ -109,16 +109,16 @@ impl Lesson {
     }
 }
 
-fn page(page: Value<'_>, before: Option<&Page>) -> Read<Page> {
+fn page(page: Value<'_>, before: Option<&Page>) -> ParseResult<Page> {
     if let Some(key) = page.table("[[page]]")?.keys().find(|key| !PAGE_KEYS.contains(&&**key.get_ref())) {
         let known = PAGE_KEYS.join(", ");
         let message = format!("unknown page key \"{}\"; valid keys: {known}", key.get_ref());
         return Err(Error::at(page.file, key.span().start, message));
     }
-    let need = |key, meaning| page.need("a page", key, meaning);
+    let need = |key, meaning| page.require("a page", key, meaning);
     let (at, text) = (need("at", "the time of its question")?.word()?, need("text", "its introductory text")?.word()?);
     let (ask, list) = (need("ask", "its question")?.word()?, need("choices", "the possible answers")?);
-    let choices: Vec<Claim> = list.items().into_iter().map(choice).collect::<Read<_>>()?;
+    let choices: Vec<Claim> = list.items().into_iter().map(choice).collect::<ParseResult<_>>()?;
     if !(2..=MAX_CHOICES).contains(&choices.len()) {
         return Err(list.error(format!("a question needs 2 to {MAX_CHOICES} choices")));
     }
@@ -129,40 +129,40 @@ fn page(page: Value<'_>, before: Option<&Page>) -> Read<Page> {
         until: page.optional("until")?,
         show: show.or_else(|| Some(before?.show.clone())).unwrap_or_default(),
         text,
-        ask,
+        question: ask,
         choices,
-        events: page.get("events").map(Value::items).unwrap_or_default().into_iter().map(event).collect::<Read<_>>()?,
-        why: need("why", "the explanation of the answer")?.word()?,
+        events: page.get("events").map(Value::items).unwrap_or_default().into_iter().map(event).collect::<ParseResult<_>>()?,
+        explanation: need("why", "the explanation of the answer")?.word()?,
         source: page.optional("source")?.unwrap_or_default().text,
         with: with.map(|with| Layer::of(page.file, with, &[])).unwrap_or_default(),
     })
 }
 
-fn claim(value: Value<'_>) -> Read<Claim> {
+fn claim(value: Value<'_>) -> ParseResult<Claim> {
     let table = value.table("{ say = \"n1 leads\", at = \"1s\", leader = \"n1\" }")?;
     let lines = value.get("line").map(Value::words).transpose()?.unwrap_or_default();
     Ok(Claim {
-        say: value.optional("say")?.unwrap_or_default().text,
+        statement: value.optional("say")?.unwrap_or_default().text,
         at: value.optional("at")?,
         lines: lines.into_iter().map(|word| word.text).collect(),
-        place: value.place(),
+        offset: value.offset(),
         expectation: Entry::all(value.file, table, &["say", "line"]),
     })
 }
 
-fn choice(value: Value<'_>) -> Read<Claim> {
+fn choice(value: Value<'_>) -> ParseResult<Claim> {
     let choice = claim(value)?;
-    value.need("a choice", "say", "its text")?;
+    value.require("a choice", "say", "its text")?;
     match value.get("line") {
         Some(line) => Err(line.error("a choice is checked by facts; \"line\" is only valid in events")),
         None => Ok(choice),
     }
 }
 
-fn event(value: Value<'_>) -> Read<Claim> {
+fn event(value: Value<'_>) -> ParseResult<Claim> {
     let event = claim(value)?;
-    if !event.say.is_empty() || !event.lines.is_empty() {
-        value.need("an event with \"say\" or \"line\"", "at", "its time")?;
+    if !event.statement.is_empty() || !event.lines.is_empty() {
+        value.require("an event with \"say\" or \"line\"", "at", "its time")?;
     }
     if !event.has_facts() && event.lines.is_empty() {
         return Err(value.error("an event needs a fact or a \"line\" to check it against"));

@@ -14,9 +14,9 @@ use crate::{Claim, Error, Lesson, Page, read};
 pub(crate) struct Entry {
     pub key: String,
     /// The key as the file spells it, perhaps in quotes.
-    spelt: String,
+    raw_key: String,
     pub value: String,
-    place: usize,
+    offset: usize,
 }
 
 impl Entry {
@@ -25,9 +25,9 @@ impl Entry {
         entries
             .map(|(key, value)| Self {
                 key: key.get_ref().to_string(),
-                spelt: file.get(key.span()).unwrap_or_default().into(),
+                raw_key: file.get(key.span()).unwrap_or_default().into(),
                 value: inline(file, value),
-                place: value.span().start,
+                offset: value.span().start,
             })
             .collect()
     }
@@ -35,7 +35,7 @@ impl Entry {
 
 fn inline(file: &str, value: &Spanned<DeValue<'_>>) -> String {
     if let Some(table) = value.get_ref().as_table() {
-        let pairs = Entry::all(file, table, &[]).into_iter().map(|entry| format!("{} = {}", entry.spelt, entry.value));
+        let pairs = Entry::all(file, table, &[]).into_iter().map(|entry| format!("{} = {}", entry.raw_key, entry.value));
         return format!("{{ {} }}", pairs.collect::<Vec<_>>().join(", "));
     }
     match value.get_ref().as_array() {
@@ -49,7 +49,7 @@ fn inline(file: &str, value: &Spanned<DeValue<'_>>) -> String {
 struct Section {
     header: String,
     entries: Vec<Entry>,
-    place: usize,
+    offset: usize,
 }
 
 /// One layer of scenario keys.
@@ -66,11 +66,11 @@ impl Layer {
             let Some(value) = table.get(entry.key.as_str()) else { continue };
             let section = |header: String, value: &Spanned<DeValue<'_>>| {
                 let entries = Entry::all(file, value.get_ref().as_table()?, &[]);
-                Some(Section { header, entries, place: value.span().start })
+                Some(Section { header, entries, offset: value.span().start })
             };
             let sections = match value.get_ref().as_array() {
-                Some(list) => list.iter().map(|item| section(format!("[[{}]]", entry.spelt), item)).collect(),
-                None => section(format!("[{}]", entry.spelt), value).map(|table| vec![table]),
+                Some(list) => list.iter().map(|item| section(format!("[[{}]]", entry.raw_key), item)).collect(),
+                None => section(format!("[{}]", entry.raw_key), value).map(|table| vec![table]),
             };
             match sections.filter(|sections: &Vec<Section>| !sections.is_empty()) {
                 Some(sections) => layer.sections.extend(sections),
@@ -80,8 +80,8 @@ impl Layer {
         layer
     }
 
-    pub fn place(&self) -> Option<usize> {
-        self.values.first().map(|entry| entry.place).or(self.sections.first().map(|section| section.place))
+    pub fn offset(&self) -> Option<usize> {
+        self.values.first().map(|entry| entry.offset).or(self.sections.first().map(|section| section.offset))
     }
 
     fn add(&mut self, later: &Self) {
@@ -95,12 +95,12 @@ impl Layer {
         }
     }
 
-    /// Sets the position of all keys to `place`. Used for keys that come from another file.
-    fn placed_at(mut self, place: usize) -> Self {
-        self.values.iter_mut().for_each(|entry| entry.place = place);
+    /// Sets the position of all keys to `offset`. Used for keys that come from another file.
+    fn at_offset(mut self, offset: usize) -> Self {
+        self.values.iter_mut().for_each(|entry| entry.offset = offset);
         for section in &mut self.sections {
-            section.place = place;
-            section.entries.iter_mut().for_each(|entry| entry.place = place);
+            section.offset = offset;
+            section.entries.iter_mut().for_each(|entry| entry.offset = offset);
         }
         self
     }
@@ -117,31 +117,31 @@ pub struct Script {
     /// The scenario as TOML.
     pub text: String,
     /// For each line of `text`, its byte offset in the lesson.
-    places: Vec<usize>,
+    offsets: Vec<usize>,
 }
 
 impl Script {
     /// Returns the byte offset in the lesson that `line` of the text was generated from. Lines start at 1.
     #[must_use]
-    pub fn place(&self, line: usize) -> usize {
-        self.places.get(line.saturating_sub(1)).or(self.places.last()).copied().unwrap_or_default()
+    pub fn offset(&self, line: usize) -> usize {
+        self.offsets.get(line.saturating_sub(1)).or(self.offsets.last()).copied().unwrap_or_default()
     }
 
     /// Appends a claim's expectation as an `[[expect]]`.
     pub fn expect(&mut self, claim: &Claim) {
-        self.line("[[expect]]", claim.place);
+        self.line("[[expect]]", claim.offset);
         self.entries(&claim.expectation);
     }
 
     fn entries(&mut self, entries: &[Entry]) {
         for entry in entries {
-            self.line(&format!("{} = {}", entry.spelt, entry.value), entry.place);
+            self.line(&format!("{} = {}", entry.raw_key, entry.value), entry.offset);
         }
     }
 
-    fn line(&mut self, text: &str, place: usize) {
+    fn line(&mut self, text: &str, offset: usize) {
         self.text.extend([text, "\n"]);
-        self.places.extend(text.split('\n').map(|_| place));
+        self.offsets.extend(text.split('\n').map(|_| offset));
     }
 }
 
@@ -154,16 +154,16 @@ impl Lesson {
     pub fn script(&self, page: &Page, built_in: &dyn Fn(&str) -> Result<String, String>) -> Result<Script, Error> {
         let mut whole = Layer::default();
         if let Some(name) = &self.scenario {
-            let text = built_in(&name.text).map_err(|message| self.error(name.place, message))?;
-            let table = read::parse(&text).map_err(|error| self.error(name.place, error.message))?;
-            whole = Layer::of(&text, &table, &["expect", "about"]).placed_at(name.place);
+            let text = built_in(&name.text).map_err(|message| self.error(name.offset, message))?;
+            let table = read::parse(&text).map_err(|error| self.error(name.offset, error.message))?;
+            whole = Layer::of(&text, &table, &["expect", "about"]).at_offset(name.offset);
         }
         whole.add(&self.layer);
         whole.add(&page.with);
         let mut script = Script::default();
         script.entries(&whole.values);
         for section in &whole.sections {
-            script.line(&section.header, section.place);
+            script.line(&section.header, section.offset);
             script.entries(&section.entries);
         }
         Ok(script)

@@ -53,7 +53,7 @@ fn script_lines_map_to_lesson_lines() {
     script.expect(&lesson.pages[0].choices[0]);
     for (words, line) in [("latency", 2), ("drop", 5), ("crash", 11), ("leader", 14)] {
         let found = script.text.lines().position(|text| text.starts_with(words)).expect(words);
-        assert_eq!(lesson.error(script.place(found + 1), "").line, line, "{words}");
+        assert_eq!(lesson.error(script.offset(found + 1), "").line, line, "{words}");
     }
 }
 
@@ -93,7 +93,7 @@ fn verdict_names_correct_answer() {
 
 #[test]
 fn unbacked_lists_unsupported_names_and_numbers() {
-    let unbacked = |answer| lesson().pages[0].unbacked(answer).into_iter().map(|word| word.text).collect::<Vec<_>>();
+    let unbacked = |answer| lesson().pages[0].unverified(answer).into_iter().map(|word| word.text).collect::<Vec<_>>();
     assert_eq!(unbacked(0), ["n2", "7"]);
     assert_eq!(unbacked(1), ["n2", "n3", "7"]);
 }
@@ -101,7 +101,7 @@ fn unbacked_lists_unsupported_names_and_numbers() {
 #[test]
 fn misspelt_page_header_is_detected_as_lesson() {
     for header in ["[[page]]", "[[ page ]]", "[page]", "[[pages]]"] {
-        assert!(Lesson::is_meant(&FILE.replace("[[page]]", header)), "{header}");
+        assert!(Lesson::is_lesson(&FILE.replace("[[page]]", header)), "{header}");
     }
-    assert!(!Lesson::is_meant("name = \"[[page]]\"\n[[step]]\n"));
+    assert!(!Lesson::is_lesson("name = \"[[page]]\"\n[[step]]\n"));
 }

@@ -9,49 +9,49 @@ use std::sync::Arc;
 use quorumscope_core::crypto::Domain;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::replica::Checkpoint;
-use quorumscope_core::replica::epoch::{EndVote, EpochProof, Epochs, Instance, Message, Seen, Sorted, proof};
+use quorumscope_core::replica::epoch::{EndVote, EpochProof, Epochs, Instance, Message, ClassifiedRef, Classified, proof};
 use quorumscope_core::types::{ClientId, NodeId};
 
-use super::{Attack, Attacker, Deceive};
+use super::{Attack, Attacker, Attackable};
 
-impl<P: Instance + Deceive> Deceive for Epochs<P> {
-    fn lie(trick: Attack, message: &P::Message, attacker: &mut Attacker<'_, Self>) -> Option<Vec<P::Message>> {
+impl<P: Instance + Attackable> Attackable for Epochs<P> {
+    fn attack(attack: Attack, message: &P::Message, attacker: &mut Attacker<'_, Self>) -> Option<Vec<P::Message>> {
         match P::see(message) {
-            Seen::Own(message) => in_epoch(0, attacker, |attacker| P::lie(trick, message, attacker)),
-            Seen::Later(epoch, message) => {
-                let lies = in_epoch(epoch, attacker, |attacker| P::lie(trick, message, attacker))?;
+            ClassifiedRef::Own(message) => in_epoch(0, attacker, |attacker| P::attack(attack, message, attacker)),
+            ClassifiedRef::Later(epoch, message) => {
+                let lies = in_epoch(epoch, attacker, |attacker| P::attack(attack, message, attacker))?;
                 Some(lies.into_iter().map(|lie| P::later(epoch, lie)).collect())
             }
-            Seen::Epoch(message) => {
-                let lies = about_epochs(trick, message, attacker)?;
+            ClassifiedRef::Epoch(message) => {
+                let lies = about_epochs(attack, message, attacker)?;
                 Some(lies.into_iter().map(P::about_epochs).collect())
             }
         }
     }
 
-    fn retort(trick: Attack, heard: &P::Message, attacker: &mut Attacker<'_, Self>) -> Vec<(NodeId, P::Message)> {
-        match P::see(heard) {
-            Seen::Own(message) => in_epoch(0, attacker, |attacker| P::retort(trick, message, attacker)),
-            Seen::Later(epoch, message) => {
-                let said = in_epoch(epoch, attacker, |attacker| P::retort(trick, message, attacker)).into_iter();
+    fn react(attack: Attack, received: &P::Message, attacker: &mut Attacker<'_, Self>) -> Vec<(NodeId, P::Message)> {
+        match P::see(received) {
+            ClassifiedRef::Own(message) => in_epoch(0, attacker, |attacker| P::react(attack, message, attacker)),
+            ClassifiedRef::Later(epoch, message) => {
+                let said = in_epoch(epoch, attacker, |attacker| P::react(attack, message, attacker)).into_iter();
                 said.map(|(to, message)| (to, P::later(epoch, message))).collect()
             }
-            Seen::Epoch(_) => Vec::new(),
+            ClassifiedRef::Epoch(_) => Vec::new(),
         }
     }
 
-    fn without(message: P::Message, censored: &dyn Fn(ClientId) -> bool) -> Option<P::Message> {
+    fn censor(message: P::Message, censored: &dyn Fn(ClientId) -> bool) -> Option<P::Message> {
         match P::sort(message) {
-            Sorted::Own(message) => P::without(message, censored),
-            Sorted::Later(epoch, message) => P::without(message, censored).map(|left| P::later(epoch, left)),
-            Sorted::Epoch(message) => Some(P::about_epochs(*message)),
+            Classified::Own(message) => P::censor(message, censored),
+            Classified::Later(epoch, message) => P::censor(message, censored).map(|left| P::later(epoch, left)),
+            Classified::Epoch(message) => Some(P::about_epochs(*message)),
         }
     }
 
-    fn is_memorable(heard: &P::Message) -> bool {
-        match P::see(heard) {
-            Seen::Own(message) | Seen::Later(_, message) => P::is_memorable(message),
-            Seen::Epoch(_) => false,
+    fn should_store(received: &P::Message) -> bool {
+        match P::see(received) {
+            ClassifiedRef::Own(message) | ClassifiedRef::Later(_, message) => P::should_store(message),
+            ClassifiedRef::Epoch(_) => false,
         }
     }
 }
@@ -67,12 +67,12 @@ where
 }
 
 fn about_epochs<P: Instance>(
-    trick: Attack,
+    attack: Attack,
     message: &Message,
     attacker: &mut Attacker<'_, Epochs<P>>,
 ) -> Option<Vec<Message>> {
-    let domain = P::setting(attacker.config).domain_of(epoch_of(message));
-    match (trick, message) {
+    let domain = P::epoch_settings(attacker.config).domain_of(epoch_of(message));
+    match (attack, message) {
         (Attack::OtherCluster, Message::EndVote(vote)) => {
             let there = Domain { cluster: domain.cluster.wrapping_add(1), ..domain };
             let signature = attacker.sign(&proof::statement(&vote.checkpoint, &there));
@@ -90,7 +90,7 @@ fn about_epochs<P: Instance>(
 
 /// Forges a proof that a quorum made the Byzantine nodes the only voters.
 fn false_proof<P: Instance>(vote: &EndVote, domain: &Domain, attacker: &mut Attacker<'_, Epochs<P>>) -> Message {
-    let members = Membership::of(attacker.plan.liars.clone());
+    let members = Membership::of(attacker.plan.byzantine.clone());
     let checkpoint = Checkpoint { membership: Checkpoint::membership_hash(&members), ..vote.checkpoint };
     let certificate = attacker.certificate(|_| proof::statement(&checkpoint, domain));
     Message::Proofs(vec![Arc::new(EpochProof { epoch: vote.epoch, checkpoint, members, certificate })])

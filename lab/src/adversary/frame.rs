@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use quorumscope_core::crypto::Domain;
 use quorumscope_core::protocol::Protocol;
-use quorumscope_core::replica::evidence::{Attestation, Evidence, Signed};
+use quorumscope_core::replica::evidence::{Attestation, Evidence, SignedAttestation};
 use quorumscope_core::types::NodeId;
 
 use super::{Attacker, pick};
@@ -18,12 +18,12 @@ pub(crate) fn frame<P: Protocol>(
     attestations: [Attestation; 2],
     attacker: &mut Attacker<'_, P>,
 ) -> Option<Arc<Evidence>> {
-    let honest = |voter: &&NodeId| !attacker.plan.liars.contains(voter);
+    let honest = |voter: &&NodeId| !attacker.plan.byzantine.contains(voter);
     let honest: Vec<NodeId> = attacker.plan.quorum.voters().iter().filter(honest).copied().collect();
     let victim = *pick(attacker.rng, &honest)?;
     let [one, other] = attestations.map(|attestation| {
         let signature = attacker.sign(&attestation.statement(domain));
-        Signed { attestation, signature }
+        SignedAttestation { attestation, signature }
     });
     Evidence::of(victim, domain, one, Some(other)).map(Arc::new)
 }

@@ -9,53 +9,53 @@ use quorumscope_core::types::TimeDelta;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{Attack, Deceive, Liar, Outgoing, place};
+use super::{Attack, Attackable, ByzantineNode, Outgoing, random_index};
 
 /// The range of the delay that `Attack::Delay` adds.
-const LATE: (TimeDelta, TimeDelta) = (TimeDelta::from_millis(1), TimeDelta::from_millis(800));
+const DELAY_RANGE: (TimeDelta, TimeDelta) = (TimeDelta::from_millis(1), TimeDelta::from_millis(800));
 
 /// The extra copies of a repeated message: the minimum, and the range of a random addition.
 const REPEATS: (u64, u64) = (2, 8);
 
 /// The maximum number of attempts to corrupt a message so that it still decodes. Most flips hit a signature.
-const TRIES: u32 = 8;
+const MAX_CORRUPT_ATTEMPTS: u32 = 8;
 
 /// Applies one attack to one message and appends the resulting messages to `next`.
-pub(super) fn pass<P: Deceive>(
-    liar: &mut Liar<P>,
+pub(super) fn apply_attack<P: Attackable>(
+    liar: &mut ByzantineNode<P>,
     config: &P::Config,
-    trick: Attack,
+    attack: Attack,
     said: Outgoing<P::Message>,
     next: &mut Vec<Outgoing<P::Message>>,
     done: &mut dyn FnMut(Attack),
 ) {
-    match trick {
+    match attack {
         Attack::Twins | Attack::Censor | Attack::FalseReply => next.push(said),
-        Attack::Silent => done(trick),
-        Attack::Withhold if liar.plan.is_against(said.to) => done(trick),
+        Attack::Silent => done(attack),
+        Attack::Withhold if liar.plan.is_against(said.to) => done(attack),
         Attack::Withhold => next.push(said),
         Attack::Delay if liar.rng.below(2) == 0 => {
-            done(trick);
-            let late = TimeDelta(said.late.0 + liar.rng.span(LATE).0);
-            next.push(Outgoing { late, ..said });
+            done(attack);
+            let late = TimeDelta(said.delay.0 + liar.rng.duration(DELAY_RANGE).0);
+            next.push(Outgoing { delay: late, ..said });
         }
         Attack::Replay if liar.rng.below(4) == 0 => {
-            let again = liar.memory.get(place(&mut liar.rng, liar.memory.len())).cloned();
+            let again = liar.memory.get(random_index(&mut liar.rng, liar.memory.len())).cloned();
             let again = again.map(|message| Outgoing { message, ..said.clone() });
             next.push(said);
             if let Some(again) = again {
-                done(trick);
+                done(attack);
                 next.push(again);
             }
         }
         Attack::Corrupt if liar.rng.below(4) == 0 => {
             if let Some(message) = P::corrupted(&said.message, &mut liar.rng) {
-                done(trick);
+                done(attack);
                 next.push(Outgoing { message, ..said });
             }
         }
         Attack::Repeat if liar.rng.below(8) == 0 => {
-            done(trick);
+            done(attack);
             for _ in 0..=REPEATS.0 + liar.rng.below(REPEATS.1) {
                 next.push(said.clone());
             }
@@ -76,22 +76,22 @@ pub(super) fn pass<P: Deceive>(
         | Attack::FalseTime
         | Attack::FalseOpening
         | Attack::FalseEnd => {
-            let lies = if is_always_told(trick) || liar.rng.below(2) == 0 {
-                P::lie(trick, &said.message, &mut liar.attacker(config))
+            let lies = if applies_always(attack) || liar.rng.below(2) == 0 {
+                P::attack(attack, &said.message, &mut liar.attacker(config))
             } else {
                 None
             };
             let Some(lies) = lies else { return next.push(said) };
-            done(trick);
+            done(attack);
             next.extend(lies.into_iter().map(|message| Outgoing { message, ..said.clone() }));
         }
     }
 }
 
 /// Returns whether the attack only works if it is applied to every message.
-fn is_always_told(trick: Attack) -> bool {
+fn applies_always(attack: Attack) -> bool {
     matches!(
-        trick,
+        attack,
         Attack::ForgeRival
             | Attack::SignThrice
             | Attack::Rename
@@ -104,10 +104,10 @@ fn is_always_told(trick: Attack) -> bool {
 /// Flips random bits in a message. Returns `None` unless the result decodes to a different message.
 pub(super) fn corrupt<M: Serialize + DeserializeOwned + PartialEq>(message: &M, rng: &mut Rng) -> Option<M> {
     let bytes = postcard::to_allocvec(message).ok()?;
-    (0..TRIES).find_map(|_| {
+    (0..MAX_CORRUPT_ATTEMPTS).find_map(|_| {
         let mut flipped = bytes.clone();
         for _ in 0..=rng.below(3) {
-            let at = place(rng, flipped.len());
+            let at = random_index(rng, flipped.len());
             if let Some(byte) = flipped.get_mut(at) {
                 *byte ^= 1 << rng.below(8);
             }
@@ -133,7 +133,7 @@ pub(crate) fn false_reply(cluster: u64, reply: &Reply, signer: &dyn Signer, rng:
     lie.signed(cluster, signer)
 }
 
-impl<P: Deceive> Liar<P> {
+impl<P: Attackable> ByzantineNode<P> {
     /// Returns a falsified reply for the client, or `None` to send the correct one.
     pub(crate) fn replies(&mut self, cluster: u64, reply: &Reply) -> Option<Reply> {
         if !self.plan.has(Attack::FalseReply) || self.rng.below(2) == 0 {

@@ -4,57 +4,57 @@
 //! order. It does not wait for disk writes. It holds only its own key and those of colluding nodes, so it cannot sign
 //! for an honest node. The run's seed determines its random choices.
 //!
-//! `generic` has the attacks that work in every protocol, and `protocols/<name>/lies` has the others. `aim` validates
+//! `generic` has the attacks that work in every protocol, and `protocols/<name>/lies` has the others. `targets` validates
 //! an attack's targets, `epoch` carries attacks across membership changes, `frame` forges evidence, and `copy` runs a
-//! twin's second copy. `sim::lie` delivers the resulting messages. Crash-tolerant protocols have no Byzantine nodes.
+//! twin's second copy. `sim::attack` delivers the resulting messages. Crash-tolerant protocols have no Byzantine nodes.
 
-mod aim;
-mod copy;
+mod targets;
+mod twin;
 mod epoch;
 pub(crate) mod frame;
 mod generic;
 #[cfg(test)]
 mod tests;
-mod trick;
+mod attack;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use quorumscope_core::crypto::{Signature, Signer, Statement};
-use quorumscope_core::few;
+use quorumscope_core::small_sort;
 use quorumscope_core::protocol::Protocol;
-use quorumscope_core::quorum::Byzantine;
+use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::record::{Endpoint, Recordable};
 use quorumscope_core::replica::Certificate;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, NodeId, TimeDelta};
 
-pub(crate) use aim::{is_idle, misses};
-pub(crate) use copy::Copy;
-pub use trick::Attack;
+pub(crate) use targets::{check_effective, check_targeted};
+pub(crate) use twin::TwinCopy;
+pub use attack::Attack;
 
 /// The maximum number of messages that a Byzantine node keeps for replay.
-const REMEMBERED: usize = 32;
+const MAX_HISTORY: usize = 32;
 
 /// The attack plan that a group of colluding Byzantine nodes shares.
 #[derive(Clone, Debug)]
-pub(crate) struct Plan {
+pub(crate) struct AttackPlan {
     /// The Byzantine nodes, sorted.
-    pub(crate) liars: Vec<NodeId>,
+    pub(crate) byzantine: Vec<NodeId>,
     /// The attacks, in the order in which they apply.
-    pub(crate) tricks: Vec<Attack>,
+    pub(crate) attacks: Vec<Attack>,
     /// The victims: nodes that talk to a twin's second copy, nodes from which messages are withheld, and censored
     /// clients.
     pub(crate) against: Vec<Endpoint>,
     /// The current voters and their quorum size.
-    pub(crate) quorum: Byzantine,
-    /// The keys of `liars`.
+    pub(crate) quorum: ByzantineQuorum,
+    /// The keys of `byzantine`.
     pub(crate) signers: Vec<(NodeId, Arc<dyn Signer>)>,
 }
 
-impl Plan {
-    pub(crate) fn has(&self, trick: Attack) -> bool {
-        self.tricks.contains(&trick)
+impl AttackPlan {
+    pub(crate) fn has(&self, attack: Attack) -> bool {
+        self.attacks.contains(&attack)
     }
 
     pub(crate) fn is_against(&self, node: NodeId) -> bool {
@@ -72,11 +72,11 @@ impl Plan {
         let mut against = Vec::new();
         for _ in 0..1 + rng.below(most) {
             if !pool.is_empty() {
-                against.push(Endpoint::Node(pool.swap_remove(place(rng, pool.len()))));
+                against.push(Endpoint::Node(pool.swap_remove(random_index(rng, pool.len()))));
             }
         }
         against.extend(pick(rng, clients).copied().map(Endpoint::Client));
-        few::distinct(against)
+        small_sort::distinct(against)
     }
 }
 
@@ -86,7 +86,7 @@ pub(crate) struct Outgoing<M> {
     pub(crate) to: NodeId,
     pub(crate) message: M,
     /// The delay added to the network latency.
-    pub(crate) late: TimeDelta,
+    pub(crate) delay: TimeDelta,
     /// Whether a twin's second copy sends it.
     pub(crate) second: bool,
 }
@@ -94,22 +94,22 @@ pub(crate) struct Outgoing<M> {
 /// The context that an attack uses to forge messages: configuration, keys, randomness and message history.
 pub(crate) struct Attacker<'a, P: Protocol> {
     pub(crate) config: &'a P::Config,
-    pub(crate) plan: &'a Plan,
+    pub(crate) plan: &'a AttackPlan,
     pub(crate) me: NodeId,
     pub(crate) rng: &'a mut Rng,
     /// Messages that the node sent, and proposals that it received.
-    pub(crate) memory: &'a dyn Memory<P::Message>,
+    pub(crate) memory: &'a dyn MessageHistory<P::Message>,
 }
 
 /// The messages that a Byzantine node has stored, oldest first.
-pub(crate) trait Memory<M> {
+pub(crate) trait MessageHistory<M> {
     /// The message at this position, if any.
-    fn at(&self, place: usize) -> Option<&M>;
+    fn at(&self, index: usize) -> Option<&M>;
 }
 
-impl<M> Memory<M> for VecDeque<M> {
-    fn at(&self, place: usize) -> Option<&M> {
-        self.get(place)
+impl<M> MessageHistory<M> for VecDeque<M> {
+    fn at(&self, index: usize) -> Option<&M> {
+        self.get(index)
     }
 }
 
@@ -118,7 +118,7 @@ impl<P: Protocol> Attacker<'_, P> {
     pub(crate) fn signature(&mut self, of: NodeId, statement: &Statement) -> Signature {
         match self.plan.signers.iter().find(|(node, _)| *node == of) {
             Some((_, signer)) => signer.sign(statement),
-            None => made_up(self.rng),
+            None => fake_signature(self.rng),
         }
     }
 
@@ -143,7 +143,7 @@ impl<P: Protocol> Attacker<'_, P> {
     }
 }
 
-fn made_up(rng: &mut Rng) -> Signature {
+fn fake_signature(rng: &mut Rng) -> Signature {
     let mut bytes = [0; 64];
     for chunk in bytes.chunks_mut(8) {
         chunk.copy_from_slice(&rng.bits().to_le_bytes());
@@ -152,33 +152,33 @@ fn made_up(rng: &mut Rng) -> Signature {
 }
 
 /// A random index into a list of this length.
-fn place(rng: &mut Rng, length: usize) -> usize {
+fn random_index(rng: &mut Rng, length: usize) -> usize {
     usize::try_from(rng.below(length as u64)).unwrap_or_default()
 }
 
 pub(crate) fn pick<'a, T>(rng: &mut Rng, list: &'a [T]) -> Option<&'a T> {
-    list.get(place(rng, list.len()))
+    list.get(random_index(rng, list.len()))
 }
 
 /// The protocol-specific attacks. Crash-tolerant protocols keep the default methods, which do not attack.
-pub(crate) trait Deceive: Recordable {
+pub(crate) trait Attackable: Recordable {
     /// Returns the messages to send instead of `message`, or `None` if the attack does not apply to it.
-    fn lie(_trick: Attack, _message: &Self::Message, _means: &mut Attacker<'_, Self>) -> Option<Vec<Self::Message>> {
+    fn attack(_attack: Attack, _message: &Self::Message, _means: &mut Attacker<'_, Self>) -> Option<Vec<Self::Message>> {
         None
     }
 
     /// Returns extra messages to send in response to a received one.
-    fn retort(_trick: Attack, _heard: &Self::Message, _means: &mut Attacker<'_, Self>) -> Vec<(NodeId, Self::Message)> {
+    fn react(_attack: Attack, _received: &Self::Message, _means: &mut Attacker<'_, Self>) -> Vec<(NodeId, Self::Message)> {
         Vec::new()
     }
 
     /// Removes the requests of censored clients from a message. Returns `None` if nothing remains.
-    fn without(message: Self::Message, _censored: &dyn Fn(ClientId) -> bool) -> Option<Self::Message> {
+    fn censor(message: Self::Message, _censored: &dyn Fn(ClientId) -> bool) -> Option<Self::Message> {
         Some(message)
     }
 
     /// Returns whether to store a received message for later attacks.
-    fn is_memorable(_heard: &Self::Message) -> bool {
+    fn should_store(_received: &Self::Message) -> bool {
         false
     }
 
@@ -190,13 +190,13 @@ pub(crate) trait Deceive: Recordable {
 
 /// The adversary that controls a Byzantine node.
 #[derive(Clone, Debug)]
-pub(crate) struct Liar<P: Protocol> {
-    pub(crate) plan: Arc<Plan>,
+pub(crate) struct ByzantineNode<P: Protocol> {
+    pub(crate) plan: Arc<AttackPlan>,
     me: NodeId,
     rng: Rng,
     memory: VecDeque<P::Message>,
     /// A twin's second copy; `None` if the node is down or is not a twin.
-    pub(crate) copy: Option<Copy<P>>,
+    pub(crate) copy: Option<TwinCopy<P>>,
     /// Whether the node violated one of its own invariants. It then sends nothing.
     pub(crate) broken: bool,
 }
@@ -208,22 +208,22 @@ pub(crate) struct Incoming<M> {
     /// Whether the second copy receives it.
     pub(crate) second: bool,
     /// Messages that the adversary sends in immediate response.
-    pub(crate) retorts: Vec<Outgoing<M>>,
+    pub(crate) reactions: Vec<Outgoing<M>>,
 }
 
-impl<P: Deceive> Liar<P> {
-    pub(crate) fn new(plan: Arc<Plan>, me: NodeId, rng: Rng) -> Self {
+impl<P: Attackable> ByzantineNode<P> {
+    pub(crate) fn new(plan: Arc<AttackPlan>, me: NodeId, rng: Rng) -> Self {
         Self { plan, me, rng, memory: VecDeque::new(), copy: None, broken: false }
     }
 
     /// Updates the voters used in forged certificates.
-    pub(crate) fn learns_voters(&mut self, voters: &[NodeId]) {
-        Arc::make_mut(&mut self.plan).quorum = Byzantine::of(voters, false);
+    pub(crate) fn set_voters(&mut self, voters: &[NodeId]) {
+        Arc::make_mut(&mut self.plan).quorum = ByzantineQuorum::of(voters, false);
     }
 
     /// Adopts `plan` if it has the same twins and attacks, so that only the partition changes. Returns whether it did.
-    pub(crate) fn goes_on_with(&mut self, plan: &Arc<Plan>) -> bool {
-        let same = self.plan.liars == plan.liars && self.plan.tricks == plan.tricks;
+    pub(crate) fn adopt_plan(&mut self, plan: &Arc<AttackPlan>) -> bool {
+        let same = self.plan.byzantine == plan.byzantine && self.plan.attacks == plan.attacks;
         let goes_on = same && self.plan.has(Attack::Twins);
         if goes_on {
             self.plan = Arc::clone(plan);
@@ -233,11 +233,11 @@ impl<P: Deceive> Liar<P> {
 
     /// Returns whether this node and `other` are colluding twins, which communicate regardless of the partition.
     fn is_twin_of(&self, other: NodeId) -> bool {
-        self.copy.is_some() && self.plan.liars.contains(&other)
+        self.copy.is_some() && self.plan.byzantine.contains(&other)
     }
 
     /// Applies the attacks to an outgoing message and returns the messages to send. Calls `done` for each attack used.
-    pub(crate) fn says(
+    pub(crate) fn on_send(
         &mut self,
         config: &P::Config,
         said: Outgoing<P::Message>,
@@ -252,10 +252,10 @@ impl<P: Deceive> Liar<P> {
         self.remember(&said.message);
         let plan = Arc::clone(&self.plan);
         let mut saying = vec![said];
-        for trick in &plan.tricks {
+        for attack in &plan.attacks {
             let mut next = Vec::new();
             for said in saying {
-                generic::pass(self, config, *trick, said, &mut next, done);
+                generic::apply_attack(self, config, *attack, said, &mut next, done);
             }
             saying = next;
         }
@@ -263,7 +263,7 @@ impl<P: Deceive> Liar<P> {
     }
 
     /// Filters a received message. `of_second` is true if a twin's second copy sent it.
-    pub(crate) fn hears(
+    pub(crate) fn on_receive(
         &mut self,
         config: &P::Config,
         from: NodeId,
@@ -272,19 +272,19 @@ impl<P: Deceive> Liar<P> {
         done: &mut dyn FnMut(Attack),
     ) -> Incoming<P::Message> {
         let second = if self.is_twin_of(from) { of_second } else { self.copy.is_some() && self.plan.is_against(from) };
-        if P::is_memorable(&message) {
+        if P::should_store(&message) {
             self.remember(&message);
         }
         let plan = Arc::clone(&self.plan);
         let mut retorts = Vec::new();
-        for trick in &plan.tricks {
-            for (to, message) in P::retort(*trick, &message, &mut self.attacker(config)) {
-                done(*trick);
-                retorts.push(Outgoing { to, message, late: TimeDelta(0), second });
+        for attack in &plan.attacks {
+            for (to, message) in P::react(*attack, &message, &mut self.attacker(config)) {
+                done(*attack);
+                retorts.push(Outgoing { to, message, delay: TimeDelta(0), second });
             }
         }
         let message = if plan.has(Attack::Censor) {
-            let left = P::without(message.clone(), &|client| plan.censors(client));
+            let left = P::censor(message.clone(), &|client| plan.censors(client));
             if left.as_ref() != Some(&message) {
                 done(Attack::Censor);
             }
@@ -292,11 +292,11 @@ impl<P: Deceive> Liar<P> {
         } else {
             Some(message)
         };
-        Incoming { message, second, retorts }
+        Incoming { message, second, reactions: retorts }
     }
 
     /// Returns whether the node accepts requests from `client`, rather than censoring them.
-    pub(crate) fn takes(&self, client: ClientId) -> bool {
+    pub(crate) fn accepts_client(&self, client: ClientId) -> bool {
         !self.plan.censors(client)
     }
 
@@ -305,9 +305,9 @@ impl<P: Deceive> Liar<P> {
     }
 
     fn remember(&mut self, message: &P::Message) {
-        if self.memory.len() >= REMEMBERED {
+        if self.memory.len() >= MAX_HISTORY {
             // Evict at random, so that replayed messages can be of any age.
-            self.memory.remove(place(&mut self.rng, REMEMBERED));
+            self.memory.remove(random_index(&mut self.rng, MAX_HISTORY));
         }
         self.memory.push_back(message.clone());
     }

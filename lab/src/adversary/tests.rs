@@ -1,16 +1,16 @@
 //! Tests of the Byzantine attacks and their limits.
 
 use quorumscope_core::crypto::{Domain, Family, Identity, SignatureCheck, Statement};
-use quorumscope_core::quorum::Byzantine;
+use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::record::{Body, Endpoint};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, NodeId};
 
-use super::{Attack, Plan, made_up};
+use super::{Attack, AttackPlan, fake_signature};
 use crate::check::property::AGREEMENT;
 use crate::explore::explore;
 use crate::keys::{Keys, Scheme};
-use crate::scenario::profile::{Liars, Plan as Faults, Profile, SHORTEST_RUN, generate};
+use crate::scenario::profile::{ByzantineCount, FaultPlan as Faults, Profile, SHORTEST_RUN, generate};
 use crate::scenario::{ProtocolName, Run, Scenario};
 use crate::sim::Coverage;
 use crate::sweep;
@@ -18,8 +18,8 @@ use crate::view::View;
 
 const PROTOCOLS: [ProtocolName; 3] = [ProtocolName::Pbft, ProtocolName::HotStuff, ProtocolName::Hybrid];
 
-fn drawn(protocol: ProtocolName, liars: Liars, seed: u64) -> Scenario {
-    let plan = Faults { liars, ..Profile::Byzantine.plan() };
+fn drawn(protocol: ProtocolName, byzantine: ByzantineCount, seed: u64) -> Scenario {
+    let plan = Faults { byzantine, ..Profile::Byzantine.plan() };
     generate(protocol, 4, seed, &plan, SHORTEST_RUN, &[])
 }
 
@@ -29,23 +29,23 @@ fn f_byzantine_nodes_break_nothing_with_any_attack() {
     for protocol in PROTOCOLS {
         let mut coverage = Coverage::default();
         for seed in sweep::seeds(0..60) {
-            let outcome = explore(&drawn(protocol, Liars::UpToFaulty, seed)).expect("it can run");
+            let outcome = explore(&drawn(protocol, ByzantineCount::UpToFaulty, seed)).expect("it can run");
             assert!(!outcome.failed(), "{} seed {seed}: {:?}", protocol.name(), outcome.violations);
             coverage.add(&outcome.coverage);
         }
-        let is_done = |trick: Attack, coverage: &Coverage| {
-            let name = format!("lies: {}", trick.name());
+        let is_done = |attack: Attack, coverage: &Coverage| {
+            let name = format!("lies: {}", attack.name());
             coverage.iter().any(|(counter, count)| counter == name && count > 0)
         };
         // Run each attack that the mixed runs missed on its own.
-        for trick in Attack::of(protocol).filter(|trick| sweep::is_whole() && !is_done(*trick, &coverage)) {
-            let plan = Faults { tricks: vec![trick], ..Profile::Byzantine.plan() };
+        for attack in Attack::of(protocol).filter(|attack| sweep::is_whole() && !is_done(*attack, &coverage)) {
+            let plan = Faults { attacks: vec![attack], ..Profile::Byzantine.plan() };
             let done = (0..60).any(|seed| {
                 let outcome = explore(&generate(protocol, 4, seed, &plan, SHORTEST_RUN, &[])).expect("it can run");
-                assert!(!outcome.failed(), "{} {} seed {seed}", protocol.name(), trick.name());
-                is_done(trick, &outcome.coverage)
+                assert!(!outcome.failed(), "{} {} seed {seed}", protocol.name(), attack.name());
+                is_done(attack, &outcome.coverage)
             });
-            assert!(done, "{}: {}", protocol.name(), trick.name());
+            assert!(done, "{}: {}", protocol.name(), attack.name());
         }
     }
 }
@@ -54,7 +54,7 @@ fn f_byzantine_nodes_break_nothing_with_any_attack() {
 fn more_than_f_twins_break_agreement() {
     for protocol in PROTOCOLS {
         let breaks = |seed: &u64| {
-            explore(&drawn(protocol, Liars::Exactly(2), *seed)).is_ok_and(|outcome| outcome.breaks(AGREEMENT))
+            explore(&drawn(protocol, ByzantineCount::Exactly(2), *seed)).is_ok_and(|outcome| outcome.violates(AGREEMENT))
         };
         assert!((0..20).find(breaks).is_some(), "{}", protocol.name());
     }
@@ -64,7 +64,7 @@ fn more_than_f_twins_break_agreement() {
 fn byzantine_run_is_deterministic_and_matches_records() {
     for protocol in PROTOCOLS {
         for seed in sweep::seeds(0..4) {
-            let scenario = drawn(protocol, Liars::UpToFaulty, seed);
+            let scenario = drawn(protocol, ByzantineCount::UpToFaulty, seed);
             let unrecorded = explore(&scenario).expect("it can run").digest;
             let mut run = Run::new(&scenario).expect("it can run");
             let mut view = View::default();
@@ -72,7 +72,7 @@ fn byzantine_run_is_deterministic_and_matches_records() {
             loop {
                 for record in run.take_records() {
                     view.fold(&record);
-                    said |= matches!(&record.body, Body::Lies { tricks, .. } if !tricks.is_empty());
+                    said |= matches!(&record.body, Body::Lies { tricks: attacks, .. } if !attacks.is_empty());
                 }
                 let world = run.simulation().view();
                 assert_eq!(view.nodes, world.nodes, "{} seed {seed}", protocol.name());
@@ -96,7 +96,7 @@ fn forged_signature_fails_verification() {
     for scheme in Scheme::ALL {
         let verifier = Keys::new(7, scheme).verifier([NodeId(1), NodeId(2)], [ClientId(1)]);
         for _ in 0..100 {
-            let (by, signature) = (Identity::Node(NodeId(2)), made_up(&mut rng));
+            let (by, signature) = (Identity::Node(NodeId(2)), fake_signature(&mut rng));
             assert!(verifier.verify(&[SignatureCheck { by, statement: statement.clone(), signature }]).is_err());
         }
     }
@@ -107,8 +107,8 @@ fn victims_are_deterministic_subset_plus_one_client() {
     let others: Vec<NodeId> = (2..=4).map(NodeId).collect();
     let clients = [ClientId(1), ClientId(2)];
     for seed in 0..50 {
-        let drawn = Plan::victims(&others, &clients, &mut Rng::new(seed, 1));
-        assert_eq!(drawn, Plan::victims(&others, &clients, &mut Rng::new(seed, 1)));
+        let drawn = AttackPlan::victims(&others, &clients, &mut Rng::new(seed, 1));
+        assert_eq!(drawn, AttackPlan::victims(&others, &clients, &mut Rng::new(seed, 1)));
         let nodes = drawn.iter().filter(|victim| matches!(victim, Endpoint::Node(_))).count();
         assert!((1..others.len()).contains(&nodes), "some, and not all: {drawn:?}");
         assert_eq!(drawn.len() - nodes, 1);
@@ -117,12 +117,12 @@ fn victims_are_deterministic_subset_plus_one_client() {
 
 #[test]
 fn attack_names_round_trip_and_exclude_raft() {
-    for trick in Attack::ALL {
-        assert_eq!(Attack::named(trick.name()), Some(trick));
-        assert!(PROTOCOLS.into_iter().any(|protocol| trick.fits(protocol)));
-        assert!(!trick.fits(ProtocolName::Raft));
+    for attack in Attack::ALL {
+        assert_eq!(Attack::named(attack.name()), Some(attack));
+        assert!(PROTOCOLS.into_iter().any(|protocol| attack.applies_to(protocol)));
+        assert!(!attack.applies_to(ProtocolName::Raft));
     }
-    assert_eq!(Byzantine::of(&[1, 2, 3, 4].map(NodeId), false).faulty(), 1);
+    assert_eq!(ByzantineQuorum::of(&[1, 2, 3, 4].map(NodeId), false).max_faulty(), 1);
 }
 
 fn read(protocol: &str, step: &str) -> Result<Scenario, String> {
@@ -142,13 +142,13 @@ fn byzantine_step_round_trips_through_toml() {
 
 #[test]
 fn unknown_or_unsupported_attack_gives_helpful_error() {
-    let step = |trick: &str| format!("byzantine = {{ node = \"n1\", as = [\"{trick}\"] }}");
-    for (protocol, trick, expected) in [
+    let step = |attack: &str| format!("byzantine = {{ node = \"n1\", as = [\"{attack}\"] }}");
+    for (protocol, attack, expected) in [
         ("pbft", "twin", "did you mean \"twins\"?"),
         ("pbft", "vote-twice", "pbft has no attack \"vote-twice\"; expected one of: twins, "),
         ("raft", "twins", "raft has no Byzantine nodes"),
     ] {
-        let error = read(protocol, &step(trick)).expect_err("nobody can do that");
+        let error = read(protocol, &step(attack)).expect_err("nobody can do that");
         assert!(error.contains(expected), "{error}");
     }
 }

@@ -8,32 +8,32 @@
 use quorumscope_core::types::WallTime;
 
 /// The interned id of a value of one key. 0 means that the key has no value.
-pub(super) type Text = u32;
+pub(super) type ValueId = u32;
 
 /// The key has no value.
-pub(super) const NOTHING: Text = 0;
+pub(super) const NOTHING: ValueId = 0;
 /// A value that no client observed.
-pub(super) const UNSEEN: Text = Text::MAX;
+pub(super) const UNSEEN: ValueId = ValueId::MAX;
 /// The expiry time of a value without a TTL.
 pub(super) const NEVER: WallTime = WallTime(u64::MAX);
 
 /// The value of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Value {
-    pub(super) text: Text,
+    pub(super) text: ValueId,
     /// The log time at which the value expires.
     pub(super) until: WallTime,
 }
 
 impl Value {
     /// Creates a value that never expires.
-    pub(super) fn lasting(text: Text) -> Self {
+    pub(super) fn permanent(text: ValueId) -> Self {
         Self { text, until: NEVER }
     }
 
     /// Returns the value as of `log_time`, or `NOTHING` if it has expired by then.
     pub(super) fn at(self, log_time: WallTime) -> Self {
-        if log_time >= self.until { Self::lasting(NOTHING) } else { self }
+        if log_time >= self.until { Self::permanent(NOTHING) } else { self }
     }
 }
 
@@ -41,15 +41,15 @@ impl Value {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Block {
     /// The value that the first operation must observe; `None` for any value.
-    pub(super) found: Option<Text>,
+    pub(super) found: Option<ValueId>,
     /// The value after the last operation; `None` if the block does not change it.
     pub(super) leaves: Option<Value>,
     /// Whether the block must be part of the linearization. Otherwise it may never have taken effect.
-    pub(super) must: bool,
+    pub(super) required: bool,
     /// The latest invocation, as a position in the sequence of all invocations and responses.
-    pub(super) asked: u64,
+    pub(super) invoked: u64,
     /// The earliest response, as a position in the same sequence.
-    pub(super) answered: u64,
+    pub(super) responded: u64,
     /// The log times of the first and the last operation; both 0 if the search ignores log time.
     pub(super) log_time: (WallTime, WallTime),
 }
@@ -59,9 +59,9 @@ impl Block {
     pub(super) const START: Self = Self {
         found: None,
         leaves: Some(Value { text: NOTHING, until: NEVER }),
-        must: true,
-        asked: 0,
-        answered: 0,
+        required: true,
+        invoked: 0,
+        responded: 0,
         log_time: (WallTime(0), WallTime(0)),
     };
 
@@ -69,12 +69,12 @@ impl Block {
     fn append<'a>(&mut self, behind: impl Iterator<Item = &'a Self>) -> bool {
         let before = *self;
         for step in behind {
-            if step.answered < before.asked || step.log_time.0 < before.log_time.1 {
+            if step.responded < before.invoked || step.log_time.0 < before.log_time.1 {
                 return false;
             }
-            self.must |= step.must;
-            self.asked = self.asked.max(step.asked);
-            self.answered = self.answered.min(step.answered);
+            self.required |= step.required;
+            self.invoked = self.invoked.max(step.invoked);
+            self.responded = self.responded.min(step.responded);
             self.log_time.1 = self.log_time.1.max(step.log_time.1);
         }
         true
@@ -83,7 +83,7 @@ impl Block {
 
 /// The operations that write or observe one value.
 #[derive(Clone, Default)]
-struct Use {
+struct ValueUses {
     writers: usize,
     /// Whether expiry can make the value appear or vanish without an operation.
     expires: bool,
@@ -92,7 +92,7 @@ struct Use {
     replaced_by: Option<usize>,
 }
 
-impl Use {
+impl ValueUses {
     /// Returns whether all operations that observed this value must have observed the same write.
     fn has_one_source(&self) -> bool {
         self.writers == 1 && !self.expires
@@ -101,21 +101,21 @@ impl Use {
 
 /// Joins a key's operations into blocks; `None` if they have no valid order. `texts` is the highest value id.
 pub(super) fn join(steps: &[Block], texts: usize) -> Option<Vec<Block>> {
-    let mut uses = vec![Use::default(); texts + 1];
+    let mut uses = vec![ValueUses::default(); texts + 1];
     for step in steps {
         if let Some(value) = step.leaves {
-            uses[place(value.text)].writers += 1;
+            uses[to_index(value.text)].writers += 1;
             if value.until < NEVER {
-                uses[place(value.text)].expires = true;
-                uses[place(NOTHING)].expires = true;
+                uses[to_index(value.text)].expires = true;
+                uses[to_index(NOTHING)].expires = true;
             }
         }
-        if let Some(found) = step.found.filter(|_| !step.must) {
-            uses[place(found)].expires = true;
+        if let Some(found) = step.found.filter(|_| !step.required) {
+            uses[to_index(found)].expires = true;
         }
     }
     for (at, step) in steps.iter().enumerate() {
-        let Some(found) = step.found.map(|found| &mut uses[place(found)]) else { continue };
+        let Some(found) = step.found.map(|found| &mut uses[to_index(found)]) else { continue };
         if found.writers == 0 && !found.expires {
             return None;
         }
@@ -128,7 +128,7 @@ pub(super) fn join(steps: &[Block], texts: usize) -> Option<Vec<Block>> {
             return None;
         }
     }
-    let source = |text: Text| uses.get(place(text)).filter(|used| used.has_one_source());
+    let source = |text: ValueId| uses.get(to_index(text)).filter(|used| used.has_one_source());
     let (mut blocks, mut joined) = (Vec::new(), 0);
     for step in steps.iter().filter(|step| step.found.and_then(source).is_none()) {
         let mut block = *step;
@@ -139,7 +139,7 @@ pub(super) fn join(steps: &[Block], texts: usize) -> Option<Vec<Block>> {
                 return None;
             }
             joined += used.gets.len() + usize::from(next.is_some());
-            block.leaves = next.map_or(Some(Value::lasting(UNSEEN)), |next| next.leaves);
+            block.leaves = next.map_or(Some(Value::permanent(UNSEEN)), |next| next.leaves);
         }
         blocks.push(block);
     }
@@ -148,6 +148,6 @@ pub(super) fn join(steps: &[Block], texts: usize) -> Option<Vec<Block>> {
 }
 
 /// Converts a value id to a vector index.
-pub(super) fn place(text: Text) -> usize {
+pub(super) fn to_index(text: ValueId) -> usize {
     usize::try_from(text).unwrap_or(usize::MAX)
 }

@@ -15,11 +15,11 @@ use quorumscope_core::replica::request::identity;
 
 use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RequestNumber, Term, Time};
 
-use super::early::{Committed, Name};
+use super::early::{CommittedLog, RequestKey};
 use super::execution::{Execution, describe, describe_both};
 use super::oracle::{Finding, position};
 use super::property::{AGREEMENT, COMMIT_IS_DECIDED, DURABILITY, INTEGRITY, LOG_TIME, VALIDITY};
-use super::{AfterStep, Checks, Stored};
+use super::{AfterStep, Checks, StoredLog};
 use crate::view::Violation;
 
 /// A decided entry, and the first honest node to log it.
@@ -37,7 +37,7 @@ pub struct ByzantineChecks {
     /// Decided entries that are not yet reported.
     fresh: Vec<(LogIndex, Term)>,
     /// The payload hash of each client request. A client may resend a request number, but never with another payload.
-    asked: Arc<LiteMap<(ClientId, RequestNumber), Hash256>>,
+    requested: Arc<LiteMap<(ClientId, RequestNumber), Hash256>>,
     /// The last durable log index of each node.
     durable: LiteMap<NodeId, LogIndex>,
     execution: Execution,
@@ -62,18 +62,18 @@ impl ByzantineChecks {
             let detail = format!("{node} decided index {}, but no node has decided the previous index", entry.index);
             return Some((INTEGRITY, detail));
         }
-        let finding = self.unasked(node, entry).or_else(|| self.log_time_fell(node, entry));
+        let finding = self.find_unrequested(node, entry).or_else(|| self.log_time_fell(node, entry));
         Arc::make_mut(&mut self.decided).push(Decided { entry: Arc::clone(entry), by: node });
         self.fresh.push((entry.index, entry.term));
         finding
     }
 
     /// Finds a command that its client never sent. Ignores the replicas' own requests.
-    fn unasked(&self, node: NodeId, entry: &Entry) -> Option<Finding> {
+    fn find_unrequested(&self, node: NodeId, entry: &Entry) -> Option<Finding> {
         if entry.kind != EntryKind::Command || matches!(identity(entry.client), Identity::Node(_)) {
             return None;
         }
-        let asked = self.asked.get(&(entry.client, entry.number));
+        let asked = self.requested.get(&(entry.client, entry.number));
         let same = asked.is_some_and(|asked| *asked == Hash256::of(&entry.payload));
         let detail =
             || format!("{node} decided {} at index {}, which its client never sent", describe(entry), entry.index);
@@ -90,7 +90,7 @@ impl ByzantineChecks {
     }
 
     /// Checks that a disk lost no entry and agrees with the decided entries.
-    fn stored(&mut self, at: Time, node: NodeId, image: Stored<'_>, from: LogIndex) {
+    fn stored(&mut self, at: Time, node: NodeId, image: StoredLog<'_>, from: LogIndex) {
         let last = image.last_index();
         let held = self.durable.insert(node, last).unwrap_or_default();
         if last < held {
@@ -108,10 +108,10 @@ impl ByzantineChecks {
 }
 
 impl Checks for ByzantineChecks {
-    fn asked(&mut self, proposal: &Proposal) {
+    fn requested(&mut self, proposal: &Proposal) {
         let key = (proposal.client, proposal.number);
-        if self.asked.get(&key).is_none() {
-            Arc::make_mut(&mut self.asked).insert(key, Hash256::of(&proposal.payload));
+        if self.requested.get(&key).is_none() {
+            Arc::make_mut(&mut self.requested).insert(key, Hash256::of(&proposal.payload));
         }
     }
 
@@ -147,11 +147,11 @@ impl Checks for ByzantineChecks {
         self.report(at, node, (COMMIT_IS_DECIDED, detail));
     }
 
-    fn durable(&mut self, at: Time, node: NodeId, image: Stored<'_>, from: LogIndex) {
+    fn durable(&mut self, at: Time, node: NodeId, image: StoredLog<'_>, from: LogIndex) {
         self.stored(at, node, image, from);
     }
 
-    fn crashed(&mut self, at: Time, node: NodeId, image: Stored<'_>) {
+    fn crashed(&mut self, at: Time, node: NodeId, image: StoredLog<'_>) {
         self.stored(at, node, image, image.base.index.next());
     }
 
@@ -171,7 +171,7 @@ impl Checks for ByzantineChecks {
         self.decided.get(position(index)).map(|decided| decided.entry.as_ref())
     }
 
-    fn has_news(&self) -> bool {
+    fn has_updates(&self) -> bool {
         !self.fresh.is_empty() || self.execution.has_findings()
     }
 
@@ -184,8 +184,8 @@ impl Checks for ByzantineChecks {
     }
 }
 
-impl Committed for ByzantineChecks {
-    fn name_at(&self, index: LogIndex) -> Option<Name> {
+impl CommittedLog for ByzantineChecks {
+    fn request_at(&self, index: LogIndex) -> Option<RequestKey> {
         self.decided_entry(index).map(|entry| (entry.client, entry.number))
     }
 

@@ -1,6 +1,6 @@
 //! Tests that the Byzantine checker reports a property if and only if it is violated.
 
-use quorumscope_core::entry::{Class, Tags};
+use quorumscope_core::entry::{DurabilityClass, Tags};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::storage::DiskImage;
@@ -12,7 +12,7 @@ const AT: Time = Time(7);
 
 fn proposal(number: u64, payload: &'static [u8]) -> Proposal {
     let (client, number) = (ClientId(1), RequestNumber(number));
-    Proposal { client, number, class: Class::Critical, tags: Tags::new(), payload: payload.into() }
+    Proposal { client, number, class: DurabilityClass::Critical, tags: Tags::new(), payload: payload.into() }
 }
 
 fn entry(index: u64, number: u64, payload: &'static [u8]) -> Arc<Entry> {
@@ -27,8 +27,8 @@ struct Fixture(ByzantineChecks);
 impl Fixture {
     fn new() -> Self {
         let mut checks = ByzantineChecks::default();
-        checks.asked(&proposal(1, b"a"));
-        checks.asked(&proposal(2, b"b"));
+        checks.requested(&proposal(1, b"a"));
+        checks.requested(&proposal(2, b"b"));
         Self(checks)
     }
 
@@ -43,7 +43,7 @@ impl Fixture {
     fn stores(&mut self, node: u32, entries: &[Arc<Entry>]) -> &mut Self {
         let mut image = DiskImage::<HardState>::formatted(1, NodeId(node), Membership::default());
         image.log = entries.to_vec();
-        self.0.durable(AT, NodeId(node), Stored::of(&image), LogIndex(1));
+        self.0.durable(AT, NodeId(node), StoredLog::of(&image), LogIndex(1));
         self
     }
 
@@ -62,16 +62,16 @@ impl Fixture {
 #[test]
 fn checker_accepts_matching_logs() {
     let log = [entry(1, 1, b"a"), entry(2, 2, b"b"), entry(3, 1, b"a")];
-    let mut story = Fixture::new();
-    story.decides(1, &log).decides(2, &log[..2]).stores(1, &log[..1]).stores(1, &log).holds();
-    assert_eq!(story.0.take_decided(), [1, 2, 3].map(|index| (LogIndex(index), Term(0))));
+    let mut analysis = Fixture::new();
+    analysis.decides(1, &log).decides(2, &log[..2]).stores(1, &log[..1]).stores(1, &log).holds();
+    assert_eq!(analysis.0.take_decided(), [1, 2, 3].map(|index| (LogIndex(index), Term(0))));
 }
 
 #[test]
 fn conflicting_entries_violate_agreement() {
-    let mut story = Fixture::new();
-    story.decides(1, &[entry(1, 1, b"a")]).decides(2, &[entry(1, 2, b"b")]);
-    story.breaks_only(AGREEMENT, "n2 decided c1 #2 (t0) at index 1, but n1 decided c1 #1 (t0)");
+    let mut analysis = Fixture::new();
+    analysis.decides(1, &[entry(1, 1, b"a")]).decides(2, &[entry(1, 2, b"b")]);
+    analysis.breaks_only(AGREEMENT, "n2 decided c1 #2 (t0) at index 1, but n1 decided c1 #1 (t0)");
 }
 
 #[test]
@@ -83,31 +83,31 @@ fn unsent_or_altered_request_violates_validity() {
 #[test]
 fn gap_or_truncation_violates_integrity() {
     Fixture::new().decides(1, &[entry(2, 1, b"a")]).breaks_only(INTEGRITY, "no node has decided the previous index");
-    let mut story = Fixture::new();
+    let mut analysis = Fixture::new();
     let log = Log::default();
     let seen = AfterStep { at: AT, node: NodeId(1), leads: false, term: Term(0), log: &log, members: None };
-    story.0.log_changed(&seen, Some(LogIndex(1)), &[]);
-    story.breaks_only(INTEGRITY, "removed");
+    analysis.0.log_changed(&seen, Some(LogIndex(1)), &[]);
+    analysis.breaks_only(INTEGRITY, "removed");
 }
 
 #[test]
 fn lost_entry_violates_durability_unless_disk_lost() {
     let log = [entry(1, 1, b"a"), entry(2, 2, b"b")];
-    let mut story = Fixture::new();
-    story.decides(1, &log).stores(1, &log).stores(1, &log[..1]);
-    story.breaks_only(DURABILITY, "now only up to 1");
-    story.stores(1, &log).0.store_lost(NodeId(1));
-    story.stores(1, &[]).holds();
+    let mut analysis = Fixture::new();
+    analysis.decides(1, &log).stores(1, &log).stores(1, &log[..1]);
+    analysis.breaks_only(DURABILITY, "now only up to 1");
+    analysis.stores(1, &log).0.store_lost(NodeId(1));
+    analysis.stores(1, &[]).holds();
 }
 
 #[test]
 fn commit_decides_entries_only_within_log() {
-    let mut story = Fixture::new();
+    let mut analysis = Fixture::new();
     let log = Log::new(&[entry(1, 1, b"a")]);
-    story.0.commit_changed(AT, NodeId(1), LogIndex(1), &log);
-    story.holds();
-    story.0.commit_changed(AT, NodeId(1), LogIndex(2), &log);
-    story.breaks_only(COMMIT_IS_DECIDED, "no log contains the decided entries");
-    story.decides(2, &[entry(1, 2, b"b")]);
-    story.breaks_only(AGREEMENT, "but n1 decided");
+    analysis.0.commit_changed(AT, NodeId(1), LogIndex(1), &log);
+    analysis.holds();
+    analysis.0.commit_changed(AT, NodeId(1), LogIndex(2), &log);
+    analysis.breaks_only(COMMIT_IS_DECIDED, "no log contains the decided entries");
+    analysis.decides(2, &[entry(1, 2, b"b")]);
+    analysis.breaks_only(AGREEMENT, "but n1 decided");
 }

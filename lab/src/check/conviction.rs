@@ -6,7 +6,7 @@ use quorumscope_core::replica::evidence::Conviction;
 use quorumscope_core::types::NodeId;
 
 /// Describes the violation if `node` applied a conviction of an honest node.
-pub(crate) fn conviction_of_the_honest(
+pub(crate) fn honest_conviction(
     node: NodeId,
     conviction: &Conviction,
     is_honest: impl Fn(NodeId) -> bool,

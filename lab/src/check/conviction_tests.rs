@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use quorumscope_core::crypto::{Forged, Hash256, SignatureCheck, Verifier};
+use quorumscope_core::crypto::{InvalidSignature, Hash256, SignatureCheck, Verifier};
 use quorumscope_core::replica::evidence::Offence;
 
 use super::*;
@@ -19,17 +19,17 @@ use crate::view::View;
 fn only_conviction_of_honest_node_is_violation() {
     let evidence = Hash256::of(b"two words");
     let conviction = Conviction { culprit: NodeId(2), offence: Offence::TwoValues, evidence, instance: 0 };
-    let judged = |liar: u32| conviction_of_the_honest(NodeId(1), &conviction, |node| node != NodeId(liar));
+    let judged = |liar: u32| honest_conviction(NodeId(1), &conviction, |node| node != NodeId(liar));
     assert_eq!(judged(2), None);
     assert_eq!(judged(3).as_deref(), Some("n1 records the honest node n2 as convicted (two-values)"));
 }
 
 /// A verifier that accepts every signature.
 #[derive(Debug)]
-struct Gullible;
+struct AcceptAll;
 
-impl Verifier for Gullible {
-    fn verify(&self, _: &[SignatureCheck]) -> Result<(), Forged> {
+impl Verifier for AcceptAll {
+    fn verify(&self, _: &[SignatureCheck]) -> Result<(), InvalidSignature> {
         Ok(())
     }
 }
@@ -59,7 +59,7 @@ fn checker_detects_framing_without_signature_checks() {
 
         let deceived = |setup| {
             let mut simulation = Simulation::new(setup)?;
-            simulation.believe(Arc::new(Gullible));
+            simulation.set_verifier(Arc::new(AcceptAll));
             Ok(simulation)
         };
         let mut run = Run::by(deceived, &scenario).expect("it can run");

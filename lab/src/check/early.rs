@@ -8,29 +8,29 @@
 //! Losing such a command is not a violation. For `linearizable`, the operation stays pending until its result arrives.
 
 use litemap::LiteMap;
-use quorumscope_core::record::Fate;
+use quorumscope_core::record::EarlyAckOutcome;
 use quorumscope_core::types::{ClientId, LogIndex, RequestNumber, Term};
 
 /// Identifies a request by client id and request number.
-pub type Name = (ClientId, RequestNumber);
+pub type RequestKey = (ClientId, RequestNumber);
 
 /// The oracle's committed log.
-pub trait Committed {
+pub trait CommittedLog {
     /// Returns the request committed at `index`, or `None` if nothing is committed there yet.
-    fn name_at(&self, index: LogIndex) -> Option<Name>;
+    fn request_at(&self, index: LogIndex) -> Option<RequestKey>;
 
     /// The last committed index.
     fn through(&self) -> LogIndex;
 
     /// Returns whether the request is committed at any index.
-    fn holds(&self, name: Name) -> bool {
-        (1..=self.through().0).rev().any(|index| self.name_at(LogIndex(index)) == Some(name))
+    fn holds(&self, name: RequestKey) -> bool {
+        (1..=self.through().0).rev().any(|index| self.request_at(LogIndex(index)) == Some(name))
     }
 }
 
 /// An early-acknowledged request and its outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Judged {
+pub struct EarlyOutcome {
     /// The client that sent the request.
     pub client: ClientId,
     /// The request's number.
@@ -40,60 +40,60 @@ pub struct Judged {
     /// The term of that leader.
     pub term: Term,
     /// Whether the request committed or was lost.
-    pub fate: Fate,
+    pub fate: EarlyAckOutcome,
 }
 
 /// The early-acknowledged requests that are not yet known to be committed.
 #[derive(Clone, Debug, Default)]
-pub struct EarlyAnswers {
-    open: LiteMap<Name, (LogIndex, Term)>,
-    lost: LiteMap<Name, (LogIndex, Term)>,
+pub struct EarlyAcks {
+    open: LiteMap<RequestKey, (LogIndex, Term)>,
+    lost: LiteMap<RequestKey, (LogIndex, Term)>,
 }
 
-impl EarlyAnswers {
+impl EarlyAcks {
     /// Records an early acknowledgement: the leader of `term` appended the request at `index`. Returns the outcome if
     /// an entry is already committed at that index.
-    pub fn told(&mut self, name: Name, index: LogIndex, term: Term, committed: &dyn Committed) -> Option<Judged> {
+    pub fn record_ack(&mut self, name: RequestKey, index: LogIndex, term: Term, committed: &dyn CommittedLog) -> Option<EarlyOutcome> {
         self.open.insert(name, (index, term));
-        let there = committed.name_at(index)?;
+        let there = committed.request_at(index)?;
         self.settle(name, there, committed)
     }
 
     /// Returns the outcomes that the commit at `index` determines.
-    pub fn committed(&mut self, index: LogIndex, committed: &dyn Committed) -> Vec<Judged> {
+    pub fn committed(&mut self, index: LogIndex, committed: &dyn CommittedLog) -> Vec<EarlyOutcome> {
         if self.open.is_empty() && self.lost.is_empty() {
             return Vec::new();
         }
-        let Some(there) = committed.name_at(index) else { return Vec::new() };
-        let found = self.lost.remove(&there).map(|place| judged(there, place, Fate::Safe));
-        let meant = |(name, place): (&Name, &(LogIndex, Term))| (*name == there || place.0 == index).then_some(*name);
-        let names: Vec<Name> = self.open.iter().filter_map(meant).collect();
+        let Some(there) = committed.request_at(index) else { return Vec::new() };
+        let found = self.lost.remove(&there).map(|place| judged(there, place, EarlyAckOutcome::Safe));
+        let meant = |(name, place): (&RequestKey, &(LogIndex, Term))| (*name == there || place.0 == index).then_some(*name);
+        let names: Vec<RequestKey> = self.open.iter().filter_map(meant).collect();
         found.into_iter().chain(names.into_iter().filter_map(|name| self.settle(name, there, committed))).collect()
     }
 
     /// Resolves an open request. `there` is the request committed at its index, or the request itself.
-    fn settle(&mut self, name: Name, there: Name, committed: &dyn Committed) -> Option<Judged> {
+    fn settle(&mut self, name: RequestKey, there: RequestKey, committed: &dyn CommittedLog) -> Option<EarlyOutcome> {
         let place = self.open.remove(&name)?;
         if name == there || committed.holds(name) {
-            return Some(judged(name, place, Fate::Safe));
+            return Some(judged(name, place, EarlyAckOutcome::Safe));
         }
         self.lost.insert(name, place);
-        Some(judged(name, place, Fate::Lost))
+        Some(judged(name, place, EarlyAckOutcome::Lost))
     }
 }
 
-fn judged((client, number): Name, (index, term): (LogIndex, Term), fate: Fate) -> Judged {
-    Judged { client, number, index, term, fate }
+fn judged((client, number): RequestKey, (index, term): (LogIndex, Term), fate: EarlyAckOutcome) -> EarlyOutcome {
+    EarlyOutcome { client, number, index, term, fate }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const NOBODY: Name = (ClientId(0), RequestNumber(0));
+    const NOBODY: RequestKey = (ClientId(0), RequestNumber(0));
 
-    impl Committed for Vec<Name> {
-        fn name_at(&self, index: LogIndex) -> Option<Name> {
+    impl CommittedLog for Vec<RequestKey> {
+        fn request_at(&self, index: LogIndex) -> Option<RequestKey> {
             self.get(usize::try_from(index.0).ok()?.checked_sub(1)?).copied()
         }
 
@@ -102,20 +102,20 @@ mod tests {
         }
     }
 
-    fn request(number: u64) -> Name {
+    fn request(number: u64) -> RequestKey {
         (ClientId(1), RequestNumber(number))
     }
 
-    fn fates(judged: impl IntoIterator<Item = Judged>) -> Vec<(u64, Fate)> {
+    fn fates(judged: impl IntoIterator<Item = EarlyOutcome>) -> Vec<(u64, EarlyAckOutcome)> {
         judged.into_iter().map(|judged| (judged.number.0, judged.fate)).collect()
     }
 
     /// Commits `entries` in order. Returns the outcomes of requests acknowledged early at indexes 2 and 3 of term 1.
-    fn run(entries: &[Name]) -> Vec<(u64, Fate)> {
-        let mut early = EarlyAnswers::default();
+    fn run(entries: &[RequestKey]) -> Vec<(u64, EarlyAckOutcome)> {
+        let mut early = EarlyAcks::default();
         let mut committed = vec![NOBODY];
-        assert_eq!(early.told(request(7), LogIndex(2), Term(1), &committed), None);
-        assert_eq!(early.told(request(8), LogIndex(3), Term(1), &committed), None);
+        assert_eq!(early.record_ack(request(7), LogIndex(2), Term(1), &committed), None);
+        assert_eq!(early.record_ack(request(8), LogIndex(3), Term(1), &committed), None);
         let mut found = Vec::new();
         for entry in entries {
             committed.push(*entry);
@@ -126,27 +126,27 @@ mod tests {
 
     #[test]
     fn request_committed_at_acknowledged_index_is_safe() {
-        assert_eq!(run(&[request(7), request(8)]), [(7, Fate::Safe), (8, Fate::Safe)]);
+        assert_eq!(run(&[request(7), request(8)]), [(7, EarlyAckOutcome::Safe), (8, EarlyAckOutcome::Safe)]);
     }
 
     #[test]
     fn request_replaced_by_other_entry_is_lost() {
-        assert_eq!(run(&[NOBODY, request(9)]), [(7, Fate::Lost), (8, Fate::Lost)]);
+        assert_eq!(run(&[NOBODY, request(9)]), [(7, EarlyAckOutcome::Lost), (8, EarlyAckOutcome::Lost)]);
     }
 
     #[test]
     fn duplicate_committed_at_other_index_is_safe() {
-        assert_eq!(run(&[request(8), request(9)]), [(7, Fate::Lost), (8, Fate::Safe)]);
-        assert_eq!(run(&[NOBODY, NOBODY, request(7)]), [(7, Fate::Lost), (8, Fate::Lost), (7, Fate::Safe)]);
+        assert_eq!(run(&[request(8), request(9)]), [(7, EarlyAckOutcome::Lost), (8, EarlyAckOutcome::Safe)]);
+        assert_eq!(run(&[NOBODY, NOBODY, request(7)]), [(7, EarlyAckOutcome::Lost), (8, EarlyAckOutcome::Lost), (7, EarlyAckOutcome::Safe)]);
     }
 
     #[test]
     fn acknowledgement_after_commit_resolves_immediately() {
-        let mut early = EarlyAnswers::default();
+        let mut early = EarlyAcks::default();
         let committed = vec![NOBODY, request(7), NOBODY];
-        assert_eq!(fates(early.told(request(7), LogIndex(2), Term(1), &committed)), [(7, Fate::Safe)]);
-        assert_eq!(fates(early.told(request(8), LogIndex(3), Term(1), &committed)), [(8, Fate::Lost)]);
-        assert_eq!(fates(early.told(request(7), LogIndex(3), Term(1), &committed)), [(7, Fate::Safe)]);
-        assert_eq!(early.told(request(9), LogIndex(4), Term(1), &committed), None);
+        assert_eq!(fates(early.record_ack(request(7), LogIndex(2), Term(1), &committed)), [(7, EarlyAckOutcome::Safe)]);
+        assert_eq!(fates(early.record_ack(request(8), LogIndex(3), Term(1), &committed)), [(8, EarlyAckOutcome::Lost)]);
+        assert_eq!(fates(early.record_ack(request(7), LogIndex(3), Term(1), &committed)), [(7, EarlyAckOutcome::Safe)]);
+        assert_eq!(early.record_ack(request(9), LogIndex(4), Term(1), &committed), None);
     }
 }

@@ -18,13 +18,13 @@ use super::property::EDGE_STATE;
 
 /// The full state at an edge's applied index.
 #[derive(Clone, Debug)]
-pub(super) struct Shadow {
+pub(super) struct ReferenceState {
     through: LogIndex,
     machine: Sessions<AnyMachine>,
     members: Membership,
 }
 
-impl Shadow {
+impl ReferenceState {
     /// Creates the reference state before the first entry. `machine` must be empty.
     pub(super) fn new(machine: Sessions<AnyMachine>) -> Self {
         Self { through: LogIndex::ZERO, machine, members: Membership::default() }
@@ -111,7 +111,7 @@ mod tests {
     #[test]
     fn edge_state_must_equal_its_projection() {
         let committed = committed();
-        let mut shadow = Shadow::new(Sessions::default());
+        let mut shadow = ReferenceState::new(Sessions::default());
         assert!(!shadow.advance(&committed, LogIndex(5)), "what the oracle does not know is not compared");
         assert!(shadow.advance(&committed, LogIndex(4)));
         let whole = shadow.machine.clone();

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use quorumscope_core::machine::any::AnyCommand;
-use quorumscope_core::machine::kv::Answer;
+use quorumscope_core::machine::kv::CommandResult;
 use quorumscope_core::types::{ClientId, RequestNumber, Time, WallTime};
 
 /// An operation's outcome, as its client knows it.
@@ -15,14 +15,14 @@ pub(super) enum Outcome {
     /// Pending: the operation may have taken effect, or may still do so.
     Open,
     /// The operation took effect and returned the key's value (the previous value for a set or delete).
-    Answered { order: u64, at: Time, before: Option<String> },
+    Completed { order: u64, at: Time, before: Option<String> },
     /// The operation did not take effect and never will.
-    Refused,
+    Rejected,
 }
 
 /// An invoked client operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Invoked {
+pub(super) struct Invocation {
     pub(super) client: ClientId,
     pub(super) number: RequestNumber,
     pub(super) operation: AnyCommand,
@@ -31,16 +31,16 @@ pub(super) struct Invoked {
     /// The log time at which the operation took effect, if known.
     pub(super) log_time: Option<WallTime>,
     /// When the client learned that its entry was applied, regardless of the result.
-    pub(super) heard: Option<Time>,
+    pub(super) notified: Option<Time>,
     pub(super) outcome: Outcome,
     /// The full response to a conditional update or a revision read.
-    pub(super) answer: Option<Answer>,
+    pub(super) response: Option<CommandResult>,
 }
 
 /// The client operations in invocation order. Clones are copy-on-write.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
-    pub(super) operations: Arc<Vec<Invoked>>,
+    pub(super) operations: Arc<Vec<Invocation>>,
     events: u64,
 }
 
@@ -48,8 +48,8 @@ impl History {
     /// Records the invocation of an operation. Do not call this for retries of the same request number.
     pub fn invoke(&mut self, at: Time, client: ClientId, number: RequestNumber, operation: AnyCommand) {
         let order = self.next();
-        let (log_time, heard, answer) = (None, None, None);
-        let invoked = Invoked { client, number, operation, order, at, log_time, heard, outcome: Outcome::Open, answer };
+        let (log_time, heard, response) = (None, None, None);
+        let invoked = Invocation { client, number, operation, order, at, log_time, notified: heard, outcome: Outcome::Open, response };
         Arc::make_mut(&mut self.operations).push(invoked);
     }
 
@@ -65,30 +65,30 @@ impl History {
     }
 
     /// Records that the client learned that its entry was applied, regardless of the result.
-    pub fn heard(&mut self, at: Time, client: ClientId, number: RequestNumber) {
+    pub fn notified(&mut self, at: Time, client: ClientId, number: RequestNumber) {
         if let Some(asked) = self.find(client, number) {
-            Arc::make_mut(&mut self.operations)[asked].heard = Some(at);
+            Arc::make_mut(&mut self.operations)[asked].notified = Some(at);
         }
     }
 
     /// Records a response. `before` is the key's value, or its previous value for a set or delete.
-    pub fn answer(&mut self, at: Time, client: ClientId, number: RequestNumber, before: Option<&str>) {
+    pub fn respond(&mut self, at: Time, client: ClientId, number: RequestNumber, before: Option<&str>) {
         let order = self.next();
-        self.settle(client, number, Outcome::Answered { order, at, before: before.map(str::to_owned) });
+        self.settle(client, number, Outcome::Completed { order, at, before: before.map(str::to_owned) });
     }
 
     /// Records the response to a conditional update or a revision read.
-    pub fn answer_with(&mut self, at: Time, client: ClientId, number: RequestNumber, answer: Answer) {
+    pub fn respond_with(&mut self, at: Time, client: ClientId, number: RequestNumber, response: CommandResult) {
         if let Some(asked) = self.find(client, number).filter(|asked| self.operations[*asked].outcome == Outcome::Open)
         {
-            Arc::make_mut(&mut self.operations)[asked].answer = Some(answer);
-            self.answer(at, client, number, None);
+            Arc::make_mut(&mut self.operations)[asked].response = Some(response);
+            self.respond(at, client, number, None);
         }
     }
 
     /// Records that the operation was rejected and will never take effect.
-    pub fn refuse(&mut self, client: ClientId, number: RequestNumber) {
-        self.settle(client, number, Outcome::Refused);
+    pub fn reject(&mut self, client: ClientId, number: RequestNumber) {
+        self.settle(client, number, Outcome::Rejected);
     }
 
     /// Returns the number of invoked operations.
@@ -105,21 +105,21 @@ impl History {
 
     /// Yields the operations invoked at or after `since`, in order, with their response time (`None` if pending). Skips
     /// rejected operations.
-    pub fn answered_since(&self, since: Time) -> impl Iterator<Item = (&AnyCommand, Option<Time>)> {
+    pub fn completed_since(&self, since: Time) -> impl Iterator<Item = (&AnyCommand, Option<Time>)> {
         self.operations.iter().filter(move |invoked| invoked.at >= since).filter_map(|invoked| match invoked.outcome {
             Outcome::Open => Some((&invoked.operation, None)),
-            Outcome::Answered { at, .. } => Some((&invoked.operation, Some(at))),
-            Outcome::Refused => None,
+            Outcome::Completed { at, .. } => Some((&invoked.operation, Some(at))),
+            Outcome::Rejected => None,
         })
     }
 
     /// For each operation invoked at or after `since`, yields the time at which its client learned that it was applied.
     /// Skips rejected operations.
-    pub fn heard_since(&self, since: Time) -> impl Iterator<Item = Option<Time>> {
+    pub fn notified_since(&self, since: Time) -> impl Iterator<Item = Option<Time>> {
         let asked = self.operations.iter().filter(move |invoked| invoked.at >= since);
-        asked.filter(|invoked| invoked.outcome != Outcome::Refused).map(|invoked| match invoked.outcome {
-            Outcome::Answered { at, .. } => Some(at),
-            Outcome::Open | Outcome::Refused => invoked.heard,
+        asked.filter(|invoked| invoked.outcome != Outcome::Rejected).map(|invoked| match invoked.outcome {
+            Outcome::Completed { at, .. } => Some(at),
+            Outcome::Open | Outcome::Rejected => invoked.notified,
         })
     }
 

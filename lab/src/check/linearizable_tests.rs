@@ -25,7 +25,7 @@ impl Script {
     }
 
     fn end(&mut self, (client, number): (ClientId, RequestNumber), before: Option<&str>) {
-        self.history.answer(Time(self.last), client, number, before);
+        self.history.respond(Time(self.last), client, number, before);
     }
 
     fn whole(&mut self, client: u64, operation: &Operation, before: Option<&str>) -> &mut Self {
@@ -137,7 +137,7 @@ fn pending_write_may_never_apply() {
 fn rejected_write_must_not_be_visible() {
     let mut script = Script::default();
     let (client, number) = script.begin(1, &set("1"));
-    script.history.refuse(client, number);
+    script.history.reject(client, number);
     script.whole(2, &get(), Some("1"));
     script
         .fails_with("c2#2 get x returned \"1\", but in every linearization of the earlier operations, x held nothing");
@@ -318,17 +318,17 @@ fn valid_history_with_repeated_values_is_linearizable() {
 }
 
 /// Tries every order of every subset of pending operations. Takes log time into account if `has_log_time` is set.
-fn brute_force(operations: &[Invoked], has_log_time: bool) -> bool {
+fn brute_force(operations: &[Invocation], has_log_time: bool) -> bool {
     type Held<'a> = (Option<&'a str>, WallTime);
-    fn extend<'a>(operations: &'a [Invoked], done: &mut Vec<usize>, held: Held<'a>, clock: WallTime) -> bool {
-        let is_open = |invoked: &Invoked| invoked.outcome == Outcome::Open;
+    fn extend<'a>(operations: &'a [Invocation], done: &mut Vec<usize>, held: Held<'a>, clock: WallTime) -> bool {
+        let is_open = |invoked: &Invocation| invoked.outcome == Outcome::Open;
         let left: Vec<usize> = (0..operations.len()).filter(|at| !done.contains(at)).collect();
         if left.iter().all(|at| is_open(&operations[*at])) {
             return true;
         }
         let must_come_first = |at: usize| {
             left.iter().any(|other| {
-                matches!(operations[*other].outcome, Outcome::Answered { order, .. } if order < operations[at].order)
+                matches!(operations[*other].outcome, Outcome::Completed { order, .. } if order < operations[at].order)
             })
         };
         left.iter().any(|at| {
@@ -336,13 +336,13 @@ fn brute_force(operations: &[Invoked], has_log_time: bool) -> bool {
             let now = invoked.log_time.unwrap_or(clock);
             let held = if now >= held.1 { (None, NEVER) } else { held };
             let fits = match &invoked.outcome {
-                Outcome::Answered { before, .. } => before.as_deref() == held.0,
-                Outcome::Open | Outcome::Refused => true,
+                Outcome::Completed { before, .. } => before.as_deref() == held.0,
+                Outcome::Open | Outcome::Rejected => true,
             };
             if !fits || now < clock || must_come_first(*at) {
                 return false;
             }
-            let until = mortal(invoked).map_or(NEVER, |(_, ttl)| now + ttl);
+            let until = expiring_write(invoked).map_or(NEVER, |(_, ttl)| now + ttl);
             let after = written(invoked).map_or(held, |text| (text, until));
             done.push(*at);
             let found = extend(operations, done, after, now);
@@ -383,7 +383,7 @@ fn history_of(moves: &[(u64, u8, u8, u8, u8)], has_log_time: bool) -> History {
         if now >= held.1 {
             held = (None, NEVER);
         }
-        let answer = if *fate == 1 { Some(text.to_string()) } else { held.0.clone() };
+        let response = if *fate == 1 { Some(text.to_string()) } else { held.0.clone() };
         match &operation {
             _ if *fate == 3 => {}
             Operation::Set { value: new, .. } => held = (Some(new.clone()), NEVER),
@@ -392,12 +392,12 @@ fn history_of(moves: &[(u64, u8, u8, u8, u8)], has_log_time: bool) -> History {
             Operation::Get { .. } | Operation::Read { .. } | Operation::Update(_) => {}
         }
         if *fate != 0 && *fate != 3 {
-            waiting.push((at + usize::from(*delay), name, answer));
+            waiting.push((at + usize::from(*delay), name, response));
         }
         let due: Vec<_> = waiting.extract_if(.., |(when, ..)| *when <= at).collect();
-        due.into_iter().for_each(|(_, name, answer)| script.end(name, answer.as_deref()));
+        due.into_iter().for_each(|(_, name, response)| script.end(name, response.as_deref()));
     }
-    waiting.into_iter().for_each(|(_, name, answer)| script.end(name, answer.as_deref()));
+    waiting.into_iter().for_each(|(_, name, response)| script.end(name, response.as_deref()));
     script.history
 }
 
@@ -424,7 +424,7 @@ proptest! {
     #[test]
     fn search_matches_brute_force_with_ttl(moves in moves(6, 3)) {
         let history = history_of(&moves, true);
-        let operations: Vec<&Invoked> = history.operations.iter().collect();
+        let operations: Vec<&Invocation> = history.operations.iter().collect();
         agrees(&history, knows_log_time(&operations))?;
     }
 }

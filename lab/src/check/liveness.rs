@@ -5,11 +5,11 @@
 //! all links are healed, all nodes that will restart are up, and no more messages are lost. From then on, a request
 //! must complete within a bound derived from the protocol's timeouts. Raft must also have a leader.
 
-use quorumscope_core::quorum::faulty;
+use quorumscope_core::quorum::max_faulty;
 use quorumscope_core::types::{NodeId, Time, TimeDelta};
 
 use super::linearizable::History;
-use super::property::{LIVENESS, SOMEBODY_ASKS};
+use super::property::{LIVENESS, CLIENT_REQUEST};
 use crate::view::Violation;
 
 /// The liveness bound of a fault-free Raft cluster, in multiples of the maximum election timeout.
@@ -19,29 +19,29 @@ pub const ELECTION_TIMEOUTS: u64 = 10;
 /// clock, plus the client's retry delay, plus five link delays per node.
 #[must_use]
 pub fn byzantine_bound(nodes: u32, view_timer: TimeDelta, client_retry: TimeDelta, link: TimeDelta) -> TimeDelta {
-    let timers = u64::from(2 * faulty(nodes) + 3).saturating_mul(view_timer.0);
+    let timers = u64::from(2 * max_faulty(nodes) + 3).saturating_mul(view_timer.0);
     TimeDelta(timers.saturating_add(client_retry.0).saturating_add(5 * u64::from(nodes) * link.0))
 }
 
 /// Doubles `bound` for the hybrid protocol, which may switch to PBFT in the meantime. A switch must first decide PBFT's
 /// initial state, which can take one full `bound`.
 #[must_use]
-pub fn with_a_switch(bound: TimeDelta) -> TimeDelta {
+pub fn with_switch(bound: TimeDelta) -> TimeDelta {
     TimeDelta(bound.0.saturating_mul(2))
 }
 
 /// A fault-free period in which the cluster must make progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Calm {
+pub struct FaultFreePeriod {
     /// The time at which the last fault ended.
     pub begins: Time,
     /// The time that the cluster has to make progress.
     pub within: TimeDelta,
     /// The extra time allowed for an ongoing leadership transfer; `None` if the protocol needs no elected leader.
-    pub hand_over: Option<TimeDelta>,
+    pub transfer: Option<TimeDelta>,
 }
 
-impl Calm {
+impl FaultFreePeriod {
     /// Returns the time by which the cluster must have made progress.
     #[must_use]
     pub fn deadline(&self) -> Time {
@@ -50,19 +50,19 @@ impl Calm {
 
     /// Checks liveness at the deadline. `leader` is the running leader with the highest term, and `waiting` is the
     /// number of pending client requests. Returns `None` if the check passes. If no client sent a request and none is
-    /// pending, liveness was not tested, and the violation names `SOMEBODY_ASKS` instead.
+    /// pending, liveness was not tested, and the violation names `CLIENT_REQUEST` instead.
     #[must_use]
-    pub fn judge(&self, leader: Option<NodeId>, history: &History, waiting: usize) -> Option<Violation> {
+    pub fn check(&self, leader: Option<NodeId>, history: &History, waiting: usize) -> Option<Violation> {
         let (begins, deadline) = (millis(self.begins), millis(self.deadline()));
         let mut asked = 0;
         let mut in_time = 0;
-        for heard in history.heard_since(self.begins) {
+        for heard in history.notified_since(self.begins) {
             asked += 1;
             in_time += u64::from(heard.is_some_and(|at| at <= self.deadline()));
         }
         let leads = leader.map_or_else(String::new, |leader| format!(" {leader} is leader,"));
         let mut property = LIVENESS;
-        let detail = if leader.is_none() && self.hand_over.is_some() {
+        let detail = if leader.is_none() && self.transfer.is_some() {
             format!("fault-free since {begins} ms, but there is no leader at {deadline} ms")
         } else if asked == 0 && waiting > 0 {
             format!(
@@ -70,7 +70,7 @@ impl Calm {
                  {deadline} ms"
             )
         } else if asked == 0 {
-            property = SOMEBODY_ASKS;
+            property = CLIENT_REQUEST;
             format!("fault-free since {begins} ms,{leads} but no client sent a request by {deadline} ms")
         } else if in_time == 0 {
             format!(
@@ -94,8 +94,8 @@ mod tests {
 
     use super::*;
 
-    const CALM: Calm =
-        Calm { begins: Time(1_000_000), within: TimeDelta(3_000_000), hand_over: Some(TimeDelta(300_000)) };
+    const CALM: FaultFreePeriod =
+        FaultFreePeriod { begins: Time(1_000_000), within: TimeDelta(3_000_000), transfer: Some(TimeDelta(300_000)) };
     const LEADER: Option<NodeId> = Some(NodeId(2));
 
     fn asked_and_answered(asked: u64, answered: Option<u64>) -> History {
@@ -103,18 +103,18 @@ mod tests {
         let name = (ClientId(1), RequestNumber(1));
         history.invoke(Time(asked), name.0, name.1, Operation::Get { key: "x".into() }.into());
         if let Some(at) = answered {
-            history.answer(Time(at), name.0, name.1, None);
+            history.respond(Time(at), name.0, name.1, None);
         }
         history
     }
 
     fn broken(leader: Option<NodeId>, history: &History) -> String {
-        CALM.judge(leader, history, 0).map(|found| found.detail).unwrap_or_default()
+        CALM.check(leader, history, 0).map(|found| found.detail).unwrap_or_default()
     }
 
     #[test]
     fn liveness_holds_with_leader_and_timely_response() {
-        assert_eq!(CALM.judge(LEADER, &asked_and_answered(1_000_000, Some(4_000_000)), 0), None);
+        assert_eq!(CALM.check(LEADER, &asked_and_answered(1_000_000, Some(4_000_000)), 0), None);
     }
 
     #[test]
@@ -125,9 +125,9 @@ mod tests {
 
     #[test]
     fn response_suffices_if_no_leader_required() {
-        let calm = Calm { hand_over: None, ..CALM };
-        assert_eq!(calm.judge(None, &asked_and_answered(1_000_000, Some(4_000_000)), 0), None);
-        assert!(calm.judge(None, &asked_and_answered(1_000_000, None), 1).is_some());
+        let fault_free = FaultFreePeriod { transfer: None, ..CALM };
+        assert_eq!(fault_free.check(None, &asked_and_answered(1_000_000, Some(4_000_000)), 0), None);
+        assert!(fault_free.check(None, &asked_and_answered(1_000_000, None), 1).is_some());
     }
 
     #[test]
@@ -146,8 +146,8 @@ mod tests {
     #[test]
     fn liveness_distinguishes_idle_from_waiting_clients() {
         let before = asked_and_answered(999_999, Some(1_100_000));
-        let judged = |waiting| CALM.judge(LEADER, &before, waiting).expect("no progress was seen");
-        assert_eq!(judged(0).property, SOMEBODY_ASKS);
+        let judged = |waiting| CALM.check(LEADER, &before, waiting).expect("no progress was seen");
+        assert_eq!(judged(0).property, CLIENT_REQUEST);
         assert!(judged(0).detail.contains("no client sent a request"));
         assert_eq!(judged(2).property, LIVENESS);
         assert!(judged(2).detail.contains("the pending requests (2) got no response by 4000 ms"));

@@ -5,7 +5,7 @@
 //! the bound advances at the rate of the fastest one.
 
 use quorumscope_core::entry::Entry;
-use quorumscope_core::few;
+use quorumscope_core::small_sort;
 use quorumscope_core::types::{TimeDelta, WallTime};
 
 /// An upper bound on log time, derived from the nodes' clocks.
@@ -32,7 +32,7 @@ impl TimeBound {
 
     /// Records each node's clock reading excluding jumps, and its forward offset from jumps. Clock rates must stay
     /// constant between two calls.
-    pub(crate) fn see(&mut self, clocks: &mut dyn Iterator<Item = (WallTime, TimeDelta)>) {
+    pub(crate) fn observe(&mut self, clocks: &mut dyn Iterator<Item = (WallTime, TimeDelta)>) {
         let mut longest = TimeDelta(0);
         for (known, (steady, ahead)) in self.nodes.iter_mut().zip(clocks) {
             longest = longest.max(steady - known.0);
@@ -41,10 +41,10 @@ impl TimeBound {
         self.fastest = self.fastest + longest;
     }
 
-    /// Describes the violation if a committed entry's log time exceeds the bound as of the last call to `see`.
-    pub(crate) fn judge(&self, entry: &Entry) -> Option<String> {
+    /// Describes the violation if a committed entry's log time exceeds the bound as of the last call to `observe`.
+    pub(crate) fn check(&self, entry: &Entry) -> Option<String> {
         let mut jumps: Vec<_> = self.nodes.iter().map(|(_, ahead)| *ahead).collect();
-        few::sort(&mut jumps, |a, b| a > b);
+        small_sort::sort(&mut jumps, |a, b| a > b);
         let shown = self.fastest + jumps.get(self.majority as usize - 1).copied().unwrap_or_default();
         let (index, beyond) = (entry.index, entry.log_time - shown);
         (beyond > self.tolerance).then(|| {

@@ -32,7 +32,7 @@ mod swap;
 use std::sync::Arc;
 
 pub use byzantine::ByzantineChecks;
-pub(crate) use conviction::conviction_of_the_honest;
+pub(crate) use conviction::honest_conviction;
 pub use raft::RaftChecks;
 
 use quorumscope_core::entry::{Entry, Proposal};
@@ -41,7 +41,7 @@ use quorumscope_core::machine::any::AnyMachine;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::record::{AnyHard, Role};
-use quorumscope_core::snapshot::{Base, Snapshot};
+use quorumscope_core::snapshot::{LogBase, Snapshot};
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{Digest, LogIndex, NodeId, Term, Time};
 
@@ -66,16 +66,16 @@ pub struct AfterStep<'a> {
 
 /// The durable log of a node.
 #[derive(Clone, Copy, Debug)]
-pub struct Stored<'a> {
+pub struct StoredLog<'a> {
     /// The last compacted entry.
-    pub base: Base,
+    pub base: LogBase,
     /// The entries after `base`.
     pub log: &'a [Arc<Entry>],
     /// The newest snapshot.
     pub snapshot: Option<&'a Snapshot>,
 }
 
-impl<'a> Stored<'a> {
+impl<'a> StoredLog<'a> {
     /// Borrows the log and snapshot of a disk image.
     #[must_use]
     pub fn of<H>(image: &'a DiskImage<H>) -> Self {
@@ -94,9 +94,9 @@ impl<'a> Stored<'a> {
 dyn_clone::clone_trait_object!(Checks);
 
 /// The safety checkers of a protocol. The simulator calls these hooks as events occur.
-pub trait Checks: dyn_clone::DynClone + early::Committed + Send + Sync {
+pub trait Checks: dyn_clone::DynClone + early::CommittedLog + Send + Sync {
     /// Records a client's request or retry. The default ignores it, for protocols that trust clients.
-    fn asked(&mut self, proposal: &Proposal) {
+    fn requested(&mut self, proposal: &Proposal) {
         let _ = proposal;
     }
 
@@ -110,7 +110,7 @@ pub trait Checks: dyn_clone::DynClone + early::Committed + Send + Sync {
     fn commit_changed(&mut self, at: Time, node: NodeId, commit: LogIndex, log: &Log);
 
     /// Called after writes became durable. `from` is the lowest index that may have changed in `image`.
-    fn durable(&mut self, at: Time, node: NodeId, image: Stored<'_>, from: LogIndex);
+    fn durable(&mut self, at: Time, node: NodeId, image: StoredLog<'_>, from: LogIndex);
 
     /// Called for each write whose hard state became durable, through a sync or by surviving a crash. Calls are in
     /// write order and precede [`durable`](Self::durable) or [`crashed`](Self::crashed).
@@ -119,7 +119,7 @@ pub trait Checks: dyn_clone::DynClone + early::Committed + Send + Sync {
     }
 
     /// Called after the node crashed. `image` is the data that survived on its disk.
-    fn crashed(&mut self, at: Time, node: NodeId, image: Stored<'_>);
+    fn crashed(&mut self, at: Time, node: NodeId, image: StoredLog<'_>);
 
     /// Called when a crashed node loses its disk.
     fn store_lost(&mut self, node: NodeId);
@@ -144,7 +144,7 @@ pub trait Checks: dyn_clone::DynClone + early::Committed + Send + Sync {
     }
 
     /// Declares the entries, starting at index 1, that were committed before the run began.
-    fn given(&mut self, committed: &[Arc<Entry>]) {
+    fn initial_entries(&mut self, committed: &[Arc<Entry>]) {
         let _ = committed;
     }
 
@@ -152,7 +152,7 @@ pub trait Checks: dyn_clone::DynClone + early::Committed + Send + Sync {
     fn decided_entry(&self, index: LogIndex) -> Option<&Entry>;
 
     /// Returns whether there are new commits or violations to take.
-    fn has_news(&self) -> bool;
+    fn has_updates(&self) -> bool;
 
     /// Takes the newly committed entries, in index order.
     fn take_decided(&mut self) -> Vec<(LogIndex, Term)>;

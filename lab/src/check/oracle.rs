@@ -19,12 +19,12 @@ use quorumscope_core::entry::Entry;
 use quorumscope_core::log::Log;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::quorum::{Majority, QuorumSystem as _};
-use quorumscope_core::snapshot::Base;
+use quorumscope_core::snapshot::LogBase;
 use smallvec::SmallVec;
 
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
-use super::Stored;
+use super::StoredLog;
 use super::property::{COMMIT_IS_DECIDED, DECIDED_IS_FINAL, DURABILITY};
 
 /// An entry that the oracle considers committed.
@@ -37,7 +37,7 @@ pub(super) struct Decided {
 
 /// The oracle's record of one voter.
 #[derive(Clone, Debug, Default)]
-struct Member {
+struct VoterRecord {
     /// Entries that the node appended in their own term and that are not yet durable.
     taken: Vec<(LogIndex, Term)>,
     /// Terms of the durable log. Compacted entries keep their earlier term, or take the committed one.
@@ -54,7 +54,7 @@ pub(super) struct Oracle {
     /// The quorum system of each term, from its leader's active configuration.
     quorums: LiteMap<Term, Majority>,
     first: Majority,
-    members: LiteMap<NodeId, Member>,
+    members: LiteMap<NodeId, VoterRecord>,
     /// For each undecided entry, the nodes that appended it in its term and made it durable.
     attested: LiteMap<(LogIndex, Term), Vec<NodeId>>,
     decided: Arc<Vec<Decided>>,
@@ -96,7 +96,7 @@ impl Oracle {
     }
 
     /// Records the entries committed before the run began, as committed in the last one's term.
-    pub(super) fn given(&mut self, committed: &[Arc<Entry>]) {
+    pub(super) fn initial_entries(&mut self, committed: &[Arc<Entry>]) {
         let in_term = committed.last().map(|last| last.term).unwrap_or_default();
         self.fresh.extend(committed.iter().map(|entry| (entry.index, entry.term)));
         let decided = committed.iter().map(|entry| Decided { entry: Arc::clone(entry), in_term });
@@ -108,7 +108,7 @@ impl Oracle {
         &mut self,
         node: NodeId,
         term: Term,
-        base: Base,
+        base: LogBase,
         truncate: Option<LogIndex>,
         entries: &[Arc<Entry>],
     ) -> Option<Finding> {
@@ -151,7 +151,7 @@ impl Oracle {
     }
 
     /// Records that a node's disk now holds `image`. `from` is the lowest index that may have changed.
-    pub(super) fn durable(&mut self, node: NodeId, image: Stored<'_>, from: LogIndex) -> Vec<Finding> {
+    pub(super) fn durable(&mut self, node: NodeId, image: StoredLog<'_>, from: LogIndex) -> Vec<Finding> {
         let mut findings = Vec::new();
         let member = known(&mut self.members, node);
         findings.extend(lost_decided(&self.decided, member, image, from));
@@ -184,7 +184,7 @@ impl Oracle {
     }
 
     /// Handles a crash: entries that survived in `image` count, and unwritten ones never will.
-    pub(super) fn crashed(&mut self, node: NodeId, image: Stored<'_>) -> Vec<Finding> {
+    pub(super) fn crashed(&mut self, node: NodeId, image: StoredLog<'_>) -> Vec<Finding> {
         let Some(member) = self.members.get(&node) else { return Vec::new() };
         let base = position(image.base.index.next());
         let pairs = image.log.iter().zip(member.held.iter().skip(base));
@@ -202,12 +202,12 @@ impl Oracle {
     /// Forgets a node's lost disk. This is not a violation, because the protocol did not remove any entry.
     pub(super) fn store_lost(&mut self, node: NodeId) {
         if let Some(member) = self.members.get_mut(&node) {
-            *member = Member::default();
+            *member = VoterRecord::default();
         }
     }
 
     /// Counts one more durable copy that was appended in the entry's term. Decides the entry at a quorum.
-    fn attest(&mut self, node: NodeId, entry: &Arc<Entry>, image: Stored<'_>) -> Option<Finding> {
+    fn attest(&mut self, node: NodeId, entry: &Arc<Entry>, image: StoredLog<'_>) -> Option<Finding> {
         let known = self.decided.get(position(entry.index));
         if known.is_some_and(|known| known.entry.term == entry.term) {
             return None;
@@ -226,7 +226,7 @@ impl Oracle {
     fn decide(
         &mut self,
         entry: &Arc<Entry>,
-        base: Base,
+        base: LogBase,
         held: impl Fn(LogIndex) -> Option<Arc<Entry>>,
     ) -> Option<Finding> {
         let (count, start) = (self.decided.len(), position(base.index.next()));
@@ -264,7 +264,7 @@ fn covered(decided: &[Decided], positions: Range<usize>) -> impl Iterator<Item =
 }
 
 /// Returns the term at `index` in a durable log. This also works for the last compacted entry.
-fn term_in(image: Stored<'_>, index: LogIndex) -> Option<Term> {
+fn term_in(image: StoredLog<'_>, index: LogIndex) -> Option<Term> {
     if index == image.base.index {
         return Some(image.base.term);
     }
@@ -272,7 +272,7 @@ fn term_in(image: Stored<'_>, index: LogIndex) -> Option<Term> {
 }
 
 /// Checks that a snapshot covers only committed entries, and that there is no gap between it and the log.
-fn false_snapshot(decided: &[Decided], image: Stored<'_>) -> Option<Finding> {
+fn false_snapshot(decided: &[Decided], image: StoredLog<'_>) -> Option<Finding> {
     let (index, term) = image.snapshot.map_or_else(Default::default, |snapshot| {
         let meta = &snapshot.meta;
         (meta.index, meta.term)
@@ -290,7 +290,7 @@ fn false_snapshot(decided: &[Decided], image: Stored<'_>) -> Option<Finding> {
 }
 
 /// Finds the first committed entry that vanished from the disk although it is still in the node's in-memory log.
-fn lost_decided(decided: &[Decided], member: &Member, image: Stored<'_>, from: LogIndex) -> Option<Finding> {
+fn lost_decided(decided: &[Decided], member: &VoterRecord, image: StoredLog<'_>, from: LogIndex) -> Option<Finding> {
     let before = decided.iter().zip(member.held.iter().zip(member.memory.iter())).skip(position(from));
     let mut kept = before.filter(|(decided, (held, memory))| decided.entry.term == **held && held == memory);
     let is_lost = |decided: &Decided| {
@@ -312,8 +312,8 @@ fn lost(decided: &Decided, now: &str) -> Finding {
 
 /// Returns the state of `node`, creating it on first use.
 #[expect(clippy::unwrap_or_default, reason = "litemap's `or_default` builds a value even where there is one")]
-fn known(members: &mut LiteMap<NodeId, Member>, node: NodeId) -> &mut Member {
-    members.entry(node).or_insert_with(Member::default)
+fn known(members: &mut LiteMap<NodeId, VoterRecord>, node: NodeId) -> &mut VoterRecord {
+    members.entry(node).or_insert_with(VoterRecord::default)
 }
 
 #[cfg(test)]

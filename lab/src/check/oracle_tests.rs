@@ -13,8 +13,8 @@ const VOTERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 fn take_and_sync(oracle: &mut Oracle, node: u32, node_term: u64, from: u64, terms: &[u64]) -> Vec<Finding> {
     let log = log_of(terms);
     let new = &log[usize::try_from(from - 1).expect("small")..];
-    let lost = oracle.taken(NodeId(node), Term(node_term), Base::NONE, Some(LogIndex(from)), new);
-    lost.into_iter().chain(oracle.durable(NodeId(node), Stored::of(&image(node_term, terms)), LogIndex(from))).collect()
+    let lost = oracle.taken(NodeId(node), Term(node_term), LogBase::NONE, Some(LogIndex(from)), new);
+    lost.into_iter().chain(oracle.durable(NodeId(node), StoredLog::of(&image(node_term, terms)), LogIndex(from))).collect()
 }
 
 #[test]
@@ -30,9 +30,9 @@ fn entry_commits_once_durable_on_majority() {
 fn in_memory_entry_does_not_count() {
     let mut oracle = Oracle::new(&VOTERS);
     take_and_sync(&mut oracle, 1, 1, 1, &[1]);
-    oracle.taken(NodeId(2), Term(1), Base::NONE, None, &log_of(&[1]));
-    oracle.taken(NodeId(3), Term(1), Base::NONE, None, &log_of(&[1]));
-    assert_eq!(oracle.crashed(NodeId(2), Stored::of(&image(1, &[]))), []);
+    oracle.taken(NodeId(2), Term(1), LogBase::NONE, None, &log_of(&[1]));
+    oracle.taken(NodeId(3), Term(1), LogBase::NONE, None, &log_of(&[1]));
+    assert_eq!(oracle.crashed(NodeId(2), StoredLog::of(&image(1, &[]))), []);
     assert_eq!(oracle.take_fresh(), []);
 }
 
@@ -40,8 +40,8 @@ fn in_memory_entry_does_not_count() {
 fn unsynced_entry_surviving_crash_counts() {
     let mut oracle = Oracle::new(&VOTERS);
     take_and_sync(&mut oracle, 1, 1, 1, &[1]);
-    oracle.taken(NodeId(2), Term(1), Base::NONE, None, &log_of(&[1]));
-    assert_eq!(oracle.crashed(NodeId(2), Stored::of(&image(1, &[1]))), []);
+    oracle.taken(NodeId(2), Term(1), LogBase::NONE, None, &log_of(&[1]));
+    assert_eq!(oracle.crashed(NodeId(2), StoredLog::of(&image(1, &[1]))), []);
     assert_eq!(oracle.take_fresh(), run(&[1]));
 }
 
@@ -62,8 +62,8 @@ fn replicating_old_term_entry_does_not_commit() {
 fn sync_completing_in_later_term_counts() {
     let mut oracle = Oracle::new(&VOTERS);
     take_and_sync(&mut oracle, 1, 1, 1, &[1]);
-    oracle.taken(NodeId(2), Term(1), Base::NONE, None, &log_of(&[1]));
-    assert_eq!(oracle.durable(NodeId(2), Stored::of(&image(2, &[1])), LogIndex(1)), []);
+    oracle.taken(NodeId(2), Term(1), LogBase::NONE, None, &log_of(&[1]));
+    assert_eq!(oracle.durable(NodeId(2), StoredLog::of(&image(2, &[1])), LogIndex(1)), []);
     assert_eq!(oracle.take_fresh(), run(&[1]));
 }
 
@@ -98,14 +98,14 @@ fn compaction_preserves_durability_and_later_commits() {
     take_and_sync(&mut oracle, 2, 1, 1, &[1, 1, 1]);
     oracle.take_fresh();
     // n2 compacts its own log, and the empty n3 installs the snapshot. Both then append one more entry.
-    assert_eq!(oracle.durable(NodeId(2), Stored::of(&compacted(&[1, 1, 1], (2, 1))), LogIndex(3)), []);
-    assert_eq!(oracle.durable(NodeId(3), Stored::of(&compacted(&[], (3, 1))), LogIndex(4)), []);
+    assert_eq!(oracle.durable(NodeId(2), StoredLog::of(&compacted(&[1, 1, 1], (2, 1))), LogIndex(3)), []);
+    assert_eq!(oracle.durable(NodeId(3), StoredLog::of(&compacted(&[], (3, 1))), LogIndex(4)), []);
     let log = log_of(&[1, 1, 1, 1]);
     for (node, base) in [(2, 2), (3, 3)] {
-        oracle.taken(NodeId(node), Term(1), Base { index: LogIndex(base), term: Term(1) }, None, &log[3..]);
+        oracle.taken(NodeId(node), Term(1), LogBase { index: LogIndex(base), term: Term(1) }, None, &log[3..]);
         let image = compacted(&[1, 1, 1, 1], (base, 1));
-        assert_eq!(oracle.durable(NodeId(node), Stored::of(&image), LogIndex(4)), []);
-        assert_eq!(oracle.crashed(NodeId(node), Stored::of(&image)), []);
+        assert_eq!(oracle.durable(NodeId(node), StoredLog::of(&image), LogIndex(4)), []);
+        assert_eq!(oracle.crashed(NodeId(node), StoredLog::of(&image)), []);
     }
     assert_eq!(oracle.take_fresh(), [(LogIndex(4), Term(1))]);
 }
@@ -117,11 +117,11 @@ fn uncommitted_snapshot_and_log_gap_are_detected() {
     take_and_sync(&mut oracle, 2, 1, 1, &[1, 1]);
     let mut names = Vec::new();
     for base in [(2, 2), (3, 1)] {
-        names.extend(oracle.durable(NodeId(3), Stored::of(&compacted(&[], base)), LogIndex(base.0 + 1)));
+        names.extend(oracle.durable(NodeId(3), StoredLog::of(&compacted(&[], base)), LogIndex(base.0 + 1)));
     }
     let mut beyond = compacted(&[], (1, 1));
     beyond.base.index = LogIndex(2);
-    names.extend(oracle.durable(NodeId(3), Stored::of(&beyond), LogIndex(3)));
+    names.extend(oracle.durable(NodeId(3), StoredLog::of(&beyond), LogIndex(3)));
     let names: Vec<_> = names.into_iter().map(|(property, _)| property).collect();
     assert_eq!(names, [COMMIT_IS_DECIDED, COMMIT_IS_DECIDED, DURABILITY]);
 }
@@ -131,8 +131,8 @@ fn snapshot_rollback_violates_durability() {
     let mut oracle = Oracle::new(&VOTERS);
     take_and_sync(&mut oracle, 1, 1, 1, &[1, 1, 1]);
     take_and_sync(&mut oracle, 2, 1, 1, &[1, 1, 1]);
-    assert_eq!(oracle.durable(NodeId(2), Stored::of(&compacted(&[], (3, 1))), LogIndex(4)), []);
-    let findings = oracle.durable(NodeId(2), Stored::of(&compacted(&[], (1, 1))), LogIndex(2));
+    assert_eq!(oracle.durable(NodeId(2), StoredLog::of(&compacted(&[], (3, 1))), LogIndex(4)), []);
+    let findings = oracle.durable(NodeId(2), StoredLog::of(&compacted(&[], (1, 1))), LogIndex(2));
     assert!(matches!(findings.as_slice(), [(DURABILITY, _)]), "{findings:?}");
 }
 
@@ -142,10 +142,10 @@ fn dropped_entry_violates_durability_unless_disk_lost() {
     take_and_sync(&mut oracle, 1, 1, 1, &[1, 1]);
     take_and_sync(&mut oracle, 2, 1, 1, &[1, 1]);
     let (mut crashing, mut losing) = (oracle.clone(), oracle);
-    let findings = crashing.crashed(NodeId(2), Stored::of(&image(1, &[1])));
+    let findings = crashing.crashed(NodeId(2), StoredLog::of(&image(1, &[1])));
     assert!(matches!(findings.as_slice(), [(DURABILITY, detail)] if detail.contains("index 2 (t1)")), "{findings:?}");
     losing.store_lost(NodeId(2));
-    assert_eq!(losing.crashed(NodeId(2), Stored::of(&image(0, &[]))), []);
+    assert_eq!(losing.crashed(NodeId(2), StoredLog::of(&image(0, &[]))), []);
 }
 
 /// While the leader's configuration is joint, an entry needs a majority of both the old and the new voters.
@@ -183,11 +183,11 @@ fn overwrite_by_stale_leader_is_not_violation() {
         take_and_sync(&mut oracle, 2, 3, of, &[1, 1, 3][..usize::try_from(term).expect("small")])
     };
     assert_eq!(decide(2, 3), []);
-    oracle.taken(NodeId(3), Term(1), Base::NONE, None, &log_of(&[1, 1])[1..]);
-    assert_eq!(oracle.taken(NodeId(3), Term(2), Base::NONE, Some(LogIndex(2)), &log_of(&[1, 2])[1..]), None);
+    oracle.taken(NodeId(3), Term(1), LogBase::NONE, None, &log_of(&[1, 1])[1..]);
+    assert_eq!(oracle.taken(NodeId(3), Term(2), LogBase::NONE, Some(LogIndex(2)), &log_of(&[1, 2])[1..]), None);
     // A leader of term 3 or later has the entry.
-    oracle.taken(NodeId(1), Term(3), Base::NONE, None, &[]);
-    assert!(oracle.taken(NodeId(1), Term(3), Base::NONE, Some(LogIndex(2)), &log_of(&[1, 3])[1..]).is_some());
+    oracle.taken(NodeId(1), Term(3), LogBase::NONE, None, &[]);
+    assert!(oracle.taken(NodeId(1), Term(3), LogBase::NONE, Some(LogIndex(2)), &log_of(&[1, 3])[1..]).is_some());
 }
 
 /// A follower may truncate an uncommitted entry. This is not a durability violation even if the entry commits elsewhere
@@ -196,8 +196,8 @@ fn overwrite_by_stale_leader_is_not_violation() {
 fn truncation_before_commit_is_not_violation() {
     let mut oracle = Oracle::new(&VOTERS);
     take_and_sync(&mut oracle, 3, 1, 1, &[1]);
-    assert_eq!(oracle.taken(NodeId(3), Term(2), Base::NONE, Some(LogIndex(1)), &log_of(&[2])), None);
+    assert_eq!(oracle.taken(NodeId(3), Term(2), LogBase::NONE, Some(LogIndex(1)), &log_of(&[2])), None);
     take_and_sync(&mut oracle, 1, 1, 1, &[1]);
     assert_eq!(take_and_sync(&mut oracle, 2, 1, 1, &[1]), []);
-    assert_eq!(oracle.durable(NodeId(3), Stored::of(&image(2, &[2])), LogIndex(1)), []);
+    assert_eq!(oracle.durable(NodeId(3), StoredLog::of(&image(2, &[2])), LogIndex(1)), []);
 }

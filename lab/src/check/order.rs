@@ -9,11 +9,11 @@
 
 use std::collections::BTreeSet;
 
-use quorumscope_core::few;
+use quorumscope_core::small_sort;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::WallTime;
 
-use super::block::{Block, NEVER, NOTHING, UNSEEN, Value, place};
+use super::block::{Block, NEVER, NOTHING, UNSEEN, Value, to_index};
 
 /// Returns whether a linearization exists, or `None` if the budget `left` runs out. Each visit to a block costs one
 /// step. `texts` is the highest value id.
@@ -23,12 +23,12 @@ pub(super) fn exists(blocks: &[Block], texts: usize, left: &mut u64) -> Option<b
 
 /// A doubly linked list of blocks, sorted by a key. Removed blocks must be reinserted in reverse order. Index 0 is the
 /// sentinel, and block `b` is at index `b + 1`.
-struct Sorted {
+struct SortedList {
     next: Vec<usize>,
     previous: Vec<usize>,
 }
 
-impl Sorted {
+impl SortedList {
     fn new(blocks: &[Block], key: fn(&Block) -> u64) -> Self {
         let mut order: Vec<usize> = (0..blocks.len()).collect();
         order.sort_by_key(|at| key(&blocks[*at]));
@@ -59,7 +59,7 @@ impl Sorted {
     }
 
     /// The first block other than `block`.
-    fn first_but(&self, block: usize) -> Option<usize> {
+    fn first_except(&self, block: usize) -> Option<usize> {
         self.iter().find(|at| *at != block)
     }
 }
@@ -94,9 +94,9 @@ struct Decision {
 
 struct Search<'a> {
     blocks: &'a [Block],
-    by_question: Sorted,
-    by_answer: Sorted,
-    by_log_time: Sorted,
+    by_invocation: SortedList,
+    by_response: SortedList,
+    by_log_time: SortedList,
     has_log_time: bool,
     demand: Vec<Demand>,
     /// The number of required blocks that are not yet linearized.
@@ -115,18 +115,18 @@ impl<'a> Search<'a> {
         for block in blocks {
             count(&mut demand, block, |number| *number += 1);
             if block.leaves.is_some_and(|value| value.until < NEVER) {
-                demand[place(NOTHING)].leave = blocks.len(); // Expiry can empty the key without a write.
+                demand[to_index(NOTHING)].leave = blocks.len(); // Expiry can empty the key without a write.
             }
         }
         Self {
             blocks,
-            by_question: Sorted::new(blocks, |block| block.asked),
-            by_answer: Sorted::new(blocks, |block| block.answered),
-            by_log_time: Sorted::new(blocks, |block| block.log_time.0.0),
+            by_invocation: SortedList::new(blocks, |block| block.invoked),
+            by_response: SortedList::new(blocks, |block| block.responded),
+            by_log_time: SortedList::new(blocks, |block| block.log_time.0.0),
             has_log_time: blocks.iter().any(|block| block.log_time.1 > WallTime(0)),
             demand,
-            must: blocks.iter().filter(|block| block.must).count(),
-            value: Value::lasting(UNSEEN),
+            must: blocks.iter().filter(|block| block.required).count(),
+            value: Value::permanent(UNSEEN),
             names: blocks.iter().map(|_| [rng.bits(), rng.bits()]).collect(),
             settled: [0; 2],
         }
@@ -162,18 +162,18 @@ impl<'a> Search<'a> {
     /// Returns the candidates for the next block, with the most promising one last.
     fn choices(&self, left: &mut u64) -> Option<Vec<Choice>> {
         let mut choices: Vec<Choice> = Vec::new();
-        for at in self.by_question.iter() {
+        for at in self.by_invocation.iter() {
             *left = left.checked_sub(1)?;
             let block = &self.blocks[at];
-            let others_answered = self.by_answer.first_but(at).map_or(u64::MAX, |other| self.blocks[other].answered);
-            if others_answered < block.asked {
+            let others_answered = self.by_response.first_except(at).map_or(u64::MAX, |other| self.blocks[other].responded);
+            if others_answered < block.invoked {
                 // Only the block with the earliest response is not constrained by that response.
-                if self.by_answer.iter().nth(1).is_none_or(|other| self.blocks[other].answered < block.asked) {
+                if self.by_response.iter().nth(1).is_none_or(|other| self.blocks[other].responded < block.invoked) {
                     break;
                 }
                 continue;
             }
-            let others_from = self.by_log_time.first_but(at).map_or(NEVER, |other| self.blocks[other].log_time.0);
+            let others_from = self.by_log_time.first_except(at).map_or(NEVER, |other| self.blocks[other].log_time.0);
             if others_from < block.log_time.1 {
                 continue;
             }
@@ -185,10 +185,10 @@ impl<'a> Search<'a> {
             // Writing the same value again may extend its lifetime.
             let is_found = block.found.is_some() && (block.leaves.is_none() || !self.has_log_time);
             let changes_nothing = leaves == held && (is_found || held.text == UNSEEN);
-            if block.must && changes_nothing {
+            if block.required && changes_nothing {
                 return Some(vec![Choice { block: at, happens: true }]);
             }
-            if !block.must && (leaves == held || leaves.text == UNSEEN) {
+            if !block.required && (leaves == held || leaves.text == UNSEEN) {
                 continue;
             }
             let alike = |other: &&mut Choice| {
@@ -196,54 +196,54 @@ impl<'a> Search<'a> {
                 other.found == block.found && other.leaves.map(|left| self.as_seen(left)) == Some(leaves)
             };
             match choices.iter_mut().find(alike) {
-                Some(other) if self.blocks[other.block].answered <= block.answered => {}
+                Some(other) if self.blocks[other.block].responded <= block.responded => {}
                 Some(other) => other.block = at,
                 None => choices.push(Choice { block: at, happens: true }),
             }
         }
         if choices.len() > 1 {
-            *left = left.checked_sub(choices.len() as u64 * self.by_question.iter().count() as u64)?;
-            choices.retain(|choice| self.leads_on(choice.block));
+            *left = left.checked_sub(choices.len() as u64 * self.by_invocation.iter().count() as u64)?;
+            choices.retain(|choice| self.is_feasible(choice.block));
         }
-        few::sort(&mut choices, |one, other| self.blocks[one.block].answered > self.blocks[other.block].answered);
+        small_sort::sort(&mut choices, |one, other| self.blocks[one.block].responded > self.blocks[other.block].responded);
         // A pending operation with an earlier log time can block the search, so also try dropping it.
-        if let Some(block) = self.in_the_way() {
+        if let Some(block) = self.blocking() {
             choices.insert(0, Choice { block, happens: false });
         }
         Some(choices)
     }
 
     /// Finds an optional block with an earlier log time than the next required block.
-    fn in_the_way(&self) -> Option<usize> {
+    fn blocking(&self) -> Option<usize> {
         let log_times = |at: &usize| self.blocks[*at].log_time;
-        let next = self.by_log_time.iter().find(|at| self.blocks[*at].must).filter(|_| self.has_log_time)?;
+        let next = self.by_log_time.iter().find(|at| self.blocks[*at].required).filter(|_| self.has_log_time)?;
         let mut earlier = self.by_log_time.iter().take_while(|at| log_times(at).0 < log_times(&next).1);
-        earlier.find(|at| !self.blocks[*at].must)
+        earlier.find(|at| !self.blocks[*at].required)
     }
 
     /// Returns whether all blocks that must observe the current value can still do so after `block`.
     fn may_replace(&self, held: Value, leaves: Value, block: &Block) -> bool {
         let Demand { must_find, replace, leave, .. } = self.demand_of(held);
-        let itself = usize::from(block.found.is_some() && block.must);
+        let itself = usize::from(block.found.is_some() && block.required);
         held.text == leaves.text || replace - itself <= leave && (leave > 0 || must_find == itself)
     }
 
     /// Maps a value that never expires and that no remaining block observes to `UNSEEN`.
     fn as_seen(&self, value: Value) -> Value {
         let is_seen = value.until < NEVER || self.demand_of(value).find > 0;
-        if is_seen { value } else { Value::lasting(UNSEEN) }
+        if is_seen { value } else { Value::permanent(UNSEEN) }
     }
 
     /// Returns whether every remaining required block could still observe its value if `block` went next.
-    fn leads_on(&self, block: usize) -> bool {
-        let next = self.by_answer.first_but(block).map(|next| &self.blocks[next]);
-        let Some(next) = next.filter(|next| next.must) else { return true };
+    fn is_feasible(&self, block: usize) -> bool {
+        let next = self.by_response.first_except(block).map(|next| &self.blocks[next]);
+        let Some(next) = next.filter(|next| next.required) else { return true };
         // A block invoked after the response of `next` must come after `next`.
-        let comes = self.values_after(block, next.answered);
-        next.found.is_none_or(|found| comes[place(found)]) && {
+        let comes = self.values_after(block, next.responded);
+        next.found.is_none_or(|found| comes[to_index(found)]) && {
             let comes = self.values_after(block, u64::MAX);
-            let mut rest = self.by_question.iter().filter(|at| *at != block).map(|at| &self.blocks[at]);
-            rest.all(|other| !other.must || other.found.is_none_or(|found| comes[place(found)]))
+            let mut rest = self.by_invocation.iter().filter(|at| *at != block).map(|at| &self.blocks[at]);
+            rest.all(|other| !other.required || other.found.is_none_or(|found| comes[to_index(found)]))
         }
     }
 
@@ -251,16 +251,16 @@ impl<'a> Search<'a> {
     fn values_after(&self, block: usize, end: u64) -> Vec<bool> {
         let mut comes = vec![false; self.demand.len()];
         let come = |comes: &mut Vec<bool>, value: Option<Value>| {
-            let text = value.and_then(|value| comes.get_mut(place(value.text)));
+            let text = value.and_then(|value| comes.get_mut(to_index(value.text)));
             text.is_some_and(|comes| !core::mem::replace(comes, true))
         };
-        comes[place(NOTHING)] = self.has_log_time; // Values expire.
+        comes[to_index(NOTHING)] = self.has_log_time; // Values expire.
         come(&mut comes, self.blocks[block].leaves);
         let mut goes_on = true;
         while core::mem::take(&mut goes_on) {
-            let others = self.by_question.iter().filter(|at| *at != block).map(|at| &self.blocks[at]);
-            for other in others.take_while(|other| other.asked <= end) {
-                if other.found.is_none_or(|found| comes[place(found)]) {
+            let others = self.by_invocation.iter().filter(|at| *at != block).map(|at| &self.blocks[at]);
+            for other in others.take_while(|other| other.invoked <= end) {
+                if other.found.is_none_or(|found| comes[to_index(found)]) {
                     goes_on |= come(&mut comes, other.leaves);
                 }
             }
@@ -269,7 +269,7 @@ impl<'a> Search<'a> {
     }
 
     fn demand_of(&self, value: Value) -> Demand {
-        self.demand.get(place(value.text)).copied().unwrap_or_default()
+        self.demand.get(to_index(value.text)).copied().unwrap_or_default()
     }
 
     fn settle(&mut self, choice: Choice) {
@@ -277,8 +277,8 @@ impl<'a> Search<'a> {
         let block = &self.blocks[at];
         self.lists().into_iter().for_each(|list| list.take(at));
         count(&mut self.demand, block, |number| *number -= 1);
-        self.must -= usize::from(block.must);
-        self.name(at);
+        self.must -= usize::from(block.required);
+        self.toggle_hash(at);
         if choice.happens {
             let held = self.value.at(block.log_time.0);
             self.value = block.leaves.unwrap_or(held);
@@ -290,17 +290,17 @@ impl<'a> Search<'a> {
         let at = choice.block;
         self.lists().into_iter().for_each(|list| list.put_back(at));
         count(&mut self.demand, &self.blocks[at], |number| *number += 1);
-        self.must += usize::from(self.blocks[at].must);
-        self.name(at);
+        self.must += usize::from(self.blocks[at].required);
+        self.toggle_hash(at);
         self.value = before;
     }
 
-    fn lists(&mut self) -> [&mut Sorted; 3] {
-        [&mut self.by_question, &mut self.by_answer, &mut self.by_log_time]
+    fn lists(&mut self) -> [&mut SortedList; 3] {
+        [&mut self.by_invocation, &mut self.by_response, &mut self.by_log_time]
     }
 
     /// Toggles block `at` in the Zobrist hash of the settled set.
-    fn name(&mut self, at: usize) {
+    fn toggle_hash(&mut self, at: usize) {
         let [high, low] = self.names[at];
         self.settled = [self.settled[0] ^ high, self.settled[1] ^ low];
     }
@@ -308,15 +308,15 @@ impl<'a> Search<'a> {
 
 fn count(demand: &mut [Demand], block: &Block, change: impl Fn(&mut usize)) {
     if let Some(found) = block.found {
-        change(&mut demand[place(found)].find);
-        if block.must {
-            change(&mut demand[place(found)].must_find);
+        change(&mut demand[to_index(found)].find);
+        if block.required {
+            change(&mut demand[to_index(found)].must_find);
         }
-        if block.must && block.leaves.is_some() {
-            change(&mut demand[place(found)].replace);
+        if block.required && block.leaves.is_some() {
+            change(&mut demand[to_index(found)].replace);
         }
     }
-    if let Some(left) = block.leaves.and_then(|value| demand.get_mut(place(value.text))) {
+    if let Some(left) = block.leaves.and_then(|value| demand.get_mut(to_index(value.text))) {
         change(&mut left.leave);
     }
 }

@@ -38,7 +38,7 @@ pub const LINEARIZABILITY: &str = "Linearizability";
 pub const LIVENESS: &str = "Liveness after calm";
 
 /// The liveness check needs a client request after the faults end.
-pub const SOMEBODY_ASKS: &str = "Somebody asks after calm";
+pub const CLIENT_REQUEST: &str = "Somebody asks after calm";
 
 /// All properties, in the order of this file.
 pub const ALL: [&str; 17] = [
@@ -58,7 +58,7 @@ pub const ALL: [&str; 17] = [
     NO_HONEST_CONVICTED,
     LINEARIZABILITY,
     LIVENESS,
-    SOMEBODY_ASKS,
+    CLIENT_REQUEST,
 ];
 
 /// The properties that the checkers test after every event of a protocol's run.
@@ -67,7 +67,7 @@ pub fn of(protocol: ProtocolName) -> &'static [&'static str] {
     macro_rules! dispatch {
         ($($variant:ident $module:ident,)+) => {
             match protocol {
-                $(ProtocolName::$variant => crate::protocols::$module::subject::PROPERTIES,)+
+                $(ProtocolName::$variant => crate::protocols::$module::adapter::PROPERTIES,)+
             }
         };
     }

@@ -21,14 +21,14 @@ use quorumscope_core::record::Role;
 
 use quorumscope_core::types::{Digest, LogIndex, NodeId, Term, Time};
 
-use super::early::{Committed, Name};
-use super::edge::Shadow;
+use super::early::{CommittedLog, RequestKey};
+use super::edge::ReferenceState;
 use super::execution::{Execution, describe, describe_both};
 use super::oracle::{Finding, Oracle, position};
 use super::property::{
     COMMIT_IS_DECIDED, ELECTION_SAFETY, LEADER_APPEND_ONLY, LEADER_COMPLETENESS, LOG_MATCHING, LOG_TIME,
 };
-use super::{AfterStep, Checks, Stored};
+use super::{AfterStep, Checks, StoredLog};
 use crate::view::Violation;
 
 /// The first copy of an entry in any log.
@@ -52,7 +52,7 @@ pub struct RaftChecks {
     seen: Arc<Vec<Vec<FirstCopy>>>,
     execution: Execution,
     /// The full state at each edge's applied index.
-    edges: LiteMap<NodeId, Arc<Shadow>>,
+    edges: LiteMap<NodeId, Arc<ReferenceState>>,
 }
 
 impl RaftChecks {
@@ -141,12 +141,12 @@ impl Checks for RaftChecks {
         self.report(at, Some(node), (COMMIT_IS_DECIDED, detail));
     }
 
-    fn durable(&mut self, at: Time, node: NodeId, image: Stored<'_>, from: LogIndex) {
+    fn durable(&mut self, at: Time, node: NodeId, image: StoredLog<'_>, from: LogIndex) {
         let findings = self.oracle.durable(node, image, from);
         findings.into_iter().for_each(|finding| self.report(at, Some(node), finding));
     }
 
-    fn crashed(&mut self, at: Time, node: NodeId, image: Stored<'_>) {
+    fn crashed(&mut self, at: Time, node: NodeId, image: StoredLog<'_>) {
         self.leading.remove(&node);
         let findings = self.oracle.crashed(node, image);
         findings.into_iter().for_each(|finding| self.report(at, Some(node), finding));
@@ -173,7 +173,7 @@ impl Checks for RaftChecks {
         empty: &dyn Fn() -> Sessions<AnyMachine>,
     ) {
         let known = self.edges.remove(&node).filter(|shadow| shadow.is_before(through));
-        let mut shadow = known.unwrap_or_else(|| Arc::new(Shadow::new(empty())));
+        let mut shadow = known.unwrap_or_else(|| Arc::new(ReferenceState::new(empty())));
         // If the oracle is behind the edge, another check reports it.
         if Arc::make_mut(&mut shadow).advance(self.oracle.decided(), through)
             && let Some(finding) = shadow.compare(node, state)
@@ -183,15 +183,15 @@ impl Checks for RaftChecks {
         self.edges.insert(node, shadow);
     }
 
-    fn given(&mut self, committed: &[Arc<Entry>]) {
-        self.oracle.given(committed);
+    fn initial_entries(&mut self, committed: &[Arc<Entry>]) {
+        self.oracle.initial_entries(committed);
     }
 
     fn decided_entry(&self, index: LogIndex) -> Option<&Entry> {
         self.oracle.decided().get(position(index)).map(|decided| decided.entry.as_ref())
     }
 
-    fn has_news(&self) -> bool {
+    fn has_updates(&self) -> bool {
         self.oracle.has_fresh() || self.execution.has_findings()
     }
 
@@ -267,8 +267,8 @@ impl RaftChecks {
     }
 }
 
-impl Committed for RaftChecks {
-    fn name_at(&self, index: LogIndex) -> Option<Name> {
+impl CommittedLog for RaftChecks {
+    fn request_at(&self, index: LogIndex) -> Option<RequestKey> {
         self.decided_entry(index).map(|entry| (entry.client, entry.number))
     }
 

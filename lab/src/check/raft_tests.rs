@@ -1,6 +1,6 @@
 //! Tests each Raft safety property with hand-written valid and invalid histories.
 
-use quorumscope_core::entry::{Class, EntryKind, Tags};
+use quorumscope_core::entry::{DurabilityClass, EntryKind, Tags};
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{ClientId, RequestNumber, WallTime};
 
@@ -23,7 +23,7 @@ pub(in crate::check) fn entry(index: u64, term: u64) -> Arc<Entry> {
         log_time: WallTime(0),
         client: ClientId(1),
         number: RequestNumber(index),
-        class: Class::Critical,
+        class: DurabilityClass::Critical,
         tags: Tags::new(),
         payload: bytes::Bytes::new(),
     })
@@ -71,7 +71,7 @@ impl Fixture {
 
     fn syncs(&mut self, node: u32, term: u64, from: u64, terms: &[u64]) -> &mut Self {
         let image = image(term, terms);
-        self.0.durable(AT, NodeId(node), Stored::of(&image), LogIndex(from));
+        self.0.durable(AT, NodeId(node), StoredLog::of(&image), LogIndex(from));
         self
     }
 
@@ -118,10 +118,10 @@ fn two_leaders_in_term_violate_election_safety() {
 
 #[test]
 fn reelection_in_same_term_violates_election_safety() {
-    let mut story = Fixture::new();
-    story.leads(1, 2, &[]);
-    story.0.crashed(AT, NodeId(1), Stored::of(&image(0, &[])));
-    story.leads(1, 2, &[]).breaks_only(ELECTION_SAFETY, "a second time");
+    let mut analysis = Fixture::new();
+    analysis.leads(1, 2, &[]);
+    analysis.0.crashed(AT, NodeId(1), StoredLog::of(&image(0, &[])));
+    analysis.leads(1, 2, &[]).breaks_only(ELECTION_SAFETY, "a second time");
 }
 
 #[test]
@@ -131,29 +131,29 @@ fn repeated_leader_report_satisfies_election_safety() {
 
 #[test]
 fn only_leader_truncation_violates_append_only() {
-    let mut story = Fixture::new();
+    let mut analysis = Fixture::new();
     let log = Log::new(&log_of(&[1]));
-    story.0.log_changed(&standing(2, false, 2, &log, &members()), Some(LogIndex(2)), &[]);
-    story.holds();
-    story.0.log_changed(&standing(1, true, 2, &log, &members()), Some(LogIndex(2)), &[]);
-    story.breaks_only(LEADER_APPEND_ONLY, "n1 removed its own entries starting at index 2 while leading t2");
+    analysis.0.log_changed(&standing(2, false, 2, &log, &members()), Some(LogIndex(2)), &[]);
+    analysis.holds();
+    analysis.0.log_changed(&standing(1, true, 2, &log, &members()), Some(LogIndex(2)), &[]);
+    analysis.breaks_only(LEADER_APPEND_ONLY, "n1 removed its own entries starting at index 2 while leading t2");
 }
 
 #[test]
 fn different_predecessors_violate_log_matching() {
-    let mut story = Fixture::new();
-    story.takes(1, 3, 1, &[1, 3]).takes(2, 3, 1, &[2, 3]);
-    story.breaks_only(LOG_MATCHING, "index 2 (t3) follows t2 in n2's log, but t1 in n1's");
+    let mut analysis = Fixture::new();
+    analysis.takes(1, 3, 1, &[1, 3]).takes(2, 3, 1, &[2, 3]);
+    analysis.breaks_only(LOG_MATCHING, "index 2 (t3) follows t2 in n2's log, but t1 in n1's");
 }
 
 #[test]
 fn different_contents_violate_log_matching() {
-    let mut story = Fixture::new();
-    story.takes(1, 1, 1, &[1]);
+    let mut analysis = Fixture::new();
+    analysis.takes(1, 1, 1, &[1]);
     let other = Arc::new(Entry { client: ClientId(9), ..(*entry(1, 1)).clone() });
     let log = Log::new(std::slice::from_ref(&other));
-    story.0.log_changed(&standing(2, false, 1, &log, &members()), None, &[other]);
-    story.breaks_only(LOG_MATCHING, "c9 #1 (t1) in n2's log, but c1 #1 (t1) in n1's");
+    analysis.0.log_changed(&standing(2, false, 1, &log, &members()), None, &[other]);
+    analysis.breaks_only(LOG_MATCHING, "c9 #1 (t1) in n2's log, but c1 #1 (t1) in n1's");
 }
 
 #[test]
@@ -163,9 +163,9 @@ fn logs_with_different_terms_satisfy_log_matching() {
 
 #[test]
 fn missing_committed_entry_violates_leader_completeness() {
-    let mut story = Fixture::new();
-    story.stores(1, 1, 1, &[1]).stores(2, 1, 1, &[1]).leads(3, 2, &[]);
-    story.breaks_only(
+    let mut analysis = Fixture::new();
+    analysis.stores(1, 1, 1, &[1]).stores(2, 1, 1, &[1]).leads(3, 2, &[]);
+    analysis.breaks_only(
         LEADER_COMPLETENESS,
         "n3 leads t2 with nothing at index 1, but c1 #1 (t1) was committed there in t1",
     );
@@ -173,27 +173,27 @@ fn missing_committed_entry_violates_leader_completeness() {
 
 #[test]
 fn leader_with_committed_entries_satisfies_leader_completeness() {
-    let mut story = Fixture::new();
-    story.leads(1, 1, &[]).stores(1, 1, 1, &[1]).stores(2, 1, 1, &[1]);
-    assert_eq!(story.0.take_decided(), run(&[1]));
-    story.leads(2, 2, &[1, 2]).holds();
+    let mut analysis = Fixture::new();
+    analysis.leads(1, 1, &[]).stores(1, 1, 1, &[1]).stores(2, 1, 1, &[1]);
+    assert_eq!(analysis.0.take_decided(), run(&[1]));
+    analysis.leads(2, 2, &[1, 2]).holds();
 }
 
 #[test]
 fn conflicting_applies_violate_state_machine_safety() {
-    let mut story = Fixture::new();
-    story.0.applied(AT, NodeId(1), &entry(1, 1));
-    story.0.applied(AT, NodeId(2), &entry(1, 2));
-    story.breaks_only(STATE_MACHINE_SAFETY, "n2 applied c1 #1 (t2) at index 1, but n1 applied c1 #1 (t1)");
+    let mut analysis = Fixture::new();
+    analysis.0.applied(AT, NodeId(1), &entry(1, 1));
+    analysis.0.applied(AT, NodeId(2), &entry(1, 2));
+    analysis.breaks_only(STATE_MACHINE_SAFETY, "n2 applied c1 #1 (t2) at index 1, but n1 applied c1 #1 (t1)");
 }
 
 #[test]
 fn conflicting_snapshots_violate_state_machine_safety() {
-    let mut story = Fixture::new();
+    let mut analysis = Fixture::new();
     for (node, state) in [(1, 7), (2, 7), (3, 8)] {
-        story.0.state(AT, NodeId(node), LogIndex(4), Digest(state));
+        analysis.0.state(AT, NodeId(node), LogIndex(4), Digest(state));
     }
-    story.breaks_only(
+    analysis.breaks_only(
         STATE_MACHINE_SAFETY,
         "the state of n3 at index 4 is 0000000000000008, but that of n1 was 0000000000000007",
     );
@@ -201,29 +201,29 @@ fn conflicting_snapshots_violate_state_machine_safety() {
 
 #[test]
 fn reapplying_same_entries_satisfies_state_machine_safety() {
-    let mut story = Fixture::new();
+    let mut analysis = Fixture::new();
     for node in [1, 2, 1] {
-        story.0.applied(AT, NodeId(node), &entry(1, 1));
-        story.0.applied(AT, NodeId(node), &entry(2, 1));
+        analysis.0.applied(AT, NodeId(node), &entry(1, 1));
+        analysis.0.applied(AT, NodeId(node), &entry(2, 1));
     }
-    story.holds();
+    analysis.holds();
 }
 
 #[test]
 fn commit_index_must_agree_with_oracle() {
-    let mut story = Fixture::new();
-    story.stores(1, 1, 1, &[1, 1]).stores(2, 1, 1, &[1]).commits(1, 1, &[1, 1]).holds();
-    story.commits(1, 2, &[1, 1]).breaks_only(COMMIT_IS_DECIDED, "n1 considers index 2 (t1) committed");
-    story
+    let mut analysis = Fixture::new();
+    analysis.stores(1, 1, 1, &[1, 1]).stores(2, 1, 1, &[1]).commits(1, 1, &[1, 1]).holds();
+    analysis.commits(1, 2, &[1, 1]).breaks_only(COMMIT_IS_DECIDED, "n1 considers index 2 (t1) committed");
+    analysis
         .commits(3, 1, &[2])
         .breaks_only(COMMIT_IS_DECIDED, "n3 considers index 1 committed with t2, but the committed entry has t1");
 }
 
 #[test]
 fn removing_committed_entry_violates_durability() {
-    let mut story = Fixture::new();
-    story.stores(1, 1, 1, &[1, 1]).stores(2, 1, 1, &[1, 1]).holds();
-    story.syncs(2, 1, 2, &[1]).breaks_only(DURABILITY, "index 2 (t1) was committed in t1 and durable on this node");
+    let mut analysis = Fixture::new();
+    analysis.stores(1, 1, 1, &[1, 1]).stores(2, 1, 1, &[1, 1]).holds();
+    analysis.syncs(2, 1, 2, &[1]).breaks_only(DURABILITY, "index 2 (t1) was committed in t1 and durable on this node");
 }
 
 #[test]
@@ -238,31 +238,31 @@ fn uncommitted_entry_may_be_replaced() {
 
 #[test]
 fn second_commit_at_index_is_detected() {
-    let mut story = Fixture::new();
-    story.stores(1, 1, 1, &[1]).stores(2, 1, 1, &[1]).stores(3, 2, 1, &[2]).holds();
-    story.stores(2, 2, 1, &[2]);
-    let names: Vec<_> = story.breaks().into_iter().map(|(name, _)| name).collect();
+    let mut analysis = Fixture::new();
+    analysis.stores(1, 1, 1, &[1]).stores(2, 1, 1, &[1]).stores(3, 2, 1, &[2]).holds();
+    analysis.stores(2, 2, 1, &[2]);
+    let names: Vec<_> = analysis.breaks().into_iter().map(|(name, _)| name).collect();
     assert_eq!(names, [DURABILITY, DECIDED_IS_FINAL]);
 }
 
 #[test]
 fn decreasing_log_time_is_detected() {
     for (first, second, breaks) in [(5, 5, false), (5, 4, true), (5, 1 << 40, false)] {
-        let mut story = Fixture::new();
+        let mut analysis = Fixture::new();
         let dated = |index: u64, at| Arc::new(Entry { log_time: WallTime(at), ..(*entry(index, 1)).clone() });
         let entries = [dated(1, first), dated(2, second)];
         for (new, log) in [(&entries[..1], Log::new(&entries[..1])), (&entries[1..], Log::new(&entries))] {
-            story.0.log_changed(&standing(1, false, 1, &log, &members()), None, new);
+            analysis.0.log_changed(&standing(1, false, 1, &log, &members()), None, new);
         }
-        if breaks { story.breaks_only(LOG_TIME, "index 2 in n1's log") } else { story.holds() }
+        if breaks { analysis.breaks_only(LOG_TIME, "index 2 in n1's log") } else { analysis.holds() }
     }
 }
 
 #[test]
 fn violations_per_property_are_capped() {
-    let mut story = Fixture::new();
+    let mut analysis = Fixture::new();
     for term in 0..100 {
-        story.leads(1, term, &[]).leads(2, term, &[]);
+        analysis.leads(1, term, &[]).leads(2, term, &[]);
     }
-    assert_eq!(story.breaks().len(), MAX_FINDINGS_PER_PROPERTY as usize);
+    assert_eq!(analysis.breaks().len(), MAX_FINDINGS_PER_PROPERTY as usize);
 }

@@ -13,12 +13,12 @@
 use core::hash::{Hash, Hasher as _};
 use std::collections::BTreeMap;
 
-use quorumscope_core::digest::Chain;
+use quorumscope_core::digest::DigestChain;
 use quorumscope_core::machine::any::AnyCommand;
-use quorumscope_core::machine::kv::{Action, Answer, Condition, Operation, Revisions, Written};
+use quorumscope_core::machine::kv::{Action, CommandResult, Condition, Operation, Revisions, WriteResult};
 use quorumscope_core::types::TimeDelta;
 
-use super::history::{Invoked, Outcome};
+use super::history::{Invocation, Outcome};
 use super::linearizable::Verdict;
 
 /// A placeholder for an unknown revision that no condition lists.
@@ -40,17 +40,17 @@ struct Register<'a> {
 /// A key-value operation, normalized for the register model.
 #[derive(Clone, Copy)]
 struct Call<'a> {
-    invoked: &'a Invoked,
-    change: Change<'a>,
+    invoked: &'a Invocation,
+    change: Mutation<'a>,
     condition: &'a Condition,
     /// The position of the response among all invocations and responses; `u64::MAX` if the call is pending.
-    answered: u64,
+    responded: u64,
     /// The revision of a pending write whose value no other call writes, if a client has read that value.
     read_at: Option<u64>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Change<'a> {
+enum Mutation<'a> {
     Nothing,
     /// The value to write, and whether it may expire.
     Put(&'a [u8], bool),
@@ -78,25 +78,25 @@ struct Frame<'a> {
 struct Search<'a> {
     /// The completed calls, followed by the pending writes. Both groups are in invocation order.
     calls: Vec<Call<'a>>,
-    answered: usize,
+    responded: usize,
     is_taken: Vec<bool>,
     /// The value of each revision that a client has read.
     values: BTreeMap<u64, &'a [u8]>,
 }
 
 /// Whether an operation needs this checker.
-pub(super) fn has_revision(invoked: &Invoked) -> bool {
+pub(super) fn has_revision(invoked: &Invocation) -> bool {
     matches!(invoked.operation, AnyCommand::Kv(Operation::Update(_) | Operation::Read { .. }))
 }
 
 /// Searches for a linearization of one key's operations. Each step is deducted from the budget `left`.
-pub(super) fn check(key: &str, operations: &[&Invoked], left: &mut u64) -> Verdict {
+pub(super) fn check(key: &str, operations: &[&Invocation], left: &mut u64) -> Verdict {
     let mut search = Search::new(operations);
     let mut visited = BTreeMap::new();
     let mut stack = vec![search.frame(None, Register::default(), None, 0, 0)];
     let mut furthest = 0;
     while let Some(frame) = stack.last_mut() {
-        if frame.first == search.answered {
+        if frame.first == search.responded {
             return Verdict::Linearizable;
         }
         furthest = furthest.max(frame.deadline);
@@ -110,38 +110,38 @@ pub(super) fn check(key: &str, operations: &[&Invoked], left: &mut u64) -> Verdi
         };
         let Some(less) = left.checked_sub(1) else { return Verdict::Undecided };
         *left = less;
-        let (taken, before_open) = (frame.taken ^ digest(&call), (call >= search.answered).then_some(frame.register));
+        let (taken, before_open) = (frame.taken ^ digest(&call), (call >= search.responded).then_some(frame.register));
         if visited.insert(digest(&(taken, register, before_open)), 0_u64).is_none() {
             search.is_taken[call] = true;
             let next = search.frame(Some(call), register, before_open, frame.first, taken);
             stack.push(next);
         }
     }
-    let culprit = search.calls.iter().find(|call| call.answered == furthest);
+    let culprit = search.calls.iter().find(|call| call.responded == furthest);
     let said = culprit.map(|call| describe(call.invoked)).unwrap_or_default();
     Verdict::NotLinearizable(format!("{said}, which no linearization of the operations on {key} allows"))
 }
 
 impl<'a> Search<'a> {
-    fn new(operations: &[&'a Invoked]) -> Self {
+    fn new(operations: &[&'a Invocation]) -> Self {
         let all = || operations.iter().filter_map(|invoked| Call::of(invoked));
-        let mut calls: Vec<_> = all().filter(|call| call.answered < u64::MAX).collect();
+        let mut calls: Vec<_> = all().filter(|call| call.responded < u64::MAX).collect();
         let (answered, mut values) = (calls.len(), BTreeMap::new());
-        calls.extend(all().filter(|call| call.answered == u64::MAX && call.change != Change::Nothing));
+        calls.extend(all().filter(|call| call.responded == u64::MAX && call.change != Mutation::Nothing));
         for invoked in operations {
-            if let Some(Answer::Item(Some(item))) = &invoked.answer {
+            if let Some(CommandResult::Item(Some(item))) = &invoked.response {
                 values.insert(item.revision, &item.value[..]);
             }
         }
         for open in answered..calls.len() {
-            let Change::Put(value, _) = calls[open].change else { continue };
-            let writes = |call: &&Call<'_>| matches!(call.change, Change::Put(other, _) if other == value);
+            let Mutation::Put(value, _) = calls[open].change else { continue };
+            let writes = |call: &&Call<'_>| matches!(call.change, Mutation::Put(other, _) if other == value);
             let read_at = values.iter().find(|(_, read)| **read == value);
             if read_at.is_some() && calls.iter().filter(writes).count() == 1 {
                 calls[open].read_at = read_at.map(|(revision, _)| *revision);
             }
         }
-        Self { is_taken: vec![false; calls.len()], calls, answered, values }
+        Self { is_taken: vec![false; calls.len()], calls, responded: answered, values }
     }
 
     /// Builds a search frame with the moves of the completed calls.
@@ -153,11 +153,11 @@ impl<'a> Search<'a> {
         first: usize,
         taken: u64,
     ) -> Frame<'a> {
-        let mut waiting = (first..self.answered).filter(|call| !self.is_taken[*call]).peekable();
-        let (first, mut deadline, mut moves) = (waiting.peek().copied().unwrap_or(self.answered), u64::MAX, Vec::new());
+        let mut waiting = (first..self.responded).filter(|call| !self.is_taken[*call]).peekable();
+        let (first, mut deadline, mut moves) = (waiting.peek().copied().unwrap_or(self.responded), u64::MAX, Vec::new());
         let mut is_too_late = false;
         while let Some(next) = waiting.next_if(|next| self.calls[*next].invoked.order < deadline) {
-            deadline = deadline.min(self.calls[next].answered);
+            deadline = deadline.min(self.calls[next].responded);
             is_too_late |= self.calls[next].revision().is_some_and(|revision| revision < register.highest);
             self.add_moves(next, register, before_open, &mut moves);
         }
@@ -166,9 +166,9 @@ impl<'a> Search<'a> {
             moves.clear();
         }
         // A read-only call that is valid now can always go first.
-        let is_forced = |(call, after): &&(usize, Register<'_>)| *after == register && self.calls[*call].only_looks();
+        let is_forced = |(call, after): &&(usize, Register<'_>)| *after == register && self.calls[*call].is_read_only();
         let forced = moves.iter().find(is_forced).copied();
-        quorumscope_core::few::sort(&mut moves, |a, b| a.1.highest > b.1.highest);
+        quorumscope_core::small_sort::sort(&mut moves, |a, b| a.1.highest > b.1.highest);
         let (moves, has_tried_open) = (forced.map_or(moves, |forced| vec![forced]), forced.is_some() || is_too_late);
         Frame { call, register, before_open, first, deadline, taken, moves, has_tried_open }
     }
@@ -176,10 +176,10 @@ impl<'a> Search<'a> {
     /// Returns the moves of the pending calls. Only one of several identical operations is tried.
     fn open_moves(&self, frame: &Frame<'a>) -> Vec<(usize, Register<'a>)> {
         let mut moves: Vec<(usize, Register<'a>)> = Vec::new();
-        for (place, call) in self.calls.iter().enumerate().skip(self.answered) {
+        for (index, call) in self.calls.iter().enumerate().skip(self.responded) {
             let is_same = |(other, _): &(usize, _)| self.calls[*other].invoked.operation == call.invoked.operation;
-            if !self.is_taken[place] && call.invoked.order < frame.deadline && !moves.iter().any(is_same) {
-                self.add_moves(place, frame.register, frame.before_open, &mut moves);
+            if !self.is_taken[index] && call.invoked.order < frame.deadline && !moves.iter().any(is_same) {
+                self.add_moves(index, frame.register, frame.before_open, &mut moves);
             }
         }
         moves
@@ -187,16 +187,16 @@ impl<'a> Search<'a> {
 
     fn add_moves(
         &self,
-        place: usize,
+        index: usize,
         register: Register<'a>,
         before_open: Option<Register<'a>>,
         moves: &mut Vec<(usize, Register<'a>)>,
     ) {
-        let call = &self.calls[place];
-        let overwrites = !call.only_looks() && call.change != Change::Renew;
+        let call = &self.calls[index];
+        let overwrites = !call.is_read_only() && call.change != Mutation::Renew;
         // If this call is valid without the preceding pending write, that write was unnecessary.
         if !(overwrites && before_open.is_some_and(|before| !self.outcomes(call, before).is_empty())) {
-            moves.extend(self.outcomes(call, register).into_iter().map(|after| (place, after)));
+            moves.extend(self.outcomes(call, register).into_iter().map(|after| (index, after)));
         }
     }
 
@@ -229,50 +229,50 @@ impl Register<'_> {
 }
 
 impl<'a> Call<'a> {
-    fn of(invoked: &'a Invoked) -> Option<Self> {
+    fn of(invoked: &'a Invocation) -> Option<Self> {
         let AnyCommand::Kv(operation) = &invoked.operation else { return None };
         let put = |value, ttl: Option<TimeDelta>| {
-            if ttl == Some(TimeDelta(0)) { Change::Remove } else { Change::Put(value, ttl.is_some()) }
+            if ttl == Some(TimeDelta(0)) { Mutation::Remove } else { Mutation::Put(value, ttl.is_some()) }
         };
         let change = match operation {
-            Operation::Get { .. } | Operation::Read { .. } => Change::Nothing,
+            Operation::Get { .. } | Operation::Read { .. } => Mutation::Nothing,
             Operation::Set { value, .. } => put(value.as_bytes(), None),
             Operation::SetFor { value, ttl, .. } => put(value.as_bytes(), Some(*ttl)),
-            Operation::Delete { .. } => Change::Remove,
+            Operation::Delete { .. } => Mutation::Remove,
             Operation::Update(update) => match &update.action {
                 Action::Set { value, ttl } => put(value, *ttl),
-                Action::Delete | Action::Renew { ttl: TimeDelta(0) } => Change::Remove,
-                Action::Renew { .. } => Change::Renew,
+                Action::Delete | Action::Renew { ttl: TimeDelta(0) } => Mutation::Remove,
+                Action::Renew { .. } => Mutation::Renew,
             },
         };
         let condition = if let Operation::Update(update) = operation { &update.condition } else { &ALWAYS };
-        let answered = if let Outcome::Answered { order, .. } = invoked.outcome { order } else { u64::MAX };
-        Some(Self { invoked, change, condition, answered, read_at: None })
+        let answered = if let Outcome::Completed { order, .. } = invoked.outcome { order } else { u64::MAX };
+        Some(Self { invoked, change, condition, responded: answered, read_at: None })
     }
 
-    fn written(&self) -> Option<Written> {
-        if let Some(Answer::Written { written, .. }) = self.invoked.answer { Some(written) } else { None }
+    fn written(&self) -> Option<WriteResult> {
+        if let Some(CommandResult::Written { written, .. }) = self.invoked.response { Some(written) } else { None }
     }
 
     /// Returns the revision in the response.
     fn revision(&self) -> Option<u64> {
-        match (&self.invoked.answer, self.written()) {
-            (Some(Answer::Item(Some(item))), _) => Some(item.revision),
-            (_, Some(Written::Done { revision, .. } | Written::Unmet { current: Some(revision) })) => Some(revision),
+        match (&self.invoked.response, self.written()) {
+            (Some(CommandResult::Item(Some(item))), _) => Some(item.revision),
+            (_, Some(WriteResult::Done { revision, .. } | WriteResult::Unmet { current: Some(revision) })) => Some(revision),
             _ => None,
         }
     }
 
-    fn only_looks(&self) -> bool {
-        self.change == Change::Nothing || self.written().is_some_and(|written| !matches!(written, Written::Done { .. }))
+    fn is_read_only(&self) -> bool {
+        self.change == Mutation::Nothing || self.written().is_some_and(|written| !matches!(written, WriteResult::Done { .. }))
     }
 
     /// Returns the revisions that the call's condition or response may attribute to the preceding value.
     fn named_revisions(&self) -> Vec<u64> {
-        match (&self.invoked.answer, self.written()) {
-            (Some(Answer::Item(Some(item))), _) => vec![item.revision],
-            (_, Some(Written::Unmet { current: Some(revision) })) => vec![revision],
-            (_, Some(Written::Done { revision, .. })) if self.change == Change::Renew => vec![revision],
+        match (&self.invoked.response, self.written()) {
+            (Some(CommandResult::Item(Some(item))), _) => vec![item.revision],
+            (_, Some(WriteResult::Unmet { current: Some(revision) })) => vec![revision],
+            (_, Some(WriteResult::Done { revision, .. })) if self.change == Mutation::Renew => vec![revision],
             _ => match &self.condition.one_of {
                 Some(Revisions::These(these)) => these.clone(),
                 Some(Revisions::Any) | None => Vec::new(),
@@ -285,51 +285,51 @@ impl<'a> Call<'a> {
     fn apply(&self, register: Register<'a>) -> Option<Register<'a>> {
         let current = register.value.map(|_| register.revision.unwrap_or(UNLISTED));
         let holds = self.condition.holds(current);
-        let runs = holds && (current.is_some() || self.change != Change::Renew);
-        let (fits, revision) = match (&self.invoked.outcome, &self.invoked.answer) {
-            (_, Some(Answer::Item(item))) => {
+        let runs = holds && (current.is_some() || self.change != Mutation::Renew);
+        let (fits, revision) = match (&self.invoked.outcome, &self.invoked.response) {
+            (_, Some(CommandResult::Item(item))) => {
                 let read = item.as_ref().map(|item| (&item.value[..], item.revision));
                 (read == register.value.zip(current), None)
             }
-            (_, Some(Answer::Written { written, .. })) => match *written {
-                Written::Unmet { current: said } => (!holds && said == current, None),
-                Written::NoKey => (holds && current.is_none(), None),
-                Written::Full => (holds, None),
-                Written::Done { revision, .. } if self.change == Change::Renew => {
+            (_, Some(CommandResult::Written { written, .. })) => match *written {
+                WriteResult::Unmet { current: said } => (!holds && said == current, None),
+                WriteResult::NoKey => (holds && current.is_none(), None),
+                WriteResult::Full => (holds, None),
+                WriteResult::Done { revision, .. } if self.change == Mutation::Renew => {
                     (runs && current == Some(revision), None)
                 }
-                Written::Done { revision, existed } => {
+                WriteResult::Done { revision, existed } => {
                     (runs && existed == current.is_some() && revision > register.highest, Some(revision))
                 }
             },
-            (Outcome::Answered { before, .. }, _) => (before.as_deref().map(str::as_bytes) == register.value, None),
-            (Outcome::Open | Outcome::Refused, _) => {
+            (Outcome::Completed { before, .. }, _) => (before.as_deref().map(str::as_bytes) == register.value, None),
+            (Outcome::Open | Outcome::Rejected, _) => {
                 (runs && self.read_at.is_none_or(|revision| revision > register.highest), self.read_at)
             }
         };
         let highest = register.highest.max(revision.unwrap_or(0));
         fits.then(|| match self.change {
-            Change::Put(value, may_expire) if !self.only_looks() => {
+            Mutation::Put(value, may_expire) if !self.is_read_only() => {
                 Register { value: Some(value), revision, may_expire, highest }
             }
-            Change::Remove if !self.only_looks() => Register { highest, ..Register::default() },
-            Change::Renew if !self.only_looks() => Register { may_expire: true, ..register },
-            Change::Nothing | Change::Put(..) | Change::Remove | Change::Renew => register,
+            Mutation::Remove if !self.is_read_only() => Register { highest, ..Register::default() },
+            Mutation::Renew if !self.is_read_only() => Register { may_expire: true, ..register },
+            Mutation::Nothing | Mutation::Put(..) | Mutation::Remove | Mutation::Renew => register,
         })
     }
 }
 
 fn digest(value: &impl Hash) -> u64 {
-    let mut chain = Chain::new();
+    let mut chain = DigestChain::new();
     value.hash(&mut chain);
     chain.finish()
 }
 
-fn describe(Invoked { client, number, operation, outcome, answer, .. }: &Invoked) -> String {
-    let said = match (answer, outcome) {
-        (Some(Answer::Written { written, .. }), _) => written.to_string(),
-        (Some(Answer::Item(Some(item))), _) => item.to_string(),
-        (_, Outcome::Answered { before: Some(value), .. }) => value.clone(),
+fn describe(Invocation { client, number, operation, outcome, response, .. }: &Invocation) -> String {
+    let said = match (response, outcome) {
+        (Some(CommandResult::Written { written, .. }), _) => written.to_string(),
+        (Some(CommandResult::Item(Some(item))), _) => item.to_string(),
+        (_, Outcome::Completed { before: Some(value), .. }) => value.clone(),
         _ => "nothing".into(),
     };
     format!("{client}{number} {operation} returned \"{said}\"")

@@ -2,7 +2,7 @@
 
 use quorumscope_core::machine::StateMachine as _;
 use quorumscope_core::machine::any::{AnyCommand, MachineKind};
-use quorumscope_core::machine::kv::{Answer, Condition, Item, KeyValue, Operation, Written};
+use quorumscope_core::machine::kv::{CommandResult, Condition, Item, KeyValue, Operation, WriteResult};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Time, TimeDelta, WallTime};
 
@@ -17,14 +17,14 @@ const BUDGET: u64 = 200_000;
 fn run(seed: u64, steps: u64, ttl: Option<(TimeDelta, TimeDelta)>, tamper: fn(&mut Operation)) -> History {
     let (mut rng, mut store, mut history) = (Rng::new(seed, 1), KeyValue::default(), History::default());
     let workload = Workload { swaps: true, ttl, ..Workload::of(0, 1, (TimeDelta(0), TimeDelta(0))) };
-    let new = |id| (Client::new(ClientSetup::by_hand(ClientId(id)), seed, NodeId(1)), None, None);
-    let mut clients: Vec<(Client, Option<AnyCommand>, Option<Answer>)> = (1..=8).map(new).collect();
+    let new = |id| (Client::new(ClientSetup::manual(ClientId(id)), seed, NodeId(1)), None, None);
+    let mut clients: Vec<(Client, Option<AnyCommand>, Option<CommandResult>)> = (1..=8).map(new).collect();
     for step in 1..=steps {
-        let (client, asked, answer) = &mut clients[usize::try_from(rng.below(8)).unwrap()];
+        let (client, asked, response) = &mut clients[usize::try_from(rng.below(8)).unwrap()];
         let id = client.setup.id;
-        match (asked.take(), answer.take()) {
+        match (asked.take(), response.take()) {
             (None, _) => {
-                let command = client.draw_command(MachineKind::Kv, &workload);
+                let command = client.generate_command(MachineKind::Kv, &workload);
                 client.last.0 += 1;
                 history.invoke(Time(step), id, client.last, command.clone());
                 *asked = Some(command);
@@ -33,12 +33,12 @@ fn run(seed: u64, steps: u64, ttl: Option<(TimeDelta, TimeDelta)>, tamper: fn(&m
             (Some(command), None) => {
                 let AnyCommand::Kv(mut operation) = command.clone() else { unreachable!("the machine is the store") };
                 tamper(&mut operation);
-                *answer = Answer::decode(&store.apply(LogIndex(step), WallTime(step), &operation.encode()));
+                *response = CommandResult::decode(&store.apply(LogIndex(step), WallTime(step), &operation.encode()));
                 *asked = Some(command);
             }
-            (Some(command), Some(answer)) => {
-                client.learn(&command, &answer);
-                history.answer_with(Time(step), id, client.last, answer);
+            (Some(command), Some(response)) => {
+                client.learn(&command, &response);
+                history.respond_with(Time(step), id, client.last, response);
             }
         }
     }
@@ -46,11 +46,11 @@ fn run(seed: u64, steps: u64, ttl: Option<(TimeDelta, TimeDelta)>, tamper: fn(&m
 }
 
 /// Checks a sequence of non-overlapping operations. An operation without a response stays pending.
-fn verdict(calls: &[(&str, Option<Answer>)]) -> Verdict {
+fn verdict(calls: &[(&str, Option<CommandResult>)]) -> Verdict {
     let mut history = History::default();
-    for (number, (text, answer)) in (1..).map(RequestNumber).zip(calls) {
+    for (number, (text, response)) in (1..).map(RequestNumber).zip(calls) {
         history.invoke(Time(0), ClientId(1), number, Operation::from_text(text).unwrap().into());
-        answer.iter().for_each(|answer| history.answer_with(Time(0), ClientId(1), number, answer.clone()));
+        response.iter().for_each(|response| history.respond_with(Time(0), ClientId(1), number, response.clone()));
     }
     check(&history, BUDGET)
 }
@@ -80,11 +80,11 @@ fn store_ignoring_conditions_is_detected() {
 /// Every invalid response is detected, and a pending write can account for only one revision.
 #[test]
 fn checker_rejects_inconsistent_revisions() {
-    let written = |written| Some(Answer::Written { written, previous: None });
-    let done = |revision, existed| written(Written::Done { revision, existed });
-    let unmet = |revision| written(Written::Unmet { current: Some(revision) });
+    let written = |written| Some(CommandResult::Written { written, previous: None });
+    let done = |revision, existed| written(WriteResult::Done { revision, existed });
+    let unmet = |revision| written(WriteResult::Unmet { current: Some(revision) });
     let item =
-        |value: &'static str, revision| Some(Answer::Item(Some(Item { value: value.into(), revision, expires: None })));
+        |value: &'static str, revision| Some(CommandResult::Item(Some(Item { value: value.into(), revision, expires: None })));
     let first = || ("set x = 1 if absent", done(4, false));
     let open = || ("set x = 2 if revision 4", None);
     assert_eq!(
@@ -103,7 +103,7 @@ fn checker_rejects_inconsistent_revisions() {
         vec![first(), ("set x = 2 if revision 4", unmet(4))],
         vec![first(), ("delete x", done(6, true)), ("set x = 1", done(4, false))],
         vec![first(), ("read x", item("1", 6))],
-        vec![first(), ("read x", Some(Answer::Item(None)))],
+        vec![first(), ("read x", Some(CommandResult::Item(None)))],
         vec![first(), ("renew x for 5 ms", done(6, true))],
         vec![first(), open(), ("read x", item("2", 6)), ("read x", item("1", 4))],
         vec![first(), open(), ("read x", item("2", 6)), ("delete x if revision 6", unmet(8))],

@@ -4,12 +4,12 @@ use core::ops::Range;
 
 /// Walks over a list in halves, then in quarters, and so on down to single items.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Halves {
+pub(crate) struct Bisection {
     start: usize,
     length: usize,
 }
 
-impl Halves {
+impl Bisection {
     /// Starts with the whole list as the first part.
     pub(crate) fn of(items: usize) -> Self {
         Self { start: 0, length: items }

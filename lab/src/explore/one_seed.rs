@@ -31,7 +31,7 @@ pub struct Outcome {
     /// The run's coverage.
     pub coverage: Coverage,
     /// The faults still active at the liveness deadline; `None` if liveness was not checked.
-    pub in_calm: Option<ActiveFaults>,
+    pub remaining_faults: Option<ActiveFaults>,
 }
 
 /// The first violation of a run.
@@ -58,7 +58,7 @@ impl Outcome {
 
     /// Whether this property was violated.
     #[must_use]
-    pub fn breaks(&self, property: &str) -> bool {
+    pub fn violates(&self, property: &str) -> bool {
         self.violations.iter().any(|found| found.property == property)
     }
 }
@@ -70,21 +70,21 @@ impl Outcome {
 pub fn explore(scenario: &Scenario) -> Result<Outcome, ScenarioError> {
     let mut run = Run::new(scenario)?;
     run.set_recording(false);
-    let (mut at_the_end, mut in_calm) = (Vec::new(), None);
-    let calm = run.calm();
-    if calm.deadline() < scenario.until
-        && scenario.settings.sweep(scenario.protocol).promises_progress(scenario.network.latency.1)
+    let (mut at_the_end, mut remaining_faults) = (Vec::new(), None);
+    let fault_free = run.fault_free_period();
+    if fault_free.deadline() < scenario.until
+        && scenario.settings.sweep(scenario.protocol).guarantees_liveness(scenario.network.latency.1)
     {
-        run.run_until(calm.deadline());
-        in_calm = Some(run.simulation().active_faults());
+        run.run_until(fault_free.deadline());
+        remaining_faults = Some(run.simulation().active_faults());
         // A leadership transfer may be in progress at the deadline.
         let goes_on = !run.finished();
-        if let Some(hand_over) = calm.hand_over {
-            let handed_over = calm.deadline() + hand_over;
+        if let Some(hand_over) = fault_free.transfer {
+            let handed_over = fault_free.deadline() + hand_over;
             while run.leader().is_none() && run.simulation().now() < handed_over && run.step() {}
         }
         if goes_on && run.error().is_none() {
-            at_the_end.extend(calm.judge(run.leader(), run.simulation().history(), run.simulation().waiting()));
+            at_the_end.extend(fault_free.check(run.leader(), run.simulation().history(), run.simulation().waiting()));
         }
     }
     run.run_to_end();
@@ -112,7 +112,7 @@ pub fn explore(scenario: &Scenario) -> Result<Outcome, ScenarioError> {
         committed: simulation.decided().len() as u64,
         digest: simulation.digest(),
         coverage: simulation.coverage().clone(),
-        in_calm,
+        remaining_faults,
     })
 }
 

@@ -8,7 +8,7 @@
 
 use quorumscope_core::types::Time;
 
-use super::Halves;
+use super::Bisection;
 use super::one_seed::{explore, violation_of};
 use crate::check::property;
 use crate::scenario::Scenario;
@@ -19,7 +19,7 @@ const MAX_RUNS: u32 = 1_000;
 
 /// The result of shrinking a scenario.
 #[derive(Clone, Debug)]
-pub struct Shrunk {
+pub struct ShrinkResult {
     /// The smallest failing scenario found.
     pub scenario: Scenario,
     /// The number of candidates that were run.
@@ -28,19 +28,19 @@ pub struct Shrunk {
 
 /// Shrinks a scenario that violates `property`.
 #[must_use]
-pub fn shrink(scenario: &Scenario, property: &str) -> Shrunk {
-    let mut shrinking = Shrinking::new(scenario, property);
+pub fn shrink(scenario: &Scenario, property: &str) -> ShrinkResult {
+    let mut shrinking = Shrinker::new(scenario, property);
     while shrinking.step() {}
-    Shrunk { scenario: shrinking.best, runs: shrinking.runs }
+    ShrinkResult { scenario: shrinking.best, runs: shrinking.runs }
 }
 
 /// A shrink in progress. The caller may pause or stop after each step.
 #[derive(Clone, Debug)]
-pub struct Shrinking {
+pub struct Shrinker {
     best: Scenario,
     property: String,
     /// For a liveness failure: the faults that may remain active.
-    in_calm: Option<ActiveFaults>,
+    remaining_faults: Option<ActiveFaults>,
     next: Attempt,
     /// Whether the current round has shortened the scenario.
     improved: bool,
@@ -54,7 +54,7 @@ enum Attempt {
     /// End the run at the violation.
     Tail,
     /// Drop adjacent steps.
-    Steps(Halves),
+    Steps(Bisection),
     /// Drop two steps.
     Pair(usize, usize),
     /// Drop this client.
@@ -69,14 +69,14 @@ enum Attempt {
     Done,
 }
 
-impl Shrinking {
+impl Shrinker {
     /// Starts shrinking a scenario that violates `property`.
     #[must_use]
     pub fn new(scenario: &Scenario, property: &str) -> Self {
-        let of_progress = [property::LIVENESS, property::SOMEBODY_ASKS].contains(&property);
-        let in_calm = if of_progress { explore(scenario).ok().and_then(|outcome| outcome.in_calm) } else { None };
+        let of_progress = [property::LIVENESS, property::CLIENT_REQUEST].contains(&property);
+        let remaining_faults = if of_progress { explore(scenario).ok().and_then(|outcome| outcome.remaining_faults) } else { None };
         let (best, property) = (scenario.clone(), property.into());
-        Self { best, property, in_calm, next: Attempt::Tail, improved: false, runs: 0, events: 0 }
+        Self { best, property, remaining_faults, next: Attempt::Tail, improved: false, runs: 0, events: 0 }
     }
 
     /// The smallest scenario so far that violates the property.
@@ -104,11 +104,11 @@ impl Shrinking {
             _ if self.runs >= MAX_RUNS => Attempt::Done,
             Attempt::Tail => {
                 self.cut_tail();
-                Attempt::Steps(Halves::of(self.best.steps.len()))
+                Attempt::Steps(Bisection::of(self.best.steps.len()))
             }
             Attempt::Steps(mut halves) => match halves.next(steps) {
                 Some(part) => {
-                    if !self.takes(&|candidate| _ = candidate.steps.drain(part.clone())) {
+                    if !self.try_candidate(&|candidate| _ = candidate.steps.drain(part.clone())) {
                         halves.keep();
                     }
                     Attempt::Steps(halves)
@@ -118,31 +118,31 @@ impl Shrinking {
             Attempt::Pair(first, _) if first >= steps => Attempt::Client(0),
             Attempt::Pair(first, second) if second >= steps => Attempt::Pair(first + 1, first + 2),
             Attempt::Pair(first, second) => {
-                let dropped = self.takes(&|candidate| {
+                let dropped = self.try_candidate(&|candidate| {
                     candidate.steps.remove(second);
                     candidate.steps.remove(first);
                 });
                 Attempt::Pair(first, if dropped { second } else { second + 1 })
             }
-            Attempt::Client(place) if place >= clients => Attempt::Loss,
-            Attempt::Client(place) => {
-                let dropped = clients > 1 && self.takes(&|candidate| _ = candidate.clients.remove(place));
-                if dropped { Attempt::Client(place) } else { Attempt::Operations(place) }
+            Attempt::Client(index) if index >= clients => Attempt::Loss,
+            Attempt::Client(index) => {
+                let dropped = clients > 1 && self.try_candidate(&|candidate| _ = candidate.clients.remove(index));
+                if dropped { Attempt::Client(index) } else { Attempt::Operations(index) }
             }
-            Attempt::Operations(place) => {
-                let halved = self.takes(&|candidate| {
-                    if let Some(workload) = candidate.clients.get_mut(place).and_then(|it| it.workload.as_mut()) {
+            Attempt::Operations(index) => {
+                let halved = self.try_candidate(&|candidate| {
+                    if let Some(workload) = candidate.clients.get_mut(index).and_then(|it| it.workload.as_mut()) {
                         workload.operations /= 2;
                     }
                 });
-                if halved { Attempt::Operations(place) } else { Attempt::Client(place + 1) }
+                if halved { Attempt::Operations(index) } else { Attempt::Client(index + 1) }
             }
             Attempt::Loss => {
-                self.takes(&|candidate| candidate.network.drop_ppm = 0);
+                self.try_candidate(&|candidate| candidate.network.drop_ppm = 0);
                 Attempt::Duplicates
             }
             Attempt::Duplicates => {
-                self.takes(&|candidate| candidate.network.duplicate_ppm = 0);
+                self.try_candidate(&|candidate| candidate.network.duplicate_ppm = 0);
                 if core::mem::take(&mut self.improved) { Attempt::Tail } else { Attempt::Done }
             }
             Attempt::Done => Attempt::Done,
@@ -151,7 +151,7 @@ impl Shrinking {
     }
 
     /// Applies `change` and keeps it if the scenario still violates the same property.
-    fn takes(&mut self, change: &dyn Fn(&mut Scenario)) -> bool {
+    fn try_candidate(&mut self, change: &dyn Fn(&mut Scenario)) -> bool {
         let mut candidate = self.best.clone();
         change(&mut candidate);
         if candidate == self.best {
@@ -160,8 +160,8 @@ impl Shrinking {
         self.runs += 1;
         let Ok(outcome) = explore(&candidate) else { return false };
         self.events += outcome.events;
-        let stands = outcome.in_calm.zip(self.in_calm);
-        let counts = outcome.breaks(&self.property) && stands.is_none_or(|(found, may)| found.is_within(&may));
+        let stands = outcome.remaining_faults.zip(self.remaining_faults);
+        let counts = outcome.violates(&self.property) && stands.is_none_or(|(found, may)| found.is_within(&may));
         if counts {
             (self.best, self.improved) = (candidate, true);
         }
@@ -170,13 +170,13 @@ impl Shrinking {
 
     /// Ends the run right after the violation. Liveness failures are skipped, because they have no single instant.
     fn cut_tail(&mut self) {
-        if [property::LIVENESS, property::SOMEBODY_ASKS].contains(&self.property.as_str()) {
+        if [property::LIVENESS, property::CLIENT_REQUEST].contains(&self.property.as_str()) {
             return;
         }
         let Some(found) = violation_of(&self.best, &self.property) else { return };
         let until = Time(found.at.0.saturating_add(1));
         if until < self.best.until {
-            self.takes(&|candidate| candidate.end_at(until));
+            self.try_candidate(&|candidate| candidate.end_at(until));
         }
     }
 }
@@ -196,7 +196,7 @@ mod tests {
             .find_map(|scenario| Some((explore(&scenario).ok()?.first()?, scenario)));
         let (finding, scenario) = failing.expect("without majorities something breaks");
         let shrunk = shrink(&scenario, &finding.property).scenario;
-        assert!(explore(&shrunk).expect("it can run").breaks(&finding.property));
+        assert!(explore(&shrunk).expect("it can run").violates(&finding.property));
         assert!(shrunk.steps.len() < scenario.steps.len() / 2, "{}", shrunk.to_toml());
         assert!(shrunk.until < scenario.until);
     }
@@ -207,23 +207,23 @@ mod tests {
         let scenario = Scenario::from_toml(witness).expect("a scenario");
         let mut shrunk = shrink(&scenario, property::LINEARIZABILITY).scenario;
         assert!(shrunk.until < scenario.until);
-        assert!(explore(&shrunk).expect("it can run").breaks(property::LINEARIZABILITY));
+        assert!(explore(&shrunk).expect("it can run").violates(property::LINEARIZABILITY));
         shrunk.end_at(Time(shrunk.until.0 - 2));
-        assert!(!explore(&shrunk).expect("it can run").breaks(property::LINEARIZABILITY));
+        assert!(!explore(&shrunk).expect("it can run").violates(property::LINEARIZABILITY));
     }
 
     #[test]
     fn shrunk_liveness_failure_depends_on_disabled_rule() {
-        let plan = crate::explore::hunt::plan(Rule::HotStuffTimeoutCertificates);
+        let plan = crate::explore::targeted_search::plan(Rule::HotStuffTimeoutCertificates);
         let off = [Rule::HotStuffTimeoutCertificates];
         let failing = (0..20)
             .map(|seed| generate(ProtocolName::HotStuff, 4, seed, &plan, SHORTEST_RUN, &off))
-            .find(|scenario| explore(scenario).is_ok_and(|outcome| outcome.breaks(property::LIVENESS)));
+            .find(|scenario| explore(scenario).is_ok_and(|outcome| outcome.violates(property::LIVENESS)));
         let shrunk = shrink(&failing.expect("without them nothing goes on"), property::LIVENESS).scenario;
-        assert!(explore(&shrunk).expect("it can run").breaks(property::LIVENESS), "{}", shrunk.to_toml());
+        assert!(explore(&shrunk).expect("it can run").violates(property::LIVENESS), "{}", shrunk.to_toml());
         let mut sound = shrunk.clone();
         sound.rules_off.clear();
-        assert!(!explore(&sound).expect("it can run").breaks(property::LIVENESS), "{}", shrunk.to_toml());
+        assert!(!explore(&sound).expect("it can run").violates(property::LIVENESS), "{}", shrunk.to_toml());
     }
 
     /// Without the step that heals the client's links, progress would also fail, but not because of the rule.
@@ -235,16 +235,16 @@ mod tests {
         let scenario =
             Scenario { signer: crate::keys::Scheme::Cheap, ..Scenario::from_toml(&text).expect("a scenario") };
         let before = explore(&scenario).expect("it can run");
-        assert!(before.breaks(property::LIVENESS), "{:?}", before.violations);
+        assert!(before.violates(property::LIVENESS), "{:?}", before.violations);
         let shrunk = shrink(&scenario, property::LIVENESS).scenario;
         assert!(shrunk.steps.len() + 2 <= scenario.steps.len(), "{}", shrunk.to_toml());
         let outcome = explore(&shrunk).expect("it can run");
-        assert!(outcome.breaks(property::LIVENESS), "{}", shrunk.to_toml());
-        let stands = outcome.in_calm.expect("it was judged");
+        assert!(outcome.violates(property::LIVENESS), "{}", shrunk.to_toml());
+        let stands = outcome.remaining_faults.expect("it was judged");
         assert_eq!((stands.cut, stands.duplicate_ppm), (0, 0), "{}", shrunk.to_toml());
         assert!(stands.away <= 1, "n4 has crashed for good: {}", shrunk.to_toml());
         let mut sound = shrunk.clone();
         sound.rules_off.clear();
-        assert!(!explore(&sound).expect("it can run").breaks(property::LIVENESS), "{}", shrunk.to_toml());
+        assert!(!explore(&sound).expect("it can run").violates(property::LIVENESS), "{}", shrunk.to_toml());
     }
 }

@@ -11,5 +11,5 @@ pub(crate) mod replica;
 
 mod spec;
 
-pub(crate) use spec::{Configure, Field, Spec};
+pub(crate) use spec::{Configure, SettingField, ProtocolSpec};
 pub use spec::{Feature, ProtocolName, Settings, is_kind};

@@ -13,7 +13,7 @@ use crate::sim::{AnyConfig, Setup, SetupError};
 use crate::view::Content;
 
 /// The capabilities and the vocabulary of a protocol.
-pub(crate) struct Spec {
+pub(crate) struct ProtocolSpec {
     /// Whether the protocol tolerates Byzantine nodes.
     pub(crate) byzantine: bool,
     /// The optional features that the protocol supports.
@@ -46,7 +46,7 @@ pub enum Feature {
     /// Stale reads of any node's local state.
     StaleReads,
     /// Acknowledging a write before it reaches a quorum.
-    EarlyAnswers,
+    EarlyAcks,
     /// Snapshots on request.
     ManualSnapshots,
     /// The cluster stays safe when a node loses its disk.
@@ -61,7 +61,7 @@ pub enum Feature {
 
 /// A setting that a scenario file can read and write.
 #[derive(PartialEq)]
-pub(crate) enum Field<'a> {
+pub(crate) enum SettingField<'a> {
     /// An unsigned integer.
     Count(&'a mut u32),
     /// True or false.
@@ -79,7 +79,7 @@ pub(crate) enum Field<'a> {
 /// The settings of one protocol.
 pub(crate) trait Configure {
     /// The keys of `[protocol-config]`, in the order in which they are written.
-    fn fields(&mut self) -> Vec<(&'static str, Field<'_>)>;
+    fn fields(&mut self) -> Vec<(&'static str, SettingField<'_>)>;
 
     /// Rejects invalid settings.
     fn check(&self) -> Result<(), String>;
@@ -127,7 +127,7 @@ macro_rules! dispatch {
                 [$(stringify!($module)),+][self as usize]
             }
 
-            pub(crate) fn spec(self) -> &'static Spec {
+            pub(crate) fn spec(self) -> &'static ProtocolSpec {
                 [$(&super::$module::setup::SPEC),+][self as usize]
             }
         }
@@ -170,7 +170,7 @@ macro_rules! dispatch {
         pub fn is_kind(kind: &str, content: &Content) -> bool {
             match content {
                 Content::Request { .. } => kind == "request",
-                Content::Answer { .. } => kind == "answer",
+                Content::Response { .. } => kind == "answer",
                 $(Content::Peer(AnyMessage::$variant(message)) => super::$module::setup::is_kind(kind, message),)+
             }
         }

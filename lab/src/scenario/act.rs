@@ -3,12 +3,12 @@
 //! A step names its targets with selectors, while the simulator takes IDs. The reverse translation lets an interactive
 //! command be recorded as a step.
 
-use quorumscope_core::few;
+use quorumscope_core::small_sort;
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::record::{Command, Direction, Endpoint, Ids, Translate};
 use quorumscope_core::types::{NodeId, RecordId};
 
-use super::document::{Change, Groups, Links, MessageTarget, Pattern, Selector, Selectors, StepCommand, Targets};
+use super::document::{MemberChange, Groups, Links, MessageTarget, Pattern, Selector, Selectors, StepCommand, Targets};
 use super::select::{Bindings, nodes, resolve};
 use crate::protocols::is_kind;
 use crate::sim::{MessageEvent, Simulation};
@@ -33,7 +33,7 @@ impl Filter {
     }
 
     /// Whether a message matches.
-    pub(super) fn fits(&self, message: &MessageEvent) -> bool {
+    pub(super) fn matches(&self, message: &MessageEvent) -> bool {
         self.means(message.from, message.to, &message.content)
     }
 
@@ -137,7 +137,7 @@ impl Translate<Selectors, Ids> for ToIds<'_> {
         Ok(fitting.map(|((id, _), _)| *id).collect())
     }
 
-    fn change(&self, change: &Change) -> Result<MembershipChange, String> {
+    fn change(&self, change: &MemberChange) -> Result<MembershipChange, String> {
         Ok(MembershipChange {
             add: self.nodes(&change.add)?,
             promote: self.nodes(&change.promote)?,
@@ -181,11 +181,11 @@ impl Translate<Ids, Selectors> for ToSelectors {
         Ok(vec![MessageTarget::Id(message.sequence)])
     }
 
-    fn change(&self, change: &MembershipChange) -> Result<Change, String> {
+    fn change(&self, change: &MembershipChange) -> Result<MemberChange, String> {
         if !change.edge.is_empty() {
             return Err("an edge can join only by subscribing to keys".into());
         }
-        Ok(Change {
+        Ok(MemberChange {
             add: self.nodes(&change.add)?,
             promote: self.nodes(&change.promote)?,
             remove: self.nodes(&change.remove)?,
@@ -210,7 +210,7 @@ fn partition(simulation: &Simulation, bindings: &Bindings, groups: &[Targets]) -
     let groups =
         groups.iter().map(|group| nodes(simulation, bindings, group, &named)).collect::<Result<Vec<_>, _>>()?;
     let mut all: Vec<NodeId> = groups.iter().flatten().copied().collect();
-    few::sort(&mut all, |a, b| a < b);
+    small_sort::sort(&mut all, |a, b| a < b);
     match all.windows(2).find(|pair| pair[0] == pair[1]) {
         Some(pair) => Err(format!("{} is in two groups of the partition", pair[0])),
         None => Ok(groups),

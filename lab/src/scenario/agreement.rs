@@ -5,21 +5,21 @@
 //! learners and observers of the leader's active configuration. Without a leader, the node with the most up-to-date log
 //! supplies the configuration. Spare, retired and removed nodes do not count.
 
-use quorumscope_core::few;
+use quorumscope_core::small_sort;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::types::{LogIndex, NodeId};
 
 use super::document::Selector;
-use super::facts::{Scene, Unmet, with_disk};
+use super::facts::{FactContext, Unmet, with_disk};
 use super::select;
-use crate::sim::NodeFace;
+use crate::sim::NodeRef;
 use crate::text;
 
-impl Scene<'_> {
+impl FactContext<'_> {
     /// The live, honest members.
-    fn counted_on(&self) -> Result<Vec<(NodeId, NodeFace<'_>)>, Unmet> {
+    fn live_honest(&self) -> Result<Vec<(NodeId, NodeRef<'_>)>, Unmet> {
         let counts = self.members_now();
-        let honest = select::live(self.simulation).filter(|(node, face)| !face.lies && counts.contains(node));
+        let honest = select::live(self.simulation).filter(|(node, state)| !state.is_byzantine && counts.contains(node));
         let counted: Vec<_> = honest.collect();
         if counted.is_empty() {
             return Err(Unmet::Contradiction("no honest member is up".to_owned()));
@@ -32,18 +32,18 @@ impl Scene<'_> {
             return voters.to_vec();
         }
         let newest = || {
-            let logs = select::live(self.simulation).filter_map(|(node, face)| Some((node, face.log?)));
+            let logs = select::live(self.simulation).filter_map(|(node, state)| Some((node, state.log?)));
             logs.max_by_key(|(_, log)| (log.last_term(), log.last_index())).map(|(node, _)| node)
         };
         let at = select::leader(self.simulation).or_else(newest);
         let members = at.and_then(|node| self.simulation.node(node)?.members.cloned());
-        members.as_ref().map(whole).unwrap_or_default()
+        members.as_ref().map(full_replicas).unwrap_or_default()
     }
 
     pub(super) fn convicted(&self, culprits: &[Selector]) -> Result<(), Unmet> {
-        let culprits = few::distinct(self.nodes(culprits)?);
-        for (node, face) in self.counted_on()? {
-            let found = few::distinct(face.machine.convicted().iter().map(|conviction| conviction.culprit));
+        let culprits = small_sort::distinct(self.nodes(culprits)?);
+        for (node, state) in self.live_honest()? {
+            let found = small_sort::distinct(state.machine.convicted().iter().map(|conviction| conviction.culprit));
             if found != culprits {
                 let found = if found.is_empty() { "nobody".into() } else { text::list(&found) };
                 return Err(format!("{node} has convicted {found}").into());
@@ -53,17 +53,17 @@ impl Scene<'_> {
     }
 
     pub(super) fn agree(&self, targets: &[Selector]) -> Result<(), Unmet> {
-        let faces: Vec<_> = match targets {
-            [] => self.counted_on()?,
+        let states: Vec<_> = match targets {
+            [] => self.live_honest()?,
             _ => {
                 self.nodes(targets)?.into_iter().filter_map(|node| Some((node, self.simulation.node(node)?))).collect()
             }
         };
-        let Some((first, reference)) = faces.first() else {
+        let Some((first, reference)) = states.first() else {
             return Err("no node is left to compare".to_owned().into());
         };
-        for (node, face) in faces.iter().skip(1) {
-            let (Some(one), Some(other)) = (reference.log, face.log) else {
+        for (node, state) in states.iter().skip(1) {
+            let (Some(one), Some(other)) = (reference.log, state.log) else {
                 let down = if reference.log.is_none() { first } else { node };
                 return Err(format!("{down} is down").into());
             };
@@ -77,7 +77,7 @@ impl Scene<'_> {
             let differs = (first_index.0..=last.0).map(LogIndex).find(|index| !is_equal(*index));
             if let Some(index) = differs {
                 let detail = format!("the logs of {first} and {node} diverge at index {index}");
-                return Err(with_disk(with_disk(detail, *first, reference), *node, face).into());
+                return Err(with_disk(with_disk(detail, *first, reference), *node, state).into());
             }
         }
         Ok(())
@@ -85,8 +85,8 @@ impl Scene<'_> {
 
     pub(super) fn applied_equal(&self) -> Result<(), Unmet> {
         let mut reference = None;
-        for (node, face) in self.counted_on()? {
-            let own = (face.applied, face.machine.digest());
+        for (node, state) in self.live_honest()? {
+            let own = (state.applied, state.machine.digest());
             let (first, expected) = *reference.get_or_insert((node, own));
             if own.0 != expected.0 {
                 return Err(format!("{first} has applied up to {}, but {node} up to {}", expected.0, own.0).into());
@@ -100,7 +100,7 @@ impl Scene<'_> {
 }
 
 /// The members that replicate the whole log. Edges hold only a part.
-fn whole(members: &Membership) -> Vec<NodeId> {
+fn full_replicas(members: &Membership) -> Vec<NodeId> {
     members.members().filter(|node| members.edge(*node).is_none()).collect()
 }
 

@@ -92,7 +92,7 @@ fn all_replicas_execute_client_requests() {
         assert_eq!(simulation.violations(), []);
         assert_eq!(simulation.coverage().operations_ok, 20);
         assert_eq!(linearizable::check(simulation.history(), 100_000), Verdict::Linearizable);
-        let applied: Vec<_> = (1..=4).filter_map(|id| simulation.node(NodeId(id))).map(|face| face.applied).collect();
+        let applied: Vec<_> = (1..=4).filter_map(|id| simulation.node(NodeId(id))).map(|state| state.applied).collect();
         assert!(applied.iter().all(|index| *index == applied[0] && index.0 >= 21), "{applied:?}");
     }
 }
@@ -110,7 +110,7 @@ fn real_and_cheap_signers_decide_alike() {
 #[test]
 fn fault_free_pbft_keeps_first_primary() {
     let run = played(PBFT);
-    let leads = |id: &u32| run.simulation().node(NodeId(*id)).is_some_and(|face| face.status.role == Role::Leader);
+    let leads = |id: &u32| run.simulation().node(NodeId(*id)).is_some_and(|state| state.status.role == Role::Leader);
     assert_eq!((1..=4).filter(leads).collect::<Vec<_>>(), [1]);
     assert_eq!(run.simulation().now(), Time(4_000_000));
 }
@@ -189,8 +189,8 @@ fn hybrid_commits_survive_switch_to_pbft() {
         instances(&before).iter().all(|of| *of == 0) && instances(&after[before.len()..]).iter().all(|of| *of == 2)
     );
     for node in (2..=4).map(NodeId) {
-        let face = run.simulation().node(node).expect("a node");
-        assert_eq!(face.applied.0, after.len() as u64, "{node}");
+        let state = run.simulation().node(node).expect("a node");
+        assert_eq!(state.applied.0, after.len() as u64, "{node}");
     }
 }
 

@@ -33,8 +33,8 @@ impl ScenarioError {
     }
 
     /// An error at a position in the text.
-    pub(crate) fn at(text: &str, place: &Range<usize>, message: impl Into<String>) -> Self {
-        let before = text.get(..place.start.min(text.len())).unwrap_or(text);
+    pub(crate) fn at(text: &str, index: &Range<usize>, message: impl Into<String>) -> Self {
+        let before = text.get(..index.start.min(text.len())).unwrap_or(text);
         let line = u32::try_from(before.bytes().filter(|byte| *byte == b'\n').count() + 1).ok();
         Self { line, message: one_line(&message.into()) }
     }

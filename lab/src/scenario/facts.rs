@@ -1,24 +1,24 @@
 //! Evaluates facts at the current moment of a run.
 //!
-//! Facts come from the simulation: nodes, disks, the oracle's commits and the clients' history. `judge` decides when
+//! Facts come from the simulation: nodes, disks, the oracle's commits and the clients' history. `check` decides when
 //! they must hold.
 
 use quorumscope_core::entry::EntryRef;
 use quorumscope_core::machine::StateMachine as _;
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::session::Payload;
-use quorumscope_core::record::{Fate, Verdict as Belief};
+use quorumscope_core::record::{EarlyAckOutcome, Verdict as Belief};
 use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
 
-use super::document::{Bound, Commit, Comparison, ExpectedAnswer, Fact, Selector};
+use super::document::{Bound, CommitTarget, Comparison, ExpectedResponse, Fact, Selector};
 use super::properties;
 use super::select::{self, Bindings};
 use super::sentence::fate_name;
-use super::units::print_instant;
+use super::units::format_instant;
 use crate::check::linearizable::{self, Verdict};
-use crate::check::liveness::Calm;
-use crate::check::property::{LINEARIZABILITY, LIVENESS, SOMEBODY_ASKS};
-use crate::sim::{NodeFace, Simulation};
+use crate::check::liveness::FaultFreePeriod;
+use crate::check::property::{LINEARIZABILITY, LIVENESS, CLIENT_REQUEST};
+use crate::sim::{NodeRef, Simulation};
 use crate::text;
 use crate::view::{OperationView, Violation};
 
@@ -30,13 +30,13 @@ pub const LINEARIZABILITY_BUDGET: u64 = 10_000_000;
 pub const UNDECIDED: &str = "inconclusive: the linearizability check exceeded its search budget";
 
 /// The state that facts are evaluated against.
-pub(super) struct Scene<'a> {
+pub(super) struct FactContext<'a> {
     /// The simulation.
     pub(super) simulation: &'a Simulation,
     /// The targets of bound names.
     pub(super) bindings: &'a Bindings,
     /// The fault-free period after the last fault.
-    pub(super) calm: Calm,
+    pub(super) fault_free: FaultFreePeriod,
 }
 
 /// Why a fact does not hold.
@@ -71,7 +71,7 @@ impl Unmet {
         }
     }
 }
-impl Scene<'_> {
+impl FactContext<'_> {
     pub(super) fn fact(&self, fact: &Fact) -> Result<(), Unmet> {
         match fact {
             Fact::Leaders(count) => self.leaders(*count),
@@ -89,7 +89,7 @@ impl Scene<'_> {
                     found => Err(format!("{} leads", nobody(found)).into()),
                 }
             }
-            Fact::Role { node: targets, is: role } => self.each(targets, |node, face| match face.status.role {
+            Fact::Role { node: targets, is: role } => self.each(targets, |node, state| match state.status.role {
                 found if found == *role => Ok(()),
                 found => Err(format!("{node} is {}", found.name())),
             }),
@@ -97,7 +97,7 @@ impl Scene<'_> {
             Fact::Vote { node: targets, is: candidate } => self.vote(targets, candidate.as_ref()),
             Fact::Committed(commit) => self.committed(commit, true),
             Fact::NotCommitted(commit) => self.committed(commit, false),
-            Fact::State { key, value, on } => self.each(on, |node, face| match face.machine.machine().look(key) {
+            Fact::State { key, value, on } => self.each(on, |node, state| match state.machine.machine().lookup(key) {
                 found if found == *value => Ok(()),
                 Some(found) => Err(format!("{key} is \"{found}\" on {node}")),
                 None => Err(format!("{key} is not set on {node}")),
@@ -107,23 +107,23 @@ impl Scene<'_> {
             }
             Fact::Agree(on) => self.agree(on),
             Fact::AppliedEqual => self.applied_equal(),
-            Fact::Invariant(property) => match self.broken(property.as_deref())? {
+            Fact::Invariant(property) => match self.violation(property.as_deref())? {
                 None => Ok(()),
                 Some(detail) => Err(detail.into()),
             },
-            Fact::Violation(property) => match self.broken(property.as_deref())? {
+            Fact::Violation(property) => match self.violation(property.as_deref())? {
                 Some(_) => Ok(()),
                 None => Err("no such violation occurred".to_owned().into()),
             },
-            Fact::Linearizable => match self.broken(Some(LINEARIZABILITY))? {
+            Fact::Linearizable => match self.violation(Some(LINEARIZABILITY))? {
                 None => Ok(()),
                 Some(detail) => Err(detail.into()),
             },
-            Fact::AllAnswered => self.all_answered(),
+            Fact::AllAnswered => self.all_completed(),
             Fact::Live => self.live(),
             Fact::Snapshot(Comparison { node, is }) => self.snapshot(node, *is),
             Fact::Convicted(culprits) => self.convicted(culprits),
-            Fact::Told { operation, is } => self.told(operation, is),
+            Fact::Told { operation, is } => self.response(operation, is),
             Fact::Early { operation, is } => self.early(operation, *is),
             Fact::Counted { what, is } => self.counted(what, *is),
         }
@@ -140,8 +140,8 @@ impl Scene<'_> {
         let voters = self.nodes(voters)?;
         let named = |list: &[Selector]| if list.is_empty() { Ok(Vec::new()) } else { self.nodes(list) };
         let [learners, observers] = [named(others[0])?, named(others[1])?];
-        self.each(if at.is_empty() { &leader } else { at }, |node, face| {
-            let Some(found) = face.members else { return Err(format!("{node} is down")) };
+        self.each(if at.is_empty() { &leader } else { at }, |node, state| {
+            let Some(found) = state.members else { return Err(format!("{node} is down")) };
             let lists = (&found.voters, &found.learners, &found.observers) == (&voters, &learners, &observers);
             if lists && found.is_joint() == joint {
                 return Ok(());
@@ -155,9 +155,9 @@ impl Scene<'_> {
     }
 
     /// The named nodes, or all live honest nodes if none is named.
-    fn meant(&self, selectors: &[Selector]) -> Result<Vec<NodeId>, Unmet> {
+    fn selected(&self, selectors: &[Selector]) -> Result<Vec<NodeId>, Unmet> {
         if selectors.is_empty() {
-            let honest = select::live(self.simulation).filter(|(_, face)| !face.lies);
+            let honest = select::live(self.simulation).filter(|(_, state)| !state.is_byzantine);
             return Ok(honest.map(|(node, _)| node).collect());
         }
         self.nodes(selectors)
@@ -166,11 +166,11 @@ impl Scene<'_> {
     fn each(
         &self,
         selectors: &[Selector],
-        check: impl Fn(NodeId, &NodeFace<'_>) -> Result<(), String>,
+        check: impl Fn(NodeId, &NodeRef<'_>) -> Result<(), String>,
     ) -> Result<(), Unmet> {
-        for node in self.meant(selectors)? {
-            if let Some(face) = self.simulation.node(node) {
-                check(node, &face).map_err(|detail| with_disk(detail, node, &face))?;
+        for node in self.selected(selectors)? {
+            if let Some(state) = self.simulation.node(node) {
+                check(node, &state).map_err(|detail| with_disk(detail, node, &state))?;
             }
         }
         Ok(())
@@ -188,9 +188,9 @@ impl Scene<'_> {
     }
 
     fn snapshot(&self, targets: &[Selector], is: Bound) -> Result<(), Unmet> {
-        self.each(targets, |node, face| {
-            let found = face.snapshot;
-            match (is.fits(found.0), found) {
+        self.each(targets, |node, state| {
+            let found = state.snapshot;
+            match (is.matches(found.0), found) {
                 (true, _) => Ok(()),
                 (false, LogIndex::ZERO) => Err(format!("{node} has no snapshot")),
                 (false, found) => Err(format!("the snapshot of {node} ends at index {found}")),
@@ -200,28 +200,28 @@ impl Scene<'_> {
 
     fn vote(&self, targets: &[Selector], candidate: Option<&Selector>) -> Result<(), Unmet> {
         let wanted = candidate.map(|candidate| self.nodes(core::slice::from_ref(candidate))).transpose()?;
-        self.each(targets, |node, face| match face.status.voted_for {
+        self.each(targets, |node, state| match state.status.voted_for {
             found if found.as_slice() == wanted.as_deref().unwrap_or_default() => Ok(()),
             found => Err(format!("{node} voted for {}", nobody(found))),
         })
     }
 
     fn term(&self, targets: &[Selector], is: Bound) -> Result<(), Unmet> {
-        let fits = |term: Term| is.fits(term.0);
+        let fits = |term: Term| is.matches(term.0);
         if targets.is_empty() {
-            let highest = select::live(self.simulation).map(|(_, face)| face.status.term).max().unwrap_or_default();
+            let highest = select::live(self.simulation).map(|(_, state)| state.status.term).max().unwrap_or_default();
             return if fits(highest) { Ok(()) } else { Err(format!("the highest term is {}", highest.0).into()) };
         }
-        self.each(targets, |node, face| {
-            if fits(face.status.term) { Ok(()) } else { Err(format!("{node} is in term {}", face.status.term.0)) }
+        self.each(targets, |node, state| {
+            if fits(state.status.term) { Ok(()) } else { Err(format!("{node} is in term {}", state.status.term.0)) }
         })
     }
 
-    fn committed(&self, commit: &Commit, wanted: bool) -> Result<(), Unmet> {
+    fn committed(&self, commit: &CommitTarget, wanted: bool) -> Result<(), Unmet> {
         let decided = self.simulation.decided();
         let found = match commit {
-            Commit::Index(index) => decided.contains_key(index).then_some(*index),
-            Commit::Operation(operation) => decided
+            CommitTarget::Index(index) => decided.contains_key(index).then_some(*index),
+            CommitTarget::Operation(operation) => decided
                 .iter()
                 .rev()
                 .find(|(index, term)| self.holds_operation(**index, **term, operation))
@@ -244,14 +244,14 @@ impl Scene<'_> {
         if self.simulation.decided_entry(index).is_some_and(|entry| is_it(entry.borrowed())) {
             return true;
         }
-        select::faces(self.simulation).any(|(_, face)| {
-            face.log.and_then(|log| log.get(index)).is_some_and(is_it)
-                || face.stored.iter().any(|entry| entry.index == index && is_it(entry.borrowed()))
+        select::all_nodes(self.simulation).any(|(_, state)| {
+            state.log.and_then(|log| log.get(index)).is_some_and(is_it)
+                || state.stored.iter().any(|entry| entry.index == index && is_it(entry.borrowed()))
         })
     }
 
     /// Describes a violation of `property`, if there is one. `None` matches any property.
-    fn broken(&self, property: Option<&str>) -> Result<Option<String>, Unmet> {
+    fn violation(&self, property: Option<&str>) -> Result<Option<String>, Unmet> {
         if property == Some(LINEARIZABILITY) {
             return match linearizable::check(self.simulation.history(), LINEARIZABILITY_BUDGET) {
                 Verdict::NotLinearizable(detail) => Ok(Some(detail)),
@@ -259,20 +259,20 @@ impl Scene<'_> {
                 Verdict::Undecided => Err(Unmet::Undecided),
             };
         }
-        if let Some(name) = property.filter(|name| [LIVENESS, SOMEBODY_ASKS].contains(name)) {
+        if let Some(name) = property.filter(|name| [LIVENESS, CLIENT_REQUEST].contains(name)) {
             let found = self.progress().flatten().filter(|found| found.property == name);
             return Ok(found.map(|found| found.detail));
         }
         let found =
             self.simulation.violations().iter().find(|found| property.is_none_or(|name| found.property == name));
         Ok(found.map(|found| {
-            let at = print_instant(found.at);
+            let at = format_instant(found.at);
             format!("{}, found at {at}: {}", properties::slug(&found.property), found.detail)
         }))
     }
 
-    fn all_answered(&self) -> Result<(), Unmet> {
-        let open = self.simulation.history().answered_since(Time(0)).find(|(_, answered)| answered.is_none());
+    fn all_completed(&self) -> Result<(), Unmet> {
+        let open = self.simulation.history().completed_since(Time(0)).find(|(_, answered)| answered.is_none());
         match open {
             None => Ok(()),
             Some((operation, _)) => Err(format!("\"{operation}\" got no response").into()),
@@ -280,32 +280,32 @@ impl Scene<'_> {
     }
 
     /// The latest operation with this text.
-    fn asked(&self, operation: &str) -> Result<&OperationView, Unmet> {
+    fn latest_operation(&self, operation: &str) -> Result<&OperationView, Unmet> {
         let asked = self.simulation.operations().filter(|asked| asked.operation == operation);
-        asked.max_by_key(|asked| asked.asked).ok_or_else(|| format!("no client requested \"{operation}\"").into())
+        asked.max_by_key(|asked| asked.invoked_at).ok_or_else(|| format!("no client requested \"{operation}\"").into())
     }
 
     fn counted(&self, what: &str, is: Bound) -> Result<(), Unmet> {
         let count = self.simulation.coverage().iter().find(|(name, _)| *name == what).map_or(0, |(_, count)| count);
-        if is.fits(count) { Ok(()) } else { Err(format!("{what}: {count}").into()) }
+        if is.matches(count) { Ok(()) } else { Err(format!("{what}: {count}").into()) }
     }
 
-    fn early(&self, operation: &str, is: Fate) -> Result<(), Unmet> {
-        match self.asked(operation)?.early {
+    fn early(&self, operation: &str, is: EarlyAckOutcome) -> Result<(), Unmet> {
+        match self.latest_operation(operation)?.early {
             Some(fate) if fate == is => Ok(()),
             Some(fate) => Err(format!("it was acknowledged early and is {}", fate_name(fate)).into()),
             None => Err("it was not acknowledged early".to_owned().into()),
         }
     }
 
-    fn told(&self, operation: &str, is: &ExpectedAnswer) -> Result<(), Unmet> {
-        let asked = self.asked(operation)?;
-        match (&asked.told, is) {
-            (None, ExpectedAnswer::Nothing)
-            | (Some((_, Belief::Failed, _)), ExpectedAnswer::Failed)
-            | (Some((_, Belief::Unknown, _)), ExpectedAnswer::Unknown)
-            | (Some((_, Belief::Early, _)), ExpectedAnswer::Early) => Ok(()),
-            (Some((_, _, told)), ExpectedAnswer::Text(text)) if told == text => Ok(()),
+    fn response(&self, operation: &str, is: &ExpectedResponse) -> Result<(), Unmet> {
+        let asked = self.latest_operation(operation)?;
+        match (&asked.completion, is) {
+            (None, ExpectedResponse::Nothing)
+            | (Some((_, Belief::Failed, _)), ExpectedResponse::Failed)
+            | (Some((_, Belief::Unknown, _)), ExpectedResponse::Unknown)
+            | (Some((_, Belief::Early, _)), ExpectedResponse::Early) => Ok(()),
+            (Some((_, _, told)), ExpectedResponse::Text(text)) if told == text => Ok(()),
             (Some((_, verdict, told)), _) => {
                 let verdict = match verdict {
                     Belief::Ok => "",
@@ -317,18 +317,18 @@ impl Scene<'_> {
             }
             (
                 None,
-                ExpectedAnswer::Text(_) | ExpectedAnswer::Failed | ExpectedAnswer::Unknown | ExpectedAnswer::Early,
+                ExpectedResponse::Text(_) | ExpectedResponse::Failed | ExpectedResponse::Unknown | ExpectedResponse::Early,
             ) => Err("the client is still waiting for a response".to_owned().into()),
         }
     }
 
     fn live(&self) -> Result<(), Unmet> {
         if self.progress().is_none() {
-            let (now, deadline) = (self.simulation.now(), self.calm.deadline());
+            let (now, deadline) = (self.simulation.now(), self.fault_free.deadline());
             return Err(format!(
                 "it is {}, but the liveness deadline is {}: check at a later time",
-                print_instant(now),
-                print_instant(deadline)
+                format_instant(now),
+                format_instant(deadline)
             )
             .into());
         }
@@ -340,15 +340,15 @@ impl Scene<'_> {
 
     /// The liveness violation, if any; `None` before the deadline.
     fn progress(&self) -> Option<Option<Violation>> {
-        let is_time = self.simulation.now() >= self.calm.deadline();
+        let is_time = self.simulation.now() >= self.fault_free.deadline();
         let leader = select::leader(self.simulation);
-        is_time.then(|| self.calm.judge(leader, self.simulation.history(), self.simulation.waiting()))
+        is_time.then(|| self.fault_free.check(leader, self.simulation.history(), self.simulation.waiting()))
     }
 }
 
 /// Appends a note to `detail` if the node has lost its disk, which may explain the failure.
-pub(super) fn with_disk(detail: String, node: NodeId, face: &NodeFace<'_>) -> String {
-    if face.new_disk { format!("{detail}; {node} has lost its disk") } else { detail }
+pub(super) fn with_disk(detail: String, node: NodeId, state: &NodeRef<'_>) -> String {
+    if state.new_disk { format!("{detail}; {node} has lost its disk") } else { detail }
 }
 
 fn nobody(found: Option<NodeId>) -> String {

@@ -43,7 +43,7 @@ fn named_read_round_trips_and_runs_interactively() {
         panic!("the second reads")
     };
     by_hand.command(Command::Read { to: None, how, query }).expect("a client can ask");
-    let elsewhere = AnyCommand::look(MachineKind::Cluster, "epoch").expect("a name").encode();
+    let elsewhere = AnyCommand::lookup(MachineKind::Cluster, "epoch").expect("a name").encode();
     let changes = AnyCommand::read(MachineKind::Workflow, "update case c1 v2 done").expect("a command").encode();
     for query in [elsewhere, changes] {
         assert!(by_hand.command(Command::Read { to: None, how, query }).is_err(), "it is no question to this machine");
@@ -55,15 +55,15 @@ fn named_read_round_trips_and_runs_interactively() {
 
 #[test]
 fn invalid_name_is_rejected_with_line_number() {
-    let refusal = |text: &str| Scenario::from_toml(text).expect_err("it is wrong").to_string();
+    let rejection = |text: &str| Scenario::from_toml(text).expect_err("it is wrong").to_string();
     assert_eq!(
-        refusal(&CASES.replace("key = \"c1\"", "key = \"c1/\"")),
+        rejection(&CASES.replace("key = \"c1\"", "key = \"c1/\"")),
         "line 10: key: expected a case such as \"c1\", or one of its fields: \"c1/owner\", \"c1/policies\" or \
          \"c1/overlays\""
     );
     let cluster = "protocol = \"raft\"\nmachine = \"cluster\"\nnodes = 3\n[[step]]\nat = \"1s\"\n";
     let kinds = "expected \"epoch\", \"node/n1\", \"agent/a1\", \"resource/r1\", \"setting/size\" or \"evidence/e1\"";
     for (key, step) in [("key", "read = { key = \"n1\" }"), ("command", "propose = { command = \"get nodes/n1\" }")] {
-        assert_eq!(refusal(&format!("{cluster}{step}")), format!("line 6: {key}: {kinds}"));
+        assert_eq!(rejection(&format!("{cluster}{step}")), format!("line 6: {key}: {kinds}"));
     }
 }

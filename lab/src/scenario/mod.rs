@@ -11,11 +11,11 @@ mod byzantine_tests;
 #[cfg(test)]
 mod clock_tests;
 mod document;
-mod draw;
+mod generate;
 mod error;
 mod facts;
 mod file;
-mod judge;
+mod evaluate;
 #[cfg(test)]
 mod machine_tests;
 #[cfg(test)]
@@ -27,7 +27,7 @@ mod properties;
 #[cfg(test)]
 mod reference_tests;
 #[cfg(test)]
-mod refusal_tests;
+mod rejection_tests;
 mod run;
 mod select;
 mod sentence;
@@ -40,24 +40,24 @@ mod vocabulary;
 #[cfg(test)]
 mod wait_tests;
 
-use quorumscope_core::few;
+use quorumscope_core::small_sort;
 use quorumscope_core::rules::Switches;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Time, TimeDelta};
 
 pub use document::{
-    Bound, Change, Commit, Comparison, Expect, ExpectedAnswer, Fact, Groups, Links, MAX_CLIENTS, MAX_NODES,
+    Bound, MemberChange, CommitTarget, Comparison, Expect, ExpectedResponse, Fact, Groups, Links, MAX_CLIENTS, MAX_NODES,
     MessageTarget, Pattern, ProtocolName, Scenario, Selector, Selectors, Step, StepCommand, Targets, Trigger, Wait,
     When,
 };
-pub(crate) use draw::cuts_and_pauses;
+pub(crate) use generate::cuts_and_pauses;
 pub use error::{ScenarioError, nearest, unknown};
 pub use facts::{LINEARIZABILITY_BUDGET, UNDECIDED};
 pub use file::MAX_DOCUMENT_BYTES;
 pub(crate) use file::{read_document, value};
-pub use judge::ExpectationResult;
+pub use evaluate::ExpectationResult;
 pub use properties::slug;
 pub use run::{Run, RunError};
-pub use units::{print_span, read_span};
+pub use units::{format_duration, parse_duration};
 pub use vocabulary::{properties_of, property, protocol, rule};
 
 use crate::keys::Scheme;
@@ -92,7 +92,7 @@ impl Scenario {
             own: Vec::new(),
             committed: LogIndex::ZERO,
             rules_off: Vec::new(),
-            clients: vec![ClientSetup::by_hand(ClientId(1))],
+            clients: vec![ClientSetup::manual(ClientId(1))],
             steps: Vec::new(),
             expect: Vec::new(),
         }
@@ -118,12 +118,12 @@ impl Scenario {
         let rules = self.rules_off.iter().fold(Switches::all_on(), |switches, rule| switches.without(*rule));
         let zones = (0..).zip(&self.zones).flat_map(|(zone, nodes)| nodes.iter().map(move |node| (*node, zone)));
         let mut zones: Vec<_> = zones.collect();
-        few::sort(&mut zones, |a, b| a < b);
+        small_sort::sort(&mut zones, |a, b| a < b);
         Setup {
             name: self.name.clone(),
             protocol: self.protocol,
             settings: self.settings.clone(),
-            voters: few::distinct(self.voters.iter().copied()),
+            voters: small_sort::distinct(self.voters.iter().copied()),
             rules,
             signer: self.signer,
             zones,

@@ -3,7 +3,7 @@
 use quorumscope_core::types::TimeDelta;
 
 use crate::scenario::Scenario;
-use crate::sim::Between;
+use crate::sim::ZoneLatency;
 
 const ZONES: &str = "protocol = \"raft\"\nnodes = 3\nzones = [[\"n1\"], [\"n2\"], [\"n3\"]]\n[network]\n";
 
@@ -17,8 +17,8 @@ fn zone_latencies_round_trip() {
     let scenario = between(pairs).expect("it is right");
     let millis = TimeDelta::from_millis;
     let wanted = [
-        Between { zones: (0, 1), latency: (millis(40), millis(60)) },
-        Between { zones: (0, 2), latency: (millis(9), millis(9)) },
+        ZoneLatency { zones: (0, 1), latency: (millis(40), millis(60)) },
+        ZoneLatency { zones: (0, 2), latency: (millis(9), millis(9)) },
     ];
     assert_eq!(scenario.network.between, wanted);
     assert_eq!(Scenario::from_toml(&scenario.to_toml()), Ok(scenario));
@@ -27,15 +27,15 @@ fn zone_latencies_round_trip() {
 #[test]
 fn invalid_zone_pairs_are_rejected() {
     let pair = |zones: &str| format!("{{ zones = {zones}, latency = \"9ms\" }}");
-    let refused = |pairs: String| between(&pairs).expect_err("it is wrong");
+    let rejected = |pairs: String| between(&pairs).expect_err("it is wrong");
     let counted = "line 5: expected zone numbers from 1 to 3, as defined by \"zones\"";
-    assert_eq!(refused(format!("[{}]", pair("[0, 1]"))), counted);
-    assert_eq!(refused(format!("[{}]", pair("[1, 4]"))), counted);
+    assert_eq!(rejected(format!("[{}]", pair("[0, 1]"))), counted);
+    assert_eq!(rejected(format!("[{}]", pair("[1, 4]"))), counted);
     let own = "line 5: zones: the two zones must differ; links within a zone use the network's \"latency\"";
-    assert_eq!(refused(format!("[{}]", pair("[2, 2]"))), own);
-    let twice = refused(format!("[{}, {}]", pair("[1, 2]"), pair("[2, 1]")));
+    assert_eq!(rejected(format!("[{}]", pair("[2, 2]"))), own);
+    let twice = rejected(format!("[{}, {}]", pair("[1, 2]"), pair("[2, 1]")));
     assert_eq!(twice, "line 5: zones: the latency between zones 1 and 2 is set twice");
     for wrong in ["3", "[3]", "[{ zones = [1, 2] }]", "[{ zones = [1, 2, 3], latency = \"9ms\" }]"] {
-        assert!(refused(wrong.into()).starts_with("line 5: "), "{wrong}");
+        assert!(rejected(wrong.into()).starts_with("line 5: "), "{wrong}");
     }
 }

@@ -1,15 +1,15 @@
 //! Fault profiles and plans for explorations.
 //!
-//! A plan gives the number of faults of each kind. `draw` uses the seed to decide where and when they occur.
+//! A plan gives the number of faults of each kind. `generate` uses the seed to decide where and when they occur.
 
-use quorumscope_core::entry::Class;
+use quorumscope_core::entry::DurabilityClass;
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::protocols::raft;
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{Time, TimeDelta};
 use strum::IntoStaticStr;
 
-pub use super::draw::generate;
+pub use super::generate::generate;
 use super::sweep::Pace;
 use crate::adversary::Attack;
 use crate::check::liveness::byzantine_bound;
@@ -36,7 +36,7 @@ pub enum Profile {
 
 /// The number of Byzantine nodes in a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Liars {
+pub enum ByzantineCount {
     /// All nodes are honest.
     #[default]
     None,
@@ -58,11 +58,11 @@ impl Profile {
 
     /// The profile's workload and faults.
     #[must_use]
-    pub fn plan(self) -> Plan {
-        let calm = Plan { settings: self.settings(), ..Plan::default() };
+    pub fn plan(self) -> FaultPlan {
+        let fault_free = FaultPlan { settings: self.settings(), ..FaultPlan::default() };
         match self {
-            Self::None => calm,
-            Self::Light => Plan {
+            Self::None => fault_free,
+            Self::Light => FaultPlan {
                 drop_ppm: 10_000,
                 latency: ROUGH_LATENCY,
                 crashes: 1,
@@ -70,9 +70,9 @@ impl Profile {
                 slow_disks: 0,
                 transfers: 1,
                 reads: MIXED_READS,
-                ..calm
+                ..fault_free
             },
-            Self::Heavy => Plan {
+            Self::Heavy => FaultPlan {
                 drop_ppm: 50_000,
                 duplicate_ppm: 20_000,
                 latency: ROUGH_LATENCY,
@@ -100,12 +100,12 @@ impl Profile {
                 transfers: 2,
                 reads: MIXED_READS,
                 attempts: [0, 0, 2, 0],
-                classes: [Class::Critical, Class::Critical, Class::Critical, Class::Relaxed],
+                classes: [DurabilityClass::Critical, DurabilityClass::Critical, DurabilityClass::Critical, DurabilityClass::Relaxed],
                 varied: true,
                 swaps: true,
-                ..calm
+                ..fault_free
             },
-            Self::Byzantine => Plan { liars: Liars::UpToFaulty, jumps: false, ..Self::Heavy.plan() },
+            Self::Byzantine => FaultPlan { byzantine: ByzantineCount::UpToFaulty, jumps: false, ..Self::Heavy.plan() },
         }
     }
 }
@@ -122,7 +122,7 @@ const MIXED_READS: [Option<ReadConsistency>; 4] =
 
 /// The workload and the number of faults of a run. The seed decides the rest.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Plan {
+pub struct FaultPlan {
     /// The total number of operations across all clients.
     pub operations: u32,
     /// The number of clients.
@@ -205,7 +205,7 @@ pub struct Plan {
     pub attempts: [u32; 4],
     /// The clients' write classes, assigned round-robin. The class determines whether a write may be acknowledged
     /// before it reaches a quorum.
-    pub classes: [Class; 4],
+    pub classes: [DurabilityClass; 4],
     /// The settings of each protocol.
     pub settings: Settings,
     /// The signature scheme, if the protocol signs.
@@ -215,14 +215,14 @@ pub struct Plan {
     /// Whether clients use compare-and-swap in half of the varied runs of the key-value store.
     pub swaps: bool,
     /// The number of Byzantine nodes.
-    pub liars: Liars,
+    pub byzantine: ByzantineCount,
     /// The attacks that all Byzantine nodes use. If empty, attacks are chosen at random.
-    pub tricks: Vec<Attack>,
+    pub attacks: Vec<Attack>,
     /// Additional rules to switch off, because they would mask the violation that the run looks for.
     pub rules_off: Vec<Rule>,
 }
 
-impl Plan {
+impl FaultPlan {
     /// Adapts the plan to another settings profile. Durations scale with the election timeout, and the links match the
     /// profile.
     #[must_use]
@@ -244,7 +244,7 @@ impl Plan {
     pub fn fit(&self, protocol: ProtocolName) -> Self {
         let with = |feature, count| if protocol.supports(feature) { count } else { 0 };
         Self {
-            liars: if protocol.signs() { self.liars } else { Liars::None },
+            byzantine: if protocol.signs() { self.byzantine } else { ByzantineCount::None },
             epochs: if protocol.has_epochs() { self.epochs } else { 0 },
             changes: if protocol.has_epochs() { 0 } else { self.changes },
             lost_disks: with(Feature::LostDisks, self.lost_disks),
@@ -254,7 +254,7 @@ impl Plan {
             zones: self.zones && protocol.supports(Feature::Zones),
             transfers: with(Feature::Transfers, self.transfers),
             reads: self.reads.map(|how| how.filter(|how| protocol.reads(*how))),
-            classes: if protocol.supports(Feature::EarlyAnswers) { self.classes } else { [Class::Critical; 4] },
+            classes: if protocol.supports(Feature::EarlyAcks) { self.classes } else { [DurabilityClass::Critical; 4] },
             ..self.clone()
         }
     }
@@ -274,7 +274,7 @@ impl Plan {
     }
 }
 
-impl Default for Plan {
+impl Default for FaultPlan {
     fn default() -> Self {
         Self {
             operations: 200,
@@ -314,13 +314,13 @@ impl Default for Plan {
             transfers: 0,
             reads: [None; 4],
             attempts: [0; 4],
-            classes: [Class::Critical; 4],
+            classes: [DurabilityClass::Critical; 4],
             settings: Profile::None.settings(),
             signer: Scheme::Cheap,
             varied: false,
             swaps: false,
-            liars: Liars::None,
-            tricks: Vec::new(),
+            byzantine: ByzantineCount::None,
+            attacks: Vec::new(),
             rules_off: Vec::new(),
         }
     }

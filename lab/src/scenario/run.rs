@@ -4,26 +4,26 @@
 //! number of events. `waiting` handles steps with a condition. An interactive command runs at once and becomes a step,
 //! so the scenario always reproduces the run. Undo rebuilds the run without that step. Cloning a run forks it.
 
-mod calm;
+mod fault_free;
 mod waiting;
 
 use std::sync::Arc;
 
-use quorumscope_core::few;
+use quorumscope_core::small_sort;
 use quorumscope_core::record::{Command, Record};
 use quorumscope_core::types::{NodeId, Time};
 
 use super::act::{self, Filter};
 use super::document::{Scenario, Step};
 use super::error::ScenarioError;
-use super::facts::Scene;
-use super::judge::{ExpectationResult, Judge};
+use super::facts::FactContext;
+use super::evaluate::{ExpectationResult, Evaluator};
 use super::select::{self, Bindings};
-use super::units::print_instant;
-use crate::check::liveness::Calm;
+use super::units::format_instant;
+use crate::check::liveness::FaultFreePeriod;
 use crate::sim::{CommandError, MessageEvent, Setup, SetupError, Simulation};
-use calm::{calm, disturbs};
-use waiting::{Waiting, listens};
+use fault_free::{fault_free_period, fault_end};
+use waiting::{WaitingStep, listens};
 
 /// A running scenario.
 #[derive(Clone)]
@@ -33,14 +33,14 @@ pub struct Run {
     /// The index of the next step to start. A step that waits for its predecessor is started by that predecessor.
     next: usize,
     /// The steps that are currently waiting for a condition.
-    waiting: Vec<Waiting>,
+    waiting: Vec<WaitingStep>,
     bindings: Bindings,
-    lasting: Vec<ActivePattern>,
-    judge: Judge,
-    calm: Calm,
+    active_patterns: Vec<ActivePattern>,
+    evaluator: Evaluator,
+    fault_free: FaultFreePeriod,
     error: Option<RunError>,
     /// Whether a failed step is skipped. `skipped` lists those steps.
-    forgiving: bool,
+    lenient: bool,
     skipped: Vec<(Time, RunError)>,
     ended: bool,
 }
@@ -53,7 +53,7 @@ struct ActivePattern {
     until: Time,
 }
 
-/// A step that failed. The run ends at that step, unless it is [forgiving](Run::set_forgiving).
+/// A step that failed. The run ends at that step, unless it is [forgiving](Run::set_lenient).
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("step {number} ({step}): {message}")]
 pub struct RunError {
@@ -88,11 +88,11 @@ impl Run {
             next: 0,
             waiting: Vec::new(),
             bindings: Bindings::new(),
-            lasting: Vec::new(),
-            judge: Judge::new(scenario),
-            calm: calm(scenario),
+            active_patterns: Vec::new(),
+            evaluator: Evaluator::new(scenario),
+            fault_free: fault_free_period(scenario),
             error: None,
-            forgiving: false,
+            lenient: false,
             skipped: Vec::new(),
             ended: false,
             scenario: Arc::new(scenario.clone()),
@@ -120,7 +120,7 @@ impl Run {
     /// The results of the expectations so far.
     #[must_use]
     pub fn expectations(&self) -> &[ExpectationResult] {
-        self.judge.results()
+        self.evaluator.results()
     }
 
     /// The failed step that ended the run, if any.
@@ -137,8 +137,8 @@ impl Run {
 
     /// The fault-free period after the scenario's last fault.
     #[must_use]
-    pub fn calm(&self) -> Calm {
-        self.calm
+    pub fn fault_free_period(&self) -> FaultFreePeriod {
+        self.fault_free
     }
 
     /// Whether the run has reached its end or stopped on a failed step.
@@ -160,8 +160,8 @@ impl Run {
 
     /// Skips steps that fail instead of ending the run. After an interactive change or with another seed, a step may
     /// refer to a leader that does not exist.
-    pub fn set_forgiving(&mut self, on: bool) {
-        self.forgiving = on;
+    pub fn set_lenient(&mut self, on: bool) {
+        self.lenient = on;
     }
 
     /// Takes the steps skipped since the last call, each with the time at which it failed.
@@ -202,16 +202,16 @@ impl Run {
             self.end();
             return true;
         };
-        self.judge_instants(at);
+        self.evaluate_instants(at);
         match (waiting, step) {
-            (Some((at, place)), _) => self.stop_waiting(place, at),
-            (None, Some(at)) => self.take_turn(at),
+            (Some((at, index)), _) => self.stop_waiting(index, at),
+            (None, Some(at)) => self.start_next_step(at),
             (None, None) => {
                 self.simulation.step();
             }
         }
-        self.look();
-        self.judged(Judge::event);
+        self.poll_triggers();
+        self.judged(Evaluator::event);
         true
     }
 
@@ -230,7 +230,7 @@ impl Run {
         }
         if !self.finished() {
             let until = until.min(self.scenario.until);
-            self.judge_instants(until);
+            self.evaluate_instants(until);
             self.simulation.run_until(until);
         }
     }
@@ -238,11 +238,11 @@ impl Run {
     /// Processes events that only the simulation's own checkers observe. Stops at `until`, before the next step, or
     /// before the next instant with an expectation. Does nothing if the run must check something after every event.
     fn run_unwatched(&mut self, until: Time) {
-        if self.finished() || self.judge.is_watching() || !self.lasting.is_empty() || !self.waiting.is_empty() {
+        if self.finished() || self.evaluator.is_watching() || !self.active_patterns.is_empty() || !self.waiting.is_empty() {
             return;
         }
         let step = self.scenario.steps.get(self.next).map(|step| step.at);
-        let judged = self.judge.next_instant(&self.scenario.expect);
+        let judged = self.evaluator.next_instant(&self.scenario.expect);
         let limit = Time(until.min(self.scenario.until).0.saturating_add(1));
         self.simulation.run_events(step.into_iter().chain(judged).fold(limit, Time::min));
     }
@@ -273,12 +273,12 @@ impl Run {
         let scenario = Arc::make_mut(&mut self.scenario);
         scenario.steps.insert(self.next, step);
         self.next += 1;
-        // Only the previous `calm` accounts for the times at which waiting steps actually ran.
-        let begins = self.calm.begins;
-        self.calm = calm(scenario);
-        self.calm.begins = self.calm.begins.max(begins);
-        self.look();
-        self.judged(Judge::event);
+        // Only the previous `fault_free` accounts for the times at which waiting steps actually ran.
+        let begins = self.fault_free.begins;
+        self.fault_free = fault_free_period(scenario);
+        self.fault_free.begins = self.fault_free.begins.max(begins);
+        self.poll_triggers();
+        self.judged(Evaluator::event);
         Ok(())
     }
 
@@ -289,18 +289,18 @@ impl Run {
         self.next
     }
 
-    fn scene(&self) -> Scene<'_> {
-        Scene { simulation: &self.simulation, bindings: &self.bindings, calm: self.calm }
+    fn fact_context(&self) -> FactContext<'_> {
+        FactContext { simulation: &self.simulation, bindings: &self.bindings, fault_free: self.fault_free }
     }
 
-    fn judged(&mut self, judge: impl FnOnce(&mut Judge, &[super::Expect], &Scene<'_>)) {
-        let scene = Scene { simulation: &self.simulation, bindings: &self.bindings, calm: self.calm };
-        judge(&mut self.judge, &self.scenario.expect, &scene);
+    fn judged(&mut self, judge: impl FnOnce(&mut Evaluator, &[super::Expect], &FactContext<'_>)) {
+        let scene = FactContext { simulation: &self.simulation, bindings: &self.bindings, fault_free: self.fault_free };
+        judge(&mut self.evaluator, &self.scenario.expect, &scene);
     }
 
     /// Evaluates the expectations due before `next`, each at its own time. No events remain at those instants.
-    fn judge_instants(&mut self, next: Time) {
-        while let Some(instant) = self.judge.next_instant(&self.scenario.expect).filter(|instant| *instant < next) {
+    fn evaluate_instants(&mut self, next: Time) {
+        while let Some(instant) = self.evaluator.next_instant(&self.scenario.expect).filter(|instant| *instant < next) {
             self.simulation.reach(instant);
             self.judged(|judge, expect, scene| judge.instant(expect, instant, scene));
         }
@@ -308,50 +308,50 @@ impl Run {
 
     fn end(&mut self) {
         let until = self.scenario.until;
-        self.judge_instants(Time(until.0.saturating_add(1)));
+        self.evaluate_instants(Time(until.0.saturating_add(1)));
         self.simulation.run_until(until);
-        self.judged(Judge::end);
+        self.judged(Evaluator::end);
         self.give_up_waiting();
         self.ended = true;
     }
 
     /// Runs the step at this index, or reports its failure.
-    fn run_step(&mut self, place: usize) {
+    fn run_step(&mut self, index: usize) {
         let scenario = Arc::clone(&self.scenario);
-        let Some(step) = scenario.steps.get(place) else { return };
+        let Some(step) = scenario.steps.get(index) else { return };
         // A skipped step must have no partial effects.
-        let before = self.forgiving.then(|| self.simulation.clone());
-        if let Err(message) = self.carry_out(step, place) {
+        let before = self.lenient.then(|| self.simulation.clone());
+        if let Err(message) = self.execute(step, index) {
             if let Some(before) = before {
                 self.simulation = before;
             }
-            self.fail(place, message);
+            self.fail(index, message);
         }
     }
 
     /// Handles a failed step: the run ends, or skips the step if it is forgiving.
-    fn fail(&mut self, place: usize, message: String) {
-        let step = self.scenario.steps.get(place).map(Step::text).unwrap_or_default();
-        let error = RunError { number: place as u64 + 1, step, message };
-        if self.forgiving {
+    fn fail(&mut self, index: usize, message: String) {
+        let step = self.scenario.steps.get(index).map(Step::text).unwrap_or_default();
+        let error = RunError { number: index as u64 + 1, step, message };
+        if self.lenient {
             self.skipped.push((self.simulation.now(), error));
         } else {
             self.error = Some(error);
         }
     }
 
-    fn carry_out(&mut self, step: &Step, place: usize) -> Result<(), String> {
+    fn execute(&mut self, step: &Step, index: usize) -> Result<(), String> {
         for (name, selector) in &step.bind {
             let meant = select::resolve(&self.simulation, &self.bindings, core::slice::from_ref(selector), &[])?;
             self.bindings.insert(name.clone(), meant);
         }
         if !step.expect.is_empty() {
-            let scene = Scene { simulation: &self.simulation, bindings: &self.bindings, calm: self.calm };
-            self.judge.step(&self.scenario, place, &step.expect, &scene);
+            let scene = FactContext { simulation: &self.simulation, bindings: &self.bindings, fault_free: self.fault_free };
+            self.evaluator.step(&self.scenario, index, &step.expect, &scene);
         }
         let Some(written) = &step.command else { return Ok(()) };
-        let begins = disturbs(written, self.simulation.now()).unwrap_or_default();
-        self.calm.begins = self.calm.begins.max(begins);
+        let begins = fault_end(written, self.simulation.now()).unwrap_or_default();
+        self.fault_free.begins = self.fault_free.begins.max(begins);
         let commands = act::commands(&self.simulation, &self.bindings, written)?;
         let by_pattern = act::pattern_of(written);
         for command in &commands {
@@ -366,23 +366,23 @@ impl Run {
         {
             let filter = Filter::new(&self.simulation, &self.bindings, pattern)?;
             // Skip the messages that this step has already handled.
-            self.simulation.take_passing();
-            self.lasting.push(ActivePattern { command, filter, until: self.simulation.now() + lasting });
+            self.simulation.take_message_events();
+            self.active_patterns.push(ActivePattern { command, filter, until: self.simulation.now() + lasting });
         }
         Ok(())
     }
 
     /// Applies the active patterns to the matching messages sent since the last call.
-    fn treat_lasting(&mut self, passing: &[MessageEvent]) {
+    fn apply_active_patterns(&mut self, passing: &[MessageEvent]) {
         let now = self.simulation.now();
-        self.lasting.retain(|lasting| now <= lasting.until);
-        if self.lasting.is_empty() {
+        self.active_patterns.retain(|lasting| now <= lasting.until);
+        if self.active_patterns.is_empty() {
             return;
         }
         let mut left: Vec<&MessageEvent> = passing.iter().filter(|passing| !passing.arrived).collect();
-        few::sort(&mut left, |a, b| a.name < b.name);
+        small_sort::sort(&mut left, |a, b| a.name < b.name);
         for passing in left {
-            if let Some(lasting) = self.lasting.iter().find(|lasting| lasting.filter.fits(passing)) {
+            if let Some(lasting) = self.active_patterns.iter().find(|lasting| lasting.filter.matches(passing)) {
                 // The command fails harmlessly if the message is already gone.
                 let _ = self.simulation.command(&(lasting.command)(passing.name.0));
             }
@@ -398,7 +398,7 @@ impl ExpectationResult {
             text: format!("step {} ({})", error.number, error.step),
             sentence: format!("Step {} can be executed.", error.number),
             held: Some(false),
-            detail: format!("at {}: {}", print_instant(at), error.message),
+            detail: format!("at {}: {}", format_instant(at), error.message),
             settled: Some(at),
         }
     }

@@ -4,13 +4,13 @@
 //! run with an error.
 
 use litemap::LiteMap;
-use quorumscope_core::few;
+use quorumscope_core::small_sort;
 
 use quorumscope_core::record::{Endpoint, Role};
 use quorumscope_core::types::NodeId;
 
 use super::document::Selector;
-use crate::sim::{NodeFace, Simulation};
+use crate::sim::{NodeRef, Simulation};
 use crate::view::Liveness;
 
 /// Maps each bound name to its endpoints.
@@ -25,26 +25,26 @@ pub(super) fn leader(simulation: &Simulation) -> Option<NodeId> {
 ///
 /// A deposed leader of an older term does not count.
 pub(super) fn leaders(simulation: &Simulation) -> Vec<NodeId> {
-    let leading: Vec<_> = live(simulation).filter(|(_, face)| face.status.role == Role::Leader).collect();
-    let highest = leading.iter().map(|(_, face)| face.status.term).max();
-    leading.iter().filter(|(_, face)| Some(face.status.term) == highest).map(|(node, _)| *node).collect()
+    let leading: Vec<_> = live(simulation).filter(|(_, state)| state.status.role == Role::Leader).collect();
+    let highest = leading.iter().map(|(_, state)| state.status.term).max();
+    leading.iter().filter(|(_, state)| Some(state.status.term) == highest).map(|(node, _)| *node).collect()
 }
 
 /// The live leader, else the first live node of the highest term.
 fn foremost(simulation: &Simulation) -> Option<NodeId> {
-    let furthest = || live(simulation).max_by_key(|(node, face)| (face.status.term, core::cmp::Reverse(*node)));
+    let furthest = || live(simulation).max_by_key(|(node, state)| (state.status.term, core::cmp::Reverse(*node)));
     leader(simulation).or_else(|| furthest().map(|(node, _)| node))
 }
 
 /// The running nodes, with their observable state.
-pub(super) fn live(simulation: &Simulation) -> impl Iterator<Item = (NodeId, NodeFace<'_>)> {
-    faces(simulation).filter(|(_, face)| face.liveness == Liveness::Up)
+pub(super) fn live(simulation: &Simulation) -> impl Iterator<Item = (NodeId, NodeRef<'_>)> {
+    all_nodes(simulation).filter(|(_, state)| state.liveness == Liveness::Up)
 }
 
 /// All nodes.
-pub(super) fn faces(simulation: &Simulation) -> impl Iterator<Item = (NodeId, NodeFace<'_>)> {
+pub(super) fn all_nodes(simulation: &Simulation) -> impl Iterator<Item = (NodeId, NodeRef<'_>)> {
     let nodes = simulation.setup().nodes.iter();
-    nodes.filter_map(|node| simulation.node(*node).map(|face| (*node, face)))
+    nodes.filter_map(|node| simulation.node(*node).map(|state| (*node, state)))
 }
 
 /// The targets of the selectors, sorted and distinct.
@@ -64,7 +64,7 @@ pub(super) fn resolve(
         }
         all.extend(found);
     }
-    Ok(few::distinct(all))
+    Ok(small_sort::distinct(all))
 }
 
 /// Resolves selectors that must name only nodes.
@@ -84,7 +84,7 @@ pub(super) fn nodes(
 }
 
 fn one(simulation: &Simulation, bindings: &Bindings, selector: &Selector, named: &[Endpoint]) -> Vec<Endpoint> {
-    let followers = || live(simulation).filter(|(_, face)| face.status.role == Role::Follower);
+    let followers = || live(simulation).filter(|(_, state)| state.status.role == Role::Follower);
     let every = |nodes: Vec<NodeId>| nodes.into_iter().map(Endpoint::Node).collect();
     match selector {
         Selector::Node(node) => vec![Endpoint::Node(*node)],
@@ -94,8 +94,8 @@ fn one(simulation: &Simulation, bindings: &Bindings, selector: &Selector, named:
         Selector::AnyFollower => every(followers().map(|(node, _)| node).take(1).collect()),
         Selector::Foremost => every(foremost(simulation).into_iter().collect()),
         Selector::Down => every(
-            faces(simulation)
-                .filter(|(_, face)| !matches!(face.liveness, Liveness::Up | Liveness::Paused))
+            all_nodes(simulation)
+                .filter(|(_, state)| !matches!(state.liveness, Liveness::Up | Liveness::Paused))
                 .map(|(node, _)| node)
                 .collect(),
         ),

@@ -2,13 +2,13 @@
 //!
 //! The sentences have no quotes, brackets or field names. `file` has the TOML form, and `facts` evaluates expectations.
 
-use quorumscope_core::record::Fate;
+use quorumscope_core::record::EarlyAckOutcome;
 use quorumscope_core::types::TimeDelta;
 
 use super::document::{
-    Bound, Commit, Comparison, Expect, ExpectedAnswer, Fact, Pattern, Selector, Step, Trigger, Wait, When,
+    Bound, CommitTarget, Comparison, Expect, ExpectedResponse, Fact, Pattern, Selector, Step, Trigger, Wait, When,
 };
-use super::units::print_span;
+use super::units::format_duration;
 use crate::text;
 
 /// An expectation as a sentence.
@@ -39,7 +39,7 @@ pub(super) fn facts(facts: &[Fact]) -> String {
 
 /// Formats a duration with a space between number and unit.
 pub(super) fn time_text(span: TimeDelta) -> String {
-    let text = print_span(span);
+    let text = format_duration(span);
     let unit = text.find(|letter: char| letter.is_ascii_alphabetic()).unwrap_or(text.len());
     let (number, unit) = text.split_at(unit);
     format!("{number} {unit}")
@@ -94,17 +94,17 @@ fn fact(fact: &Fact) -> String {
         }
         Fact::Convicted(nodes) => format!("the convicted nodes are exactly: {}", all_of(nodes, "nobody")),
         Fact::Told { operation, is } => match is {
-            ExpectedAnswer::Nothing => format!("{operation} has no response"),
-            ExpectedAnswer::Text(text) => format!("{operation} returned: {}", text::answered(text)),
-            ExpectedAnswer::Failed => format!("{operation} definitely failed"),
-            ExpectedAnswer::Unknown => format!("the outcome of {operation} is unknown"),
-            ExpectedAnswer::Early => format!("{operation} was acknowledged early"),
+            ExpectedResponse::Nothing => format!("{operation} has no response"),
+            ExpectedResponse::Text(text) => format!("{operation} returned: {}", text::display_result(text)),
+            ExpectedResponse::Failed => format!("{operation} definitely failed"),
+            ExpectedResponse::Unknown => format!("the outcome of {operation} is unknown"),
+            ExpectedResponse::Early => format!("{operation} was acknowledged early"),
         },
         Fact::Counted { what, is } => format!("{what}: {}", bound(is)),
         Fact::Early { operation, is } => match is {
-            Fate::Open => format!("{operation} was acknowledged early, and its outcome is still open"),
-            Fate::Safe => format!("{operation} was acknowledged early, and is safe"),
-            Fate::Lost => format!("{operation} was acknowledged early, and is lost"),
+            EarlyAckOutcome::Open => format!("{operation} was acknowledged early, and its outcome is still open"),
+            EarlyAckOutcome::Safe => format!("{operation} was acknowledged early, and is safe"),
+            EarlyAckOutcome::Lost => format!("{operation} was acknowledged early, and is lost"),
         },
     }
 }
@@ -117,10 +117,10 @@ fn bound(is: &Bound) -> String {
     }
 }
 
-fn commit(commit: &Commit) -> String {
+fn commit(commit: &CommitTarget) -> String {
     match commit {
-        Commit::Operation(operation) => operation.to_string(),
-        Commit::Index(index) => format!("entry {index}"),
+        CommitTarget::Operation(operation) => operation.to_string(),
+        CommitTarget::Index(index) => format!("entry {index}"),
     }
 }
 
@@ -175,11 +175,11 @@ pub(super) fn message_text(pattern: &Pattern) -> String {
 }
 
 /// The name of the outcome of an early acknowledgement.
-pub(super) fn fate_name(fate: Fate) -> &'static str {
+pub(super) fn fate_name(fate: EarlyAckOutcome) -> &'static str {
     match fate {
-        Fate::Open => "open",
-        Fate::Safe => "safe",
-        Fate::Lost => "lost",
+        EarlyAckOutcome::Open => "open",
+        EarlyAckOutcome::Safe => "safe",
+        EarlyAckOutcome::Lost => "lost",
     }
 }
 

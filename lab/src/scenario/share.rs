@@ -34,7 +34,7 @@ const COMPRESSION: u8 = 9;
 
 /// A run to share.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Link {
+pub struct ShareLink {
     /// The scenario, including interactive steps.
     pub scenario: Scenario,
     /// The version of the engine that produced the run.
@@ -98,7 +98,7 @@ struct Extension {
 impl Extension {
     fn sum(&self, first: u64) -> u64 {
         use core::hash::{Hash as _, Hasher as _};
-        let mut chain = quorumscope_core::digest::Chain::new();
+        let mut chain = quorumscope_core::digest::DigestChain::new();
         (self.position, &self.note, first).hash(&mut chain);
         chain.finish()
     }
@@ -112,13 +112,13 @@ fn note(text: &str) -> String {
 impl Packed {
     fn sum(&self) -> u64 {
         use core::hash::{Hash as _, Hasher as _};
-        let mut chain = quorumscope_core::digest::Chain::new();
+        let mut chain = quorumscope_core::digest::DigestChain::new();
         (&self.scenario, &self.engine, self.cursor_us, &self.layout, self.branch, self.digest).hash(&mut chain);
         chain.finish()
     }
 }
 
-impl Link {
+impl ShareLink {
     /// A link to a scenario's beginning.
     #[must_use]
     pub fn to(scenario: Scenario) -> Self {
@@ -143,7 +143,7 @@ impl Link {
 
 /// Encodes a link as a URL fragment, including the leading `#`.
 #[must_use]
-pub fn encode(link: &Link) -> String {
+pub fn encode(link: &ShareLink) -> String {
     let mut packed = Packed {
         scenario: link.scenario.to_toml(),
         engine: link.engine.clone(),
@@ -168,12 +168,12 @@ pub fn encode(link: &Link) -> String {
 ///
 /// # Errors
 /// Fails if the text is not a link, is too long or corrupt, has an unsupported version or holds an invalid scenario.
-pub fn decode(text: &str) -> Result<Link, LinkError> {
+pub fn decode(text: &str) -> Result<ShareLink, LinkError> {
     let text = text.trim();
     if text.len() > MAX_LINK_BYTES {
         return Err(LinkError::TooLong);
     }
-    let fragment = text.find('#').map_or(text, |place| &text[place + 1..]);
+    let fragment = text.find('#').map_or(text, |index| &text[index + 1..]);
     let (version, body) = fragment.split_once('.').ok_or(LinkError::NotALink)?;
     match version.strip_prefix('v').map(str::parse::<u32>) {
         Some(Ok(1)) => {}
@@ -192,7 +192,7 @@ pub fn decode(text: &str) -> Result<Link, LinkError> {
         return Err(LinkError::Damaged);
     }
     let more = more.unwrap_or_default();
-    Ok(Link {
+    Ok(ShareLink {
         scenario: Scenario::from_toml(&packed.scenario)?,
         engine: packed.engine,
         cursor: Time(packed.cursor_us),
@@ -209,13 +209,13 @@ mod tests {
     use super::*;
     use crate::scenario::ProtocolName;
 
-    fn link() -> Link {
-        Link {
+    fn link() -> ShareLink {
+        ShareLink {
             cursor: Time(1_234_567),
             layout: "ring".into(),
             branch: 2,
             digest: Some(Digest(42)),
-            ..Link::to(Scenario::new(ProtocolName::Raft, 5, 7))
+            ..ShareLink::to(Scenario::new(ProtocolName::Raft, 5, 7))
         }
     }
 
@@ -229,9 +229,9 @@ mod tests {
 
     #[test]
     fn link_preserves_position_and_note() {
-        let noted = Link { position: Some(77), note: "Who may win?\n<b>Choose</b>".into(), ..link() };
+        let noted = ShareLink { position: Some(77), note: "Who may win?\n<b>Choose</b>".into(), ..link() };
         assert_eq!(decode(&encode(&noted)), Ok(noted));
-        let long = Link { note: "\u{7}ä".repeat(MAX_NOTE * 2), ..link() };
+        let long = ShareLink { note: "\u{7}ä".repeat(MAX_NOTE * 2), ..link() };
         assert_eq!(decode(&encode(&long)).map(|link| link.note), Ok("ä".repeat(MAX_NOTE)));
     }
 
@@ -248,7 +248,7 @@ mod tests {
 
     #[test]
     fn truncated_link_is_rejected() {
-        let text = encode(&Link { note: "n1 leads".into(), ..link() });
+        let text = encode(&ShareLink { note: "n1 leads".into(), ..link() });
         for end in 0..text.len() {
             assert!(decode(&text[..end]).is_err(), "cut at {end}");
         }
@@ -257,13 +257,13 @@ mod tests {
 
     #[test]
     fn corrupted_link_is_detected() {
-        let link = || Link { note: "n1 leads".into(), position: Some(7), ..link() };
+        let link = || ShareLink { note: "n1 leads".into(), position: Some(7), ..link() };
         let text = encode(&link());
-        for place in PREFIX.len()..text.len() {
+        for index in PREFIX.len()..text.len() {
             let mut bytes = text.clone().into_bytes();
-            bytes[place] = if bytes[place] == b'A' { b'B' } else { b'A' };
+            bytes[index] = if bytes[index] == b'A' { b'B' } else { b'A' };
             let changed = String::from_utf8(bytes).expect("letters");
-            assert_ne!(decode(&changed), Ok(link()), "changed at {place}");
+            assert_ne!(decode(&changed), Ok(link()), "changed at {index}");
         }
     }
 

@@ -7,17 +7,17 @@ use quorumscope_core::protocols::raft;
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{NodeId, TimeDelta};
 
-pub(crate) use super::draw::kind::{Cause, Kind, Limits};
-use super::profile::{Plan, Profile};
+pub(crate) use super::generate::variation::{SnapshotTrigger, Variation, Limits};
+use super::profile::{FaultPlan, Profile};
 use crate::adversary::Attack;
 use crate::protocols::{ProtocolName, Settings};
 use crate::sim::Coverage;
 
 /// For each of [`Profile::ALL`], the required coverage counters in addition to those of the previous profiles.
-pub(crate) type Covers = [&'static [&'static str]; 4];
+pub(crate) type RequiredCoverage = [&'static [&'static str]; 4];
 
 /// The coverage counters that every protocol must hit.
-const COMMON: Covers = [
+const COMMON: RequiredCoverage = [
     &["messages delivered", "messages reordered", "syncs", "commits", "entries applied", "client operations ok"],
     &["crashes", "restarts", "messages dropped", "partitions", "client retries"],
     &[
@@ -51,7 +51,7 @@ pub(crate) trait Explore {
     fn pace(&mut self, pace: Pace);
 
     /// Applies the choices of one seed.
-    fn vary(&mut self, _plan: &Plan, _drawn: &Kind, _voters: &[NodeId]) {}
+    fn vary(&mut self, _plan: &FaultPlan, _drawn: &Variation, _voters: &[NodeId]) {}
 
     /// Whether these settings allow reads under a lease.
     fn has_leases(&self) -> bool {
@@ -59,15 +59,15 @@ pub(crate) trait Explore {
     }
 
     /// Whether the protocol guarantees liveness at this message latency.
-    fn promises_progress(&self, _latency: TimeDelta) -> bool {
+    fn guarantees_liveness(&self, _latency: TimeDelta) -> bool {
         true
     }
 
     /// The coverage counters that a sweep must hit in addition to the common ones.
-    fn covers(&self) -> Covers;
+    fn covers(&self) -> RequiredCoverage;
 
     /// The plan that is most likely to cause a violation if `rule` is disabled.
-    fn hunt(&self, rule: Rule) -> Plan;
+    fn targeted_plan(&self, rule: Rule) -> FaultPlan;
 }
 
 /// The speed of a network, relative to a local one.
@@ -110,7 +110,7 @@ impl Profile {
     #[must_use]
     pub fn must_cover(self, protocol: ProtocolName) -> Vec<&'static str> {
         let own = Settings::default().sweep(protocol).covers();
-        let lies = |name: &str| Attack::of(protocol).any(|trick| name.strip_prefix("lies: ") == Some(trick.name()));
+        let lies = |name: &str| Attack::of(protocol).any(|attack| name.strip_prefix("lies: ") == Some(attack.name()));
         let mut counters = own[..=self as usize].concat();
         let common = COMMON[..=self as usize].concat();
         counters.retain(|counter| !common.contains(counter));

@@ -383,7 +383,7 @@ fn unmatched_selector_ends_run_with_error() {
 fn forgiving_run_skips_failed_step() {
     let scenario = Scenario::from_toml("protocol = \"raft\"\nnodes = 3\n[[step]]\nat = \"1us\"\ncrash = \"leader\"\n");
     let mut run = Run::new(&scenario.expect("it is right")).expect("it can run");
-    run.set_forgiving(true);
+    run.set_lenient(true);
     run.run_to_end();
     assert!(run.succeeded() && run.error().is_none());
     let skipped = run.take_skipped();
@@ -408,8 +408,8 @@ fn interactive_commands_replay_as_steps() {
     let message = by_hand.simulation().messages().next().expect("a message is on its way");
     by_hand.command(quorumscope_core::record::Command::Drop(message)).expect("it can be lost");
     by_hand.command(quorumscope_core::record::Command::Crash(NodeId(1))).expect("it can crash");
-    let refused = by_hand.command(quorumscope_core::record::Command::Crash(NodeId(1)));
-    assert!(refused.is_err() && by_hand.scenario().steps.len() == scenario.steps.len() + 2);
+    let rejected = by_hand.command(quorumscope_core::record::Command::Crash(NodeId(1)));
+    assert!(rejected.is_err() && by_hand.scenario().steps.len() == scenario.steps.len() + 2);
     by_hand.run_to_end();
 
     let written = Scenario::from_toml(&by_hand.scenario().to_toml()).expect("it can be read");
@@ -462,8 +462,8 @@ fn lease_reads_require_check_quorum_and_equal_timeouts() {
         ("election_timeout = [\"100ms\", \"300ms\"]", "the same minimum election timeout on all nodes"),
     ] {
         let client = "[[client]]\noperations = 3\nreads = \"lease\"\n";
-        let refused = refusal(&with(&format!("[node.n2]\n{own}\n{client}")));
-        assert_eq!(refused, format!("line 7: c1 uses lease reads, which require {needs}"));
+        let rejected = refusal(&with(&format!("[node.n2]\n{own}\n{client}")));
+        assert_eq!(rejected, format!("line 7: c1 uses lease reads, which require {needs}"));
     }
 }
 

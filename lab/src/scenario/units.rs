@@ -9,22 +9,22 @@ use quorumscope_core::types::{Time, TimeDelta, scaled_decimal};
 const UNITS: [(&str, u64); 3] = [("s", 1_000_000), ("ms", 1_000), ("us", 1)];
 
 /// The maximum accepted duration in microseconds: one year, far longer than any run.
-const MAX_SPAN: u64 = 366 * 24 * 3_600 * 1_000_000;
+const MAX_DURATION: u64 = 366 * 24 * 3_600 * 1_000_000;
 
 /// Parses a duration such as `1.5s`, `150ms` or `40us`.
 ///
 /// # Errors
 /// Returns a one-line message if the text is malformed or the duration exceeds a year.
-pub fn read_span(text: &str) -> Result<TimeDelta, String> {
+pub fn parse_duration(text: &str) -> Result<TimeDelta, String> {
     match text.parse::<TimeDelta>() {
-        Ok(span) if span.0 > MAX_SPAN => Err(format!("\"{text}\" is longer than a year")),
+        Ok(span) if span.0 > MAX_DURATION => Err(format!("\"{text}\" is longer than a year")),
         read => read.map_err(|error| error.to_string()),
     }
 }
 
 /// Formats a duration in the largest unit that needs no decimals.
 #[must_use]
-pub fn print_span(span: TimeDelta) -> String {
+pub fn format_duration(span: TimeDelta) -> String {
     let (unit, micros) = UNITS
         .into_iter()
         .find(|(_, micros)| span.0 >= *micros && span.0.is_multiple_of(*micros))
@@ -34,7 +34,7 @@ pub fn print_span(span: TimeDelta) -> String {
 
 /// Formats an instant in fractional milliseconds, such as `5082.469 ms`. All reports use this format.
 #[must_use]
-pub fn print_instant(at: Time) -> String {
+pub fn format_instant(at: Time) -> String {
     let decimals = format!(".{:03}", at.0 % 1_000);
     format!("{}{} ms", at.0 / 1_000, decimals.trim_end_matches('0').trim_end_matches('.'))
 }
@@ -43,7 +43,7 @@ pub fn print_instant(at: Time) -> String {
 ///
 /// # Errors
 /// Returns a one-line message if the text is malformed, out of range or has more than six decimals.
-pub fn read_ppm(text: &str) -> Result<u32, String> {
+pub fn parse_ppm(text: &str) -> Result<u32, String> {
     scaled_decimal(text, 1_000_000)
         .and_then(|ppm| u32::try_from(ppm).ok())
         .ok_or_else(|| format!("{text} is not a rate; expected a number such as 0.05, with at most six decimals"))
@@ -51,7 +51,7 @@ pub fn read_ppm(text: &str) -> Result<u32, String> {
 
 /// Formats a rate in parts per million as a decimal number.
 #[must_use]
-pub fn print_ppm(ppm: u32) -> String {
+pub fn format_ppm(ppm: u32) -> String {
     let decimals = format!("{:06}", ppm % 1_000_000);
     let decimals = decimals.trim_end_matches('0');
     format!("{}.{}", ppm / 1_000_000, if decimals.is_empty() { "0" } else { decimals })
@@ -63,37 +63,37 @@ mod tests {
 
     #[test]
     fn instant_formats_as_milliseconds() {
-        let written = [5_082_469, 186_310, 4_000_000, 7].map(|at| print_instant(Time(at)));
+        let written = [5_082_469, 186_310, 4_000_000, 7].map(|at| format_instant(Time(at)));
         assert_eq!(written, ["5082.469 ms", "186.31 ms", "4000 ms", "0.007 ms"]);
     }
 
     #[test]
     fn durations_parse_with_units_and_decimals() {
-        assert_eq!(read_span("2s"), Ok(TimeDelta(2_000_000)));
-        assert_eq!(read_span("1.5s"), Ok(TimeDelta(1_500_000)));
-        assert_eq!(read_span("150ms"), Ok(TimeDelta(150_000)));
-        assert_eq!(read_span("40us"), Ok(TimeDelta(40)));
-        assert_eq!(read_span("0s"), Ok(TimeDelta(0)));
-        assert_eq!(read_span("0.25h"), read_span("15m"));
+        assert_eq!(parse_duration("2s"), Ok(TimeDelta(2_000_000)));
+        assert_eq!(parse_duration("1.5s"), Ok(TimeDelta(1_500_000)));
+        assert_eq!(parse_duration("150ms"), Ok(TimeDelta(150_000)));
+        assert_eq!(parse_duration("40us"), Ok(TimeDelta(40)));
+        assert_eq!(parse_duration("0s"), Ok(TimeDelta(0)));
+        assert_eq!(parse_duration("0.25h"), parse_duration("15m"));
     }
 
     #[test]
     fn invalid_durations_are_rejected() {
         for text in ["", "s", "2", "2 hours", "-1s", "1.2.3s", "1.5us", "99999999999999999999s", "1e3s", "é", "367d"] {
-            assert!(read_span(text).is_err(), "{text}");
+            assert!(parse_duration(text).is_err(), "{text}");
         }
     }
 
     #[test]
     fn durations_and_rates_round_trip() {
         for span in [0, 1, 999, 1_000, 1_001, 150_000, 1_000_000, 1_500_000, 60_000_000] {
-            assert_eq!(read_span(&print_span(TimeDelta(span))), Ok(TimeDelta(span)));
+            assert_eq!(parse_duration(&format_duration(TimeDelta(span))), Ok(TimeDelta(span)));
         }
         for ppm in [0, 1, 20_000, 50_000, 999_999, 1_000_000, 1_000_200] {
-            assert_eq!(read_ppm(&print_ppm(ppm)), Ok(ppm));
+            assert_eq!(parse_ppm(&format_ppm(ppm)), Ok(ppm));
         }
-        assert_eq!(print_ppm(50_000), "0.05");
-        assert!(read_ppm("0.0000001").is_err());
-        assert!(read_ppm("-0.5").is_err());
+        assert_eq!(format_ppm(50_000), "0.05");
+        assert!(parse_ppm("0.0000001").is_err());
+        assert!(parse_ppm("-0.5").is_err());
     }
 }

@@ -45,7 +45,7 @@ pub(super) fn kind(protocol: ProtocolName, word: &str) -> Result<(), String> {
     find(protocol, "message kind", word, ProtocolName::kinds).map(drop)
 }
 
-pub(super) fn trick(protocol: ProtocolName, word: &str) -> Result<(), String> {
+pub(super) fn attack(protocol: ProtocolName, word: &str) -> Result<(), String> {
     find(protocol, "attack", word, |protocol| Attack::of(protocol).map(Attack::name).collect()).map(drop)
 }
 
@@ -118,8 +118,8 @@ const BYZANTINE_COUNTERS: &[&str] = &[
 
 /// Whether a run of this protocol can increment `counter`.
 fn has_counter(protocol: ProtocolName, counter: &str) -> bool {
-    if let Some(trick) = counter.strip_prefix("lies: ").and_then(Attack::named) {
-        return trick.fits(protocol);
+    if let Some(attack) = counter.strip_prefix("lies: ").and_then(Attack::named) {
+        return attack.applies_to(protocol);
     }
     if BYZANTINE_COUNTERS.contains(&counter) {
         return protocol.signs();

@@ -92,7 +92,7 @@ fn interactive_command_between_waiting_steps_replays() {
     for at in [1, 20_000, 60_000, 110_000, 400_000, 2_000_000] {
         for thing in 0..12 {
             let mut run = Run::new(&scenario).expect("it can run");
-            run.set_forgiving(true);
+            run.set_lenient(true);
             run.run_until(Time(at));
             (0..thing).for_each(|_| assert!(run.step()));
             run.command(Command::Skew { node: NodeId(3), by: quorumscope_core::types::TimeDelta(7) }).expect("a clock");
@@ -100,7 +100,7 @@ fn interactive_command_between_waiting_steps_replays() {
             assert_eq!(&written, run.scenario());
             run.run_to_end();
             let mut again = Run::new(&written).expect("it can run");
-            again.set_forgiving(true);
+            again.set_lenient(true);
             again.run_to_end();
             assert_eq!(again.simulation().digest(), run.simulation().digest(), "{at} {thing}");
         }

@@ -5,7 +5,7 @@
 
 use quorumscope_core::types::TimeDelta;
 
-use super::subject::SimProtocol;
+use super::protocol::SimProtocol;
 use super::world::World;
 use crate::view::Liveness;
 

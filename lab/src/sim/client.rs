@@ -10,20 +10,20 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use litemap::LiteMap;
-use quorumscope_core::entry::Class;
+use quorumscope_core::entry::DurabilityClass;
 use quorumscope_core::machine::any::AnyCommand;
-use quorumscope_core::machine::kv::Answer;
-use quorumscope_core::machine::session::{Payload, SessionAnswer};
+use quorumscope_core::machine::kv::CommandResult;
+use quorumscope_core::machine::session::{Payload, SessionResponse};
 use quorumscope_core::membership::MAX_MEMBERS;
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::record::Verdict;
-use quorumscope_core::replica::Replies;
+use quorumscope_core::replica::ReplyQuorum;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, RequestNumber};
 
 use super::setup::ClientSetup;
-use crate::text::Recorded;
-use crate::view::{ClientView, Heard, OperationView};
+use crate::text::OperationResult;
+use crate::view::{ClientView, ReplyView, OperationView};
 
 /// The maximum number of operations per client that are kept for display.
 pub(crate) const VISIBLE_OPERATIONS: usize = 1_024;
@@ -33,11 +33,11 @@ const MAX_EARLY: usize = 256;
 
 /// The wait state of a pending request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Waits {
+pub(crate) enum WaitState {
     /// Waiting for a response.
-    Answer,
+    Response,
     /// Backing off before a retry.
-    Pause,
+    Backoff,
     /// Acknowledged early and waiting for the result, which may never arrive. The client does not retry.
     Result,
 }
@@ -49,9 +49,9 @@ pub(crate) struct Outstanding {
     /// The operation, or `None` for a request that opens a session.
     pub(crate) operation: Option<AnyCommand>,
     /// The read consistency level; `None` if the request goes through the log.
-    pub(crate) how: Option<ReadConsistency>,
+    pub(crate) consistency: Option<ReadConsistency>,
     /// Determines whether the request may be acknowledged before a quorum has it.
-    pub(crate) class: Class,
+    pub(crate) class: DurabilityClass,
     /// The encoded log payload, or the encoded query if the read bypasses the log.
     pub(crate) payload: Bytes,
     /// The operation as text.
@@ -61,14 +61,14 @@ pub(crate) struct Outstanding {
     /// The target node of the latest attempt.
     pub(crate) to: NodeId,
     /// Whether every attempt before the current one was definitely rejected.
-    pub(crate) refused_so_far: bool,
+    pub(crate) rejected_so_far: bool,
     /// The signed replies received from replicas so far.
-    pub(crate) replies: Replies,
-    pub(crate) waits: Waits,
+    pub(crate) replies: ReplyQuorum,
+    pub(crate) wait_state: WaitState,
     /// The queue stamp of the request's timer event.
     pub(crate) stamp: u64,
     /// Whether the workload is blocked on this request.
-    pub(crate) of_workload: bool,
+    pub(crate) from_workload: bool,
 }
 
 /// An operation to submit. It is queued until the client's session is open.
@@ -76,13 +76,13 @@ pub(crate) struct Outstanding {
 pub(crate) struct PendingRequest {
     pub(crate) operation: AnyCommand,
     /// The read consistency level; `None` if the operation goes through the log.
-    pub(crate) how: Option<ReadConsistency>,
+    pub(crate) consistency: Option<ReadConsistency>,
     /// The node to try first.
     pub(crate) to: Option<NodeId>,
     /// Determines whether the operation may be acknowledged before a quorum has it; `None` uses the client's default.
-    pub(crate) class: Option<Class>,
+    pub(crate) class: Option<DurabilityClass>,
     /// Whether the workload is blocked on this operation.
-    pub(crate) of_workload: bool,
+    pub(crate) from_workload: bool,
 }
 
 /// A simulated client.
@@ -91,7 +91,7 @@ pub(crate) struct Client {
     pub(crate) setup: ClientSetup,
     pub(crate) rng: Rng,
     /// The presumed leader, which gets the next request.
-    pub(crate) believed: NodeId,
+    pub(crate) presumed_leader: NodeId,
     /// Whether the session is open.
     pub(crate) open: bool,
     /// The number of the request that opens the current session. Lower numbers belong to earlier sessions.
@@ -105,7 +105,7 @@ pub(crate) struct Client {
     /// Requests whose outcome is not yet known, oldest first.
     pub(crate) outstanding: Vec<Outstanding>,
     /// Operations queued until the session is open.
-    pub(crate) wishes: VecDeque<PendingRequest>,
+    pub(crate) queued: VecDeque<PendingRequest>,
     /// The number of workload operations that remain to be issued.
     pub(crate) left: u32,
     /// The queue stamp of the event that starts the next workload operation; 0 if none is scheduled.
@@ -120,15 +120,15 @@ impl Client {
     /// Creates a client without a session. `believed` is its initial guess of the leader.
     pub(crate) fn new(setup: ClientSetup, seed: u64, believed: NodeId) -> Self {
         Self {
-            rng: Rng::new(seed, CLIENT_CONCERN + setup.id.0),
-            believed,
+            rng: Rng::new(seed, CLIENT_RNG_STREAM + setup.id.0),
+            presumed_leader: believed,
             open: false,
             session: RequestNumber(0),
             opened: LogIndex(0),
             last: RequestNumber(0),
             acted: None,
             outstanding: Vec::new(),
-            wishes: VecDeque::new(),
+            queued: VecDeque::new(),
             left: setup.workload.map_or(0, |workload| workload.operations),
             think: 0,
             view: ClientView::default(),
@@ -147,38 +147,38 @@ impl Client {
     pub(crate) fn begin(
         &mut self,
         operation: Option<AnyCommand>,
-        how: Option<ReadConsistency>,
-        class: Option<Class>,
+        consistency: Option<ReadConsistency>,
+        class: Option<DurabilityClass>,
         to: NodeId,
         of_workload: bool,
     ) -> RequestNumber {
         self.last = RequestNumber(self.last.0 + 1);
         let number = self.last;
-        let (payload, text): (_, Arc<str>) = match (&operation, how) {
+        let (payload, text): (_, Arc<str>) = match (&operation, consistency) {
             (None, _) => (Payload::Open.encode(), "open a session".into()),
             (Some(operation), None) => {
                 let (session, acknowledged) = (self.opened, self.acknowledged());
                 let payload = Payload::Command { session, acknowledged, command: operation.encode() };
                 (payload.encode(), operation.to_string().into())
             }
-            (Some(operation), Some(how)) => (operation.encode(), read_text(operation, how).into()),
+            (Some(operation), Some(consistency)) => (operation.encode(), read_text(operation, consistency).into()),
         };
-        let reads = operation.as_ref().is_none_or(|operation| operation.asks_for().is_some());
-        let class = if reads { Class::Critical } else { class.unwrap_or(self.setup.class) };
+        let reads = operation.as_ref().is_none_or(|operation| operation.queried_name().is_some());
+        let class = if reads { DurabilityClass::Critical } else { class.unwrap_or(self.setup.class) };
         self.outstanding.push(Outstanding {
             number,
             operation,
-            how,
+            consistency,
             class,
             payload,
             text,
             attempt: 0,
             to,
-            refused_so_far: true,
-            replies: Replies::default(),
-            waits: Waits::Answer,
+            rejected_so_far: true,
+            replies: ReplyQuorum::default(),
+            wait_state: WaitState::Response,
             stamp: 0,
-            of_workload,
+            from_workload: of_workload,
         });
         number
     }
@@ -192,13 +192,13 @@ impl Client {
     /// counted together.
     pub(crate) fn forget_replies(&mut self) {
         for open in &mut self.outstanding {
-            open.replies = Replies::default();
+            open.replies = ReplyQuorum::default();
         }
     }
 
     /// Drops the oldest early-acknowledged requests beyond `MAX_EARLY`, because their results may never arrive.
     pub(crate) fn forget_early(&mut self) {
-        let early = |request: &Outstanding| request.waits == Waits::Result;
+        let early = |request: &Outstanding| request.wait_state == WaitState::Result;
         let mut surplus = self.outstanding.iter().filter(|request| early(request)).count();
         self.outstanding.retain(|request| {
             let forget = early(request) && surplus > MAX_EARLY;
@@ -215,8 +215,8 @@ impl Client {
 }
 
 /// Formats a read that bypasses the log, including its consistency level.
-fn read_text(operation: &AnyCommand, how: ReadConsistency) -> String {
-    match how {
+fn read_text(operation: &AnyCommand, consistency: ReadConsistency) -> String {
+    match consistency {
         ReadConsistency::Index => format!("{operation} (read index)"),
         ReadConsistency::Lease => format!("{operation} (lease)"),
         ReadConsistency::Stale => format!("{operation} (stale)"),
@@ -224,45 +224,45 @@ fn read_text(operation: &AnyCommand, how: ReadConsistency) -> String {
 }
 
 /// The first RNG stream id for clients. The offset keeps their streams distinct from all others.
-const CLIENT_CONCERN: u64 = 1 << 32;
+const CLIENT_RNG_STREAM: u64 = 1 << 32;
 
 /// Decodes a state machine response into the client's verdict, its display text and the decoded value.
-pub(crate) fn read_result(bytes: &[u8]) -> (Verdict, String, Option<Answer>) {
-    match SessionAnswer::decode(bytes) {
-        Some(SessionAnswer::Opened(_) | SessionAnswer::Closed) => (Verdict::Ok, Recorded::Done.to_string(), None),
-        Some(SessionAnswer::Result(result) | SessionAnswer::Bound { result, .. }) => match Answer::decode(&result) {
-            Some(Answer::Value(value)) => {
-                let text = value.clone().unwrap_or_else(|| Recorded::Nothing.to_string());
-                (Verdict::Ok, text, Some(Answer::Value(value)))
+pub(crate) fn read_result(bytes: &[u8]) -> (Verdict, String, Option<CommandResult>) {
+    match SessionResponse::decode(bytes) {
+        Some(SessionResponse::Opened(_) | SessionResponse::Closed) => (Verdict::Ok, OperationResult::Done.to_string(), None),
+        Some(SessionResponse::Result(result) | SessionResponse::Bound { result, .. }) => match CommandResult::decode(&result) {
+            Some(CommandResult::Value(value)) => {
+                let text = value.clone().unwrap_or_else(|| OperationResult::Nothing.to_string());
+                (Verdict::Ok, text, Some(CommandResult::Value(value)))
             }
-            Some(Answer::Refused(refusal)) => {
-                (Verdict::Ok, Recorded::Refused(&refusal.to_string()).to_string(), Some(Answer::Refused(refusal)))
+            Some(CommandResult::Refused(rejection)) => {
+                (Verdict::Ok, OperationResult::Rejected(&rejection.to_string()).to_string(), Some(CommandResult::Refused(rejection)))
             }
-            Some(answer @ Answer::Written { written, .. }) => (Verdict::Ok, written.to_string(), Some(answer)),
-            Some(Answer::Item(item)) => {
-                let text = item.as_ref().map_or_else(|| Recorded::Nothing.to_string(), ToString::to_string);
-                (Verdict::Ok, text, Some(Answer::Item(item)))
+            Some(response @ CommandResult::Written { written, .. }) => (Verdict::Ok, written.to_string(), Some(response)),
+            Some(CommandResult::Item(item)) => {
+                let text = item.as_ref().map_or_else(|| OperationResult::Nothing.to_string(), ToString::to_string);
+                (Verdict::Ok, text, Some(CommandResult::Item(item)))
             }
-            Some(Answer::Malformed) | None => (Verdict::Unknown, "malformed response".into(), None),
+            Some(CommandResult::Malformed) | None => (Verdict::Unknown, "malformed response".into(), None),
         },
-        Some(SessionAnswer::NoSession) => (Verdict::Unknown, "failed to open a session".into(), None),
-        Some(SessionAnswer::Forgotten) => (Verdict::Unknown, "already executed, result discarded".into(), None),
-        Some(SessionAnswer::TooManyOutstanding) => (Verdict::Unknown, "too many outstanding requests".into(), None),
-        Some(SessionAnswer::NotHere) => (Verdict::Failed, "key not stored on that node".into(), None),
-        Some(SessionAnswer::Malformed) | None => (Verdict::Unknown, "malformed response".into(), None),
+        Some(SessionResponse::NoSession) => (Verdict::Unknown, "failed to open a session".into(), None),
+        Some(SessionResponse::Forgotten) => (Verdict::Unknown, "already executed, result discarded".into(), None),
+        Some(SessionResponse::TooManyOutstanding) => (Verdict::Unknown, "too many outstanding requests".into(), None),
+        Some(SessionResponse::NotHere) => (Verdict::Failed, "key not stored on that node".into(), None),
+        Some(SessionResponse::Malformed) | None => (Verdict::Unknown, "malformed response".into(), None),
     }
 }
 
 /// Records a replica's reply for display. Keeps only the newest reply of each replica.
-pub(crate) fn see_heard(seen: &mut OperationView, word: Heard) {
-    seen.heard.retain(|known| known.by != word.by);
-    if seen.heard.len() < MAX_MEMBERS {
-        seen.heard.push(word);
+pub(crate) fn record_reply(seen: &mut OperationView, word: ReplyView) {
+    seen.replies.retain(|known| known.by != word.by);
+    if seen.replies.len() < MAX_MEMBERS {
+        seen.replies.push(word);
     }
 }
 
 /// Records a sent request for display.
-pub(crate) fn see_asked(view: &mut ClientView, seen: OperationView) {
+pub(crate) fn record_request(view: &mut ClientView, seen: OperationView) {
     if let Some(known) = view.operations.iter_mut().rev().find(|operation| operation.number == seen.number) {
         known.attempts = seen.attempts;
         known.to = seen.to;

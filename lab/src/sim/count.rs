@@ -6,25 +6,25 @@ use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::event::Event;
 use quorumscope_core::machine::StateMachine as _;
 use quorumscope_core::machine::any::MachineKind;
-use quorumscope_core::machine::session::SessionAnswer;
+use quorumscope_core::machine::session::SessionResponse;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::record::Role;
 use quorumscope_core::replica::{epoch, evidence};
 
 use super::coverage::Coverage;
-use super::subject::SimProtocol;
+use super::protocol::SimProtocol;
 use super::world::World;
 use crate::protocols;
 
 impl Coverage {
     /// Counts an event that a node emitted.
-    pub(crate) fn noted(&mut self, event: &Event) {
+    pub(crate) fn count_event(&mut self, event: &Event) {
         macro_rules! dispatch {
             ($($variant:ident $module:ident,)+) => {
                 match event {
-                    $(Event::$variant(event) => protocols::$module::subject::count(event, self),)+
-                    Event::Opening(event) => protocols::pbft::subject::count(event, self),
-                    Event::Rounds(event) => protocols::hybrid::subject::count_rounds(event, self),
+                    $(Event::$variant(event) => protocols::$module::adapter::count(event, self),)+
+                    Event::Opening(event) => protocols::pbft::adapter::count(event, self),
+                    Event::Rounds(event) => protocols::hybrid::adapter::count_rounds(event, self),
                     Event::Evidence(evidence::Event::Found(_)) => self.evidence_found += 1,
                     Event::Evidence(evidence::Event::Heard { .. }) => self.evidence_heard += 1,
                     Event::Evidence(evidence::Event::Unfounded { .. }) => self.evidence_unfounded += 1,
@@ -59,8 +59,8 @@ impl<P: SimProtocol> World<P> {
         }
     }
 
-    /// Counts an entry that was applied for the first time. `answer` is the result if the entry is a command.
-    pub(crate) fn count_entry(&mut self, entry: &Entry, answer: Option<&SessionAnswer>) {
+    /// Counts an entry that was applied for the first time. `response` is the result if the entry is a command.
+    pub(crate) fn count_entry(&mut self, entry: &Entry, response: Option<&SessionResponse>) {
         self.counted = entry.index;
         match entry.kind {
             EntryKind::Command => match self.setup.machine.kind {
@@ -72,7 +72,7 @@ impl<P: SimProtocol> World<P> {
             EntryKind::Tick => self.coverage.ticks += 1,
             EntryKind::NoOp | EntryKind::Elided => {}
         }
-        if let Some(SessionAnswer::Result(_)) = answer {
+        if let Some(SessionResponse::Result(_)) = response {
             let known = self.history.executed(entry.client, entry.number, entry.log_time);
             self.coverage.duplicates += u64::from(known == Some(true));
         }

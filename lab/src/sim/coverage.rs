@@ -248,7 +248,7 @@ counters! {
 
 impl Coverage {
     /// Counts one use of a Byzantine attack.
-    pub(crate) fn lied(&mut self, trick: Attack) {
-        self.lies[trick as usize] += 1;
+    pub(crate) fn count_attack(&mut self, attack: Attack) {
+        self.lies[attack as usize] += 1;
     }
 }

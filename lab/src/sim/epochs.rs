@@ -5,12 +5,12 @@
 
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::protocol::Input;
-use quorumscope_core::quorum::Byzantine;
-use quorumscope_core::replica::epoch::{InvalidChange, Request};
+use quorumscope_core::quorum::ByzantineQuorum;
+use quorumscope_core::replica::epoch::{InvalidChange, ChangeRequest};
 use quorumscope_core::replica::request::OPERATOR;
 use quorumscope_core::types::{NodeId, RecordId, RequestNumber};
 
-use super::subject::SimProtocol;
+use super::protocol::SimProtocol;
 use super::world::World;
 
 impl<P: SimProtocol> World<P> {
@@ -20,13 +20,13 @@ impl<P: SimProtocol> World<P> {
     }
 
     /// Returns the number of matching replies that a client needs (f+1).
-    pub(crate) fn believes(&self) -> u32 {
-        Byzantine::of(self.voters(), false).one_honest()
+    pub(crate) fn replies_needed(&self) -> u32 {
+        ByzantineQuorum::of(self.voters(), false).one_honest()
     }
 
     /// Updates the current voters after a step, if node `index` is the first honest node in a new epoch.
     pub(crate) fn watch_epoch(&mut self, index: usize) {
-        let Some(node) = self.nodes.get(index).filter(|node| node.liar.is_none()) else { return };
+        let Some(node) = self.nodes.get(index).filter(|node| node.adversary.is_none()) else { return };
         let Some(protocol) = &node.protocol else { return };
         let Some(epoch) = protocol.epoch().filter(|epoch| *epoch > self.epoch) else { return };
         let Some(members) = protocol.members() else { return };
@@ -36,18 +36,18 @@ impl<P: SimProtocol> World<P> {
             client.forget_replies();
         }
         let voters = self.members.voters.clone();
-        for liar in self.nodes.iter_mut().filter_map(|node| node.liar.as_mut()) {
-            liar.learns_voters(&voters);
+        for liar in self.nodes.iter_mut().filter_map(|node| node.adversary.as_mut()) {
+            liar.set_voters(&voters);
         }
     }
 
     /// Signs the operator's membership change for `epoch` and submits it to node `index`.
     pub(crate) fn change_voters(&mut self, index: usize, first: RecordId, epoch: u64, change: MembershipChange) {
-        let Some(trust) = &self.trust else { return };
+        let Some(trust) = &self.signing else { return };
         self.changes += 1;
-        let bundle = trust.sign_change(&Request { epoch, change }, RequestNumber(self.changes));
+        let bundle = trust.sign_change(&ChangeRequest { epoch, change }, RequestNumber(self.changes));
         for proposal in bundle.proposals() {
-            self.watch_asked(proposal);
+            self.watch_request(proposal);
         }
         self.step_second(index, first, Input::Requests(vec![bundle.clone()]));
         self.step_node(index, first, Input::Requests(vec![bundle]));
@@ -55,7 +55,7 @@ impl<P: SimProtocol> World<P> {
 }
 
 /// Rejects a change that involves non-voters, which epochs do not support.
-pub(crate) fn is_of_voters(change: &MembershipChange) -> Result<(), String> {
+pub(crate) fn check_voters_only(change: &MembershipChange) -> Result<(), String> {
     let MembershipChange { add, observe, edge, demote, .. } = change;
     let is = add.is_empty() && observe.is_empty() && edge.is_empty() && demote.is_empty();
     if is { Ok(()) } else { Err(InvalidChange::VotersOnly.to_string()) }

@@ -7,10 +7,10 @@
 use std::hash::{Hash, Hasher as _};
 use std::sync::Arc;
 
-use quorumscope_core::digest::Chain;
+use quorumscope_core::digest::DigestChain;
 use quorumscope_core::edge::Edge;
 use quorumscope_core::entry::EntryKind;
-use quorumscope_core::protocol::{Applied, Effect, Effects, EffectsOf, Input, Outcome, ReadConsistency, ReadRequest};
+use quorumscope_core::protocol::{ApplyResult, Effect, Effects, EffectsOf, Input, Outcome, ReadConsistency, ReadRequest};
 use quorumscope_core::record::{Body, Endpoint, Role};
 use quorumscope_core::storage::{Hard as _, Write};
 use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RecordId, RequestNumber, Term, TimeDelta, WriteId};
@@ -18,8 +18,8 @@ use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RecordId, Requ
 use super::epochs::is_operator;
 use super::network::Packet;
 use super::queue::Event;
-use super::subject::SimProtocol;
-use super::world::{PendingSnapshot, Waiting, World, number};
+use super::protocol::SimProtocol;
+use super::world::{PendingSnapshot, HeldMessage, World, number};
 use crate::view::Liveness;
 
 /// The virtual time that a background snapshot takes.
@@ -33,16 +33,16 @@ pub(crate) mod tag {
     pub(crate) const APPLIED: u8 = 4;
     pub(crate) const SEND: u8 = 5;
     pub(crate) const WRITE: u8 = 6;
-    pub(crate) const ANSWER: u8 = 7;
+    pub(crate) const RESPONSE: u8 = 7;
     pub(crate) const BROKEN: u8 = 8;
-    pub(crate) const ASKED: u8 = 9;
+    pub(crate) const REQUESTED: u8 = 9;
     pub(crate) const COMMAND: u8 = 10;
     pub(crate) const LOST: u8 = 11;
     pub(crate) const SNAPSHOT: u8 = 12;
     pub(crate) const RESTORED: u8 = 13;
     pub(crate) const READ: u8 = 14;
     pub(crate) const PROJECTED: u8 = 15;
-    pub(crate) const GIVEN: u8 = 16;
+    pub(crate) const INITIAL: u8 = 16;
 }
 
 impl<P: SimProtocol> World<P> {
@@ -69,12 +69,12 @@ impl<P: SimProtocol> World<P> {
                 return self.halt(index, last, &gap.to_string());
             }
         };
-        let ticket = completed.ticket;
-        (tag::WRITTEN, number(index), ticket).hash(&mut self.chain);
-        let first = self.recorder.emit(self.stamp(index, Some(completed.began)), || Body::Written { ticket });
+        let write_id = completed.write_id;
+        (tag::WRITTEN, number(index), write_id).hash(&mut self.chain);
+        let first = self.recorder.emit(self.stamp(index, Some(completed.began)), || Body::Written { ticket: write_id });
         self.watch_durable(index, completed.from);
-        self.release(index, ticket, first);
-        self.step_node(index, first, Input::Written(ticket));
+        self.release(index, write_id, first);
+        self.step_node(index, first, Input::Written(write_id));
     }
 
     /// Sends the messages that were waiting for writes up to `durable`.
@@ -83,12 +83,12 @@ impl<P: SimProtocol> World<P> {
             && let Some(position) = node.waiting.iter().position(|waiting| waiting.after <= durable)
             && let Some(waiting) = node.waiting.remove(position)
         {
-            self.leave(index, waiting.id, waiting.to, waiting.message, Some(waiting.after), cause);
+            self.transmit(index, waiting.id, waiting.to, waiting.message, Some(waiting.after), cause);
         }
     }
 
     /// Sends a message. Reports a violation if the write that it depends on is not durable.
-    fn leave(
+    fn transmit(
         &mut self,
         index: usize,
         id: RecordId,
@@ -111,7 +111,7 @@ impl<P: SimProtocol> World<P> {
     /// Steps a node with `input` and with any follow-up inputs, and executes the effects.
     pub(crate) fn step_node(&mut self, index: usize, first: RecordId, input: Input<P::Message>) {
         let mut effects = self.effects.take().unwrap_or_else(|| Box::new(Effects::listening()));
-        self.review_time(index);
+        self.update_agreed_time(index);
         let mut next = self.react(index, first, input, &mut effects);
         while let Some(input) = next {
             next = self.react(index, first, input, &mut effects);
@@ -128,14 +128,14 @@ impl<P: SimProtocol> World<P> {
         input: Input<P::Message>,
         effects: &mut EffectsOf<P>,
     ) -> Option<Input<P::Message>> {
-        let node = self.nodes.get_mut(index).filter(|node| node.liveness == Liveness::Up && !node.is_broken_liar())?;
+        let node = self.nodes.get_mut(index).filter(|node| node.liveness == Liveness::Up && !node.is_broken_byzantine())?;
         let now = node.agreed_time(self.now);
         node.protocol.as_mut()?.step(now, input, effects);
         self.watch_role(index);
         if let Some((through, results)) = self.execute(index, first, effects) {
             return Some(Input::Applied { through, results });
         }
-        self.machine_news(index, first)
+        self.machine_update(index, first)
     }
 
     /// Executes effects in order. If entries were applied, returns the last index and the results.
@@ -144,8 +144,8 @@ impl<P: SimProtocol> World<P> {
         index: usize,
         first: RecordId,
         effects: &mut EffectsOf<P>,
-    ) -> Option<(LogIndex, Vec<Applied>)> {
-        let mut reported: Option<(LogIndex, Vec<Applied>)> = None;
+    ) -> Option<(LogIndex, Vec<ApplyResult>)> {
+        let mut reported: Option<(LogIndex, Vec<ApplyResult>)> = None;
         for effect in effects.drain() {
             match effect {
                 Effect::Send { to, message, after } => self.send(index, first, to, message, after),
@@ -169,11 +169,11 @@ impl<P: SimProtocol> World<P> {
                     reported.get_or_insert_with(|| (through, Vec::new())).0 = through;
                 }
                 // The operator is not a simulated client: it observes the results of its changes directly.
-                Effect::Answer { client, .. } if is_operator(client) => {}
-                Effect::AnswerOperator(_) => {}
-                Effect::Answer { client, number, outcome } => self.answer(index, first, client, number, outcome),
-                Effect::Read { request, index: wanted, how } => {
-                    if !self.read(index, first, request, wanted, how) {
+                Effect::Respond { client, .. } if is_operator(client) => {}
+                Effect::RespondToOperator(_) => {}
+                Effect::Respond { client, number, outcome } => self.respond(index, first, client, number, outcome),
+                Effect::Read { request, index: wanted, consistency } => {
+                    if !self.read(index, first, request, wanted, consistency) {
                         return None;
                     }
                 }
@@ -183,7 +183,7 @@ impl<P: SimProtocol> World<P> {
                 }
                 Effect::Note(event) => {
                     let event = event.into();
-                    self.coverage.noted(&event);
+                    self.coverage.count_event(&event);
                     self.recorder.emit(self.stamp(index, Some(first)), || Body::Noted(event));
                 }
             }
@@ -191,7 +191,7 @@ impl<P: SimProtocol> World<P> {
         reported
     }
 
-    pub(super) fn answer(
+    pub(super) fn respond(
         &mut self,
         index: usize,
         first: RecordId,
@@ -199,12 +199,12 @@ impl<P: SimProtocol> World<P> {
         request: RequestNumber,
         outcome: Outcome,
     ) {
-        let outcome = self.told(index, outcome);
-        (tag::ANSWER, number(index), client, request).hash(&mut self.chain);
+        let outcome = self.client_outcome(index, outcome);
+        (tag::RESPONSE, number(index), client, request).hash(&mut self.chain);
         outcome.hash(&mut self.chain);
         self.coverage.overloaded += u64::from(outcome == Outcome::Overloaded);
         if let Outcome::Accepted { index: place, term } = outcome {
-            self.watch_promise(index, first, place, term);
+            self.watch_early_ack(index, first, place, term);
         }
         let said = &outcome;
         let id = self.recorder.emit(self.stamp(index, Some(first)), || Body::Answered {
@@ -213,12 +213,12 @@ impl<P: SimProtocol> World<P> {
             outcome: said.clone(),
         });
         let Some(node) = self.nodes.get(index) else { return };
-        let packet = Packet::Answer { number: request, outcome };
+        let packet = Packet::Response { number: request, outcome };
         self.depart(id, Endpoint::Node(node.id), Endpoint::Client(client), packet, first);
     }
 
     /// Checks that an early-acknowledged entry is durable on the leader's own disk.
-    fn watch_promise(&mut self, index: usize, first: RecordId, place: LogIndex, term: Term) {
+    fn watch_early_ack(&mut self, index: usize, first: RecordId, place: LogIndex, term: Term) {
         let held = self
             .nodes
             .get(index)
@@ -237,17 +237,17 @@ impl<P: SimProtocol> World<P> {
         first: RecordId,
         request: ReadRequest,
         wanted: LogIndex,
-        how: ReadConsistency,
+        consistency: ReadConsistency,
     ) -> bool {
         (tag::READ, number(index), wanted).hash(&mut self.chain);
-        how.hash(&mut self.chain);
+        consistency.hash(&mut self.chain);
         let Some(node) = self.nodes.get(index) else { return false };
         if node.applied < wanted {
             self.halt(index, first, "a read is served only after its index is applied");
             return false;
         }
         let observes = node.role_and_term.0 == Role::Observer;
-        match how {
+        match consistency {
             ReadConsistency::Index => {
                 self.coverage.index_reads += 1;
                 self.coverage.observer_reads += u64::from(observes);
@@ -256,14 +256,14 @@ impl<P: SimProtocol> World<P> {
             ReadConsistency::Stale => self.coverage.stale_reads += 1,
         }
         let result = node.machine.read(&request.query).encode();
-        let outcome = Outcome::Read { index: node.applied, how, result };
-        self.answer(index, first, request.client, request.number, outcome);
+        let outcome = Outcome::Read { index: node.applied, how: consistency, result };
+        self.respond(index, first, request.client, request.number, outcome);
         true
     }
 
     fn send(&mut self, index: usize, first: RecordId, to: NodeId, message: P::Message, after: Option<WriteId>) {
-        if self.lies(index) {
-            return self.say_as_liar(index, first, to, message, false);
+        if self.is_byzantine(index) {
+            return self.send_byzantine(index, first, to, message, false);
         }
         (tag::SEND, number(index), to, after).hash(&mut self.chain);
         message.hash(&mut self.chain);
@@ -278,10 +278,10 @@ impl<P: SimProtocol> World<P> {
         });
         let Some(node) = self.nodes.get_mut(index) else { return };
         match after {
-            Some(ticket) if node.disk.durable.is_none_or(|durable| durable < ticket) => {
-                node.waiting.push_back(Waiting { id, to, message, after: ticket });
+            Some(write_id) if node.disk.durable.is_none_or(|durable| durable < write_id) => {
+                node.waiting.push_back(HeldMessage { id, to, message, after: write_id });
             }
-            after => self.leave(index, id, to, message, after, first),
+            after => self.transmit(index, id, to, message, after, first),
         }
     }
 
@@ -293,7 +293,7 @@ impl<P: SimProtocol> World<P> {
         self.watch_log(index, &write);
         let Some(node) = self.nodes.get_mut(index) else { return };
         if let Some(hard) = &write.hard {
-            node.hard.get_or_insert_default().absorb(hard.clone());
+            node.hard.get_or_insert_default().merge(hard.clone());
         }
         node.disk.write(write, began);
     }
@@ -304,7 +304,7 @@ impl<P: SimProtocol> World<P> {
         index: usize,
         first: RecordId,
         (from, through): (LogIndex, LogIndex),
-        results: &mut Vec<Applied>,
+        results: &mut Vec<ApplyResult>,
     ) -> bool {
         let Some(node) = self.nodes.get(index) else { return false };
         if from != node.applied.next() || through > node.disk.image.last_index() || from > through {
@@ -314,7 +314,7 @@ impl<P: SimProtocol> World<P> {
         let image = Arc::clone(&node.disk.image);
         let observes = node.role_and_term.0 == Role::Observer;
         let partial = node.machine.subscription().is_some();
-        let mut digest = Chain::new();
+        let mut digest = DigestChain::new();
         for entry in image.entries(from, through) {
             let first = self.is_first_applied(index, entry);
             if first {
@@ -331,11 +331,11 @@ impl<P: SimProtocol> World<P> {
                 machine.advance(entry.log_time);
             } else {
                 let told = machine.apply(entry.index, entry.log_time, entry.client, entry.number, &entry.payload);
-                let answer = told.encode();
-                answer.hash(&mut digest);
+                let response = told.encode();
+                response.hash(&mut digest);
                 said = Some(told);
                 let (client, number) = (entry.client, entry.number);
-                results.push(Applied { index: entry.index, client, number, result: answer });
+                results.push(ApplyResult { index: entry.index, client, number, result: response });
             }
             node.applied = entry.index;
             self.coverage.applied += 1;
@@ -360,7 +360,7 @@ impl<P: SimProtocol> World<P> {
     /// Starts a background snapshot of the current state.
     fn begin_snapshot(&mut self, index: usize, first: RecordId) {
         let Some(node) = self.nodes.get_mut(index) else { return };
-        node.making = Some(PendingSnapshot { index: node.applied, machine: Arc::clone(&node.machine), cause: first });
+        node.pending_snapshot = Some(PendingSnapshot { index: node.applied, machine: Arc::clone(&node.machine), cause: first });
         let event = Event::SnapshotMade { node: number(index), incarnation: node.incarnation };
         self.queue.push(self.now + SNAPSHOT_TIME, event);
     }
@@ -368,7 +368,7 @@ impl<P: SimProtocol> World<P> {
     /// Completes a background snapshot and passes it to the protocol.
     pub(crate) fn on_snapshot_made(&mut self, index: usize) {
         let Some(PendingSnapshot { index: through, machine, cause }) =
-            self.nodes.get_mut(index).and_then(|node| node.making.take())
+            self.nodes.get_mut(index).and_then(|node| node.pending_snapshot.take())
         else {
             return;
         };
@@ -386,14 +386,14 @@ impl<P: SimProtocol> World<P> {
     fn begin_projection(&mut self, index: usize, first: RecordId, edge: Arc<Edge>) {
         let Some(node) = self.nodes.get_mut(index) else { return };
         let making = PendingSnapshot { index: node.applied, machine: Arc::clone(&node.machine), cause: first };
-        node.projecting = Some((making, edge));
+        node.pending_projection = Some((making, edge));
         let event = Event::ProjectionMade { node: number(index), incarnation: node.incarnation };
         self.queue.push(self.now + SNAPSHOT_TIME, event);
     }
 
     /// Completes a background projection and passes it to the protocol.
     pub(crate) fn on_projection_made(&mut self, index: usize) {
-        let made = self.nodes.get_mut(index).and_then(|node| node.projecting.take());
+        let made = self.nodes.get_mut(index).and_then(|node| node.pending_projection.take());
         let Some((PendingSnapshot { index: through, machine, cause }, edge)) = made else { return };
         let part = machine.project(&edge.ranges);
         let (data, digest) = (part.snapshot(), part.snapshot_digest());

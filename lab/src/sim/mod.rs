@@ -6,15 +6,15 @@
 //! I/O, threads or real clocks. See `world` for the event loop.
 
 mod active_faults;
-mod any_subject;
+mod any_protocol;
 pub(crate) mod client;
 mod count;
 mod coverage;
 mod epochs;
 mod execute;
 mod fault;
-mod given;
-mod lie;
+mod initial_state;
+mod byzantine;
 mod network;
 #[cfg(all(test, not(feature = "one-world")))]
 mod one_world_tests;
@@ -23,12 +23,12 @@ mod recorder;
 mod serve;
 mod setup;
 mod snapshot;
-mod subject;
+mod protocol;
 #[cfg(test)]
 mod tests;
 mod time;
 mod transit;
-mod trust;
+mod signing;
 mod watch;
 mod workload;
 mod world;
@@ -44,20 +44,20 @@ use quorumscope_core::record::{Command, NodeStatus, Record};
 use quorumscope_core::types::{Digest, Incarnation, LogIndex, NodeId, Term, Time};
 
 pub use active_faults::ActiveFaults;
-pub(crate) use any_subject::AnyConfig;
-use any_subject::AnyProtocol;
-pub(crate) use client::{see_asked, see_heard};
+pub(crate) use any_protocol::AnyConfig;
+use any_protocol::AnyProtocol;
+pub(crate) use client::{record_request, record_reply};
 pub use coverage::Coverage;
 pub use fault::CommandError;
 pub(crate) use fault::MAX_RATE_PPM;
-pub use given::{InvalidStart, MAX_GIVEN};
+pub use initial_state::{InvalidStart, MAX_INITIAL_ENTRIES};
 pub(crate) use network::{Fate, Links, choose_copy};
-pub use quorumscope_core::sim::{HANGS, TRUE_RATE_PPM};
-pub use setup::{Between, ClientSetup, MachineSetup, Network, NodeSetup, Setup, SetupError, Workload};
-pub(crate) use subject::{Replica, Routing, SimProtocol};
+pub use quorumscope_core::sim::{HUNG_LATENCY, TRUE_RATE_PPM};
+pub use setup::{ZoneLatency, ClientSetup, MachineSetup, Network, NodeSetup, Setup, SetupError, Workload};
+pub(crate) use protocol::{Replica, Routing, SimProtocol};
 pub(crate) use transit::MessageEvent;
-use trust::Trust;
-pub(crate) use trust::signers_of;
+use signing::Signing;
+pub(crate) use signing::signers_of;
 pub(crate) use watch::MAX_VIOLATIONS;
 pub(crate) use world::CLUSTER;
 use world::World;
@@ -74,17 +74,17 @@ pub struct Simulation(Inner);
 #[derive(Clone)]
 enum Inner {
     #[cfg(not(feature = "one-world"))]
-    Raft(Box<World<crate::protocols::raft::subject::Node>>),
+    Raft(Box<World<crate::protocols::raft::adapter::ProtocolNode>>),
     Any(Box<World<AnyProtocol>>),
 }
 
 /// A read-only view of one node, for scenario expectations and checkers.
 #[derive(Clone, Debug)]
-pub struct NodeFace<'a> {
+pub struct NodeRef<'a> {
     /// The node's lifecycle state.
     pub liveness: Liveness,
     /// Whether the node is Byzantine.
-    pub lies: bool,
+    pub is_byzantine: bool,
     /// The number of times the node has started.
     pub incarnation: Incarnation,
     /// Whether the node lost its disk, including its persisted votes and entries.
@@ -108,9 +108,9 @@ pub struct NodeFace<'a> {
 }
 
 /// Validates a setup. Returns the protocol's configuration, and the keys if the protocol uses signatures.
-fn configure(setup: &Setup) -> Result<(AnyConfig, Option<Trust>), SetupError> {
+fn configure(setup: &Setup) -> Result<(AnyConfig, Option<Signing>), SetupError> {
     setup.validate()?;
-    let trust = setup.protocol.signs().then(|| Trust::new(setup, CLUSTER));
+    let trust = setup.protocol.signs().then(|| Signing::new(setup, CLUSTER));
     Ok((setup.settings.of(setup.protocol).configure(setup), trust))
 }
 
@@ -155,9 +155,9 @@ impl Simulation {
 
     /// Replaces the signature verifier of nodes and clients, so that tests can make them accept forgeries.
     #[cfg(test)]
-    pub(crate) fn believe(&mut self, verifier: Arc<dyn quorumscope_core::crypto::Verifier>) {
-        if let Some(trust) = world!(mut self, world => world.trust.as_mut()) {
-            trust.believe(verifier);
+    pub(crate) fn set_verifier(&mut self, verifier: Arc<dyn quorumscope_core::crypto::Verifier>) {
+        if let Some(trust) = world!(mut self, world => world.signing.as_mut()) {
+            trust.set_verifier(verifier);
         }
     }
 
@@ -212,12 +212,12 @@ impl Simulation {
 
     /// Starts collecting message send and delivery events.
     pub(crate) fn watch_messages(&mut self) {
-        world!(mut self, world => world.passing = Some(Vec::new()));
+        world!(mut self, world => world.message_events = Some(Vec::new()));
     }
 
     /// Takes the message events collected since the last call. Empty unless `watch_messages` was called.
-    pub(crate) fn take_passing(&mut self) -> Vec<MessageEvent> {
-        world!(mut self, world => world.passing.as_mut().map(std::mem::take).unwrap_or_default())
+    pub(crate) fn take_message_events(&mut self) -> Vec<MessageEvent> {
+        world!(mut self, world => world.message_events.as_mut().map(std::mem::take).unwrap_or_default())
     }
 
     /// Injects a fault or a request at the current time. The command is recorded and included in the digest.
@@ -273,7 +273,7 @@ impl Simulation {
     #[must_use]
     pub fn waiting(&self) -> usize {
         let clients = world!(self, world => world.clients.as_slice());
-        clients.iter().flat_map(|client| &client.outstanding).filter(|open| open.waits != client::Waits::Result).count()
+        clients.iter().flat_map(|client| &client.outstanding).filter(|open| open.wait_state != client::WaitState::Result).count()
     }
 
     /// The clients' recent operations, as the clients see them.
@@ -303,13 +303,13 @@ impl Simulation {
     /// configuration in the log.
     #[must_use]
     pub fn directory(&self) -> Option<&[NodeId]> {
-        world!(self, world => world.trust.as_ref().map(|_| world.voters()))
+        world!(self, world => world.signing.as_ref().map(|_| world.voters()))
     }
 
     /// Returns a view of `node`, or `None` if the run has no such node.
     #[must_use]
-    pub fn node(&self, node: NodeId) -> Option<NodeFace<'_>> {
-        world!(self, world => world.face(node))
+    pub fn node(&self, node: NodeId) -> Option<NodeRef<'_>> {
+        world!(self, world => world.node_ref(node))
     }
 
     /// Returns the send record ids of the messages in flight.

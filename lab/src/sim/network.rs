@@ -19,7 +19,7 @@ pub struct Network {
     /// The range of the one-way latency, which is uniformly distributed.
     pub latency: (TimeDelta, TimeDelta),
     /// Latency overrides for pairs of zones. Clients belong to no zone.
-    pub between: Vec<Between>,
+    pub between: Vec<ZoneLatency>,
     /// The probability that a message is lost, in parts per million.
     pub drop_ppm: u32,
     /// The probability that a message is duplicated, in parts per million.
@@ -28,7 +28,7 @@ pub struct Network {
 
 /// The latency between two zones, in both directions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Between {
+pub struct ZoneLatency {
     /// The indexes of the two zones, lower one first.
     pub zones: (u32, u32),
     /// The range of the one-way latency, which is uniformly distributed.
@@ -72,7 +72,7 @@ pub(crate) enum Packet<M> {
         text: Arc<str>,
     },
     /// A response to a client.
-    Answer {
+    Response {
         /// The number of the request that this responds to.
         number: RequestNumber,
         /// The outcome of the request.
@@ -93,7 +93,7 @@ pub(crate) struct Flight<M> {
     pub(crate) to: Endpoint,
     pub(crate) packet: Packet<M>,
     /// The sender's clock reading at send time.
-    pub(crate) reading: quorumscope_core::clocks::Reading,
+    pub(crate) reading: quorumscope_core::clocks::ClockReading,
     pub(crate) departed: Time,
     /// The scheduled delivery time.
     pub(crate) arrives: Time,
@@ -117,7 +117,7 @@ pub(crate) struct Links<M> {
     /// A Bloom-style filter over `cut`, so that most messages skip the set lookup. Links may share a bit.
     cut_filter: u64,
     /// The nodes that send every client response twice.
-    pub(crate) answer_twice: Vec<Endpoint>,
+    pub(crate) respond_twice: Vec<Endpoint>,
     rng: Rng,
     slots: Vec<Option<Box<Flight<M>>>>,
     free: Vec<u32>,
@@ -143,7 +143,7 @@ impl<M: Clone> Links<M> {
             cut: BTreeSet::new(),
             cut_filter: 0,
             rng,
-            answer_twice: Vec::new(),
+            respond_twice: Vec::new(),
             slots: Vec::new(),
             free: Vec::new(),
             numbers: 0,
@@ -168,15 +168,15 @@ impl<M: Clone> Links<M> {
             return Fate::Lost;
         }
         let latency = self.latency(from, to);
-        let first = self.rng.span(latency);
+        let first = self.rng.duration(latency);
         let doubled = self.conditions.duplicate_ppm > 0 && self.rng.chance_ppm(self.conditions.duplicate_ppm);
-        let doubled = doubled || (matches!(to, Endpoint::Client(_)) && self.answer_twice.contains(&from));
-        Fate::Arrives(first, doubled.then(|| self.rng.span(latency)))
+        let doubled = doubled || (matches!(to, Endpoint::Client(_)) && self.respond_twice.contains(&from));
+        Fate::Arrives(first, doubled.then(|| self.rng.duration(latency)))
     }
 
     /// Samples the latency of a manually duplicated message.
-    pub(crate) fn draw_latency(&mut self, from: Endpoint, to: Endpoint) -> TimeDelta {
-        self.rng.span(self.latency(from, to))
+    pub(crate) fn sample_latency(&mut self, from: Endpoint, to: Endpoint) -> TimeDelta {
+        self.rng.duration(self.latency(from, to))
     }
 
     /// Returns the latency range of a link.
@@ -217,8 +217,8 @@ impl<M: Clone> Links<M> {
 
     /// Puts a message into a reserved slot.
     pub(crate) fn put(&mut self, slot: u32, flight: Box<Flight<M>>) {
-        if let Some(place) = self.slots.get_mut(slot as usize) {
-            *place = Some(flight);
+        if let Some(index) = self.slots.get_mut(slot as usize) {
+            *index = Some(flight);
         }
     }
 
@@ -232,11 +232,11 @@ impl<M: Clone> Links<M> {
 
     /// Removes the message from a slot and frees the slot.
     pub(crate) fn take(&mut self, slot: u32) -> Option<Box<Flight<M>>> {
-        let place = self.slots.get_mut(slot as usize)?;
-        if place.is_some() {
+        let index = self.slots.get_mut(slot as usize)?;
+        if index.is_some() {
             self.free.push(slot);
         }
-        place.take()
+        index.take()
     }
 
     /// Returns the send record ids of the messages in flight.
@@ -250,7 +250,7 @@ impl<M: Clone> Links<M> {
     }
 
     /// The slot of the copy that a message's id refers to at `now`, by [`choose_copy`].
-    pub(crate) fn copy_meant(&self, id: RecordId, now: Time) -> Option<u32> {
+    pub(crate) fn resolve_copy(&self, id: RecordId, now: Time) -> Option<u32> {
         let copies = self.iter().filter(|(_, flight)| flight.id == id);
         choose_copy(now, copies.map(|(slot, flight)| (Some(flight.arrives), flight.copy, flight.held, slot)))
     }

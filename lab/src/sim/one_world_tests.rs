@@ -1,11 +1,11 @@
 //! Tests that Raft runs identically in the monomorphized simulator and in the enum-dispatched one that the web UI uses.
 
 use super::Simulation;
-use crate::scenario::profile::{Plan, Profile, SHORTEST_RUN, generate};
+use crate::scenario::profile::{FaultPlan, Profile, SHORTEST_RUN, generate};
 use crate::scenario::{ProtocolName, Run};
 
 /// Runs a plan in both simulator variants and compares them. Returns the run's line for the golden digest file.
-fn compare(protocol: ProtocolName, nodes: u32, seed: u64, plan: &Plan) -> String {
+fn compare(protocol: ProtocolName, nodes: u32, seed: u64, plan: &FaultPlan) -> String {
     let scenario = generate(protocol, nodes, seed, plan, SHORTEST_RUN, &[]);
     let mut own = Run::new(&scenario).expect("generated scenarios can run");
     let mut any = Run::by(Simulation::in_one_world, &scenario).expect("they can run here too");

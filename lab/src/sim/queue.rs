@@ -76,15 +76,15 @@ impl Queue {
     pub(crate) fn push(&mut self, at: Time, event: Event) -> u64 {
         self.stamps += 1;
         let due = Due { at, stamp: self.stamps, event };
-        let mut place = self.events.len();
+        let mut index = self.events.len();
         self.events.push(due);
         // The new stamp is the highest, so the event fires after all others with the same time.
         let events = self.events.as_mut_slice();
-        while place > 0 && events[place - 1].at <= at {
-            events[place] = events[place - 1];
-            place -= 1;
+        while index > 0 && events[index - 1].at <= at {
+            events[index] = events[index - 1];
+            index -= 1;
         }
-        events[place] = due;
+        events[index] = due;
         self.stamps
     }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorumscope_core::entry::Class;
+use quorumscope_core::entry::DurabilityClass;
 use quorumscope_core::machine::any::{AnyMachine, MachineKind};
 use quorumscope_core::machine::session::{Payload, Sessions};
 use quorumscope_core::protocol::ReadConsistency;
@@ -11,8 +11,8 @@ use quorumscope_core::rules::Switches;
 use quorumscope_core::sim::TRUE_RATE_PPM;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Term, TimeDelta, WallTime};
 
-use super::given::{self, InvalidStart};
-pub use super::network::{Between, Network};
+use super::initial_state::{self, InvalidStart};
+pub use super::network::{ZoneLatency, Network};
 use crate::keys::{Keys, Scheme};
 use crate::protocols::{ProtocolName, Settings};
 
@@ -120,7 +120,7 @@ pub struct ClientSetup {
     /// The maximum number of attempts per operation; 0 means unlimited.
     pub attempts: u32,
     /// Determines whether writes may be acknowledged before a quorum has them. Reads are never acknowledged early.
-    pub class: Class,
+    pub class: DurabilityClass,
 }
 
 impl ClientSetup {
@@ -131,9 +131,9 @@ impl ClientSetup {
 
     /// Creates a client without a workload, with a 500 ms timeout, a 50 ms backoff and unlimited attempts.
     #[must_use]
-    pub fn by_hand(id: ClientId) -> Self {
+    pub fn manual(id: ClientId) -> Self {
         let (timeout, pause) = (TimeDelta::from_millis(500), TimeDelta::from_millis(50));
-        Self { id, workload: None, timeout, pause, attempts: 0, class: Class::Critical }
+        Self { id, workload: None, timeout, pause, attempts: 0, class: DurabilityClass::Critical }
     }
 }
 
@@ -150,7 +150,7 @@ pub struct Workload {
     pub reads: Option<ReadConsistency>,
     /// The range of the TTL that some writes set, which is uniformly distributed; `None` if no value expires.
     pub ttl: Option<(TimeDelta, TimeDelta)>,
-    /// Whether each write gets a random `Class` instead of the client's.
+    /// Whether each write gets a random `DurabilityClass` instead of the client's.
     pub mixed: bool,
     /// Whether to issue revision reads and conditional writes instead of plain gets, sets and deletes.
     pub swaps: bool,
@@ -207,7 +207,7 @@ pub enum SetupError {
     UnsupportedReads(ClientId, &'static str),
     /// The initial logs, terms or votes are unreachable in correct Raft.
     #[error(transparent)]
-    Given(#[from] InvalidStart),
+    InitialState(#[from] InvalidStart),
     /// The protocol's settings are invalid.
     #[error("{0}")]
     Settings(String),
@@ -219,7 +219,7 @@ pub enum SetupError {
         "{0} bypasses the log for reads, but {1} reads only through the log: f+1 lagging or Byzantine replicas could \
          agree on a stale value"
     )]
-    ReadsBesideLog(ClientId, &'static str),
+    ReadsBypassLog(ClientId, &'static str),
 }
 
 impl SetupError {
@@ -229,7 +229,7 @@ impl SetupError {
             Self::ZeroTimeout(client)
             | Self::Lease(client, _)
             | Self::UnsupportedReads(client, _)
-            | Self::ReadsBesideLog(client, _) => Some(*client),
+            | Self::ReadsBypassLog(client, _) => Some(*client),
             _ => None,
         }
     }
@@ -291,16 +291,16 @@ impl Setup {
         if let Some(voter) = self.voters.iter().find(|voter| !self.nodes.contains(voter)) {
             return Err(SetupError::UnknownVoter(*voter));
         }
-        if let Some(client) = self.clients.iter().find(|client| client.reads().is_some_and(|how| !protocol.reads(how)))
+        if let Some(client) = self.clients.iter().find(|client| client.reads().is_some_and(|consistency| !protocol.reads(consistency)))
         {
-            let error = if protocol.signs() { SetupError::ReadsBesideLog } else { SetupError::UnsupportedReads };
+            let error = if protocol.signs() { SetupError::ReadsBypassLog } else { SetupError::UnsupportedReads };
             return Err(error(client.id, protocol.name()));
         }
         for settings in [&self.settings].into_iter().chain(self.own.iter().filter_map(|own| own.settings.as_ref())) {
             settings.of(protocol).check().map_err(SetupError::Settings)?;
             settings.of(protocol).check_run(self)?;
         }
-        Ok(given::check(&self.own, &self.voters, self.committed)?)
+        Ok(initial_state::check(&self.own, &self.voters, self.committed)?)
     }
 
     /// The nodes' signers.

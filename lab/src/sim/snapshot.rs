@@ -2,14 +2,14 @@
 //!
 //! Tests compare this view with the one folded from the records. The web UI never shows it.
 
-use quorumscope_core::few;
+use quorumscope_core::small_sort;
 use quorumscope_core::record::AnyMessage;
 use quorumscope_core::sim::lowest_changed;
 use quorumscope_core::types::{LogIndex, RequestNumber};
 
 use super::network::{Flight, Packet};
-use super::subject::SimProtocol;
-use super::world::{Node, World};
+use super::protocol::SimProtocol;
+use super::world::{SimNode, World};
 use crate::view::{ClockView, Content, Liveness, MessageView, NodeView, View, WaitingMessage};
 
 impl<P: SimProtocol> World<P> {
@@ -22,9 +22,9 @@ impl<P: SimProtocol> World<P> {
             name: self.setup.name.clone(),
             voters: self.voters().to_vec(),
             epoch: self.epoch,
-            nodes: few::map(self.nodes.iter().map(|node| (node.id, view_of_node(node)))),
-            clients: few::map(self.clients.iter().map(|client| (client.setup.id, client.view.clone()))),
-            messages: few::map(self.links.iter().map(|(_, flight)| ((flight.id, flight.copy), view_of(flight)))),
+            nodes: small_sort::map(self.nodes.iter().map(|node| (node.id, view_of_node(node)))),
+            clients: small_sort::map(self.clients.iter().map(|client| (client.setup.id, client.view.clone()))),
+            messages: small_sort::map(self.links.iter().map(|(_, flight)| ((flight.id, flight.copy), view_of(flight)))),
             cut: self.links.cut.clone(),
             convicted: self.convicted.clone(),
             decided: self.decided.as_ref().clone(),
@@ -45,7 +45,7 @@ pub(super) fn content_of<M: Clone + Into<AnyMessage>>(packet: &Packet<M>) -> Con
             operation: text.to_string(),
         },
         Packet::Read { request, text } => Content::Request { number: request.number, operation: text.to_string() },
-        Packet::Answer { number, outcome } => Content::Answer { number: *number, outcome: outcome.clone() },
+        Packet::Response { number, outcome } => Content::Response { number: *number, outcome: outcome.clone() },
     }
 }
 
@@ -60,7 +60,7 @@ fn view_of<M: Clone + Into<AnyMessage>>(flight: &Flight<M>) -> MessageView {
     }
 }
 
-fn view_of_node<P: SimProtocol>(node: &Node<P>) -> NodeView {
+fn view_of_node<P: SimProtocol>(node: &SimNode<P>) -> NodeView {
     let disk = &node.disk;
     let writing = disk.pending.iter().map(|pending| pending.write.recorded());
     let (base, log) = match &node.protocol {
@@ -78,7 +78,7 @@ fn view_of_node<P: SimProtocol>(node: &Node<P>) -> NodeView {
     });
     NodeView {
         liveness: node.liveness,
-        lies: node.liar.is_some(),
+        is_byzantine: node.adversary.is_some(),
         incarnation: node.incarnation,
         new_disk: disk.image.format.is_none(),
         clock: ClockView { at: node.clock.at, mono: node.clock.mono, rate_ppm: node.clock.rate_ppm },
@@ -93,8 +93,8 @@ fn view_of_node<P: SimProtocol>(node: &Node<P>) -> NodeView {
         hard: node.hard.clone().map(Into::into),
         durable_hard: disk.has_hard.then(|| disk.image.hard.clone().into()),
         writing: writing.collect(),
-        writing_since: disk.waits_since(),
-        waiting: few::map(waiting),
+        writing_since: disk.pending_since(),
+        waiting: small_sort::map(waiting),
         state: (node.applied > LogIndex::ZERO && node.liveness != Liveness::Crashed)
             .then(|| (node.applied, node.machine.digest())),
     }

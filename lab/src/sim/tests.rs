@@ -1,11 +1,11 @@
 //! End-to-end tests of the simulator.
 
-use quorumscope_core::entry::Class;
+use quorumscope_core::entry::DurabilityClass;
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::protocol::ReadConsistency;
-use quorumscope_core::protocols::raft::{Snapshots, Switches};
-use quorumscope_core::record::{Body, Command, Direction, Endpoint, Fate, Record, Verdict};
+use quorumscope_core::protocols::raft::{SnapshotConfig, Switches};
+use quorumscope_core::record::{Body, Command, Direction, Endpoint, EarlyAckOutcome, Record, Verdict};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, Time, TimeDelta};
 
@@ -19,8 +19,8 @@ use crate::sweep;
 fn setup(seed: u64) -> Setup {
     let nodes: Vec<_> = (1..=3).map(NodeId).collect();
     let workload = Workload::of(200, 3, (TimeDelta(1_000), TimeDelta(20_000)));
-    let client = |id| ClientSetup::by_hand(ClientId(id));
-    let snapshots = Snapshots { threshold: 20, retained_entries: 3, chunk_bytes: 64, ..Snapshots::default() };
+    let client = |id| ClientSetup::manual(ClientId(id));
+    let snapshots = SnapshotConfig { threshold: 20, retained_entries: 3, chunk_bytes: 64, ..SnapshotConfig::default() };
     let mut settings = crate::protocols::Settings::default();
     settings.raft.config.snapshots = snapshots;
     Setup {
@@ -86,8 +86,8 @@ fn draw(rng: &mut Rng, simulation: &Simulation) -> Command {
         29 | 30 => Command::Transfer { from: node(rng), to: node(rng) },
         31 | 32 => {
             // This test makes clocks jump, so lease reads would be unsafe.
-            let how = if rng.below(3) == 0 { ReadConsistency::Stale } else { ReadConsistency::Index };
-            Command::Read { to: Some(node(rng)), how, query: Operation::Get { key: "hand".into() }.encode() }
+            let consistency = if rng.below(3) == 0 { ReadConsistency::Stale } else { ReadConsistency::Index };
+            Command::Read { to: Some(node(rng)), how: consistency, query: Operation::Get { key: "hand".into() }.encode() }
         }
         _ => {
             let value = rng.bits().to_string();
@@ -227,12 +227,12 @@ fn messages_wait_for_durable_write() {
         faulty(&mut simulation, seed, Time(4_000_000), |simulation| {
             for Record { id, node, body, .. } in simulation.take_records() {
                 match body {
-                    Body::Written { ticket } => drop(written.insert((node, ticket))),
-                    Body::Sent { after: Some(ticket), .. } => drop(after.insert(id, (node, ticket))),
+                    Body::Written { ticket: write_id } => drop(written.insert((node, write_id))),
+                    Body::Sent { after: Some(write_id), .. } => drop(after.insert(id, (node, write_id))),
                     Body::Departed { message, .. } => {
                         let promise = after.get(&message);
-                        assert!(promise.is_none_or(|(node, ticket)| {
-                            written.iter().any(|(at, durable)| at == node && durable >= ticket)
+                        assert!(promise.is_none_or(|(node, write_id)| {
+                            written.iter().any(|(at, durable)| at == node && durable >= write_id)
                         }));
                     }
                     _ => {}
@@ -248,7 +248,7 @@ fn messages_wait_for_durable_write() {
 fn client_reports_failure_only_if_all_attempts_rejected() {
     let isolated = |cut: bool| {
         let mut setup = Setup { network: Network::default(), ..setup(8) };
-        setup.clients = vec![ClientSetup { attempts: 1, ..ClientSetup::by_hand(ClientId(1)) }];
+        setup.clients = vec![ClientSetup { attempts: 1, ..ClientSetup::manual(ClientId(1)) }];
         let mut simulation = Simulation::new(setup).expect("valid");
         simulation.run_until(Time(2_000_000));
         let nodes = [1, 2, 3].map(NodeId);
@@ -272,7 +272,7 @@ fn client_reports_failure_only_if_all_attempts_rejected() {
         let operation = Operation::Get { key: "x".into() }.encode();
         simulation.command(&Command::Propose { to, operation }).expect("a client");
         simulation.run_until(Time(6_000_000));
-        let told = simulation.view().clients[&ClientId(1)].operations.last().and_then(|seen| seen.told.clone());
+        let told = simulation.view().clients[&ClientId(1)].operations.last().and_then(|seen| seen.completion.clone());
         told.expect("it gave up").1
     };
     assert_eq!(isolated(true), Verdict::Unknown);
@@ -297,12 +297,12 @@ fn client_reopens_expired_session() {
         let view = simulation.view();
         let seen = &view.clients[&ClientId(2)].operations;
         let opened = seen.iter().filter(|seen| seen.operation == "open a session").count();
-        let ok = |seen: &&OperationView| matches!(seen.told, Some((_, Verdict::Ok, _)));
+        let ok = |seen: &&OperationView| matches!(seen.completion, Some((_, Verdict::Ok, _)));
         assert_eq!((opened, seen.len(), seen.iter().filter(ok).count()), (2, 202, 201), "seed {seed}");
-        let told = |seen: &OperationView| seen.told.as_ref().map(|told| told.0);
+        let told = |seen: &OperationView| seen.completion.as_ref().map(|told| told.0);
         let lost = seen.iter().position(|seen| !ok(&seen)).expect("one is unknown");
-        let in_turn = |pair: &[OperationView]| told(&pair[0]) <= Some(pair[1].asked);
-        assert!(seen[lost].told.as_ref().is_some_and(|told| told.2 == "no session"), "seed {seed}");
+        let in_turn = |pair: &[OperationView]| told(&pair[0]) <= Some(pair[1].invoked_at);
+        assert!(seen[lost].completion.as_ref().is_some_and(|told| told.2 == "no session"), "seed {seed}");
         assert!(seen.windows(2).all(in_turn), "seed {seed}");
         assert_eq!(simulation.coverage().sessions_reopened, 1);
         assert_eq!(linearizable::check(simulation.history(), 1_000_000), linearizable::Verdict::Linearizable);
@@ -342,13 +342,13 @@ fn relaxed_writes_stay_pending_until_result_arrives() {
     let mut coverage = Coverage::default();
     for seed in 0..10 {
         let mut setup = setup(seed);
-        setup.clients[1].class = Class::Relaxed;
+        setup.clients[1].class = DurabilityClass::Relaxed;
         let mut simulation = Simulation::new(setup).expect("valid");
         simulation.run_until(Time(10_000_000));
         let view = simulation.view();
         let operations = &view.clients[&ClientId(2)].operations;
         for operation in operations.iter().filter(|operation| operation.early.is_some()) {
-            let safe = operation.early == Some(Fate::Safe);
+            let safe = operation.early == Some(EarlyAckOutcome::Safe);
             assert_eq!(
                 safe,
                 (1..=simulation.decided().len() as u64).any(|index| {
@@ -356,14 +356,14 @@ fn relaxed_writes_stay_pending_until_result_arrives() {
                     (entry.client, entry.number) == (ClientId(2), operation.number)
                 })
             );
-            let early = matches!(operation.told, Some((_, Verdict::Early, _)));
+            let early = matches!(operation.completion, Some((_, Verdict::Early, _)));
             assert!(safe || early, "no result without a commit: {operation:?}");
         }
         assert!(
             operations.iter().all(|operation| !operation.operation.starts_with("get") || operation.early.is_none())
         );
-        let open = simulation.history().answered_since(Time(0)).filter(|(_, answered)| answered.is_none()).count();
-        let waits = |seen: &&OperationView| !matches!(seen.told, Some((_, Verdict::Ok | Verdict::Failed, _)));
+        let open = simulation.history().completed_since(Time(0)).filter(|(_, answered)| answered.is_none()).count();
+        let waits = |seen: &&OperationView| !matches!(seen.completion, Some((_, Verdict::Ok | Verdict::Failed, _)));
         let of_all = view.clients.values().flat_map(|client| &client.operations);
         assert_eq!(open, of_all.filter(waits).filter(|seen| seen.operation != "open a session").count());
         assert_eq!(linearizable::check(simulation.history(), 1_000_000), linearizable::Verdict::Linearizable);

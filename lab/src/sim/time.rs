@@ -3,22 +3,22 @@
 //! Each message between nodes carries its sender's clock reading. The monotonic time passed to the core's `Clocks`
 //! excludes the jumps caused by manually fired timers.
 
-use quorumscope_core::clocks::{Clocks, Reading};
+use quorumscope_core::clocks::{Clocks, ClockReading};
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{LogIndex, MonoTime, Now, RecordId, Time, TimeDelta, WallTime};
 
 use super::recorder::Stamp;
-use super::subject::SimProtocol;
-use super::world::{Node, World};
+use super::protocol::SimProtocol;
+use super::world::{SimNode, World};
 use crate::check::property::LOG_TIME;
 
-impl<P: SimProtocol> Node<P> {
+impl<P: SimProtocol> SimNode<P> {
     /// Returns the node's local clocks, including wall clock jumps. The wall clock saturates at 0.
     fn own_time(&self, steady: WallTime) -> Now {
         Now { mono: MonoTime(steady.0), wall: WallTime(steady.0.saturating_add_signed(self.jumped_us)) }
     }
 
-    /// Returns the time to pass to a protocol step. The wall clock is the agreed time as of the last `review_time`.
+    /// Returns the time to pass to a protocol step. The wall clock is the agreed time as of the last `update_agreed_time`.
     pub(crate) fn agreed_time(&self, at: Time) -> Now {
         let read = self.clock.read(at);
         Now { mono: read.mono, wall: self.clocks.agreed().read(self.own_time(read.wall)).wall }
@@ -37,27 +37,27 @@ impl<P: SimProtocol> World<P> {
     pub(crate) fn start_clocks(&mut self, index: usize) {
         let Some(node) = self.nodes.get_mut(index) else { return };
         let (now, image) = (node.own_time(node.clock.read(self.now).wall), &node.disk.image);
-        node.clocks = Clocks::new(node.id, self.trust.is_some(), &P::rules(&self.config), now);
+        node.clocks = Clocks::new(node.id, self.signing.is_some(), &P::rules(&self.config), now);
         let of_snapshot = image.snapshot.as_ref().map(|snapshot| snapshot.meta.log_time);
         node.clocks.resume(now.mono, image.log.last().map(|last| last.log_time).max(of_snapshot).unwrap_or_default());
     }
 
     /// Returns the clock reading to attach to a message that `from` sends now.
-    pub(crate) fn reading_of(&self, from: Endpoint) -> Reading {
-        let Endpoint::Node(from) = from else { return Reading::default() };
+    pub(crate) fn reading_of(&self, from: Endpoint) -> ClockReading {
+        let Endpoint::Node(from) = from else { return ClockReading::default() };
         let node = self.position(from).and_then(|index| self.nodes.get(index));
         node.map(|node| node.clocks.reading(node.own_time(node.clock.read(self.now).wall))).unwrap_or_default()
     }
 
     /// Passes the clock reading of a received message to the node.
-    pub(crate) fn hear_clock(&mut self, index: usize, from: Endpoint, reading: Reading) {
+    pub(crate) fn receive_clock(&mut self, index: usize, from: Endpoint, reading: ClockReading) {
         if let (Endpoint::Node(from), Some(node)) = (from, self.nodes.get_mut(index)) {
-            node.clocks.hear(MonoTime(node.clock.read(self.now).wall.0), from, reading);
+            node.clocks.on_reading(MonoTime(node.clock.read(self.now).wall.0), from, reading);
         }
     }
 
     /// Recomputes a node's agreed time before a step, if an update is due.
-    pub(crate) fn review_time(&mut self, index: usize) {
+    pub(crate) fn update_agreed_time(&mut self, index: usize) {
         let Some(node) = self.nodes.get_mut(index) else { return };
         let now = node.own_time(node.clock.read(self.now).wall);
         if node.clocks.is_due(now) {
@@ -69,15 +69,15 @@ impl<P: SimProtocol> World<P> {
 
     /// Reports all clocks to the log time checker. Must be called before and after changing a clock.
     pub(crate) fn watch_clocks(&mut self) {
-        let ahead = |node: &Node<P>| TimeDelta(node.jumped_us.try_into().unwrap_or_default());
-        self.time_bound.see(&mut self.nodes.iter().map(|node| (node.clock.read(self.now).wall, ahead(node))));
+        let ahead = |node: &SimNode<P>| TimeDelta(node.jumped_us.try_into().unwrap_or_default());
+        self.time_bound.observe(&mut self.nodes.iter().map(|node| (node.clock.read(self.now).wall, ahead(node))));
     }
 
     /// Checks the log time of a committed entry. Entries that are not ahead of global time need no check.
     pub(crate) fn watch_log_time(&mut self, index: LogIndex, cause: RecordId) {
         if self.checks.decided_entry(index).is_some_and(|entry| entry.log_time.0 > self.now.0) {
             self.watch_clocks();
-            if let Some(detail) = self.checks.decided_entry(index).and_then(|entry| self.time_bound.judge(entry)) {
+            if let Some(detail) = self.checks.decided_entry(index).and_then(|entry| self.time_bound.check(entry)) {
                 self.violate(None, Some(cause), LOG_TIME, detail);
             }
         }

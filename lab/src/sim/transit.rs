@@ -13,7 +13,7 @@ use super::network::{Fate, Flight, Packet};
 use super::queue::Event;
 use super::recorder::Stamp;
 use super::snapshot::content_of;
-use super::subject::SimProtocol;
+use super::protocol::SimProtocol;
 use super::world::World;
 use crate::view::{Content, Liveness};
 
@@ -31,14 +31,14 @@ pub(crate) struct MessageEvent {
 
 impl<P: SimProtocol> World<P> {
     /// Collects a message event, if a scenario watches messages.
-    fn pass(
+    fn collect_message_event(
         &mut self,
         name: (RecordId, u32),
         (from, to): (Endpoint, Endpoint),
         packet: &Packet<P::Message>,
         arrived: bool,
     ) {
-        if let Some(passing) = &mut self.passing {
+        if let Some(passing) = &mut self.message_events {
             passing.push(MessageEvent { name, arrived, from, to, content: content_of(packet) });
         }
     }
@@ -66,7 +66,7 @@ impl<P: SimProtocol> World<P> {
         cause: RecordId,
     ) {
         let number = self.links.next_number();
-        self.pass((id, 0), (from, to), &packet, false);
+        self.collect_message_event((id, 0), (from, to), &packet, false);
         match self.links.decide(from, to) {
             Fate::Cut => self.lose(id, number, DropReason::Cut, cause),
             Fate::Lost => self.lose(id, number, DropReason::Loss, cause),
@@ -103,9 +103,9 @@ impl<P: SimProtocol> World<P> {
     /// Sends a duplicate. A duplicated request may be appended although one copy was rejected.
     pub(crate) fn launch_copy(&mut self, original: &Flight<P::Message>, span: TimeDelta, cause: RecordId) {
         self.coverage.duplicated += 1;
-        self.doubt(original);
+        self.mark_uncertain(original);
         let copy = self.links.next_copy(original.id);
-        self.pass((original.id, copy), (original.from, original.to), &original.packet, false);
+        self.collect_message_event((original.id, copy), (original.from, original.to), &original.packet, false);
         let arrives = self.now + span;
         let flight = Flight { copy, departed: self.now, arrives, held: false, doubled: true, ..original.clone() };
         self.launch(Box::new(flight), cause);
@@ -136,7 +136,7 @@ impl<P: SimProtocol> World<P> {
         let id = flight.id;
         if flight.doubled {
             // Records name only the message, so the copy that they refer to must be the one that arrives.
-            if let Some(meant) = self.links.copy_meant(id, self.now)
+            if let Some(meant) = self.links.resolve_copy(id, self.now)
                 && meant != slot
             {
                 self.links.exchange(slot, meant);
@@ -163,11 +163,11 @@ impl<P: SimProtocol> World<P> {
                     return self.lose(flight.id, flight.number, DropReason::ReceiverDown, cause);
                 };
                 self.coverage.delivered += 1;
-                self.pass(name, ends, &flight.packet, true);
+                self.collect_message_event(name, ends, &flight.packet, true);
                 let stamp = Stamp { at: self.now, cause: Some(cause), node: None };
                 let first = self.recorder.emit(stamp, || Body::Delivered { message });
                 match flight.packet {
-                    Packet::Answer { number, outcome } => self.on_answer(index, number, outcome, first),
+                    Packet::Response { number, outcome } => self.on_response(index, number, outcome, first),
                     Packet::Peer(_)
                     | Packet::Twin(_)
                     | Packet::Request { .. }
@@ -181,9 +181,9 @@ impl<P: SimProtocol> World<P> {
                     return self.lose(flight.id, flight.number, DropReason::ReceiverDown, cause);
                 };
                 self.coverage.delivered += 1;
-                self.pass(name, ends, &flight.packet, true);
+                self.collect_message_event(name, ends, &flight.packet, true);
                 let first = self.recorder.emit(self.stamp(index, Some(cause)), || Body::Delivered { message });
-                self.hear_clock(index, flight.from, flight.reading);
+                self.receive_clock(index, flight.from, flight.reading);
                 self.receive(index, flight.from, flight.number, flight.packet, first);
             }
         }
@@ -199,7 +199,7 @@ impl<P: SimProtocol> World<P> {
                 let Endpoint::Node(from) = from else { return };
                 self.count_order(from, index, number);
                 let before = self.nodes[index].role_and_term.0;
-                if self.trust.is_none() {
+                if self.signing.is_none() {
                     // Crash-tolerant protocols skip the Byzantine path, which would copy each message.
                     self.step_node(index, first, Input::Receive { from, message });
                 } else {
@@ -225,7 +225,7 @@ impl<P: SimProtocol> World<P> {
                 self.step_node(index, proposed, Input::Read(vec![request]));
             }
             Packet::Signed { bundle, .. } => self.receive_signed(index, from, bundle, first),
-            Packet::Answer { .. } => {}
+            Packet::Response { .. } => {}
         }
     }
 

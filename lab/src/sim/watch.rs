@@ -7,19 +7,19 @@ use std::sync::Arc;
 
 use quorumscope_core::entry::{Entry, Proposal};
 use quorumscope_core::machine::any::AnyCommand;
-use quorumscope_core::machine::kv::Answer;
+use quorumscope_core::machine::kv::CommandResult;
 use quorumscope_core::protocol::Input;
-use quorumscope_core::record::{Body, Fate, Role, Verdict};
+use quorumscope_core::record::{Body, EarlyAckOutcome, Role, Verdict};
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RecordId, RequestNumber, Term, WallTime};
 use smallvec::SmallVec;
 
 use super::recorder::Stamp;
-use super::subject::SimProtocol;
-use super::world::{Node, World};
-use crate::check::early::{Judged, Name};
+use super::protocol::SimProtocol;
+use super::world::{SimNode, World};
+use crate::check::early::{EarlyOutcome, RequestKey};
 use crate::check::property::NO_HONEST_CONVICTED;
-use crate::check::{AfterStep, Stored, conviction_of_the_honest};
+use crate::check::{AfterStep, StoredLog, honest_conviction};
 use crate::view::{ConvictedView, Liveness, Violation};
 
 /// The maximum number of violations stored per run. Further ones add no information.
@@ -44,13 +44,13 @@ impl<P: SimProtocol> World<P> {
     pub(crate) fn watch_durable(&mut self, index: usize, from: Option<LogIndex>) {
         self.watch_hard_states(index);
         let (Some(node), Some(from)) = (watched(&self.nodes, index, self.checking), from) else { return };
-        self.checks.durable(self.now, node.id, Stored::of(&node.disk.image), from);
+        self.checks.durable(self.now, node.id, StoredLog::of(&node.disk.image), from);
     }
 
     /// Reports every hard state that became durable, because a later write in the same sync may have replaced it.
     fn watch_hard_states(&mut self, index: usize) {
         let Some(node) = self.nodes.get_mut(index) else { return };
-        for hard in node.disk.synced.drain(..).filter(|_| self.checking && node.liar.is_none()) {
+        for hard in node.disk.synced.drain(..).filter(|_| self.checking && node.adversary.is_none()) {
             self.checks.hard_state_durable(self.now, node.id, &hard.into());
         }
     }
@@ -62,7 +62,7 @@ impl<P: SimProtocol> World<P> {
         let (term, log, image) = (Term(0), protocol.log(), &node.disk.image);
         let seen = AfterStep { at: self.now, node: node.id, leads: false, term, log, members: None };
         self.checks.log_changed(&seen, None, &image.log);
-        self.checks.durable(self.now, node.id, Stored::of(image), LogIndex(1));
+        self.checks.durable(self.now, node.id, StoredLog::of(image), LogIndex(1));
     }
 
     /// Reports an applied entry to the checkers.
@@ -74,7 +74,7 @@ impl<P: SimProtocol> World<P> {
 
     /// Compares a node's state with that of other nodes after it took or installed a snapshot.
     pub(crate) fn watch_state(&mut self, index: usize, through: LogIndex, state: Digest) {
-        let whole = |node: &&Node<P>| node.machine.subscription().is_none();
+        let whole = |node: &&SimNode<P>| node.machine.subscription().is_none();
         if let Some(node) = watched(&self.nodes, index, self.checking).filter(whole) {
             self.checks.state(self.now, node.id, through, state);
         }
@@ -101,7 +101,7 @@ impl<P: SimProtocol> World<P> {
         let Some(node) = self.nodes.get_mut(index) else { return };
         let Some(protocol) = &node.protocol else { return };
         let (role_and_term, commit) = (protocol.role_and_term(), protocol.commit());
-        let looks = self.checking && node.liar.is_none();
+        let looks = self.checking && node.adversary.is_none();
         if role_and_term != node.role_and_term {
             // A leader that steps down without a term change counts as having lost its quorum.
             let gave_up = node.role_and_term.0 == Role::Leader
@@ -129,17 +129,17 @@ impl<P: SimProtocol> World<P> {
     }
 
     /// The next input that informs the protocol of a change in its state machine, if any.
-    pub(crate) fn machine_news(&mut self, index: usize, first: RecordId) -> Option<Input<P::Message>> {
+    pub(crate) fn machine_update(&mut self, index: usize, first: RecordId) -> Option<Input<P::Message>> {
         if !self.nodes.get(index)?.changed {
             return None;
         }
-        let news = self.expiry_news(index).or_else(|| self.conviction_news(index, first));
+        let news = self.expiry_update(index).or_else(|| self.conviction_update(index, first));
         self.nodes.get_mut(index)?.changed = news.is_some();
         news
     }
 
     /// The input that reports the machine's next expiry, if it changed.
-    fn expiry_news(&mut self, index: usize) -> Option<Input<P::Message>> {
+    fn expiry_update(&mut self, index: usize) -> Option<Input<P::Message>> {
         let node = self.nodes.get_mut(index)?;
         let next = node.machine.next_expiry();
         if next == node.expiry {
@@ -150,13 +150,13 @@ impl<P: SimProtocol> World<P> {
     }
 
     /// Returns the input that reports new convictions, if any. Also checks that no honest node is convicted.
-    fn conviction_news(&mut self, index: usize, first: RecordId) -> Option<Input<P::Message>> {
+    fn conviction_update(&mut self, index: usize, first: RecordId) -> Option<Input<P::Message>> {
         let node = self.nodes.get_mut(index)?;
         let all = node.machine.convicted();
         let new = all.get(node.convicted..).filter(|new| !new.is_empty())?.to_vec();
         let all = all.to_vec();
         node.convicted = all.len();
-        let (id, judges) = (node.id, node.liar.is_none());
+        let (id, judges) = (node.id, node.adversary.is_none());
         // A node that stops in this step reports no conviction.
         let tells = judges && node.liveness == Liveness::Up;
         for conviction in new.iter().filter(|_| tells) {
@@ -166,8 +166,8 @@ impl<P: SimProtocol> World<P> {
             }
         }
         for conviction in new.iter().filter(|_| judges) {
-            let is_honest = |name: NodeId| self.nodes.iter().any(|node| node.id == name && node.liar.is_none());
-            if let Some(detail) = conviction_of_the_honest(id, conviction, is_honest) {
+            let is_honest = |name: NodeId| self.nodes.iter().any(|node| node.id == name && node.adversary.is_none());
+            if let Some(detail) = honest_conviction(id, conviction, is_honest) {
                 self.violate(Some(index), Some(first), NO_HONEST_CONVICTED, detail);
             }
         }
@@ -179,7 +179,7 @@ impl<P: SimProtocol> World<P> {
     pub(crate) fn watch_crashed(&mut self, index: usize) {
         self.watch_hard_states(index);
         if let Some(node) = watched(&self.nodes, index, self.checking) {
-            self.checks.crashed(self.now, node.id, Stored::of(&node.disk.image));
+            self.checks.crashed(self.now, node.id, StoredLog::of(&node.disk.image));
         }
     }
 
@@ -192,7 +192,7 @@ impl<P: SimProtocol> World<P> {
 
     /// Records the commits and violations that the checkers found since the last step.
     pub(crate) fn watch_findings(&mut self, cause: RecordId) {
-        if !self.checking || !self.checks.has_news() {
+        if !self.checking || !self.checks.has_updates() {
             return;
         }
         let stamp = Stamp { at: self.now, cause: Some(cause), node: None };
@@ -202,7 +202,7 @@ impl<P: SimProtocol> World<P> {
             self.recorder.emit(stamp, || Body::Decided { index, term });
             self.watch_log_time(index, cause);
             for judged in self.early.committed(index, &*self.checks) {
-                self.judge_early(judged, cause);
+                self.record_early_outcome(judged, cause);
             }
         }
         for finding in self.checks.take_findings() {
@@ -213,9 +213,9 @@ impl<P: SimProtocol> World<P> {
     }
 
     /// Reports a client's request to the checkers. Only the client itself can issue it.
-    pub(crate) fn watch_asked(&mut self, proposal: &Proposal) {
+    pub(crate) fn watch_request(&mut self, proposal: &Proposal) {
         if self.checking {
-            self.checks.asked(proposal);
+            self.checks.requested(proposal);
         }
     }
 
@@ -225,8 +225,8 @@ impl<P: SimProtocol> World<P> {
     }
 
     /// Records that a client learned that its entry was applied.
-    pub(crate) fn watch_heard(&mut self, client: ClientId, number: RequestNumber) {
-        self.history.heard(self.now, client, number);
+    pub(crate) fn watch_notified(&mut self, client: ClientId, number: RequestNumber) {
+        self.history.notified(self.now, client, number);
     }
 
     /// Records the log time of a read, which is that of the entry at index `applied`.
@@ -241,40 +241,40 @@ impl<P: SimProtocol> World<P> {
     }
 
     /// Records a client's verdict in the history. An operation with an unknown outcome stays pending forever.
-    pub(crate) fn watch_told(
+    pub(crate) fn watch_response(
         &mut self,
         client: ClientId,
         number: RequestNumber,
         verdict: Verdict,
-        answer: Option<&Answer>,
+        response: Option<&CommandResult>,
     ) {
-        match (verdict, answer) {
-            (Verdict::Ok, Some(Answer::Value(value))) => {
-                self.history.answer(self.now, client, number, value.as_deref());
+        match (verdict, response) {
+            (Verdict::Ok, Some(CommandResult::Value(value))) => {
+                self.history.respond(self.now, client, number, value.as_deref());
             }
-            (Verdict::Ok, Some(Answer::Refused(_))) => self.history.answer(self.now, client, number, None),
-            (Verdict::Ok, Some(answer @ (Answer::Written { .. } | Answer::Item(_)))) => {
-                self.history.answer_with(self.now, client, number, answer.clone());
+            (Verdict::Ok, Some(CommandResult::Refused(_))) => self.history.respond(self.now, client, number, None),
+            (Verdict::Ok, Some(response @ (CommandResult::Written { .. } | CommandResult::Item(_)))) => {
+                self.history.respond_with(self.now, client, number, response.clone());
             }
-            (Verdict::Failed, _) => self.history.refuse(client, number),
-            (Verdict::Ok, Some(Answer::Malformed) | None) | (Verdict::Unknown | Verdict::Early, _) => {}
+            (Verdict::Failed, _) => self.history.reject(client, number),
+            (Verdict::Ok, Some(CommandResult::Malformed) | None) | (Verdict::Unknown | Verdict::Early, _) => {}
         }
     }
 
     /// Records an early acknowledgement. The operation stays pending for the linearizability check.
-    pub(crate) fn watch_told_early(&mut self, name: Name, index: LogIndex, term: Term, cause: RecordId) {
+    pub(crate) fn watch_early_response(&mut self, name: RequestKey, index: LogIndex, term: Term, cause: RecordId) {
         if !self.checking {
             return;
         }
-        if let Some(judged) = self.early.told(name, index, term, &*self.checks) {
-            self.judge_early(judged, cause);
+        if let Some(judged) = self.early.record_ack(name, index, term, &*self.checks) {
+            self.record_early_outcome(judged, cause);
         }
     }
 
     /// Records whether an early-acknowledged request committed or was lost.
-    fn judge_early(&mut self, judged: Judged, cause: RecordId) {
-        let Judged { client, number, index, term, fate } = judged;
-        self.coverage.early_lost += u64::from(fate == Fate::Lost);
+    fn record_early_outcome(&mut self, judged: EarlyOutcome, cause: RecordId) {
+        let EarlyOutcome { client, number, index, term, fate } = judged;
+        self.coverage.early_lost += u64::from(fate == EarlyAckOutcome::Lost);
         let known = self.clients.iter_mut().find(|known| known.setup.id == client);
         let seen = known.and_then(|known| known.view.operations.iter_mut().rev().find(|seen| seen.number == number));
         if let Some(seen) = seen {
@@ -305,6 +305,6 @@ impl<P: SimProtocol> World<P> {
 }
 
 /// The node, if checking is on and the node is honest.
-fn watched<P: SimProtocol>(nodes: &[Node<P>], index: usize, checking: bool) -> Option<&Node<P>> {
-    nodes.get(index).filter(|node| checking && node.liar.is_none())
+fn watched<P: SimProtocol>(nodes: &[SimNode<P>], index: usize, checking: bool) -> Option<&SimNode<P>> {
+    nodes.get(index).filter(|node| checking && node.adversary.is_none())
 }

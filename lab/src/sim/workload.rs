@@ -4,12 +4,12 @@
 //! succeed but triggers every kind of rejection: there are few distinct names, versions come from earlier responses,
 //! epochs increase, and some commands come from a controller with an outdated epoch.
 
-use quorumscope_core::entry::Class;
-use quorumscope_core::machine::Refusal;
+use quorumscope_core::entry::DurabilityClass;
+use quorumscope_core::machine::CommandRejection;
 use quorumscope_core::machine::any::{AnyCommand, MachineKind};
 use quorumscope_core::machine::cluster::{self, Verb};
-use quorumscope_core::machine::kv::{Action, Answer, Condition, Operation, Revisions, Update, Written};
-use quorumscope_core::machine::workflow::{self, Change};
+use quorumscope_core::machine::kv::{Action, CommandResult, Condition, Operation, Revisions, Update, WriteResult};
+use quorumscope_core::machine::workflow::{self, CaseChange};
 use quorumscope_core::types::TimeDelta;
 use strum::VariantArray as _;
 
@@ -21,30 +21,30 @@ const ALLOCATED: (TimeDelta, TimeDelta) = (TimeDelta(200_000), TimeDelta(2_000_0
 
 impl Client {
     /// Generates the next command of the workload.
-    pub(crate) fn draw_command(&mut self, kind: MachineKind, workload: &Workload) -> AnyCommand {
+    pub(crate) fn generate_command(&mut self, kind: MachineKind, workload: &Workload) -> AnyCommand {
         match kind {
-            MachineKind::Kv if workload.swaps => self.draw_swap(workload).into(),
-            MachineKind::Kv => self.draw_operation(workload).into(),
-            MachineKind::Workflow => AnyCommand::Workflow(self.draw_change(workload)),
-            MachineKind::Cluster => AnyCommand::Cluster(self.draw_order()),
+            MachineKind::Kv if workload.swaps => self.generate_swap(workload).into(),
+            MachineKind::Kv => self.generate_operation(workload).into(),
+            MachineKind::Workflow => AnyCommand::Workflow(self.generate_change(workload)),
+            MachineKind::Cluster => AnyCommand::Cluster(self.generate_order()),
         }
     }
 
     /// Picks a random class for a write.
-    pub(crate) fn draw_class(&mut self) -> Class {
-        if self.rng.below(2) == 0 { Class::Critical } else { Class::Relaxed }
+    pub(crate) fn generate_class(&mut self) -> DurabilityClass {
+        if self.rng.below(2) == 0 { DurabilityClass::Critical } else { DurabilityClass::Relaxed }
     }
 
     /// Generates a set (50%), a delete (10%) or a get. Some values expire if the workload has a TTL. Every value is
     /// unique, so each read identifies the write that it observed.
-    fn draw_operation(&mut self, workload: &Workload) -> Operation {
-        let key = self.draw_key(workload);
+    fn generate_operation(&mut self, workload: &Workload) -> Operation {
+        let key = self.generate_key(workload);
         match self.rng.below(10) {
             0 => Operation::Delete { key },
             drawn @ 1..=5 => {
                 let value = format!("{}-{}", self.setup.id, self.last.0 + 1);
                 match workload.ttl.filter(|_| drawn <= 3) {
-                    Some(between) => Operation::SetFor { key, value, ttl: self.rng.span(between) },
+                    Some(between) => Operation::SetFor { key, value, ttl: self.rng.duration(between) },
                     None => Operation::Set { key, value },
                 }
             }
@@ -53,8 +53,8 @@ impl Client {
     }
 
     /// Generates a read (25%) or an update. Most updates are conditional on the last revision that the client saw.
-    fn draw_swap(&mut self, workload: &Workload) -> Operation {
-        let key = self.draw_key(workload);
+    fn generate_swap(&mut self, workload: &Workload) -> Operation {
+        let key = self.generate_key(workload);
         let heard = self.versions.get(&key).copied().filter(|revision| *revision > 0);
         let condition = match self.rng.below(12) {
             0..=2 => return Operation::Read { key },
@@ -66,44 +66,44 @@ impl Client {
         let value = format!("{}-{}", self.setup.id, self.last.0 + 1).into();
         let action = match (self.rng.below(8), workload.ttl) {
             (0, _) => Action::Delete,
-            (1, Some(between)) => Action::Renew { ttl: self.rng.span(between) },
-            (2, Some(between)) => Action::Set { value, ttl: Some(self.rng.span(between)) },
+            (1, Some(between)) => Action::Renew { ttl: self.rng.duration(between) },
+            (2, Some(between)) => Action::Set { value, ttl: Some(self.rng.duration(between)) },
             _ => Action::Set { value, ttl: None },
         };
         Update { key, action, condition }.into()
     }
 
     /// Records a key's revision from a response, or 0 if the key is absent.
-    fn learn_revision(&mut self, operation: &Operation, answer: &Answer) {
+    fn learn_revision(&mut self, operation: &Operation, response: &CommandResult) {
         let deletes = matches!(operation, Operation::Update(update) if update.action == Action::Delete);
-        let revision = match answer {
-            Answer::Item(item) => item.as_ref().map(|item| item.revision),
-            Answer::Written { written: Written::Done { revision, .. }, .. } => (!deletes).then_some(*revision),
-            Answer::Written { written: Written::Unmet { current }, .. } => *current,
-            Answer::Written { .. } | Answer::Value(_) | Answer::Refused(_) | Answer::Malformed => return,
+        let revision = match response {
+            CommandResult::Item(item) => item.as_ref().map(|item| item.revision),
+            CommandResult::Written { written: WriteResult::Done { revision, .. }, .. } => (!deletes).then_some(*revision),
+            CommandResult::Written { written: WriteResult::Unmet { current }, .. } => *current,
+            CommandResult::Written { .. } | CommandResult::Value(_) | CommandResult::Refused(_) | CommandResult::Malformed => return,
         };
         self.versions.insert(operation.key().into(), revision.unwrap_or(0));
     }
 
     /// Generates a workflow command. Cases are named like keys, so that an edge node can subscribe to some of them.
-    fn draw_change(&mut self, workload: &Workload) -> workflow::Command {
-        let case = self.draw_key(workload);
+    fn generate_change(&mut self, workload: &Workload) -> workflow::Command {
+        let case = self.generate_key(workload);
         let version = self.versions.get(&case).copied().unwrap_or(0) + 1;
         let word = format!("w{}", self.rng.below(3));
         let change = match self.rng.below(6) {
-            _ if version == 1 => Change::Create(word),
-            0 => Change::Create(word),
-            1 | 2 => Change::Update(word),
-            3 => Change::Policy(word),
-            4 => Change::Overlay(word),
-            _ => Change::Custom("f".into(), word),
+            _ if version == 1 => CaseChange::Create(word),
+            0 => CaseChange::Create(word),
+            1 | 2 => CaseChange::Update(word),
+            3 => CaseChange::Policy(word),
+            4 => CaseChange::Overlay(word),
+            _ => CaseChange::Custom("f".into(), word),
         };
         workflow::Command { case, version, change }
     }
 
     /// Generates a controller command. The epoch increases every 16 requests, which temporarily fences off other
     /// clients.
-    fn draw_order(&mut self) -> cluster::Command {
+    fn generate_order(&mut self) -> cluster::Command {
         let verb = Verb::VARIANTS[usize::try_from(self.rng.below(Verb::VARIANTS.len() as u64)).unwrap_or(0)];
         let mut named = |letter: char, many: u64| format!("{letter}{}", self.rng.below(many));
         let (node, agent, resource) = (named('n', 3), named('a', 4), named('r', 5));
@@ -118,34 +118,34 @@ impl Client {
             Verb::Quarantine => (node, "q".into(), 0),
             Verb::Slash => (node, named('e', 9), 1),
         };
-        let ttl = if verb == Verb::Allocate { self.rng.span(ALLOCATED) } else { TimeDelta(0) };
+        let ttl = if verb == Verb::Allocate { self.rng.duration(ALLOCATED) } else { TimeDelta(0) };
         cluster::Command { epoch: self.last.0 / 16, verb, name, word, number, ttl }
     }
 
-    fn draw_key(&mut self, workload: &Workload) -> String {
+    fn generate_key(&mut self, workload: &Workload) -> String {
         format!("k{}", self.rng.below(u64::from(workload.keys.max(1))) + 1)
     }
 
     /// Updates `versions` from the response to `command`.
-    pub(crate) fn learn(&mut self, command: &AnyCommand, answer: &Answer) {
+    pub(crate) fn learn(&mut self, command: &AnyCommand, response: &CommandResult) {
         let (name, made) = match command {
-            AnyCommand::Kv(operation) => return self.learn_revision(operation, answer),
-            AnyCommand::Look(_) => return,
+            AnyCommand::Kv(operation) => return self.learn_revision(operation, response),
+            AnyCommand::Lookup(_) => return,
             AnyCommand::Workflow(command) => (&command.case, command.version),
             AnyCommand::Cluster(command) if command.verb == Verb::Configure => (&command.name, command.number),
             AnyCommand::Cluster(_) => return,
         };
-        let version = match answer {
-            Answer::Value(_) => made,
-            Answer::Refused(Refusal::Version(version)) => *version,
+        let version = match response {
+            CommandResult::Value(_) => made,
+            CommandResult::Refused(CommandRejection::Version(version)) => *version,
             // Another client created the case: continue from its version.
-            Answer::Refused(Refusal::Taken) => self.versions.get(name).copied().unwrap_or(1),
-            Answer::Refused(
-                Refusal::Unknown | Refusal::Epoch(_) | Refusal::InUse | Refusal::Quarantined | Refusal::Full(_),
+            CommandResult::Refused(CommandRejection::Taken) => self.versions.get(name).copied().unwrap_or(1),
+            CommandResult::Refused(
+                CommandRejection::Unknown | CommandRejection::Epoch(_) | CommandRejection::InUse | CommandRejection::Quarantined | CommandRejection::Full(_),
             )
-            | Answer::Written { .. }
-            | Answer::Item(_)
-            | Answer::Malformed => return,
+            | CommandResult::Written { .. }
+            | CommandResult::Item(_)
+            | CommandResult::Malformed => return,
         };
         self.versions.insert(name.clone(), version);
     }
@@ -164,28 +164,28 @@ mod tests {
     #[test]
     fn generated_commands_cover_success_and_rejection() {
         for kind in MachineKind::ALL {
-            let mut client = Client::new(ClientSetup::by_hand(ClientId(1)), 7, NodeId(1));
+            let mut client = Client::new(ClientSetup::manual(ClientId(1)), 7, NodeId(1));
             let mut machine = AnyMachine::new(kind);
             let workload = Workload {
                 ttl: Some((TimeDelta(1), TimeDelta(9))),
                 ..Workload::of(0, 3, (TimeDelta(0), TimeDelta(0)))
             };
-            let (mut done, mut refused) = (0, 0);
+            let (mut done, mut rejected) = (0, 0);
             for index in 1..=400 {
                 client.last = RequestNumber(index);
-                let command = client.draw_command(kind, &workload);
+                let command = client.generate_command(kind, &workload);
                 assert_eq!(AnyCommand::decode(&command.encode()).as_ref(), Some(&command));
-                let answer = machine.apply(LogIndex(index), WallTime(index * 100_000), &command.encode());
-                let answer = Answer::decode(&answer).expect("an answer");
-                client.learn(&command, &answer);
-                match answer {
-                    Answer::Value(_) | Answer::Written { .. } | Answer::Item(_) => done += 1,
-                    Answer::Refused(_) => refused += 1,
-                    Answer::Malformed => panic!("{command} cannot be read"),
+                let response = machine.apply(LogIndex(index), WallTime(index * 100_000), &command.encode());
+                let response = CommandResult::decode(&response).expect("an answer");
+                client.learn(&command, &response);
+                match response {
+                    CommandResult::Value(_) | CommandResult::Written { .. } | CommandResult::Item(_) => done += 1,
+                    CommandResult::Refused(_) => rejected += 1,
+                    CommandResult::Malformed => panic!("{command} cannot be read"),
                 }
             }
             assert!(done > 130, "{}: {done} done", kind.name());
-            assert_eq!(refused > 0, kind != MachineKind::Kv, "{}: {refused} refused", kind.name());
+            assert_eq!(rejected > 0, kind != MachineKind::Kv, "{}: {rejected} refused", kind.name());
         }
     }
 }

@@ -6,36 +6,36 @@
 
 use quorumscope_core::clocks::Clocks;
 use quorumscope_core::edge::Edge;
-use quorumscope_core::few;
+use quorumscope_core::small_sort;
 use quorumscope_core::sim::{Clock, Disk};
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher as _};
 use std::sync::Arc;
 
-use quorumscope_core::crypto::{SignatureCheck, Verified};
-use quorumscope_core::digest::Chain;
+use quorumscope_core::crypto::{SignatureCheck, SignatureCache};
+use quorumscope_core::digest::DigestChain;
 use quorumscope_core::machine::any::AnyMachine;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::EffectsOf;
-use quorumscope_core::record::{AnyMessage, Began, Body, NodeStatus, Role};
+use quorumscope_core::record::{AnyMessage, StreamStart, Body, NodeStatus, Role};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{Digest, Incarnation, LogIndex, NodeId, RecordId, Term, Time, WallTime, WriteId};
 
-use super::NodeFace;
+use super::NodeRef;
 use super::client::Client;
 use super::coverage::Coverage;
 use super::network::Links;
 use super::queue::{Due, Event, Queue};
 use super::recorder::{Recorder, Stamp};
 use super::setup::Setup;
-use super::subject::SimProtocol;
+use super::protocol::SimProtocol;
 use super::transit::MessageEvent;
-use super::trust::Trust;
-use crate::adversary::Liar;
+use super::signing::Signing;
+use crate::adversary::ByzantineNode;
 use crate::check::Checks;
-use crate::check::early::EarlyAnswers;
+use crate::check::early::EarlyAcks;
 use crate::check::linearizable::History;
 use crate::check::log_time::TimeBound;
 use crate::view::{ConvictedView, Liveness, Violation};
@@ -54,7 +54,7 @@ pub(crate) mod concern {
     /// The seeds of nodes, one per incarnation.
     pub(crate) const NODES: u64 = 4;
     /// The choice of victims. Each Byzantine node adds its id to get its own stream.
-    pub(crate) const LIARS: u64 = 0x_11A2_0000;
+    pub(crate) const BYZANTINE: u64 = 0x_11A2_0000;
 }
 
 /// A snapshot in progress: the captured state, and the record of the step that requested it.
@@ -67,7 +67,7 @@ pub(crate) struct PendingSnapshot {
 
 /// An outgoing message that is held until the write `after` is durable.
 #[derive(Clone, Debug)]
-pub(crate) struct Waiting<M> {
+pub(crate) struct HeldMessage<M> {
     pub(crate) id: RecordId,
     pub(crate) to: NodeId,
     pub(crate) message: M,
@@ -76,7 +76,7 @@ pub(crate) struct Waiting<M> {
 
 /// A simulated node.
 #[derive(Clone)]
-pub(crate) struct Node<P: SimProtocol> {
+pub(crate) struct SimNode<P: SimProtocol> {
     pub(crate) id: NodeId,
     /// The node's configuration, if it overrides the cluster's.
     pub(crate) config: Option<Arc<P::Config>>,
@@ -94,9 +94,9 @@ pub(crate) struct Node<P: SimProtocol> {
     pub(crate) machine: Arc<Sessions<AnyMachine>>,
     pub(crate) applied: LogIndex,
     /// The snapshot in progress.
-    pub(crate) making: Option<PendingSnapshot>,
+    pub(crate) pending_snapshot: Option<PendingSnapshot>,
     /// The projection in progress, and the edge node that it is for.
-    pub(crate) projecting: Option<(PendingSnapshot, Arc<Edge>)>,
+    pub(crate) pending_projection: Option<(PendingSnapshot, Arc<Edge>)>,
     /// Whether the machine has changed since the protocol last received its expiry and convictions.
     pub(crate) changed: bool,
     /// The state machine's next expiry, as last reported to the protocol.
@@ -109,7 +109,7 @@ pub(crate) struct Node<P: SimProtocol> {
     pub(crate) role_and_term: (Role, Term),
     /// The status that was last recorded.
     pub(crate) recorded: Option<NodeStatus>,
-    pub(crate) waiting: VecDeque<Waiting<P::Message>>,
+    pub(crate) waiting: VecDeque<HeldMessage<P::Message>>,
     /// The time and queue stamp of the current timer event.
     pub(crate) armed: Option<(Time, u64)>,
     /// The record of the step that set the deadline.
@@ -117,9 +117,9 @@ pub(crate) struct Node<P: SimProtocol> {
     /// Events deferred while the node is paused.
     pub(crate) deferred: Vec<Event>,
     /// The cache of verified signatures.
-    pub(crate) verified: Verified,
+    pub(crate) verified: SignatureCache,
     /// The adversary, if this node is Byzantine.
-    pub(crate) liar: Option<Box<Liar<P>>>,
+    pub(crate) adversary: Option<Box<ByzantineNode<P>>>,
 }
 
 /// A simulated cluster with its clients.
@@ -130,11 +130,11 @@ pub(crate) struct World<P: SimProtocol> {
     pub(crate) now: Time,
     pub(crate) events: u64,
     pub(crate) queue: Queue,
-    pub(crate) nodes: Vec<Node<P>>,
+    pub(crate) nodes: Vec<SimNode<P>>,
     pub(crate) clients: Vec<Client>,
     pub(crate) links: Links<P::Message>,
     pub(crate) recorder: Recorder,
-    pub(crate) chain: Chain,
+    pub(crate) chain: DigestChain,
     pub(crate) coverage: Coverage,
     /// The highest index that any node has applied, so that each entry is counted once.
     pub(crate) counted: LogIndex,
@@ -151,7 +151,7 @@ pub(crate) struct World<P: SimProtocol> {
     /// The history of client operations, for the linearizability check.
     pub(crate) history: History,
     /// Tracks requests that were acknowledged before a quorum had them.
-    pub(crate) early: EarlyAnswers,
+    pub(crate) early: EarlyAcks,
     /// Whether the checkers are on.
     pub(crate) checking: bool,
     pub(crate) checks: Box<dyn Checks>,
@@ -162,13 +162,13 @@ pub(crate) struct World<P: SimProtocol> {
     /// A reused buffer for the effects of a step.
     pub(crate) effects: Option<Box<EffectsOf<P>>>,
     /// The keys, if the protocol is Byzantine.
-    pub(crate) trust: Option<Trust>,
+    pub(crate) signing: Option<Signing>,
     /// A reused buffer for the signatures of a message.
     pub(crate) claims: Vec<SignatureCheck>,
     /// For each ordered pair of nodes, the highest message number delivered. Used to count reordering.
     pub(crate) latest: Vec<u64>,
     /// Message events since the last poll; `None` unless they are being collected.
-    pub(crate) passing: Option<Vec<MessageEvent>>,
+    pub(crate) message_events: Option<Vec<MessageEvent>>,
 }
 
 impl<P: SimProtocol> World<P>
@@ -176,16 +176,16 @@ where
     P::Message: Into<AnyMessage>,
 {
     /// Creates a world at time 0, with disks formatted, nodes started and clients about to open their sessions.
-    pub(crate) fn new(config: P::Config, setup: Setup, trust: Option<Trust>) -> Self {
+    pub(crate) fn new(config: P::Config, setup: Setup, trust: Option<Signing>) -> Self {
         let mut ids = setup.nodes.clone();
-        few::sort(&mut ids, |a, b| a < b);
+        small_sort::sort(&mut ids, |a, b| a < b);
         let first = Membership::of(P::voters(&config).to_vec());
         let own = |id: NodeId| setup.own.iter().find(|own| own.node == id);
         let disk = |id| {
             let latency = own(id).and_then(|own| own.disk).unwrap_or(setup.disk);
             Disk::new(DiskImage::formatted(CLUSTER, id, first.clone()), latency)
         };
-        let node = |id: &NodeId| Node {
+        let node = |id: &NodeId| SimNode {
             id: *id,
             config: own(*id)
                 .and_then(|own| P::own_config(own.settings.as_ref()?.of(setup.protocol).configure(&setup)))
@@ -200,8 +200,8 @@ where
             disk: disk(*id),
             machine: Arc::new(P::machine(&config, setup.machine)),
             applied: LogIndex::ZERO,
-            making: None,
-            projecting: None,
+            pending_snapshot: None,
+            pending_projection: None,
             changed: false,
             expiry: None,
             convicted: 0,
@@ -212,20 +212,20 @@ where
             armed: None,
             armed_by: RecordId::default(),
             deferred: Vec::new(),
-            verified: trust.as_ref().map_or_else(|| Verified::new(0), Trust::memory),
-            liar: None,
+            verified: trust.as_ref().map_or_else(|| SignatureCache::new(0), Signing::new_cache),
+            adversary: None,
         };
         let nodes: Vec<_> = ids.iter().map(node).collect();
         let mut clients: Vec<_> =
             setup.clients.iter().map(|client| Client::new(client.clone(), setup.seed, ids[0])).collect();
-        few::sort(&mut clients, |a, b| a.setup.id < b.setup.id);
+        small_sort::sort(&mut clients, |a, b| a.setup.id < b.setup.id);
         let mut world = Self {
             now: Time(0),
             events: 0,
             queue: Queue::default(),
             links: Links::new(setup.network.clone(), setup.zones.clone(), Rng::new(setup.seed, concern::NETWORK)),
             recorder: Recorder::new(),
-            chain: Chain::new(),
+            chain: DigestChain::new(),
             coverage: Coverage::default(),
             counted: LogIndex::ZERO,
             members: Membership::of(P::voters(&config).to_vec()),
@@ -235,7 +235,7 @@ where
             convicted: litemap::LiteMap::new(),
             decided: Arc::default(),
             history: History::default(),
-            early: EarlyAnswers::default(),
+            early: EarlyAcks::default(),
             checking: true,
             checks: P::checks(&config),
             time_bound: TimeBound::new(nodes.len(), P::time_tolerance(&config)),
@@ -243,10 +243,10 @@ where
             faults: Rng::new(setup.seed, concern::FAULTS),
             seeds: Rng::new(setup.seed, concern::NODES),
             effects: None,
-            trust,
+            signing: trust,
             claims: Vec::new(),
             latest: vec![0; nodes.len() * nodes.len()],
-            passing: None,
+            message_events: None,
             config: Arc::new(config),
             setup: Arc::new(setup),
             nodes,
@@ -261,7 +261,7 @@ where
         let stamp = Stamp { at: self.now, cause: None, node: None };
         let (setup, config, nodes, clients) = (&self.setup, &self.config, &self.nodes, &self.clients);
         let began = self.recorder.emit(stamp, || {
-            Body::Began(Began {
+            Body::Began(StreamStart {
                 protocol: P::name(config).into(),
                 name: setup.name.clone(),
                 nodes: nodes.iter().map(|node| node.id).collect(),
@@ -271,10 +271,10 @@ where
             })
         });
         for node in 0..self.nodes.len() {
-            let given = self.give(node, began);
+            let given = self.write_initial_state(node, began);
             self.start(node, Some(given));
         }
-        self.watch_given(began);
+        self.watch_initial_state(began);
         for client in 0..self.clients.len() {
             match self.setup.machine.open_sessions {
                 Some(_) => self.opened(client, Some(began)),
@@ -300,11 +300,11 @@ where
         node.protocol = Some(protocol);
         (node.machine, node.changed) = (Arc::new(machine), true);
         node.applied = LogIndex::ZERO;
-        node.making = None;
-        node.projecting = None;
+        node.pending_snapshot = None;
+        node.pending_projection = None;
         node.expiry = None;
         node.convicted = 0;
-        node.verified = self.trust.as_ref().map_or_else(|| Verified::new(0), Trust::memory);
+        node.verified = self.signing.as_ref().map_or_else(|| SignatureCache::new(0), Signing::new_cache);
         node.liveness = Liveness::Up;
         let (incarnation, clock) = (node.incarnation, node.clock);
         let stamp = self.stamp(index, cause);
@@ -318,17 +318,17 @@ where
         if self.nodes.get(index).is_some_and(|node| node.disk.image.snapshot.is_some()) {
             self.restore(index, started);
         }
-        self.start_liar(index);
+        self.start_adversary(index);
         self.after_step(index, started);
     }
 
     /// Returns a read-only view of a node, for scenario expectations.
-    pub(crate) fn face(&self, node: NodeId) -> Option<NodeFace<'_>> {
+    pub(crate) fn node_ref(&self, node: NodeId) -> Option<NodeRef<'_>> {
         let node = self.nodes.get(self.position(node)?)?;
         let (protocol, image) = (node.protocol.as_ref(), &node.disk.image);
-        Some(NodeFace {
+        Some(NodeRef {
             liveness: node.liveness,
-            lies: node.liar.is_some(),
+            is_byzantine: node.adversary.is_some(),
             incarnation: node.incarnation,
             new_disk: image.format.is_none(),
             status: protocol.map(|protocol| protocol.node_status()).unwrap_or_default(),
@@ -378,11 +378,11 @@ where
     /// Processes all events before `limit` (exclusive). The clock stays at the time of the last event.
     pub(crate) fn run_events(&mut self, limit: Time) {
         // Suspend the collection of message events.
-        let passing = self.passing.take();
+        let passing = self.message_events.take();
         while self.next_event_at().is_some_and(|at| at < limit) {
             self.step();
         }
-        self.passing = passing;
+        self.message_events = passing;
     }
 
     /// Processes all events up to and including `until`, then advances the clock to `until`.
@@ -400,7 +400,7 @@ where
                 return;
             }
             self.queue.pop();
-            self.put_aside(due);
+            self.defer(due);
         }
     }
 
@@ -408,9 +408,9 @@ where
         let up = |node: u32| self.nodes.get(node as usize).filter(|node| node.liveness == Liveness::Up);
         match due.event {
             Event::Deadline { node } => up(node).is_some_and(|node| {
-                let wanted = node.wanted();
+                let wanted = node.wanted_deadline();
                 node.armed == Some((due.at, due.stamp))
-                    && wanted.is_some_and(|mono| node.clock.when(mono) <= due.at.max(self.now))
+                    && wanted.is_some_and(|mono| node.clock.time_of(mono) <= due.at.max(self.now))
             }),
             Event::Arrive { slot } => self
                 .links
@@ -436,7 +436,7 @@ where
     }
 
     /// Handles an event that is not live: re-arms a postponed deadline, or defers the event of a paused node.
-    fn put_aside(&mut self, due: Due) {
+    fn defer(&mut self, due: Due) {
         match due.event {
             Event::Deadline { node } => {
                 let position = node as usize;
@@ -475,8 +475,8 @@ where
     /// Schedules a node's timer event, unless one is already due at or before the deadline.
     pub(crate) fn arm(&mut self, index: usize) {
         let Some(node) = self.nodes.get_mut(index) else { return };
-        let Some(wanted) = node.wanted() else { return };
-        let at = node.clock.when(wanted).max(self.now);
+        let Some(wanted) = node.wanted_deadline() else { return };
+        let at = node.clock.time_of(wanted).max(self.now);
         if node.armed.is_none_or(|(armed, _)| armed > at) {
             let stamp = self.queue.push(at, Event::Deadline { node: number(index) });
             node.armed = Some((at, stamp));

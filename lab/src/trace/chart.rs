@@ -9,8 +9,8 @@ use quorumscope_core::entry::EntryRef;
 use quorumscope_core::record::{AnyMessage, Body, Endpoint};
 use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Term, Time};
 
-use super::face;
-use super::lanes::{End, Flight};
+use super::view_model;
+use super::lanes::{FlightEnd, Flight};
 use super::timeline::{MarkKind, Timeline};
 use crate::protocols;
 use crate::text::text;
@@ -20,28 +20,28 @@ mod sort;
 #[cfg(test)]
 mod tests;
 
-use sort::{Draft, Round, Step, Trip};
+use sort::{ChartDraft, Round, ColumnKind, Trip};
 
 /// The number of records before and after the cursor that are searched for rounds.
-const REACH: u64 = 4_096;
+const WINDOW_RECORDS: u64 = 4_096;
 /// The search window moves in steps of this many records.
 const STRIDE: u64 = 1_024;
 
 /// Identifies a client request.
-pub type Request = (ClientId, RequestNumber);
+pub type RequestKey = (ClientId, RequestNumber);
 
 /// A phase diagram of one round, or of several rounds that compete or build on each other.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Chart {
     /// The phases, in order. There are none if no round is near the cursor.
-    pub columns: Vec<Column>,
+    pub columns: Vec<PhaseColumn>,
     /// The vote tally to show, if the chart holds a single round.
-    pub votes: Option<Votes>,
+    pub votes: Option<VoteLocation>,
 }
 
 /// The messages of one phase of one round.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Column {
+pub struct PhaseColumn {
     /// The phase's name in the paper.
     pub phase: &'static str,
     /// The round's short name, if the chart may hold several.
@@ -58,15 +58,15 @@ pub struct Column {
 
 /// Locates a round's votes on the vote board.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Votes {
-    /// The label of the round's [`face::Group`].
+pub struct VoteLocation {
+    /// The label of the round's [`view_model::VoteGroup`].
     pub label: String,
     /// The round's term.
     pub term: Term,
     /// For each of the group's last columns: the phase's name, its hue, and the label shown once it has a quorum.
     pub phases: Vec<(&'static str, Term, &'static str)>,
     /// The requests that the round orders.
-    pub requests: Vec<Request>,
+    pub requests: Vec<RequestKey>,
 }
 
 /// The phases of one kind of round.
@@ -85,7 +85,7 @@ pub(crate) struct Route {
 
 /// The identity of a round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Key {
+pub(crate) struct RoundKey {
     pub(crate) route: &'static Route,
     pub(crate) epoch: u64,
     pub(crate) term: Term,
@@ -96,28 +96,28 @@ pub(crate) struct Key {
 
 /// The role of a message within a round.
 #[derive(Debug)]
-pub(crate) enum Leg {
+pub(crate) enum MessageRole {
     /// The message belongs to this round and phase index, and carries these requests.
-    Of(Key, usize, Vec<Request>),
+    Of(RoundKey, usize, Vec<RequestKey>),
     /// The message is a response. It belongs to the phase after that of the message that caused it.
-    Answer,
+    Response,
     /// The message forwards requests to the leader.
-    Forward(Vec<Request>),
+    Forward(Vec<RequestKey>),
 }
 
 impl Route {
-    pub(crate) fn round(&'static self, term: Term, number: u64) -> Key {
-        Key { route: self, epoch: 0, term, number, owner: None }
+    pub(crate) fn round(&'static self, term: Term, number: u64) -> RoundKey {
+        RoundKey { route: self, epoch: 0, term, number, owner: None }
     }
 }
 
-impl Key {
+impl RoundKey {
     pub(crate) fn owned_by(self, owner: NodeId) -> Self {
         Self { owner: Some(owner), ..self }
     }
 
-    pub(crate) fn phase(self, phase: usize) -> Leg {
-        Leg::Of(self, phase, Vec::new())
+    pub(crate) fn phase(self, phase: usize) -> MessageRole {
+        MessageRole::Of(self, phase, Vec::new())
     }
 
     fn named(&self, template: &str) -> String {
@@ -125,7 +125,7 @@ impl Key {
     }
 }
 
-impl Leg {
+impl MessageRole {
     /// Qualifies the round's key with an epoch and an instance of the hybrid protocol.
     pub(crate) fn within(mut self, epoch: u64, instance: u64) -> Self {
         if let Self::Of(key, ..) = &mut self {
@@ -137,15 +137,15 @@ impl Leg {
 }
 
 /// The request that an entry holds, if a client sent it.
-pub(crate) fn request_of(entry: EntryRef<'_>) -> Option<Request> {
+pub(crate) fn request_of(entry: EntryRef<'_>) -> Option<RequestKey> {
     (entry.client != ClientId(0)).then_some((entry.client, entry.number))
 }
 
 macro_rules! dispatch {
     ($($variant:ident $module:ident,)+) => {
-        fn leg(message: &AnyMessage, from: NodeId) -> Option<Leg> {
+        fn leg(message: &AnyMessage, from: NodeId) -> Option<MessageRole> {
             match message {
-                $(AnyMessage::$variant(message) => protocols::$module::phases::leg(message, from),)+
+                $(AnyMessage::$variant(message) => protocols::$module::phases::message_role(message, from),)+
             }
         }
     };
@@ -157,14 +157,14 @@ quorumscope_core::with_protocols!(dispatch);
 #[must_use]
 pub fn phase_hue(protocol: protocols::ProtocolName, message: &AnyMessage, from: NodeId) -> Option<Term> {
     let phase = match leg(message, from)? {
-        Leg::Of(_, phase, _) => phase,
-        Leg::Answer => {
-            let kind = face::peer(message).kind.words();
+        MessageRole::Of(_, phase, _) => phase,
+        MessageRole::Response => {
+            let kind = view_model::peer(message).kind.label();
             protocol.presentation().phases.iter().position(|phase| *phase == kind)?
         }
-        Leg::Forward(_) => return None,
+        MessageRole::Forward(_) => return None,
     };
-    Some(Step::Phase(phase).hue())
+    Some(ColumnKind::Phase(phase).hue())
 }
 
 /// Tracks the chart to show as the cursor moves. Create a new one after replacing records in the timeline.
@@ -173,7 +173,7 @@ pub struct Charts {
     /// The range of timeline positions that was last searched.
     searched: Option<(u64, u64)>,
     rounds: Vec<Round>,
-    drafts: Vec<Draft>,
+    drafts: Vec<ChartDraft>,
     shown: Option<usize>,
 }
 
@@ -181,7 +181,7 @@ impl Charts {
     /// Returns the chart for `time`, or `None` if it is unchanged since the last call.
     pub fn follow(&mut self, timeline: &Timeline, time: Time) -> Option<Chart> {
         let middle = timeline.position_at(time) / STRIDE * STRIDE;
-        let (first, last) = (middle.saturating_sub(REACH), (middle + STRIDE + REACH).min(timeline.len()));
+        let (first, last) = (middle.saturating_sub(WINDOW_RECORDS), (middle + STRIDE + WINDOW_RECORDS).min(timeline.len()));
         let is_new = self.searched.replace((first, last)) != Some((first, last));
         if is_new {
             self.rounds = sort::rounds(timeline, first..last);
@@ -192,18 +192,18 @@ impl Charts {
         changed.then(|| shown.map(|shown| self.chart(&self.drafts[shown], timeline)).unwrap_or_default())
     }
 
-    fn chart(&self, draft: &Draft, timeline: &Timeline) -> Chart {
+    fn chart(&self, draft: &ChartDraft, timeline: &Timeline) -> Chart {
         let keys = || draft.columns.iter().filter_map(|(round, _)| self.rounds[*round].key);
         let has_rivals = keys().zip(keys().skip(1)).any(|(one, next)| (one.term, one.owner) != (next.term, next.owner));
         let mut began = Time(0);
-        let mut column = |&(round, step): &(usize, Step)| {
+        let mut column = |&(round, step): &(usize, ColumnKind)| {
             let round = &self.rounds[round];
             let flights: Vec<Flight> = round.of(step).filter_map(|trip| flight(trip, timeline)).collect();
             // An empty phase inherits the start time of the previous one.
             began = flights.first().map_or(began, |flight| flight.departed);
-            let chained = round.key.filter(|key| key.route.chained && matches!(step, Step::Phase(_)));
+            let chained = round.key.filter(|key| key.route.chained && matches!(step, ColumnKind::Phase(_)));
             let rival = chained.filter(|_| has_rivals).map(|key| key.owner.map_or(key.term, |by| Term(by.0.into())));
-            Column {
+            PhaseColumn {
                 phase: step.name(round.key),
                 round: chained.map(|key| key.named(key.route.label)).unwrap_or_default(),
                 title: title(round, timeline),
@@ -213,22 +213,22 @@ impl Charts {
             }
         };
         // With competing leaders, omit client requests and replies, which would obscure the pattern.
-        let shown = draft.columns.iter().filter(|(_, step)| !has_rivals || matches!(step, Step::Phase(_)));
+        let shown = draft.columns.iter().filter(|(_, step)| !has_rivals || matches!(step, ColumnKind::Phase(_)));
         let columns = shown.map(&mut column).collect();
         Chart { columns, votes: draft.columns.first().and_then(|(round, _)| votes(&self.rounds[*round])) }
     }
 }
 
-fn votes(round: &Round) -> Option<Votes> {
+fn votes(round: &Round) -> Option<VoteLocation> {
     let key = round.key.filter(|key| !key.route.counted.is_empty())?;
-    let phase = |&(phase, word)| (Step::Phase(phase).name(Some(key)), Step::Phase(phase).hue(), word);
+    let phase = |&(phase, word)| (ColumnKind::Phase(phase).name(Some(key)), ColumnKind::Phase(phase).hue(), word);
     let phases = key.route.counted.iter().map(phase).collect();
-    Some(Votes { label: key.named(key.route.label), term: key.term, phases, requests: round.requests.clone() })
+    Some(VoteLocation { label: key.named(key.route.label), term: key.term, phases, requests: round.requests.clone() })
 }
 
 fn title(round: &Round, timeline: &Timeline) -> String {
     let name = round.key.map_or("A request outside any round".into(), |key| key.named(key.route.title));
-    let asked = round.of(Step::Request).find_map(|trip| match &timeline.record(trip.position)?.body {
+    let asked = round.of(ColumnKind::Request).find_map(|trip| match &timeline.record(trip.position)?.body {
         Body::Asked { operation, .. } => Some(operation),
         _ => None,
     });
@@ -241,18 +241,18 @@ fn title(round: &Round, timeline: &Timeline) -> String {
 
 fn flight(trip: &Trip, timeline: &Timeline) -> Option<Flight> {
     let record = timeline.record(trip.position)?;
-    let face = match &record.body {
-        Body::Sent { message, .. } => face::peer(message),
+    let display = match &record.body {
+        Body::Sent { message, .. } => view_model::peer(message),
         Body::Asked { number, operation, .. } => {
-            face::message(&Content::Request { number: *number, operation: operation.clone() })
+            view_model::message(&Content::Request { number: *number, operation: operation.clone() })
         }
         Body::Answered { number, outcome, .. } => {
-            face::message(&Content::Answer { number: *number, outcome: outcome.clone() })
+            view_model::message(&Content::Response { number: *number, outcome: outcome.clone() })
         }
         _ => return None,
     };
     let Trip { from, to, departed, end, .. } = *trip;
-    Some(Flight { key: (record.id, 0), from, to, departed, end: end?, face })
+    Some(Flight { key: (record.id, 0), from, to, departed, end: end?, display })
 }
 
 /// The nodes that are down at `time`.
@@ -277,6 +277,6 @@ impl Chart {
     #[must_use]
     pub fn has_reached(&self, node: NodeId, time: Time) -> bool {
         let mut of_peers = self.flights().filter(|flight| matches!(flight.from, Endpoint::Node(_)));
-        of_peers.any(|flight| flight.to == Endpoint::Node(node) && matches!(flight.end, End::Arrived(at) if at <= time))
+        of_peers.any(|flight| flight.to == Endpoint::Node(node) && matches!(flight.end, FlightEnd::Arrived(at) if at <= time))
     }
 }

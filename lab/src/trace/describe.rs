@@ -11,18 +11,18 @@ use quorumscope_core::record::{Body, Record};
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{LogIndex, NodeId, Sequence, Term};
 
-use super::lanes::{Step, Track};
-use super::narrate::{Line, Weight};
-use super::operator::Answer;
+use super::lanes::{PhaseStep, Track};
+use super::narrate::{EventLine, Importance};
+use super::operator::OperatorOutcome;
 use super::present::Presentation;
 use super::timeline::MarkKind;
-use super::why::Explanation;
+use super::explanation::Explanation;
 use crate::protocols::{self, hybrid, replica};
 use crate::text::{Value, Values, fill_texts};
 
 /// A rule's purpose in one sentence, and the section of the paper that states it. Either may be empty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Basis(pub(crate) &'static str, pub(crate) &'static str);
+pub(crate) struct Rationale(pub(crate) &'static str, pub(crate) &'static str);
 
 /// The way in which an event determines its node's role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,7 +41,7 @@ pub(crate) enum Succession {
     /// The leader stepped down. The template gives the reason and refers to that leader as `{before}`.
     SteppedDown(&'static str),
     /// The leader transferred leadership to the node.
-    HandedOver,
+    Transferred,
     /// The node began to campaign.
     Campaigned,
     /// The node won the election. The template describes how, using the event's values.
@@ -55,7 +55,7 @@ pub(crate) enum Succession {
 /// An event's evidence for a commit by certificate. A template explains the commit with the event's values, `{entry}`,
 /// and the quorum as `{needed}` of `{of}`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Proof {
+pub(crate) enum CommitProof {
     /// This batch produced `entries` log entries, up to `last`.
     Executed { sequence: Sequence, entries: u64, last: LogIndex },
     /// This batch is committed.
@@ -75,15 +75,15 @@ pub(crate) struct Description {
     pub(crate) wants_text: bool,
     values: Vec<(&'static str, String)>,
     sentence: &'static str,
-    pub(crate) line: Option<(Weight, &'static str)>,
+    pub(crate) line: Option<(Importance, &'static str)>,
     explanation: Explanation,
-    pub(crate) step: Option<Step>,
+    pub(crate) step: Option<PhaseStep>,
     pub(crate) role: Option<RoleCause>,
     pub(crate) succession: Option<Succession>,
-    pub(crate) answer: Option<Answer>,
+    pub(crate) response: Option<OperatorOutcome>,
     pub(crate) mark: Option<MarkKind>,
     pub(crate) members: Option<Membership>,
-    pub(crate) proof: Option<Proof>,
+    pub(crate) proof: Option<CommitProof>,
     pub(crate) support: Option<(&'static str, Vec<NodeId>)>,
 }
 
@@ -115,10 +115,10 @@ impl Description {
         self
     }
 
-    /// Defines the placeholder `place` by expanding `template` with the values set so far.
-    pub(crate) fn clause(&mut self, place: &'static str, template: &str) -> &mut Self {
+    /// Defines the placeholder `index` by expanding `template` with the values set so far.
+    pub(crate) fn clause(&mut self, index: &'static str, template: &str) -> &mut Self {
         if self.wants_text {
-            self.values.push((place, self.fill(template)));
+            self.values.push((index, self.fill(template)));
         }
         self
     }
@@ -129,13 +129,13 @@ impl Description {
     }
 
     /// Sets the sentence. It states only the record's facts, which may contradict the principle if a rule is off.
-    pub(crate) fn says(&mut self, template: &'static str) -> &mut Self {
+    pub(crate) fn set_sentence(&mut self, template: &'static str) -> &mut Self {
         self.sentence = template;
         self
     }
 
     /// Appends another sentence, expanded with the values set so far.
-    pub(crate) fn adds(&mut self, template: &str) -> &mut Self {
+    pub(crate) fn add_sentence(&mut self, template: &str) -> &mut Self {
         let sentence = self.fill(template);
         self.explanation.sentence.extend([" ", &sentence]);
         self
@@ -143,18 +143,18 @@ impl Description {
 
     /// Sets the event-list line and marks it to be announced by screen readers.
     pub(crate) fn headline(&mut self, template: &'static str) -> &mut Self {
-        self.line = Some((Weight::Headline, template));
+        self.line = Some((Importance::Headline, template));
         self
     }
 
     /// Sets the event-list line without announcing it.
     pub(crate) fn detail(&mut self, template: &'static str) -> &mut Self {
-        self.line = Some((Weight::Detail, template));
+        self.line = Some((Importance::Detail, template));
         self
     }
 
     /// Sets the principle and its paper section.
-    pub(crate) fn because(&mut self, Basis(principle, section): Basis) -> &mut Self {
+    pub(crate) fn because(&mut self, Rationale(principle, section): Rationale) -> &mut Self {
         self.explanation.principle = principle;
         self.cites(section)
     }
@@ -183,7 +183,7 @@ impl Description {
 
     /// Records that item `number` of `track` enters `phase` in `term`. An index past the last phase completes the item.
     pub(crate) fn step(&mut self, track: &'static Track, term: Term, number: u64, phase: usize) -> &mut Self {
-        self.step = Some(Step { track, term, number, phase });
+        self.step = Some(PhaseStep { track, term, number, phase });
         self
     }
 
@@ -202,7 +202,7 @@ impl Description {
         self
     }
 
-    pub(crate) fn proves(&mut self, proof: Proof) -> &mut Self {
+    pub(crate) fn proves(&mut self, proof: CommitProof) -> &mut Self {
         self.proof = Some(proof);
         self
     }
@@ -214,8 +214,8 @@ impl Description {
     }
 
     /// Marks the event as a response to an operator request.
-    pub(crate) fn answers(&mut self, answer: Answer) -> &mut Self {
-        self.answer = Some(answer);
+    pub(crate) fn responds(&mut self, response: OperatorOutcome) -> &mut Self {
+        self.response = Some(response);
         self
     }
 
@@ -238,15 +238,15 @@ impl Description {
             self.clause("line", inner).line = Some((weight, line));
         }
         (self.step, self.role, self.succession, self.proof) = (None, None, None, None);
-        self.clause("sentence", self.sentence).says(sentence)
+        self.clause("sentence", self.sentence).set_sentence(sentence)
     }
 
     pub(crate) fn fill(&self, template: &str) -> String {
         fill_texts(template, &self.values)
     }
 
-    pub(crate) fn to_line(&self) -> Option<Line> {
-        self.line.map(|(weight, template)| Line { text: self.fill(template), weight })
+    pub(crate) fn to_line(&self) -> Option<EventLine> {
+        self.line.map(|(weight, template)| EventLine { text: self.fill(template), importance: weight })
     }
 
     pub(crate) fn to_explanation(&self) -> Explanation {

@@ -7,7 +7,7 @@
 use core::hash::Hasher as _;
 use litemap::LiteMap;
 
-use quorumscope_core::digest::Chain;
+use quorumscope_core::digest::DigestChain;
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{Digest, NodeId, RecordId, Time};
 use serde::{Deserialize, Serialize};
@@ -102,7 +102,7 @@ pub fn record_line(record: &Record) -> String {
 #[must_use]
 pub fn write(mut header: Header, records: &[Record]) -> String {
     let lines: Vec<String> = records.iter().map(record_line).collect();
-    let mut digest = Chain::new();
+    let mut digest = DigestChain::new();
     for line in &lines {
         chain_line(&mut digest, line);
     }
@@ -117,7 +117,7 @@ pub fn write(mut header: Header, records: &[Record]) -> String {
     text
 }
 
-fn chain_line(digest: &mut Chain, line: &str) {
+fn chain_line(digest: &mut DigestChain, line: &str) {
     digest.write_u64(line.len() as u64);
     digest.write(line.as_bytes());
 }
@@ -236,7 +236,7 @@ pub struct Reader {
     origins: LiteMap<NodeId, OriginState>,
     records: u64,
     gaps: u64,
-    digest: Chain,
+    digest: DigestChain,
 }
 
 impl Reader {
@@ -374,8 +374,8 @@ fn reason(error: &serde_json::Error) -> String {
         return "unexpected end of input: the file was truncated here".into();
     }
     let text = error.to_string();
-    let place = format!(" at line {} column {}", error.line(), error.column());
-    let text = text.strip_suffix(&place).unwrap_or(&text);
+    let location = format!(" at line {} column {}", error.line(), error.column());
+    let text = text.strip_suffix(&location).unwrap_or(&text);
     let mut short: String = text.chars().map(|c| if c.is_control() { ' ' } else { c }).take(MAX_REASON).collect();
     if short.len() < text.len() {
         short.push('…');

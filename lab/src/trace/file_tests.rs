@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorumscope_core::entry::{Class, Entry, EntryKind, Tags};
-use quorumscope_core::event::{Event, Refusal};
+use quorumscope_core::entry::{DurabilityClass, Entry, EntryKind, Tags};
+use quorumscope_core::event::{Event, VoteRejection};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::{Outcome, ReadConsistency};
 use quorumscope_core::protocols::raft;
@@ -13,8 +13,8 @@ use quorumscope_core::protocols::raft::{
     Message, ReadIndex, ReadIndexReply, ReadToken, RequestVote, RequestVoteReply, TimeoutNow,
 };
 use quorumscope_core::record::{
-    AnyHard, AnyMessage, Began, DropReason, Endpoint, NodeState, NodeStatus, Progress, Role, Timer, TimerKind,
-    Transfer, Verdict,
+    AnyHard, AnyMessage, StreamStart, DropReason, Endpoint, NodeState, NodeStatus, Progress, Role, Timer, TimerKind,
+    TransferProgress, Verdict,
 };
 use quorumscope_core::rng::Rng;
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
@@ -44,7 +44,7 @@ fn entry() -> Arc<Entry> {
         log_time: WallTime(BIG),
         client: ClientId(1),
         number: RequestNumber(2),
-        class: Class::Relaxed,
+        class: DurabilityClass::Relaxed,
         tags: Tags::from_slice(&[1, BIG]),
         payload: Bytes::from_static(&[0, 1, 254, 255]),
     })
@@ -110,7 +110,7 @@ fn meta() -> SnapshotMeta {
 }
 
 fn status() -> NodeStatus {
-    let transfer = Transfer { index: LogIndex(7), offset: 3, total: BIG };
+    let transfer = TransferProgress { index: LogIndex(7), offset: 3, total: BIG };
     NodeStatus {
         role: Role::Leader,
         term: Term(2),
@@ -140,7 +140,7 @@ fn bodies() -> Vec<Body> {
         snapshot: Some(Arc::new(Snapshot { meta: meta(), data: b"state".to_vec().into() })),
         compact: Some(meta().base()),
     };
-    let began = Began {
+    let began = StreamStart {
         protocol: "raft".into(),
         name: "a “name”\nwith a break".into(),
         nodes: vec![NODE],
@@ -167,7 +167,7 @@ fn bodies() -> Vec<Body> {
         candidate: NODE,
         candidate_last: (LogIndex(1), Term(1)),
         own_last: (LogIndex(1), Term(1)),
-        refusal: Some(Refusal::AlreadyVotedFor(NODE)),
+        refusal: Some(VoteRejection::AlreadyVotedFor(NODE)),
     });
     let mut bodies = vec![
         Body::Began(began),
@@ -366,11 +366,11 @@ fn fuzzed_lines_never_panic_the_reader() {
         reader.line(lines[0]).expect("the header");
         let mut bytes = lines[rng.below(lines.len() as u64) as usize].as_bytes().to_vec();
         for _ in 0..=rng.below(4) {
-            let place = rng.below(bytes.len() as u64) as usize;
+            let index = rng.below(bytes.len() as u64) as usize;
             match rng.below(3) {
-                0 => bytes[place] = rng.below(256) as u8,
-                1 => bytes.truncate(place + 1),
-                _ => bytes.insert(place, b"{}[]\",:0-9e"[rng.below(11) as usize]),
+                0 => bytes[index] = rng.below(256) as u8,
+                1 => bytes.truncate(index + 1),
+                _ => bytes.insert(index, b"{}[]\",:0-9e"[rng.below(11) as usize]),
             }
         }
         if let Err(error) = reader.line(&String::from_utf8_lossy(&bytes)) {

@@ -3,22 +3,22 @@
 //! The fold accepts any stream, because a file may be corrupt and a live source may lose records. A record that refers
 //! to something unknown has no effect, and memory use is bounded. Read `timeline` next.
 
-use quorumscope_core::few;
+use quorumscope_core::small_sort;
 use quorumscope_core::replica::epoch;
 use quorumscope_core::sim::lowest_changed;
 use std::sync::Arc;
 
 use quorumscope_core::entry::Entry;
 use quorumscope_core::event::Event;
-use quorumscope_core::record::{AnyHard, Body, Endpoint, Fate, NodeState, NodeStatus, Record, Verdict};
-use quorumscope_core::snapshot::Base;
+use quorumscope_core::record::{AnyHard, Body, Endpoint, EarlyAckOutcome, NodeState, NodeStatus, Record, Verdict};
+use quorumscope_core::snapshot::LogBase;
 use quorumscope_core::storage::Hard as _;
 use quorumscope_core::storage::{Write, change_log};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumber, Time, WriteId};
 
-use crate::sim::{MAX_VIOLATIONS, TRUE_RATE_PPM, choose_copy, see_asked, see_heard};
+use crate::sim::{MAX_VIOLATIONS, TRUE_RATE_PPM, choose_copy, record_request, record_reply};
 use crate::view::{
-    ClockView, Content, ConvictedView, Heard, Liveness, MessageView, NodeView, OperationView, View, Violation,
+    ClockView, Content, ConvictedView, ReplyView, Liveness, MessageView, NodeView, OperationView, View, Violation,
     WaitingMessage,
 };
 
@@ -51,23 +51,23 @@ impl View {
                 if let Some(view) = self.clients.get_mut(client) {
                     let (number, to, attempts, operation) = (*number, *to, *attempt, operation.clone());
                     let (heard, told, early) = (Vec::new(), None, None);
-                    let seen = OperationView { number, operation, asked: at, attempts, to, heard, told, early };
-                    see_asked(view, seen);
+                    let seen = OperationView { number, operation, invoked_at: at, attempts, to, replies: heard, completion: told, early };
+                    record_request(view, seen);
                 }
                 let content = Content::Request { number: *number, operation: operation.clone() };
                 self.send(record, Endpoint::Client(*client), Endpoint::Node(*to), content);
             }
             Body::Told { client, number, verdict, result } => {
                 if let Some(seen) = self.operation(*client, *number) {
-                    seen.told = Some((at, *verdict, result.clone()));
+                    seen.completion = Some((at, *verdict, result.clone()));
                     if *verdict == Verdict::Early {
-                        seen.early = Some(Fate::Open);
+                        seen.early = Some(EarlyAckOutcome::Open);
                     }
                 }
             }
             Body::Heard { client, number, by, result, equal, needed } => {
                 if let Some(seen) = self.operation(*client, *number) {
-                    see_heard(seen, Heard { by: *by, result: result.clone(), equal: *equal, needed: *needed });
+                    record_reply(seen, ReplyView { by: *by, result: result.clone(), equal: *equal, needed: *needed });
                 }
             }
             Body::EarlyJudged { client, number, fate, .. } => {
@@ -77,7 +77,7 @@ impl View {
             }
             Body::Answered { client, number, outcome } => {
                 if let Some(node) = record.node {
-                    let content = Content::Answer { number: *number, outcome: outcome.clone() };
+                    let content = Content::Response { number: *number, outcome: outcome.clone() };
                     self.send(record, Endpoint::Node(node), Endpoint::Client(*client), content);
                 }
             }
@@ -85,11 +85,11 @@ impl View {
             Body::Delivered { message } => self.land(*message, at),
             Body::Dropped { message, .. } => self.drop_message(*message, at),
             Body::Held { message } => {
-                if let Some(held) = self.copy_meant(*message, at).and_then(|key| self.messages.get_mut(&key)) {
+                if let Some(held) = self.resolve_copy(*message, at).and_then(|key| self.messages.get_mut(&key)) {
                     held.held = true;
                 }
             }
-            Body::LinksCut { cut } => self.cut = few::set(cut.iter().take(MAX_CUT).copied()),
+            Body::LinksCut { cut } => self.cut = small_sort::set(cut.iter().take(MAX_CUT).copied()),
             Body::Decided { index, term } => {
                 self.decided.insert(*index, *term);
             }
@@ -122,7 +122,7 @@ impl View {
                 self.convict(record);
             }
             Body::Noted(Event::Epoch(epoch::Event::Begun { epoch, voters, .. })) => {
-                let lies = record.node.and_then(|node| self.nodes.get(&node)).is_some_and(|node| node.lies);
+                let lies = record.node.and_then(|node| self.nodes.get(&node)).is_some_and(|node| node.is_byzantine);
                 if *epoch > self.epoch && !lies {
                     self.epoch = *epoch;
                     self.voters = voters.iter().take(MAX_NAMED).copied().collect();
@@ -143,7 +143,7 @@ impl View {
             return;
         };
         let (Some(by), Some(detail)) = (record.node, status.detail.as_deref()) else { return };
-        let is_honest = self.nodes.get(&by).is_some_and(|node| !node.lies);
+        let is_honest = self.nodes.get(&by).is_some_and(|node| !node.is_byzantine);
         for conviction in detail.convictions().iter().filter(|_| is_honest) {
             if self.nodes.contains_key(&conviction.culprit) {
                 let seen = ConvictedView { conviction: *conviction, at: record.at, by };
@@ -175,7 +175,7 @@ impl View {
             .map(|((_, copy), view)| (*copy, view))
     }
 
-    pub(super) fn copy_meant(&self, message: RecordId, now: Time) -> Option<(RecordId, u32)> {
+    pub(super) fn resolve_copy(&self, message: RecordId, now: Time) -> Option<(RecordId, u32)> {
         choose_copy(now, self.copies(message).map(|(copy, view)| (view.arrives, copy, view.held, (message, copy))))
     }
 
@@ -207,13 +207,13 @@ impl View {
     }
 
     fn land(&mut self, message: RecordId, now: Time) {
-        if let Some(key) = self.copy_meant(message, now) {
+        if let Some(key) = self.resolve_copy(message, now) {
             self.messages.remove(&key);
         }
     }
 
     fn drop_message(&mut self, message: RecordId, now: Time) {
-        match self.copy_meant(message, now) {
+        match self.resolve_copy(message, now) {
             Some(key) => {
                 self.messages.remove(&key);
             }
@@ -240,13 +240,13 @@ impl NodeView {
                 let waiting = WaitingMessage { to: *to, message: message.clone(), after: *after };
                 self.waiting.insert(record.id, waiting);
             }
-            Body::Lies { .. } => self.lies = true,
+            Body::Lies { .. } => self.is_byzantine = true,
             Body::WriteBegan(write) => {
                 self.begin_write(write);
                 self.writing_since = self.writing_since.or((!self.writing.is_empty()).then_some(record.at));
             }
-            Body::Written { ticket } => {
-                self.complete_writes(*ticket);
+            Body::Written { ticket: write_id } => {
+                self.complete_writes(*write_id);
                 self.writing_since = (!self.writing.is_empty()).then_some(record.at);
             }
             Body::AppliedThrough { through, state } => self.state = Some((*through, *state)),
@@ -319,7 +319,7 @@ impl NodeView {
         self.hard = Some(state.hard.clone());
         self.durable_hard = Some(state.hard.clone());
         let follows = |(before, entry): &(u64, &Arc<Entry>)| entry.index == LogIndex(before + 1);
-        self.base = if state.base.index < LogIndex::MAX { state.base } else { Base::NONE };
+        self.base = if state.base.index < LogIndex::MAX { state.base } else { LogBase::NONE };
         self.stored_base = self.base;
         self.snapshot.clone_from(&state.snapshot);
         self.stored_snapshot.clone_from(&state.snapshot);
@@ -340,7 +340,7 @@ impl NodeView {
 fn absorb(hard: &mut Option<AnyHard>, later: Option<AnyHard>) {
     let Some(later) = later else { return };
     match hard {
-        Some(hard) => hard.absorb(later),
+        Some(hard) => hard.merge(later),
         None => *hard = Some(later),
     }
 }

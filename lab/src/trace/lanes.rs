@@ -8,7 +8,7 @@ use litemap::LiteMap;
 use quorumscope_core::record::{Body, DropReason, Endpoint, Record};
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, Term, Time};
 
-use super::face::{self, MessageFace, Ring};
+use super::view_model::{self, MessageDisplay, RingStyle};
 use super::timeline::Timeline;
 use crate::view::{Liveness, NodeView, View};
 
@@ -17,10 +17,10 @@ mod phases;
 mod tests;
 
 pub use phases::{Phase, Round};
-pub(crate) use phases::{Step, Track};
+pub(crate) use phases::{PhaseStep, Track};
 
 /// The maximum number of messages in one window. More lines would be unreadable.
-const MOST_FLIGHTS: usize = 1_500;
+const MAX_FLIGHTS: usize = 1_500;
 
 /// The contents of a space-time diagram.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -28,13 +28,13 @@ pub struct Lanes {
     /// Messages, in order of departure.
     pub flights: Vec<Flight>,
     /// The nodes' states, in order of time.
-    pub stretches: Vec<Stretch>,
+    pub intervals: Vec<StateInterval>,
     /// When each node learned of a commit.
     pub learned: Vec<(NodeId, LogIndex, Time)>,
     /// The protocol's rounds, with their phases.
     pub rounds: Vec<Round>,
     /// The number of messages omitted because there are too many.
-    pub left_out: u64,
+    pub omitted: u64,
 }
 
 /// One copy of a message.
@@ -49,25 +49,25 @@ pub struct Flight {
     /// The departure time.
     pub departed: Time,
     /// Whether and when the message arrived.
-    pub end: End,
+    pub end: FlightEnd,
     /// The message's display data.
-    pub face: MessageFace,
+    pub display: MessageDisplay,
 }
 
 /// The outcome of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum End {
+pub enum FlightEnd {
     /// The message arrived at this time.
     Arrived(Time),
     /// The message was lost at this time, for this reason.
     Lost(Time, DropReason),
     /// The message is in flight at the end of the window. Holds the arrival time, if known.
-    OnItsWay(Option<Time>),
+    InFlight(Option<Time>),
 }
 
 /// An interval in which a node's state does not change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Stretch {
+pub struct StateInterval {
     /// The node.
     pub node: NodeId,
     /// The start time.
@@ -75,12 +75,12 @@ pub struct Stretch {
     /// The end time; `None` if the interval lasts until the end of the window.
     pub to: Option<Time>,
     /// The node's state.
-    pub state: State,
+    pub state: LaneState,
 }
 
 /// A node's state, as its lane shows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct State {
+pub struct LaneState {
     /// Whether the node is up, paused or down.
     pub liveness: Liveness,
     /// Whether the node is the leader.
@@ -88,37 +88,37 @@ pub struct State {
     /// The node's current term.
     pub term: Term,
     /// Whether the node is Byzantine.
-    pub lies: bool,
+    pub is_byzantine: bool,
 }
 
-impl State {
+impl LaneState {
     fn of(view: &View, node: &NodeView) -> Self {
-        let leads = view.leads(node) && view.role_face(node).ring == Ring::Crowned;
-        Self { liveness: node.liveness, leads, term: node.status.term, lies: node.lies }
+        let leads = view.leads(node) && view.role_display(node).ring == RingStyle::Crowned;
+        Self { liveness: node.liveness, leads, term: node.status.term, is_byzantine: node.is_byzantine }
     }
 }
 
 /// The state of the fold over one time window.
-struct Span {
+struct WindowFold {
     view: View,
     lanes: Lanes,
-    flying: LiteMap<(RecordId, u32), usize>,
+    in_flight: LiteMap<(RecordId, u32), usize>,
 }
 
 /// A record's effect on a message in flight.
-enum Travel {
+enum FlightEffect {
     Leaves(RecordId),
-    Ends(RecordId, End),
+    Ends(RecordId, FlightEnd),
     Nothing,
 }
 
-fn travel(record: &Record) -> Travel {
+fn travel(record: &Record) -> FlightEffect {
     match &record.body {
-        Body::Delivered { message } => Travel::Ends(*message, End::Arrived(record.at)),
-        Body::Dropped { message, reason } => Travel::Ends(*message, End::Lost(record.at, *reason)),
-        Body::Departed { message, .. } => Travel::Leaves(*message),
-        Body::Asked { .. } | Body::Answered { .. } => Travel::Leaves(record.id),
-        _ => Travel::Nothing,
+        Body::Delivered { message } => FlightEffect::Ends(*message, FlightEnd::Arrived(record.at)),
+        Body::Dropped { message, reason } => FlightEffect::Ends(*message, FlightEnd::Lost(record.at, *reason)),
+        Body::Departed { message, .. } => FlightEffect::Leaves(*message),
+        Body::Asked { .. } | Body::Answered { .. } => FlightEffect::Leaves(record.id),
+        _ => FlightEffect::Nothing,
     }
 }
 
@@ -126,101 +126,101 @@ impl Timeline {
     /// The lanes between two times, from the records that the timeline holds.
     pub fn lanes(&mut self, from: Time, to: Time) -> Lanes {
         let (first, last) = (self.position_at(Time(from.0.saturating_sub(1))), self.position_at(to));
-        let mut span = Span::begin(self.view_at(first).clone(), from);
+        let mut span = WindowFold::begin(self.view_at(first).clone(), from);
         for record in (first..last).filter_map(|position| self.record(position)) {
-            span.see(record);
+            span.observe(record);
         }
         // Include phases that began before the window.
         let earlier = self.position_at(Time(from.0.saturating_sub(to.0.saturating_sub(from.0))));
-        let liars = |node: NodeId| span.view.nodes.get(&node).is_some_and(|node| node.lies);
+        let byzantine = |node: NodeId| span.view.nodes.get(&node).is_some_and(|node| node.is_byzantine);
         let records = (earlier..last).filter_map(|position| self.record(position));
-        span.lanes.rounds = phases::rounds(records.filter(|record| !record.node.is_some_and(liars)), from);
+        span.lanes.rounds = phases::rounds(records.filter(|record| !record.node.is_some_and(byzantine)), from);
         span.lanes
     }
 }
 
-impl Span {
+impl WindowFold {
     fn begin(view: View, from: Time) -> Self {
-        let mut span = Self { view, lanes: Lanes::default(), flying: LiteMap::new() };
+        let mut span = Self { view, lanes: Lanes::default(), in_flight: LiteMap::new() };
         let keys: Vec<(RecordId, u32)> = span.view.messages.keys().copied().collect();
         for key in keys {
-            span.take_off(key);
+            span.depart(key);
         }
         for (id, node) in &span.view.nodes {
-            span.lanes.stretches.push(Stretch { node: *id, from, to: None, state: State::of(&span.view, node) });
+            span.lanes.intervals.push(StateInterval { node: *id, from, to: None, state: LaneState::of(&span.view, node) });
         }
         span
     }
 
-    fn see(&mut self, record: &Record) {
+    fn observe(&mut self, record: &Record) {
         let at = record.at;
         let travel = travel(record);
-        if let Travel::Ends(message, end) = travel {
+        if let FlightEffect::Ends(message, end) = travel {
             self.end(message, at, end);
         }
         let before = record.node.and_then(|node| self.view.nodes.get(&node)).map(|node| node.status.commit);
         self.view.fold(record);
-        if let Travel::Leaves(message) = travel {
+        if let FlightEffect::Leaves(message) = travel {
             let keys: Vec<(RecordId, u32)> = self.view.copies(message).map(|(copy, _)| (message, copy)).collect();
             for key in keys {
-                self.take_off(key);
+                self.depart(key);
             }
         }
-        self.look_at_nodes(record.node, before, at);
+        self.observe_nodes(record.node, before, at);
     }
 
     /// Adds a copy that departs, or updates one whose arrival time is now known.
-    fn take_off(&mut self, key: (RecordId, u32)) {
+    fn depart(&mut self, key: (RecordId, u32)) {
         let Some(message) = self.view.messages.get(&key) else { return };
-        let end = End::OnItsWay(message.arrives);
-        if let Some(known) = self.flying.get(&key).and_then(|at| self.lanes.flights.get_mut(*at)) {
+        let end = FlightEnd::InFlight(message.arrives);
+        if let Some(known) = self.in_flight.get(&key).and_then(|at| self.lanes.flights.get_mut(*at)) {
             (known.departed, known.end) = (message.departed, end);
             return;
         }
-        if self.lanes.flights.len() >= MOST_FLIGHTS {
-            self.lanes.left_out += 1;
+        if self.lanes.flights.len() >= MAX_FLIGHTS {
+            self.lanes.omitted += 1;
             return;
         }
-        self.flying.insert(key, self.lanes.flights.len());
-        let face = face::message(&message.content);
+        self.in_flight.insert(key, self.lanes.flights.len());
+        let display = view_model::message(&message.content);
         let (from, to, departed) = (message.from, message.to, message.departed);
-        self.lanes.flights.push(Flight { key, from, to, departed, end, face });
+        self.lanes.flights.push(Flight { key, from, to, departed, end, display });
     }
 
-    fn end(&mut self, message: RecordId, at: Time, end: End) {
-        let Some(key) = self.view.copy_meant(message, at) else { return self.lose_at_once(message, at, end) };
-        if let Some(flight) = self.flying.remove(&key).and_then(|at| self.lanes.flights.get_mut(at)) {
+    fn end(&mut self, message: RecordId, at: Time, end: FlightEnd) {
+        let Some(key) = self.view.resolve_copy(message, at) else { return self.drop_on_departure(message, at, end) };
+        if let Some(flight) = self.in_flight.remove(&key).and_then(|at| self.lanes.flights.get_mut(at)) {
             flight.end = end;
         }
     }
 
     /// The network drops some messages on departure, such as on a cut link. The view never has those in flight.
-    fn lose_at_once(&mut self, message: RecordId, departed: Time, end: End) {
+    fn drop_on_departure(&mut self, message: RecordId, departed: Time, end: FlightEnd) {
         let sender = self.view.nodes.iter().find_map(|(id, node)| Some((*id, node.waiting.get(&message)?)));
-        let (Some((from, sent)), End::Lost(_, DropReason::Cut | DropReason::Loss)) = (sender, end) else { return };
-        if self.lanes.flights.len() >= MOST_FLIGHTS {
-            self.lanes.left_out += 1;
+        let (Some((from, sent)), FlightEnd::Lost(_, DropReason::Cut | DropReason::Loss)) = (sender, end) else { return };
+        if self.lanes.flights.len() >= MAX_FLIGHTS {
+            self.lanes.omitted += 1;
             return;
         }
-        let (from, to, face) = (Endpoint::Node(from), Endpoint::Node(sent.to), face::peer(&sent.message));
-        self.lanes.flights.push(Flight { key: (message, 0), from, to, departed, end, face });
+        let (from, to, display) = (Endpoint::Node(from), Endpoint::Node(sent.to), view_model::peer(&sent.message));
+        self.lanes.flights.push(Flight { key: (message, 0), from, to, departed, end, display });
     }
 
-    fn look_at_nodes(&mut self, changed: Option<NodeId>, commit: Option<LogIndex>, at: Time) {
+    fn observe_nodes(&mut self, changed: Option<NodeId>, commit: Option<LogIndex>, at: Time) {
         for (id, node) in &self.view.nodes {
-            let open = self.lanes.stretches.iter_mut().rev().find(|stretch| stretch.node == *id);
+            let open = self.lanes.intervals.iter_mut().rev().find(|stretch| stretch.node == *id);
             // A leader also stops leading when the others move to a later view.
             if changed.is_some_and(|changed| changed != *id) && !open.as_ref().is_some_and(|open| open.state.leads) {
                 continue;
             }
-            let state = State::of(&self.view, node);
+            let state = LaneState::of(&self.view, node);
             if open.as_ref().is_some_and(|open| open.state == state) {
                 continue;
             }
             if let Some(open) = open {
                 open.to = Some(at);
             }
-            self.lanes.stretches.push(Stretch { node: *id, from: at, to: None, state });
+            self.lanes.intervals.push(StateInterval { node: *id, from: at, to: None, state });
         }
         let learned = changed.and_then(|id| Some((id, self.view.nodes.get(&id)?.status.commit)));
         if let (Some((id, now)), Some(before)) = (learned, commit)

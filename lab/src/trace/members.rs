@@ -5,18 +5,18 @@
 
 use quorumscope_core::entry::EntryKind;
 use quorumscope_core::membership::Membership;
-use quorumscope_core::quorum::Byzantine;
+use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::record::Role;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
-use super::face::{self, RoleFace};
+use super::view_model::{self, RoleDisplay};
 use crate::check::property;
 use crate::protocols::ProtocolName;
 use crate::view::{Liveness, NodeView, View};
 
 /// A node's membership status in a configuration.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Part {
+pub enum MemberStatus {
     /// A voter. In a joint configuration, a voter in both halves.
     #[default]
     Voter,
@@ -33,21 +33,21 @@ pub enum Part {
     /// Not a member of the cluster.
     Spare,
     /// In protocols with epochs: a standby node that may become a voter.
-    StandsBy,
+    Standby,
     /// In protocols with epochs: a former voter.
     Retired,
 }
 
 /// The mechanism for membership changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Changing {
+pub enum ChangeMechanism {
     /// The leader appends a configuration: learners, observers, voters (Raft paper §6).
     ByLog,
     /// The operator's request ends an epoch and names the next voters.
     ByEpochs,
 }
 
-impl Part {
+impl MemberStatus {
     /// The membership status of `node` in `members`.
     #[must_use]
     pub fn of(node: NodeId, members: &Membership) -> Self {
@@ -66,16 +66,16 @@ impl Part {
 impl View {
     /// The run's protocol. Defaults to Raft if the stream does not name a known one.
     #[must_use]
-    pub fn runs(&self) -> ProtocolName {
+    pub fn protocol_name(&self) -> ProtocolName {
         ProtocolName::named(&self.protocol).unwrap_or(ProtocolName::Raft)
     }
 
     /// The display data for a node's role.
     #[must_use]
-    pub fn role_face(&self, node: &NodeView) -> RoleFace {
+    pub fn role_display(&self, node: &NodeView) -> RoleDisplay {
         let role = node.status.role;
-        let look = face::role(self.runs(), node.liveness, role);
-        if node.liveness == Liveness::Up && self.has_no_say(node) {
+        let look = view_model::role(self.protocol_name(), node.liveness, role);
+        if node.liveness == Liveness::Up && self.abstains(node) {
             return look.with_new_disk();
         }
         if role != Role::Leader || node.liveness != Liveness::Up {
@@ -89,8 +89,8 @@ impl View {
     /// Whether a node abstains from voting because it lost its disk. In Raft this depends on a rule that can be
     /// disabled.
     #[must_use]
-    pub fn has_no_say(&self, node: &NodeView) -> bool {
-        node.new_disk && (self.may_lie() || node.status.role == Role::Learner)
+    pub fn abstains(&self, node: &NodeView) -> bool {
+        node.new_disk && (self.is_bft() || node.status.role == Role::Learner)
     }
 
     /// The protocol's name for one leader's period: a term or a view.
@@ -101,48 +101,48 @@ impl View {
 
     /// The properties that are checked after every event of a simulated run.
     #[must_use]
-    pub fn checked(&self) -> &'static [&'static str] {
-        property::of(self.runs())
+    pub fn checked_properties(&self) -> &'static [&'static str] {
+        property::of(self.protocol_name())
     }
 
     /// The run's mechanism for membership changes.
     #[must_use]
-    pub fn changing(&self) -> Changing {
-        if self.runs().has_epochs() { Changing::ByEpochs } else { Changing::ByLog }
+    pub fn change_mechanism(&self) -> ChangeMechanism {
+        if self.protocol_name().has_epochs() { ChangeMechanism::ByEpochs } else { ChangeMechanism::ByLog }
     }
 
     /// The epoch of a term. Each epoch certificate names the last term of the epoch that it ends.
     #[must_use]
     pub fn epoch_of(&self, term: Term) -> u64 {
-        let honest = self.nodes.values().filter(|node| !node.lies);
+        let honest = self.nodes.values().filter(|node| !node.is_byzantine);
         let links = honest.map(NodeView::links).max_by_key(|links| links.len()).unwrap_or_default();
         links.iter().filter(|link| link.checkpoint.term.instance() < term.instance()).count() as u64
     }
 
     /// A node's membership status in the current configuration.
     #[must_use]
-    pub fn part(&self, id: NodeId) -> Part {
-        self.part_among(id, &self.members())
+    pub fn member_status(&self, id: NodeId) -> MemberStatus {
+        self.member_status_in(id, &self.members())
     }
 
     /// Like `part`, with a given configuration.
     #[must_use]
-    pub fn part_among(&self, id: NodeId, members: &Membership) -> Part {
-        let part = Part::of(id, members);
-        match self.changing() {
-            Changing::ByEpochs if part == Part::Spare => {
+    pub fn member_status_in(&self, id: NodeId, members: &Membership) -> MemberStatus {
+        let part = MemberStatus::of(id, members);
+        match self.change_mechanism() {
+            ChangeMechanism::ByEpochs if part == MemberStatus::Spare => {
                 // A node that never voted stores nothing.
                 let has = |node: &NodeView| node.last_index() > LogIndex::ZERO || node.snapshot.is_some();
-                if self.nodes.get(&id).is_some_and(has) { Part::Retired } else { Part::StandsBy }
+                if self.nodes.get(&id).is_some_and(has) { MemberStatus::Retired } else { MemberStatus::Standby }
             }
-            Changing::ByLog | Changing::ByEpochs => part,
+            ChangeMechanism::ByLog | ChangeMechanism::ByEpochs => part,
         }
     }
 
     /// Whether the protocol tolerates Byzantine nodes, and so uses signatures and Byzantine quorums.
     #[must_use]
-    pub fn may_lie(&self) -> bool {
-        self.runs().signs()
+    pub fn is_bft(&self) -> bool {
+        self.protocol_name().signs()
     }
 
     /// Whether a node is the leader at the cursor, rather than merely believing that it is.
@@ -158,10 +158,10 @@ impl View {
 
     /// Whether so many voters have left a view that no quorum remains in it.
     fn is_over(&self, term: Term) -> bool {
-        if !self.may_lie() {
+        if !self.is_bft() {
             return false;
         }
-        let quorum = Byzantine::of(&self.voters, false);
+        let quorum = ByzantineQuorum::of(&self.voters, false);
         let gone = |voter: &&NodeId| self.nodes.get(*voter).is_some_and(|node| node.status.term > term);
         let stay = quorum.voters().len() - quorum.voters().iter().filter(gone).count();
         stay < quorum.needed() as usize
@@ -219,14 +219,14 @@ mod tests {
         run.simulation().view()
     }
 
-    fn parts(view: &View) -> Vec<Part> {
+    fn parts(view: &View) -> Vec<MemberStatus> {
         let members = view.members();
-        view.nodes.keys().map(|node| Part::of(*node, &members)).collect()
+        view.nodes.keys().map(|node| MemberStatus::of(*node, &members)).collect()
     }
 
     #[test]
     fn spare_nodes_become_learners_and_then_voters() {
-        use Part::{Learner, Spare, Voter};
+        use MemberStatus::{Learner, Spare, Voter};
         assert_eq!(parts(&view_at(900)), [Voter, Voter, Voter, Spare, Spare]);
         assert_eq!(parts(&view_at(1_400)), [Voter, Voter, Voter, Learner, Learner]);
         let after = parts(&view_at(2_400));
@@ -239,7 +239,7 @@ mod tests {
         let joint = (1_500..1_600).map(view_at).find(|view| view.members().is_joint()).expect("it is joint once");
         let parts = parts(&joint);
         let count = |part| parts.iter().filter(|other| **other == part).count();
-        assert_eq!((count(Part::Voter), count(Part::Joining), count(Part::Leaving)), (1, 2, 2));
+        assert_eq!((count(MemberStatus::Voter), count(MemberStatus::Joining), count(MemberStatus::Leaving)), (1, 2, 2));
     }
 
     #[test]

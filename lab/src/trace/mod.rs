@@ -2,10 +2,10 @@
 
 pub mod chart;
 pub(crate) mod describe;
-pub mod face;
+pub mod view_model;
 pub mod file;
 mod fold;
-mod lack;
+mod stall;
 pub mod lanes;
 pub mod members;
 pub mod narrate;
@@ -22,4 +22,4 @@ mod timeline_tests;
 #[cfg(test)]
 mod told_tests;
 pub mod voters;
-pub mod why;
+pub mod explanation;

@@ -11,7 +11,7 @@ use crate::protocols::ProtocolName;
 
 /// The importance of a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Weight {
+pub enum Importance {
     /// Shown in the event list only.
     Detail,
     /// Also announced by screen readers.
@@ -20,11 +20,11 @@ pub enum Weight {
 
 /// A short description of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Line {
+pub struct EventLine {
     /// The text, without a full stop.
     pub text: String,
     /// The line's importance.
-    pub weight: Weight,
+    pub importance: Importance,
 }
 
 /// The event-list line for `record`, if it has one. `lookup` finds the record that sent a message.
@@ -33,7 +33,7 @@ pub fn line<'a>(
     record: &Record,
     protocol: ProtocolName,
     lookup: impl Fn(RecordId) -> Option<&'a Record>,
-) -> Option<Line> {
+) -> Option<EventLine> {
     // Most records have no line, so check that before formatting any text.
     describe(record, protocol.presentation(), &lookup, false).line?;
     describe(record, protocol.presentation(), &lookup, true).to_line()
@@ -46,7 +46,7 @@ mod tests {
     use quorumscope_core::record::{Body, Endpoint};
     use quorumscope_core::types::{Incarnation, MonoTime, NodeId, Term, Time};
 
-    fn spoken(body: Body) -> Option<(String, Weight)> {
+    fn spoken(body: Body) -> Option<(String, Importance)> {
         let record = Record {
             id: RecordId { origin: NodeId(0), sequence: 1 },
             cause: None,
@@ -55,16 +55,16 @@ mod tests {
             mono: MonoTime(0),
             body,
         };
-        line(&record, ProtocolName::Raft, |_| None).map(|line| (line.text, line.weight))
+        line(&record, ProtocolName::Raft, |_| None).map(|line| (line.text, line.importance))
     }
 
     #[test]
     fn election_lines_are_headlines() {
         let candidate = Body::Noted(Event::BecameCandidate { term: Term(2) }.into());
-        assert_eq!(spoken(candidate), Some(("n1 became candidate in term 2".into(), Weight::Headline)));
+        assert_eq!(spoken(candidate), Some(("n1 became candidate in term 2".into(), Importance::Headline)));
         let votes = vec![NodeId(1), NodeId(2), NodeId(4)];
         let leader = Body::Noted(Event::BecameLeader { term: Term(2), votes }.into());
-        assert_eq!(spoken(leader), Some(("n1 became leader in term 2 with 3 votes".into(), Weight::Headline)));
+        assert_eq!(spoken(leader), Some(("n1 became leader in term 2 with 3 votes".into(), Importance::Headline)));
     }
 
     #[test]
@@ -73,17 +73,17 @@ mod tests {
             let incarnation = Incarnation(count);
             Body::Started { incarnation, mono: MonoTime(0), rate_ppm: 1_000_000, new_disk }
         };
-        assert_eq!(spoken(started(1, false)), Some(("n1 started".into(), Weight::Detail)));
-        assert_eq!(spoken(started(2, false)), Some(("n1 restarted from its store".into(), Weight::Headline)));
+        assert_eq!(spoken(started(1, false)), Some(("n1 started".into(), Importance::Detail)));
+        assert_eq!(spoken(started(2, false)), Some(("n1 restarted from its store".into(), Importance::Headline)));
         let wiped = "n1 started with a new disk, and may not vote";
-        assert_eq!(spoken(started(2, true)), Some((wiped.into(), Weight::Headline)));
+        assert_eq!(spoken(started(2, true)), Some((wiped.into(), Importance::Headline)));
     }
 
     #[test]
     fn link_cuts_and_heals_are_headlines() {
         let ends = (Endpoint::Node(NodeId(1)), Endpoint::Node(NodeId(2)));
-        assert_eq!(spoken(Body::LinksCut { cut: vec![ends] }), Some(("Link cut: n1→n2".into(), Weight::Headline)));
-        assert_eq!(spoken(Body::LinksCut { cut: vec![] }), Some(("Network healed".into(), Weight::Headline)));
+        assert_eq!(spoken(Body::LinksCut { cut: vec![ends] }), Some(("Link cut: n1→n2".into(), Importance::Headline)));
+        assert_eq!(spoken(Body::LinksCut { cut: vec![] }), Some(("Network healed".into(), Importance::Headline)));
     }
 
     #[test]

@@ -6,11 +6,11 @@ use super::describe::Description;
 
 /// A node's response to an operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum OperatorOutcome {
     /// The node accepted a reconfiguration.
     Accepted,
     /// The node rejected a reconfiguration.
-    Refused,
+    Rejected,
     /// A reconfiguration was ordered but is invalid. Every replica reports this.
     Invalid,
     /// The reconfiguration is committed.
@@ -24,22 +24,22 @@ pub enum Answer {
     /// The node began a leadership transfer.
     TransferBegan,
     /// The node rejected a leadership transfer.
-    TransferRefused,
+    TransferRejected,
     /// The target of the transfer became leader.
-    HandedOver,
+    Transferred,
     /// A node other than the target became leader.
-    NotHandedOver,
+    NotTransferred,
     /// The node started with a new disk and needs an operator.
     NewDisk,
 }
 
-impl Answer {
+impl OperatorOutcome {
     /// The response that a record represents, if any.
     #[must_use]
     pub fn of(record: &Record) -> Option<Self> {
         match record.body {
             Body::Started { new_disk: true, .. } => Some(Self::NewDisk),
-            _ => Description::facts(record)?.answer,
+            _ => Description::facts(record)?.response,
         }
     }
 }

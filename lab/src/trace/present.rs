@@ -8,10 +8,10 @@ use quorumscope_core::record::{AnyMessage, Record, Role};
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
-use super::describe::{Basis, Description};
-use super::face::{Board, MessageFace, MessageStyle, Subject, ThreatFace};
-use super::why::committed::{self, Support};
-use super::why::{Answer, Lookup, Records, Rounds, role};
+use super::describe::{Rationale, Description};
+use super::view_model::{Board, MessageDisplay, MessageStyle, VoteTag, ThreatDisplay};
+use super::explanation::committed::{self, CommitSupport};
+use super::explanation::{ExplainedRecord, Lookup, Records, LeaderRounds, role};
 use crate::protocols;
 use crate::protocols::ProtocolName;
 use crate::view::{NodeView, View};
@@ -26,7 +26,7 @@ pub struct Presentation {
     /// The protocol's name for one leader's period: term, view or ballot.
     pub era: &'static str,
     /// A phrase that says where clients send their requests.
-    pub requests_go: &'static str,
+    pub request_routing: &'static str,
     /// Whether leaders rotate during normal operation.
     pub rotates: bool,
     /// Whether scenarios open with the phase diagram, because that is how the protocol is usually drawn.
@@ -37,7 +37,7 @@ pub struct Presentation {
     pub leaderless: fn(&View) -> Option<&'static str>,
     /// The name of an inner protocol, if the term belongs to one.
     pub(crate) inner_era: fn(Term) -> Option<&'static str>,
-    pub(crate) role_words: fn(Role) -> &'static str,
+    pub(crate) role_label: fn(Role) -> &'static str,
     /// The label for the leader of a past view.
     pub(crate) old_leader: &'static str,
     /// The label for a node that won an election but has no followers; `None` for an effective leader.
@@ -51,16 +51,16 @@ pub struct Presentation {
     /// The contents of its hard state: completes "n1 began to write …".
     pub(crate) hard_state: &'static str,
     /// The principle behind its persistent state, and the rules that enforce it.
-    pub(crate) durable: (Basis, &'static [Rule]),
+    pub(crate) durable: (Rationale, &'static [Rule]),
     /// The rules that prevent a node with a new disk from voting.
     pub(crate) new_disk: &'static [Rule],
     pub(crate) sections: Sections,
     /// The principle behind a commit.
-    pub(crate) commit: Basis,
+    pub(crate) commit: Rationale,
     /// The switchable rules that govern commits.
     pub(crate) commit_rules: &'static [Rule],
     /// The principle by which an entry is superseded by another at the same index.
-    pub(crate) conflict: Basis,
+    pub(crate) conflict: Rationale,
     /// The sentence template for a commit, with `{index}` or `{entry}`.
     pub(crate) decided: &'static str,
     /// The event-list template for a commit, with `{index}`.
@@ -74,22 +74,22 @@ pub struct Presentation {
     /// The configuration that a node uses.
     pub(crate) members_at: fn(&View, &NodeView) -> Membership,
     /// Whether a voter (first argument) rejects a candidate (second argument) because of the candidate's log.
-    pub(crate) refuses_log: fn(&NodeView, &NodeView) -> bool,
+    pub(crate) rejects_log: fn(&NodeView, &NodeView) -> bool,
     /// The proposals that a node has accepted, if proposals for one position can conflict.
-    pub(crate) subjects: fn(&NodeView) -> Vec<Subject>,
-    pub(crate) threat: fn(&NodeView) -> Option<ThreatFace>,
+    pub(crate) vote_tags: fn(&NodeView) -> Vec<VoteTag>,
+    pub(crate) threat: fn(&NodeView) -> Option<ThreatDisplay>,
     /// The nodes whose copies or votes committed an entry.
-    pub(crate) support: fn(Records<'_, '_>, &View, LogIndex, Term) -> Support,
+    pub(crate) support: fn(Records<'_, '_>, &View, LogIndex, Term) -> CommitSupport,
     /// Explains why an entry is committed. The description has the placeholders `{node}` and `{entry}`.
-    pub(crate) why_committed: fn(Records<'_, '_>, &View, LogIndex, Term, &mut Description),
+    pub(crate) explain_committed: fn(Records<'_, '_>, &View, LogIndex, Term, &mut Description),
     /// Explains why an entry is not committed yet, with the same placeholders.
-    pub(crate) why_uncommitted: fn(&View, LogIndex, Term, &mut Description),
+    pub(crate) explain_uncommitted: fn(&View, LogIndex, Term, &mut Description),
     /// Finds the record that gave a voter its role, among that voter's own records.
     pub(crate) role_cause: for<'a> fn(Records<'_, 'a>, &NodeView) -> Option<&'a Record>,
     /// Explains a node's latest vote.
-    pub why_vote: for<'a> fn(Records<'_, 'a>, Lookup<'_, 'a>, NodeId) -> Option<Answer>,
+    pub explain_vote: for<'a> fn(Records<'_, 'a>, Lookup<'_, 'a>, NodeId) -> Option<ExplainedRecord>,
     /// The heartbeat rounds of a node, if it is the leader.
-    pub rounds: for<'a> fn(Records<'_, 'a>, Lookup<'_, 'a>, &View, NodeId) -> Option<Rounds>,
+    pub rounds: for<'a> fn(Records<'_, 'a>, Lookup<'_, 'a>, &View, NodeId) -> Option<LeaderRounds>,
 }
 
 /// The paper's sections on topics that all protocols share.
@@ -105,39 +105,39 @@ impl Presentation {
     pub(crate) const BASE: Self = Self {
         title: "",
         era: "term",
-        requests_go: "to the client's last known leader",
+        request_routing: "to the client's last known leader",
         rotates: false,
         by_phase: false,
         change_waits: None,
         leaderless: |_| None,
         inner_era: |_| None,
-        role_words: Role::name,
+        role_label: Role::name,
         old_leader: "old leader",
         uncrowned: |_| None,
         notes: |_| Vec::new(),
         campaigned: "asked for votes",
         kinds: &[],
         hard_state: "its persistent state",
-        durable: (Basis("", ""), &[]),
+        durable: (Rationale("", ""), &[]),
         new_disk: &[],
         sections: Sections { network: "", clients: "", retries: "", snapshots: "" },
-        commit: Basis("", ""),
+        commit: Rationale("", ""),
         commit_rules: &[],
-        conflict: Basis("", ""),
+        conflict: Rationale("", ""),
         decided: "Entry {index} is committed.",
         decided_line: "entry {index} is committed",
         flash: |_, _| None,
         phases: &[],
         board: None,
         members_at: View::members_in_log,
-        refuses_log: |_, _| false,
-        subjects: |_| Vec::new(),
+        rejects_log: |_, _| false,
+        vote_tags: |_| Vec::new(),
         threat: |_| None,
         support: |_, view, index, _| committed::known_to(view, index),
-        why_committed: |_, _, _, _, out| _ = out.says("Entry {entry} is committed."),
-        why_uncommitted: |_, _, _, out| _ = out.says("Entry {entry} is not committed yet."),
+        explain_committed: |_, _, _, _, out| _ = out.set_sentence("Entry {entry} is committed."),
+        explain_uncommitted: |_, _, _, out| _ = out.set_sentence("Entry {entry} is not committed yet."),
         role_cause: |records, _| role::latest_change(records),
-        why_vote: |_, _, _| None,
+        explain_vote: |_, _, _| None,
         rounds: |_, _, _, _| None,
     };
 }
@@ -146,12 +146,12 @@ impl View {
     /// The presentation of the run's protocol.
     #[must_use]
     pub fn presentation(&self) -> &'static Presentation {
-        self.runs().presentation()
+        self.protocol_name().presentation()
     }
 
     /// The caption for a commit, for example `entry 3 is committed`.
     #[must_use]
-    pub fn decided_words(&self, index: LogIndex) -> String {
+    pub fn decided_caption(&self, index: LogIndex) -> String {
         let shown = self.presentation();
         (shown.flash)(self, index).unwrap_or_else(|| crate::text::text!(shown.decided_line, index = index.0))
     }
@@ -177,9 +177,9 @@ macro_rules! dispatch {
 
         /// The display data of a message between nodes.
         #[must_use]
-        pub fn peer(message: &AnyMessage) -> MessageFace {
+        pub fn peer(message: &AnyMessage) -> MessageDisplay {
             match message {
-                $(AnyMessage::$variant(message) => protocols::$module::messages::face(message),)+
+                $(AnyMessage::$variant(message) => protocols::$module::messages::display(message),)+
             }
         }
     };
@@ -190,7 +190,7 @@ quorumscope_core::with_protocols!(dispatch);
 mod tests {
     use super::*;
     use crate::scenario::{Run, Scenario};
-    use crate::trace::{narrate, why};
+    use crate::trace::{narrate, explanation};
 
     #[test]
     fn texts_have_no_unfilled_placeholders() {
@@ -216,10 +216,10 @@ mod tests {
             run.run_to_end();
             let (records, view) = (run.take_records(), run.simulation().view());
             let lookup = |id| records.binary_search_by_key(&id, |record| record.id).ok().map(|at| &records[at]);
-            let sentences = records.iter().map(|record| why::explain(record, protocol, lookup).sentence);
+            let sentences = records.iter().map(|record| explanation::explain(record, protocol, lookup).sentence);
             let lines = records.iter().filter_map(|record| Some(narrate::line(record, protocol, lookup)?.text));
-            let why = |index: &LogIndex| committed::why_committed(records.iter().rev(), &view, NodeId(1), *index);
-            let commits = view.decided.keys().filter_map(why).map(|why| why.sentence);
+            let reason = |index: &LogIndex| committed::explain_commit(records.iter().rev(), &view, NodeId(1), *index);
+            let commits = view.decided.keys().filter_map(reason).map(|reason| reason.sentence);
             for text in sentences.chain(lines).chain(commits) {
                 assert!(!text.is_empty() && !text.contains(['{', '}']), "{protocol:?}: {text}");
             }

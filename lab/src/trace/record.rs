@@ -2,22 +2,22 @@
 //!
 //! One arm for each kind of [`Body`] gives its sentence, line and principle. Events go to their protocol's `describe`.
 
-use quorumscope_core::few;
-use quorumscope_core::record::{AnyHard, AnyMessage, Body, DropReason, Endpoint, Fate, Record, Verdict};
+use quorumscope_core::small_sort;
+use quorumscope_core::record::{AnyHard, AnyMessage, Body, DropReason, Endpoint, EarlyAckOutcome, Record, Verdict};
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, WriteId};
 use quorumscope_core::wire::RELAY;
 
-use super::describe::{self, Basis, Description, with};
-use super::face;
+use super::describe::{self, Rationale, Description, with};
+use super::view_model;
 use super::present::Presentation;
-use super::why::{Lookup, MAX_LINKS};
-use crate::text::{Recorded, Value, answered, entries, list, of_term, text};
+use super::explanation::{Lookup, MAX_LINKS};
+use crate::text::{OperationResult, Value, display_result, entries, list, of_term, text};
 
 pub(crate) const STORE_LOST: &str =
     "A node that lost its store cannot know its earlier votes and promises, so it makes no new ones.";
 pub(crate) const SNAPSHOT: &str = "A [[snapshot]] holds the applied state and the client [[sessions|session]], so it can replace the log up to its index.";
-pub(crate) const EARLY: Basis = Basis(
+pub(crate) const EARLY: Rationale = Rationale(
     "An early acknowledgement only guarantees that this leader has stored the command; a new leader may discard it.",
     "",
 );
@@ -44,60 +44,60 @@ pub(super) fn describe(
             out
         }
         Body::Began(began) => with!(out, name = began.name, nodes = began.nodes)
-            .says("The run “{name}” began with {nodes}.")
+            .set_sentence("The run “{name}” began with {nodes}.")
             .headline("{name}: {nodes}"),
         Body::Started { new_disk: true, .. } => out
-            .says(
+            .set_sentence(
                 "{node} started with a new disk. It has lost its earlier votes and promises, so it may never vote \
                  again and stays silent. Remove {node} from the cluster and add a new node in its place.",
             )
             .headline("{node} started with a new disk, and may not vote")
-            .because(Basis(STORE_LOST, durable.1))
+            .because(Rationale(STORE_LOST, durable.1))
             .by(protocol.new_disk),
         Body::Started { incarnation, .. } => {
             out.because(durable).by(durable_rules);
             if incarnation.0 > 1 {
-                out.says("{node} restarted from the state on its disk.").headline("{node} restarted from its store")
+                out.set_sentence("{node} restarted from the state on its disk.").headline("{node} restarted from its store")
             } else {
-                out.says("{node} started for the first time.").detail("{node} started")
+                out.set_sentence("{node} started for the first time.").detail("{node} started")
             }
         }
         Body::Delivered { message } => match name_message(*message, lookup, out) {
-            true => out.says("{message} from {from} reached {to}."),
-            false => out.says("A message reached {node}; its send record is missing from this trace."),
+            true => out.set_sentence("{message} from {from} reached {to}."),
+            false => out.set_sentence("A message reached {node}; its send record is missing from this trace."),
         },
-        Body::DeadlineReached => out.says("{node}'s timer expired."),
-        Body::Written { ticket } => {
-            with!(out, ticket = ticket.sequence).says("{node}'s disk has stored all writes up to number {ticket}.")
+        Body::DeadlineReached => out.set_sentence("{node}'s timer expired."),
+        Body::Written { ticket: write_id } => {
+            with!(out, ticket = write_id.sequence).set_sentence("{node}'s disk has stored all writes up to number {ticket}.")
         }
         Body::Proposed { client, number } => {
-            with!(out, client, number = number.0).says("Request {number} of {client} reached {node}.")
+            with!(out, client, number = number.0).set_sentence("Request {number} of {client} reached {node}.")
         }
         Body::AppliedThrough { through, state } => with!(out, index = through)
-            .says("{node} applied its log up to index {index} to its state machine.")
+            .set_sentence("{node} applied its log up to index {index} to its state machine.")
             .shows("state", state),
         // These are frequent, costly to format, and have no line.
         Body::Sent { .. } | Body::WriteBegan(_) | Body::Answered { .. } if !wants_text => out,
         Body::Sent { to, message, after } => sent(*to, message, *after, out),
         Body::WriteBegan(write) => with!(out, parts = parts(write, protocol), ticket = write.ticket.sequence)
-            .says("{node} started writing {parts} (write {ticket}).")
+            .set_sentence("{node} started writing {parts} (write {ticket}).")
             .cites(durable.1),
         Body::Answered { client, number, outcome } => {
-            with!(out, client, number = number.0, outcome = answered(&face::outcome(outcome).words))
-                .says("{node} responded to request {number} of {client}: {outcome}.")
+            with!(out, client, number = number.0, outcome = display_result(&view_model::outcome(outcome).text))
+                .set_sentence("{node} responded to request {number} of {client}: {outcome}.")
         }
         Body::Status(status) => {
-            let (role, term) = ((protocol.role_words)(status.role), status.term.within_instance());
+            let (role, term) = ((protocol.role_label)(status.role), status.term.within_instance());
             with!(out, role, era = protocol.era, term, commit = status.commit)
-                .says("{node} has the role {role} in {era} {term}. Its commit index is {commit}.")
+                .set_sentence("{node} has the role {role} in {era} {term}. Its commit index is {commit}.")
         }
         Body::Broke { fact } => with!(out, fact)
-            .says("{node} halted on a violated invariant: {fact}.")
+            .set_sentence("{node} halted on a violated invariant: {fact}.")
             .headline("{node} halted, invariant violated: {fact}"),
-        Body::NodeState(_) => out.says("{node} reported its full state."),
+        Body::NodeState(_) => out.set_sentence("{node} reported its full state."),
         Body::Departed { message, duplicate, .. } => {
             name_message(*message, lookup, out);
-            out.says(match duplicate {
+            out.set_sentence(match duplicate {
                 true => "A duplicate of {message} from {from} to {to} is in flight.",
                 false => "{message} from {from} to {to} is in flight.",
             })
@@ -107,14 +107,14 @@ pub(super) fn describe(
             if name_message(*message, lookup, out) && !matches!(reason, DropReason::Cut | DropReason::ReceiverDown) {
                 out.detail("{message} from {from} to {to} lost");
             }
-            out.says("{message} from {from} to {to} was lost: {reason}.").because(Basis(UNRELIABLE, sections.network));
+            out.set_sentence("{message} from {from} to {to} was lost: {reason}.").because(Rationale(UNRELIABLE, sections.network));
             match reason {
                 DropReason::Loss => out.reason("the network dropped it at random"),
                 DropReason::Cut => out.reason("the link from {from} to {to} is cut"),
                 DropReason::ReceiverDown => out.reason("{to} is down"),
                 DropReason::SenderCrashed => out
                     .reason("{from} crashed before the write that it waited for was on disk")
-                    .because(Basis(UNSYNCED, durable.1)),
+                    .because(Rationale(UNSYNCED, durable.1)),
                 DropReason::Hand => out.reason("it was dropped manually"),
             }
         }
@@ -122,43 +122,43 @@ pub(super) fn describe(
             if name_message(*message, lookup, out) {
                 out.detail("{message} from {from} to {to} held");
             }
-            out.says("{message} from {from} to {to} was held manually.")
+            out.set_sentence("{message} from {from} to {to} was held manually.")
         }
         Body::Asked { client, number, to, operation, attempt } => {
-            with!(out, client, number = number.0, to, operation, attempt).because(Basis(RETRY, sections.retries));
+            with!(out, client, number = number.0, to, operation, attempt).because(Rationale(RETRY, sections.retries));
             match attempt {
                 0 | 1 => {
-                    out.says("{client} asked {to} to {operation} (request {number}).").detail("{client}: {operation}")
+                    out.set_sentence("{client} asked {to} to {operation} (request {number}).").detail("{client}: {operation}")
                 }
                 _ => out
-                    .says("{client} retried and asked {to} to {operation} (request {number}, attempt {attempt}).")
+                    .set_sentence("{client} retried and asked {to} to {operation} (request {number}, attempt {attempt}).")
                     .detail("{client} has no result yet and asks {to} to {operation}"),
             }
         }
         Body::Told { client, number, verdict, result } => {
-            let result = told(*verdict, result, operation_of(record, lookup));
+            let result = describe_result(*verdict, result, operation_of(record, lookup));
             with!(out, client, number = number.0, result).cites(sections.clients);
             match verdict {
                 Verdict::Ok => out
-                    .says("{client} was told that request {number} {result}.")
+                    .set_sentence("{client} was told that request {number} {result}.")
                     .detail("{client}: request {number} {result}"),
                 Verdict::Failed => out
-                    .says("{client} was told that request {number} failed{result}.")
+                    .set_sentence("{client} was told that request {number} failed{result}.")
                     .detail("{client}: request {number} failed{result}"),
                 Verdict::Unknown => out
-                    .says("{client} does not know the outcome of request {number}{result}.")
+                    .set_sentence("{client} does not know the outcome of request {number}{result}.")
                     .detail("{client}: request {number} unknown{result}"),
                 Verdict::Early => out
-                    .says("{client} was told that one node has stored request {number}{result}.")
+                    .set_sentence("{client} was told that one node has stored request {number}{result}.")
                     .detail("{client}: request {number} is stored on one node{result}"),
             }
         }
         Body::Heard { client, number, by, result, equal, needed } => {
-            let result = told(Verdict::Ok, result, None);
+            let result = describe_result(Verdict::Ok, result, None);
             with!(out, client, number = number.0, by, result, equal, needed).cites(sections.clients);
             match equal < needed {
                 true => out
-                    .says(
+                    .set_sentence(
                         "{by} sent {client} a signed reply: request {number} {result}. That is {equal} of the {needed} \
                          matching replies needed, so the result may still be false.",
                     )
@@ -166,77 +166,77 @@ pub(super) fn describe(
                         "{client}: {by} says that request {number} {result}; unconfirmed ({equal} of {needed} matching \
                          replies)",
                     ),
-                false => out.says(
+                false => out.set_sentence(
                     "{by} sent {client} a signed reply: request {number} {result}. {equal} replies match, and {needed} \
                      are enough: at least one of them is honest.",
                 ),
             }
         }
-        Body::Crashed { .. } if lost_sight(record) => {
-            out.says("{node} left the relay: it crashed or lost its connection. Its last known log is shown.")
+        Body::Crashed { .. } if is_lost_contact(record) => {
+            out.set_sentence("{node} left the relay: it crashed or lost its connection. Its last known log is shown.")
         }
         Body::Crashed { survived } => {
-            if let Some(ticket) = survived {
-                out.shows("last write that survived", &ticket.sequence);
+            if let Some(write_id) = survived {
+                out.shows("last write that survived", &write_id.sequence);
             }
-            out.says("{node} crashed. The data on its disk survives.")
+            out.set_sentence("{node} crashed. The data on its disk survives.")
                 .headline("{node} crashed")
-                .because(Basis(UNSYNCED, durable.1))
+                .because(Rationale(UNSYNCED, durable.1))
         }
-        Body::Paused if restates(record) => out.says("{node} is still paused."),
+        Body::Paused if restates(record) => out.set_sentence("{node} is still paused."),
         Body::LinksCut { cut } if restates(record) => {
-            with!(out, links = links_cut(cut, &all_nodes(record, lookup))).says("{links}, at an earlier time.")
+            with!(out, links = links_cut(cut, &all_nodes(record, lookup))).set_sentence("{links}, at an earlier time.")
         }
-        Body::ClockChanged { .. } if restates(record) => out.says("{node} reported its clock."),
-        Body::Paused => out.says("{node} was paused.").headline("{node} paused"),
-        Body::Resumed => out.says("{node} resumed.").headline("{node} resumed"),
+        Body::ClockChanged { .. } if restates(record) => out.set_sentence("{node} reported its clock."),
+        Body::Paused => out.set_sentence("{node} was paused.").headline("{node} paused"),
+        Body::Resumed => out.set_sentence("{node} resumed.").headline("{node} resumed"),
         Body::LinksCut { cut } => with!(out, links = links_cut(cut, &all_nodes(record, lookup)))
-            .says("{links}.")
+            .set_sentence("{links}.")
             .headline("{links}")
-            .because(Basis(UNRELIABLE, sections.network)),
+            .because(Rationale(UNRELIABLE, sections.network)),
         Body::ClockChanged { rate_ppm, .. } => with!(out, rate = rate_ppm)
-            .says("The clock of {node} was set; it now runs at {rate} parts per million of global time.")
+            .set_sentence("The clock of {node} was set; it now runs at {rate} parts per million of global time.")
             .detail("the clock of {node} was set"),
-        Body::ConditionChanged { text } => with!(out, text).says("{text}").headline("{text}"),
+        Body::ConditionChanged { text } => with!(out, text).set_sentence("{text}").headline("{text}"),
         Body::Lies { tricks, against } => {
             let against: Vec<String> = against.iter().map(Value::text).collect();
             with!(out, tricks = tricks.join(", "), against = against.join(", "))
-                .says("{node} is now Byzantine: {tricks}. It targets {against}.")
+                .set_sentence("{node} is now Byzantine: {tricks}. It targets {against}.")
                 .headline("{node} is now Byzantine: {tricks}")
         }
         Body::Decided { index, term } => with!(out, index, entry = of_term(*index, *term))
-            .says(protocol.decided)
+            .set_sentence(protocol.decided)
             .headline(protocol.decided_line)
             .because(protocol.commit),
         Body::Violated { property, detail } => with!(out, property, detail)
-            .says("{property} is violated: {detail}.")
+            .set_sentence("{property} is violated: {detail}.")
             .headline("violated: {property}, {detail}"),
         Body::Gap { missing: Some(count) } => {
-            with!(out, count).says("{count} records are missing here.").headline("records are missing")
+            with!(out, count).set_sentence("{count} records are missing here.").headline("records are missing")
         }
         Body::Gap { missing: None } => {
-            out.says("An unknown number of records is missing here.").headline("records are missing")
+            out.set_sentence("An unknown number of records is missing here.").headline("records are missing")
         }
-        Body::Ended => out.says("The run ended.").headline("end of the run"),
+        Body::Ended => out.set_sentence("The run ended.").headline("end of the run"),
         Body::SnapshotTaken { index, bytes } => with!(out, index, bytes)
-            .says("{node} finished its snapshot through index {index}: {bytes} bytes.")
-            .because(Basis(SNAPSHOT, sections.snapshots)),
-        Body::SnapshotAsked => out.says("{node} was asked for a snapshot."),
+            .set_sentence("{node} finished its snapshot through index {index}: {bytes} bytes.")
+            .because(Rationale(SNAPSHOT, sections.snapshots)),
+        Body::SnapshotAsked => out.set_sentence("{node} was asked for a snapshot."),
         Body::BackupBegan { index } => with!(out, index)
-            .says("{node} began a backup of its state through index {index}.")
+            .set_sentence("{node} began a backup of its state through index {index}.")
             .headline("{node} makes a backup through index {index}"),
         Body::EarlyJudged { client, number, index, term, fate } => {
             with!(out, client, number = number.0, index, term = term.within_instance()).because(EARLY);
             match fate {
-                Fate::Open => out.says("Request {number} of {client} is not yet safe."),
-                Fate::Safe => out
-                    .says(
+                EarlyAckOutcome::Open => out.set_sentence("Request {number} of {client} is not yet safe."),
+                EarlyAckOutcome::Safe => out
+                    .set_sentence(
                         "Request {number} of {client}, acknowledged early as entry {index} of term {term}, is now \
                          committed.",
                     )
                     .detail("request {number} of {client}, acknowledged early, is now safe"),
-                Fate::Lost => out
-                    .says(
+                EarlyAckOutcome::Lost => out
+                    .set_sentence(
                         "Request {number} of {client} was acknowledged early as entry {index} of term {term}, but is \
                          lost: another entry is committed at that index.",
                     )
@@ -253,7 +253,7 @@ pub(super) fn restates(record: &Record) -> bool {
 }
 
 /// Whether a crash record comes from the relay, which cannot distinguish a crash from a lost connection.
-pub(super) fn lost_sight(record: &Record) -> bool {
+pub(super) fn is_lost_contact(record: &Record) -> bool {
     record.id.origin == RELAY
 }
 
@@ -263,12 +263,12 @@ fn name_message(id: RecordId, lookup: Lookup<'_, '_>, out: &mut Description) -> 
         return true;
     }
     match lookup(id).map(|record| (record.node, &record.body)) {
-        Some((from, Body::Sent { to, message, .. })) => with!(out, message = face::peer(message).name, from, to),
+        Some((from, Body::Sent { to, message, .. })) => with!(out, message = view_model::peer(message).name, from, to),
         Some((_, Body::Asked { client, to, operation, .. })) => {
             with!(out, message = text!("“{operation}”", operation), from = client, to)
         }
         Some((from, Body::Answered { client, outcome, .. })) => {
-            let message = text!("“{outcome}”", outcome = answered(&face::outcome(outcome).words));
+            let message = text!("“{outcome}”", outcome = display_result(&view_model::outcome(outcome).text));
             with!(out, message, from, to = client)
         }
         _ => {
@@ -280,15 +280,15 @@ fn name_message(id: RecordId, lookup: Lookup<'_, '_>, out: &mut Description) -> 
 }
 
 fn sent<'a>(to: NodeId, message: &AnyMessage, after: Option<WriteId>, out: &'a mut Description) -> &'a mut Description {
-    let (from, face) = (out.node, face::peer(message));
-    with!(out, from, to, name = face.name);
-    for (name, value) in &face.fields {
+    let (from, display) = (out.node, view_model::peer(message));
+    with!(out, from, to, name = display.name);
+    for (name, value) in &display.fields {
         out.with(&[(name, value)]).shows(name, value);
     }
-    out.clause("said", &face.says);
+    out.clause("said", &display.summary);
     match after {
-        Some(ticket) => out.says("{said}, once its disk write completes.").shows("waits for write", &ticket.sequence),
-        None => out.says("{said}."),
+        Some(write_id) => out.set_sentence("{said}, once its disk write completes.").shows("waits for write", &write_id.sequence),
+        None => out.set_sentence("{said}."),
     }
 }
 
@@ -307,23 +307,23 @@ fn parts(write: &Write<AnyHard>, protocol: &Presentation) -> String {
 }
 
 /// Completes "request 2 …" with its result. `operation` is spelled as in scenario files, and names the key.
-fn told(verdict: Verdict, result: &str, operation: Option<&str>) -> String {
+fn describe_result(verdict: Verdict, result: &str, operation: Option<&str>) -> String {
     let mut operation = operation.unwrap_or_default().split(' ');
     let (verb, key) = (operation.next().unwrap_or_default(), operation.next().unwrap_or_default());
-    let template = match (Recorded::parse(result), verb) {
-        (Recorded::Done, _) if verdict != Verdict::Ok => "",
+    let template = match (OperationResult::parse(result), verb) {
+        (OperationResult::Done, _) if verdict != Verdict::Ok => "",
         _ if verdict != Verdict::Ok => ": {result}",
-        (Recorded::Done, _) => "succeeded",
-        (Recorded::Nothing, "set") => "succeeded; {key} had no earlier value",
-        (Recorded::Nothing, "get" | "delete") => "succeeded; {key} had no value",
-        (Recorded::Nothing, _) => "succeeded; there was no value",
-        (Recorded::Refused(reason), _) => return text!("was rejected: {reason}", reason),
+        (OperationResult::Done, _) => "succeeded",
+        (OperationResult::Nothing, "set") => "succeeded; {key} had no earlier value",
+        (OperationResult::Nothing, "get" | "delete") => "succeeded; {key} had no value",
+        (OperationResult::Nothing, _) => "succeeded; there was no value",
+        (OperationResult::Rejected(reason), _) => return text!("was rejected: {reason}", reason),
         // A conditional write returns its revision, not the earlier value.
-        (Recorded::Value(_), "set" | "delete") if !result.starts_with("revision ") => {
+        (OperationResult::Value(_), "set" | "delete") if !result.starts_with("revision ") => {
             "succeeded; {key} was {result} before"
         }
-        (Recorded::Value(_), "get") => "succeeded: {key} is {result}",
-        (Recorded::Value(_), _) => "succeeded with the result {result}",
+        (OperationResult::Value(_), "get") => "succeeded: {key} is {result}",
+        (OperationResult::Value(_), _) => "succeeded with the result {result}",
     };
     text!(template, result, key)
 }
@@ -372,9 +372,9 @@ fn sides(cut: &[(Endpoint, Endpoint)]) -> Option<Vec<Vec<NodeId>>> {
         (Endpoint::Node(from), Endpoint::Node(to)) => Some((from, to)),
         _ => None,
     };
-    let cut = few::set(cut.iter().filter_map(between));
+    let cut = small_sort::set(cut.iter().filter_map(between));
     let mut sides: Vec<Vec<NodeId>> = Vec::new();
-    for node in few::distinct(cut.iter().map(|(from, _)| *from)) {
+    for node in small_sort::distinct(cut.iter().map(|(from, _)| *from)) {
         let hears = |other: &NodeId| !cut.contains(&(node, *other)) && !cut.contains(&(*other, node));
         match sides.iter_mut().find(|side| side.iter().all(hears)) {
             Some(side) => side.push(node),
@@ -383,7 +383,7 @@ fn sides(cut: &[(Endpoint, Endpoint)]) -> Option<Vec<Vec<NodeId>>> {
     }
     let all: usize = sides.iter().map(Vec::len).sum();
     let apart: usize = sides.iter().map(|side| side.len() * (all - side.len())).sum();
-    few::sort(&mut sides, |a, b| a.len() < b.len());
+    small_sort::sort(&mut sides, |a, b| a.len() < b.len());
     (sides.len() > 1 && apart == cut.len()).then_some(sides)
 }
 
@@ -393,13 +393,13 @@ mod tests {
 
     #[test]
     fn results_format_as_sentence_fragments() {
-        let of = |result| told(Verdict::Ok, result, None);
+        let of = |result| describe_result(Verdict::Ok, result, None);
         assert_eq!(["", "done"].map(of), ["succeeded"; 2]);
         assert_eq!(of("nothing"), "succeeded; there was no value");
-        assert_eq!((answered("nothing"), answered("1")), ("no value", "1"));
+        assert_eq!((display_result("nothing"), display_result("1")), ("no value", "1"));
         assert_eq!(of("open v1"), "succeeded with the result open v1");
         assert_eq!(of("refused: the current version is 2"), "was rejected: the current version is 2");
-        let of_x = |result, operation| told(Verdict::Ok, result, Some(operation));
+        let of_x = |result, operation| describe_result(Verdict::Ok, result, Some(operation));
         assert_eq!(of_x("nothing", "set x = 1"), "succeeded; x had no earlier value");
         assert_eq!(of_x("1", "set x = 2"), "succeeded; x was 1 before");
         assert_eq!(of_x("revision 4", "set x = 2 if absent"), "succeeded with the result revision 4");
@@ -407,7 +407,7 @@ mod tests {
             (of_x("2", "get x"), of_x("nothing", "get x")),
             ("succeeded: x is 2".into(), "succeeded; x had no value".into())
         );
-        let other = |verdict, result| told(verdict, result, Some("set x = 1"));
+        let other = |verdict, result| describe_result(verdict, result, Some("set x = 1"));
         assert_eq!(
             (other(Verdict::Failed, ""), other(Verdict::Unknown, "gave up")),
             (String::new(), ": gave up".into())

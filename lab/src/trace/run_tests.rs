@@ -6,7 +6,7 @@ use quorumscope_core::protocols::raft::Switches;
 use quorumscope_core::record::{Command, Record};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, Time, TimeDelta};
 
-use super::{file, narrate, why};
+use super::{file, narrate, explanation};
 use crate::protocols::ProtocolName;
 use crate::sim::{ClientSetup, MachineSetup, Network, Setup, Simulation, Workload};
 
@@ -24,7 +24,7 @@ fn a_run() -> Vec<Record> {
         signer: Default::default(),
         zones: Vec::new(),
         nodes,
-        clients: vec![ClientSetup { workload, ..ClientSetup::by_hand(ClientId(1)) }],
+        clients: vec![ClientSetup { workload, ..ClientSetup::manual(ClientId(1)) }],
         seed: 7,
         network: Network {
             latency: (TimeDelta::from_millis(5), TimeDelta::from_millis(15)),
@@ -64,8 +64,8 @@ fn trace_round_trips_with_complete_causal_chains() {
     let by_id: BTreeMap<RecordId, &Record> = records.iter().map(|record| (record.id, record)).collect();
     let lookup = |id| by_id.get(&id).copied();
     for record in &records {
-        let chain = why::chain(record.id, ProtocolName::Raft, lookup).expect("the record is there");
-        assert!(!matches!(chain.origin, why::Origin::Missing(_)), "{record:?}");
+        let chain = explanation::chain(record.id, ProtocolName::Raft, lookup).expect("the record is there");
+        assert!(!matches!(chain.origin, explanation::ChainEnd::Missing(_)), "{record:?}");
         let explanation = &chain.links[0].explanation;
         assert!(!explanation.sentence.is_empty() && !explanation.sentence.contains(['{', '}', '?']), "{record:?}");
         if let Some(line) = narrate::line(record, ProtocolName::Raft, lookup) {

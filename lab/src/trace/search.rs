@@ -7,13 +7,13 @@
 use quorumscope_core::record::{Body, Endpoint, Record};
 use quorumscope_core::types::{ClientId, NodeId, RecordId};
 
-use super::{face, narrate};
+use super::{view_model, narrate};
 use crate::protocols::ProtocolName;
 
 /// A search query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Query {
-    ends: Vec<Endpoint>,
+    endpoints: Vec<Endpoint>,
     words: Vec<String>,
 }
 
@@ -21,32 +21,32 @@ impl Query {
     /// Parses a query; `None` if the text is blank.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
-        let mut query = Self { ends: Vec::new(), words: Vec::new() };
+        let mut query = Self { endpoints: Vec::new(), words: Vec::new() };
         for word in text.split_whitespace().map(str::to_lowercase) {
             match end(&word) {
-                Some(end) => query.ends.push(end),
+                Some(end) => query.endpoints.push(end),
                 None => query.words.push(word),
             }
         }
-        (!query.ends.is_empty() || !query.words.is_empty()).then_some(query)
+        (!query.endpoints.is_empty() || !query.words.is_empty()).then_some(query)
     }
 
     /// Whether `record` is a message or an event that matches the whole query.
     #[must_use]
-    pub fn finds<'a>(
+    pub fn matches<'a>(
         &self,
         record: &'a Record,
         protocol: ProtocolName,
         lookup: impl Fn(RecordId) -> Option<&'a Record>,
     ) -> bool {
         let ends = ends(record);
-        if !self.ends.iter().all(|end| ends.contains(&Some(*end))) {
+        if !self.endpoints.iter().all(|end| ends.contains(&Some(*end))) {
             return false;
         }
         let text = match &record.body {
             Body::Sent { message, .. } => {
-                let face = face::peer(message);
-                Some(format!("{} {}", face.kind.words(), face.name))
+                let display = view_model::peer(message);
+                Some(format!("{} {}", display.kind.label(), display.name))
             }
             _ => narrate::line(record, protocol, lookup).map(|line| line.text),
         };
@@ -90,7 +90,7 @@ mod tests {
         let lookup = |id| records.iter().find(|record| record.id == id);
         let found = |query: &str| {
             let query = Query::parse(query).expect("something is looked for");
-            records.iter().filter(|record| query.finds(record, ProtocolName::Raft, lookup)).collect::<Vec<_>>()
+            records.iter().filter(|record| query.matches(record, ProtocolName::Raft, lookup)).collect::<Vec<_>>()
         };
         assert_eq!(found("n3 CRASHED").len(), 1);
         assert!(found("n2 crashed").is_empty(), "it did not");

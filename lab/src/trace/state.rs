@@ -15,7 +15,7 @@ use crate::sim::MachineSetup;
 use crate::view::View;
 
 /// The longest log that is replayed for display. A longer replay would take more than one animation frame.
-const LONGEST: LogIndex = LogIndex(5_000);
+const MAX_REPLAYED: LogIndex = LogIndex(5_000);
 
 /// A node's applied index and its state at that index, as name-value pairs; `None` if the state cannot be rebuilt.
 /// `earlier` looks up full committed entries that are missing from the node's log.
@@ -25,7 +25,7 @@ pub fn state_of(
     earlier: impl Fn(LogIndex) -> Option<Arc<Entry>>,
 ) -> Option<(LogIndex, Vec<(String, String)>)> {
     let node = view.nodes.get(&id)?;
-    let (through, digest) = node.state.filter(|(through, _)| *through <= LONGEST)?;
+    let (through, digest) = node.state.filter(|(through, _)| *through <= MAX_REPLAYED)?;
     let mut entries = Vec::new();
     for index in (1..=through.0).map(LogIndex) {
         let own = node.entry(index).filter(|entry| entry.kind != EntryKind::Elided).cloned();

@@ -30,7 +30,7 @@ const SEGMENT: usize = 65_536;
 const MIN_SPACING: usize = 256;
 
 /// Keyframes are at least `parts(view) / PARTS_A_RECORD` records apart, which amortizes the cost of cloning a view.
-const PARTS_A_RECORD: usize = 4;
+const PARTS_PER_RECORD: usize = 4;
 
 /// The maximum number of marks. Further marks are discarded.
 const MAX_MARKS: usize = 65_536;
@@ -119,7 +119,7 @@ impl Timeline {
     /// The protocol of the recorded run.
     #[must_use]
     pub fn protocol(&self) -> ProtocolName {
-        self.end.runs()
+        self.end.protocol_name()
     }
 
     /// The number of retained records.
@@ -153,14 +153,14 @@ impl Timeline {
     fn add(&mut self, record: Record) {
         let last = self.keyframes.last().map_or(0, |(position, _)| *position);
         let position = self.records.len();
-        if self.keyframes.is_empty() || position >= last + MIN_SPACING.max(parts(&self.end) / PARTS_A_RECORD) {
+        if self.keyframes.is_empty() || position >= last + MIN_SPACING.max(parts(&self.end) / PARTS_PER_RECORD) {
             self.keyframes.push((position, self.end.clone()));
         }
         let stands_out = self.note(&record, position as u64 + 1);
         let role =
             record.node.and_then(|node| self.end.nodes.get(&node)).map(|node| (node.status.role, node.status.term));
         self.end.fold(&record);
-        let reign = self.reign(&record, role);
+        let reign = self.update_terms(&record, role);
         let stands_out = stands_out.or(reign);
         if let Some(kind) = stands_out.filter(|_| self.marks.len() < MAX_MARKS) {
             self.marks.push(Mark { at: record.at, position: position as u64 + 1, node: record.node, kind });
@@ -185,7 +185,7 @@ impl Timeline {
             Body::Lies { .. } => Some(MarkKind::Lie),
             Body::Decided { .. } => Some(MarkKind::Commit),
             Body::Noted(Event::Epoch(epoch::Event::Begun { epoch, .. })) => {
-                (*epoch > self.end.epoch && !before.is_some_and(|node| node.lies)).then_some(MarkKind::Epoch)
+                (*epoch > self.end.epoch && !before.is_some_and(|node| node.is_byzantine)).then_some(MarkKind::Epoch)
             }
             Body::Noted(_) => {
                 let facts = Description::facts(record)?;
@@ -215,7 +215,7 @@ impl Timeline {
     /// Opens and closes bands as nodes gain and lose leadership. Returns a mark kind if the change is notable. `before`
     /// is the previous role and term of the record's node. A viewer that attaches later learns the leader from the
     /// state.
-    fn reign(&mut self, record: &Record, before: Option<(Role, Term)>) -> Option<MarkKind> {
+    fn update_terms(&mut self, record: &Record, before: Option<(Role, Term)>) -> Option<MarkKind> {
         let (id, node) = record.node.and_then(|id| Some((id, self.end.nodes.get(&id)?)))?;
         let now = (node.status.role, node.status.term);
         if before == Some(now) && node.liveness == Liveness::Up {

@@ -20,7 +20,7 @@ fn run() -> Simulation {
         signer: Default::default(),
         zones: Vec::new(),
         nodes,
-        clients: vec![ClientSetup { workload: Some(workload), ..ClientSetup::by_hand(ClientId(1)) }],
+        clients: vec![ClientSetup { workload: Some(workload), ..ClientSetup::manual(ClientId(1)) }],
         seed: 5,
         network: Network { duplicate_ppm: 50_000, ..Network::default() },
         disk: (TimeDelta(500), TimeDelta(2_000)),
@@ -191,7 +191,7 @@ fn restarted_primary_of_past_view_is_not_leader() {
     let view = timeline.view_at(position.expect("n1 believes that it leads"));
     let n1 = view.nodes.get(&NodeId(1)).expect("it is there");
     assert!(!view.leads(n1) && view.leader() != Some(NodeId(1)));
-    assert_eq!(view.role_face(n1).words, "old primary");
+    assert_eq!(view.role_display(n1).text, "old primary");
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use quorumscope_core::record::{Body, Verdict};
 use quorumscope_core::types::{ClientId, NodeId};
 
-use super::face::{self, Sign};
+use super::view_model::{self, Glyph};
 use super::narrate;
 use crate::scenario::{Run, Scenario};
 use crate::view::{OperationView, View};
@@ -35,8 +35,8 @@ fn operations(view: &View) -> &[OperationView] {
 
 /// The number of replicas whose reply matches the newest one, counted from the replies alone.
 fn agree(operation: &OperationView) -> usize {
-    let newest = operation.heard.last().map(|word| &word.result);
-    operation.heard.iter().filter(|word| Some(&word.result) == newest).count()
+    let newest = operation.replies.last().map(|word| &word.result);
+    operation.replies.iter().filter(|word| Some(&word.result) == newest).count()
 }
 
 #[test]
@@ -61,20 +61,20 @@ fn result_needs_f_plus_one_matching_replies() {
                         }
                         _ => {}
                     }
-                    for operation in operations(&view).iter().filter(|known| known.told.is_none()) {
-                        let (sign, words) = face::operation(operation);
-                        assert_ne!(sign, Some(Sign::Plus));
-                        assert_eq!(words == "unconfirmed", !operation.heard.is_empty());
-                        not_proven += u32::from(sign == Some(Sign::Question));
+                    for operation in operations(&view).iter().filter(|known| known.completion.is_none()) {
+                        let (sign, words) = view_model::operation(operation);
+                        assert_ne!(sign, Some(Glyph::Plus));
+                        assert_eq!(words == "unconfirmed", !operation.replies.is_empty());
+                        not_proven += u32::from(sign == Some(Glyph::Question));
                     }
                 }
             }
             let lie = |known: &&OperationView| {
-                let said = known.heard.iter().find(|word| word.by == NodeId(1));
-                said.is_some_and(|word| word.equal < 2) && known.told.is_some()
+                let said = known.replies.iter().find(|word| word.by == NodeId(1));
+                said.is_some_and(|word| word.equal < 2) && known.completion.is_some()
             };
             contradicted += operations(&view).iter().filter(lie).count();
-            assert!(operations(&view).iter().filter(|known| known.told.is_some()).count() >= 20);
+            assert!(operations(&view).iter().filter(|known| known.completion.is_some()).count() >= 20);
         }
         assert!(not_proven > 0 && lines > 0, "{protocol}: single replies were seen");
         assert!(contradicted > 0, "{protocol}: what n1 alone has told was not believed");

@@ -9,7 +9,7 @@ use quorumscope_core::record::{Body, Record};
 use quorumscope_core::replica::epoch;
 use quorumscope_core::types::Time;
 
-use super::{face, narrate};
+use super::{view_model, narrate};
 use crate::view::View;
 
 /// A voter change, or a warning that there are too many Byzantine nodes.
@@ -33,13 +33,13 @@ pub fn changes(records: &[Record]) -> Vec<VoterEvent> {
     for record in records.iter().filter(|record| tells(&record.body)) {
         let (before, at) = (view.epoch, record.at);
         view.fold(record);
-        if let Some(line) = narrate::line(record, view.runs(), |_| None).filter(|_| view.epoch > before) {
+        if let Some(line) = narrate::line(record, view.protocol_name(), |_| None).filter(|_| view.epoch > before) {
             told.push(VoterEvent { at, too_many: false, text: line.text });
         }
-        let liars = face::liars(&view).filter(|liars| liars.too_many);
-        let begins = liars.is_some() && !too_many;
-        too_many = liars.is_some();
-        told.extend(liars.filter(|_| begins).map(|liars| VoterEvent { at, too_many, text: liars.words }));
+        let byzantine = view_model::byzantine_voters(&view).filter(|byzantine| byzantine.too_many);
+        let begins = byzantine.is_some() && !too_many;
+        too_many = byzantine.is_some();
+        told.extend(byzantine.filter(|_| begins).map(|byzantine| VoterEvent { at, too_many, text: byzantine.text }));
     }
     told
 }

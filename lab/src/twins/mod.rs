@@ -16,7 +16,7 @@ mod world;
 
 use quorumscope_core::protocols::hotstuff::{self, HotStuff};
 use quorumscope_core::protocols::pbft::{self, Pbft};
-use quorumscope_core::quorum::Byzantine;
+use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::replica::epoch::Epochs;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::rules::{Rule, Switches};
@@ -31,7 +31,7 @@ use world::World;
 const NODES: u32 = 4;
 
 /// The RNG stream id for sampling scenarios.
-const CONCERN: u64 = 0x_7215;
+const RNG_STREAM: u64 = 0x_7215;
 
 /// The bounds of the enumeration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -98,10 +98,10 @@ const VIEW: TimeDelta = TimeDelta::from_millis(100);
 const RETRANSMIT: TimeDelta = TimeDelta::from_millis(20);
 
 /// The partitions of one view that leave a quorum on at least one side. Without a quorum, nothing happens in the view.
-fn partings(twin: NodeId, quorum: &Byzantine) -> Vec<u32> {
+fn partitions(twin: NodeId, quorum: &ByzantineQuorum) -> Vec<u32> {
     let copies: Vec<NodeId> = quorum.voters().iter().copied().chain([twin]).collect();
     let side = |sides: u32, second: bool| {
-        let members = copies.iter().zip(0..).filter(move |(_, place)| (sides >> place & 1 == 1) == second);
+        let members = copies.iter().zip(0..).filter(move |(_, index)| (sides >> index & 1 == 1) == second);
         members.map(|(node, _)| *node).collect::<Vec<_>>()
     };
     // The sides are symmetric, so fix the first copy on the first side.
@@ -115,16 +115,16 @@ fn run_all<P: SimProtocol>(config: &P::Config, first_view: Term, bounds: Bounds)
 where
     P::Config: Clone,
 {
-    let quorum = Byzantine::of(P::voters(config), false);
+    let quorum = ByzantineQuorum::of(P::voters(config), false);
     let twins = quorum.voters().to_vec();
-    let each: Vec<Vec<u32>> = twins.iter().map(|twin| partings(*twin, &quorum)).collect();
+    let each: Vec<Vec<u32>> = twins.iter().map(|twin| partitions(*twin, &quorum)).collect();
     let of_twin = |choices: &Vec<u32>| (choices.len() as u64).saturating_pow(bounds.views);
     let all = each.iter().map(of_twin).fold(0, u64::saturating_add);
     let mut report = Report { all, ..Report::default() };
-    let mut rng = Rng::new(bounds.seed, CONCERN);
+    let mut rng = Rng::new(bounds.seed, RNG_STREAM);
     while report.run < all.min(bounds.scenarios) {
         let number = if all <= bounds.scenarios { report.run } else { rng.below(all) };
-        let Some(parting) = parting(number, &twins, &each, bounds.views) else { break };
+        let Some(parting) = decode_schedule(number, &twins, &each, bounds.views) else { break };
         report.run += 1;
         let mut world: World<P> = World::new(config, &parting, first_view);
         world.run();
@@ -138,7 +138,7 @@ where
 }
 
 /// Decodes a scenario from its index. The scenarios of the first twin come first.
-fn parting(mut number: u64, twins: &[NodeId], each: &[Vec<u32>], views: u32) -> Option<Schedule> {
+fn decode_schedule(mut number: u64, twins: &[NodeId], each: &[Vec<u32>], views: u32) -> Option<Schedule> {
     for (twin, choices) in twins.iter().zip(each) {
         let base = choices.len() as u64;
         let mine = base.saturating_pow(views);

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorumscope_core::crypto::Identity;
-use quorumscope_core::entry::{Class, EntryRef, Proposal, Tags};
+use quorumscope_core::entry::{DurabilityClass, EntryRef, Proposal, Tags};
 use quorumscope_core::executor::Output;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::Input;
@@ -18,7 +18,7 @@ use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{ClientId, MonoTime, NodeId, Now, RequestNumber, Term, TimeDelta, WallTime};
 
 use super::Schedule;
-use crate::adversary::Copy;
+use crate::adversary::TwinCopy;
 use crate::keys::{Keys, Scheme};
 use crate::sim::{CLUSTER, MachineSetup, SimProtocol};
 
@@ -26,13 +26,13 @@ use crate::sim::{CLUSTER, MachineSetup, SimProtocol};
 const DELAY: TimeDelta = TimeDelta::from_millis(1);
 
 /// The clock offset of a twin's second copy, which makes the two copies propose different values.
-const APART: TimeDelta = TimeDelta::from_millis(7);
+const CLOCK_OFFSET: TimeDelta = TimeDelta::from_millis(7);
 
 /// The number of clients.
 const CLIENTS: u64 = 3;
 
 /// The maximum number of events per scenario, because a faulty protocol may never become idle.
-const MOST: u64 = 20_000;
+const MAX_EVENTS: u64 = 20_000;
 
 /// A message's arrival or a copy's deadline.
 enum Event<M> {
@@ -42,8 +42,8 @@ enum Event<M> {
 
 /// All copies, and the messages in flight between them.
 pub(super) struct World<P: SimProtocol> {
-    copies: Vec<(NodeId, Copy<P>)>,
-    parting: Schedule,
+    copies: Vec<(NodeId, TwinCopy<P>)>,
+    schedule: Schedule,
     first_view: Term,
     now: MonoTime,
     events: BTreeMap<(MonoTime, u64), Event<P::Message>>,
@@ -61,17 +61,17 @@ impl<P: SimProtocol> World<P> {
         let ids: Vec<NodeId> = voters.iter().copied().chain([parting.twin]).collect();
         let machine = P::machine(config, MachineSetup::default());
         let now = MonoTime(0);
-        let copy = |(place, id): (usize, &NodeId)| {
+        let copy = |(index, id): (usize, &NodeId)| {
             let image = DiskImage::formatted(CLUSTER, *id, first.clone());
-            let seed = place as u64;
-            (*id, Copy::recover(config, *id, &image, machine.clone(), seed, clock(now, place, voters.len())))
+            let seed = index as u64;
+            (*id, TwinCopy::recover(config, *id, &image, machine.clone(), seed, clock(now, index, voters.len())))
         };
         let copies: Vec<_> = ids.iter().enumerate().map(copy).collect();
         let armed = copies.iter().map(|_| None).collect();
         let views = parting.sides.len() as u64 + 8;
         let until = now + TimeDelta(super::VIEW.0 * views);
         let parting = parting.clone();
-        let mut world = Self { copies, parting, first_view, now, events: BTreeMap::new(), armed, count: 0, until };
+        let mut world = Self { copies, schedule: parting, first_view, now, events: BTreeMap::new(), armed, count: 0, until };
         let bundles: Vec<_> = (1..=CLIENTS).map(request).collect();
         for at in 0..world.copies.len() {
             world.step(at, Input::Requests(bundles.clone()));
@@ -81,7 +81,7 @@ impl<P: SimProtocol> World<P> {
 
     /// Runs until all nodes are idle or the time is up.
     pub(super) fn run(&mut self) {
-        while self.count < MOST
+        while self.count < MAX_EVENTS
             && let Some(((at, _), event)) = self.events.pop_first()
             && at <= self.until
         {
@@ -107,14 +107,14 @@ impl<P: SimProtocol> World<P> {
         let outputs = copy.step(now, input);
         let (_, view) = copy.protocol().role_and_term();
         let deadline = copy.deadline();
-        let sides = view.0.checked_sub(self.first_view.0).and_then(|place| usize::try_from(place).ok());
-        let sides = sides.and_then(|place| self.parting.sides.get(place)).copied().unwrap_or_default();
+        let sides = view.0.checked_sub(self.first_view.0).and_then(|index| usize::try_from(index).ok());
+        let sides = sides.and_then(|index| self.schedule.sides.get(index)).copied().unwrap_or_default();
         for said in outputs {
             let Output::Send(to, message) = said else { continue };
-            for (place, (node, _)) in self.copies.iter().enumerate() {
-                if *node == to && place != at && sides >> place & 1 == sides >> at & 1 {
+            for (index, (node, _)) in self.copies.iter().enumerate() {
+                if *node == to && index != at && sides >> index & 1 == sides >> at & 1 {
                     self.count += 1;
-                    let event = Event::Message { from: at, to: place, message: message.clone() };
+                    let event = Event::Message { from: at, to: index, message: message.clone() };
                     self.events.insert((self.now + DELAY, self.count), event);
                 }
             }
@@ -132,7 +132,7 @@ impl<P: SimProtocol> World<P> {
 
     /// The logs of the nodes that have no twin.
     fn honest(&self) -> impl Iterator<Item = Vec<EntryRef<'_>>> {
-        let honest = self.copies.iter().filter(|(node, _)| *node != self.parting.twin);
+        let honest = self.copies.iter().filter(|(node, _)| *node != self.schedule.twin);
         honest.map(|(_, copy)| copy.protocol().log().iter().collect())
     }
 
@@ -149,15 +149,15 @@ impl<P: SimProtocol> World<P> {
 }
 
 /// A copy's clocks. A second copy's wall clock is offset.
-fn clock(now: MonoTime, place: usize, nodes: usize) -> Now {
-    let off = if place < nodes { TimeDelta(0) } else { APART };
+fn clock(now: MonoTime, index: usize, nodes: usize) -> Now {
+    let off = if index < nodes { TimeDelta(0) } else { CLOCK_OFFSET };
     Now { mono: now, wall: WallTime(1_000_000 + now.0) + off }
 }
 
 fn request(client: u64) -> Arc<Bundle> {
     let client = ClientId(client);
     let (number, tags, payload) = (RequestNumber(1), Tags::new(), Bytes::from_static(b"asked"));
-    let proposal = Proposal { client, number, class: Class::Critical, tags, payload };
+    let proposal = Proposal { client, number, class: DurabilityClass::Critical, tags, payload };
     let signer = Keys::new(0, Scheme::Cheap).signer(Identity::Client(client));
     Arc::new(Bundle::signed(CLUSTER, core::iter::once(proposal).collect(), signer.as_ref()))
 }

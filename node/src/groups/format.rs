@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft::HardState;
-use quorumscope_core::snapshot::{Base, Snapshot};
+use quorumscope_core::snapshot::{LogBase, Snapshot};
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{NodeId, Term};
 
@@ -18,7 +18,7 @@ use crate::storage::store::{Store as _, StoreError};
 pub(super) type NewStore = (DiskSettings, Vec<NodeId>, Option<Snapshot>);
 
 /// Formats all stores of a node.
-pub(super) fn all(stores: impl IntoIterator<Item = NewStore>) -> Result<(), StoreError> {
+pub(super) fn format_all(stores: impl IntoIterator<Item = NewStore>) -> Result<(), StoreError> {
     let mut missing = Vec::new();
     for store in stores {
         match DiskStore::<HardState>::new(store.0.clone()).open() {
@@ -33,7 +33,7 @@ pub(super) fn all(stores: impl IntoIterator<Item = NewStore>) -> Result<(), Stor
     }
     missing.into_iter().try_for_each(|(settings, voters, first)| {
         let image = DiskImage::<HardState> {
-            base: first.as_ref().map_or(Base::NONE, |snapshot| snapshot.meta.base()),
+            base: first.as_ref().map_or(LogBase::NONE, |snapshot| snapshot.meta.base()),
             snapshot: first.map(Arc::new),
             ..DiskImage::formatted(settings.identity.cluster, settings.identity.node, Membership::of(voters))
         };
@@ -51,7 +51,7 @@ fn format_resumes_unless_node_has_run() {
         let identity = Identity { cluster: 1, node: NodeId(1), key: [0; 32], protocol: name.into() };
         DiskSettings { segment_bytes: 64 << 10, ..DiskSettings::new(dir.path().join(name), identity) }
     };
-    let format = |names: &[&str]| all(names.iter().map(|name| (settings(name), vec![NodeId(1)], None)));
+    let format = |names: &[&str]| format_all(names.iter().map(|name| (settings(name), vec![NodeId(1)], None)));
     assert_eq!(
         [format(&["a"]), format(&["a", "b"]), format(&["a", "b"])],
         [Ok(()), Ok(()), Err(StoreError::Formatted)]

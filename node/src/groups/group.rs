@@ -3,30 +3,30 @@
 use std::sync::Arc;
 
 use quorumscope_core::entry::Proposal;
-use quorumscope_core::executor::{DurableExecutor, Machine};
+use quorumscope_core::executor::{DurableExecutor, LogApplier};
 use quorumscope_core::protocol::{Input, Outcome, ReadRequest};
 use quorumscope_core::protocols::raft::{HardState, Message, Raft};
-use quorumscope_core::snapshot::Taken;
+use quorumscope_core::snapshot::TakenSnapshot;
 use quorumscope_core::types::{LogIndex, MonoTime, NodeId, Now, WriteId};
 use tokio::sync::{Notify, oneshot, watch};
 
 use super::shared::{Shared, start_writer};
-use super::tally::Tally;
+use super::counters::GroupCounters;
 use super::{Event, GroupId};
 use crate::node::StartError;
-use crate::node::observed::Observed;
-use crate::node::protocols::Native;
-use crate::node::tracker::Tracker;
+use crate::node::observed::Observation;
+use crate::node::protocols::NativeProtocol;
+use crate::node::tracker::ProgressTracker;
 use crate::storage::disk::Disk;
 use crate::storage::router::Lane;
 use crate::storage::store::Store;
-use crate::storage::writer::{SLOW_DISK, Writer, Written, make_snapshot};
+use crate::storage::writer::{SLOW_DISK, Writer, WriteProgress, make_snapshot};
 
 /// The local replica of one Raft group.
 #[derive(Debug)]
 pub struct Group<M> {
     id: GroupId,
-    pub(super) executor: DurableExecutor<Raft, M, Tally>,
+    pub(super) executor: DurableExecutor<Raft, M, GroupCounters>,
     pub(super) blank: M,
     /// The applied index last reported to the owner.
     announced: LogIndex,
@@ -34,22 +34,22 @@ pub struct Group<M> {
     reads: Vec<ReadRequest>,
     inputs: Vec<Input<Message>>,
     pub(super) writer: Writer<HardState>,
-    written: watch::Receiver<Written>,
+    written: watch::Receiver<WriteProgress>,
     pub(super) lane: Lane,
     /// The last write reported to the executor as durable.
     durable: Option<WriteId>,
     disk: Disk,
-    snapshot: Option<oneshot::Receiver<Result<Option<Taken>, String>>>,
+    snapshot: Option<oneshot::Receiver<Result<Option<TakenSnapshot>, String>>>,
     /// The earliest time at which low disk space may trigger another snapshot.
-    pub(super) next_relief: MonoTime,
+    pub(super) next_reclaim: MonoTime,
     /// The preferred leaders while no node is low on disk space.
-    pub(super) usual_zones: Vec<Vec<NodeId>>,
+    pub(super) default_zones: Vec<Vec<NodeId>>,
     work: Arc<Notify>,
-    told_broken: bool,
-    tracker: Tracker,
+    fatal_reported: bool,
+    tracker: ProgressTracker,
 }
 
-impl<M: Machine + Clone + Send + 'static> Group<M> {
+impl<M: LogApplier + Clone + Send + 'static> Group<M> {
     /// The replica's Raft state: role, leader, term and log.
     #[must_use]
     pub fn raft(&self) -> &Raft {
@@ -76,7 +76,7 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
 
     pub(super) fn start(
         id: GroupId,
-        executor: DurableExecutor<Raft, M, Tally>,
+        executor: DurableExecutor<Raft, M, GroupCounters>,
         store: impl Store<HardState>,
         blank: M,
         work: Arc<Notify>,
@@ -97,11 +97,11 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
             durable: None,
             disk,
             snapshot: None,
-            next_relief: MonoTime(0),
-            usual_zones: Vec::new(),
+            next_reclaim: MonoTime(0),
+            default_zones: Vec::new(),
             work,
-            told_broken: false,
-            tracker: Tracker::default(),
+            fatal_reported: false,
+            tracker: ProgressTracker::default(),
         })
     }
 
@@ -111,11 +111,11 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
         while written.changed().await.is_ok() {}
     }
 
-    pub(super) fn observe(&self, now: MonoTime) -> Observed {
-        let Tally { counters, pending, .. } = &self.executor.hook;
+    pub(super) fn observe(&self, now: MonoTime) -> Observation {
+        let GroupCounters { counters, pending, .. } = &self.executor.hook;
         let observed =
-            Observed::of(&self.executor, &self.tracker, pending.len(), self.writer.wait(now), counters.clone());
-        Observed { members: self.raft().membership().clone(), ..observed }
+            Observation::of(&self.executor, &self.tracker, pending.len(), self.writer.oldest_wait(now), counters.clone());
+        Observation { members: self.raft().membership().clone(), ..observed }
     }
 
     pub(super) fn is_snapshotting(&self) -> bool {
@@ -149,7 +149,7 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
             self.step(now, Input::DeadlineReached, events);
         }
         if self.is_stalled(now) {
-            let refuse = |it: Proposal| Event::Answer(self.id, it.client, it.number, Outcome::Overloaded);
+            let refuse = |it: Proposal| Event::Response(self.id, it.client, it.number, Outcome::Overloaded);
             events.extend(self.proposals.drain(..).map(refuse));
         }
         self.proposals.iter().for_each(|proposal| self.executor.hook.on_submitted(now.mono, proposal));
@@ -162,15 +162,15 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
             events.push(Event::Applied(self.id));
         }
         let (writes, mark) = (&mut self.executor.outbox.writes, self.disk.mark().filter(|_| !shared.is_tight));
-        self.writer.expect(now.mono, writes);
+        self.writer.track(now.mono, writes);
         if let Err(fact) = self.writer.queue(&mut shared.router.route(&mut self.lane, writes, mark)) {
             self.executor.halt(fact);
         }
         self.tracker.on_turn(&self.executor);
         self.begin_snapshot();
-        if let Some(fact) = self.executor.broken().filter(|_| !self.told_broken) {
-            self.told_broken = true;
-            events.push(Event::Broken(self.id, fact.into()));
+        if let Some(fact) = self.executor.fatal_error().filter(|_| !self.fatal_reported) {
+            self.fatal_reported = true;
+            events.push(Event::Fatal(self.id, fact.into()));
         }
     }
 
@@ -180,35 +180,35 @@ impl<M: Machine + Clone + Send + 'static> Group<M> {
             return;
         }
         let sign = match &input {
-            Input::Receive { from, message } => <Raft as Native>::sign(message).map(|sign| (*from, sign)),
+            Input::Receive { from, message } => <Raft as NativeProtocol>::progress_hint(message).map(|sign| (*from, sign)),
             _ => None,
         };
         self.executor.step(now, input);
-        if let Some(loss) = sign.and_then(|(from, sign)| self.tracker.on_sign(from, sign, &self.executor)) {
+        if let Some(loss) = sign.and_then(|(from, sign)| self.tracker.on_hint(from, sign, &self.executor)) {
             loss.log(Some(self.id.0));
         }
         let (role, term, leader) = (self.raft().role(), self.raft().current_term(), self.raft().leader());
         let DurableExecutor { outbox, hook: tally, .. } = &mut self.executor;
         tally.elections.count(&mut tally.counters, role, term, leader);
-        for answer in outbox.answers.drain(..) {
-            tally.on_answer(now.mono, &answer);
-            events.push(Event::Answer(self.id, answer.client, answer.number, answer.outcome));
+        for response in outbox.responses.drain(..) {
+            tally.on_response(now.mono, &response);
+            events.push(Event::Response(self.id, response.client, response.number, response.outcome));
         }
-        events.extend(outbox.operator.drain(..).map(|answer| Event::Operator(self.id, answer)));
+        events.extend(outbox.operator.drain(..).map(|response| Event::Operator(self.id, response)));
     }
 
     /// Whether a write has waited `SLOW_DISK` for disk space. Input is then rejected, as it could queue more writes.
     fn is_stalled(&self, now: Now) -> bool {
-        self.disk.is_stalled() && self.writer.wait(now.mono) >= SLOW_DISK
+        self.disk.is_stalled() && self.writer.oldest_wait(now.mono) >= SLOW_DISK
     }
 
-    fn on_written(&mut self, now: Now, shared: &Written, events: &mut Vec<Event>) {
-        let Written { through, failed } = self.written.borrow().clone();
+    fn on_written(&mut self, now: Now, shared: &WriteProgress, events: &mut Vec<Event>) {
+        let WriteProgress { through, failed } = self.written.borrow().clone();
         let through = self.lane.on_written(through, shared.through);
-        if let Some(ticket) = through.filter(|_| through > self.durable) {
+        if let Some(write_id) = through.filter(|_| through > self.durable) {
             self.durable = through;
-            self.writer.on_written(ticket);
-            self.step(now, Input::Written(ticket), events);
+            self.writer.on_written(write_id);
+            self.step(now, Input::Written(write_id), events);
         }
         if let Some(error) = failed.as_ref().or(shared.failed.as_ref()) {
             self.executor.halt(&format!("the store failed: {error}"));

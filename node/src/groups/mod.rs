@@ -4,7 +4,7 @@
 //! and state machine. To mix several kinds of state machine, use an enum. The groups append to one [`SharedLog`], so
 //! that one sync covers all of them.
 //!
-//! The owner drives the event loop: it awaits [`Groups::wait`] along with its own channels, then calls [`Groups::turn`]
+//! The owner drives the event loop: it awaits [`Groups::oldest_wait`] along with its own channels, then calls [`Groups::turn`]
 //! and handles the [`Event`]s. Each turn makes at most one write to the shared log and one flush to each peer. See
 //! `group` for a single replica. [`federation`] and `shards` are two such owners.
 //!
@@ -14,10 +14,10 @@ mod backup;
 pub mod federation;
 mod format;
 mod group;
-mod room;
+mod disk_pressure;
 pub(crate) mod shards;
 mod shared;
-mod tally;
+mod counters;
 #[cfg(test)]
 mod tests;
 
@@ -26,8 +26,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorumscope_core::executor::{DurableExecutor, Machine, Outgoing};
-use quorumscope_core::protocol::{Input, OperatorAnswer, Outcome};
+use quorumscope_core::executor::{DurableExecutor, LogApplier, Outgoing};
+use quorumscope_core::protocol::{Input, OperatorResponse, Outcome};
 use quorumscope_core::protocols::raft::{self, HardState};
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{ClientId, MonoTime, NodeId, RequestNumber, TimeDelta};
@@ -37,8 +37,8 @@ use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinSet;
 
 use crate::net::peers::Peers;
-use crate::node::observed::Reading;
-use crate::node::room::Rooms;
+use crate::node::observed::ReplicaReading;
+use crate::node::disk_pressure::DiskPressure;
 use crate::node::{StartError, settings};
 use crate::os::clock::Clock;
 use crate::setup::config::NodeConfig;
@@ -46,13 +46,13 @@ use crate::storage::disk::{DiskSettings, SharedLog};
 use crate::storage::store::Store;
 pub use group::Group;
 use shared::Shared;
-use tally::Tally;
+use counters::GroupCounters;
 
 /// Maximum number of packets per turn, so that timers and disks are not starved.
 const PACKETS_PER_TURN: usize = 1_024;
 
 /// Maximum duration of one wait. Needed because the clock includes time spent suspended and a sleep does not.
-const LONGEST_WAIT: TimeDelta = TimeDelta::from_millis(100);
+const MAX_WAIT: TimeDelta = TimeDelta::from_millis(100);
 
 /// Smaller than for a single store, because each store keeps a spare segment and a reserve.
 const SEGMENT_BYTES: u64 = 16 << 20;
@@ -60,7 +60,7 @@ const SEGMENT_BYTES: u64 = 16 << 20;
 /// Values of a packet's first byte, which selects its recipient.
 const FOR_OWNER: u8 = 0;
 const FOR_GROUP: u8 = 1;
-const FOR_ROOM: u8 = 2;
+const FOR_DISK_NOTICE: u8 = 2;
 
 /// The ID of a Raft group, identical on all nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -72,13 +72,13 @@ pub enum Event {
     /// A postcard-encoded message that an authenticated peer sent with [`Groups::send`].
     Message(NodeId, Bytes),
     /// A group's response to a proposal or read.
-    Answer(GroupId, ClientId, RequestNumber, Outcome),
+    Response(GroupId, ClientId, RequestNumber, Outcome),
     /// A group's response to a membership change or leadership transfer.
-    Operator(GroupId, OperatorAnswer),
+    Operator(GroupId, OperatorResponse),
     /// A group's state machine has applied entries or restored a snapshot.
     Applied(GroupId),
     /// A group has stopped with this fatal error. The process should exit.
-    Broken(GroupId, String),
+    Fatal(GroupId, String),
 }
 
 /// The Raft groups of one node. Dropping it kills them.
@@ -94,15 +94,15 @@ pub struct Groups<M> {
     shared: Shared,
     /// The nodes whose Raft messages are accepted. `None` accepts all peers.
     admitted: Option<Vec<NodeId>>,
-    rooms: Rooms,
+    pressure: DiskPressure,
     /// The time of the next disk space check.
-    next_look: MonoTime,
+    next_disk_check: MonoTime,
     /// Signals a finished write or snapshot, or a new input.
     work: Arc<Notify>,
 }
 
 /// A running event loop and the resources that its API needs.
-pub(crate) struct Launched<H> {
+pub(crate) struct RunningLoop<H> {
     pub(crate) handle: H,
     /// The event loop task, which returns the reason that it stopped.
     pub(crate) tasks: JoinSet<String>,
@@ -114,13 +114,13 @@ pub(crate) struct Launched<H> {
 #[must_use]
 pub fn disk_settings(config: &NodeConfig, name: &str) -> DiskSettings {
     let mut settings = settings::disk(config);
-    settings.folder.push(name);
+    settings.dir.push(name);
     settings.identity.protocol = name.into();
     settings.segment_bytes = config.node.segment_bytes.unwrap_or(SEGMENT_BYTES);
     settings
 }
 
-impl<M: Machine + Clone + Send + 'static> Groups<M> {
+impl<M: LogApplier + Clone + Send + 'static> Groups<M> {
     /// Creates a node with no groups, using the transport returned by [`Peers::start`].
     ///
     /// # Errors
@@ -140,8 +140,8 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
             groups,
             shared: Shared::start(log, work.clone())?,
             admitted: None,
-            rooms: Rooms::new(node),
-            next_look: MonoTime(0),
+            pressure: DiskPressure::new(node),
+            next_disk_check: MonoTime(0),
             work,
         })
     }
@@ -162,9 +162,9 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
     ) -> Result<(), StartError> {
         config.validate()?;
         let executor =
-            DurableExecutor::recover(config, self.node, image, blank.clone(), Tally::default(), seed, self.clock.now());
+            DurableExecutor::recover(config, self.node, image, blank.clone(), GroupCounters::default(), seed, self.clock.now());
         let mut group = Group::start(id, executor, store, blank, self.work.clone())?;
-        group.usual_zones.clone_from(&config.leader_zones);
+        group.default_zones.clone_from(&config.leader_zones);
         self.groups.insert(id, group);
         self.work.notify_one();
         Ok(())
@@ -204,15 +204,15 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
     #[must_use]
     pub fn disk_wait(&self) -> Duration {
         let now = self.clock.now().mono;
-        self.groups.values().map(|group| group.writer.wait(now)).max().unwrap_or_default()
+        self.groups.values().map(|group| group.writer.oldest_wait(now)).max().unwrap_or_default()
     }
 
     /// Returns a replica's state for metrics and health checks, labelled `name`.
-    pub(crate) fn read(&self, id: GroupId, name: String) -> Option<Reading> {
+    pub(crate) fn read(&self, id: GroupId, name: String) -> Option<ReplicaReading> {
         let group = self.groups.get(&id)?;
         let mut now = group.observe(self.clock.now().mono);
-        now.full_peers = self.rooms.full_peers();
-        Some(Reading { group: Some(name), now, disk: group.disk().clone() })
+        now.full_peers = self.pressure.full_peers();
+        Some(ReplicaReading { group: Some(name), now, disk: group.disk().clone() })
     }
 
     /// Queues proposals, reads or an operator request for the next turn. Returns `false` if the group does not exist.
@@ -229,7 +229,7 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
     /// Waits until there is work for a turn, or until the deadline `until`. Cancel safe.
     pub async fn wait(&mut self, until: Option<MonoTime>) {
         let deadlines = self.groups.values().filter_map(|group| group.executor.next_deadline()).chain(until);
-        let wake = deadlines.fold(self.clock.now().mono + LONGEST_WAIT, MonoTime::min);
+        let wake = deadlines.fold(self.clock.now().mono + MAX_WAIT, MonoTime::min);
         if self.first.is_none() {
             tokio::select! {
                 Some(packet) = self.packets.recv() => self.first = Some(packet),
@@ -242,11 +242,11 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
     }
 
     /// Updates the clock that all groups share, using the admitted nodes or else the first group's voters.
-    fn agree_on_time(&mut self) {
+    fn sync_clock(&mut self) {
         let first = self.groups.values().next().map(|group| &group.raft().membership().voters);
         let voters = self.admitted.as_ref().or(first).map_or(&[][..], Vec::as_slice);
         let log_time = || self.groups.values().map(|group| group.executor.last_log_time()).max().unwrap_or_default();
-        self.peers.agree_on_time(&mut self.clock, voters, log_time);
+        self.peers.sync_clock(&mut self.clock, voters, log_time);
     }
 
     /// Processes all ready work, starts writes and sends messages. Never blocks.
@@ -260,7 +260,7 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
         events: &mut Vec<Event>,
         admits: impl Fn(NodeId, &raft::Raft, &raft::Message) -> bool,
     ) {
-        self.agree_on_time();
+        self.sync_clock();
         for _ in 0..PACKETS_PER_TURN {
             let Some((from, packet)) = self.first.take().or_else(|| self.packets.try_recv().ok()) else { break };
             match packet.split_first() {
@@ -273,11 +273,11 @@ impl<M: Machine + Clone + Send + 'static> Groups<M> {
                         group.step(self.clock.now(), Input::Receive { from, message }, events);
                     }
                 }
-                Some((&FOR_ROOM, notice)) => self.on_room(from, notice),
+                Some((&FOR_DISK_NOTICE, notice)) => self.on_disk_notice(from, notice),
                 Some(_) | None => {}
             }
         }
-        self.tend_disk(self.clock.now().mono);
+        self.check_disk_space(self.clock.now().mono);
         // Timers run after packets, so that a starved node sees queued heartbeats before it times out.
         self.shared.begin_turn();
         self.groups.values_mut().for_each(|group| group.turn(self.clock.now(), &mut self.shared, events));

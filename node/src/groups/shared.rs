@@ -10,18 +10,18 @@ use crate::node::StartError;
 use crate::storage::disk::{Disk, SharedLog};
 use crate::storage::router::Router;
 use crate::storage::store::Store;
-use crate::storage::writer::{Writer, Written};
+use crate::storage::writer::{Writer, WriteProgress};
 
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) router: Router,
     /// The writer's progress at the start of this turn.
-    pub(super) written: Written,
+    pub(super) written: WriteProgress,
     /// Whether disk space was low at the start of this turn. Groups then use their own stores,
     /// where snapshots free space.
     pub(super) is_tight: bool,
     writer: Writer<HardState>,
-    reports: watch::Receiver<Written>,
+    reports: watch::Receiver<WriteProgress>,
     disk: Disk,
 }
 
@@ -29,12 +29,12 @@ impl Shared {
     pub(super) fn start(log: SharedLog, work: Arc<Notify>) -> Result<Self, StartError> {
         let (router, disk) = (Router::new(log.last, log.round_bytes()), log.store.disk());
         let (writer, reports) = start_writer(log.store, work)?;
-        Ok(Self { router, written: Written::default(), is_tight: false, writer, reports, disk })
+        Ok(Self { router, written: WriteProgress::default(), is_tight: false, writer, reports, disk })
     }
 
     pub(super) fn begin_turn(&mut self) {
         self.written = self.reports.borrow().clone();
-        self.written.through.into_iter().for_each(|ticket| self.writer.on_written(ticket));
+        self.written.through.into_iter().for_each(|write_id| self.writer.on_written(write_id));
         self.is_tight = self.disk.is_tight() || self.disk.is_stalled();
     }
 
@@ -54,7 +54,7 @@ impl Shared {
 pub(super) fn start_writer(
     store: impl Store<HardState>,
     work: Arc<Notify>,
-) -> Result<(Writer<HardState>, watch::Receiver<Written>), StartError> {
+) -> Result<(Writer<HardState>, watch::Receiver<WriteProgress>), StartError> {
     let (writer, written) = Writer::start(store).map_err(|error| StartError::Thread(error.kind()))?;
     let mut reports = written.clone();
     tokio::spawn(async move {

@@ -5,12 +5,12 @@ use std::hash::{DefaultHasher, Hasher as _};
 use quorumscope_core::entry::{EntryKind, EntryRef, Proposal};
 use quorumscope_core::machine::InvalidSnapshot;
 use quorumscope_core::membership::Membership;
-use quorumscope_core::protocol::{Applied, Role};
+use quorumscope_core::protocol::{ApplyResult, Role};
 use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::types::{Digest, Incarnation, LogIndex};
 
 use super::*;
-use crate::setup::keys::{self, Plan};
+use crate::setup::keys::{self, ClusterPlan};
 use crate::{DiskFaults, DiskStore};
 
 const GROUPS: [GroupId; 2] = [GroupId(1), GroupId(7)];
@@ -20,13 +20,13 @@ const GROUPS: [GroupId; 2] = [GroupId(1), GroupId(7)];
 #[derive(Clone, Debug, Default)]
 struct Tape(Vec<u8>, Option<Bytes>, usize);
 
-impl Machine for Tape {
-    fn apply(&mut self, entry: EntryRef<'_>) -> Option<Applied> {
+impl LogApplier for Tape {
+    fn apply(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
         (entry.kind == EntryKind::Command).then(|| {
             self.0.extend(entry.payload);
             self.2 += usize::from(self.1.as_ref().is_some_and(|last| !last.is_unique()));
             let result = self.1.insert(vec![0].into()).clone();
-            Applied { index: entry.index, client: entry.client, number: entry.number, result }
+            ApplyResult { index: entry.index, client: entry.client, number: entry.number, result }
         })
     }
 
@@ -46,7 +46,7 @@ impl Machine for Tape {
     }
 }
 
-struct Site {
+struct Fixture {
     _dir: tempfile::TempDir,
     configs: Vec<NodeConfig>,
     listeners: Vec<std::net::TcpListener>,
@@ -54,7 +54,7 @@ struct Site {
     events: Vec<Event>,
 }
 
-impl Site {
+impl Fixture {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let listeners: Vec<_> = (0..3).map(|_| std::net::TcpListener::bind("127.0.0.1:0").unwrap()).collect();
@@ -69,7 +69,7 @@ impl Site {
             GROUPS.iter().for_each(|id| DiskStore::init(&disk_settings(&config, &id.0.to_string()), &image).unwrap());
             config
         };
-        let configs = keys::generate(dir.path(), &Plan::default()).unwrap().into_iter().map(load).collect();
+        let configs = keys::generate(dir.path(), &ClusterPlan::default()).unwrap().into_iter().map(load).collect();
         Self { _dir: dir, configs, listeners, nodes: BTreeMap::new(), events: Vec::new() }
     }
 
@@ -88,7 +88,7 @@ impl Site {
     async fn until<T>(&mut self, found: impl Fn(&Self) -> Option<T>) -> T {
         for _ in 0..60_000 {
             self.nodes.values_mut().for_each(|groups| groups.turn(&mut self.events));
-            assert!(!self.events.iter().any(|event| matches!(event, Event::Broken(..))), "{:?}", self.events);
+            assert!(!self.events.iter().any(|event| matches!(event, Event::Fatal(..))), "{:?}", self.events);
             if let Some(value) = found(self) {
                 return value;
             }
@@ -114,7 +114,7 @@ impl Site {
             let proposal = Proposal::new(ClientId(1), RequestNumber(byte.into()), vec![byte]);
             self.nodes.get_mut(&leader).unwrap().submit(id, Input::Propose(vec![proposal]));
             let applied = |event: &Event| match event {
-                Event::Answer(.., outcome) => Some(matches!(outcome, Outcome::Applied { .. })),
+                Event::Response(.., outcome) => Some(matches!(outcome, Outcome::Applied { .. })),
                 _ => None,
             };
             if self.until(|site| site.events.iter().find_map(applied)).await {
@@ -135,7 +135,7 @@ impl Site {
 
 #[tokio::test]
 async fn group_states_survive_snapshots_and_restarts() {
-    let mut site = Site::new();
+    let mut site = Fixture::new();
     (0..2).for_each(|node| site.start(node));
     let tapes: [Vec<u8>; 2] = [(0..30).collect(), (100..120).collect()];
     for (id, tape) in GROUPS.into_iter().zip(&tapes) {
@@ -164,7 +164,7 @@ async fn group_states_survive_snapshots_and_restarts() {
 
 #[tokio::test]
 async fn restart_retains_no_results_of_replayed_entries() {
-    let (mut site, id) = (Site::new(), GROUPS[0]);
+    let (mut site, id) = (Fixture::new(), GROUPS[0]);
     site.configs.iter_mut().for_each(|config| config.consensus.snapshot_threshold = None);
     (0..2).for_each(|node| site.start(node));
     for byte in 1..=3 {
@@ -182,7 +182,7 @@ async fn restart_retains_no_results_of_replayed_entries() {
 
 #[tokio::test]
 async fn follower_acknowledges_only_durable_entries() {
-    let (mut site, [slow, other]) = (Site::new(), GROUPS);
+    let (mut site, [slow, other]) = (Fixture::new(), GROUPS);
     (0..2).for_each(|node| site.start(node));
     site.write(slow, 1).await;
     let leader = site.leader(slow).await;

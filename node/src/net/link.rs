@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use quorumscope_core::record::Record;
 use quorumscope_core::types::Time;
-use quorumscope_core::wire::{Batch, Frame, Hello};
+use quorumscope_core::wire::{RecordBatch, Frame, Hello};
 
 use super::socket::Socket;
 
@@ -14,7 +14,7 @@ const MAX_UNPUBLISHED: usize = 4_096;
 
 /// The address of a relay and the credentials for joining a room.
 #[derive(Clone, Debug)]
-pub struct Address {
+pub struct RelayAddress {
     /// The relay's URL, of the form `ws://host:port/peer`.
     pub url: String,
     /// The handshake message to send after connecting.
@@ -34,7 +34,7 @@ pub(crate) enum LinkEvent {
 
 /// A relay connection that reconnects automatically until it is dropped.
 #[derive(Debug)]
-pub(crate) struct Link {
+pub(crate) struct RelayLink {
     pub(crate) socket: Socket<LinkEvent>,
     /// Whether the owner has handled `LinkEvent::Up` for the current connection.
     pub(crate) up: bool,
@@ -42,11 +42,11 @@ pub(crate) struct Link {
     pub(crate) lost: bool,
 }
 
-impl Link {
+impl RelayLink {
     /// Connects in the background and reconnects after failures.
-    pub(crate) fn keep(address: Address, seed: u64) -> Self {
+    pub(crate) fn spawn(address: RelayAddress, seed: u64) -> Self {
         let hello = Frame::Hello(address.hello).encode();
-        Self { socket: Socket::keep(address.url, Some(hello), seed, read, || LinkEvent::Down), up: false, lost: false }
+        Self { socket: Socket::spawn(address.url, Some(hello), seed, read, || LinkEvent::Down), up: false, lost: false }
     }
 
     /// Handles a disconnect. The most recent frames may have been lost.
@@ -62,7 +62,7 @@ impl Link {
     /// Sends the records, or keeps them while disconnected. Returns `false` if too many accumulated and were dropped.
     pub(crate) fn publish(&mut self, records: &mut Vec<Record>, at: Time) -> bool {
         if self.up {
-            for frame in Batch::frames(records.drain(..), at) {
+            for frame in RecordBatch::frames(records.drain(..), at) {
                 self.push(frame);
             }
         } else if records.len() > MAX_UNPUBLISHED {

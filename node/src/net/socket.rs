@@ -26,16 +26,16 @@ use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 /// Queue capacity in each direction: about one second of traffic on a busy node.
 const QUEUE_FRAMES: usize = 4_096;
 
-const CONNECT_WITHIN: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Write timeout, after which the connection is closed.
-const WRITE_WITHIN: Duration = Duration::from_secs(10);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Read timeout. A live relay sends pings or pongs more often than this.
-const SILENT_FOR: Duration = Duration::from_secs(30);
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Minimum and maximum reconnect backoff.
-const PAUSES: (TimeDelta, TimeDelta) = (TimeDelta::from_millis(20), TimeDelta::from_secs(2));
+const BACKOFF: (TimeDelta, TimeDelta) = (TimeDelta::from_millis(20), TimeDelta::from_secs(2));
 
 /// A connection that lasts this long counts as accepted and resets the backoff.
 const ADMITTED_AFTER: Duration = Duration::from_millis(500);
@@ -66,7 +66,7 @@ impl<E> Drop for Socket<E> {
 impl<E: Send + 'static> Socket<E> {
     /// Connects in the background and reconnects after failures. `greeting` is sent first on each connection. `read`
     /// converts a message into an event, or returns `None` to disconnect. `closed` creates the event for a disconnect.
-    pub(crate) fn keep(
+    pub(crate) fn spawn(
         url: String,
         greeting: Option<Bytes>,
         seed: u64,
@@ -77,24 +77,24 @@ impl<E: Send + 'static> Socket<E> {
         let (incoming, events) = mpsc::channel(QUEUE_FRAMES);
         let (failed, failure) = watch::channel(None);
         let task = tokio::spawn(async move {
-            let (mut rng, mut pause) = (Rng::new(seed, 0x11), PAUSES.0);
+            let (mut rng, mut pause) = (Rng::new(seed, 0x11), BACKOFF.0);
             while !incoming.is_closed() {
-                let connected = timeout(CONNECT_WITHIN, connect(&url, greeting.clone())).await;
+                let connected = timeout(CONNECT_TIMEOUT, connect(&url, greeting.clone())).await;
                 match connected.unwrap_or_else(|_| Err("no response within 5 seconds".into())) {
                     Ok(mut connection) => {
                         failed.send_replace(None);
                         // Discard frames that were queued for a previous connection.
                         while outgoing.try_recv().is_ok() {}
                         let began = Instant::now();
-                        converse(&mut connection, &mut outgoing, &incoming, read).await;
+                        run_session(&mut connection, &mut outgoing, &incoming, read).await;
                         // The loop ends if the owner is gone.
                         let _ = incoming.send(closed()).await;
-                        pause = if began.elapsed() >= ADMITTED_AFTER { PAUSES.0 } else { pause };
+                        pause = if began.elapsed() >= ADMITTED_AFTER { BACKOFF.0 } else { pause };
                     }
                     Err(error) => drop(failed.send_replace(Some(error.to_string()))),
                 }
-                tokio::time::sleep(Duration::from_micros(rng.span((TimeDelta(pause.0 / 2), pause)).0)).await;
-                pause = TimeDelta(pause.0.saturating_mul(2)).min(PAUSES.1);
+                tokio::time::sleep(Duration::from_micros(rng.duration((TimeDelta(pause.0 / 2), pause)).0)).await;
+                pause = TimeDelta(pause.0.saturating_mul(2)).min(BACKOFF.1);
             }
         });
         Self { events, failure, out, task }
@@ -133,7 +133,7 @@ async fn connect(url: &str, greeting: Option<Bytes>) -> Result<Connection, Box<d
 }
 
 /// Sends and receives frames until the connection closes.
-async fn converse<E>(
+async fn run_session<E>(
     connection: &mut Connection,
     outgoing: &mut mpsc::Receiver<Bytes>,
     incoming: &mpsc::Sender<E>,
@@ -141,7 +141,7 @@ async fn converse<E>(
 ) {
     let (mut sink, mut source) = connection.split();
     let reading = async {
-        while let Ok(Some(Ok(message))) = timeout(SILENT_FOR, source.next()).await {
+        while let Ok(Some(Ok(message))) = timeout(READ_TIMEOUT, source.next()).await {
             match message {
                 Message::Binary(bytes) => {
                     let Some(event) = read(bytes) else { return };
@@ -163,7 +163,7 @@ async fn converse<E>(
                 }
                 sink.flush().await
             };
-            if !matches!(timeout(WRITE_WITHIN, sending).await, Ok(Ok(()))) {
+            if !matches!(timeout(WRITE_TIMEOUT, sending).await, Ok(Ok(()))) {
                 break;
             }
         }
@@ -176,5 +176,5 @@ pub(crate) fn to_switch(relay: &str, seed: u64) -> Socket<Option<Bytes>> {
     let (scheme, rest) = relay.split_once("://").unwrap_or(("ws", relay));
     let scheme = if matches!(scheme, "https" | "wss") { "wss" } else { "ws" };
     let url = format!("{scheme}://{}{}", rest.split('/').next().unwrap_or(rest), quorumscope_live::frame::PATH);
-    Socket::keep(url, None, seed, |frame| Some(Some(frame)), || None)
+    Socket::spawn(url, None, seed, |frame| Some(Some(frame)), || None)
 }

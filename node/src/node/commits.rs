@@ -4,15 +4,15 @@
 //! batch that always ends on an entry boundary.
 
 use quorumscope_core::entry::EntryRef;
-use quorumscope_core::machine::kv::{Action, Cursor, Effect, Operation};
+use quorumscope_core::machine::kv::{Action, Cursor, ChangeKind, Operation};
 use quorumscope_core::machine::session::Payload;
 use quorumscope_core::types::{LogIndex, TimeDelta};
 
 use super::event_loop::EventLoop;
 use crate::node::handle::{Commit, Commits, Compacted};
-use crate::node::protocols::Native;
+use crate::node::protocols::NativeProtocol;
 
-impl<P: Native> EventLoop<P> {
+impl<P: NativeProtocol> EventLoop<P> {
     pub(super) fn commits(&self, after: LogIndex) -> Result<Commits, Compacted> {
         let (log, store, applied) = (self.executor.log(), self.executor.values(), self.executor.applied());
         if after < log.base().index {
@@ -30,7 +30,7 @@ impl<P: Native> EventLoop<P> {
             };
             for (change, _) in changes.changes {
                 let entry = log.get(reach(change.revision)).ok_or(Compacted)?;
-                let ttl = matches!(change.effect, Effect::Set(_)).then(|| ttl_of(entry)).flatten();
+                let ttl = matches!(change.kind, ChangeKind::Set(_)).then(|| ttl_of(entry)).flatten();
                 run.effects.push(Commit { index: entry.index, term: entry.term, change, ttl });
             }
             let end = store.revision_at(reach(changes.next.0.first().copied().unwrap_or_default()));

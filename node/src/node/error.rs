@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use quorumscope_core::protocols::raft::ConfigError;
 
 use crate::net::peers::PeerError;
-use crate::os::entropy::NoEntropy;
+use crate::os::entropy::EntropyError;
 use crate::setup::advice;
 use crate::setup::config::NodeConfig;
 use crate::storage::store::StoreError;
@@ -45,7 +45,7 @@ pub enum DaemonError {
     Listen(SocketAddr, io::Error),
     /// The operating system's random number generator is unavailable.
     #[error(transparent)]
-    Entropy(#[from] NoEntropy),
+    Entropy(#[from] EntropyError),
 }
 
 impl DaemonError {
@@ -53,9 +53,9 @@ impl DaemonError {
     #[must_use]
     pub fn with_remedy(&self, config: &NodeConfig) -> String {
         let remedy = || advice::remedy(&config.cluster, config.node.id);
-        let first_step = if config.cluster.backup.is_some() && config.cluster.is_founder(config.node.id) {
+        let first_step = if config.cluster.backup.is_some() && config.cluster.is_initial_member(config.node.id) {
             "`node --restore`"
-        } else if config.cluster.agents.is_some() && !config.cluster.is_founder(config.node.id) {
+        } else if config.cluster.agents.is_some() && !config.cluster.is_initial_member(config.node.id) {
             "`federation join`"
         } else {
             "`node --init`"

@@ -13,42 +13,42 @@ use bytes::Bytes;
 use quorumscope_core::crypto::Signer;
 use quorumscope_core::executor::RecordingExecutor;
 use quorumscope_core::machine::session::Sessions;
-use quorumscope_core::protocol::OperatorAnswer;
+use quorumscope_core::protocol::OperatorResponse;
 use quorumscope_core::record::Role;
-use quorumscope_core::snapshot::Taken;
+use quorumscope_core::snapshot::TakenSnapshot;
 use quorumscope_core::types::{Incarnation, LogIndex, MonoTime, NodeId, TimeDelta};
 use quorumscope_core::wire::Frame;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
-use crate::net::link::Link;
+use crate::net::link::RelayLink;
 use crate::net::peers::Peers;
 use crate::node::gateway::Gateway;
 use crate::node::handle::Control;
 use crate::node::monitor::Monitor;
 use crate::node::propose::ProposeError;
-use crate::node::protocols::Native;
-use crate::node::relief::Relief;
-use crate::node::reports::Reports;
-use crate::node::room::{RELIEF_EVERY, Rooms};
-use crate::node::tracker::Tracker;
+use crate::node::protocols::NativeProtocol;
+use crate::node::reclaim::ReclaimState;
+use crate::node::reports::ProgressReports;
+use crate::node::disk_pressure::{RECLAIM_INTERVAL, DiskPressure};
+use crate::node::tracker::ProgressTracker;
 use crate::os::clock::Clock;
 use crate::storage::disk::Disk;
 use crate::storage::store::StoreError;
-use crate::storage::writer::{Writer, Written, make_snapshot};
+use crate::storage::writer::{Writer, WriteProgress, make_snapshot};
 
 /// Interval at which the loop checks the clock and pending requests. Polling is needed because the clock includes time
 /// spent suspended and a sleep does not.
-const SWEEP_EVERY: TimeDelta = TimeDelta::from_millis(100);
+const SWEEP_INTERVAL: TimeDelta = TimeDelta::from_millis(100);
 
 /// Maximum number of requests, and of packets, per iteration, so that timers and the disk are not starved.
 const EVENTS_PER_TURN: usize = 1_024;
 
 /// The result of building a snapshot, with the time it was requested. `Ok(None)` means not enough disk space.
-type Made = Result<Option<(MonoTime, Taken)>, String>;
+type SnapshotResult = Result<Option<(MonoTime, TakenSnapshot)>, String>;
 
 /// The state of a running node.
-pub(super) struct EventLoop<P: Native> {
+pub(super) struct EventLoop<P: NativeProtocol> {
     pub(super) node: NodeId,
     pub(super) clock: Clock,
     pub(super) executor: RecordingExecutor<P, Clock>,
@@ -57,30 +57,30 @@ pub(super) struct EventLoop<P: Native> {
     /// The cluster ID and the key that signs client requests. Only set for Byzantine protocols.
     pub(super) signer: Option<(u64, Arc<dyn Signer>)>,
     pub(super) replica: Option<super::replica::Replica>,
-    pub(super) relay: Option<Link>,
+    pub(super) relay: Option<RelayLink>,
     pub(super) peers: Option<Peers>,
     pub(super) tabs: Option<super::tabs::Tabs>,
     pub(super) writer: Writer<P::Hard>,
     pub(super) disk: Disk,
-    pub(super) rooms: Rooms,
+    pub(super) pressure: DiskPressure,
     /// Bounded in practice, because a protocol requests one snapshot at a time.
-    pub(super) made: mpsc::UnboundedSender<Made>,
+    pub(super) snapshot_results: mpsc::UnboundedSender<SnapshotResult>,
     pub(super) applied: watch::Sender<LogIndex>,
-    pub(super) broken: watch::Sender<Option<String>>,
+    pub(super) fatal: watch::Sender<Option<String>>,
     /// The maximum election timeout.
-    pub(super) patience: Duration,
+    pub(super) election_timeout: Duration,
     pub(super) log_limit: Option<u64>,
-    pub(super) work: Work,
+    pub(super) work: LoopState,
 }
 
 /// The event loop's work in progress.
 #[derive(Debug, Default)]
-pub(super) struct Work {
+pub(super) struct LoopState {
     pub(super) paused: bool,
     /// Frames received from the relay while paused.
     pub(super) stalled: VecDeque<Frame>,
     /// Set during shutdown: the deadline for transferring leadership.
-    pub(super) stops: Option<Instant>,
+    pub(super) stop_deadline: Option<Instant>,
     /// The error that made the store stop accepting writes.
     pub(super) failed: Option<StoreError>,
     /// Cloned by the running backup task, so the reference count shows whether one is in progress.
@@ -89,18 +89,18 @@ pub(super) struct Work {
     pub(super) image: Option<(MonoTime, Arc<OnceLock<Bytes>>)>,
     /// Whether a background thread is building a snapshot.
     pub(super) snapshotting: bool,
-    pub(super) tracker: Tracker,
-    pub(super) reports: Reports,
-    pub(super) relief: Relief,
+    pub(super) tracker: ProgressTracker,
+    pub(super) reports: ProgressReports,
+    pub(super) reclaim: ReclaimState,
     next_sweep: MonoTime,
     /// The disk format that the store was last told to use.
     format: u8,
 }
 
-impl Work {
+impl LoopState {
     /// `last_index` is the last log index in the data directory at startup.
     pub(super) fn new(incarnation: Incarnation, last_index: LogIndex) -> Self {
-        Self { reports: Reports::new(incarnation, last_index), ..Self::default() }
+        Self { reports: ProgressReports::new(incarnation, last_index), ..Self::default() }
     }
 }
 
@@ -108,21 +108,21 @@ impl Work {
 pub(super) struct Inboxes {
     pub(super) controls: mpsc::Receiver<Control>,
     pub(super) packets: Option<mpsc::Receiver<(NodeId, Bytes)>>,
-    pub(super) written: watch::Receiver<Written>,
-    pub(super) snapshots: mpsc::UnboundedReceiver<Made>,
+    pub(super) written: watch::Receiver<WriteProgress>,
+    pub(super) snapshots: mpsc::UnboundedReceiver<SnapshotResult>,
 }
 
-impl<P: Native> EventLoop<P> {
+impl<P: NativeProtocol> EventLoop<P> {
     /// Runs until the node is stopped or dropped. After a fatal error the loop keeps serving status requests.
     pub(super) async fn run(mut self, Inboxes { mut controls, mut packets, mut written, mut snapshots }: Inboxes) {
         let timer = tokio::time::sleep(Duration::ZERO);
         let (mut timer, mut armed) = (std::pin::pin!(timer), MonoTime(0));
         loop {
-            self.carry_out();
-            self.agree_on_time();
+            self.handle_outputs();
+            self.sync_clock();
             if self.keep_filling() {
                 self.submit();
-                self.carry_out();
+                self.handle_outputs();
             }
             if self.may_stop() {
                 return;
@@ -136,7 +136,7 @@ impl<P: Native> EventLoop<P> {
             let runs = !self.work.paused;
             tokio::select! {
                 Some((from, packet)) = recv(packets.as_mut()), if runs => self.on_packet(from, &packet),
-                changed = written.changed(), if runs && self.executor.broken().is_none() => {
+                changed = written.changed(), if runs && self.executor.fatal_error().is_none() => {
                     self.on_written(&written.borrow_and_update().clone());
                     if changed.is_err() {
                         self.executor.halt("the writer thread is running");
@@ -148,7 +148,7 @@ impl<P: Native> EventLoop<P> {
                 },
                 Some(event) = recv(self.relay.as_mut().map(|relay| &mut relay.socket.events)) => self.on_link(event),
                 Some(frame) = recv(self.tabs.as_mut().map(|tabs| &mut tabs.socket.events)) => self.on_tab_frame(frame),
-                Some(made) = snapshots.recv(), if runs => self.on_made(made),
+                Some(made) = snapshots.recv(), if runs => self.on_snapshot_built(made),
                 () = &mut timer, if runs => armed = MonoTime(u64::MAX),
             }
             if !self.work.paused {
@@ -167,10 +167,10 @@ impl<P: Native> EventLoop<P> {
     }
 
     /// Synchronizes log time with the peers. A node connected only to the relay uses its own wall clock.
-    fn agree_on_time(&mut self) {
+    fn sync_clock(&mut self) {
         if let Some(peers) = &self.peers {
             let voters = self.executor.protocol().latest_voters();
-            peers.agree_on_time(&mut self.clock, voters, || self.executor.last_log_time());
+            peers.sync_clock(&mut self.clock, voters, || self.executor.last_log_time());
             self.executor.set_clock(self.clock);
         }
     }
@@ -180,10 +180,10 @@ impl<P: Native> EventLoop<P> {
         let now = self.clock.now().mono;
         if now >= self.work.next_sweep {
             let late = now - self.work.next_sweep;
-            if late > SWEEP_EVERY && self.work.next_sweep > MonoTime(0) && self.monitor.status.role == Role::Leader {
+            if late > SWEEP_INTERVAL && self.work.next_sweep > MonoTime(0) && self.monitor.status.role == Role::Leader {
                 tracing::warn!(took = ?Duration::from_micros(late.0), "the leader stalled");
             }
-            self.work.next_sweep = now + SWEEP_EVERY;
+            self.work.next_sweep = now + SWEEP_INTERVAL;
             self.sweep(now);
             self.report_if_due(now);
         }
@@ -192,35 +192,35 @@ impl<P: Native> EventLoop<P> {
     /// Whether a requested shutdown can complete: the node is paused or has failed, or it is leaving and its writes are
     /// finished or blocked by a full disk.
     fn may_stop(&self) -> bool {
-        let is_stuck = self.work.paused || self.executor.broken().is_some();
-        self.work.stops.is_some() && is_stuck || self.is_leaving() && (self.writer.is_idle() || self.disk.is_stalled())
+        let is_stuck = self.work.paused || self.executor.fatal_error().is_some();
+        self.work.stop_deadline.is_some() && is_stuck || self.is_draining() && (self.writer.is_idle() || self.disk.is_stalled())
     }
 
     /// Whether shutdown is only waiting for the disk. The node then accepts no new work, or a busy
     /// node would never stop.
-    pub(super) fn is_leaving(&self) -> bool {
-        self.work.stops.is_some_and(|until| self.monitor.status.role != Role::Leader || Instant::now() >= until)
+    pub(super) fn is_draining(&self) -> bool {
+        self.work.stop_deadline.is_some_and(|until| self.monitor.status.role != Role::Leader || Instant::now() >= until)
     }
 
     /// Begins shutdown. A leader first transfers leadership if it has a successor.
-    pub(super) fn begin_to_stop(&mut self) {
+    pub(super) fn begin_shutdown(&mut self) {
         tracing::info!("stopping");
-        let heir = self.executor.heir().filter(|_| !self.work.paused);
-        let waits = heir.and_then(|heir| self.hand_over(heir)).is_some();
-        self.work.stops = Some(Instant::now() + if waits { self.patience } else { Duration::ZERO });
+        let successor = self.executor.successor().filter(|_| !self.work.paused);
+        let waits = successor.and_then(|successor| self.transfer_leadership(successor)).is_some();
+        self.work.stop_deadline = Some(Instant::now() + if waits { self.election_timeout } else { Duration::ZERO });
     }
 
-    pub(super) fn hand_over(&mut self, to: NodeId) -> Option<OperatorAnswer> {
+    pub(super) fn transfer_leadership(&mut self, to: NodeId) -> Option<OperatorResponse> {
         if self.executor.status().role == Role::Leader {
             tracing::info!(peer = %to, "hands over");
         }
-        self.executor.on_transfer_asked(to)
+        self.executor.on_transfer_request(to)
     }
 
-    fn on_written(&mut self, written: &Written) {
-        if let Some(ticket) = written.through {
-            self.writer.on_written(ticket);
-            self.executor.on_written(ticket);
+    fn on_written(&mut self, written: &WriteProgress) {
+        if let Some(write_id) = written.through {
+            self.writer.on_written(write_id);
+            self.executor.on_written(write_id);
         }
         if let Some(error) = &written.failed {
             self.work.failed = Some(error.clone());
@@ -228,9 +228,9 @@ impl<P: Native> EventLoop<P> {
         }
     }
 
-    fn on_made(&mut self, made: Made) {
+    fn on_snapshot_built(&mut self, made: SnapshotResult) {
         self.work.snapshotting = false;
-        self.work.relief.next = self.clock.now().mono + RELIEF_EVERY;
+        self.work.reclaim.next = self.clock.now().mono + RECLAIM_INTERVAL;
         match made {
             Ok(None) => {
                 let state = self.executor.freeze();
@@ -246,17 +246,17 @@ impl<P: Native> EventLoop<P> {
 
     /// Executes the executor's output. Records are published before messages are sent, so that a receive is never
     /// recorded before its send.
-    fn carry_out(&mut self) {
+    fn handle_outputs(&mut self) {
         let now = self.clock.now().mono;
         if let Err(fact) = self.writer.write(now, &mut self.executor.outbox().writes) {
             self.executor.halt(fact);
         }
         for state in self.executor.outbox().snapshots.drain(..) {
             self.work.snapshotting = true;
-            let (made, disk, is_signed) = (self.made.clone(), self.disk.clone(), self.signer.is_some());
+            let (made, disk, is_signed) = (self.snapshot_results.clone(), self.disk.clone(), self.signer.is_some());
             tokio::task::spawn_blocking(move || {
                 // Byzantine protocols sign the hash. Computing it during a step would block the event loop.
-                let hashed = |taken: Taken| Taken { hash: is_signed.then(|| taken.data.sha256()), ..taken };
+                let hashed = |taken: TakenSnapshot| TakenSnapshot { hash: is_signed.then(|| taken.data.sha256()), ..taken };
                 let taken = make_snapshot(state, Sessions::default(), &disk, is_signed);
                 // The node may have stopped by now.
                 drop(made.send(taken.map(|taken| taken.map(|taken| (now, hashed(taken))))));
@@ -266,9 +266,9 @@ impl<P: Native> EventLoop<P> {
         self.send_to_tabs();
         self.send_messages();
         self.sign_for_peers();
-        self.monitor.look(now, self.executor.status());
+        self.monitor.observe(now, self.executor.status());
         self.work.tracker.on_turn(&self.executor);
-        self.answer(now);
+        self.deliver_responses(now);
         self.publish();
         self.report_progress();
     }
@@ -284,15 +284,15 @@ impl<P: Native> EventLoop<P> {
             self.work.format = format;
             self.writer.set_format(format);
         }
-        if let Some(fact) = self.executor.broken().filter(|_| self.broken.borrow().is_none()) {
-            self.broken.send_replace(Some(fact.into()));
-            let why = self.why_over();
-            self.gateway.give_up(&why, |_| true);
+        if let Some(fact) = self.executor.fatal_error().filter(|_| self.fatal.borrow().is_none()) {
+            self.fatal.send_replace(Some(fact.into()));
+            let reason = self.fatal_error();
+            self.gateway.fail_pending(&reason, |_| true);
         }
     }
 
     /// The error returned to clients after a fatal error.
-    pub(super) fn why_over(&self) -> ProposeError {
+    pub(super) fn fatal_error(&self) -> ProposeError {
         self.work.failed.clone().map_or(ProposeError::Stopped, ProposeError::Storage)
     }
 }

@@ -10,14 +10,14 @@ use std::collections::{HashMap, VecDeque};
 
 use bytes::Bytes;
 use quorumscope_core::entry::Proposal;
-use quorumscope_core::machine::kv::{Answer, Operation};
-use quorumscope_core::machine::session::{MAX_RESULTS, Payload, SessionAnswer};
+use quorumscope_core::machine::kv::{CommandResult, Operation};
+use quorumscope_core::machine::session::{MAX_RESULTS, Payload, SessionResponse};
 use quorumscope_core::protocol::{Outcome, ReadConsistency, ReadRequest};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumber, Term, TimeDelta};
 
-use crate::node::handle::{Caller, Executed, InSession, Session};
-use crate::node::propose::{ProposeError, ProposeResponse, placed};
+use crate::node::handle::{Caller, ExecuteResponse, SessionRequest, Session};
+use crate::node::propose::{ProposeError, ProposeResponse, to_response};
 
 /// Maximum number of unacknowledged requests in the internal session.
 const WINDOW: usize = MAX_RESULTS;
@@ -27,7 +27,7 @@ const MAX_REQUESTS: usize = 16_384;
 const MAX_BYTES: usize = 64 << 20;
 
 /// Pending requests time out after this long.
-const FORGET_AFTER: TimeDelta = TimeDelta::from_secs(30);
+const PENDING_TIMEOUT: TimeDelta = TimeDelta::from_secs(30);
 
 /// The top three bits of every client ID that a gateway generates. Random bits follow, then 16 bits of node ID.
 const CLIENT_MARK: u64 = 0b001;
@@ -41,7 +41,7 @@ pub(crate) fn client_of(node: NodeId, random: u64) -> ClientId {
 }
 
 /// Returns the node whose gateway generated this client ID, if any.
-pub(crate) fn home(client: ClientId) -> Option<NodeId> {
+pub(crate) fn gateway_of(client: ClientId) -> Option<NodeId> {
     ((client.0 & !OWNED) >> 61 == CLIENT_MARK).then_some(NodeId((client.0 & 0xffff) as u32))
 }
 
@@ -49,9 +49,9 @@ pub(crate) fn home(client: ClientId) -> Option<NodeId> {
 #[derive(Debug)]
 enum PendingRequest {
     /// A command in the internal session. The bytes are kept for a retry in case the session has expired.
-    Anonymous(Bytes, Caller<Executed>),
-    InSession(Caller<Executed>),
-    Read(Caller<Executed>),
+    Anonymous(Bytes, Caller<ExecuteResponse>),
+    InSession(Caller<ExecuteResponse>),
+    Read(Caller<ExecuteResponse>),
     /// Opens a session. The client ID is the one returned to the caller.
     Open(ClientId, Caller<Session>),
     Close(Caller<()>),
@@ -62,31 +62,31 @@ enum PendingRequest {
 }
 
 #[derive(Debug)]
-struct Waiting {
-    wish: PendingRequest,
+struct PendingEntry {
+    request: PendingRequest,
     since: MonoTime,
     /// `None` for a read.
     proposal: Option<Proposal>,
     /// When the request was last resubmitted.
-    repeated: Option<MonoTime>,
+    resubmitted: Option<MonoTime>,
 }
 
 /// The gateway's internal session.
 #[derive(Debug)]
-struct Own {
+struct InternalSession {
     client: ClientId,
     opened: Option<LogIndex>,
     acknowledged: u64,
     /// For each request number after `acknowledged`, whether the request has completed.
-    answered: VecDeque<bool>,
+    completed: VecDeque<bool>,
 }
 
 /// How a request completed, for metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Finished {
+pub(crate) enum Completion {
     Committed { since: MonoTime, index: LogIndex },
     Read,
-    Refused,
+    Rejected,
     Other,
 }
 
@@ -94,10 +94,10 @@ pub(crate) enum Finished {
 pub(crate) struct Gateway {
     node: NodeId,
     rng: Rng,
-    own: Option<Own>,
+    own: Option<InternalSession>,
     reader: (ClientId, u64),
-    backlog: VecDeque<(Bytes, Caller<Executed>, MonoTime)>,
-    waiting: HashMap<(ClientId, RequestNumber), Waiting>,
+    backlog: VecDeque<(Bytes, Caller<ExecuteResponse>, MonoTime)>,
+    waiting: HashMap<(ClientId, RequestNumber), PendingEntry>,
     bytes: usize,
     proposals: Vec<Proposal>,
     reads: Vec<ReadRequest>,
@@ -132,22 +132,22 @@ impl Gateway {
         &mut self,
         now: MonoTime,
         command: Bytes,
-        session: Option<InSession>,
-        caller: Caller<Executed>,
+        session: Option<SessionRequest>,
+        caller: Caller<ExecuteResponse>,
     ) {
-        let Some(InSession { session, number, acknowledged }) = session else {
+        let Some(SessionRequest { session, number, acknowledged }) = session else {
             self.bytes += command.len();
             return self.backlog.push_back((command, caller, now));
         };
         match self.waiting.get_mut(&(session.client, number)) {
-            Some(Waiting { proposal, .. }) if owned::command_of(proposal.as_ref()).is_some_and(|it| it != command) => {
+            Some(PendingEntry { proposal, .. }) if owned::command_of(proposal.as_ref()).is_some_and(|it| it != command) => {
                 drop(caller.send(Err(ProposeError::NumberReused)));
             }
             // A retry replaces the in-flight attempt. That attempt may still commit, so report a timeout.
-            Some(Waiting { wish: PendingRequest::InSession(earlier), .. }) => {
+            Some(PendingEntry { request: PendingRequest::InSession(earlier), .. }) => {
                 drop(std::mem::replace(earlier, caller).send(Err(ProposeError::TimedOut)));
             }
-            Some(_) => drop(caller.send(Err(ProposeError::Waits))),
+            Some(_) => drop(caller.send(Err(ProposeError::AlreadyPending))),
             None => {
                 let proposal = Proposal::operation(session.client, number, session.opened, acknowledged, command);
                 self.submit(now, proposal, PendingRequest::InSession(caller));
@@ -157,21 +157,21 @@ impl Gateway {
 
     pub(crate) fn propose(&mut self, now: MonoTime, proposal: Proposal, caller: Caller<ProposeResponse>) {
         if self.waiting.contains_key(&(proposal.client, proposal.number)) {
-            return drop(caller.send(Err(ProposeError::Waits)));
+            return drop(caller.send(Err(ProposeError::AlreadyPending)));
         }
         self.submit(now, proposal, PendingRequest::Raw(caller));
     }
 
-    pub(crate) fn raise_format(&mut self, now: MonoTime, level: u8, caller: Caller<ProposeResponse>) {
+    pub(crate) fn upgrade_format(&mut self, now: MonoTime, level: u8, caller: Caller<ProposeResponse>) {
         let proposal = Proposal::new(self.new_client(), RequestNumber(1), Payload::RaiseFormat { level }.encode());
         self.submit(now, proposal, PendingRequest::Raw(caller));
     }
 
-    pub(crate) fn read(&mut self, now: MonoTime, key: String, how: ReadConsistency, caller: Caller<Executed>) {
+    pub(crate) fn read(&mut self, now: MonoTime, key: String, consistency: ReadConsistency, caller: Caller<ExecuteResponse>) {
         self.reader.1 += 1;
         let (client, number) = (self.reader.0, RequestNumber(self.reader.1));
-        self.reads.push(ReadRequest { client, number, how, query: Operation::Read { key }.encode() });
-        let waiting = Waiting { wish: PendingRequest::Read(caller), since: now, proposal: None, repeated: None };
+        self.reads.push(ReadRequest { client, number, how: consistency, query: Operation::Read { key }.encode() });
+        let waiting = PendingEntry { request: PendingRequest::Read(caller), since: now, proposal: None, resubmitted: None };
         self.waiting.insert((client, number), waiting);
     }
 
@@ -184,18 +184,18 @@ impl Gateway {
     pub(crate) fn take_proposals(&mut self, now: MonoTime) -> Vec<Proposal> {
         if self.own.is_none() && !self.backlog.is_empty() {
             let client = self.new_client();
-            self.own = Some(Own { client, opened: None, acknowledged: 1, answered: VecDeque::new() });
+            self.own = Some(InternalSession { client, opened: None, acknowledged: 1, completed: VecDeque::new() });
             self.submit(now, Proposal::open_session(client, RequestNumber(1)), PendingRequest::OpenOwn);
         }
-        while let Some(Own { client, opened: Some(opened), acknowledged, answered }) = &mut self.own
-            && answered.len() < WINDOW
+        while let Some(InternalSession { client, opened: Some(opened), acknowledged, completed }) = &mut self.own
+            && completed.len() < WINDOW
             && let Some((command, caller, since)) = self.backlog.pop_front()
         {
             self.bytes -= command.len();
             if !caller.is_closed() {
-                answered.push_back(false);
+                completed.push_back(false);
                 let (number, low) =
-                    (RequestNumber(*acknowledged + answered.len() as u64), RequestNumber(*acknowledged));
+                    (RequestNumber(*acknowledged + completed.len() as u64), RequestNumber(*acknowledged));
                 let proposal = Proposal::operation(*client, number, *opened, low, command.clone());
                 self.submit(since, proposal, PendingRequest::Anonymous(command, caller));
             }
@@ -204,82 +204,82 @@ impl Gateway {
     }
 
     /// Returns the proposals last submitted more than `interval` ago, for resubmission. Sessions deduplicate them.
-    pub(crate) fn repeat(&mut self, now: MonoTime, interval: TimeDelta) -> Vec<Proposal> {
-        let is_late = |waiting: &&mut Waiting| waiting.repeated.unwrap_or(waiting.since) + interval < now;
+    pub(crate) fn resubmit(&mut self, now: MonoTime, interval: TimeDelta) -> Vec<Proposal> {
+        let is_late = |waiting: &&mut PendingEntry| waiting.resubmitted.unwrap_or(waiting.since) + interval < now;
         let late = self.waiting.values_mut().filter(is_late);
-        late.filter_map(|waiting| waiting.proposal.clone().inspect(|_| waiting.repeated = Some(now))).collect()
+        late.filter_map(|waiting| waiting.proposal.clone().inspect(|_| waiting.resubmitted = Some(now))).collect()
     }
 
-    /// Times out requests older than `FORGET_AFTER`.
+    /// Times out requests older than `PENDING_TIMEOUT`.
     pub(crate) fn expire(&mut self, now: MonoTime) {
-        self.give_up(&ProposeError::TimedOut, |since| since + FORGET_AFTER < now);
+        self.fail_pending(&ProposeError::TimedOut, |since| since + PENDING_TIMEOUT < now);
     }
 
     /// Fails all requests whose arrival time satisfies `is_due`.
-    pub(crate) fn give_up(&mut self, why: &ProposeError, is_due: impl Fn(MonoTime) -> bool) {
+    pub(crate) fn fail_pending(&mut self, reason: &ProposeError, is_due: impl Fn(MonoTime) -> bool) {
         while let Some((command, caller, _)) = self.backlog.pop_front_if(|(.., since)| is_due(*since)) {
             self.bytes -= command.len();
-            drop(caller.send(Err(why.clone())));
+            drop(caller.send(Err(reason.clone())));
         }
         let due: Vec<_> = self.waiting.extract_if(|_, waiting| is_due(waiting.since)).collect();
         for (name, waiting) in due {
-            self.finish(name, waiting, Err(why.clone()));
+            self.finish(name, waiting, Err(reason.clone()));
         }
     }
 
     /// Delivers a response from the executor. Returns `None` if no local caller is waiting for it.
-    pub(crate) fn answer(
+    pub(crate) fn on_response(
         &mut self,
         name: (ClientId, RequestNumber),
         outcome: &Outcome,
         term_at: impl Fn(LogIndex) -> Option<Term>,
-    ) -> Option<Finished> {
+    ) -> Option<Completion> {
         let waiting = self.waiting.remove(&name)?;
         if matches!(outcome, Outcome::Accepted { .. }) {
-            self.waiting.insert(name, Waiting { wish: PendingRequest::Settled, proposal: None, ..waiting });
+            self.waiting.insert(name, PendingEntry { request: PendingRequest::Settled, proposal: None, ..waiting });
         }
-        Some(self.finish(name, waiting, placed(outcome.clone(), term_at)))
+        Some(self.finish(name, waiting, to_response(outcome.clone(), term_at)))
     }
 
     fn finish(
         &mut self,
         (client, number): (ClientId, RequestNumber),
-        Waiting { wish, since, proposal, repeated }: Waiting,
+        PendingEntry { request, since, proposal, resubmitted: repeated }: PendingEntry,
         result: Result<ProposeResponse, ProposeError>,
-    ) -> Finished {
+    ) -> Completion {
         self.bytes -= proposal.as_ref().map_or(0, |proposal| proposal.payload.len());
-        let result = match &wish {
+        let result = match &request {
             PendingRequest::InSession(_) => result.and_then(|placed| owned::own_result(placed, proposal.as_ref())),
             _ => result,
         };
         // An earlier attempt may still commit even if this one was rejected.
         let unsure = |error: ProposeError| {
-            if repeated.is_some() && error.is_refusal() && error != ProposeError::NumberReused {
+            if repeated.is_some() && error.is_rejection() && error != ProposeError::NumberReused {
                 ProposeError::TimedOut
             } else {
                 error
             }
         };
-        let finished = match (&wish, &result) {
-            (PendingRequest::Read(_), Ok(_)) => Finished::Read,
+        let finished = match (&request, &result) {
+            (PendingRequest::Read(_), Ok(_)) => Completion::Read,
             (PendingRequest::Anonymous(..) | PendingRequest::InSession(_) | PendingRequest::Raw(_), Ok(placed)) => {
-                Finished::Committed { since, index: placed.index }
+                Completion::Committed { since, index: placed.index }
             }
             (PendingRequest::Anonymous(..) | PendingRequest::InSession(_) | PendingRequest::Raw(_), Err(error))
-                if error.is_refusal() =>
+                if error.is_rejection() =>
             {
-                Finished::Refused
+                Completion::Rejected
             }
-            _ => Finished::Other,
+            _ => Completion::Other,
         };
         // The caller may have dropped its receiver, so send errors are ignored.
-        match wish {
+        match request {
             PendingRequest::Anonymous(command, caller) => match executed(result).map_err(unsure) {
                 Err(ProposeError::NoSession) => {
                     self.own.take_if(|own| own.client == client);
                     self.bytes += command.len();
                     self.backlog.push_front((command, caller, since));
-                    return Finished::Other;
+                    return Completion::Other;
                 }
                 result => {
                     self.acknowledge(client, number);
@@ -306,10 +306,10 @@ impl Gateway {
             (Ok(_), None) => {}
             (Err(error), _) => {
                 self.own = None;
-                let refusal = if error.is_refusal() { error } else { ProposeError::NotLeader { leader: None } };
+                let rejection = if error.is_rejection() { error } else { ProposeError::NotLeader { leader: None } };
                 for (command, caller, _) in self.backlog.drain(..) {
                     self.bytes -= command.len();
-                    drop(caller.send(Err(refusal.clone())));
+                    drop(caller.send(Err(rejection.clone())));
                 }
             }
         }
@@ -317,19 +317,19 @@ impl Gateway {
 
     fn acknowledge(&mut self, client: ClientId, number: RequestNumber) {
         let Some(own) = self.own.as_mut().filter(|own| own.client == client) else { return };
-        let place = number.0.checked_sub(own.acknowledged + 1).and_then(|place| usize::try_from(place).ok());
-        if let Some(answered) = place.and_then(|place| own.answered.get_mut(place)) {
-            *answered = true;
+        let offset = number.0.checked_sub(own.acknowledged + 1).and_then(|offset| usize::try_from(offset).ok());
+        if let Some(completed) = offset.and_then(|offset| own.completed.get_mut(offset)) {
+            *completed = true;
         }
-        while own.answered.pop_front_if(|answered| *answered).is_some() {
+        while own.completed.pop_front_if(|completed| *completed).is_some() {
             own.acknowledged += 1;
         }
     }
 
-    fn submit(&mut self, since: MonoTime, proposal: Proposal, wish: PendingRequest) {
+    fn submit(&mut self, since: MonoTime, proposal: Proposal, request: PendingRequest) {
         self.bytes += proposal.payload.len();
         let name = (proposal.client, proposal.number);
-        self.waiting.insert(name, Waiting { wish, since, proposal: Some(proposal.clone()), repeated: None });
+        self.waiting.insert(name, PendingEntry { request, since, proposal: Some(proposal.clone()), resubmitted: None });
         self.proposals.push(proposal);
     }
 
@@ -339,29 +339,29 @@ impl Gateway {
 }
 
 fn opened(result: Result<ProposeResponse, ProposeError>) -> Result<LogIndex, ProposeError> {
-    match result?.result.as_deref().and_then(SessionAnswer::decode) {
-        Some(SessionAnswer::Opened(index)) => Ok(index),
+    match result?.result.as_deref().and_then(SessionResponse::decode) {
+        Some(SessionResponse::Opened(index)) => Ok(index),
         Some(_) | None => Err(ProposeError::NoSession),
     }
 }
 
-fn executed(result: Result<ProposeResponse, ProposeError>) -> Result<Executed, ProposeError> {
+fn executed(result: Result<ProposeResponse, ProposeError>) -> Result<ExecuteResponse, ProposeError> {
     let ProposeResponse { index, term, result } = result?;
-    match result.as_deref().and_then(SessionAnswer::decode) {
-        Some(SessionAnswer::Result(result)) => match Answer::decode(&result) {
-            Some(Answer::Value(value)) => Ok(Executed { index, term, value, answer: None }),
-            answer @ Some(Answer::Written { .. } | Answer::Item(_)) => {
-                Ok(Executed { index, term, value: None, answer })
+    match result.as_deref().and_then(SessionResponse::decode) {
+        Some(SessionResponse::Result(result)) => match CommandResult::decode(&result) {
+            Some(CommandResult::Value(value)) => Ok(ExecuteResponse { index, term, value, result: None }),
+            response @ Some(CommandResult::Written { .. } | CommandResult::Item(_)) => {
+                Ok(ExecuteResponse { index, term, value: None, result: response })
             }
             // The request number was already used for a request that is not an operation.
-            Some(Answer::Malformed | Answer::Refused(_)) | None => Err(ProposeError::Forgotten),
+            Some(CommandResult::Malformed | CommandResult::Refused(_)) | None => Err(ProposeError::Forgotten),
         },
-        Some(SessionAnswer::Bound { .. }) => Err(ProposeError::NumberReused),
-        Some(SessionAnswer::NoSession) => Err(ProposeError::NoSession),
-        Some(SessionAnswer::TooManyOutstanding) => Err(ProposeError::Unacknowledged),
-        Some(SessionAnswer::NotHere) => Err(ProposeError::NotLeader { leader: None }),
+        Some(SessionResponse::Bound { .. }) => Err(ProposeError::NumberReused),
+        Some(SessionResponse::NoSession) => Err(ProposeError::NoSession),
+        Some(SessionResponse::TooManyOutstanding) => Err(ProposeError::Unacknowledged),
+        Some(SessionResponse::NotHere) => Err(ProposeError::NotLeader { leader: None }),
         Some(
-            SessionAnswer::Forgotten | SessionAnswer::Opened(_) | SessionAnswer::Closed | SessionAnswer::Malformed,
+            SessionResponse::Forgotten | SessionResponse::Opened(_) | SessionResponse::Closed | SessionResponse::Malformed,
         )
         | None => Err(ProposeError::Forgotten),
     }

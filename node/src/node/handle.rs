@@ -7,17 +7,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorumscope_core::entry::Proposal;
-use quorumscope_core::executor::Report;
-use quorumscope_core::machine::kv::{Answer, Change, Operation};
+use quorumscope_core::executor::NodeReport;
+use quorumscope_core::machine::kv::{CommandResult, KeyChange, Operation};
 use quorumscope_core::machine::session::Owner;
 use quorumscope_core::membership::MembershipChange;
-use quorumscope_core::protocol::{OperatorAnswer, ReadConsistency};
+use quorumscope_core::protocol::{OperatorResponse, ReadConsistency};
 use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Term, TimeDelta};
 use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::node::keys::{Found, Look};
-use crate::node::observed::Observed;
+use crate::node::keys::{GetResponse, LocalRead};
+use crate::node::observed::Observation;
 use crate::node::propose::{ProposeError, ProposeResponse};
 
 /// The key of reads that serve only as a barrier. Clients may not use keys that start with NUL.
@@ -41,7 +41,7 @@ pub struct Session {
 
 /// Identifies a request within a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct InSession {
+pub struct SessionRequest {
     /// The session that the request belongs to.
     pub session: Session,
     /// The request number, starting at 2. A retry must use the same number.
@@ -52,7 +52,7 @@ pub struct InSession {
 
 /// The result of an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Executed {
+pub struct ExecuteResponse {
     /// The index of the operation's log entry, or the applied index for a read that bypasses the log.
     pub index: LogIndex,
     /// The term or view at that index.
@@ -60,7 +60,7 @@ pub struct Executed {
     /// The value read by a get, or the previous value for a set or delete.
     pub value: Option<String>,
     /// The result of an [`Operation::Update`] or [`Operation::Read`]. Set instead of `value`.
-    pub answer: Option<Answer>,
+    pub result: Option<CommandResult>,
 }
 
 /// A key change caused by an applied entry. Rejected writes and retries cause none.
@@ -71,7 +71,7 @@ pub struct Commit {
     /// The entry's term or view.
     pub term: Term,
     /// The change to the key.
-    pub change: Change,
+    pub change: KeyChange,
     /// The TTL requested by a set, if any.
     pub ttl: Option<TimeDelta>,
 }
@@ -96,19 +96,19 @@ pub(crate) type Caller<T> = oneshot::Sender<Result<T, ProposeError>>;
 /// A request to the event loop.
 #[derive(Debug)]
 pub(crate) enum Control {
-    Execute(Operation, Option<InSession>, Caller<Executed>),
-    Read(String, ReadConsistency, Caller<Executed>),
+    Execute(Operation, Option<SessionRequest>, Caller<ExecuteResponse>),
+    Read(String, ReadConsistency, Caller<ExecuteResponse>),
     OpenSession(Option<Owner>, Caller<Session>),
     CloseSession(Session, Caller<()>),
     Propose(Proposal, Caller<ProposeResponse>),
     RaiseFormat(u8, Caller<ProposeResponse>),
     Commits(LogIndex, oneshot::Sender<Result<Commits, Compacted>>),
     State(oneshot::Sender<Arc<Snapshot>>),
-    Transfer(NodeId, oneshot::Sender<Option<OperatorAnswer>>),
-    Change(MembershipChange, oneshot::Sender<Option<OperatorAnswer>>),
-    Observe(oneshot::Sender<Observed>),
-    Report(oneshot::Sender<Report>),
-    Look(Look),
+    Transfer(NodeId, oneshot::Sender<Option<OperatorResponse>>),
+    Change(MembershipChange, oneshot::Sender<Option<OperatorResponse>>),
+    Observe(oneshot::Sender<Observation>),
+    Report(oneshot::Sender<NodeReport>),
+    LocalRead(LocalRead),
     SetPaused(bool),
     Replica(super::replica::Request),
     Timeout,
@@ -120,9 +120,9 @@ impl Handle {
     /// Executes an operation through the log. If `session` is `None`, the node uses an internal session.
     ///
     /// # Errors
-    /// Fails if the operation is rejected or its outcome is unknown. [`ProposeError::is_refusal`]
+    /// Fails if the operation is rejected or its outcome is unknown. [`ProposeError::is_rejection`]
     /// distinguishes the two.
-    pub async fn execute(&self, operation: Operation, session: Option<InSession>) -> Result<Executed, ProposeError> {
+    pub async fn execute(&self, operation: Operation, session: Option<SessionRequest>) -> Result<ExecuteResponse, ProposeError> {
         self.request(|caller| Control::Execute(operation, session, caller)).await
     }
 
@@ -130,10 +130,10 @@ impl Handle {
     ///
     /// # Errors
     /// Fails if the node cannot currently serve a read at this consistency level.
-    pub async fn read(&self, key: String, how: ReadConsistency) -> Result<Executed, ProposeError> {
-        let Found { index, term, item } = self.get(key, how).await?;
+    pub async fn read(&self, key: String, consistency: ReadConsistency) -> Result<ExecuteResponse, ProposeError> {
+        let GetResponse { index, term, item } = self.get(key, consistency).await?;
         let value = item.map(|item| String::from_utf8_lossy(&item.value).into_owned());
-        Ok(Executed { index, term, value, answer: None })
+        Ok(ExecuteResponse { index, term, value, result: None })
     }
 
     /// Opens a session, which can be used on any node of the cluster.
@@ -165,15 +165,15 @@ impl Handle {
     /// # Errors
     /// As for [`Self::execute`].
     pub async fn propose(&self, proposal: Proposal, within: Duration) -> Result<ProposeResponse, ProposeError> {
-        let asked = self.request(|asker| Control::Propose(proposal, asker));
-        tokio::time::timeout(within, asked).await.map_err(|_| ProposeError::TimedOut)?
+        let pending = self.request(|caller| Control::Propose(proposal, caller));
+        tokio::time::timeout(within, pending).await.map_err(|_| ProposeError::TimedOut)?
     }
 
     /// Waits for entries after `index` to be applied and returns up to about 1 MiB of their effects. Returns `None` if
     /// the node has stopped.
     pub async fn commits_after(&self, index: LogIndex) -> Option<Result<Commits, Compacted>> {
         self.applied.clone().wait_for(|applied| *applied > index).await.ok()?;
-        self.ask(|answer| Control::Commits(index, answer)).await
+        self.call(|response| Control::Commits(index, response)).await
     }
 
     /// Returns a snapshot that contains every write acknowledged before the call. Raft and Paxos only.
@@ -182,27 +182,27 @@ impl Handle {
     /// Fails if the node cannot currently serve a linearizable read, or if another backup is in progress.
     pub async fn backup(&self) -> Result<Arc<Snapshot>, ProposeError> {
         self.read(BARRIER_KEY.into(), ReadConsistency::Index).await?;
-        self.ask(Control::State).await.ok_or(ProposeError::Overloaded)
+        self.call(Control::State).await.ok_or(ProposeError::Overloaded)
     }
 
     /// Upgrades the disk format of all nodes. The caller must check that every member supports `level`.
     ///
     /// # Errors
     /// As for [`Self::execute`].
-    pub async fn raise_format(&self, level: u8) -> Result<ProposeResponse, ProposeError> {
+    pub async fn upgrade_format(&self, level: u8) -> Result<ProposeResponse, ProposeError> {
         self.request(|caller| Control::RaiseFormat(level, caller)).await
     }
 
     /// Requests a leadership transfer. Returns `None` if the node is not running or its protocol
     /// does not support transfers.
-    pub async fn transfer(&self, to: NodeId) -> Option<OperatorAnswer> {
-        self.ask(|answer| Control::Transfer(to, answer)).await?
+    pub async fn transfer(&self, to: NodeId) -> Option<OperatorResponse> {
+        self.call(|response| Control::Transfer(to, response)).await?
     }
 
-    /// Requests a membership change. [`Observed::members`] reflects the change once it has committed. Returns `None` if
+    /// Requests a membership change. [`Observation::members`] reflects the change once it has committed. Returns `None` if
     /// the node is not running or its protocol does not support this request.
-    pub async fn change_members(&self, change: MembershipChange) -> Option<OperatorAnswer> {
-        self.ask(|answer| Control::Change(change, answer)).await?
+    pub async fn change_members(&self, change: MembershipChange) -> Option<OperatorResponse> {
+        self.call(|response| Control::Change(change, response)).await?
     }
 
     /// Triggers a snapshot. Returns `false` if the node has stopped.
@@ -221,23 +221,23 @@ impl Handle {
     }
 
     /// Returns the node's status and counters, or `None` if the node has stopped.
-    pub async fn observe(&self) -> Option<Observed> {
-        self.ask(Control::Observe).await
+    pub async fn observe(&self) -> Option<Observation> {
+        self.call(Control::Observe).await
     }
 
     /// Returns a copy of the node's log and state, or `None` if the node has stopped.
-    pub async fn report(&self) -> Option<Report> {
-        self.ask(Control::Report).await
+    pub async fn report(&self) -> Option<NodeReport> {
+        self.call(Control::Report).await
     }
 
     pub(super) async fn request<T>(&self, control: impl FnOnce(Caller<T>) -> Control) -> Result<T, ProposeError> {
-        self.ask(control).await.ok_or(ProposeError::Stopped)?
+        self.call(control).await.ok_or(ProposeError::Stopped)?
     }
 
-    pub(super) async fn ask<T>(&self, control: impl FnOnce(oneshot::Sender<T>) -> Control) -> Option<T> {
-        let (ask, answer) = oneshot::channel();
+    pub(super) async fn call<T>(&self, control: impl FnOnce(oneshot::Sender<T>) -> Control) -> Option<T> {
+        let (ask, response) = oneshot::channel();
         self.control.send(control(ask)).await.ok()?;
-        answer.await.ok()
+        response.await.ok()
     }
 }
 
@@ -245,6 +245,6 @@ impl Session {
     /// Whether [`Handle::open_session`] could have returned this session.
     #[must_use]
     pub fn is_valid(&self) -> bool {
-        crate::node::gateway::home(self.client).is_some()
+        crate::node::gateway::gateway_of(self.client).is_some()
     }
 }

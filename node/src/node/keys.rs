@@ -7,33 +7,33 @@ use core::fmt;
 
 use bytes::Bytes;
 use quorumscope_core::machine::kv::{
-    Answer, Changes, Cursor, Item, KeyValue, List, Operation, Page, Update, WatchError, Written,
+    CommandResult, ChangeBatch, Cursor, Item, KeyValue, ListRequest, Operation, Page, Update, WatchError, WriteResult,
 };
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::types::{LogIndex, Term};
 use tokio::sync::oneshot;
 
 use super::event_loop::EventLoop;
-use crate::node::handle::{BARRIER_KEY, Control, Executed, Handle, InSession};
+use crate::node::handle::{BARRIER_KEY, Control, ExecuteResponse, Handle, SessionRequest};
 use crate::node::propose::ProposeError;
-use crate::node::protocols::Native;
+use crate::node::protocols::NativeProtocol;
 
 /// The result of an update.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Updated {
+pub struct UpdateResponse {
     /// The index of the update's log entry.
     pub index: LogIndex,
     /// The term or view at that index.
     pub term: Term,
     /// Whether the update took effect.
-    pub written: Written,
+    pub written: WriteResult,
     /// The value that was replaced or deleted, if any.
     pub previous: Option<Bytes>,
 }
 
 /// The result of a get.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Found {
+pub struct GetResponse {
     /// The log index at which the read was served.
     pub index: LogIndex,
     /// The term or view at that index.
@@ -44,7 +44,7 @@ pub struct Found {
 
 /// The result of a list.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Listed {
+pub struct ListResponse {
     /// The log index at which the list was served.
     pub index: LogIndex,
     /// One page of matching keys.
@@ -54,15 +54,15 @@ pub struct Listed {
 }
 
 /// A read-only view of the replica between two steps.
-struct View<'a> {
+struct ReplicaView<'a> {
     store: &'a KeyValue,
     index: LogIndex,
 }
 
 /// A closure that reads the replica on the event loop.
-pub(crate) struct Look(Box<dyn FnOnce(&View<'_>) + Send>);
+pub(crate) struct LocalRead(Box<dyn FnOnce(&ReplicaView<'_>) + Send>);
 
-impl fmt::Debug for Look {
+impl fmt::Debug for LocalRead {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Look")
     }
@@ -73,26 +73,26 @@ impl Handle {
     ///
     /// # Errors
     /// As for [`Self::execute`].
-    pub async fn update(&self, update: Update, session: Option<InSession>) -> Result<Updated, ProposeError> {
-        let Executed { index, term, answer, .. } = self.execute(update.into(), session).await?;
+    pub async fn update(&self, update: Update, session: Option<SessionRequest>) -> Result<UpdateResponse, ProposeError> {
+        let ExecuteResponse { index, term, result: response, .. } = self.execute(update.into(), session).await?;
         // Any other result means that the request number was already used for another operation.
-        let Some(Answer::Written { written, previous }) = answer else { return Err(ProposeError::Forgotten) };
-        Ok(Updated { index, term, written, previous })
+        let Some(CommandResult::Written { written, previous }) = response else { return Err(ProposeError::Forgotten) };
+        Ok(UpdateResponse { index, term, written, previous })
     }
 
     /// Reads a key and its revision. Byzantine protocols send all reads through the log, except stale reads.
     ///
     /// # Errors
     /// Fails if the node cannot currently serve a read at this consistency level.
-    pub async fn get(&self, key: String, how: ReadConsistency) -> Result<Found, ProposeError> {
-        self.request(|caller| Control::Read(key, how, caller)).await.and_then(found)
+    pub async fn get(&self, key: String, consistency: ReadConsistency) -> Result<GetResponse, ProposeError> {
+        self.request(|caller| Control::Read(key, consistency, caller)).await.and_then(found)
     }
 
     /// Reads a key through the log.
     ///
     /// # Errors
     /// As for [`Self::execute`].
-    pub async fn get_in_log(&self, key: String, session: Option<InSession>) -> Result<Found, ProposeError> {
+    pub async fn get_in_log(&self, key: String, session: Option<SessionRequest>) -> Result<GetResponse, ProposeError> {
         self.execute(Operation::Read { key }, session).await.and_then(found)
     }
 
@@ -100,10 +100,10 @@ impl Handle {
     ///
     /// # Errors
     /// As for [`Self::get`].
-    pub async fn list(&self, list: List, how: ReadConsistency) -> Result<Listed, ProposeError> {
-        self.get(BARRIER_KEY.into(), how).await?;
+    pub async fn list(&self, list: ListRequest, consistency: ReadConsistency) -> Result<ListResponse, ProposeError> {
+        self.get(BARRIER_KEY.into(), consistency).await?;
         let listed =
-            self.look(move |view| Listed { index: view.index, page: view.store.list(&list), cursor: view.now() });
+            self.local_read(move |view| ListResponse { index: view.index, page: view.store.list(&list), cursor: view.now() });
         listed.await.ok_or(ProposeError::Stopped)
     }
 
@@ -112,12 +112,12 @@ impl Handle {
     /// # Errors
     /// Fails if the node has stopped.
     pub async fn cursor(&self) -> Result<Cursor, ProposeError> {
-        self.look(|view| view.now()).await.ok_or(ProposeError::Stopped)
+        self.local_read(|view| view.now()).await.ok_or(ProposeError::Stopped)
     }
 
     /// Waits until the cursor can advance and returns up to about 1 MiB of changes. Returns `None`
     /// if the node has stopped.
-    pub async fn changes(&self, prefix: &str, after: &Cursor) -> Option<Result<Changes, WatchError>> {
+    pub async fn changes(&self, prefix: &str, after: &Cursor) -> Option<Result<ChangeBatch, WatchError>> {
         let mut applied = self.applied.clone();
         loop {
             applied.mark_unchanged();
@@ -133,31 +133,31 @@ impl Handle {
         Some(self.changes_now(BARRIER_KEY, cursor).await?.map(drop))
     }
 
-    async fn changes_now(&self, prefix: &str, after: &Cursor) -> Option<Result<Changes, WatchError>> {
+    async fn changes_now(&self, prefix: &str, after: &Cursor) -> Option<Result<ChangeBatch, WatchError>> {
         let (prefix, after) = (prefix.to_owned(), after.clone());
-        self.look(move |view| view.store.changes(&prefix, &after, view.store.revision_at(view.index))).await
+        self.local_read(move |view| view.store.changes(&prefix, &after, view.store.revision_at(view.index))).await
     }
 
-    async fn look<T: Send + 'static>(&self, read: impl FnOnce(&View<'_>) -> T + Send + 'static) -> Option<T> {
-        let look = |answer: oneshot::Sender<T>| Look(Box::new(move |view| drop(answer.send(read(view)))));
-        self.ask(|answer| Control::Look(look(answer))).await
+    async fn local_read<T: Send + 'static>(&self, read: impl FnOnce(&ReplicaView<'_>) -> T + Send + 'static) -> Option<T> {
+        let local_read = |response: oneshot::Sender<T>| LocalRead(Box::new(move |view| drop(response.send(read(view)))));
+        self.call(|response| Control::LocalRead(local_read(response))).await
     }
 }
 
-impl View<'_> {
+impl ReplicaView<'_> {
     fn now(&self) -> Cursor {
         Cursor::after(self.store.revision_at(self.index))
     }
 }
 
-impl<P: Native> EventLoop<P> {
-    pub(super) fn on_look(&self, Look(read): Look) {
-        read(&View { store: self.executor.values(), index: self.executor.applied() });
+impl<P: NativeProtocol> EventLoop<P> {
+    pub(super) fn on_local_read(&self, LocalRead(read): LocalRead) {
+        read(&ReplicaView { store: self.executor.values(), index: self.executor.applied() });
     }
 }
 
-fn found(Executed { index, term, answer, .. }: Executed) -> Result<Found, ProposeError> {
+fn get_response(ExecuteResponse { index, term, result: response, .. }: ExecuteResponse) -> Result<GetResponse, ProposeError> {
     // Any other result means that the request number was already used for another operation.
-    let Some(Answer::Item(item)) = answer else { return Err(ProposeError::Forgotten) };
-    Ok(Found { index, term, item })
+    let Some(CommandResult::Item(item)) = response else { return Err(ProposeError::Forgotten) };
+    Ok(GetResponse { index, term, item })
 }

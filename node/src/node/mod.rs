@@ -16,11 +16,11 @@ use quorumscope_core::types::NodeId;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
-use crate::net::link::{Address, Link};
+use crate::net::link::{RelayAddress, RelayLink};
 use crate::net::peers::Peers;
 use crate::os::clock::Clock;
 use crate::storage::store::{Store, StoreError};
-use crate::storage::writer::{Writer, Written};
+use crate::storage::writer::{Writer, WriteProgress};
 
 mod commits;
 mod error;
@@ -35,11 +35,11 @@ pub(crate) mod packet;
 pub(crate) mod propose;
 pub(crate) mod protocols;
 mod relay;
-pub(crate) mod relief;
+pub(crate) mod reclaim;
 pub(crate) mod replica;
 mod reports;
 mod requests;
-pub(crate) mod room;
+pub(crate) mod disk_pressure;
 pub(crate) mod settings;
 pub(crate) mod signatures;
 pub(crate) mod tabs;
@@ -50,7 +50,7 @@ use event_loop::{EventLoop, Inboxes};
 use handle::{Control, Handle};
 use hooks::{Hooks, NoHooks};
 use monitor::{Monitor, Tracing};
-use protocols::Native;
+use protocols::NativeProtocol;
 use requests::STATE_QUOTA_BYTES;
 use signatures::Keys;
 
@@ -69,7 +69,7 @@ pub struct NodeSettings<C = Config<AllOn>> {
     pub config: C,
     /// The relay that receives the node's records. It also carries messages, unless the node has
     /// direct peer connections.
-    pub relay: Option<Address>,
+    pub relay: Option<RelayAddress>,
     /// The seed of the node's random number generator. Must differ between nodes and between restarts.
     pub seed: u64,
     /// The node's monotonic and wall clocks.
@@ -88,7 +88,7 @@ pub(crate) struct Extras {
     /// The initial voters according to the settings.
     pub(crate) voters: Vec<NodeId>,
     /// The maximum election timeout.
-    pub(crate) patience: Duration,
+    pub(crate) election_timeout: Duration,
     /// The log size in bytes above which the event loop requests a snapshot.
     pub(crate) log_limit: Option<u64>,
 }
@@ -98,8 +98,8 @@ pub(crate) struct Extras {
 pub struct Node {
     handle: Handle,
     task: JoinHandle<()>,
-    written: watch::Receiver<Written>,
-    broken: watch::Receiver<Option<String>>,
+    written: watch::Receiver<WriteProgress>,
+    fatal: watch::Receiver<Option<String>>,
 }
 
 impl Drop for Node {
@@ -145,7 +145,7 @@ impl Node {
     ) -> Result<Self, StartError> {
         settings.config.validate()?;
         let image = store.open()?;
-        let patience = Duration::from_micros(settings.config.election_timeout.1.0);
+        let election_timeout = Duration::from_micros(settings.config.election_timeout.1.0);
         let voters = settings.config.voters.clone();
         let extras = Extras {
             hooks: Box::new(hooks),
@@ -154,21 +154,21 @@ impl Node {
             tracing: None,
             tabs,
             voters,
-            patience,
+            election_timeout,
             log_limit: None,
         };
         Self::launch::<Raft>(settings, store, &image, extras)
     }
 
     /// Starts a node from `image`, the result of opening `store`.
-    pub(crate) fn launch<P: Native>(
+    pub(crate) fn launch<P: NativeProtocol>(
         settings: NodeSettings<P::Config>,
         store: impl Store<P::Hard>,
         image: &DiskImage<P::Hard>,
         extras: Extras,
     ) -> Result<Self, StartError> {
         let NodeSettings { node, cluster, config, relay, seed, clock } = settings;
-        let Extras { mut hooks, peers, keys, tracing, tabs, voters, patience, log_limit } = extras;
+        let Extras { mut hooks, peers, keys, tracing, tabs, voters, election_timeout, log_limit } = extras;
         image.belongs_to(cluster, node).map_err(StoreError::from)?;
         let (keys, replica) = keys.unzip();
         let (signer, verifier) = keys.map(|keys| ((cluster, keys.own), keys.members as _)).unzip();
@@ -181,10 +181,10 @@ impl Node {
             verifier,
             relay.is_some() && peers.is_none(),
         );
-        if let Some(why) = other_members(image, &voters) {
-            tracing::warn!("{why}");
-            hooks.on_settings_differ(&why);
-            executor.tell(Body::ConditionChanged { text: why });
+        if let Some(reason) = voters_mismatch(image, &voters) {
+            tracing::warn!("{reason}");
+            hooks.on_settings_differ(&reason);
+            executor.record(Body::ConditionChanged { text: reason });
         }
         let disk = store.disk();
         let (writer, written) = Writer::start(store).map_err(|error| StartError::Thread(error.kind()))?;
@@ -197,25 +197,25 @@ impl Node {
             gateway: gateway::Gateway::new(node, seed),
             monitor: Monitor::new(hooks, clock, tracing, seed),
             applied: watch::Sender::new(executor.applied()),
-            broken: watch::Sender::new(None),
+            fatal: watch::Sender::new(None),
             executor,
             signer,
             replica,
-            relay: relay.map(|address| Link::keep(address, seed)),
+            relay: relay.map(|address| RelayLink::spawn(address, seed)),
             peers,
             tabs,
             writer,
             disk,
-            rooms: room::Rooms::new(node),
-            made,
-            patience,
+            pressure: disk_pressure::DiskPressure::new(node),
+            snapshot_results: made,
+            election_timeout,
             log_limit,
-            work: event_loop::Work::new(image.incarnation, image.last_index()),
+            work: event_loop::LoopState::new(image.incarnation, image.last_index()),
         };
         let handle = Handle { control, applied: event_loop.applied.subscribe() };
-        let broken = event_loop.broken.subscribe();
+        let broken = event_loop.fatal.subscribe();
         let task = tokio::spawn(event_loop.run(Inboxes { controls, packets, written: written.clone(), snapshots }));
-        Ok(Self { handle, task, written, broken })
+        Ok(Self { handle, task, written, fatal: broken })
     }
 
     /// Kills the node. A write in progress still completes. On return, the event loop and the writer have exited and
@@ -241,15 +241,15 @@ impl Node {
     /// Waits for an invariant violation or a storage failure and returns its description. The node
     /// rejects requests from then on.
     pub async fn failure(&self) -> String {
-        let mut broken = self.broken.clone();
+        let mut broken = self.fatal.clone();
         let fact = broken.wait_for(Option::is_some).await.ok().and_then(|fact| fact.clone());
         fact.unwrap_or_else(|| "the event loop ended".into())
     }
 }
 
 /// Returns a warning if the configured voters differ from those that the store was formatted with.
-fn other_members<H>(image: &DiskImage<H>, named: &[NodeId]) -> Option<String> {
-    let first = image.first_members().filter(|first| first.voters != named)?;
+fn voters_mismatch<H>(image: &DiskImage<H>, named: &[NodeId]) -> Option<String> {
+    let first = image.initial_members().filter(|first| first.voters != named)?;
     let list = |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
     Some(format!(
         "the settings list the voters {}, but the store was created with {}: using the stored voters; to change the \

@@ -1,7 +1,7 @@
 //! Counters, tracing spans and log messages of a running node.
 //!
 //! The monitor compares each status with the previous one. It never affects the protocol, and drops spans if the
-//! exporter falls behind. `quorumscope analyze` parses the log messages, which `lab/story/src/logs/quorumscope.rs`
+//! exporter falls behind. `quorumscope analyze` parses the log messages, which `lab/analysis/src/logs/quorumscope.rs`
 //! lists.
 
 use quorumscope_core::protocols::hybrid::Phase;
@@ -10,9 +10,9 @@ use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{LogIndex, MonoTime, Term};
 use tokio::sync::mpsc;
 
-use crate::node::gateway::Finished;
+use crate::node::gateway::Completion;
 use crate::node::hooks::Hooks;
-use crate::node::observed::{Counters, Elections, TraceSpan};
+use crate::node::observed::{Counters, ElectionCounter, TraceSpan};
 use crate::os::clock::Clock;
 
 /// The channel to the span exporter and the sampling interval `n`: one in `n` commands is traced.
@@ -29,7 +29,7 @@ pub(crate) struct Monitor {
     is_byzantine: bool,
     /// When the current election campaign began.
     campaigns_since: Option<MonoTime>,
-    elections: Elections,
+    elections: ElectionCounter,
 }
 
 impl Monitor {
@@ -43,12 +43,12 @@ impl Monitor {
             rng: Rng::new(seed, 0x5a),
             is_byzantine: false,
             campaigns_since: None,
-            elections: Elections::default(),
+            elections: ElectionCounter::default(),
         }
     }
 
     /// Compares `status` with the previous status and reports the changes.
-    pub(crate) fn look(&mut self, now: MonoTime, status: NodeStatus) {
+    pub(crate) fn observe(&mut self, now: MonoTime, status: NodeStatus) {
         let before = std::mem::replace(&mut self.status, status);
         let NodeStatus { role, term, leader, commit, applied, .. } = self.status;
         self.is_byzantine = matches!(self.detail(), Some(Detail::Pbft(_) | Detail::HotStuff(_) | Detail::Hybrid(_)));
@@ -79,7 +79,7 @@ impl Monitor {
         if before.applied < applied {
             self.hooks.on_apply(before.applied, applied);
         }
-        self.look_at_threat(now, before.detail.as_deref());
+        self.observe_threat(now, before.detail.as_deref());
     }
 
     fn detail(&self) -> Option<&Detail> {
@@ -94,7 +94,7 @@ impl Monitor {
         }
     }
 
-    fn look_at_threat(&mut self, now: MonoTime, before: Option<&Detail>) {
+    fn observe_threat(&mut self, now: MonoTime, before: Option<&Detail>) {
         let (Some(Detail::Hybrid(before)), Some(Detail::Hybrid(after))) = (before, self.detail()) else { return };
         let (phase, threat, changed) = (after.phase, after.threat, before.threat != after.threat);
         if before.phase != phase && matches!(phase, Phase::Rounds | Phase::Bft) {
@@ -109,20 +109,20 @@ impl Monitor {
     }
 
     /// Records a completed request. `applying` is when the state machine started and finished applying its batch.
-    pub(crate) fn on_finished(&mut self, now: MonoTime, finished: Finished, applying: (MonoTime, MonoTime)) {
+    pub(crate) fn on_finished(&mut self, now: MonoTime, finished: Completion, applying: (MonoTime, MonoTime)) {
         let (since, index) = match finished {
-            Finished::Committed { since, index } => (since, index),
-            Finished::Read => return self.counters.reads += 1,
-            Finished::Refused => return self.counters.rejected += 1,
-            Finished::Other => return,
+            Completion::Committed { since, index } => (since, index),
+            Completion::Read => return self.counters.reads += 1,
+            Completion::Rejected => return self.counters.rejected += 1,
+            Completion::Other => return,
         };
         self.counters.on_committed((now - since).0);
         if self.tracing.as_ref().is_some_and(|(_, one_in)| (self.counters.committed - 1).is_multiple_of(*one_in)) {
-            let place = [("consensus.term", self.status.term.0), ("consensus.index", index.0)];
-            let trace = self.root("consensus.propose", (since, now), true, &place);
+            let attributes = [("consensus.term", self.status.term.0), ("consensus.index", index.0)];
+            let trace = self.root("consensus.propose", (since, now), true, &attributes);
             let ordering = if self.is_byzantine { "consensus.bft.consensus" } else { "consensus.raft.replicate" };
-            self.span(ordering, (trace, false), (since, applying.0.max(since)), true, &place);
-            self.span("consensus.replication.apply", (trace, false), applying, true, &place);
+            self.span(ordering, (trace, false), (since, applying.0.max(since)), true, &attributes);
+            self.span("consensus.replication.apply", (trace, false), applying, true, &attributes);
         }
     }
 

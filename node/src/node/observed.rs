@@ -10,12 +10,12 @@ use quorumscope_core::protocols::hybrid::threat::Level;
 use quorumscope_core::record::{Detail, NodeStatus, Recordable, Role};
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
-use crate::node::tracker::{Loss, Tracker};
+use crate::node::tracker::{LogLoss, ProgressTracker};
 use crate::storage::disk::Disk;
 
 /// A point-in-time view of a node's state.
 #[derive(Clone, Debug)]
-pub struct Observed {
+pub struct Observation {
     /// Role, term, leader, indexes, follower progress (on a leader) and protocol-specific details.
     pub status: NodeStatus,
     /// The index of the last log entry.
@@ -36,23 +36,23 @@ pub struct Observed {
     /// The peers that report low disk space.
     pub full_peers: Vec<NodeId>,
     /// The fatal error that halted the node, if any.
-    pub broken: Option<String>,
+    pub fatal: Option<String>,
     /// Totals since the node started.
     pub counters: Counters,
     /// The current epoch number. Only set for Byzantine protocols.
     pub(crate) epoch: Option<u64>,
     /// Whether a quorum of the other replicas reports having a leader. Byzantine protocols only.
-    pub(crate) others_are_led: bool,
+    pub(crate) peers_have_leader: bool,
     /// The last index that each peer acknowledged to this node.
     pub(crate) acknowledged: Vec<(NodeId, LogIndex)>,
     /// The peers that have lost acknowledged entries.
-    pub(crate) losses: Vec<Loss>,
+    pub(crate) losses: Vec<LogLoss>,
 }
 
-impl Observed {
+impl Observation {
     pub(crate) fn of<P: Recordable, M, H>(
         node: &DurableExecutor<P, M, H>,
-        tracker: &Tracker,
+        tracker: &ProgressTracker,
         pending: usize,
         disk_wait: Duration,
         counters: Counters,
@@ -67,10 +67,10 @@ impl Observed {
             pending: pending as u64,
             disk_wait,
             full_peers: Vec::new(),
-            broken: node.broken().map(str::to_owned),
+            fatal: node.fatal_error().map(str::to_owned),
             counters,
             epoch: None,
-            others_are_led: false,
+            peers_have_leader: false,
             acknowledged: tracker.acknowledged(),
             losses: tracker.losses(),
         }
@@ -89,10 +89,10 @@ impl Observed {
 
 /// The state of one replica, as input for metrics and health checks.
 #[derive(Clone, Debug)]
-pub(crate) struct Reading {
+pub(crate) struct ReplicaReading {
     /// The name of the replica's group, if the node runs several.
     pub(crate) group: Option<String>,
-    pub(crate) now: Observed,
+    pub(crate) now: Observation,
     pub(crate) disk: Disk,
 }
 
@@ -140,12 +140,12 @@ impl Counters {
 
 /// Counts a replica's elections and leader changes.
 #[derive(Debug, Default)]
-pub(crate) struct Elections {
+pub(crate) struct ElectionCounter {
     state: Option<(Role, Term)>,
     leader: Option<(NodeId, Term)>,
 }
 
-impl Elections {
+impl ElectionCounter {
     /// Updates `counters` from the replica's current state. Returns the leader if it is new.
     pub(crate) fn count(
         &mut self,

@@ -13,11 +13,11 @@ use quorumscope_core::types::{MonoTime, NodeId, RecordId};
 use serde::{Deserialize, Serialize};
 
 use super::event_loop::EventLoop;
-use super::reports::Report;
-use crate::node::protocols::Native;
+use super::reports::ProgressReport;
+use crate::node::protocols::NativeProtocol;
 
 /// Chunk size for transferring a disk image.
-const PART_BYTES: usize = 1 << 20;
+const CHUNK_BYTES: usize = 1 << 20;
 
 /// A packet on a peer connection. Append new variants at the end to keep the encoding stable.
 #[derive(Debug, Serialize, Deserialize)]
@@ -37,7 +37,7 @@ pub(crate) enum Packet<M> {
     /// Asks the receiver to start an election, because the sender is a leader that is low on disk space.
     TakeOver,
     /// A Byzantine replica's progress.
-    Progress(Report),
+    Progress(ProgressReport),
 }
 
 impl<M: Serialize> Packet<M> {
@@ -47,23 +47,23 @@ impl<M: Serialize> Packet<M> {
     }
 }
 
-impl<P: Native> EventLoop<P> {
+impl<P: NativeProtocol> EventLoop<P> {
     pub(super) fn on_packet(&mut self, from: NodeId, packet: &[u8]) {
         match postcard::from_bytes(packet) {
-            Ok(Packet::Room(has_room)) => self.on_room(from, has_room),
-            _ if self.is_leaving() || self.is_stalled() => {}
+            Ok(Packet::Room(has_space)) => self.on_disk_notice(from, has_space),
+            _ if self.is_draining() || self.is_stalled() => {}
             Ok(Packet::TakeOver) => self.on_take_over(from),
             Ok(Packet::Message(sequence, message)) => {
-                let sign = P::sign(&message);
+                let sign = P::progress_hint(&message);
                 self.executor.on_message(from, RecordId { origin: from, sequence }, message);
-                sign.and_then(|sign| self.work.tracker.on_sign(from, sign, &self.executor))
+                sign.and_then(|sign| self.work.tracker.on_hint(from, sign, &self.executor))
                     .inspect(|loss| loss.log(None));
             }
             Ok(Packet::Progress(report)) => self.on_report(from, report),
             Ok(Packet::Replica(notice)) => self.on_notice(from, notice),
-            Ok(Packet::Requests(_)) if self.is_outsider(from) => {}
+            Ok(Packet::Requests(_)) if self.is_non_voter(from) => {}
             Ok(Packet::Requests(bundle)) => self.executor.on_bundle(from, bundle),
-            Ok(Packet::Fetch(offset)) => self.send_part(from, offset),
+            Ok(Packet::Fetch(offset)) => self.send_chunk(from, offset),
             Ok(Packet::Part { .. }) => {}
             Err(_) => self.monitor.counters.messages_lost += 1,
         }
@@ -82,7 +82,7 @@ impl<P: Native> EventLoop<P> {
             };
             if !sent {
                 self.monitor.counters.messages_lost += 1;
-                self.executor.on_returned(id, DropReason::ReceiverDown);
+                self.executor.on_undelivered(id, DropReason::ReceiverDown);
             }
         }
         self.executor.outbox().messages = messages;
@@ -98,7 +98,7 @@ impl<P: Native> EventLoop<P> {
 
     /// Sends a chunk of the disk image. Only Raft repairs logs this way, as it can trust its peers. The image is
     /// encoded on another thread, because blocking the loop that long could trigger an election.
-    fn send_part(&mut self, to: NodeId, offset: u64) {
+    fn send_chunk(&mut self, to: NodeId, offset: u64) {
         let (Some(peers), None) = (self.peers.clone(), &self.signer) else { return };
         let (made, encoded) = self.work.image.get_or_insert_with(|| (self.clock.now().mono, Arc::default())).clone();
         let image = encoded.get().is_none().then(|| self.executor.image());
@@ -106,7 +106,7 @@ impl<P: Native> EventLoop<P> {
             let encode = || image.and_then(|image| postcard::to_allocvec(&image).ok()).unwrap_or_default().into();
             let image = encoded.get_or_init(encode);
             let start = usize::try_from(offset).map_or(image.len(), |offset| offset.min(image.len()));
-            let data = image.slice(start..image.len().min(start + PART_BYTES));
+            let data = image.slice(start..image.len().min(start + CHUNK_BYTES));
             peers.send(to, Packet::<P::Message>::Part { made, offset, total: image.len() as u64, data }.encode());
         });
     }

@@ -15,7 +15,7 @@ pub struct ProposeResponse {
     pub index: LogIndex,
     /// The term of the command's log entry.
     pub term: Term,
-    /// The state machine's output, an encoded [`SessionAnswer`](quorumscope_core::machine::session::SessionAnswer).
+    /// The state machine's output, an encoded [`SessionResponse`](quorumscope_core::machine::session::SessionResponse).
     /// `None` for a command with relaxed durability that is only on this node so far and can still be lost.
     pub result: Option<Bytes>,
 }
@@ -24,7 +24,7 @@ pub struct ProposeResponse {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
     /// Rejected: this node is not the leader. Retry on the leader.
-    #[error("this node is not the leader; {}", known(*.leader))]
+    #[error("this node is not the leader; {}", leader_hint(*.leader))]
     NotLeader {
         /// The leader known to this node, if any.
         leader: Option<NodeId>,
@@ -45,7 +45,7 @@ pub enum ProposeError {
     },
     /// Rejected: a request with the same client ID and request number is already pending on this node.
     #[error("this client already has a pending request with this number; use the next number")]
-    Waits,
+    AlreadyPending,
     /// Rejected: this node or too many peers are low on disk space, or the state has reached its quota.
     #[error("a disk is nearly full, or the state is over 1 GiB; free up disk space or delete keys")]
     DiskFull,
@@ -79,9 +79,9 @@ impl ProposeError {
     /// Whether the command was definitely rejected. If `false`, the outcome is unknown and the
     /// command may still commit.
     #[must_use]
-    pub fn is_refusal(&self) -> bool {
+    pub fn is_rejection(&self) -> bool {
         match self {
-            Self::NotLeader { .. } | Self::Overloaded | Self::TooLarge { .. } | Self::Waits => true,
+            Self::NotLeader { .. } | Self::Overloaded | Self::TooLarge { .. } | Self::AlreadyPending => true,
             Self::DiskFull | Self::NoSession | Self::Forgotten | Self::Unacknowledged => true,
             Self::NoVote | Self::NumberReused => true,
             Self::LeadershipLost | Self::TimedOut | Self::Storage(_) | Self::Stopped => false,
@@ -89,12 +89,12 @@ impl ProposeError {
     }
 }
 
-fn known(leader: Option<NodeId>) -> String {
+fn leader_hint(leader: Option<NodeId>) -> String {
     leader.map_or_else(|| "no leader is known".into(), |leader| format!("the last known leader is {leader}"))
 }
 
 /// Converts the protocol's `Outcome` into the result of a proposal.
-pub(crate) fn placed(
+pub(crate) fn to_response(
     outcome: Outcome,
     term_at: impl Fn(LogIndex) -> Option<Term>,
 ) -> Result<ProposeResponse, ProposeError> {

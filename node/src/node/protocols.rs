@@ -9,10 +9,10 @@ use quorumscope_core::record::{AnyMessage, Recordable};
 use quorumscope_core::replica::epoch::{EpochProof, Epochs};
 use quorumscope_core::types::{LogIndex, NodeId};
 
-use super::tracker::{Moment, Sign};
+use super::tracker::{ResponseOrder, ProgressHint};
 
 /// A protocol that the native node can run.
-pub(crate) trait Native:
+pub(crate) trait NativeProtocol:
     Recordable<Message: Send, Hard: Send + Sync, Event: Send, Config: Send> + Send + 'static
 {
     /// Whether leaders rotate. If so, requests are broadcast immediately, because any node may lead next.
@@ -25,7 +25,7 @@ pub(crate) trait Native:
     const COMMITS_IN_OWN_TERM: bool = false;
 
     /// Extracts what a message reveals about replication progress.
-    fn sign(_message: &Self::Message) -> Option<Sign> {
+    fn progress_hint(_message: &Self::Message) -> Option<ProgressHint> {
         None
     }
 
@@ -38,31 +38,31 @@ pub(crate) trait Native:
     }
 
     /// Unwraps a message received through the relay. Only Raft nodes communicate that way.
-    fn own(_message: AnyMessage) -> Option<Self::Message> {
+    fn unwrap_message(_message: AnyMessage) -> Option<Self::Message> {
         None
     }
 }
 
-impl Native for Raft<AllOn> {
+impl NativeProtocol for Raft<AllOn> {
     const COMMITS_IN_OWN_TERM: bool = true;
 
     fn latest_voters(&self) -> &[NodeId] {
         &self.membership().voters
     }
 
-    fn sign(message: &raft::Message) -> Option<Sign> {
-        let commit = |append: &raft::AppendEntries| Some(Sign::Commit(append.leader_commit, Some(append.term)));
+    fn progress_hint(message: &raft::Message) -> Option<ProgressHint> {
+        let commit = |append: &raft::AppendEntries| Some(ProgressHint::Commit(append.leader_commit, Some(append.term)));
         match message {
             raft::Message::AppendEntries(append) => commit(append),
             raft::Message::Relayed(relayed) => commit(&relayed.append),
-            raft::Message::InstallSnapshot(part) => Some(Sign::AtLeast(part.meta.index)),
+            raft::Message::InstallSnapshot(part) => Some(ProgressHint::AtLeast(part.meta.index)),
             raft::Message::AppendEntriesReply(reply) => {
-                let at = Moment { term: reply.term, round: reply.round };
+                let at = ResponseOrder { term: reply.term, round: reply.round };
                 match reply.outcome {
-                    raft::AppendOutcome::Matched(index) => Some(Sign::Holds(at, index)),
-                    raft::AppendOutcome::Conflict { refused, term, first } => {
-                        let missing = if term.is_some() { refused } else { first };
-                        Some(Sign::HoldsAtMost(at, LogIndex(missing.0.saturating_sub(1))))
+                    raft::AppendOutcome::Matched(index) => Some(ProgressHint::Holds(at, index)),
+                    raft::AppendOutcome::Conflict { refused: rejected, term, first } => {
+                        let missing = if term.is_some() { rejected } else { first };
+                        Some(ProgressHint::HoldsAtMost(at, LogIndex(missing.0.saturating_sub(1))))
                     }
                     raft::AppendOutcome::StaleTerm | raft::AppendOutcome::OtherSubscription => None,
                 }
@@ -71,31 +71,31 @@ impl Native for Raft<AllOn> {
         }
     }
 
-    fn own(message: AnyMessage) -> Option<raft::Message> {
+    fn unwrap_message(message: AnyMessage) -> Option<raft::Message> {
         if let AnyMessage::Raft(message) = message { Some(message) } else { None }
     }
 }
 
-impl Native for paxos::Paxos<AllOn> {
+impl NativeProtocol for paxos::Paxos<AllOn> {
     fn latest_voters(&self) -> &[NodeId] {
         &self.membership().voters
     }
 
-    fn sign(message: &paxos::Message) -> Option<Sign> {
+    fn progress_hint(message: &paxos::Message) -> Option<ProgressHint> {
         match message.body {
-            paxos::Body::Heartbeat(_) | paxos::Body::Chosen => Some(Sign::Commit(message.chosen, None)),
+            paxos::Body::Heartbeat(_) | paxos::Body::Chosen => Some(ProgressHint::Commit(message.chosen, None)),
             paxos::Body::Promise(_) | paxos::Body::Values(_) | paxos::Body::Chunk { .. } => {
-                Some(Sign::AtLeast(message.chosen))
+                Some(ProgressHint::AtLeast(message.chosen))
             }
             paxos::Body::HeartbeatReply { beat, durable } => {
-                Some(Sign::HoldsExactly(Moment { term: message.ballot.round, round: beat }, durable))
+                Some(ProgressHint::HoldsExactly(ResponseOrder { term: message.ballot.round, round: beat }, durable))
             }
             _ => None,
         }
     }
 }
 
-impl Native for Epochs<pbft::Pbft<AllOn>> {
+impl NativeProtocol for Epochs<pbft::Pbft<AllOn>> {
     const IS_BYZANTINE: bool = true;
 
     fn latest_voters(&self) -> &[NodeId] {
@@ -107,7 +107,7 @@ impl Native for Epochs<pbft::Pbft<AllOn>> {
     }
 }
 
-impl Native for Epochs<hybrid::Hybrid<AllOn>> {
+impl NativeProtocol for Epochs<hybrid::Hybrid<AllOn>> {
     const IS_BYZANTINE: bool = true;
 
     fn latest_voters(&self) -> &[NodeId] {
@@ -119,7 +119,7 @@ impl Native for Epochs<hybrid::Hybrid<AllOn>> {
     }
 }
 
-impl Native for Epochs<hotstuff::HotStuff<AllOn>> {
+impl NativeProtocol for Epochs<hotstuff::HotStuff<AllOn>> {
     const IS_BYZANTINE: bool = true;
     const LEADERS_ROTATE: bool = true;
 

@@ -5,16 +5,16 @@
 
 use quorumscope_core::executor::Outgoing;
 use quorumscope_core::record::{Body, DropReason};
-use quorumscope_core::wire::{Answer, Envelope, Frame, Records, decode_message, encode_message};
+use quorumscope_core::wire::{ClientResponse, Envelope, Frame, Records, decode_message, encode_message};
 
 use super::event_loop::EventLoop;
 use crate::net::link::LinkEvent;
-use crate::node::protocols::Native;
+use crate::node::protocols::NativeProtocol;
 
 /// Maximum number of frames buffered while paused. Models the socket buffers of a paused process.
 const MAX_STALLED: usize = 1_024;
 
-impl<P: Native> EventLoop<P> {
+impl<P: NativeProtocol> EventLoop<P> {
     pub(super) fn on_link(&mut self, event: LinkEvent) {
         let Some(relay) = &mut self.relay else { return };
         match event {
@@ -23,15 +23,15 @@ impl<P: Native> EventLoop<P> {
             LinkEvent::Frame(Frame::Cluster(cluster)) if self.peers.is_some() => {
                 (relay.up, relay.lost) = (true, false);
                 self.executor.recorder().records.clear();
-                // The loop's clock must change too: `agree_on_time` copies it to the executor in every turn.
+                // The loop's clock must change too: `sync_clock` copies it to the executor in every turn.
                 self.clock.set_epoch(cluster.epoch_unix_us);
                 self.executor.set_clock(self.clock);
-                self.executor.set_watched(true);
+                self.executor.set_recording(true);
                 self.executor.record_state(true, false);
             }
             LinkEvent::Up => {
                 relay.up = true;
-                self.executor.set_watched(true);
+                self.executor.set_recording(true);
                 if std::mem::take(&mut relay.lost) {
                     self.executor.record_state(true, self.work.paused);
                 }
@@ -51,7 +51,7 @@ impl<P: Native> EventLoop<P> {
                 if self.work.stalled.len() > MAX_STALLED
                     && let Some(Frame::Peer(lost)) = self.work.stalled.pop_front()
                 {
-                    self.executor.on_returned(lost.id, DropReason::ReceiverDown);
+                    self.executor.on_undelivered(lost.id, DropReason::ReceiverDown);
                 }
             }
             LinkEvent::Frame(frame) => self.on_frame(frame),
@@ -60,7 +60,7 @@ impl<P: Native> EventLoop<P> {
 
     pub(super) fn set_paused(&mut self, paused: bool) {
         if std::mem::replace(&mut self.work.paused, paused) != paused {
-            self.executor.tell(if paused { Body::Paused } else { Body::Resumed });
+            self.executor.record(if paused { Body::Paused } else { Body::Resumed });
         }
         while !paused && let Some(frame) = self.work.stalled.pop_front() {
             self.on_frame(frame);
@@ -69,15 +69,15 @@ impl<P: Native> EventLoop<P> {
 
     fn on_frame(&mut self, frame: Frame) {
         match frame {
-            _ if self.executor.broken().is_some() => {}
-            Frame::Peer(envelope) => match decode_message(&envelope.message).ok().and_then(P::own) {
+            _ if self.executor.fatal_error().is_some() => {}
+            Frame::Peer(envelope) => match decode_message(&envelope.message).ok().and_then(P::unwrap_message) {
                 Some(message) => self.executor.on_message(envelope.from, envelope.id, message),
                 // The sender runs another version or protocol. Treat the message as lost.
-                None => self.executor.on_returned(envelope.id, DropReason::Loss),
+                None => self.executor.on_undelivered(envelope.id, DropReason::Loss),
             },
             Frame::Request(request) => self.executor.on_request(request.id, request.proposal),
-            Frame::Read(question) => self.executor.on_question(question.id, question.request),
-            Frame::Returned { message, reason } => self.executor.on_returned(message, reason),
+            Frame::Read(question) => self.executor.on_client_read(question.id, question.request),
+            Frame::Returned { message, reason } => self.executor.on_undelivered(message, reason),
             Frame::Hello(_)
             | Frame::Welcome(_)
             | Frame::Cluster(_)
@@ -98,12 +98,12 @@ impl<P: Native> EventLoop<P> {
         self.push(&Frame::Peer(Envelope { from: self.node, to, id, cause: Some(cause), message }))
     }
 
-    pub(super) fn answer_by_relay(&mut self, answer: Answer) {
-        let id = answer.id;
-        self.executor.on_answer_sent(id);
+    pub(super) fn respond_by_relay(&mut self, response: ClientResponse) {
+        let id = response.id;
+        self.executor.on_response_sent(id);
         self.publish();
-        if !self.push(&Frame::Answer(answer)) {
-            self.executor.on_returned(id, DropReason::ReceiverDown);
+        if !self.push(&Frame::Answer(response)) {
+            self.executor.on_undelivered(id, DropReason::ReceiverDown);
         }
     }
 
@@ -115,7 +115,7 @@ impl<P: Native> EventLoop<P> {
         }
         let at = self.executor.global_time();
         if !relay.publish(&mut self.executor.recorder().records, at) {
-            self.executor.set_watched(false);
+            self.executor.set_recording(false);
         }
     }
 

@@ -15,21 +15,21 @@ use tokio::sync::oneshot;
 use super::event_loop::EventLoop;
 use super::handle::{BARRIER_KEY, Control};
 use super::packet::Packet;
-use super::protocols::Native;
-use super::tracker::Moment;
+use super::protocols::NativeProtocol;
+use super::tracker::ResponseOrder;
 
 /// The interval between two reports. A replica is behind if it lacks what a quorum had one interval ago.
-const REPORT_EVERY: TimeDelta = TimeDelta::from_millis(300);
+const REPORT_INTERVAL: TimeDelta = TimeDelta::from_millis(300);
 
 /// How long a peer's report that it has a leader remains valid.
-const REPORT_LASTS: TimeDelta = TimeDelta::from_secs(2);
+const REPORT_TTL: TimeDelta = TimeDelta::from_secs(2);
 
 /// Interval at which a lagging replica sends a read through the log, because an idle `HotStuff` cluster is silent.
-const ASK_EVERY: TimeDelta = TimeDelta::from_secs(2);
+const PROBE_INTERVAL: TimeDelta = TimeDelta::from_secs(2);
 
 /// A replica's progress.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct Report {
+pub(crate) struct ProgressReport {
     incarnation: Incarnation,
     /// The last log index in the sender's data directory at startup.
     began: LogIndex,
@@ -40,40 +40,40 @@ pub(crate) struct Report {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Reports {
+pub(super) struct ProgressReports {
     start: (Incarnation, LogIndex),
     /// The last commit index reported by each authenticated peer.
     commits: BTreeMap<NodeId, LogIndex>,
     /// When each peer last reported having a leader. Peers whose latest report has no leader are absent.
-    led: BTreeMap<NodeId, MonoTime>,
+    leader_seen: BTreeMap<NodeId, MonoTime>,
     /// The quorum's commit index and this replica's, as of the previous interval.
     earlier: (Option<LogIndex>, LogIndex),
     next_report: MonoTime,
-    next_ask: MonoTime,
+    next_probe: MonoTime,
 }
 
-impl Reports {
+impl ProgressReports {
     pub(super) fn new(incarnation: Incarnation, last_index: LogIndex) -> Self {
         Self { start: (incarnation, last_index), ..Self::default() }
     }
 
     /// Whether a quorum of voters, not counting this replica, recently reported having a leader.
-    pub(super) fn others_are_led(&self, now: MonoTime, voters: &[NodeId]) -> bool {
-        let led = voters.iter().filter(|voter| self.led.get(voter).is_some_and(|said| now - *said < REPORT_LASTS));
-        !self.led.is_empty() && led.count() as u32 >= quorum::byzantine_quorum(voters.len() as u32)
+    pub(super) fn peers_have_leader(&self, now: MonoTime, voters: &[NodeId]) -> bool {
+        let led = voters.iter().filter(|voter| self.leader_seen.get(voter).is_some_and(|reported_at| now - *reported_at < REPORT_TTL));
+        !self.leader_seen.is_empty() && led.count() as u32 >= quorum::byzantine_quorum(voters.len() as u32)
     }
 }
 
-impl<P: Native> EventLoop<P> {
-    pub(super) fn on_report(&mut self, from: NodeId, report: Report) {
+impl<P: NativeProtocol> EventLoop<P> {
+    pub(super) fn on_report(&mut self, from: NodeId, report: ProgressReport) {
         let (at, tracker) =
-            (Moment { round: report.incarnation.0.into(), ..Moment::default() }, &mut self.work.tracker);
+            (ResponseOrder { round: report.incarnation.0.into(), ..ResponseOrder::default() }, &mut self.work.tracker);
         if P::IS_BYZANTINE {
             tracker.on_holds_at_most(from, at, report.began).inspect(|loss| loss.log(None));
             tracker.on_holds(from, at, report.durable.min(report.commit));
             self.work.reports.commits.insert(from, report.commit);
-            self.work.reports.led.remove(&from);
-            self.work.reports.led.extend(report.is_led.then(|| (from, self.clock.now().mono)));
+            self.work.reports.leader_seen.remove(&from);
+            self.work.reports.leader_seen.extend(report.is_led.then(|| (from, self.clock.now().mono)));
         }
     }
 
@@ -82,9 +82,9 @@ impl<P: Native> EventLoop<P> {
         let Some(peers) = self.peers.as_ref().filter(|_| is_due) else { return };
         let (status, reports) = (&self.monitor.status, &mut self.work.reports);
         let ((incarnation, began), commit) = (reports.start, status.commit);
-        let report = Report { incarnation, began, commit, durable: status.durable, is_led: status.leader.is_some() };
+        let report = ProgressReport { incarnation, began, commit, durable: status.durable, is_led: status.leader.is_some() };
         let packet = Packet::<P::Message>::Progress(report).encode();
-        reports.next_report = now + REPORT_EVERY;
+        reports.next_report = now + REPORT_INTERVAL;
         reports.commits.insert(self.node, LogIndex::ZERO);
         for peer in peers.list().into_iter().filter(|peer| peer.connected) {
             peers.send(peer.node, packet.clone());
@@ -93,8 +93,8 @@ impl<P: Native> EventLoop<P> {
         let (goal, own) = std::mem::replace(&mut reports.earlier, (reached, commit));
         let Some(goal) = goal.or(reached) else { return };
         self.work.tracker.on_commit(goal.max(commit), true, commit);
-        if P::LEADERS_ROTATE && goal > commit && commit == own && now >= reports.next_ask {
-            reports.next_ask = now + ASK_EVERY;
+        if P::LEADERS_ROTATE && goal > commit && commit == own && now >= reports.next_probe {
+            reports.next_probe = now + PROBE_INTERVAL;
             self.on_control(Control::Read(BARRIER_KEY.into(), ReadConsistency::Index, oneshot::channel().0));
         }
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use quorumscope_core::crypto::{Ed25519Signer, Identity as Signs};
 use quorumscope_core::membership::Membership;
-use quorumscope_core::protocols::raft::{self, AllOn, Snapshots};
+use quorumscope_core::protocols::raft::{self, AllOn, SnapshotConfig};
 use quorumscope_core::protocols::{hotstuff, hybrid, paxos, pbft};
 use quorumscope_core::replica::pool::Limits;
 use quorumscope_core::types::TimeDelta;
@@ -17,7 +17,7 @@ use quorumscope_live::trust::{Key, Room};
 use tokio::net::{TcpListener, TcpSocket};
 
 use super::DaemonError;
-use crate::net::link::Address;
+use crate::net::link::RelayAddress;
 use crate::node::STATE_QUOTA_BYTES;
 use crate::node::signatures::{Keys, OwnKey};
 use crate::node::tabs::Tabs;
@@ -45,7 +45,7 @@ const BATCH_REQUESTS: u32 = 1_024;
 /// The name of the relay's only room.
 pub const ROOM: &str = "main";
 
-fn span(duration: Duration) -> TimeDelta {
+fn time_delta(duration: Duration) -> TimeDelta {
     TimeDelta(u64::try_from(duration.as_micros()).unwrap_or(u64::MAX))
 }
 
@@ -56,15 +56,15 @@ fn bounded(number: u64) -> u32 {
 /// The profile's Raft settings, with the timeouts overridden by the configuration.
 pub(crate) fn timed(config: &NodeConfig) -> raft::Config<AllOn> {
     let mut raft = raft::Config::of(config.consensus.profile, config.cluster.with_role(Role::Voter), AllOn);
-    if let Some(shortest) = config.consensus.election_timeout.map(span) {
+    if let Some(shortest) = config.consensus.election_timeout.map(time_delta) {
         raft.election_timeout = (shortest, TimeDelta(shortest.0.saturating_mul(2)));
         raft.heartbeat = TimeDelta(shortest.0 / 3);
     }
-    raft.heartbeat = config.consensus.heartbeat.map_or(raft.heartbeat, span);
+    raft.heartbeat = config.consensus.heartbeat.map_or(raft.heartbeat, time_delta);
     raft
 }
 
-pub(crate) fn patience(config: &NodeConfig) -> Duration {
+pub(crate) fn max_election_timeout(config: &NodeConfig) -> Duration {
     Duration::from_micros(timed(config).election_timeout.1.0)
 }
 
@@ -74,9 +74,9 @@ pub(crate) fn log_limit(config: &NodeConfig) -> Option<u64> {
     (config.cluster.protocol == ProtocolKind::Paxos && bytes > 0).then_some(bytes)
 }
 
-fn snapshots(config: &NodeConfig) -> Snapshots {
+fn snapshots(config: &NodeConfig) -> SnapshotConfig {
     let threshold = bounded(config.consensus.snapshot_threshold.unwrap_or(SNAPSHOT_AFTER.0));
-    Snapshots {
+    SnapshotConfig {
         threshold,
         threshold_bytes: bounded(config.consensus.snapshot_bytes.unwrap_or(SNAPSHOT_AFTER.1)),
         interval: TimeDelta(0),
@@ -181,7 +181,7 @@ pub(crate) fn hotstuff(config: &NodeConfig) -> Result<(hotstuff::Config<AllOn>, 
 }
 
 /// The cluster's initial membership.
-pub(crate) fn first_members(config: &NodeConfig) -> Membership {
+pub(crate) fn initial_members(config: &NodeConfig) -> Membership {
     let observers = config.cluster.with_role(Role::Observer);
     Membership { observers, ..Membership::of(config.cluster.with_role(Role::Voter)) }
 }
@@ -204,13 +204,13 @@ pub(crate) fn disk(config: &NodeConfig) -> DiskSettings {
     }
 }
 
-pub(crate) fn relay(config: &NodeConfig) -> Result<Option<Address>, DaemonError> {
+pub(crate) fn relay(config: &NodeConfig) -> Result<Option<RelayAddress>, DaemonError> {
     let (Some(url), Some(file)) = (&config.relay.url, &config.relay.token_file) else { return Ok(None) };
     let unreadable = |error| DaemonError::Input(format!("{}: {error}; check `relay.token_file`", file.display()));
     let token = std::fs::read_to_string(file).map_err(unreadable)?.trim().into();
     let hello =
         Hello { role: wire::Role::Node(config.node.id), room: ROOM.into(), token, cluster: Some(config.cluster.id) };
-    Ok(Some(Address { url: url.clone(), hello }))
+    Ok(Some(RelayAddress { url: url.clone(), hello }))
 }
 
 /// Connects to the room for browser tabs, if `relay.tabs_host` is configured.

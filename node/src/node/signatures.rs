@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorumscope_core::crypto::{
-    Ed25519Ring, Ed25519Signer, Forged, Hash256, Identity, KeyError, PublicKey, Signature, SignatureCheck, Signer,
+    Ed25519Ring, Ed25519Signer, InvalidSignature, Hash256, Identity, KeyError, PublicKey, Signature, SignatureCheck, Signer,
     Statement, Verifier,
 };
 use quorumscope_core::replica::{Reply, Signers, session};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Term};
 
-use crate::node::gateway::home;
+use crate::node::gateway::gateway_of;
 use crate::os::clock::thread_time;
 use crate::os::lock;
 
@@ -35,9 +35,9 @@ fn timed<T>(work: impl FnOnce() -> T) -> T {
 
 /// A signer that measures its CPU time.
 #[derive(Debug)]
-struct Timed(Ed25519Signer);
+struct TimedSigner(Ed25519Signer);
 
-impl Signer for Timed {
+impl Signer for TimedSigner {
     fn identity(&self) -> Identity {
         self.0.identity()
     }
@@ -94,22 +94,22 @@ impl Signers for OwnKey {
 #[derive(Debug)]
 pub(crate) struct Keys {
     pub(crate) own: Arc<dyn Signer>,
-    pub(crate) members: Arc<Members>,
+    pub(crate) members: Arc<MemberKeys>,
 }
 
 impl Keys {
     pub(crate) fn new(node: NodeId, secret: [u8; 32], keys: &[(NodeId, PublicKey)]) -> Result<Self, KeyError> {
-        let members = Arc::new(Members::default());
+        let members = Arc::new(MemberKeys::default());
         keys.iter().try_for_each(|(node, key)| members.register(Identity::Node(*node), *key))?;
-        Ok(Self { own: Arc::new(Timed(Ed25519Signer::new(Identity::Node(node), secret))), members })
+        Ok(Self { own: Arc::new(TimedSigner(Ed25519Signer::new(Identity::Node(node), secret))), members })
     }
 }
 
 /// The public keys of the operator and of all known nodes, including non-voters.
 #[derive(Debug, Default)]
-pub(crate) struct Members(Mutex<(Ed25519Ring, Vec<NodeId>)>);
+pub(crate) struct MemberKeys(Mutex<(Ed25519Ring, Vec<NodeId>)>);
 
-impl Members {
+impl MemberKeys {
     /// Registers a key. The first key registered for an identity cannot be replaced.
     pub(crate) fn register(&self, identity: Identity, key: PublicKey) -> Result<(), KeyError> {
         let (ring, nodes) = &mut *lock(&self.0);
@@ -123,11 +123,11 @@ impl Members {
     }
 }
 
-impl Verifier for Members {
+impl Verifier for MemberKeys {
     /// Client requests are usually signed by the node that opened the session, but a retry may be signed by any node.
-    fn verify(&self, claims: &[SignatureCheck]) -> Result<(), Forged> {
+    fn verify(&self, claims: &[SignatureCheck]) -> Result<(), InvalidSignature> {
         let home_of = |claim: &SignatureCheck| match claim.by {
-            Identity::Client(client) => home(client),
+            Identity::Client(client) => gateway_of(client),
             Identity::Node(_) => None,
         };
         let by = |node: NodeId, claim: &SignatureCheck| SignatureCheck { by: Identity::Node(node), ..claim.clone() };
@@ -141,7 +141,7 @@ impl Verifier for Members {
             Some(_) => nodes.iter().any(|node| verify(&[by(*node, claim)]).is_ok()),
             None => verify(std::slice::from_ref(claim)).is_ok(),
         };
-        claims.iter().find(|claim| !holds(claim)).map_or(Ok(()), |claim| Err(Forged { by: claim.by }))
+        claims.iter().find(|claim| !holds(claim)).map_or(Ok(()), |claim| Err(InvalidSignature { by: claim.by }))
     }
 }
 

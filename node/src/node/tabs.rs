@@ -5,42 +5,42 @@
 use std::any::Any;
 
 use bytes::Bytes;
-use quorumscope_live::frame::Refusal;
-use quorumscope_live::member::{Member, Node};
+use quorumscope_live::frame::RelayRejection;
+use quorumscope_live::member::{Member, RaftNode};
 use quorumscope_live::trust::{Entropy, Key, Room};
 
 use super::event_loop::EventLoop;
-use super::protocols::Native;
+use super::protocols::NativeProtocol;
 use crate::net::socket::{self, Socket};
 use crate::os::clock::{Clock, unix_now_us};
-use crate::os::entropy::{NoEntropy, random_secret, random_seed};
+use crate::os::entropy::{EntropyError, random_secret, random_seed};
 
 pub(crate) struct Tabs {
     pub(super) member: Member,
     pub(super) socket: Socket<Option<Bytes>>,
     /// The last rejection that was logged, to avoid repeating it.
-    refusal: Option<Refusal>,
+    rejection: Option<RelayRejection>,
 }
 
 impl Tabs {
-    pub(crate) fn connect(relay: &str, room: Room, key: Key) -> Result<Self, NoEntropy> {
+    pub(crate) fn connect(relay: &str, room: Room, key: Key) -> Result<Self, EntropyError> {
         let member = Member::native(room, key, unix_now_us(), Entropy::new(random_secret()?));
-        Ok(Self { member, socket: socket::to_switch(relay, random_seed()?), refusal: None })
+        Ok(Self { member, socket: socket::to_switch(relay, random_seed()?), rejection: None })
     }
 }
 
-impl<P: Native> EventLoop<P> {
+impl<P: NativeProtocol> EventLoop<P> {
     /// Drops the frame if the node is not processing packets from its peers either.
     pub(super) fn on_tab_frame(&mut self, frame: Option<Bytes>) {
-        let is_deaf = self.work.paused || self.is_leaving() || self.is_stalled();
+        let is_deaf = self.work.paused || self.is_draining() || self.is_stalled();
         let (now, Some((tabs, node))) = (self.clock.now().mono, self.raft_with_tabs()) else { return };
         if frame.is_some() && is_deaf {
             return;
         }
-        if let Some(refusal) = tabs.member.on_frame(now, frame.as_deref(), node)
-            && tabs.refusal.replace(refusal) != Some(refusal)
+        if let Some(rejection) = tabs.member.on_frame(now, frame.as_deref(), node)
+            && tabs.rejection.replace(rejection) != Some(rejection)
         {
-            tracing::warn!("no tab can reach this node: {refusal}");
+            tracing::warn!("no tab can reach this node: {rejection}");
         }
     }
 
@@ -52,7 +52,7 @@ impl<P: Native> EventLoop<P> {
     }
 
     /// Returns `None` for protocols other than Raft, whose configuration does not allow tabs.
-    fn raft_with_tabs(&mut self) -> Option<(&mut Tabs, &mut Node<Clock>)> {
+    fn raft_with_tabs(&mut self) -> Option<(&mut Tabs, &mut RaftNode<Clock>)> {
         Some((self.tabs.as_mut()?, (&mut self.executor as &mut dyn Any).downcast_mut()?))
     }
 }

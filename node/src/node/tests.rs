@@ -2,13 +2,13 @@
 
 use std::sync::{Arc, Mutex};
 
-use quorumscope_core::entry::{Class, Proposal, Tags};
+use quorumscope_core::entry::{DurabilityClass, Proposal, Tags};
 use quorumscope_core::machine::kv::Operation;
-use quorumscope_core::machine::session::{Payload, SessionAnswer};
+use quorumscope_core::machine::session::{Payload, SessionResponse};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft::ConfigError;
 use quorumscope_core::record::Role;
-use quorumscope_core::storage::{Gap, Write};
+use quorumscope_core::storage::{LogGap, Write};
 use quorumscope_core::types::{ClientId, LogIndex, RequestNumber, Term};
 
 use super::*;
@@ -20,9 +20,9 @@ const N1: NodeId = NodeId(1);
 const LONG: Duration = Duration::from_secs(20);
 
 #[derive(Clone, Default)]
-struct Heard(Arc<Mutex<Vec<String>>>);
+struct HookLog(Arc<Mutex<Vec<String>>>);
 
-impl Heard {
+impl HookLog {
     fn push(&self, what: String) {
         self.0.lock().unwrap().push(what);
     }
@@ -32,9 +32,9 @@ impl Heard {
     }
 }
 
-impl Hooks for Heard {
-    fn on_settings_differ(&mut self, why: &str) {
-        self.push(why.into());
+impl Hooks for HookLog {
+    fn on_settings_differ(&mut self, reason: &str) {
+        self.push(reason.into());
     }
 
     fn on_state(&mut self, role: Role, term: Term) {
@@ -55,8 +55,8 @@ impl Hooks for Heard {
 }
 
 /// Starts n1 of a cluster with `voters` voters, without a relay.
-fn start(voters: u32, store: &MemoryStore<HardState>, heard: &Heard) -> Node {
-    Node::start_with(settings(voters), store.clone(), heard.clone()).expect("a formatted store")
+fn start(voters: u32, store: &MemoryStore<HardState>, hook_log: &HookLog) -> Node {
+    Node::start_with(settings(voters), store.clone(), hook_log.clone()).expect("a formatted store")
 }
 
 fn settings(voters: u32) -> NodeSettings {
@@ -71,7 +71,7 @@ fn settings(voters: u32) -> NodeSettings {
 }
 
 fn proposal(number: u64, payload: Payload) -> Proposal {
-    let (client, number, class) = (ClientId(7), RequestNumber(number), Class::Critical);
+    let (client, number, class) = (ClientId(7), RequestNumber(number), DurabilityClass::Critical);
     Proposal { client, number, class, tags: Tags::new(), payload: payload.encode() }
 }
 
@@ -93,42 +93,42 @@ async fn opened(node: &Node) -> ProposeResponse {
 
 #[tokio::test]
 async fn proposal_returns_position_and_calls_hooks() {
-    let (store, heard) = (MemoryStore::formatted(9, N1, &[N1]), Heard::default());
-    let node = start(1, &store, &heard);
+    let (store, hook_log) = (MemoryStore::formatted(9, N1, &[N1]), HookLog::default());
+    let node = start(1, &store, &hook_log);
     let placed = opened(&node).await;
     assert_eq!((placed.index, placed.term), (LogIndex(2), Term(1)));
     let placed = node.propose(set(2, "1"), LONG).await.expect("it leads");
     assert_eq!((placed.index, placed.term), (LogIndex(3), Term(1)));
-    let answer = placed.result.as_deref().and_then(SessionAnswer::decode);
-    assert!(matches!(answer, Some(SessionAnswer::Result(_))), "{answer:?}");
-    let heard = heard.all();
-    for said in ["Leader in t1", "led by Some(NodeId(1))", "committed 2 to 3", "applied 2 to 3"] {
-        assert_eq!(heard.iter().filter(|heard| *heard == said).count(), 1, "{said}: {heard:?}");
+    let response = placed.result.as_deref().and_then(SessionResponse::decode);
+    assert!(matches!(response, Some(SessionResponse::Result(_))), "{response:?}");
+    let hook_log = hook_log.all();
+    for message in ["Leader in t1", "led by Some(NodeId(1))", "committed 2 to 3", "applied 2 to 3"] {
+        assert_eq!(hook_log.iter().filter(|hook_log| *hook_log == message).count(), 1, "{message}: {hook_log:?}");
     }
 }
 
 #[tokio::test]
 async fn leaderless_node_rejects_and_paused_node_times_out() {
-    let (store, heard) = (MemoryStore::formatted(9, N1, &[N1, NodeId(2)]), Heard::default());
-    let node = start(2, &store, &heard);
-    let refused = node.propose(set(1, "1"), LONG).await.expect_err("nobody leads");
-    assert_eq!(refused, ProposeError::NotLeader { leader: None });
-    assert!(refused.is_refusal());
+    let (store, hook_log) = (MemoryStore::formatted(9, N1, &[N1, NodeId(2)]), HookLog::default());
+    let node = start(2, &store, &hook_log);
+    let rejected = node.propose(set(1, "1"), LONG).await.expect_err("nobody leads");
+    assert_eq!(rejected, ProposeError::NotLeader { leader: None });
+    assert!(rejected.is_rejection());
     assert!(node.set_paused(true).await);
     let late = node.propose(set(2, "1"), Duration::from_millis(20)).await.expect_err("it is paused");
     assert_eq!(late, ProposeError::TimedOut);
-    assert!(!late.is_refusal(), "it may still happen, for all that is known");
+    assert!(!late.is_rejection(), "it may still happen, for all that is known");
 }
 
 #[tokio::test]
 async fn graceful_stop_persists_all_writes() {
-    let (store, heard) = (MemoryStore::formatted(9, N1, &[N1]), Heard::default());
-    let node = start(1, &store, &heard);
+    let (store, hook_log) = (MemoryStore::formatted(9, N1, &[N1]), HookLog::default());
+    let node = start(1, &store, &hook_log);
     opened(&node).await;
     node.propose(set(2, "1"), LONG).await.expect("it leads");
     tokio::time::timeout(LONG, node.stop()).await.expect("a lone leader waits for nobody");
     assert_eq!(store.image().last_index(), LogIndex(3));
-    let again = start(1, &store, &Heard::default());
+    let again = start(1, &store, &HookLog::default());
     let placed = loop {
         match again.propose(set(2, "1"), LONG).await {
             Err(ProposeError::NotLeader { .. }) => tokio::time::sleep(Duration::from_millis(10)).await,
@@ -143,7 +143,7 @@ async fn graceful_stop_persists_all_writes() {
 #[tokio::test]
 async fn full_disk_rejects_sets_but_accepts_deletes() {
     let store = MemoryStore::formatted(9, N1, &[N1]);
-    let node = start(1, &store, &Heard::default());
+    let node = start(1, &store, &HookLog::default());
     opened(&node).await;
     store.disk().set_faults(DiskFaults { full: true, ..DiskFaults::default() });
     let set = Operation::Set { key: "x".into(), value: "1".into() };
@@ -157,11 +157,11 @@ async fn full_disk_rejects_sets_but_accepts_deletes() {
     tokio::time::timeout(LONG, compacted).await.expect("a snapshot");
 }
 
-/// A store that accepts `takes` writes. The next write blocks until `go_on` is signalled and then fails.
+/// A store that accepts `writes_left` writes. The next write blocks until `resume` is signalled and then fails.
 struct FailingStore {
     image: DiskImage<HardState>,
-    takes: u32,
-    go_on: std::sync::mpsc::Receiver<()>,
+    writes_left: u32,
+    resume: std::sync::mpsc::Receiver<()>,
 }
 
 impl Store<HardState> for FailingStore {
@@ -175,18 +175,18 @@ impl Store<HardState> for FailingStore {
 
     fn write(&mut self, batch: &[Write<HardState>]) -> Result<(), StoreError> {
         for write in batch {
-            if self.takes == 0 {
-                let _ = self.go_on.recv();
+            if self.writes_left == 0 {
+                let _ = self.resume.recv();
                 return Err(FULL.into());
             }
-            self.takes -= 1;
+            self.writes_left -= 1;
             self.image.apply(write)?;
         }
         Ok(())
     }
 }
 
-const FULL: Gap = Gap { expected: LogIndex(3), found: LogIndex(9) };
+const FULL: LogGap = LogGap { expected: LogIndex(3), found: LogIndex(9) };
 
 /// A full disk or a failed fsync must not be mistaken for success. Pending requests fail without a timeout.
 #[tokio::test]
@@ -194,7 +194,7 @@ async fn store_failure_fails_pending_requests_immediately() {
     let (go_on, waits) = std::sync::mpsc::channel();
     let image = DiskImage::formatted(9, N1, Membership::of(vec![N1]));
     // Three writes succeed: the term and vote, the leader's first entry, and the session.
-    let store = FailingStore { image, takes: 3, go_on: waits };
+    let store = FailingStore { image, writes_left: 3, resume: waits };
     let node = Node::start(settings(1), store).expect("a formatted store");
     opened(&node).await;
     let (first, second, ()) = tokio::join!(node.propose(set(2, "1"), LONG), node.propose(set(3, "2"), LONG), async {
@@ -207,7 +207,7 @@ async fn store_failure_fails_pending_requests_immediately() {
     let failed = ProposeError::Storage(FULL.into());
     assert_eq!((first, second), (Err(failed.clone()), Err(failed.clone())));
     assert_eq!(node.propose(set(4, "3"), LONG).await, Err(failed.clone()), "and later requests");
-    assert!(!failed.is_refusal());
+    assert!(!failed.is_rejection());
     assert!(node.failure().await.starts_with("the store failed"));
     assert!(failed.to_string().contains("(the write starts at index 9"), "{failed}");
 }
@@ -216,22 +216,22 @@ async fn store_failure_fails_pending_requests_immediately() {
 async fn start_rejects_invalid_settings() {
     let mut settings = settings(1);
     settings.config.heartbeat = settings.config.election_timeout.0;
-    let refused =
+    let rejected =
         Node::start(settings, MemoryStore::formatted(9, N1, &[N1])).expect_err("a heartbeat that is too long");
-    assert!(matches!(refused, StartError::Config(ConfigError::Heartbeat { .. })), "{refused}");
+    assert!(matches!(rejected, StartError::Config(ConfigError::Heartbeat { .. })), "{rejected}");
 }
 
 /// The store's membership takes precedence, and the hooks report that the settings differ.
 #[tokio::test]
 async fn stored_voters_override_settings_with_warning() {
-    let (store, heard) = (MemoryStore::formatted(9, N1, &[N1]), Heard::default());
-    let node = start(3, &store, &heard);
+    let (store, hook_log) = (MemoryStore::formatted(9, N1, &[N1]), HookLog::default());
+    let node = start(3, &store, &hook_log);
     opened(&node).await; // Succeeds because the store lists n1 as the only voter.
-    let said = "the settings list the voters n1, n2, n3, but the store was created with n1: using the stored voters; \
+    let message = "the settings list the voters n1, n2, n3, but the store was created with n1: using the stored voters; \
                 to change the membership, send a request to the leader";
-    assert_eq!(heard.all().first().map(String::as_str), Some(said));
+    assert_eq!(hook_log.all().first().map(String::as_str), Some(message));
     node.kill().await;
-    let heard = Heard::default();
-    start(1, &store, &heard).kill().await;
-    assert!(heard.all().iter().all(|said| !said.contains("settings")));
+    let hook_log = HookLog::default();
+    start(1, &store, &hook_log).kill().await;
+    assert!(hook_log.all().iter().all(|message| !message.contains("settings")));
 }

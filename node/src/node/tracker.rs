@@ -1,6 +1,6 @@
 //! Detects whether this replica has caught up and whether a peer has lost acknowledged entries.
 //!
-//! [`Tracker`] infers both from Raft and Paxos messages, and from the `reports` of Byzantine replicas. Only health
+//! [`ProgressTracker`] infers both from Raft and Paxos messages, and from the `reports` of Byzantine replicas. Only health
 //! checks use the results. The protocols do not, so a wrong result cannot violate safety.
 
 #[cfg(test)]
@@ -12,76 +12,76 @@ use quorumscope_core::executor::DurableExecutor;
 use quorumscope_core::record::Role;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
-use super::protocols::Native;
+use super::protocols::NativeProtocol;
 
 /// Evidence of replication progress, extracted from a message.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Sign {
+pub(crate) enum ProgressHint {
     /// A leader's commit index. In Raft it may be too low until the leader commits an entry of its own term (§5.4.2).
     Commit(LogIndex, Option<Term>),
     /// A lower bound on the commit index.
     AtLeast(LogIndex),
     /// The sender's log is durable up to this index.
-    Holds(Moment, LogIndex),
+    Holds(ResponseOrder, LogIndex),
     /// The sender's log ends at or before this index.
-    HoldsAtMost(Moment, LogIndex),
+    HoldsAtMost(ResponseOrder, LogIndex),
     /// Both `Holds` and `HoldsAtMost`.
-    HoldsExactly(Moment, LogIndex),
+    HoldsExactly(ResponseOrder, LogIndex),
 }
 
 /// Orders one peer's responses, which may arrive out of order. A later term may overwrite acknowledged entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Moment {
+pub(crate) struct ResponseOrder {
     pub(crate) term: Term,
     pub(crate) round: u64,
 }
 
 /// A peer that lost log entries after acknowledging them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Loss {
+pub(crate) struct LogLoss {
     pub(crate) node: NodeId,
     pub(crate) acknowledged: LogIndex,
     pub(crate) held: LogIndex,
     /// Whether the entries are still missing. Even a peer that has recovered them has forgotten its votes.
-    pub(crate) lacks: bool,
+    pub(crate) is_missing: bool,
 }
 
 #[derive(Debug, Default)]
 struct Peer {
-    at: Moment,
+    at: ResponseOrder,
     acknowledged: LogIndex,
-    loss: Option<Loss>,
+    loss: Option<LogLoss>,
 }
 
 /// Tracks this replica's catch-up progress and its peers' durable logs.
 #[derive(Debug, Default)]
-pub(crate) struct Tracker {
+pub(crate) struct ProgressTracker {
     /// The replica has caught up once it has applied this index and `is_settled` is true.
-    goal: LogIndex,
+    target: LogIndex,
     /// Whether the log has reached the cluster's commit index since the replica last fell behind.
     is_settled: bool,
     /// Bounded, because only authenticated nodes get an entry.
     peers: BTreeMap<NodeId, Peer>,
 }
 
-impl Tracker {
+impl ProgressTracker {
     /// Records the evidence from a message that the replica has handled. Returns any newly detected loss.
-    pub(crate) fn on_sign<P: Native, M, H>(
+    pub(crate) fn on_hint<P: NativeProtocol, M, H>(
         &mut self,
         from: NodeId,
-        sign: Sign,
+        hint: ProgressHint,
         node: &DurableExecutor<P, M, H>,
-    ) -> Option<Loss> {
+    ) -> Option<LogLoss> {
         let log = node.log();
-        match sign {
-            Sign::Commit(index, term) => {
+        match hint {
+            ProgressHint::Commit(index, term) => {
                 let is_current = self.is_settled || term.is_none_or(|term| log.term_at(index) == Some(term));
                 self.on_commit(index, is_current, log.last_index());
             }
-            Sign::AtLeast(index) => self.on_commit(index, false, log.last_index()),
-            Sign::Holds(at, index) => self.on_holds(from, at, index),
-            Sign::HoldsAtMost(at, index) => return self.on_holds_at_most(from, at, index),
-            Sign::HoldsExactly(at, index) => {
+            ProgressHint::AtLeast(index) => self.on_commit(index, false, log.last_index()),
+            ProgressHint::Holds(at, index) => self.on_holds(from, at, index),
+            ProgressHint::HoldsAtMost(at, index) => return self.on_holds_at_most(from, at, index),
+            ProgressHint::HoldsExactly(at, index) => {
                 let loss = self.on_holds_at_most(from, at, index);
                 self.on_holds(from, at, index);
                 return loss;
@@ -91,26 +91,26 @@ impl Tracker {
     }
 
     /// On a leader, takes the node's own commit index as the catch-up target.
-    pub(crate) fn on_turn<P: Native, M, H>(&mut self, node: &DurableExecutor<P, M, H>) {
+    pub(crate) fn on_turn<P: NativeProtocol, M, H>(&mut self, node: &DurableExecutor<P, M, H>) {
         if self.is_settled || P::IS_BYZANTINE {
             return;
         }
         let status = node.protocol().node_status();
         if status.role == Role::Leader {
             let term = P::COMMITS_IN_OWN_TERM.then_some(status.term);
-            self.on_sign(NodeId::default(), Sign::Commit(status.commit, term), node);
+            self.on_hint(NodeId::default(), ProgressHint::Commit(status.commit, term), node);
         }
     }
 
-    /// Raises `goal` only while the log is behind. Otherwise a busy replica would never reach it.
+    /// Raises `target` only while the log is behind. Otherwise a busy replica would never reach it.
     pub(super) fn on_commit(&mut self, index: LogIndex, is_current: bool, last: LogIndex) {
         if !self.is_settled || index > last {
-            self.goal = self.goal.max(index);
+            self.target = self.target.max(index);
             self.is_settled = is_current && index <= last;
         }
     }
 
-    pub(super) fn on_holds(&mut self, node: NodeId, at: Moment, index: LogIndex) {
+    pub(super) fn on_holds(&mut self, node: NodeId, at: ResponseOrder, index: LogIndex) {
         let peer = self.peers.entry(node).or_default();
         if at.term > peer.at.term {
             (peer.at, peer.acknowledged) = (at, index);
@@ -118,19 +118,19 @@ impl Tracker {
             (peer.at.round, peer.acknowledged) = (peer.at.round.max(at.round), peer.acknowledged.max(index));
         }
         if let Some(loss) = &mut peer.loss {
-            loss.lacks &= index < loss.acknowledged;
+            loss.is_missing &= index < loss.acknowledged;
         }
     }
 
-    pub(super) fn on_holds_at_most(&mut self, node: NodeId, at: Moment, held: LogIndex) -> Option<Loss> {
+    pub(super) fn on_holds_at_most(&mut self, node: NodeId, at: ResponseOrder, held: LogIndex) -> Option<LogLoss> {
         let peer = self.peers.get_mut(&node).filter(|peer| at.term == peer.at.term && at.round > peer.at.round)?;
-        let is_news = held < peer.acknowledged && peer.loss.is_none_or(|loss| !loss.lacks);
-        is_news.then(|| *peer.loss.insert(Loss { node, acknowledged: peer.acknowledged, held, lacks: true }))
+        let is_news = held < peer.acknowledged && peer.loss.is_none_or(|loss| !loss.is_missing);
+        is_news.then(|| *peer.loss.insert(LogLoss { node, acknowledged: peer.acknowledged, held, is_missing: true }))
     }
 
     /// The index that the replica must apply to catch up. May equal `applied` while the commit index is unknown.
     pub(crate) fn catching_up_to(&self, applied: LogIndex) -> Option<LogIndex> {
-        (!self.is_settled || applied < self.goal).then_some(self.goal.max(applied))
+        (!self.is_settled || applied < self.target).then_some(self.target.max(applied))
     }
 
     /// The last index that each peer acknowledged to this replica.
@@ -138,12 +138,12 @@ impl Tracker {
         self.peers.iter().map(|(node, peer)| (*node, peer.acknowledged)).collect()
     }
 
-    pub(crate) fn losses(&self) -> Vec<Loss> {
+    pub(crate) fn losses(&self) -> Vec<LogLoss> {
         self.peers.values().filter_map(|peer| peer.loss).collect()
     }
 }
 
-impl Loss {
+impl LogLoss {
     pub(crate) fn log(self, group: Option<u32>) {
         let (acknowledged, held) = (self.acknowledged.0, self.held.0);
         tracing::error!(peer = %self.node, group, acknowledged, held, "a peer has lost entries that it acknowledged");

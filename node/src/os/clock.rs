@@ -5,7 +5,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use quorumscope_core::clocks::Agreed;
+use quorumscope_core::clocks::AgreedTime;
 use quorumscope_core::executor;
 use quorumscope_core::types::{MonoTime, Now, Time, WallTime};
 
@@ -15,7 +15,7 @@ pub struct Clock {
     started: MonoTime,
     started_at: Time,
     epoch_unix_us: u64,
-    agreed: Agreed,
+    agreed: AgreedTime,
 }
 
 impl Clock {
@@ -23,13 +23,13 @@ impl Clock {
     #[must_use]
     pub fn since_epoch(epoch_unix_us: u64) -> Self {
         let started_at = Time(unix_now_us().saturating_sub(epoch_unix_us));
-        Self { started: mono(), started_at, epoch_unix_us, agreed: Agreed::default() }
+        Self { started: mono(), started_at, epoch_unix_us, agreed: AgreedTime::default() }
     }
 
     /// Reads the monotonic and wall clocks. With direct peer connections, the wall time is the one a majority confirms.
     #[must_use]
     pub fn now(&self) -> Now {
-        self.agreed.read(own_now())
+        self.agreed.read(local_now())
     }
 
     /// Counts global time from another epoch. The agreed wall time is kept.
@@ -37,7 +37,7 @@ impl Clock {
         *self = Self { agreed: self.agreed, ..Self::since_epoch(epoch_unix_us) };
     }
 
-    pub(crate) fn follow(&mut self, agreed: Agreed) {
+    pub(crate) fn follow(&mut self, agreed: AgreedTime) {
         self.agreed = agreed;
     }
 
@@ -70,7 +70,7 @@ impl executor::Clock for Clock {
 }
 
 /// Reads the local clocks, without adjusting them to the cluster's time.
-pub(crate) fn own_now() -> Now {
+pub(crate) fn local_now() -> Now {
     Now { mono: mono(), wall: WallTime(unix_now_us()) }
 }
 

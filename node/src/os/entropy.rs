@@ -5,15 +5,15 @@
 /// The operating system's random number generator is unavailable.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot get random bytes from the operating system: {0}")]
-pub struct NoEntropy(getrandom::Error);
+pub struct EntropyError(getrandom::Error);
 
 /// Returns an unpredictable seed.
 ///
 /// # Errors
 /// Fails if the operating system's random number generator is unavailable.
-pub fn random_seed() -> Result<u64, NoEntropy> {
+pub fn random_seed() -> Result<u64, EntropyError> {
     let mut bytes = [0; 8];
-    getrandom::fill(&mut bytes).map_err(NoEntropy)?;
+    getrandom::fill(&mut bytes).map_err(EntropyError)?;
     Ok(u64::from_le_bytes(bytes))
 }
 
@@ -21,9 +21,9 @@ pub fn random_seed() -> Result<u64, NoEntropy> {
 ///
 /// # Errors
 /// Fails if the operating system's random number generator is unavailable.
-pub fn random_secret() -> Result<[u8; 32], NoEntropy> {
+pub fn random_secret() -> Result<[u8; 32], EntropyError> {
     let mut bytes = [0; 32];
-    getrandom::fill(&mut bytes).map_err(NoEntropy)?;
+    getrandom::fill(&mut bytes).map_err(EntropyError)?;
     Ok(bytes)
 }
 
@@ -31,6 +31,6 @@ pub fn random_secret() -> Result<[u8; 32], NoEntropy> {
 ///
 /// # Errors
 /// Fails if the operating system's random number generator is unavailable.
-pub fn random_token() -> Result<String, NoEntropy> {
+pub fn random_token() -> Result<String, EntropyError> {
     Ok(format!("{:016x}{:016x}", random_seed()?, random_seed()?))
 }

@@ -2,7 +2,7 @@
 //!
 //! docs/reference/rest.md explains the API, and `openapi` generates its specification.
 //!
-//! Start with `shell`, the request pipeline
+//! Start with `pipeline`, the request pipeline
 //! shared by all kinds of node. `route` lists the operations of a key-value node; `federation` and `shards` list those
 //! of federated and sharded nodes. `keys` implements the key operations of both unsharded and sharded nodes.
 //! `connections`, `body` and `streams` limit the resources that clients can consume.
@@ -15,7 +15,7 @@ pub mod client;
 mod clock;
 mod commits;
 mod connections;
-mod elsewhere;
+mod fallback;
 mod endpoint;
 pub(crate) mod federation;
 mod health;
@@ -28,7 +28,7 @@ mod otlp;
 mod problem;
 mod route;
 pub(crate) mod shards;
-mod shell;
+mod pipeline;
 mod spec;
 mod status;
 mod streams;
@@ -45,7 +45,7 @@ use tokio::sync::mpsc;
 
 use crate::net::peers::Peers;
 use crate::node::handle::Handle;
-use crate::node::observed::{Observed, Reading, TraceSpan};
+use crate::node::observed::{Observation, ReplicaReading, TraceSpan};
 use crate::node::propose::ProposeError;
 use crate::setup::config::NodeConfig;
 use crate::storage::disk::Disk;
@@ -68,12 +68,12 @@ pub struct Context {
 }
 
 impl Context {
-    pub(crate) fn reading(&self, now: Observed) -> Reading {
-        Reading { group: None, now, disk: self.disk.clone() }
+    pub(crate) fn reading(&self, now: Observation) -> ReplicaReading {
+        ReplicaReading { group: None, now, disk: self.disk.clone() }
     }
 
     fn api(self, limits: Limits) -> Api {
-        Api::new(self.config.clone(), self.peers.clone(), limits, Store { context: self })
+        Api::new(self.config.clone(), self.peers.clone(), limits, KvService { context: self })
     }
 }
 
@@ -100,7 +100,7 @@ struct Limits {
 impl Default for Limits {
     fn default() -> Self {
         Self {
-            connections: connections::allowed(4_096),
+            connections: connections::connection_limit(4_096),
             stall: Duration::from_secs(10),
             idle: Duration::from_secs(120),
             body_bytes: 64 << 20,
@@ -112,11 +112,11 @@ impl Default for Limits {
 }
 
 /// Service state of a key-value node.
-struct Store {
+struct KvService {
     context: Context,
 }
 
-type Api = shell::Api<Store>;
+type Api = pipeline::Api<KvService>;
 
 /// Serves the API and exports `spans` and metrics. Dropping the future closes all connections. The future completes
 /// only if the TLS certificate is unusable.
@@ -126,11 +126,11 @@ pub async fn serve(listener: TcpListener, context: Context, spans: Option<mpsc::
 
 impl Api {
     /// Waits for the event loop, up to the configured request timeout.
-    async fn in_time<T>(&self, answer: impl Future<Output = T>) -> Result<T, Problem> {
-        tokio::time::timeout(self.timeout(), answer).await.map_err(|_| ProposeError::TimedOut.into())
+    async fn with_timeout<T>(&self, response: impl Future<Output = T>) -> Result<T, Problem> {
+        tokio::time::timeout(self.timeout(), response).await.map_err(|_| ProposeError::TimedOut.into())
     }
 
-    async fn observe(&self) -> Result<Observed, Problem> {
-        self.in_time(self.context.node.observe()).await.ok().flatten().ok_or_else(Problem::stopped)
+    async fn observe(&self) -> Result<Observation, Problem> {
+        self.with_timeout(self.context.node.observe()).await.ok().flatten().ok_or_else(Problem::stopped)
     }
 }

@@ -1,9 +1,9 @@
 //! Runs a node as a server, with disk storage, direct peer connections and the REST API.
 //!
-//! `offline` formats, restores and retires data directories, using `founding` for Byzantine protocols. `repair` repairs
+//! `offline` formats, restores and retires data directories, using `bootstrap` for Byzantine protocols. `repair` repairs
 //! a corrupt log before the node starts.
 
-mod founding;
+mod bootstrap;
 mod offline;
 mod repair;
 
@@ -14,13 +14,13 @@ use quorumscope_core::protocols::raft::{AllOn, Raft};
 use quorumscope_core::protocols::{hotstuff, hybrid, paxos, pbft};
 use quorumscope_core::replica::epoch::Epochs;
 use quorumscope_core::storage::DiskImage;
-use quorumscope_core::wire::{Cluster, StoreKind};
+use quorumscope_core::wire::{ClusterInfo, StoreKind};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use crate::net::peers::Peers;
 use crate::node::hooks::{Hooks, NoHooks};
-use crate::node::protocols::Native;
+use crate::node::protocols::NativeProtocol;
 use crate::node::replica::Replica;
 use crate::node::signatures::Keys;
 use crate::node::{DaemonError, Extras, Node, NodeSettings, settings};
@@ -31,7 +31,7 @@ use crate::setup::config::{NodeConfig, ProtocolKind, Role};
 use crate::storage::disk::DiskStore;
 use crate::storage::store::{Store as _, StoreError};
 
-pub use offline::Retired;
+pub use offline::RetiredState;
 
 /// Capacity of the queue of spans awaiting export.
 const SPAN_QUEUE: usize = 4_096;
@@ -75,7 +75,7 @@ impl Daemon {
                 let settings = settings::raft(&config)?;
                 let opened = match open(&config) {
                     Err(StoreError::Damaged(damage)) => {
-                        repair::from_a_peer(&config, &damage).await?;
+                        repair::from_peer(&config, &damage).await?;
                         open(&config)
                     }
                     opened => opened,
@@ -101,7 +101,7 @@ impl Daemon {
         }
     }
 
-    async fn run<P: Native>(
+    async fn run<P: NativeProtocol>(
         protocol: P::Config,
         (store, image): (DiskStore<P::Hard>, DiskImage<P::Hard>),
         keys: Option<Keys>,
@@ -122,7 +122,7 @@ impl Daemon {
             tracing: config.telemetry.otlp_endpoint.is_some().then_some((spans, one_in)),
             tabs: settings::tabs(&config)?,
             voters: config.cluster.with_role(Role::Voter),
-            patience: settings::patience(&config),
+            election_timeout: settings::max_election_timeout(&config),
             log_limit: settings::log_limit(&config),
         };
         let (node, cluster, disk) = (config.node.id, config.cluster.id, store.disk());
@@ -146,10 +146,10 @@ impl Daemon {
 
     /// Returns the cluster description for a relay that observes this cluster. Its time origin is set to now.
     #[must_use]
-    pub fn describe(NodeConfig { cluster, .. }: &NodeConfig) -> Cluster {
+    pub fn describe(NodeConfig { cluster, .. }: &NodeConfig) -> ClusterInfo {
         let mut nodes: Vec<_> = cluster.members.iter().map(|member| member.id).collect();
         nodes.sort_unstable();
-        Cluster {
+        ClusterInfo {
             id: cluster.id,
             name: cluster.name.clone(),
             protocol: cluster.protocol.name().into(),

@@ -3,7 +3,7 @@
 use tokio::task::JoinSet;
 
 use super::api;
-use crate::groups::{Launched, federation, shards};
+use crate::groups::{RunningLoop, federation, shards};
 use crate::node::DaemonError;
 use crate::os::entropy::random_seed;
 use crate::setup::config::NodeConfig;
@@ -22,11 +22,11 @@ impl GroupDaemon {
     /// Fails if the configuration is invalid, the data directory is unusable, or a listen address cannot be bound.
     pub async fn start(config: NodeConfig) -> Result<Self, DaemonError> {
         if let Some(count) = config.cluster.shards {
-            let Launched { handle, mut tasks, listener, peers } = shards::start(&config, count).await?;
+            let RunningLoop { handle, mut tasks, listener, peers } = shards::start(&config, count).await?;
             tasks.spawn(async move { api::shards::serve(listener, config, peers, handle).await.to_string() });
             return Ok(Self { tasks });
         }
-        let Launched { handle, mut tasks, listener, peers } = federation::start(&config).await?;
+        let RunningLoop { handle, mut tasks, listener, peers } = federation::start(&config).await?;
         let genesis = federation::genesis(&config)?.id();
         let served = api::federation::serve(listener, config, genesis, peers, handle, random_seed()?);
         tasks.spawn(async move { served.await.to_string() });

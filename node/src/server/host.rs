@@ -10,20 +10,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use quorumscope_core::executor::Report;
+use quorumscope_core::executor::NodeReport;
 use quorumscope_core::protocols::raft::{AllOn, Config, ConfigError};
 use quorumscope_core::record::{Body, DropReason, Endpoint, Record};
 use quorumscope_core::types::{ClientId, MonoTime, NodeId, RecordId, TimeDelta};
-use quorumscope_core::wire::{Ability, Answer, Cluster, Frame, Hello, Question, Records, Request, Role, StoreKind};
-use quorumscope_live::client::{Act, Client, RequestKind};
+use quorumscope_core::wire::{Capability, ClientResponse, ClusterInfo, Frame, Hello, ClientRead, Records, Request, Role, StoreKind};
+use quorumscope_live::client::{ClientAction, Client, RequestKind};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
-use crate::net::link::{Address, Link, LinkEvent};
+use crate::net::link::{RelayAddress, RelayLink, LinkEvent};
 use crate::node::hooks::NoHooks;
 use crate::node::{Node, NodeSettings, StartError};
 use crate::os::clock::{Clock, unix_now_us};
-use crate::os::entropy::{NoEntropy, random_seed};
+use crate::os::entropy::{EntropyError, random_seed};
 use crate::setup::config::NodeConfig;
 
 mod commands;
@@ -31,14 +31,14 @@ mod records;
 mod stores;
 mod tabs;
 
-use commands::Progress;
+use commands::CommandProgress;
 pub use tabs::{Presenter, TabSettings, Tabs, qr_code};
 
 /// ID of the client that submits the controllers' proposals.
 const CLIENT: ClientId = ClientId(1);
 
 /// How long to wait for the relay to report that a killed node has disconnected.
-const GONE_WITHIN: TimeDelta = TimeDelta::from_secs(2);
+const DISCONNECT_TIMEOUT: TimeDelta = TimeDelta::from_secs(2);
 
 /// Configuration for a `Host`.
 #[derive(Clone, Debug)]
@@ -75,13 +75,13 @@ pub enum HostError {
     Data(PathBuf, String),
     /// The operating system's random number generator failed.
     #[error(transparent)]
-    Entropy(#[from] NoEntropy),
+    Entropy(#[from] EntropyError),
 }
 
 /// A running host and its nodes. Dropping it kills all of them.
 #[derive(Debug)]
 pub struct Host {
-    questions: mpsc::Sender<(NodeId, oneshot::Sender<Option<Report>>)>,
+    report_requests: mpsc::Sender<(NodeId, oneshot::Sender<Option<NodeReport>>)>,
     task: JoinHandle<()>,
 }
 
@@ -97,7 +97,7 @@ impl Host {
     /// # Errors
     /// Fails if the settings are invalid, a store is unusable, or the OS provides no randomness.
     pub fn start(settings: HostSettings) -> Result<Self, HostError> {
-        Self::run(Owner::new(settings)?)
+        Self::run(HostLoop::new(settings)?)
     }
 
     /// Like [`Self::start`], but also lets browser tabs join as nodes.
@@ -105,8 +105,8 @@ impl Host {
     /// # Errors
     /// Same as [`Self::start`].
     pub fn start_with(settings: HostSettings, tabs: Tabs) -> Result<(Self, Presenter), HostError> {
-        let mut owner = Owner::new(settings)?;
-        let presenter = owner.open_to(tabs, None)?;
+        let mut owner = HostLoop::new(settings)?;
+        let presenter = owner.admit_tabs(tabs, None)?;
         Ok((Self::run(owner)?, presenter))
     }
 
@@ -115,45 +115,45 @@ impl Host {
     ///
     /// # Errors
     /// Fails if the host's state file cannot be written or the OS provides no randomness.
-    pub fn beside_daemons(
+    pub fn for_daemons(
         settings: HostSettings,
         tabs: Tabs,
         daemon: &NodeConfig,
-        cluster: Cluster,
+        cluster: ClusterInfo,
     ) -> Result<(Self, Presenter), HostError> {
         let config = crate::node::settings::timed(daemon);
-        let mut owner = Owner::of(HostSettings { config, ..settings }, cluster, Vec::new())?;
+        let mut owner = HostLoop::of(HostSettings { config, ..settings }, cluster, Vec::new())?;
         let keys = daemon.cluster.members.iter().map(|member| (member.id, member.key));
-        let presenter = owner.open_to(tabs, Some(keys.collect()))?;
+        let presenter = owner.admit_tabs(tabs, Some(keys.collect()))?;
         Ok((Self::run(owner)?, presenter))
     }
 
-    fn run(mut owner: Owner) -> Result<Self, HostError> {
+    fn run(mut owner: HostLoop) -> Result<Self, HostError> {
         for node in owner.nodes.keys().copied().collect::<Vec<_>>() {
             owner.start(node)?;
         }
-        let (questions, asked) = mpsc::channel(16);
-        Ok(Self { questions, task: tokio::spawn(owner.run(asked)) })
+        let (report_requests, requests) = mpsc::channel(16);
+        Ok(Self { report_requests, task: tokio::spawn(owner.run(requests)) })
     }
 
     /// Returns a node's report of its current state, or `None` if the node is not running.
-    pub async fn report(&self, node: NodeId) -> Option<Report> {
-        let (ask, answer) = oneshot::channel();
-        self.questions.send((node, ask)).await.ok()?;
-        answer.await.ok().flatten()
+    pub async fn report(&self, node: NodeId) -> Option<NodeReport> {
+        let (ask, response) = oneshot::channel();
+        self.report_requests.send((node, ask)).await.ok()?;
+        response.await.ok().flatten()
     }
 
     /// Stops the host and its nodes and releases their stores.
     pub async fn stop(mut self) {
-        self.questions = mpsc::channel(1).0;
-        // The task exits once the `questions` channel is closed.
+        self.report_requests = mpsc::channel(1).0;
+        // The task exits once the `report_requests` channel is closed.
         let _ = (&mut self.task).await;
     }
 }
 
 /// A node that runs in this process.
-struct Owned {
-    store: stores::Kept,
+struct HostedNode {
+    store: stores::NodeStorage,
     state: Lifecycle,
 }
 
@@ -161,7 +161,7 @@ enum Lifecycle {
     Down,
     /// Killed, but still connected to the relay. The crash is recorded after the disconnect, so that none of the node's
     /// records follow it.
-    Ending {
+    Stopping {
         order: u64,
         until: MonoTime,
     },
@@ -171,22 +171,22 @@ enum Lifecycle {
     },
 }
 
-struct Owner {
+struct HostLoop {
     settings: HostSettings,
-    cluster: Cluster,
+    cluster: ClusterInfo,
     clock: Clock,
-    link: Link,
-    nodes: BTreeMap<NodeId, Owned>,
+    link: RelayLink,
+    nodes: BTreeMap<NodeId, HostedNode>,
     client: Client,
     cut: BTreeSet<(Endpoint, Endpoint)>,
     /// ID of the most recent `LinksCut` record.
     last_cut: Option<RecordId>,
     sequence: u64,
     unpublished: Vec<Record>,
-    tabs: Option<tabs::Hosted>,
+    tabs: Option<tabs::TabHost>,
 }
 
-impl Owner {
+impl HostLoop {
     fn new(settings: HostSettings) -> Result<Self, HostError> {
         settings.config.validate()?;
         let voters = settings.config.voters.clone();
@@ -194,7 +194,7 @@ impl Owner {
         let spares = (1..=settings.spares).map(|number| NodeId(after.saturating_add(number)));
         let nodes: Vec<NodeId> = voters.iter().copied().chain(spares).collect();
         let (id, stores) = stores::prepare(settings.data.as_deref(), &nodes, &voters)?;
-        let cluster = Cluster {
+        let cluster = ClusterInfo {
             id,
             name: settings.name.clone(),
             protocol: "raft".into(),
@@ -203,29 +203,29 @@ impl Owner {
             clients: vec![CLIENT],
             epoch_unix_us: unix_now_us(),
             abilities: vec![
-                Ability::Propose,
-                Ability::Crash,
-                Ability::Pause,
-                Ability::Timeout,
-                Ability::Links,
-                Ability::Snapshot,
-                Ability::Transfer,
-                Ability::Members,
-                Ability::Read,
+                Capability::Propose,
+                Capability::Crash,
+                Capability::Pause,
+                Capability::Timeout,
+                Capability::Links,
+                Capability::Snapshot,
+                Capability::Transfer,
+                Capability::Members,
+                Capability::Read,
             ],
             store: if settings.data.is_some() { StoreKind::Disk } else { StoreKind::Memory },
         };
         Self::of(settings, cluster, stores)
     }
 
-    fn of(settings: HostSettings, cluster: Cluster, stores: Vec<stores::Kept>) -> Result<Self, HostError> {
+    fn of(settings: HostSettings, cluster: ClusterInfo, stores: Vec<stores::NodeStorage>) -> Result<Self, HostError> {
         // The hello omits the cluster ID, because starting a new round changes it.
         let (room, token) = (settings.room.clone(), settings.host_token.clone());
         let hello = Hello { role: Role::Host, room, token, cluster: None };
-        let owned = stores.into_iter().map(|store| Owned { store, state: Lifecycle::Down });
+        let owned = stores.into_iter().map(|store| HostedNode { store, state: Lifecycle::Down });
         Ok(Self {
             clock: Clock::since_epoch(cluster.epoch_unix_us),
-            link: Link::keep(Address { url: settings.url.clone(), hello }, random_seed()?),
+            link: RelayLink::spawn(RelayAddress { url: settings.url.clone(), hello }, random_seed()?),
             nodes: cluster.nodes.iter().copied().zip(owned).collect(),
             client: Client::new(CLIENT, cluster.nodes.clone()),
             cut: BTreeSet::new(),
@@ -238,7 +238,7 @@ impl Owner {
         })
     }
 
-    async fn run(mut self, mut asked: mpsc::Receiver<(NodeId, oneshot::Sender<Option<Report>>)>) {
+    async fn run(mut self, mut requests: mpsc::Receiver<(NodeId, oneshot::Sender<Option<NodeReport>>)>) {
         loop {
             self.flush_tabs();
             self.publish();
@@ -249,14 +249,14 @@ impl Owner {
                     None => break,
                 },
                 event = tabs::next(self.tabs.as_mut()) => self.on_tabs(event).await,
-                question = asked.recv() => {
-                    let Some((node, answer)) = question else { break };
+                question = requests.recv() => {
+                    let Some((node, response)) = question else { break };
                     let report = match self.nodes.get(&node).map(|owned| &owned.state) {
                         Some(Lifecycle::Running { node, .. }) => node.report().await,
-                        Some(Lifecycle::Down | Lifecycle::Ending { .. }) | None => None,
+                        Some(Lifecycle::Down | Lifecycle::Stopping { .. }) | None => None,
                     };
                     // The caller may have gone.
-                    let _ = answer.send(report);
+                    let _ = response.send(report);
                 },
                 () = async { tokio::time::sleep(wake.unwrap_or_default()).await }, if wake.is_some() => self.on_wake(),
             }
@@ -265,8 +265,8 @@ impl Owner {
     }
 
     async fn kill_all(&mut self) {
-        for Owned { store, state } in std::mem::take(&mut self.nodes).into_values() {
-            store.release();
+        for HostedNode { store, state } in std::mem::take(&mut self.nodes).into_values() {
+            store.clear_faults();
             if let Lifecycle::Running { node, .. } = state {
                 node.kill().await;
             }
@@ -275,7 +275,7 @@ impl Owner {
 
     fn next_deadline(&self) -> Option<MonoTime> {
         let ending = self.nodes.values().filter_map(|owned| match owned.state {
-            Lifecycle::Ending { until, .. } => Some(until),
+            Lifecycle::Stopping { until, .. } => Some(until),
             Lifecycle::Down | Lifecycle::Running { .. } => None,
         });
         ending.chain(self.client.next_deadline()).min()
@@ -283,13 +283,13 @@ impl Owner {
 
     fn on_wake(&mut self) {
         let now = self.clock.now().mono;
-        let late = |owned: &Owned| matches!(owned.state, Lifecycle::Ending { until, .. } if until <= now);
+        let late = |owned: &HostedNode| matches!(owned.state, Lifecycle::Stopping { until, .. } if until <= now);
         let gone: Vec<NodeId> = self.nodes.iter().filter(|(_, owned)| late(owned)).map(|(node, _)| *node).collect();
         for node in gone {
-            self.on_gone(node);
+            self.on_disconnect(node);
         }
         let acts = self.client.on_wake(now);
-        self.act(None, acts);
+        self.run_client_actions(None, acts);
     }
 
     async fn on_link(&mut self, event: LinkEvent) {
@@ -310,12 +310,12 @@ impl Owner {
 
     async fn on_frame(&mut self, frame: Frame) {
         match frame {
-            Frame::Command { number, command } => match self.carry_out(number, command).await {
-                Ok(Progress::Done) => self.done(number, None),
-                Ok(Progress::Later) => {}
+            Frame::Command { number, command } => match self.execute(number, command).await {
+                Ok(CommandProgress::Done) => self.done(number, None),
+                Ok(CommandProgress::Pending) => {}
                 Err(problem) => self.done(number, Some(problem)),
             },
-            Frame::Answer(answer) => self.on_answer(answer),
+            Frame::Answer(response) => self.on_response(response),
             Frame::Returned { message, reason } => {
                 self.record(None, Some(message), Body::Dropped { message, reason });
             }
@@ -326,7 +326,7 @@ impl Owner {
                 let at = self.clock.global(self.clock.now().mono);
                 self.link.send(&Frame::Records(Records { round: Some(round), at, records }));
             }
-            Frame::Left(node) => self.on_gone(node),
+            Frame::Left(node) => self.on_disconnect(node),
             Frame::Hello(_)
             | Frame::Welcome(_)
             | Frame::Cluster(_)
@@ -341,17 +341,17 @@ impl Owner {
         }
     }
 
-    fn on_answer(&mut self, answer: Answer) {
-        let first = self.record(None, Some(answer.id), Body::Delivered { message: answer.id });
-        let acts = self.client.on_answer(self.clock.now().mono, answer.number, answer.outcome);
-        self.act(Some(first), acts);
+    fn on_response(&mut self, response: ClientResponse) {
+        let first = self.record(None, Some(response.id), Body::Delivered { message: response.id });
+        let acts = self.client.on_response(self.clock.now().mono, response.number, response.outcome);
+        self.run_client_actions(Some(first), acts);
     }
 
     /// Executes the client's actions: sends its requests and records its results.
-    fn act(&mut self, cause: Option<RecordId>, acts: Vec<Act>) {
+    fn run_client_actions(&mut self, cause: Option<RecordId>, acts: Vec<ClientAction>) {
         for act in acts {
             match act {
-                Act::Ask { to, text, attempt, request } => {
+                ClientAction::Send { to, text, attempt, request } => {
                     let (client, number) = match &request {
                         RequestKind::Propose(proposal) => (proposal.client, proposal.number),
                         RequestKind::Read(read) => (read.client, read.number),
@@ -363,12 +363,12 @@ impl Owner {
                     self.publish();
                     let is_cut = self.cut.contains(&(Endpoint::Client(client), Endpoint::Node(to)));
                     let sent = match (self.host_of(to), request) {
-                        (Some(host), request) => !is_cut && host.ask(to, id, request),
+                        (Some(host), request) => !is_cut && host.send_request(to, id, request),
                         (None, RequestKind::Propose(proposal)) => {
                             self.link.send(&Frame::Request(Request { to, id, proposal }))
                         }
                         (None, RequestKind::Read(request)) => {
-                            self.link.send(&Frame::Read(Question { to, id, request }))
+                            self.link.send(&Frame::Read(ClientRead { to, id, request }))
                         }
                     };
                     if !sent {
@@ -376,7 +376,7 @@ impl Owner {
                         self.record(None, Some(id), Body::Dropped { message: id, reason });
                     }
                 }
-                Act::Tell { number, verdict, result, .. } => {
+                ClientAction::Complete { number, verdict, result, .. } => {
                     self.record(None, cause, Body::Told { client: CLIENT, number, verdict, result });
                 }
             }
@@ -385,11 +385,11 @@ impl Owner {
 
     /// Handles a node's disconnect. If the node was killed, all its records are now in the stream, so the crash can be
     /// recorded.
-    fn on_gone(&mut self, node: NodeId) {
+    fn on_disconnect(&mut self, node: NodeId) {
         let Some(owned) = self.nodes.get_mut(&node) else { return };
-        if let Lifecycle::Ending { order, .. } = owned.state {
+        if let Lifecycle::Stopping { order, .. } = owned.state {
             owned.state = Lifecycle::Down;
-            let survived = owned.store.memory.last_ticket();
+            let survived = owned.store.memory.last_write_id();
             let crashed = self.record(Some(node), None, Body::Crashed { survived });
             self.record_down(node, Some(crashed));
             self.done(order, None);
@@ -407,7 +407,7 @@ impl Owner {
             node,
             cluster: self.cluster.id,
             config: self.settings.config.clone(),
-            relay: Some(Address { url: self.settings.url.clone(), hello }),
+            relay: Some(RelayAddress { url: self.settings.url.clone(), hello }),
             seed: random_seed()?,
             clock: self.clock,
         };

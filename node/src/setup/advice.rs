@@ -1,15 +1,15 @@
 //! Recovery advice for an operator whose node has lost its store.
 //!
-//! The steps depend on the kind of cluster, so storage errors state only what happened. `row` is the single table of
+//! The steps depend on the kind of cluster, so storage errors state only what happened. `steps_for` is the single table of
 //! recovery steps, used by both the errors of `quorumscope node` and the hints of `config add-node`.
 
 use quorumscope_core::types::NodeId;
 
 use crate::setup::config::{Cluster, ProtocolKind};
-use crate::setup::sort::ClusterKind;
+use crate::setup::kind::ClusterKind;
 
 /// The recovery steps for one kind of cluster, as `quorumscope` subcommands. `OLD` and `NEW` stand for the node IDs.
-struct Row {
+struct RecoverySteps {
     /// The commands to run before creating the new node.
     before: &'static [&'static str],
     /// The commands that format the new node's data directory.
@@ -24,26 +24,26 @@ struct Row {
 
 const RESTORE: &str = "restore a backup into a new cluster";
 
-fn row(sort: ClusterKind) -> Row {
-    let learner = Row {
+fn steps_for(kind: ClusterKind) -> RecoverySteps {
+    let learner = RecoverySteps {
         before: &[],
         format: &["node --init"],
         admit: &["admin add NEW", "admin promote NEW"],
         replace: &["admin add NEW", "admin promote NEW", "admin remove OLD"],
         last_resort: RESTORE,
     };
-    match sort {
+    match kind {
         ClusterKind::Keys(ProtocolKind::Raft) => {
-            Row { last_resort: "retire the survivors with `node --retire`, or restore a backup", ..learner }
+            RecoverySteps { last_resort: "retire the survivors with `node --retire`, or restore a backup", ..learner }
         }
         ClusterKind::Keys(ProtocolKind::Paxos) => learner,
         ClusterKind::Keys(ProtocolKind::Pbft | ProtocolKind::HotStuff | ProtocolKind::Hybrid) => {
-            Row { admit: &["admin add NEW"], replace: &["admin add NEW --replaces OLD"], ..learner }
+            RecoverySteps { admit: &["admin add NEW"], replace: &["admin add NEW --replaces OLD"], ..learner }
         }
         ClusterKind::Shards => {
-            Row { before: &["admin remove OLD"], admit: &["admin add NEW"], replace: &["admin add NEW"], ..learner }
+            RecoverySteps { before: &["admin remove OLD"], admit: &["admin add NEW"], replace: &["admin add NEW"], ..learner }
         }
-        ClusterKind::Federation => Row {
+        ClusterKind::Federation => RecoverySteps {
             before: &["federation demote OLD", "federation leave OLD"],
             format: &["federation invite", "federation join"],
             admit: &["federation promote NEW"],
@@ -55,14 +55,14 @@ fn row(sort: ClusterKind) -> Row {
 
 /// Returns the `quorumscope` subcommands that make a new, running node a voter.
 #[must_use]
-pub fn admission(sort: ClusterKind, new: NodeId) -> Vec<String> {
-    row(sort).admit.iter().map(|command| command.replace("NEW", &new.to_string())).collect()
+pub fn admission(kind: ClusterKind, new: NodeId) -> Vec<String> {
+    steps_for(kind).admit.iter().map(|command| command.replace("NEW", &new.to_string())).collect()
 }
 
 /// Returns recovery advice for a node whose store is corrupt or lost, for appending to an error after a semicolon.
 #[must_use]
 pub fn remedy(cluster: &Cluster, old: NodeId) -> String {
-    let Row { before, format, replace, last_resort, .. } = row(cluster.sort());
+    let RecoverySteps { before, format, replace, last_resort, .. } = steps_for(cluster.kind());
     if cluster.regions.is_gateway(old) {
         return format!("a gateway cannot be replaced, so make a backup with the other gateways and {RESTORE}");
     }
@@ -82,23 +82,23 @@ pub fn remedy(cluster: &Cluster, old: NodeId) -> String {
 mod tests {
     use super::*;
     use crate::setup::config::{Capacity, NodeConfig, Regions};
-    use crate::setup::keys::{self, Plan};
+    use crate::setup::keys::{self, ClusterPlan};
     use crate::storage::disk::Damage;
     use crate::storage::store::StoreError;
 
     const AGENTS: Option<Capacity> = Some(Capacity { cpu_milli: 1, memory_mib: 1 });
 
-    fn cluster(plan: &Plan) -> Cluster {
+    fn cluster(plan: &ClusterPlan) -> Cluster {
         let dir = tempfile::tempdir().unwrap();
         NodeConfig::load_with(&keys::generate(dir.path(), plan).unwrap()[0], []).unwrap().cluster
     }
 
     #[test]
     fn advice_matches_cluster_kind() {
-        for sort in ClusterKind::ALL {
-            let (plan, has): (_, &[&str]) = match sort {
+        for kind in ClusterKind::ALL {
+            let (plan, has): (_, &[&str]) = match kind {
                 ClusterKind::Keys(protocol) => (
-                    Plan { protocol, ..Plan::default() },
+                    ClusterPlan { protocol, ..ClusterPlan::default() },
                     match protocol {
                         ProtocolKind::Raft => &["--init", "admin add", "admin promote", "admin remove n2", "--retire"],
                         ProtocolKind::Paxos => &["--init", "admin add", "admin promote", "admin remove n2"],
@@ -106,16 +106,16 @@ mod tests {
                     },
                 ),
                 ClusterKind::Shards => {
-                    (Plan { shards: Some(2), ..Plan::default() }, &["--init", "admin add", "admin remove n2"])
+                    (ClusterPlan { shards: Some(2), ..ClusterPlan::default() }, &["--init", "admin add", "admin remove n2"])
                 }
                 ClusterKind::Federation => {
-                    (Plan { agents: AGENTS, ..Plan::default() }, &["federation join", "demote n2"])
+                    (ClusterPlan { agents: AGENTS, ..ClusterPlan::default() }, &["federation join", "demote n2"])
                 }
             };
-            let text = remedy(&cluster(&plan), NodeId(2)) + &admission(sort, NodeId(9)).join(" ");
+            let text = remedy(&cluster(&plan), NodeId(2)) + &admission(kind, NodeId(9)).join(" ");
             let all = ["--init", "admin add", "admin promote", "admin remove n2", "--replaces n2", "--retire"];
             let all = all.into_iter().chain(["federation join", "demote n2", "repair"]);
-            assert_eq!(all.filter(|words| text.contains(words)).collect::<Vec<_>>(), has, "{sort}: {text}");
+            assert_eq!(all.filter(|words| text.contains(words)).collect::<Vec<_>>(), has, "{kind}: {text}");
             assert!(
                 text.contains("config add-node") && text.contains("restore a backup") && text.ends_with("n9"),
                 "{text}"
@@ -126,14 +126,14 @@ mod tests {
     #[test]
     fn gateway_advice_is_restore_not_replace() {
         let regions = Regions(["a", "b", "c"].map(String::from).into());
-        let text = remedy(&cluster(&Plan { nodes: 1, agents: AGENTS, regions, ..Plan::default() }), NodeId(1));
+        let text = remedy(&cluster(&ClusterPlan { nodes: 1, agents: AGENTS, regions, ..ClusterPlan::default() }), NodeId(1));
         assert!(!text.contains("config add-node") && text.contains("restore a backup"), "{text}");
     }
 
     #[test]
     fn store_errors_contain_no_recovery_advice() {
         let (term, last) = Default::default();
-        let damage = Damage { what: "a hole".into(), cluster: 1, node: NodeId(1), term, vote: None, last };
+        let damage = Damage { detail: "a hole".into(), cluster: 1, node: NodeId(1), term, vote: None, last };
         let tail = StoreError::LostTail { found: 1, synced: 2 };
         for error in
             [StoreError::NotFormatted, tail, StoreError::Damaged(damage), StoreError::Unusable("a hole".into())]

@@ -16,15 +16,15 @@ use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 
 use crate::setup::config::ProtocolKind;
-use crate::setup::sort::ClusterKind;
+use crate::setup::kind::ClusterKind;
 pub(crate) use signed::{Signatures, statement};
-pub use signed::{Trust, Verified};
+pub use signed::{TrustAnchor, VerifiedBackup};
 
 const MAGIC: &[u8; 8] = b"QSBACKUP";
 const CHECKSUM_BYTES: usize = 32;
 
 /// A restored cluster's log starts this far above the backup's index, so that no index that a client saw is reused.
-pub(crate) const RESTORED_ABOVE: u64 = 1 << 32;
+pub(crate) const RESTORE_INDEX_GAP: u64 = 1 << 32;
 
 /// The layout of the body after the cluster kind. Its byte is also the version: a new encoding takes unused values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ pub enum Layout {
     /// One snapshot.
     Plain = 4,
     /// One snapshot, and a quorum's signatures over it.
-    Signed = 5,
+    RequestSignature = 5,
     /// The states of several groups.
     Groups = 6,
 }
@@ -48,13 +48,13 @@ pub enum BackupError {
     Version(u8),
     /// The checksum does not match or the content is malformed.
     #[error("the backup is damaged or incomplete; use another copy")]
-    Damaged,
+    Corrupt,
     /// The backup is from an incompatible kind of cluster.
     #[error(
         "the backup comes from {backup}, and {cluster} cannot be restored from it; generate one with {}",
         backup.option()
     )]
-    OtherSort {
+    OtherKind {
         /// The kind of cluster that made the backup.
         backup: ClusterKind,
         /// The kind of the new cluster.
@@ -106,12 +106,12 @@ pub fn seal(layout: Layout, body: &impl Serialize) -> Bytes {
 /// Fails if the bytes are not an intact backup with a known layout.
 pub fn unseal(bytes: &[u8]) -> Result<(Layout, &[u8]), BackupError> {
     let rest = bytes.strip_prefix(MAGIC).ok_or(BackupError::NotABackup)?;
-    let (&version, rest) = rest.split_first().ok_or(BackupError::Damaged)?;
+    let (&version, rest) = rest.split_first().ok_or(BackupError::Corrupt)?;
     let layout = [Layout::Plain, Layout::Signed, Layout::Groups].into_iter().find(|layout| *layout as u8 == version);
     let layout = layout.ok_or(BackupError::Version(version))?;
-    let (body, checksum) = rest.split_last_chunk::<CHECKSUM_BYTES>().ok_or(BackupError::Damaged)?;
+    let (body, checksum) = rest.split_last_chunk::<CHECKSUM_BYTES>().ok_or(BackupError::Corrupt)?;
     if Sha256::digest(&bytes[..bytes.len() - CHECKSUM_BYTES])[..] != checksum[..] {
-        return Err(BackupError::Damaged);
+        return Err(BackupError::Corrupt);
     }
     Ok((layout, body))
 }
@@ -126,23 +126,23 @@ pub fn encode(protocol: ProtocolKind, snapshot: &Snapshot) -> Bytes {
 ///
 /// # Errors
 /// As for [`unseal`].
-pub fn sort(bytes: &[u8]) -> Result<ClusterKind, BackupError> {
-    open(bytes).map(|(sort, _)| sort)
+pub fn kind(bytes: &[u8]) -> Result<ClusterKind, BackupError> {
+    open(bytes).map(|(kind, _)| kind)
 }
 
 /// Returns the cluster kind and the rest of the body.
 fn open(bytes: &[u8]) -> Result<(ClusterKind, &[u8]), BackupError> {
     let (layout, body) = unseal(bytes)?;
-    let (name, rest): (&str, _) = postcard::take_from_bytes(body).map_err(|_| BackupError::Damaged)?;
-    match ClusterKind::ALL.into_iter().find(|sort| sort.name() == name) {
-        Some(sort) if layout_of(sort) == layout => Ok((sort, rest)),
-        Some(sort) if sort.is_byzantine() => Err(BackupError::Forged),
-        Some(_) | None => Err(BackupError::Damaged),
+    let (name, rest): (&str, _) = postcard::take_from_bytes(body).map_err(|_| BackupError::Corrupt)?;
+    match ClusterKind::ALL.into_iter().find(|kind| kind.name() == name) {
+        Some(kind) if layout_of(kind) == layout => Ok((kind, rest)),
+        Some(kind) if kind.is_byzantine() => Err(BackupError::Forged),
+        Some(_) | None => Err(BackupError::Corrupt),
     }
 }
 
-fn layout_of(sort: ClusterKind) -> Layout {
-    match sort {
+fn layout_of(kind: ClusterKind) -> Layout {
+    match kind {
         ClusterKind::Keys(protocol) if protocol.is_byzantine() => Layout::Signed,
         ClusterKind::Keys(_) => Layout::Plain,
         ClusterKind::Shards | ClusterKind::Federation => Layout::Groups,
@@ -154,10 +154,10 @@ fn layout_of(sort: ClusterKind) -> Layout {
 ///
 /// # Errors
 /// As for [`unseal`], or if the cluster kinds are incompatible.
-pub fn check_sort(bytes: &[u8], cluster: ClusterKind) -> Result<(), BackupError> {
-    let backup = sort(bytes)?;
+pub fn check_kind(bytes: &[u8], cluster: ClusterKind) -> Result<(), BackupError> {
+    let backup = kind(bytes)?;
     let fits = backup == cluster || layout_of(backup) == layout_of(cluster) && layout_of(backup) != Layout::Groups;
-    if fits { Ok(()) } else { Err(BackupError::OtherSort { backup, cluster }) }
+    if fits { Ok(()) } else { Err(BackupError::OtherKind { backup, cluster }) }
 }
 
 /// Verifies a backup before generating a cluster from it. Returns `None` if this kind of cluster does not sign backups.
@@ -165,14 +165,14 @@ pub fn check_sort(bytes: &[u8], cluster: ClusterKind) -> Result<(), BackupError>
 /// # Errors
 /// As for [`unseal`]. Also fails if a signed backup lacks `trust` or a quorum of valid signatures, or if `trust` is
 /// given for an unsigned backup.
-pub fn verify(bytes: &[u8], trust: Option<&Trust>) -> Result<Option<Verified>, BackupError> {
+pub fn verify(bytes: &[u8], trust: Option<&TrustAnchor>) -> Result<Option<VerifiedBackup>, BackupError> {
     match (open(bytes)?, trust) {
         ((ClusterKind::Keys(protocol), rest), trust) if protocol.is_byzantine() => {
             let (snapshot, signatures): (Snapshot, Signatures) =
-                postcard::from_bytes(rest).map_err(|_| BackupError::Damaged)?;
+                postcard::from_bytes(rest).map_err(|_| BackupError::Corrupt)?;
             signatures.verify(protocol, &snapshot, trust.ok_or(BackupError::Unverified)?).map(Some)
         }
-        ((sort, _), Some(_)) => Err(BackupError::Unsigned(sort)),
+        ((kind, _), Some(_)) => Err(BackupError::Unsigned(kind)),
         (_, None) => Ok(None),
     }
 }
@@ -183,7 +183,7 @@ pub fn verify(bytes: &[u8], trust: Option<&Trust>) -> Result<Option<Verified>, B
 /// # Errors
 /// As for [`unseal`].
 pub fn name(bytes: &[u8]) -> Result<String, BackupError> {
-    let length = if sort(bytes)?.is_byzantine() { CHECKSUM_BYTES } else { 8 };
+    let length = if kind(bytes)?.is_byzantine() { CHECKSUM_BYTES } else { 8 };
     Ok(bytes.iter().rev().take(length).map(|byte| format!("{byte:02x}")).collect())
 }
 
@@ -194,8 +194,8 @@ pub fn name(bytes: &[u8]) -> Result<String, BackupError> {
 pub fn decode(bytes: &[u8]) -> Result<(ProtocolKind, Snapshot), BackupError> {
     match open(bytes)? {
         (ClusterKind::Keys(protocol), rest) => {
-            Ok((protocol, postcard::from_bytes(rest).map_err(|_| BackupError::Damaged)?))
+            Ok((protocol, postcard::from_bytes(rest).map_err(|_| BackupError::Corrupt)?))
         }
-        (backup, _) => Err(BackupError::OtherSort { backup, cluster: ClusterKind::Keys(ProtocolKind::Raft) }),
+        (backup, _) => Err(BackupError::OtherKind { backup, cluster: ClusterKind::Keys(ProtocolKind::Raft) }),
     }
 }

@@ -25,7 +25,7 @@ use strum::{Display, IntoStaticStr};
 
 use crate::setup::secret::SecretKey;
 use crate::setup::token::{self, Operation};
-pub(crate) use check::{MAX_LATENCY, MAX_ZONE_BYTES, shards_fit};
+pub(crate) use check::{MAX_LATENCY, MAX_ZONE_BYTES, check_shards};
 pub(crate) use genesis::{applicant, zone};
 use read::Source;
 pub use regions::Regions;
@@ -231,7 +231,7 @@ pub struct Tls {
     /// The PEM file with the node's certificate.
     pub certificate: PathBuf,
     /// Whether the REST API uses TLS. Peer connections always do.
-    #[serde(default = "values::yes")]
+    #[serde(default = "values::default_true")]
     pub api: bool,
 }
 

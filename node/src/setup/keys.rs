@@ -18,7 +18,7 @@ use quorumscope_core::crypto::PublicKey;
 use quorumscope_core::types::NodeId;
 use tokio_rustls::rustls::pki_types::ServerName;
 
-use crate::os::entropy::NoEntropy;
+use crate::os::entropy::EntropyError;
 use crate::setup::config::{
     Capacity, Cluster, ConfigError, MAX_LATENCY, MAX_ZONE_BYTES, Member, ProtocolKind, Regions, Role, split_address,
 };
@@ -35,7 +35,7 @@ const ADMIN_LIFETIME: Duration = Duration::from_secs(365 * 86_400);
 
 /// A description of the cluster for [`generate`] to create.
 #[derive(Clone, Debug)]
-pub struct Plan {
+pub struct ClusterPlan {
     /// The number of voters, per region if there are regions. They get the first IDs after the gateways.
     pub nodes: u16,
     /// The number of observers, in addition to the voters.
@@ -85,7 +85,7 @@ pub enum KeysError {
     },
     /// The operating system's random number generator is unavailable.
     #[error(transparent)]
-    Entropy(#[from] NoEntropy),
+    Entropy(#[from] EntropyError),
     /// A certificate cannot be encoded.
     #[error("cannot create a certificate: {0}")]
     Crypto(String),
@@ -97,7 +97,7 @@ impl KeysError {
     }
 }
 
-impl Default for Plan {
+impl Default for ClusterPlan {
     /// Three Raft voters on the loopback address, from port 7100.
     fn default() -> Self {
         let (protocol, hosts) = (ProtocolKind::Raft, vec!["127.0.0.1".into()]);
@@ -117,9 +117,9 @@ impl Default for Plan {
     }
 }
 
-impl Plan {
+impl ClusterPlan {
     /// The zone and role of each node, in ID order. A gateway's zone is its region.
-    fn places(&self) -> Vec<(Option<String>, Role)> {
+    fn placements(&self) -> Vec<(Option<String>, Role)> {
         let (regions, mut zones) = (&self.regions.0, self.zones.iter().cycle());
         let roles = std::iter::repeat_n(Role::Voter, self.nodes.into());
         let roles = roles.chain(std::iter::repeat_n(Role::Observer, self.observers.into()));
@@ -130,7 +130,7 @@ impl Plan {
     /// The ports on which the nodes listen.
     #[must_use]
     pub fn ports(&self) -> Vec<u16> {
-        let offsets = (1..PEER_PORT_OFFSET).take(self.places().len()).flat_map(|node| [node, node + PEER_PORT_OFFSET]);
+        let offsets = (1..PEER_PORT_OFFSET).take(self.placements().len()).flat_map(|node| [node, node + PEER_PORT_OFFSET]);
         offsets.filter_map(|offset| self.port.checked_add(offset)).collect()
     }
 
@@ -146,9 +146,9 @@ impl Plan {
 
     fn check(&self) -> Result<(), KeysError> {
         let is_plain = self.agents.is_none() && self.observers == 0;
-        crate::setup::config::shards_fit(self.shards, self.protocol, is_plain).map_err(KeysError::Input)?;
+        crate::setup::config::check_shards(self.shards, self.protocol, is_plain).map_err(KeysError::Input)?;
         self.regions.check(self.agents.is_some()).map_err(KeysError::Input)?;
-        let (total, regions) = (self.places().len(), self.regions.0.len());
+        let (total, regions) = (self.placements().len(), self.regions.0.len());
         let name = |zone: &String| {
             (1..=MAX_ZONE_BYTES).contains(&zone.len()) && zone.bytes().all(|byte| byte.is_ascii_graphic())
         };
@@ -177,7 +177,7 @@ impl Plan {
 ///
 /// # Errors
 /// Fails if the plan is invalid, or if a file already exists or cannot be written. No files are changed in that case.
-pub fn generate(dir: &Path, plan: &Plan) -> Result<Vec<PathBuf>, KeysError> {
+pub fn generate(dir: &Path, plan: &ClusterPlan) -> Result<Vec<PathBuf>, KeysError> {
     plan.check()?;
     let id = crate::os::entropy::random_seed()?;
     let name =
@@ -196,7 +196,7 @@ pub fn generate(dir: &Path, plan: &Plan) -> Result<Vec<PathBuf>, KeysError> {
     };
     let tls = !plan.hosts.iter().all(|host| files::is_loopback(host));
     let mut keys = Vec::new();
-    for ((number, (zone, role)), host) in (1..).zip(plan.places()).zip(plan.hosts.iter().cycle()) {
+    for ((number, (zone, role)), host) in (1..).zip(plan.placements()).zip(plan.hosts.iter().cycle()) {
         let key = SecretKey::generate()?;
         let member = member(NodeId(number), host, plan.port, tls, key.public())?;
         cluster.members.push(Member { zone, role, ..member });
@@ -216,8 +216,8 @@ pub fn generate(dir: &Path, plan: &Plan) -> Result<Vec<PathBuf>, KeysError> {
     let clients: BTreeMap<_, _> = firsts.map(|first| (client_file(dir, &plan.regions, first.id), first.id)).collect();
     clients.into_iter().for_each(|(path, node)| files.public(path, files::client(&cluster.seen_by(node))));
     let shared = Shared { dir, cluster: &cluster, authority, ca, token_key: token_key.public(), latency: plan.latency };
-    let folders = cluster.members.iter().zip(&keys).map(|(member, key)| shared.folder(member, key, &mut files));
-    let paths = folders.collect::<Result<_, _>>()?;
+    let dirs = cluster.members.iter().zip(&keys).map(|(member, key)| shared.add_node_dir(member, key, &mut files));
+    let paths = dirs.collect::<Result<_, _>>()?;
     files.public(dir.join("cluster.toml"), files::cluster(&cluster));
     files.create()?;
     Ok(paths)
@@ -233,7 +233,7 @@ pub fn generate(dir: &Path, plan: &Plan) -> Result<Vec<PathBuf>, KeysError> {
 pub fn add(dir: &Path, host: Option<&str>, zone: Option<&str>, region: Option<&str>) -> Result<PathBuf, KeysError> {
     let record = dir.join("cluster.toml");
     let mut cluster = Cluster::load(&record)?;
-    Plan { zones: zone.iter().map(|zone| (*zone).to_owned()).collect(), ..Plan::default() }.check()?;
+    ClusterPlan { zones: zone.iter().map(|zone| (*zone).to_owned()).collect(), ..ClusterPlan::default() }.check()?;
     let next = cluster.members.iter().max_by_key(|member| member.id).and_then(|last| {
         let (host, port) = split_address(last.api.rsplit('/').next()?)?;
         let base = port.checked_sub(last.id.0.try_into().ok()?)?;
@@ -265,7 +265,7 @@ pub fn add(dir: &Path, host: Option<&str>, zone: Option<&str>, region: Option<&s
     let token_key = SecretKey::read(&dir.join("token.key"))?.public();
     let mut files = Files::default();
     let shared = Shared { dir, cluster: &cluster, authority, ca, token_key, latency: None };
-    let path = shared.folder(&member, &key, &mut files)?;
+    let path = shared.add_node_dir(&member, &key, &mut files)?;
     files.create()?;
     files::replace(&record, &files::cluster(&cluster))?;
     // The operator may have edited or removed this file, so only update its endpoint list.
@@ -332,14 +332,14 @@ struct Shared<'a> {
 }
 
 impl Shared<'_> {
-    fn folder(&self, member: &Member, key: &SecretKey, files: &mut Files) -> Result<PathBuf, KeysError> {
-        let folder = self.dir.join(member.id.to_string());
+    fn add_node_dir(&self, member: &Member, key: &SecretKey, files: &mut Files) -> Result<PathBuf, KeysError> {
+        let dir = self.dir.join(member.id.to_string());
         let (host, _) = split_address(&member.peer).unwrap_or_default();
-        files.key(folder.join("node.key"), key);
-        files.public(folder.join("node.crt"), self.authority.issue(member.id, host, key)?);
-        files.public(folder.join("ca.crt"), self.ca.clone());
-        files.public(folder.join("node.toml"), files::node(self.cluster, member, &self.token_key, self.latency));
-        Ok(folder.join("node.toml"))
+        files.key(dir.join("node.key"), key);
+        files.public(dir.join("node.crt"), self.authority.issue(member.id, host, key)?);
+        files.public(dir.join("ca.crt"), self.ca.clone());
+        files.public(dir.join("node.toml"), files::node(self.cluster, member, &self.token_key, self.latency));
+        Ok(dir.join("node.toml"))
     }
 }
 

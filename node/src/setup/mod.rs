@@ -5,6 +5,6 @@ pub mod backup;
 pub mod config;
 pub mod keys;
 pub(crate) mod secret;
-pub mod sort;
+pub mod kind;
 pub mod tls;
 pub mod token;

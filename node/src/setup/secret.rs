@@ -8,7 +8,7 @@ use quorumscope_core::crypto::{PublicKey, Signature};
 use tokio_rustls::rustls::pki_types::PrivatePkcs8KeyDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 
-use crate::os::entropy::{NoEntropy, random_secret};
+use crate::os::entropy::{EntropyError, random_secret};
 
 /// DER has one encoding for an Ed25519 key without attributes: these bytes, then the secret. OpenSSL writes the same.
 const PKCS8_PREFIX: [u8; 16] = [0x30, 46, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0x70, 4, 34, 4, 32];
@@ -30,7 +30,7 @@ impl SecretKey {
     ///
     /// # Errors
     /// Fails if the operating system's random number generator is unavailable.
-    pub fn generate() -> Result<Self, NoEntropy> {
+    pub fn generate() -> Result<Self, EntropyError> {
         random_secret().map(Self::from_bytes)
     }
 

@@ -45,7 +45,7 @@ pub fn api_acceptor(config: &NodeConfig) -> Result<Option<TlsAcceptor>, TlsError
     }
     let builder = server().with_no_client_auth();
     let server = builder.with_single_cert(certificates(&tls.certificate)?, config.key().pkcs8().into());
-    let mut server = server.map_err(|error| unfit(config, &error))?;
+    let mut server = server.map_err(|error| invalid_certificate(config, &error))?;
     server.alpn_protocols = vec![b"http/1.1".to_vec()];
     Ok(Some(Arc::new(server).into()))
 }
@@ -75,25 +75,25 @@ pub fn connector(ca: &Path) -> Result<TlsConnector, TlsError> {
 }
 
 /// Builds the acceptor and connector for mutual TLS. Fails early if peers would reject this node's certificate.
-pub(crate) fn peer_ends(config: &NodeConfig) -> Result<(TlsAcceptor, TlsConnector), TlsError> {
+pub(crate) fn peer_tls(config: &NodeConfig) -> Result<(TlsAcceptor, TlsConnector), TlsError> {
     let tls = &config.federation.tls;
     let (roots, chain) = (roots(&tls.ca)?, certificates(&tls.certificate)?);
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider()).build();
-    let verifier = verifier.map_err(|error| unfit(config, &error))?;
+    let verifier = verifier.map_err(|error| invalid_certificate(config, &error))?;
     if let Some((own, intermediates)) = chain.split_first() {
-        verifier.verify_client_cert(own, intermediates, UnixTime::now()).map_err(|error| unfit(config, &error))?;
+        verifier.verify_client_cert(own, intermediates, UnixTime::now()).map_err(|error| invalid_certificate(config, &error))?;
         if certified_key(own, config.node.id, config.cluster.id).is_none() {
-            return Err(unfit(config, &format!("it does not name {}", node_name(config.node.id, config.cluster.id))));
+            return Err(invalid_certificate(config, &format!("it does not name {}", node_name(config.node.id, config.cluster.id))));
         }
     }
     let server = server().with_client_cert_verifier(verifier);
     let server = server.with_single_cert(chain.clone(), config.key().pkcs8().into());
-    let mut server = server.map_err(|error| unfit(config, &error))?;
+    let mut server = server.map_err(|error| invalid_certificate(config, &error))?;
     server.session_storage = Arc::new(NoServerSessionStorage {});
     server.send_tls13_tickets = 0;
     let client = client().with_root_certificates(roots);
     let client = client.with_client_auth_cert(chain, config.key().pkcs8().into());
-    let mut client = client.map_err(|error| unfit(config, &error))?;
+    let mut client = client.map_err(|error| invalid_certificate(config, &error))?;
     client.resumption = client::Resumption::disabled();
     Ok((Arc::new(server).into(), Arc::new(client).into()))
 }
@@ -123,7 +123,7 @@ impl Issuer {
         let ca = &config.federation.tls.ca;
         let verifier = WebPkiClientVerifier::builder_with_provider(roots(ca)?, provider()).build();
         let key = certificates(ca)?.first().and_then(|first| key_of(&ParsedCertificate::try_from(first).ok()?));
-        Ok(Self { cluster: config.cluster.id, verifier: verifier.map_err(|error| unfit(config, &error))?, key })
+        Ok(Self { cluster: config.cluster.id, verifier: verifier.map_err(|error| invalid_certificate(config, &error))?, key })
     }
 
     /// The key of the first certificate in `ca.crt`, if it is an Ed25519 key.
@@ -156,7 +156,7 @@ pub(crate) fn client() -> ConfigBuilder<ClientConfig, WantsVerifier> {
     ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13]).expect("ring has TLS 1.3")
 }
 
-fn unfit(config: &NodeConfig, reason: &dyn std::fmt::Display) -> TlsError {
+fn invalid_certificate(config: &NodeConfig, reason: &dyn std::fmt::Display) -> TlsError {
     let fix = "use node.crt, node.key and ca.crt from the same directory of `quorumscope config`, and check the clock";
     let problem = format!("this is not a valid certificate for {} ({reason}); {fix}", config.node.id);
     TlsError { path: config.federation.tls.certificate.clone(), problem }

@@ -17,14 +17,14 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use quorumscope_core::entry::{Class, Entries, Entry, EntryKind, Tags};
+use quorumscope_core::entry::{DurabilityClass, Entries, Entry, EntryKind, Tags};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::{ClientId, Digest, Incarnation, LogIndex, RequestNumber, Term, WallTime, WriteId};
 
-use super::disk::{Mark, Record, append};
+use super::disk::{FrameMark, Record, append};
 
 /// A group counts as the only writer after this many event loop iterations without a write from another group.
 const ALONE_AFTER: u32 = 32;
@@ -86,8 +86,8 @@ impl Lane {
             self.needs = None;
         }
         let through = index_of(shared);
-        while let Some((_, ticket)) = self.shared.pop_front_if(|(index, _)| *index <= through) {
-            self.durable = self.durable.max(Some(ticket));
+        while let Some((_, write_id)) = self.shared.pop_front_if(|(index, _)| *index <= through) {
+            self.durable = self.durable.max(Some(write_id));
         }
         self.durable = self.durable.max(own);
         self.durable
@@ -122,7 +122,7 @@ impl Router {
         &mut self,
         lane: &mut Lane,
         writes: &mut Vec<Write<HardState>>,
-        mark: Option<Mark>,
+        mark: Option<FrameMark>,
     ) -> Vec<Write<HardState>> {
         let is_alone = mark.is_some_and(|mark| !writes.is_empty() && self.count_turn(mark) > ALONE_AFTER);
         lane.held.append(writes);
@@ -134,14 +134,14 @@ impl Router {
             lane.own = own.last().map(|last| last.ticket).or(lane.own);
             return own;
         };
-        if let Some(ticket) = lane.held.last().map(|last| last.ticket).filter(|_| lane.own.is_none()) {
+        if let Some(write_id) = lane.held.last().map(|last| last.ticket).filter(|_| lane.own.is_none()) {
             let mut entries = Entries::new();
             lane.held.drain(..).for_each(|write| entries.append(write.append));
-            let copies = lane.copies.get_or_insert_with(|| append(ticket, Entries::new()));
-            copies.ticket = ticket;
+            let copies = lane.copies.get_or_insert_with(|| append(write_id, Entries::new()));
+            copies.ticket = write_id;
             copies.append.append(entries.clone());
             lane.needs.get_or_insert(self.last.next());
-            lane.shared.push_back((self.last.next(), ticket));
+            lane.shared.push_back((self.last.next(), write_id));
             self.records.push(Record { after, entries });
         }
         Vec::new()
@@ -166,7 +166,7 @@ impl Router {
         write
     }
 
-    fn count_turn(&mut self, mark: Mark) -> u32 {
+    fn count_turn(&mut self, mark: FrameMark) -> u32 {
         let (store, turns) = self.streak;
         self.streak = (mark.store, if store == mark.store { turns.saturating_add(1) } else { 1 });
         self.streak.1
@@ -186,20 +186,20 @@ impl Router {
             log_time: WallTime(0),
             client: ClientId(0),
             number: RequestNumber(0),
-            class: Class::Critical,
+            class: DurabilityClass::Critical,
             tags: Tags::new(),
             payload: payload.into(),
         };
-        let ticket = WriteId { incarnation: Incarnation(0), sequence: self.last.0 };
+        let write_id = WriteId { incarnation: Incarnation(0), sequence: self.last.0 };
         let snapshot = dropped.map(empty_snapshot);
         let compact = snapshot.as_ref().map(|snapshot| snapshot.meta.base());
-        Write { snapshot, compact, ..append(ticket, Arc::new(entry).into()) }
+        Write { snapshot, compact, ..append(write_id, Arc::new(entry).into()) }
     }
 }
 
 /// Each write to the shared log has one entry, whose index is the ticket's sequence number.
-fn index_of(ticket: Option<WriteId>) -> LogIndex {
-    LogIndex(ticket.map_or(0, |ticket| ticket.sequence))
+fn index_of(write_id: Option<WriteId>) -> LogIndex {
+    LogIndex(write_id.map_or(0, |write_id| write_id.sequence))
 }
 
 /// A store only compacts its log up to a snapshot. This one is empty, because the data is in the groups' stores.

@@ -9,11 +9,11 @@
 use std::sync::{Arc, Mutex};
 
 use quorumscope_core::membership::Membership;
-use quorumscope_core::storage::{DiskImage, Foreign, Gap, Hard, Write};
+use quorumscope_core::storage::{DiskImage, ForeignStore, LogGap, Hard, Write};
 use quorumscope_core::types::{Incarnation, NodeId, WriteId};
 
 use crate::os::lock;
-use crate::storage::disk::{Damage, Disk, Refusal};
+use crate::storage::disk::{Damage, Disk, RepairRejection};
 
 /// The store of one node. All calls block.
 pub trait Store<H>: Send + 'static {
@@ -55,7 +55,7 @@ pub trait Store<H>: Send + 'static {
 pub enum StoreError {
     /// A write would leave a gap in the log.
     #[error(transparent)]
-    Gap(#[from] Gap),
+    Gap(#[from] LogGap),
     /// The data directory is missing or empty.
     #[error("the data directory contains no store; check that its disk is mounted")]
     NotFormatted,
@@ -99,14 +99,14 @@ pub enum StoreError {
         synced: u64,
     },
     /// A Raft log or snapshot is corrupt. It can be repaired from a peer.
-    #[error("the store is damaged: {}", .0.what)]
+    #[error("the store is damaged: {}", .0.detail)]
     Damaged(Damage),
     /// The store is corrupt and cannot be repaired from a peer.
     #[error("the store is damaged beyond repair: {0}")]
     Unusable(String),
     /// A peer's image cannot repair the store.
     #[error("{0}; try another peer, or try again later")]
-    Refused(#[from] Refusal),
+    RepairRejected(#[from] RepairRejection),
     /// The operating system reported an error.
     #[error("{0}; check the disk and the data directory, then start the node again")]
     Io(String),
@@ -123,8 +123,8 @@ impl StoreError {
     }
 }
 
-impl From<Foreign> for StoreError {
-    fn from(Foreign { found, expected }: Foreign) -> Self {
+impl From<ForeignStore> for StoreError {
+    fn from(ForeignStore { found, expected }: ForeignStore) -> Self {
         let describe = |(cluster, node): (u64, NodeId)| format!("{node} of cluster {cluster:016x}");
         Self::Foreign(format!("{}, not to {}", describe(found), describe(expected)))
     }
@@ -164,7 +164,7 @@ impl<H: Hard> MemoryStore<H> {
 
     /// The ticket of the last write.
     #[must_use]
-    pub fn last_ticket(&self) -> Option<WriteId> {
+    pub fn last_write_id(&self) -> Option<WriteId> {
         lock(&self.contents).last
     }
 }
@@ -217,7 +217,7 @@ mod tests {
         store.write(&[write(1, 4), write(2, 5)]).unwrap();
         let image = store.clone().open().unwrap();
         assert_eq!((image.incarnation, image.hard.current_term), (Incarnation(2), Term(5)));
-        assert_eq!(store.last_ticket().map(|ticket| ticket.sequence), Some(2));
+        assert_eq!(store.last_write_id().map(|write_id| write_id.sequence), Some(2));
     }
 
     #[test]
@@ -227,9 +227,9 @@ mod tests {
         disk.set_faults(DiskFaults { hangs: true, full: true, ..DiskFaults::default() });
         let writer = std::thread::spawn(move || writer.write(&[write(1, 4)]));
         std::thread::sleep(std::time::Duration::from_millis(50));
-        assert_eq!((store.last_ticket(), disk.has_room()), (None, false));
+        assert_eq!((store.last_write_id(), disk.has_free_space()), (None, false));
         disk.set_faults(DiskFaults::default());
         assert_eq!(writer.join().unwrap(), Ok(()));
-        assert_eq!((disk.usage().syncs, disk.has_room()), (1, true));
+        assert_eq!((disk.usage().syncs, disk.has_free_space()), (1, true));
     }
 }

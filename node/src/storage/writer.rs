@@ -7,9 +7,9 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use quorumscope_core::executor::{Frozen, Machine};
+use quorumscope_core::executor::{FrozenState, LogApplier};
 use quorumscope_core::machine::stream::Stream;
-use quorumscope_core::snapshot::Taken;
+use quorumscope_core::snapshot::TakenSnapshot;
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::{Digest, LogIndex, MonoTime, WriteId};
 use tokio::sync::watch;
@@ -34,11 +34,11 @@ const MAX_QUEUED_WRITES: usize = 65_536;
 const BATCH_BYTES: usize = 4 << 20;
 
 /// Retry delay for a snapshot that did not fit on disk. Each attempt takes time proportional to the state size.
-const SNAPSHOT_PAUSE: Duration = Duration::from_secs(2);
+const SNAPSHOT_RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// The writer's progress: the last durable ticket, and the error that stopped it, if any.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Written {
+pub(crate) struct WriteProgress {
     pub(crate) through: Option<WriteId>,
     pub(crate) failed: Option<StoreError>,
 }
@@ -48,7 +48,7 @@ pub(crate) struct Written {
 pub(crate) struct Writer<H> {
     shared: Arc<Shared<H>>,
     disk: Disk,
-    /// For each unfinished call to `expect`, its last ticket and start time.
+    /// For each unfinished call to `track`, its last ticket and start time.
     unwritten: VecDeque<(WriteId, MonoTime)>,
 }
 
@@ -67,10 +67,10 @@ struct Queue<H> {
 
 impl<H: Send + 'static> Writer<H> {
     /// Starts the thread. The channel closes once the thread has released the store.
-    pub(crate) fn start(store: impl Store<H>) -> std::io::Result<(Self, watch::Receiver<Written>)> {
+    pub(crate) fn start(store: impl Store<H>) -> std::io::Result<(Self, watch::Receiver<WriteProgress>)> {
         let queue = Mutex::new(Queue { writes: Vec::new(), format: None, closed: false });
         let shared = Arc::new(Shared { queue, changed: Condvar::new() });
-        let (report, written) = watch::channel(Written::default());
+        let (report, written) = watch::channel(WriteProgress::default());
         let writer = Self { shared: Arc::clone(&shared), disk: store.disk(), unwritten: VecDeque::new() };
         std::thread::Builder::new().name("writer".into()).spawn(move || {
             if let Err(error) = shared.write_batches(store, &report) {
@@ -84,16 +84,16 @@ impl<H: Send + 'static> Writer<H> {
 impl<H> Writer<H> {
     /// Queues writes. On overflow, returns the violated invariant.
     pub(crate) fn write(&mut self, now: MonoTime, writes: &mut Vec<Write<H>>) -> Result<(), &'static str> {
-        self.expect(now, writes);
+        self.track(now, writes);
         self.queue(writes)
     }
 
     /// Starts tracking writes as pending, whichever store they are routed to.
-    pub(crate) fn expect(&mut self, now: MonoTime, writes: &[Write<H>]) {
+    pub(crate) fn track(&mut self, now: MonoTime, writes: &[Write<H>]) {
         self.unwritten.extend(writes.last().map(|last| (last.ticket, now)));
     }
 
-    /// Queues writes that `expect` already tracks. On overflow, returns the violated invariant.
+    /// Queues writes that `track` already tracks. On overflow, returns the violated invariant.
     pub(crate) fn queue(&self, writes: &mut Vec<Write<H>>) -> Result<(), &'static str> {
         if writes.is_empty() {
             return Ok(());
@@ -104,9 +104,9 @@ impl<H> Writer<H> {
         })
     }
 
-    /// Marks all writes up to `ticket` as durable.
-    pub(crate) fn on_written(&mut self, ticket: WriteId) {
-        while self.unwritten.pop_front_if(|(last, _)| *last <= ticket).is_some() {}
+    /// Marks all writes up to `write_id` as durable.
+    pub(crate) fn on_written(&mut self, write_id: WriteId) {
+        while self.unwritten.pop_front_if(|(last, _)| *last <= write_id).is_some() {}
     }
 
     pub(crate) fn is_idle(&self) -> bool {
@@ -114,7 +114,7 @@ impl<H> Writer<H> {
     }
 
     /// How long the oldest unfinished write has waited.
-    pub(crate) fn wait(&self, now: MonoTime) -> Duration {
+    pub(crate) fn oldest_wait(&self, now: MonoTime) -> Duration {
         Duration::from_micros(self.unwritten.front().map_or(0, |(_, since)| (now - *since).0))
     }
 
@@ -137,7 +137,7 @@ impl<H> Drop for Writer<H> {
 }
 
 impl<H> Shared<H> {
-    fn write_batches(&self, mut store: impl Store<H>, report: &watch::Sender<Written>) -> Result<(), StoreError> {
+    fn write_batches(&self, mut store: impl Store<H>, report: &watch::Sender<WriteProgress>) -> Result<(), StoreError> {
         let mut batch = Vec::new();
         loop {
             let is_empty = |queue: &mut Queue<H>| queue.writes.is_empty() && queue.format.is_none() && !queue.closed;
@@ -154,13 +154,13 @@ impl<H> Shared<H> {
                 store.set_format(level)?;
             }
             match batch.last().map(|last| last.ticket) {
-                Some(ticket) => {
+                Some(write_id) => {
                     let began = Instant::now();
                     store.write(&batch)?;
                     if began.elapsed() > SLOW_SYNC {
                         tracing::warn!(took = ?began.elapsed(), "slow sync");
                     }
-                    report.send_modify(|written| written.through = Some(ticket));
+                    report.send_modify(|written| written.through = Some(write_id));
                     batch.clear();
                 }
                 None => store.idle()?,
@@ -173,12 +173,12 @@ impl<H> Shared<H> {
 ///
 /// Returns `None` if the file does not fit. The caller then retries with a newer state, which deletes may have shrunk.
 /// A Byzantine checkpoint must capture `exactly` this state, so it waits for space instead.
-pub(crate) fn make_snapshot<M: Machine>(
-    state: Frozen<M>,
+pub(crate) fn make_snapshot<M: LogApplier>(
+    state: FrozenState<M>,
     blank: M,
     disk: &Disk,
     exactly: bool,
-) -> Result<Option<Taken>, String> {
+) -> Result<Option<TakenSnapshot>, String> {
     let staged = state.stream(blank, |index, digest, write| stage_snapshot(index, digest, &write, disk, exactly));
     staged.map_err(|_| "the latest snapshot can be decoded")?
 }
@@ -189,15 +189,15 @@ fn stage_snapshot(
     write: &Stream<'_>,
     disk: &Disk,
     exactly: bool,
-) -> Result<Option<Taken>, String> {
+) -> Result<Option<TakenSnapshot>, String> {
     loop {
         match disk.stage_snapshot(index, digest, write) {
-            Ok(data) => return Ok(Some(Taken { index, digest, data, hash: None })),
+            Ok(data) => return Ok(Some(TakenSnapshot { index, digest, data, hash: None })),
             Err(StoreError::Full(error)) => tracing::debug!(error, "a snapshot waits for room"),
             Err(error) => return Err(format!("the store failed: {error}")),
         }
         let began = Instant::now();
-        while began.elapsed() < SNAPSHOT_PAUSE && !disk.is_abandoned() {
+        while began.elapsed() < SNAPSHOT_RETRY_DELAY && !disk.is_abandoned() {
             std::thread::sleep(IDLE_AFTER);
         }
         if !exactly || disk.is_abandoned() {

@@ -1,18 +1,18 @@
 //! Appends records to a room's stream.
 //!
-//! Members publish their own records, and the host also publishes those of tabs. The relay adds `Began` and `Gap`
+//! Members publish their own records, and the host also publishes those of tabs. The relay adds `StreamStart` and `Gap`
 //! records and reports lost messages.
 
 use std::time::Instant;
 
 use bytes::Bytes;
-use quorumscope_core::record::{Began, Body, DropReason, Record};
+use quorumscope_core::record::{StreamStart, Body, DropReason, Record};
 use quorumscope_core::types::{MonoTime, NodeId, RecordId, Time};
-use quorumscope_core::wire::{Batch, Cluster, Code, Frame, Problem, RELAY, Records, Role};
+use quorumscope_core::wire::{RecordBatch, ClusterInfo, ErrorCode, Frame, Problem, RELAY, Records, Role};
 
 use super::State;
 use crate::clock::record_time;
-use crate::order::Item;
+use crate::reorder::Item;
 
 /// The origin of the host's own records.
 const HOST: NodeId = NodeId(0);
@@ -27,18 +27,18 @@ impl State {
             Role::Observer | Role::Controller => false,
         };
         if !records.records.iter().all(is_own) {
-            return Err(Code::NotAllowed.with("a connection may only publish its own records"));
+            return Err(ErrorCode::NotAllowed.with("a connection may only publish its own records"));
         }
         let items = records.records.into_iter().map(|record| Item::Record(Box::new(record)));
         let items = items.chain(records.round.map(Item::Round));
-        if let Some(order) = &mut self.order {
-            let ready = order.take(if let Role::Node(node) = role { node } else { HOST }, items, Instant::now());
+        if let Some(order) = &mut self.reorder {
+            let ready = order.push(if let Role::Node(node) = role { node } else { HOST }, items, Instant::now());
             let role_of = |node| if node == HOST { Role::Host } else { Role::Node(node) };
             ready.into_iter().for_each(|(node, item)| self.append(role_of(node), item));
         } else {
             items.for_each(|item| self.append(role, item));
         }
-        if self.stream.wants_round() {
+        if self.stream.is_round_due() {
             self.begin_round();
         }
         Ok(())
@@ -56,17 +56,17 @@ impl State {
                 self.settle_message(&record);
                 self.stream.push(&record);
             }
-            Item::Round(round) => self.stream.answered(role, round, Instant::now()),
+            Item::Round(round) => self.stream.on_response(role, round, Instant::now()),
             Item::Lost(message) => self.append_own(None, Body::Dropped { message, reason: DropReason::Loss }),
         }
     }
 
     /// Handles a node's disconnect. An observed node is shown as crashed, because the relay cannot distinguish a crash
     /// from a lost connection.
-    pub(super) fn lose_sight_of(&mut self, node: NodeId) {
-        let Some(order) = &mut self.order else { return };
+    pub(super) fn on_node_left(&mut self, node: NodeId) {
+        let Some(order) = &mut self.reorder else { return };
         order.release(node, Instant::now()).into_iter().for_each(|(_, item)| self.append(Role::Node(node), item));
-        if !self.only_watches {
+        if !self.observe_only {
             return;
         }
         let text = format!("{node} left the relay, and is shown as crashed until it returns");
@@ -92,32 +92,32 @@ impl State {
     pub(super) fn begin_round(&mut self) {
         let members = self.nodes.keys().map(|node| Role::Node(*node)).chain(self.host.iter().map(|_| Role::Host));
         if let Some(round) = self.stream.begin_round(members.collect(), Instant::now()) {
-            self.name_nodes();
+            self.record_nodes();
             let frame = Frame::Resync { round };
             for member in self.nodes.values() {
                 member.peer.send(&frame);
             }
-            self.tell_host(&frame);
+            self.send_to_host(&frame);
         }
     }
 
     /// Records the node list if it has changed, so that an observer starting here knows which tabs exist.
-    pub(super) fn name_nodes(&mut self) {
+    pub(super) fn record_nodes(&mut self) {
         if let Some(began) = self.cluster.as_ref().filter(|_| self.has_changed).map(began) {
             self.append_own(None, Body::Began(began));
         }
     }
 
-    /// Returns the marker records that precede a run of records: `Began` for a new observer, and `Gap` if records were
+    /// Returns the marker records that precede a run of records: `StreamStart` for a new observer, and `Gap` if records were
     /// skipped.
-    pub(super) fn start_marks(&mut self, at: Time, new: bool, missing: u64) -> Option<Bytes> {
-        let mut marks = Batch::default();
+    pub(super) fn start_markers(&mut self, at: Time, new: bool, missing: u64) -> Option<Bytes> {
+        let mut marks = RecordBatch::default();
         if new && let Some(cluster) = &self.cluster {
             let began = began(cluster);
-            marks.push(&Batch::encode(&self.own_record(at, None, Body::Began(began))));
+            marks.push(&RecordBatch::encode(&self.own_record(at, None, Body::Began(began))));
         }
         if missing > 0 {
-            marks.push(&Batch::encode(&self.own_record(at, None, Body::Gap { missing: Some(missing) })));
+            marks.push(&RecordBatch::encode(&self.own_record(at, None, Body::Gap { missing: Some(missing) })));
         }
         (!marks.is_empty()).then(|| marks.finish(at))
     }
@@ -129,7 +129,7 @@ impl State {
     }
 }
 
-fn began(cluster: &Cluster) -> Began {
-    let Cluster { protocol, name, nodes, voters, clients, .. } = cluster.clone();
-    Began { protocol, name, nodes, voters, clients, seed: None }
+fn began(cluster: &ClusterInfo) -> StreamStart {
+    let ClusterInfo { protocol, name, nodes, voters, clients, .. } = cluster.clone();
+    StreamStart { protocol, name, nodes, voters, clients, seed: None }
 }

@@ -19,7 +19,7 @@ use prometheus_client::encoding::prometheus_text;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
-use quorumscope_live::frame::{self, Down, Lane, Refusal};
+use quorumscope_live::frame::{self, DownFrame, Lane, RelayRejection};
 use quorumscope_live::trust::{Address, Room};
 use tokio::sync::{Semaphore, mpsc, watch};
 
@@ -43,9 +43,9 @@ impl core::fmt::Debug for SwitchSettings {
 #[derive(Debug)]
 pub struct Switch {
     settings: SwitchSettings,
-    places: Semaphore,
+    permits: Semaphore,
     /// Connections by room name and address. The room name is a string because it is part of the NATS subject.
-    rooms: RwLock<BTreeMap<String, BTreeMap<Address, Seat>>>,
+    rooms: RwLock<BTreeMap<String, BTreeMap<Address, PartyHandle>>>,
     counters: Counters,
     #[cfg(feature = "nats")]
     nats: Option<nats::Nats>,
@@ -53,7 +53,7 @@ pub struct Switch {
 
 /// Handle to the connection that currently holds an address.
 #[derive(Clone, Debug)]
-struct Seat {
+struct PartyHandle {
     start: u64,
     queue: mpsc::Sender<Bytes>,
     replaced: watch::Sender<bool>,
@@ -64,7 +64,7 @@ struct Counters {
     frames: Counter,
     bytes: Counter,
     dropped: Counter,
-    refused: Counter,
+    rejected: Counter,
 }
 
 impl Switch {
@@ -72,7 +72,7 @@ impl Switch {
     #[must_use]
     pub fn new(settings: SwitchSettings) -> Self {
         Self {
-            places: Semaphore::new(settings.max_connections.min(Semaphore::MAX_PERMITS)),
+            permits: Semaphore::new(settings.max_connections.min(Semaphore::MAX_PERMITS)),
             settings,
             rooms: RwLock::default(),
             counters: Counters::default(),
@@ -91,8 +91,8 @@ impl Switch {
 
     /// Returns the switch's metrics in the Prometheus text format.
     pub(crate) fn metrics(&self) -> String {
-        let Counters { frames, bytes, dropped, refused } = &self.counters;
-        let connections = self.settings.max_connections - self.places.available_permits();
+        let Counters { frames, bytes, dropped, rejected: refused } = &self.counters;
+        let connections = self.settings.max_connections - self.permits.available_permits();
         let gauge = |value: usize| ConstGauge::new(value as u64);
         // The registry appends a full stop to each help text, and `_total` to each counter's name.
         let mut registry = Registry::with_prefix("quorumscope_relay");
@@ -111,27 +111,27 @@ impl Switch {
     }
 
     /// Ignores lock poisoning: no update panics midway, so the state is always consistent.
-    fn rooms(&self) -> RwLockReadGuard<'_, BTreeMap<String, BTreeMap<Address, Seat>>> {
+    fn rooms(&self) -> RwLockReadGuard<'_, BTreeMap<String, BTreeMap<Address, PartyHandle>>> {
         self.rooms.read().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Assigns an address to a connection, replacing an older holder. A frozen tab may still hold the address and must
     /// not lock out its successor.
-    fn take(&self, room: &Room, address: Address, seat: Seat) -> Result<(), Refusal> {
+    fn assign(&self, room: &Room, address: Address, handle: PartyHandle) -> Result<(), RelayRejection> {
         let mut rooms = self.rooms.write().unwrap_or_else(PoisonError::into_inner);
         let seats = rooms.entry(room.to_string()).or_default();
-        if seats.get(&address).is_some_and(|holder| holder.start > seat.start) {
-            return Err(Refusal::Replaced);
+        if seats.get(&address).is_some_and(|holder| holder.start > handle.start) {
+            return Err(RelayRejection::Replaced);
         }
-        seats.insert(address, seat).into_iter().for_each(|former| _ = former.replaced.send_replace(true));
+        seats.insert(address, handle).into_iter().for_each(|former| _ = former.replaced.send_replace(true));
         Ok(())
     }
 
     /// Releases an address. Returns `false` if another connection has taken it over.
-    fn release(&self, room: &str, address: Address, seat: &Seat) -> bool {
+    fn release(&self, room: &str, address: Address, handle: &PartyHandle) -> bool {
         let mut rooms = self.rooms.write().unwrap_or_else(PoisonError::into_inner);
         let Some(seats) = rooms.get_mut(room) else { return false };
-        let holds = seats.get(&address).is_some_and(|holder| holder.queue.same_channel(&seat.queue));
+        let holds = seats.get(&address).is_some_and(|holder| holder.queue.same_channel(&handle.queue));
         if holds && seats.remove(&address).is_some() && seats.is_empty() {
             rooms.remove(room);
         }
@@ -140,7 +140,7 @@ impl Switch {
 
     /// Sends a frame to one party, or to all if `to` is `None`. The frame is also published to the other relays,
     /// because the party may have reconnected to one of them.
-    fn route(&self, room: &str, to: Option<Address>, lane: Lane, frame: &Down) {
+    fn route(&self, room: &str, to: Option<Address>, lane: Lane, frame: &DownFrame) {
         let bytes = frame::encode(frame);
         self.deliver(room, to, &bytes);
         #[cfg(feature = "nats")]
@@ -155,8 +155,8 @@ impl Switch {
         let rooms = self.rooms();
         let Some(seats) = rooms.get(room) else { return };
         let receivers = to.map_or_else(|| seats.range(..), |to| seats.range(to..=to));
-        for (_, seat) in receivers {
-            if seat.queue.try_send(bytes.clone()).is_ok() {
+        for (_, handle) in receivers {
+            if handle.queue.try_send(bytes.clone()).is_ok() {
                 self.counters.frames.inc();
                 self.counters.bytes.inc_by(bytes.len() as u64);
             } else {

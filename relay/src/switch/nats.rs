@@ -26,7 +26,7 @@ const PREFIX: &str = "quorumscope.relay";
 const QUEUE_FRAMES: usize = 4_096;
 
 /// NATS ping interval. With the client's default, detecting a dead server would take minutes.
-const PING_EVERY: Duration = Duration::from_secs(1);
+const PING_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Error returned when connecting to NATS fails.
 #[derive(Debug, thiserror::Error)]
@@ -70,7 +70,7 @@ async fn connect(
     server: &ServerAddr,
     options: ConnectOptions,
 ) -> Result<(Client, mpsc::Sender<(String, Bytes)>), NatsError> {
-    let options = options.name("quorumscope relay").no_echo().ping_interval(PING_EVERY);
+    let options = options.name("quorumscope relay").no_echo().ping_interval(PING_INTERVAL);
     let client = options.subscription_capacity(QUEUE_FRAMES).connect(server.clone()).await?;
     let limit = client.server_info().max_payload;
     if limit < 2 * MAX_FRAME_BYTES {

@@ -11,19 +11,19 @@ use axum::response::Response;
 use bytes::Bytes;
 use futures_util::stream::{SplitSink, SplitStream};
 use futures_util::{SinkExt as _, StreamExt as _};
-use quorumscope_live::frame::{self, Down, Entrance, Lane, MAX_FRAME_BYTES, Refusal, Up};
+use quorumscope_live::frame::{self, DownFrame, Registration, Lane, MAX_FRAME_BYTES, RelayRejection, UpFrame};
 use quorumscope_live::trust::Address;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
-use super::{Seat, Switch};
-use crate::limits::{HELLO_WITHIN, Rate, SILENT_FOR, WRITE_WITHIN};
+use super::{PartyHandle, Switch};
+use crate::limits::{HELLO_TIMEOUT, RateLimiter, IDLE_TIMEOUT, WRITE_TIMEOUT};
 
 type Sink = SplitSink<WebSocket, Message>;
 type Source = SplitStream<WebSocket>;
 
 /// Why a connection ended: an error to send to the party, or `None` if the party disconnected.
-type Ending = Option<Refusal>;
+type CloseReason = Option<RelayRejection>;
 
 /// Outgoing queue capacity in frames for a guest, a node and the host, respectively.
 const QUEUE_FRAMES: (usize, usize, usize) = (32, 1_024, 8_192);
@@ -42,16 +42,16 @@ pub(crate) fn open(switch: Arc<Switch>, upgrade: WebSocketUpgrade, mut stop: wat
     upgrade.read_buffer_size(BUFFER_BYTES).write_buffer_size(BUFFER_BYTES).on_upgrade(move |socket| async move {
         let (mut sink, mut source) = socket.split();
         // Browser scripts cannot read the HTTP status of a failed upgrade, so a full relay sends an error frame.
-        let place = switch.places.try_acquire();
-        let ending = tokio::select! {
-            ending = converse(&switch, &mut sink, &mut source), if place.is_ok() => ending,
-            () = std::future::ready(()), if place.is_err() => Some(Refusal::Full),
-            _ = stop.wait_for(|stop| *stop) => Some(Refusal::Stopping),
+        let permit = switch.permits.try_acquire();
+        let close_reason = tokio::select! {
+            close_reason = run_session(&switch, &mut sink, &mut source), if permit.is_ok() => close_reason,
+            () = std::future::ready(()), if permit.is_err() => Some(RelayRejection::Full),
+            _ = stop.wait_for(|stop| *stop) => Some(RelayRejection::Stopping),
         };
         let goodbye = async {
-            if let Some(refusal) = ending {
-                switch.counters.refused.inc();
-                sink.send(Message::Binary(frame::encode(&Down::Refused(refusal)))).await?;
+            if let Some(rejection) = close_reason {
+                switch.counters.rejected.inc();
+                sink.send(Message::Binary(frame::encode(&DownFrame::Refused(rejection)))).await?;
             }
             sink.close().await
         };
@@ -60,61 +60,61 @@ pub(crate) fn open(switch: Arc<Switch>, upgrade: WebSocketUpgrade, mut stop: wat
     })
 }
 
-async fn converse(switch: &Arc<Switch>, sink: &mut Sink, source: &mut Source) -> Ending {
+async fn run_session(switch: &Arc<Switch>, sink: &mut Sink, source: &mut Source) -> CloseReason {
     let mut challenge = [0; 32];
     getrandom::fill(&mut challenge).ok()?;
-    sink.send(Message::Binary(frame::encode(&Down::Challenge(challenge)))).await.ok()?;
-    let mut entrance = match timeout(HELLO_WITHIN, first_entrance(source)).await {
-        Ok(Ok(entrance)) => entrance,
-        Ok(Err(ending)) => return ending,
-        Err(_) => return Some(Refusal::TooSlow),
+    sink.send(Message::Binary(frame::encode(&DownFrame::Challenge(challenge)))).await.ok()?;
+    let mut registration = match timeout(HELLO_TIMEOUT, first_registration(source)).await {
+        Ok(Ok(registration)) => registration,
+        Ok(Err(close_reason)) => return close_reason,
+        Err(_) => return Some(RelayRejection::TooSlow),
     };
-    // Each `Entrance` costs two signature checks, so they are strictly rate-limited.
-    let mut entrances = Rate::new(2 * FRAMES_PER_SECOND.0, 1);
+    // Each `Registration` costs two signature checks, so they are strictly rate-limited.
+    let mut registrations = RateLimiter::new(2 * FRAMES_PER_SECOND.0, 1);
     loop {
-        if !entrances.allows(Instant::now()) {
-            return Some(Refusal::TooFast);
+        if !registrations.allows(Instant::now()) {
+            return Some(RelayRejection::TooFast);
         }
-        if !entrance.holds(&challenge, &switch.settings.token) {
-            return Some(Refusal::NotAdmitted);
+        if !registration.is_valid(&challenge, &switch.settings.token) {
+            return Some(RelayRejection::NotAdmitted);
         }
-        entrance = match stay(switch, &entrance, sink, source).await {
+        registration = match serve_party(switch, &registration, sink, source).await {
             Ok(next) => next,
-            Err(ending) => return ending,
+            Err(close_reason) => return close_reason,
         };
     }
 }
 
-/// Waits for the first `Entrance`, skipping any frames left over from the party's previous connection.
-async fn first_entrance(source: &mut Source) -> Result<Box<Entrance>, Ending> {
+/// Waits for the first `Registration`, skipping any frames left over from the party's previous connection.
+async fn first_registration(source: &mut Source) -> Result<Box<Registration>, CloseReason> {
     loop {
-        if let Up::Enter(entrance) = next_frame(source).await? {
-            return Ok(entrance);
+        if let UpFrame::Enter(registration) = next_frame(source).await? {
+            return Ok(registration);
         }
     }
 }
 
-/// Serves the party under the address in `entrance` until it sends another `Entrance`, which is returned.
-async fn stay(
+/// Serves the party under the address in `registration` until it sends another `Registration`, which is returned.
+async fn serve_party(
     switch: &Arc<Switch>,
-    entrance: &Entrance,
+    registration: &Registration,
     sink: &mut Sink,
     source: &mut Source,
-) -> Result<Box<Entrance>, Ending> {
-    let address = entrance.credential.address();
+) -> Result<Box<Registration>, CloseReason> {
+    let address = registration.credential.address();
     let (queue, mut queued) = mpsc::channel(of_role(address, QUEUE_FRAMES));
     let (replaced, mut is_replaced) = watch::channel(false);
     // This cannot fail, because the queue is empty.
-    let _ = queue.try_send(frame::encode(&Down::Entered(address)));
-    let seat = Seat { start: entrance.start, queue, replaced };
-    switch.take(&entrance.room, address, seat.clone())?;
-    let mut party = Party { switch, room: entrance.room.to_string(), address, seat, has_left: true };
+    let _ = queue.try_send(frame::encode(&DownFrame::Entered(address)));
+    let handle = PartyHandle { start: registration.start, queue, replaced };
+    switch.assign(&registration.room, address, handle.clone())?;
+    let mut party = Party { switch, room: registration.room.to_string(), address, handle, has_left: true };
     #[cfg(feature = "nats")]
     let _subscription = super::nats::subscribe(switch, &party.room, address).await;
     let next = tokio::select! {
         next = party.read(source) => next,
-        ending = write(sink, &mut queued) => Err(ending),
-        _ = is_replaced.wait_for(|replaced| *replaced) => Err(Some(Refusal::Replaced)),
+        close_reason = write(sink, &mut queued) => Err(close_reason),
+        _ = is_replaced.wait_for(|replaced| *replaced) => Err(Some(RelayRejection::Replaced)),
     };
     party.has_left = !next.as_ref().is_ok_and(|next| next.credential.address() == address);
     next
@@ -125,41 +125,41 @@ struct Party<'a> {
     switch: &'a Switch,
     room: String,
     address: Address,
-    seat: Seat,
+    handle: PartyHandle,
     /// Whether to notify the host on drop. False if the node is only re-authenticating with a new grant.
     has_left: bool,
 }
 
 impl Drop for Party<'_> {
     fn drop(&mut self) {
-        let held = self.switch.release(&self.room, self.address, &self.seat);
+        let held = self.switch.release(&self.room, self.address, &self.handle);
         if held && self.has_left && matches!(self.address, Address::Node(_)) {
-            self.switch.route(&self.room, Some(Address::Host), Lane::Control, &Down::Gone(self.address));
+            self.switch.route(&self.room, Some(Address::Host), Lane::Control, &DownFrame::Gone(self.address));
         }
     }
 }
 
 impl Party<'_> {
-    async fn read(&self, source: &mut Source) -> Result<Box<Entrance>, Ending> {
+    async fn read(&self, source: &mut Source) -> Result<Box<Registration>, CloseReason> {
         let (from, per_second) = (self.address, of_role(self.address, FRAMES_PER_SECOND));
-        let mut rate = Rate::new(2 * per_second, per_second);
+        let mut rate = RateLimiter::new(2 * per_second, per_second);
         loop {
-            let frame = timeout(SILENT_FOR, next_frame(source)).await.map_err(|_| Refusal::TooSlow)??;
+            let frame = timeout(IDLE_TIMEOUT, next_frame(source)).await.map_err(|_| RelayRejection::TooSlow)??;
             if !rate.allows(Instant::now()) {
-                return Err(Some(Refusal::TooFast));
+                return Err(Some(RelayRejection::TooFast));
             }
             match frame {
-                Up::Enter(entrance) => return Ok(entrance),
-                Up::Ping => drop(self.seat.queue.try_send(frame::encode(&Down::Pong))),
-                Up::Send { to, lane, packet } if may_reach(from, to) => {
-                    self.switch.route(&self.room, Some(to), lane, &Down::Deliver { from, packet });
+                UpFrame::Enter(registration) => return Ok(registration),
+                UpFrame::Ping => drop(self.handle.queue.try_send(frame::encode(&DownFrame::Pong))),
+                UpFrame::Send { to, lane, packet } if may_reach(from, to) => {
+                    self.switch.route(&self.room, Some(to), lane, &DownFrame::Deliver { from, packet });
                 }
-                Up::Broadcast(bytes) if from == Address::Host => {
-                    self.switch.route(&self.room, None, Lane::Control, &Down::Broadcast(bytes));
+                UpFrame::Broadcast(bytes) if from == Address::Host => {
+                    self.switch.route(&self.room, None, Lane::Control, &DownFrame::Broadcast(bytes));
                 }
                 // Not an error: a tab whose node ID was just revoked may still be responding to its former peers.
-                Up::Send { .. } => {}
-                Up::Broadcast(_) => return Err(Some(Refusal::Malformed)),
+                UpFrame::Send { .. } => {}
+                UpFrame::Broadcast(_) => return Err(Some(RelayRejection::Malformed)),
             }
         }
     }
@@ -179,18 +179,18 @@ fn of_role<T>(address: Address, (guest, node, host): (T, T, T)) -> T {
 
 /// Returns the next frame. WebSocket pings and pongs are skipped, because they do not prove that the tab's script is
 /// still running.
-async fn next_frame(source: &mut Source) -> Result<Up, Ending> {
+async fn next_frame(source: &mut Source) -> Result<UpFrame, CloseReason> {
     loop {
         match source.next().await {
-            Some(Ok(Message::Binary(bytes))) => return frame::decode(&bytes).ok_or(Some(Refusal::Malformed)),
+            Some(Ok(Message::Binary(bytes))) => return frame::decode(&bytes).ok_or(Some(RelayRejection::Malformed)),
             Some(Ok(Message::Ping(_) | Message::Pong(_))) => {}
-            Some(Ok(Message::Text(_))) => return Err(Some(Refusal::Malformed)),
+            Some(Ok(Message::Text(_))) => return Err(Some(RelayRejection::Malformed)),
             Some(Ok(Message::Close(_)) | Err(_)) | None => return Err(None),
         }
     }
 }
 
-async fn write(sink: &mut Sink, queued: &mut mpsc::Receiver<Bytes>) -> Ending {
+async fn write(sink: &mut Sink, queued: &mut mpsc::Receiver<Bytes>) -> CloseReason {
     while let Some(first) = queued.recv().await {
         let sending = async {
             sink.feed(Message::Binary(first)).await?;
@@ -200,10 +200,10 @@ async fn write(sink: &mut Sink, queued: &mut mpsc::Receiver<Bytes>) -> Ending {
             }
             sink.flush().await
         };
-        match timeout(WRITE_WITHIN, sending).await {
+        match timeout(WRITE_TIMEOUT, sending).await {
             Ok(Ok(())) => {}
             Ok(Err(_)) => return None,
-            Err(_) => return Some(Refusal::TooSlow),
+            Err(_) => return Some(RelayRejection::TooSlow),
         }
     }
     None

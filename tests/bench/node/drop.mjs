@@ -1,4 +1,4 @@
-// Drags and drops logs onto the built story.html, and measures the time to render and the longest main-thread task.
+// Drags and drops logs onto the built analysis.html, and measures the time to render and the longest main-thread task.
 //
 //     node tests/bench/node/drop.mjs FILE_OR_FOLDER…
 
@@ -45,7 +45,7 @@ try {
   const times = [];
   for (let run = 1; run <= RUNS; run++) {
     const page = await newTab(browser, { viewport: { width: 1440, height: 900 } });
-    await page.goto(`${site.url}/story.html`);
+    await page.goto(`${site.url}/analysis.html`);
     await page.getByTestId("example").waitFor();
     await page.evaluate(observe);
     await drop(page, paths);

@@ -2,17 +2,17 @@
 
 use bytes::Bytes;
 use quorumscope_core::entry::{EntryKind, EntryRef, Proposal};
-use quorumscope_core::executor::{self, Machine};
+use quorumscope_core::executor::{self, LogApplier};
 use quorumscope_core::machine::InvalidSnapshot;
-use quorumscope_core::protocol::{Applied, Input};
-use quorumscope_core::protocols::raft::{AllOn, Config, Raft, Snapshots};
+use quorumscope_core::protocol::{ApplyResult, Input};
+use quorumscope_core::protocols::raft::{AllOn, Config, Raft, SnapshotConfig};
 use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::types::{ClientId, Digest, NodeId, RequestNumber};
 
 use crate::{Cluster, Commands, Setup, Tally};
 
 struct Ours {
-    cluster: executor::Cluster<Raft, Tally>,
+    cluster: executor::MemoryCluster<Raft, Tally>,
     leader: NodeId,
 }
 
@@ -22,11 +22,11 @@ const NOBODY: ClientId = ClientId(0);
 pub(crate) fn elected(setup: &Setup) -> Box<dyn Cluster> {
     let voters = (1..=setup.nodes).map(NodeId).collect();
     let threshold = setup.compact_every.map_or(0, |every| u32::try_from(every).unwrap_or(u32::MAX));
-    let snapshots = Snapshots { threshold, ..Snapshots::default() };
+    let snapshots = SnapshotConfig { threshold, ..SnapshotConfig::default() };
     // Pre-vote and check-quorum are on by default.
     let config = Config { max_entries_per_append: 512, snapshots, ..Config::new(voters, AllOn) };
     config.validate().expect("the settings are valid");
-    let mut cluster = executor::Cluster::<Raft, _>::new(&config, &config.voters, &Tally::default());
+    let mut cluster = executor::MemoryCluster::<Raft, _>::new(&config, &config.voters, &Tally::default());
     cluster.tick().expect("no node stops");
     let leader = cluster.nodes()[0].protocol().leader().expect("the first candidate wins");
     Box::new(Ours { cluster, leader })
@@ -45,14 +45,14 @@ impl Cluster for Ours {
     }
 }
 
-impl Machine for Tally {
+impl LogApplier for Tally {
     #[inline]
-    fn apply(&mut self, entry: EntryRef<'_>) -> Option<Applied> {
+    fn apply(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
         let EntryRef { index, client, number, kind, .. } = entry;
         if kind == EntryKind::Command {
             self.apply(entry.payload);
         }
-        (client != NOBODY).then(|| Applied { index, client, number, result: self.read(&[]) })
+        (client != NOBODY).then(|| ApplyResult { index, client, number, result: self.read(&[]) })
     }
 
     fn read(&self, _: &[u8]) -> Bytes {

@@ -12,15 +12,15 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use quorumscope_core::edge::Edge;
-use quorumscope_core::entry::{Class, Entries, Entry, EntryKind, Proposal, Tags};
+use quorumscope_core::entry::{DurabilityClass, Entries, Entry, EntryKind, Proposal, Tags};
 use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::protocol::{Effect, Effects, Input, Protocol as _, ReadConsistency, ReadRequest};
 use quorumscope_core::protocols::raft::{
     AllOn, AppendEntries, AppendEntriesReply, AppendOutcome, Config, FeedEdge, HardState, InstallOutcome,
     InstallSnapshot, InstallSnapshotReply, Message, Raft, ReadIndex, ReadIndexReply, ReadToken, Relay, Relayed,
-    RequestVote, RequestVoteReply, Snapshots, TimeoutNow,
+    RequestVote, RequestVoteReply, SnapshotConfig, TimeoutNow,
 };
-use quorumscope_core::snapshot::{Base, SnapshotMeta};
+use quorumscope_core::snapshot::{LogBase, SnapshotMeta};
 use quorumscope_core::storage::{DiskImage, Write};
 use quorumscope_core::types::{
     ClientId, Digest, Incarnation, LogIndex, MonoTime, NodeId, Now, RequestNumber, Term, TimeDelta, WallTime,
@@ -135,7 +135,7 @@ impl Source<'_> {
             self.bytes().into()
         };
         let (client, number) = (ClientId(self.number()), RequestNumber(self.number()));
-        let (term, log_time, class) = (Term(self.number()), WallTime(self.number()), Class::Critical);
+        let (term, log_time, class) = (Term(self.number()), WallTime(self.number()), DurabilityClass::Critical);
         let index = LogIndex(if self.below(16) == 0 { self.number() } else { index });
         Arc::new(Entry { index, term, kind, log_time, client, number, class, tags: Tags::new(), payload })
     }
@@ -183,7 +183,7 @@ impl Source<'_> {
             12 => {
                 let (to, subscription, mut append) = (self.node(), self.subscription(), self.append(term));
                 append.entries = Entries::new();
-                let last = Base { index: LogIndex(self.number()), term: Term(self.number()) };
+                let last = LogBase { index: LogIndex(self.number()), term: Term(self.number()) };
                 Message::Relay(Box::new(Relay { to, subscription, append, last }))
             }
             13 => {
@@ -206,8 +206,8 @@ impl Source<'_> {
                     0 => AppendOutcome::Matched(LogIndex(self.number())),
                     1 => AppendOutcome::StaleTerm,
                     _ => {
-                        let (refused, first) = (LogIndex(self.number()), LogIndex(self.number()));
-                        AppendOutcome::Conflict { refused, term: self.flag().then(|| Term(self.number())), first }
+                        let (rejected, first) = (LogIndex(self.number()), LogIndex(self.number()));
+                        AppendOutcome::Conflict { refused: rejected, term: self.flag().then(|| Term(self.number())), first }
                     }
                 };
                 Message::AppendEntriesReply(AppendEntriesReply { term, outcome, round: self.number() })
@@ -251,12 +251,12 @@ impl Node {
         let voters = [1, 2, 3].map(NodeId).to_vec();
         let formatted = DiskImage::formatted(1, NodeId(1), Membership::of(voters.clone()));
         let image = DiskImage { incarnation: Incarnation(1), ..formatted };
-        let snapshots = Snapshots {
+        let snapshots = SnapshotConfig {
             threshold: u32::from(bytes.below(6)),
             retained_entries: u32::from(bytes.below(3)),
             chunk_bytes: 5,
             max_bytes: MAX_SNAPSHOT_BYTES,
-            ..Snapshots::default()
+            ..SnapshotConfig::default()
         };
         let mut small = || u32::from(bytes.below(16));
         let (append, in_flight, entry, uncommitted) = (small(), small(), small(), small());
@@ -296,7 +296,7 @@ impl Node {
                 let proposal = |bytes: &mut Source<'_>| Proposal {
                     client: ClientId(bytes.number()),
                     number: RequestNumber(bytes.number()),
-                    class: if bytes.flag() { Class::Relaxed } else { Class::Critical },
+                    class: if bytes.flag() { DurabilityClass::Relaxed } else { DurabilityClass::Critical },
                     tags: Tags::new(),
                     payload: bytes.bytes().into(),
                 };
@@ -358,8 +358,8 @@ impl Node {
                     }
                     Effect::Fatal(_) => self.halted = true,
                     Effect::Send { .. }
-                    | Effect::Answer { .. }
-                    | Effect::AnswerOperator(_)
+                    | Effect::Respond { .. }
+                    | Effect::RespondToOperator(_)
                     | Effect::Read { .. }
                     | Effect::Note(_) => {}
                 }

@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use super::counter::{self, CLIENTS, KEY, PREFIX, Raiser, Tally};
+use super::counter::{self, CLIENTS, KEY, PREFIX, CounterClient, Tally};
 use super::watcher::{self, Watcher};
-use super::{Draw, Report, Stop};
+use super::{ChaosRng, Report, Stop};
 use crate::cluster::Cluster;
 use crate::http::Connection;
-use crate::{PATIENCE, eventually};
+use crate::{TIMEOUT, eventually};
 
 /// How long the mover waits for a range move. The move continues after this timeout.
 const MOVE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -28,12 +28,12 @@ pub(super) fn around(
     let pace = Duration::from_millis(if cluster.plan.nodes == 3 { 60 } else { 240 });
     let (report, acknowledged) = thread::scope(|scope| {
         let (_failed, stop) = (Stop(&tally.failed), Stop(&tally.stop));
-        let raisers = (1..=CLIENTS).map(|id| Raiser::new(cluster, id, tally, seed.wrapping_add(id << 8)));
+        let raisers = (1..=CLIENTS).map(|id| CounterClient::new(cluster, id, tally, seed.wrapping_add(id << 8)));
         let raisers: Vec<_> = raisers.map(|raiser| scope.spawn(move || raiser.work(pace))).collect();
         scope.spawn(|| {
             while !tally.stop.load(Relaxed) {
-                watcher.visit(if watcher.has_begun() { usize::MAX } else { 0 });
-                tally.watched.store(watcher.has_begun(), Relaxed);
+                watcher.visit(if watcher.has_cursor() { usize::MAX } else { 0 });
+                tally.watched.store(watcher.has_cursor(), Relaxed);
             }
         });
         if let Some(groups) = groups {
@@ -42,23 +42,23 @@ pub(super) fn around(
         }
         let report = rounds(cluster);
         eventually("the counter rises, and a range moves", || {
-            (tally.raised.load(Relaxed) > 0 && (groups.is_none() || moves.load(Relaxed) > 0)).then_some(())
+            (tally.increments.load(Relaxed) > 0 && (groups.is_none() || moves.load(Relaxed) > 0)).then_some(())
         });
         drop(stop);
         (report, raisers.into_iter().flat_map(join).collect::<Vec<_>>())
     });
-    let (raised, changes) = (tally.raised.load(Relaxed), acknowledged.len());
+    let (raised, changes) = (tally.increments.load(Relaxed), acknowledged.len());
     assert_eq!(cluster.get(KEY).as_deref().map(counter::count_of), Some(raised), "the count is not exact");
     let written = counter::by_key(acknowledged);
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while watcher.seen.len() < changes && Instant::now() < deadline {
         watcher.visit(changes - watcher.seen.len());
     }
     // No event may follow the last change.
     watcher.visit(1);
     watcher::check(&watcher.seen, &written, groups.is_none()).unwrap_or_else(|why| panic!("{why}"));
-    let (refused, streams, moves) = (tally.refused.load(Relaxed), watcher.streams, moves.load(Relaxed));
-    Report { raised, refused, changes, streams, moves, ..report }
+    let (rejected, streams, moves) = (tally.rejected.load(Relaxed), watcher.streams, moves.load(Relaxed));
+    Report { increments: raised, rejected, changes, streams, moves, ..report }
 }
 
 fn join<T>(thread: ScopedJoinHandle<'_, T>) -> T {
@@ -70,7 +70,7 @@ struct Mover {
     connections: Vec<Connection>,
     slots: Vec<u64>,
     groups: u16,
-    draw: Draw,
+    rng: ChaosRng,
 }
 
 impl Mover {
@@ -78,28 +78,28 @@ impl Mover {
         let connections = cluster.nodes().into_iter().map(|node| cluster.connect(node, MOVE_TIMEOUT)).collect();
         let keys = (1..=CLIENTS).map(|id| format!("{PREFIX}by-{id}")).chain([KEY.into()]);
         let slots = keys.map(|key| cluster.run(&format!("shards slot {key}")).trim().parse().expect("a slot"));
-        Self { connections, slots: slots.collect(), groups, draw: Draw::new(!seed) }
+        Self { connections, slots: slots.collect(), groups, rng: ChaosRng::new(!seed) }
     }
 
     fn work(mut self, hold: Duration, moves: &AtomicUsize, stop: &AtomicBool) {
         while !stop.load(Relaxed) {
-            moves.fetch_add(self.shift().map_or(0, |()| 1), Relaxed);
-            sleep(self.draw.up_to(hold));
+            moves.fetch_add(self.move_range().map_or(0, |()| 1), Relaxed);
+            sleep(self.rng.up_to(hold));
         }
     }
 
     /// Tries to move one random range. Returns `None` unless the move is confirmed.
-    fn shift(&mut self) -> Option<()> {
-        let (node, slot) = (self.draw.below(self.connections.len()), self.draw.pick(&self.slots));
-        let (connection, to) = (&mut self.connections[node], format!("g{}", 1 + self.draw.below(self.groups.into())));
-        if self.draw.below(8) == 0 {
-            connection.ask("POST /shards/split", &json!({ "slot": slot }).to_string()).ok()?;
+    fn move_range(&mut self) -> Option<()> {
+        let (node, slot) = (self.rng.below(self.connections.len()), self.rng.pick(&self.slots));
+        let (connection, to) = (&mut self.connections[node], format!("g{}", 1 + self.rng.below(self.groups.into())));
+        if self.rng.below(8) == 0 {
+            connection.request("POST /shards/split", &json!({ "slot": slot }).to_string()).ok()?;
         }
-        let map = connection.ask("GET /shards", "").ok()?.json();
+        let map = connection.request("GET /shards", "").ok()?.json();
         let holds = |range: &&Value| range["last"].as_u64() >= Some(slot);
         map["ranges"].as_array()?.iter().find(holds).filter(|range| range["group"] != to)?;
-        let reply = connection.ask("POST /shards/move", &json!({ "slot": slot, "to": to }).to_string()).ok()?;
-        assert!(reply.is_refusal() || matches!(reply.status, 200 | 409 | 504), "the move got {reply:?}");
+        let reply = connection.request("POST /shards/move", &json!({ "slot": slot, "to": to }).to_string()).ok()?;
+        assert!(reply.is_rejection() || matches!(reply.status, 200 | 409 | 504), "the move got {reply:?}");
         (reply.status == 200).then_some(())
     }
 }

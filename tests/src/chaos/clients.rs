@@ -11,9 +11,9 @@ use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::types::{ClientId, RequestNumber, Time};
 use quorumscope_lab::check::linearizable::{self, History, Verdict};
 
-use super::Draw;
+use super::ChaosRng;
 use crate::cluster::{self, Cluster};
-use crate::http::{Connection, Failure, Reply};
+use crate::http::{Connection, RequestError, Reply};
 
 /// The timeout of one request.
 pub const TIMEOUT: Duration = Duration::from_secs(1);
@@ -33,15 +33,15 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 pub struct Recorder(Mutex<History>);
 
 /// What a client learned about an operation.
-enum Learned {
+enum ClientOutcome {
     /// The operation took effect and returned this value.
-    Answer(Option<String>),
-    Refused,
-    Nothing,
+    Response(Option<String>),
+    Rejected,
+    Unknown,
 }
 
 impl Recorder {
-    fn record(&self, client: u64, operation: Operation, perform: impl FnOnce() -> Learned) {
+    fn record(&self, client: u64, operation: Operation, perform: impl FnOnce() -> ClientOutcome) {
         let client = ClientId(client);
         let number = {
             let mut history = lock(&self.0);
@@ -50,14 +50,14 @@ impl Recorder {
             number
         };
         match perform() {
-            Learned::Answer(value) => lock(&self.0).answer(Time(0), client, number, value.as_deref()),
-            Learned::Refused => lock(&self.0).refuse(client, number),
-            Learned::Nothing => {}
+            ClientOutcome::Response(value) => lock(&self.0).respond(Time(0), client, number, value.as_deref()),
+            ClientOutcome::Rejected => lock(&self.0).reject(client, number),
+            ClientOutcome::Unknown => {}
         }
     }
 
     pub(super) fn read_last(&self, key: &str, read: impl FnOnce() -> Option<String>) {
-        self.record(0, Operation::Get { key: key.into() }, || Learned::Answer(read()));
+        self.record(0, Operation::Get { key: key.into() }, || ClientOutcome::Response(read()));
     }
 
     /// Checks the history for linearizability.
@@ -68,14 +68,14 @@ impl Recorder {
     /// Returns the numbers of completed and pending operations.
     pub fn counts(&self) -> (usize, usize) {
         let history = lock(&self.0);
-        let open = history.answered_since(Time(0)).filter(|(_, at)| at.is_none()).count();
-        (history.answered_since(Time(0)).count() - open, open)
+        let open = history.completed_since(Time(0)).filter(|(_, at)| at.is_none()).count();
+        (history.completed_since(Time(0)).count() - open, open)
     }
 }
 
 /// A client's retry and read behaviour.
 #[derive(Clone, Copy, Debug)]
-pub struct Style {
+pub struct ClientStyle {
     /// Whether the client uses a session, which lets it retry writes with an unknown outcome.
     pub session: bool,
     /// The consistency level of reads.
@@ -86,33 +86,33 @@ pub struct Style {
 #[derive(Debug)]
 pub struct Client {
     id: u64,
-    style: Style,
+    style: ClientStyle,
     connections: Vec<Connection>,
     session: Option<String>,
     /// The request number of the last write. It keeps increasing across sessions.
     number: u64,
-    draw: Draw,
+    rng: ChaosRng,
 }
 
 impl Client {
     /// Creates a client that connects to the initial voters.
-    pub fn new(cluster: &Cluster, id: u64, style: Style, seed: u64) -> Self {
+    pub fn new(cluster: &Cluster, id: u64, style: ClientStyle, seed: u64) -> Self {
         let connections = cluster.nodes().into_iter().map(|node| cluster.connect(node, TIMEOUT)).collect();
-        Self { id, style, connections, session: None, number: 1, draw: Draw::new(seed) }
+        Self { id, style, connections, session: None, number: 1, rng: ChaosRng::new(seed) }
     }
 
     pub(super) fn work(&mut self, recorder: &Recorder, keys: &[String], pace: Duration, stopped: impl Fn() -> bool) {
         while !stopped() {
-            let key = keys[self.draw.below(keys.len())].clone();
-            let operation = match self.draw.below(10) {
+            let key = keys[self.rng.below(keys.len())].clone();
+            let operation = match self.rng.below(10) {
                 0 => Operation::Delete { key },
                 1..5 => Operation::Set { key, value: format!("{}.{}", self.id, self.number) },
                 _ => Operation::Get { key },
             };
             // Start at a random node, so that a deposed leader gets the chance to respond.
-            let node = self.draw.below(self.connections.len()) as u16 + 1;
+            let node = self.rng.below(self.connections.len()) as u16 + 1;
             self.perform(recorder, node, operation);
-            sleep(self.draw.up_to(pace * 2));
+            sleep(self.rng.up_to(pace * 2));
         }
     }
 
@@ -132,14 +132,14 @@ impl Client {
             let (reply, doubt) = self.attempts(node, &request, &headers, &body, reads || !headers.is_empty());
             match reply {
                 Some(reply) if reply.status == 200 || (reads && reply.status == 404) => {
-                    return Learned::Answer(reply.text(if reads { "value" } else { "previous" }));
+                    return ClientOutcome::Response(reply.text(if reads { "value" } else { "previous" }));
                 }
                 // The session has expired.
                 Some(reply) if reply.text("code").as_deref() == Some("no-session") => self.session = None,
                 Some(reply) => panic!("`{request}` with {headers:?} got {reply:?}"),
                 None => {}
             }
-            if doubt { Learned::Nothing } else { Learned::Refused }
+            if doubt { ClientOutcome::Unknown } else { ClientOutcome::Rejected }
         });
     }
 
@@ -167,10 +167,10 @@ impl Client {
         let (mut node, mut doubt) = (first, false);
         for _ in 0..ATTEMPTS {
             let mut leader = None;
-            match self.connections[usize::from(node) - 1].ask_with(request, headers, body) {
-                Ok(reply) if reply.is_refusal() => leader = cluster::number(&reply.json()["leader"]),
-                Err(Failure::NotSent) => {}
-                Ok(Reply { status: 504, .. }) | Err(Failure::Unanswered) => doubt = true,
+            match self.connections[usize::from(node) - 1].request_with(request, headers, body) {
+                Ok(reply) if reply.is_rejection() => leader = cluster::number(&reply.json()["leader"]),
+                Err(RequestError::NotSent) => {}
+                Ok(Reply { status: 504, .. }) | Err(RequestError::NoResponse) => doubt = true,
                 Ok(reply) => return (Some(reply), doubt),
             }
             if doubt && !repeat {
@@ -209,14 +209,14 @@ impl UniqueWrites {
     pub(super) fn write(&self, node: u16, mut connection: Connection, pace: Duration, stopped: impl Fn() -> bool) {
         for number in (0..).take_while(|_| !stopped()) {
             let (key, began) = (format!("unique/{}/{node}/{number}", self.round), Instant::now());
-            match connection.ask(&format!("PUT /kv/{key}"), &value_of(&key)) {
+            match connection.request(&format!("PUT /kv/{key}"), &value_of(&key)) {
                 Ok(reply) if reply.status == 200 => {
                     assert_eq!(reply.text("previous"), None, "the cluster applied the write of {key} twice");
                     let index = reply.json()["index"].as_u64().or(reply.revision()).expect("a write has an index");
                     let mut acknowledged = lock(&self.acknowledged);
                     acknowledged.push(Acknowledged { key, index, began, ended: Instant::now() });
                 }
-                Ok(reply) => assert!(reply.is_refusal() || reply.status == 504, "the write of {key} got {reply:?}"),
+                Ok(reply) => assert!(reply.is_rejection() || reply.status == 504, "the write of {key} got {reply:?}"),
                 Err(_) => {}
             }
             sleep(pace);

@@ -9,9 +9,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::thread::sleep;
 use std::time::Duration;
 
-use super::Draw;
+use super::ChaosRng;
 use super::clients::TIMEOUT;
-use super::watcher::Change;
+use super::watcher::WatchEvent;
 use crate::cluster::{self, Cluster};
 use crate::eventually;
 use crate::http::{Connection, Reply};
@@ -27,9 +27,9 @@ pub(super) const KEY: &str = "count/total";
 #[derive(Debug, Default)]
 pub(super) struct Tally {
     /// The number of successful increments.
-    pub(super) raised: AtomicU64,
+    pub(super) increments: AtomicU64,
     /// The number of increments rejected with 412 Precondition Failed.
-    pub(super) refused: AtomicU64,
+    pub(super) rejected: AtomicU64,
     /// Set once the watcher has a cursor and clients may start.
     pub(super) watched: AtomicBool,
     /// Tells the clients to finish their current request and exit.
@@ -39,38 +39,38 @@ pub(super) struct Tally {
 }
 
 /// One client of the counter.
-pub(super) struct Raiser<'a> {
+pub(super) struct CounterClient<'a> {
     id: u64,
     tally: &'a Tally,
     connections: Vec<Connection>,
     node: usize,
     /// The session and its last request number.
     session: Option<(String, u64)>,
-    draw: Draw,
+    rng: ChaosRng,
 }
 
-impl<'a> Raiser<'a> {
+impl<'a> CounterClient<'a> {
     pub(super) fn new(cluster: &Cluster, id: u64, tally: &'a Tally, seed: u64) -> Self {
         let connections = cluster.nodes().into_iter().map(|node| cluster.connect(node, TIMEOUT)).collect();
-        Self { id, tally, connections, node: 0, session: None, draw: Draw::new(seed) }
+        Self { id, tally, connections, node: 0, session: None, rng: ChaosRng::new(seed) }
     }
 
     /// Returns the changes that the cluster has acknowledged to this client.
-    pub(super) fn work(mut self, pace: Duration) -> Vec<Change> {
+    pub(super) fn work(mut self, pace: Duration) -> Vec<WatchEvent> {
         let mut changes = Vec::new();
         while !self.tally.stop.load(Relaxed) {
-            if self.tally.watched.load(Relaxed) && self.raise(&mut changes).is_none() {
+            if self.tally.watched.load(Relaxed) && self.increment(&mut changes).is_none() {
                 break;
             }
-            sleep(self.draw.up_to(pace * 2));
+            sleep(self.rng.up_to(pace * 2));
         }
         changes
     }
 
     /// Attempts one increment. Returns `None` if the run has failed.
-    fn raise(&mut self, changes: &mut Vec<Change>) -> Option<()> {
-        self.node = self.draw.below(self.connections.len());
-        let found = self.insist(&format!("GET /kv/{KEY}"), "", "")?;
+    fn increment(&mut self, changes: &mut Vec<WatchEvent>) -> Option<()> {
+        self.node = self.rng.below(self.connections.len());
+        let found = self.retry(&format!("GET /kv/{KEY}"), "", "")?;
         let (count, condition) = match (found.status, &found.etag) {
             (404, _) => (0, "If-None-Match: *\r\n".into()),
             (200, Some(tag)) => (count_of(&found.text("value")?), format!("If-Match: {tag}\r\n")),
@@ -79,43 +79,43 @@ impl<'a> Raiser<'a> {
         let value = format!("{} by {}", count + 1, self.id);
         let written = self.write(&format!("PUT /kv/{KEY}"), &condition, &value)?;
         match written.status {
-            200 => self.tally.raised.fetch_add(1, Relaxed),
+            200 => self.tally.increments.fetch_add(1, Relaxed),
             412 => {
-                self.tally.refused.fetch_add(1, Relaxed);
+                self.tally.rejected.fetch_add(1, Relaxed);
                 return Some(());
             }
             _ => panic!("the write of the counter got {written:?}"),
         };
-        changes.push(Change { key: KEY.into(), revision: written.revision(), value: Some(value.clone()) });
+        changes.push(WatchEvent { key: KEY.into(), revision: written.revision(), value: Some(value.clone()) });
 
         let key = format!("{PREFIX}by-{}", self.id);
         let exists = changes.iter().rfind(|change| change.key == key).is_some_and(|change| change.value.is_some());
-        let value = Some(value).filter(|_| !exists || self.draw.below(4) > 0);
+        let value = Some(value).filter(|_| !exists || self.rng.below(4) > 0);
         let method = if value.is_some() { "PUT" } else { "DELETE" };
         let written = self.write(&format!("{method} /kv/{key}"), "", value.as_deref().unwrap_or_default())?;
         assert_eq!(written.status, 200, "the write of {key} got {written:?}");
-        changes.push(Change { key, revision: value.as_ref().and(written.revision()), value });
+        changes.push(WatchEvent { key, revision: value.as_ref().and(written.revision()), value });
         Some(())
     }
 
     fn write(&mut self, request: &str, condition: &str, body: &str) -> Option<Reply> {
         let (session, last) = match self.session.take() {
             Some(session) => session,
-            None => (self.insist("POST /sessions", "", "")?.text("session").expect("a session opens"), 1),
+            None => (self.retry("POST /sessions", "", "")?.text("session").expect("a session opens"), 1),
         };
         let headers = format!("Session: {session}\r\nRequest-Number: {}\r\n{condition}", last + 1);
         self.session = Some((session, last + 1));
-        self.insist(request, &format!("{headers}Acknowledged: {last}\r\n"), body)
+        self.retry(request, &format!("{headers}Acknowledged: {last}\r\n"), body)
     }
 
     /// Retries a request until it gets a definitive response. Returns `None` if the run has failed.
-    fn insist(&mut self, request: &str, headers: &str, body: &str) -> Option<Reply> {
+    fn retry(&mut self, request: &str, headers: &str, body: &str) -> Option<Reply> {
         eventually(&format!("`{request}` is answered"), || {
             if self.tally.failed.load(Relaxed) {
                 return Some(None);
             }
-            let leader = match self.connections[self.node].ask_with(request, headers, body) {
-                Ok(reply) if !reply.is_refusal() && reply.status != 504 => return Some(Some(reply)),
+            let leader = match self.connections[self.node].request_with(request, headers, body) {
+                Ok(reply) if !reply.is_rejection() && reply.status != 504 => return Some(Some(reply)),
                 other => other.ok().and_then(|reply| cluster::number(&reply.json()["leader"])),
             };
             self.node = leader.map_or(self.node + 1, |leader| usize::from(leader) - 1) % self.connections.len();
@@ -133,7 +133,7 @@ pub(super) fn count_of(value: &str) -> u64 {
 ///
 /// # Panics
 /// Panics if two increments wrote the same count, or if revisions do not increase with the count.
-pub(super) fn by_key(changes: impl IntoIterator<Item = Change>) -> BTreeMap<String, Vec<Change>> {
+pub(super) fn by_key(changes: impl IntoIterator<Item = WatchEvent>) -> BTreeMap<String, Vec<WatchEvent>> {
     let mut keys = BTreeMap::<_, Vec<_>>::new();
     changes.into_iter().for_each(|change| keys.entry(change.key.clone()).or_default().push(change));
     let raises = keys.entry(KEY.into()).or_default();

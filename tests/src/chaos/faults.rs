@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use super::clients::UniqueWrites;
-use super::{Draw, Report};
+use super::{ChaosRng, Report};
 use crate::cluster::Cluster;
-use crate::{PATIENCE, eventually};
+use crate::{TIMEOUT, eventually};
 
 /// The number of restarts in a restart storm.
 const STORM: usize = 6;
@@ -68,7 +68,7 @@ impl Fault {
     }
 
     /// Returns the faults of one pass. An unsharded cluster upgrades in the first pass; only Raft transfers leadership.
-    pub fn deck(protocol: &str, first: bool) -> Vec<Self> {
+    pub fn fault_list(protocol: &str, first: bool) -> Vec<Self> {
         let first = first && protocol != super::SHARDS;
         let mut deck: Vec<_> = KINDS.iter().map(|(fault, _)| *fault).collect();
         deck.retain(|fault| *fault != if first { Self::RollingRestart } else { Self::Upgrade });
@@ -84,7 +84,7 @@ impl Fault {
 /// Injects one round's fault.
 pub(super) struct Nemesis<'a> {
     pub(super) cluster: &'a mut Cluster,
-    pub(super) draw: &'a mut Draw,
+    pub(super) rng: &'a mut ChaosRng,
     pub(super) unique: &'a UniqueWrites,
     pub(super) report: &'a mut Report,
     pub(super) hold: Duration,
@@ -92,13 +92,13 @@ pub(super) struct Nemesis<'a> {
 
 impl Nemesis<'_> {
     /// Injects and heals `fault`. The cluster must acknowledge a write before and after.
-    pub(super) fn strike(&mut self, fault: Fault) {
+    pub(super) fn run_fault(&mut self, fault: Fault) {
         self.progress("before the fault");
-        sleep(self.draw.up_to(self.hold / 4));
+        sleep(self.rng.up_to(self.hold / 4));
         let (nodes, leader) = (self.cluster.nodes(), self.cluster.leader());
-        let follower = self.draw.pick(&self.cluster.others(leader));
+        let follower = self.rng.pick(&self.cluster.others(leader));
         let victim = if fault.hits_leader() { leader } else { follower };
-        let any = self.draw.pick(&nodes);
+        let any = self.rng.pick(&nodes);
         match fault {
             Fault::KillLeader | Fault::KillFollower => {
                 self.endure(fault, |cluster| cluster.kill(&[victim]));
@@ -111,16 +111,16 @@ impl Nemesis<'_> {
             Fault::MuteLeader => self.inject(fault, &[leader], &cut(&self.cluster.others(leader))),
             Fault::DeafenLeader => self.inject(fault, &self.cluster.others(leader), &cut(&[leader])),
             Fault::CutLink => {
-                let (from, to) = self.draw.pick(&[(leader, follower), (follower, leader)]);
+                let (from, to) = self.rng.pick(&[(leader, follower), (follower, leader)]);
                 self.inject(fault, &[from], &cut(&[to]));
             }
             Fault::HangLeader | Fault::HangFollower => self.inject(fault, &[victim], &json!({ "disk_hangs": true })),
             Fault::SlowDisk => {
-                let delay_ms = self.draw.pick(&[5, 20, 50, 100]);
+                let delay_ms = self.rng.pick(&[5, 20, 50, 100]);
                 self.inject(fault, &[any], &json!({ "disk_delay_ms": delay_ms }));
             }
             Fault::FullDisk => {
-                let full = if self.draw.below(2) == 0 { vec![any] } else { nodes };
+                let full = if self.rng.below(2) == 0 { vec![any] } else { nodes };
                 self.inject(fault, &full, &json!({ "disk_full": true }));
             }
             Fault::Transfer => self.endure(fault, |cluster| transfer(cluster, leader, follower)),
@@ -154,7 +154,7 @@ impl Nemesis<'_> {
             let failover = self.progress("during the fault") - start;
             self.report.kinds.entry(fault).or_default().failovers.extend(fault.hits_leader().then_some(failover));
         }
-        sleep(self.hold / 2 + self.draw.up_to(self.hold / 2));
+        sleep(self.hold / 2 + self.rng.up_to(self.hold / 2));
     }
 
     fn inject(&mut self, fault: Fault, nodes: &[u16], faults: &Value) {
@@ -177,10 +177,10 @@ impl Nemesis<'_> {
     /// Kills and starts nodes without waiting, so some die while they recover.
     fn storm(&mut self, nodes: &[u16]) {
         for _ in 0..STORM {
-            let node = self.draw.pick(nodes);
+            let node = self.rng.pick(nodes);
             self.cluster.kill(&[node]);
             self.cluster.start(node);
-            sleep(self.draw.up_to(self.hold / 4));
+            sleep(self.rng.up_to(self.hold / 4));
         }
         nodes.iter().for_each(|node| self.cluster.await_applied(*node, 0));
     }
@@ -194,7 +194,7 @@ impl Nemesis<'_> {
     /// Restarts each node without its format limit, and then raises the format.
     fn upgrade(&mut self, nodes: &[u16]) {
         let raise =
-            |cluster: &Cluster| cluster.insist("POST /raft/format", "", &json!({ "level": FORMAT }).to_string());
+            |cluster: &Cluster| cluster.retry("POST /raft/format", "", &json!({ "level": FORMAT }).to_string());
         let format = |cluster: &Cluster, node| cluster.status(node)?["format"].as_u64();
         self.cluster.plan.overrides.remove("NODE_MAX_FORMAT");
         for node in nodes {
@@ -220,6 +220,6 @@ fn cut(nodes: &[u16]) -> Value {
 /// Requests a leadership transfer. An election may interfere, so only a malformed request or a server error panics.
 fn transfer(cluster: &Cluster, from: u16, to: u16) {
     let body = json!({ "to": format!("n{to}") }).to_string();
-    let reply = cluster.connect(from, PATIENCE).ask("POST /raft/transfer", &body).expect("the leader answers");
-    assert!(reply.is_refusal() || matches!(reply.status, 200..300 | 409 | 504), "the transfer got {reply:?}");
+    let reply = cluster.connect(from, TIMEOUT).request("POST /raft/transfer", &body).expect("the leader answers");
+    assert!(reply.is_rejection() || matches!(reply.status, 200..300 | 409 | 504), "the transfer got {reply:?}");
 }

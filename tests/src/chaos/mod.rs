@@ -26,8 +26,8 @@ use quorumscope_lab::check::linearizable::Verdict;
 use rand_core::{Rng as _, SeedableRng as _};
 use rand_xoshiro::Xoshiro256PlusPlus;
 
-use crate::cluster::{Cluster, Plan};
-use clients::{Client, Recorder, Style, UniqueWrites};
+use crate::cluster::{Cluster, ClusterPlan};
+use clients::{Client, Recorder, ClientStyle, UniqueWrites};
 pub use faults::Fault;
 use faults::Nemesis;
 pub use report::Report;
@@ -38,11 +38,11 @@ pub const SHARDS: &str = "shards";
 /// The number of entries between snapshots, low enough that a node that is down for a second needs a snapshot.
 const SNAPSHOT_THRESHOLD: u32 = 64;
 /// The session and read settings of the shared-key clients.
-const STYLES: [Style; 4] = [
-    Style { session: true, reads: "linearizable" },
-    Style { session: true, reads: "lease" },
-    Style { session: false, reads: "linearizable" },
-    Style { session: false, reads: "lease" },
+const STYLES: [ClientStyle; 4] = [
+    ClientStyle { session: true, reads: "linearizable" },
+    ClientStyle { session: true, reads: "lease" },
+    ClientStyle { session: false, reads: "linearizable" },
+    ClientStyle { session: false, reads: "lease" },
 ];
 
 /// The parameters of a chaos run.
@@ -64,9 +64,9 @@ pub struct Settings<'a> {
 
 /// A seeded random number generator.
 #[derive(Debug)]
-pub struct Draw(Xoshiro256PlusPlus);
+pub struct ChaosRng(Xoshiro256PlusPlus);
 
-impl Draw {
+impl ChaosRng {
     fn new(seed: u64) -> Self {
         Self(Xoshiro256PlusPlus::seed_from_u64(seed))
     }
@@ -101,35 +101,35 @@ impl Drop for Stop<'_> {
 /// quorum.
 pub fn run(settings: &Settings<'_>) -> Report {
     let plan = match settings.protocol {
-        SHARDS => Plan { shards: Some(3), ..Plan::new(settings.binary, "raft") },
-        protocol => Plan::new(settings.binary, protocol).with("NODE_MAX_FORMAT", faults::OLD_FORMAT),
+        SHARDS => ClusterPlan { shards: Some(3), ..ClusterPlan::new(settings.binary, "raft") },
+        protocol => ClusterPlan::new(settings.binary, protocol).with("NODE_MAX_FORMAT", faults::OLD_FORMAT),
     };
     let mut cluster = Cluster::launch(plan.with_snapshots_every(SNAPSHOT_THRESHOLD));
     background::around(&mut cluster, settings.seed, settings.hold, |cluster| rounds(cluster, settings))
 }
 
 fn rounds(cluster: &mut Cluster, settings: &Settings<'_>) -> Report {
-    let mut draw = Draw::new(settings.seed);
-    let client = |(id, style): (u64, Style)| {
-        let style = if settings.stale_reads { Style { reads: "stale", ..style } } else { style };
+    let mut rng = ChaosRng::new(settings.seed);
+    let client = |(id, style): (u64, ClientStyle)| {
+        let style = if settings.stale_reads { ClientStyle { reads: "stale", ..style } } else { style };
         Client::new(cluster, id, style, settings.seed.wrapping_add(id))
     };
     let mut clients: Vec<_> = (1..).zip(STYLES).filter(|_| settings.protocol != SHARDS).map(client).collect();
     let (start, mut report, mut written) = (Instant::now(), Report::default(), Vec::new());
-    let mut deck = Fault::deck(settings.protocol, true);
+    let mut deck = Fault::fault_list(settings.protocol, true);
     while !deck.is_empty() && (report.passes == 0 || start.elapsed() < settings.length) {
         report.rounds += 1;
-        let fault = deck.swap_remove(draw.below(deck.len()));
+        let fault = deck.swap_remove(rng.below(deck.len()));
         eprintln!("{:>6.1} s  round {}: {}", start.elapsed().as_secs_f64(), report.rounds, fault.name());
         let unique = UniqueWrites::new(report.rounds);
-        let nemesis = Nemesis { cluster, draw: &mut draw, unique: &unique, report: &mut report, hold: settings.hold };
+        let nemesis = Nemesis { cluster, rng: &mut rng, unique: &unique, report: &mut report, hold: settings.hold };
         round(nemesis, fault, &mut clients);
         let pairs = unique.pairs();
         cluster.nodes().into_iter().for_each(|node| cluster.assert_holds(node, unique.index(), &pairs));
         written.extend(pairs);
         if deck.is_empty() {
             report.passes += 1;
-            deck = Fault::deck(settings.protocol, false);
+            deck = Fault::fault_list(settings.protocol, false);
         }
     }
     cluster.kill(&cluster.nodes());
@@ -157,7 +157,7 @@ fn round(mut nemesis: Nemesis<'_>, fault: Fault, clients: &mut [Client]) {
             let connection = nemesis.cluster.connect(node, clients::TIMEOUT);
             scope.spawn(move || unique.write(node, connection, pace, stopped));
         }
-        nemesis.strike(fault);
+        nemesis.run_fault(fault);
     });
     let Nemesis { cluster, report, .. } = nemesis;
     cluster.assert_alive();
@@ -169,7 +169,7 @@ fn round(mut nemesis: Nemesis<'_>, fault: Fault, clients: &mut [Client]) {
         Verdict::Undecided => panic!("the checker could not decide round {}", report.rounds),
     }
     let (answered, open) = recorder.counts();
-    report.answered += answered;
+    report.completed += answered;
     report.open += open;
     report.kinds.entry(fault).or_default().pauses.push(unique.longest_pause());
 }

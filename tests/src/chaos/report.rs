@@ -19,7 +19,7 @@ pub struct Report {
     /// The number of complete passes through all kinds of faults.
     pub passes: usize,
     /// The number of completed operations in the histories.
-    pub answered: usize,
+    pub completed: usize,
     /// The number of operations with an unknown outcome.
     pub open: usize,
     /// The number of acknowledged unique keys. Every node held all of them.
@@ -29,9 +29,9 @@ pub struct Report {
     /// The number of snapshots that nodes received from a peer.
     pub snapshots_installed: usize,
     /// The number of acknowledged increments, which equals the counter's final value.
-    pub raised: u64,
+    pub increments: u64,
     /// The number of increments rejected with 412 Precondition Failed.
-    pub refused: u64,
+    pub rejected: u64,
     /// The number of changes by the counter clients. The watcher saw each once and in order.
     pub changes: usize,
     /// The number of watch streams that the watcher opened.
@@ -93,8 +93,8 @@ impl fmt::Display for Report {
             all.pauses.extend(&times.pauses);
             all.recoveries.extend(&times.recoveries);
         }
-        let Self { rounds, answered, open, unique_keys, snapshots_made, snapshots_installed, .. } = self;
-        let Self { raised, refused, changes, streams, moves, .. } = self;
+        let Self { rounds, completed: answered, open, unique_keys, snapshots_made, snapshots_installed, .. } = self;
+        let Self { increments: raised, rejected, changes, streams, moves, .. } = self;
         let (seconds, clients) = (self.length.as_secs(), super::counter::CLIENTS);
         let (rounds, order) = if *moves == 0 {
             let counts = format!("{answered} answered operations, {open} of unknown outcome");
@@ -110,7 +110,7 @@ impl fmt::Display for Report {
              Longest pause: the longest time between two acknowledgements in a round.\n\
              Recovery: from the start of a process until it is ready and has caught up.\n\n\
              {rounds}.\n\
-             {clients} clients raised the counter {raised} times and got 412 {refused} times. The count is exact.\n\
+             {clients} clients raised the counter {raised} times and got 412 {rejected} times. The count is exact.\n\
              The watcher saw all {changes} changes once and {order}, over {streams} streams.\n\
              The nodes made {snapshots_made} snapshots and installed {snapshots_installed} from a peer.\n\
              Every node holds all {unique_keys} acknowledged unique keys. No node exited by itself."

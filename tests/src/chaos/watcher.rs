@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::Draw;
+use super::ChaosRng;
 use super::clients::TIMEOUT;
 use super::counter::PREFIX;
 use crate::cluster::Cluster;
@@ -23,7 +23,7 @@ const BACK_OFF: Duration = Duration::from_millis(25);
 
 /// A change of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Change {
+pub(super) struct WatchEvent {
     pub(super) key: String,
     /// `None` for an acknowledged delete, whose response carries no revision.
     pub(super) revision: Option<u64>,
@@ -37,8 +37,8 @@ pub(super) struct Watcher {
     ports: Vec<u16>,
     token: String,
     cursor: Option<String>,
-    draw: Draw,
-    pub(super) seen: Vec<Change>,
+    rng: ChaosRng,
+    pub(super) seen: Vec<WatchEvent>,
     /// The number of streams opened successfully.
     pub(super) streams: usize,
 }
@@ -46,18 +46,18 @@ pub(super) struct Watcher {
 impl Watcher {
     /// Creates a watcher that starts at the current revision of the first node that accepts the watch.
     pub(super) fn new(cluster: &Cluster, seed: u64) -> Self {
-        let ports = cluster.nodes().into_iter().map(|node| cluster.site.port + node).collect();
-        Self { ports, token: cluster.token.clone(), cursor: None, draw: Draw::new(seed), seen: Vec::new(), streams: 0 }
+        let ports = cluster.nodes().into_iter().map(|node| cluster.sandbox.port + node).collect();
+        Self { ports, token: cluster.token.clone(), cursor: None, rng: ChaosRng::new(seed), seen: Vec::new(), streams: 0 }
     }
 
     /// Whether the watcher has a cursor to resume from.
-    pub(super) fn has_begun(&self) -> bool {
+    pub(super) fn has_cursor(&self) -> bool {
         self.cursor.is_some()
     }
 
     /// Reads one stream until it ends, times out, or has delivered a random number of events (at most `most`).
     pub(super) fn visit(&mut self, most: usize) {
-        let (port, events) = (self.draw.pick(&self.ports), 1 + self.draw.below(EVENTS));
+        let (port, events) = (self.rng.pick(&self.ports), 1 + self.rng.below(EVENTS));
         self.read(port, events.min(most));
         sleep(BACK_OFF);
     }
@@ -94,7 +94,7 @@ impl Watcher {
                     self.seen.extend(change.take());
                     // Other keys may keep a stream busy forever, so also disconnect at some events that carry only an
                     // id.
-                    if self.seen.len() >= goal || moves && self.draw.below(EVENTS) == 0 {
+                    if self.seen.len() >= goal || moves && self.rng.below(EVENTS) == 0 {
                         return Some(());
                     }
                 }
@@ -103,15 +103,15 @@ impl Watcher {
     }
 }
 
-fn change_of(data: &str) -> Change {
+fn change_of(data: &str) -> WatchEvent {
     let event: Value = serde_json::from_str(data).expect("an event is JSON");
     let text = |name: &str| event[name].as_str().map(str::to_owned);
     assert_eq!(event["type"], if text("value").is_some() { "set" } else { "delete" }, "{event}");
-    Change { key: text("key").expect("an event has a key"), revision: event["revision"].as_u64(), value: text("value") }
+    WatchEvent { key: text("key").expect("an event has a key"), revision: event["revision"].as_u64(), value: text("value") }
 }
 
 /// Compares the events with each key's acknowledged changes. `is_one_log` also requires a total order across keys.
-pub(super) fn check(seen: &[Change], written: &BTreeMap<String, Vec<Change>>, is_one_log: bool) -> Result<(), String> {
+pub(super) fn check(seen: &[WatchEvent], written: &BTreeMap<String, Vec<WatchEvent>>, is_one_log: bool) -> Result<(), String> {
     let mut expected: BTreeMap<_, _> = written.iter().map(|(key, changes)| (key, changes.iter())).collect();
     let mut last = BTreeMap::new();
     for event in seen {
@@ -130,7 +130,7 @@ pub(super) fn check(seen: &[Change], written: &BTreeMap<String, Vec<Change>>, is
 #[cfg(test)]
 #[test]
 fn check_detects_lost_duplicate_and_reordered_events() {
-    let change = |key: &str, revision| Change { key: key.into(), revision: Some(revision), value: Some("v".into()) };
+    let change = |key: &str, revision| WatchEvent { key: key.into(), revision: Some(revision), value: Some("v".into()) };
     let all = [change("a", 1), change("b", 2), change("a", 3)];
     let written = BTreeMap::from([("a".into(), vec![all[0].clone(), all[2].clone()]), ("b".into(), all[1..2].into())]);
     let passes = |order: &[usize]| {

@@ -8,7 +8,7 @@ use quorumscope_core::record::Command;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{LogIndex, NodeId, Time, TimeDelta};
 use quorumscope_lab::scenario::{Run, Scenario};
-use quorumscope_live::policy::{self, Mode, Seen, Step};
+use quorumscope_live::policy::{self, Mode, NodeHealth, PolicyAction};
 
 const SEATS: usize = 5;
 const PHONES: u32 = 8;
@@ -22,7 +22,7 @@ struct Class {
     rng: Rng,
     now: Time,
     /// Indexed by node, starting at n1.
-    seen: Vec<Seen>,
+    seen: Vec<NodeHealth>,
     /// The configuration that each node had when it was last awake.
     members: Vec<Membership>,
     swaps: u32,
@@ -37,8 +37,8 @@ impl Class {
         );
         let mut run = Run::new(&Scenario::from_toml(&toml).unwrap()).unwrap();
         run.set_recording(false);
-        let seen: Vec<Seen> =
-            (1..=PHONES + 1).map(|id| Seen { node: NodeId(id), is_native: id == 1, ..Seen::default() }).collect();
+        let seen: Vec<NodeHealth> =
+            (1..=PHONES + 1).map(|id| NodeHealth { node: NodeId(id), is_native: id == 1, ..NodeHealth::default() }).collect();
         Self {
             run,
             rng: Rng::new(seed, 35),
@@ -50,11 +50,11 @@ impl Class {
     }
 
     fn is_up(&self, node: NodeId) -> bool {
-        self.run.simulation().node(node).is_some_and(|face| face.members.is_some())
+        self.run.simulation().node(node).is_some_and(|state| state.members.is_some())
     }
 
     fn commit(&self) -> LogIndex {
-        self.seen.iter().filter_map(|seen| self.run.simulation().node(seen.node)).map(|face| face.commit).max().unwrap()
+        self.seen.iter().filter_map(|seen| self.run.simulation().node(seen.node)).map(|state| state.commit).max().unwrap()
     }
 
     /// A phone locks or wakes about every four seconds, and now and then the presenter rotates a seat.
@@ -75,21 +75,21 @@ impl Class {
         let commit = self.commit();
         let mut leader = None;
         for (seen, known) in self.seen.iter_mut().zip(&mut self.members) {
-            let face = self.run.simulation().node(seen.node).unwrap();
-            seen.silent_for = if face.members.is_some() { TimeDelta(0) } else { TimeDelta(seen.silent_for.0 + TICK.0) };
-            seen.is_awake = seen.silent_for < NOTICED_AFTER;
-            if let Some(members) = face.members {
-                seen.is_caught_up = face.commit.0 > 0 && face.commit.0 + 256 >= commit.0;
+            let state = self.run.simulation().node(seen.node).unwrap();
+            seen.silent_for = if state.members.is_some() { TimeDelta(0) } else { TimeDelta(seen.silent_for.0 + TICK.0) };
+            seen.is_responsive = seen.silent_for < NOTICED_AFTER;
+            if let Some(members) = state.members {
+                seen.is_caught_up = state.commit.0 > 0 && state.commit.0 + 256 >= commit.0;
                 known.clone_from(members);
-                leader = leader.max((face.status.role == Role::Leader).then_some((face.status.term, seen.node)));
+                leader = leader.max((state.status.role == Role::Leader).then_some((state.status.term, seen.node)));
             }
         }
         let Some((_, leader)) = leader else { return };
         let members = &self.members[leader.0 as usize - 1];
         self.seen.iter_mut().for_each(|seen| seen.is_dismissed &= members.voters.contains(&seen.node));
         match policy::next(Mode::Class { seats: SEATS }, members, &self.seen, false) {
-            Some(Step::Trust(tabs)) => tabs.iter().for_each(|tab| self.seen[tab.0 as usize - 1].may_vote = true),
-            Some(Step::Change(change)) => {
+            Some(PolicyAction::Trust(tabs)) => tabs.iter().for_each(|tab| self.seen[tab.0 as usize - 1].may_vote = true),
+            Some(PolicyAction::Change(change)) => {
                 let voters = members.after(&change).unwrap().voters;
                 assert!(voters == [NodeId(1)] || voters.len() == SEATS && !voters.contains(&NodeId(1)), "{voters:?}");
                 self.swaps += change.demote.len() as u32;

@@ -5,7 +5,7 @@
 
 use std::path::PathBuf;
 
-use quorumscope_core::entry::Class;
+use quorumscope_core::entry::DurabilityClass;
 use quorumscope_core::machine::StateMachine as _;
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::kv::Operation;
@@ -14,7 +14,7 @@ use quorumscope_core::protocols::raft::{self, Rule};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{NodeId, Time, TimeDelta};
 use quorumscope_lab::scenario::{
-    Change, Links, MessageTarget, Pattern, ProtocolName, Run, Scenario, Selector, Step, StepCommand,
+    MemberChange, Links, MessageTarget, Pattern, ProtocolName, Run, Scenario, Selector, Step, StepCommand,
 };
 
 use crate::sweep;
@@ -35,7 +35,7 @@ fn run(scenario: &Scenario) -> Run {
 type Case = (&'static str, &'static str, fn(&mut Scenario));
 
 /// Changes the texts of all commands.
-fn retell(scenario: &mut Scenario, tell: impl Fn(&str) -> String) {
+fn edit_commands(scenario: &mut Scenario, tell: impl Fn(&str) -> String) {
     let kind = scenario.machine.kind;
     edit_operations(scenario, |operation| {
         *operation = AnyCommand::read(kind, &tell(&operation.to_string())).expect("a command")
@@ -119,23 +119,23 @@ const CASES: [Case; 75] = [
     ("batching", "no bound in bytes", |scenario| scenario.settings.raft.config.max_bytes_per_append = 1 << 20),
     ("leader-disk", "a leader that writes before it sends", write_before_sending),
     ("workflow", "nobody who creates the case", |scenario| {
-        retell(scenario, |text| text.replace("case c1 ", "case c2 "))
+        edit_commands(scenario, |text| text.replace("case c1 ", "case c2 "))
     }),
     ("workflow", "a second worker that takes the next version for the same change", |scenario| {
-        retell(scenario, |text| text.replace("c1 v2 rejected", "c1 v3 rejected"));
+        edit_commands(scenario, |text| text.replace("c1 v2 rejected", "c1 v3 rejected"));
     }),
     ("workflow", "nobody who sends a change again", |scenario| {
-        retell(scenario, |text| text.replace("v5 owner", "v6 owner"));
+        edit_commands(scenario, |text| text.replace("v5 owner", "v6 owner"));
     }),
     ("compare-and-swap", "writes without conditions", |scenario| {
-        retell(scenario, |text| text.replace(" if absent", ""))
+        edit_commands(scenario, |text| text.replace(" if absent", ""))
     }),
-    ("cluster-state", "allocations that last", |scenario| retell(scenario, |text| text.replace(" for 1000", ""))),
+    ("cluster-state", "allocations that last", |scenario| edit_commands(scenario, |text| text.replace(" for 1000", ""))),
     ("cluster-state", "controllers without epochs", |scenario| {
-        retell(scenario, |text| text.replace("epoch 2 ", "epoch 1 "));
+        edit_commands(scenario, |text| text.replace("epoch 2 ", "epoch 1 "));
     }),
     ("cluster-state", "no quarantine", |scenario| {
-        retell(scenario, |text| text.replace("quarantine node b lied", "release node b"));
+        edit_commands(scenario, |text| text.replace("quarantine node b lied", "release node b"));
     }),
     ("cluster-state", "evidence that is new each time", |scenario| {
         let mut number = 0;
@@ -151,15 +151,15 @@ const CASES: [Case; 75] = [
     ("snapshot-interval", "no interval", |scenario| scenario.settings.raft.config.snapshots.interval = TimeDelta(0)),
     ("snapshot-bytes", "no bound in bytes", |scenario| scenario.settings.raft.config.snapshots.threshold_bytes = 0),
     ("replaced-node", "nobody who takes its place", |scenario| {
-        let joins = |step: &Step| matches!(&step.command, Some(StepCommand::Reconfigure { change: Change { add, .. }, .. }) if !add.is_empty());
+        let joins = |step: &Step| matches!(&step.command, Some(StepCommand::Reconfigure { change: MemberChange { add, .. }, .. }) if !add.is_empty());
         scenario.steps.retain(|step| !joins(step));
     }),
     ("replaced-node", "a learner that is not promoted", |scenario| {
-        let promotes = |step: &Step| matches!(&step.command, Some(StepCommand::Reconfigure { change: Change { promote, .. }, .. }) if !promote.is_empty());
+        let promotes = |step: &Step| matches!(&step.command, Some(StepCommand::Reconfigure { change: MemberChange { promote, .. }, .. }) if !promote.is_empty());
         scenario.steps.retain(|step| !promotes(step));
     }),
     ("replaced-node", "the lost one stays a member", |scenario| {
-        let removes = |step: &Step| matches!(&step.command, Some(StepCommand::Reconfigure { change: Change { remove, .. }, .. }) if !remove.is_empty());
+        let removes = |step: &Step| matches!(&step.command, Some(StepCommand::Reconfigure { change: MemberChange { remove, .. }, .. }) if !remove.is_empty());
         scenario.steps.retain(|step| !removes(step));
     }),
     ("class-of-a-command", "no class of its own", |scenario| {
@@ -169,7 +169,7 @@ const CASES: [Case; 75] = [
             }
         }
     }),
-    ("class-of-a-command", "all of the client's relaxed", |scenario| scenario.clients[0].class = Class::Relaxed),
+    ("class-of-a-command", "all of the client's relaxed", |scenario| scenario.clients[0].class = DurabilityClass::Relaxed),
     ("leaders-disk-hangs", "a leader that leads on", |scenario| scenario.rules_off.push(Rule::LeaderDiskWorks)),
     ("check-quorum", "check-quorum off", |scenario| scenario.settings.raft.config.check_quorum = false),
     ("check-quorum", "its rule off", |scenario| scenario.rules_off.push(Rule::CheckQuorum)),
@@ -199,7 +199,7 @@ const CASES: [Case; 75] = [
     ("edge", "an observer in its place", |scenario| {
         for step in &mut scenario.steps {
             if let Some(StepCommand::Subscribe { node, edges, .. }) = &step.command {
-                let change = Change { observe: edges.clone(), ..Change::default() };
+                let change = MemberChange { observe: edges.clone(), ..MemberChange::default() };
                 step.command = Some(StepCommand::Reconfigure { node: node.clone(), change });
             }
         }
@@ -215,7 +215,7 @@ const CASES: [Case; 75] = [
         scenario.rules_off.push(Rule::EdgeStartsAnew);
     }),
     ("edge", "an edge that never leaves", |scenario| {
-        let removes = |step: &Step| matches!(&step.command, Some(StepCommand::Reconfigure { change: Change { remove, .. }, .. }) if !remove.is_empty());
+        let removes = |step: &Step| matches!(&step.command, Some(StepCommand::Reconfigure { change: MemberChange { remove, .. }, .. }) if !remove.is_empty());
         scenario.steps.retain(|step| !removes(step));
     }),
     ("observers", "nobody who observes", |scenario| {
@@ -223,7 +223,7 @@ const CASES: [Case; 75] = [
     }),
     ("observers", "learners in their place", |scenario| {
         for step in &mut scenario.steps {
-            if let Some(StepCommand::Reconfigure { change: Change { add, observe, .. }, .. }) = &mut step.command {
+            if let Some(StepCommand::Reconfigure { change: MemberChange { add, observe, .. }, .. }) = &mut step.command {
                 std::mem::swap(add, observe);
             }
         }
@@ -264,7 +264,7 @@ const CASES: [Case; 75] = [
             (100, 100);
     }),
     ("window", "no window", |scenario| scenario.settings.raft.config.max_bytes_in_flight = 1 << 20),
-    ("fast-path", "critical commands only", |scenario| scenario.clients[0].class = Class::Critical),
+    ("fast-path", "critical commands only", |scenario| scenario.clients[0].class = DurabilityClass::Critical),
     ("leader-zones", "no zones", |scenario| scenario.settings.raft.config.leader_zones.clear()),
     ("leader-zones", "one zone only", |scenario| scenario.settings.raft.config.leader_zones.truncate(1)),
     ("wide-area", "the profile of a local network", |scenario| scenario.settings = Default::default()),
@@ -311,14 +311,14 @@ fn each_profile_elects_leader_and_commits() {
         run.run_until(elected);
         let leader = run.leader();
         run.run_to_end();
-        let term = |node| run.simulation().node(node).map(|face| face.status.term);
+        let term = |node| run.simulation().node(node).map(|state| state.status.term);
         let (name, simulation) = (profile.name(), run.simulation());
         assert!(run.error().is_none(), "{name}, seed {seed}: {:?}", run.error());
         assert_eq!(run.leader(), leader, "{name}, seed {seed}: the leader in term {:?}", leader.map(term));
         assert_eq!(simulation.coverage().leaders, 1, "{name}, seed {seed}");
-        let told = simulation.operations().next().and_then(|asked| asked.told.clone());
+        let told = simulation.operations().next().and_then(|asked| asked.completion.clone());
         assert!(told.is_some(), "{name}, seed {seed}: it was committed and answered");
-        let holds = |node| simulation.node(node).and_then(|face| face.machine.machine().look("x"));
+        let holds = |node| simulation.node(node).and_then(|state| state.machine.machine().lookup("x"));
         assert!((1..=5).all(|node| holds(NodeId(node)).as_deref() == Some("1")), "{name}, seed {seed}");
     }
 }
@@ -345,7 +345,7 @@ fn keeps_its_leader(scenario: &Scenario, cut: Time) -> bool {
     run.set_recording(false);
     run.run_until(Time(cut.0 - 1));
     let leader = run.leader().expect("a leader stands before the cut");
-    let term = |run: &Run| run.simulation().node(leader).map(|face| face.status.term);
+    let term = |run: &Run| run.simulation().node(leader).map(|state| state.status.term);
     let before = term(&run);
     run.run_to_end();
     (run.leader(), term(&run)) == (Some(leader), before)

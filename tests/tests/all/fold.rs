@@ -35,13 +35,13 @@ fn folded_records_match_simulator_state() {
 }
 
 #[derive(Default)]
-struct Seen {
+struct FoldStats {
     compared: u64,
     coverage: Coverage,
 }
 
-fn compare_all(sweep: &Sweep, first: u64) -> Seen {
-    let mut seen = Seen::default();
+fn compare_all(sweep: &Sweep, first: u64) -> FoldStats {
+    let mut seen = FoldStats::default();
     for seed in crate::sweep::seeds(0..sweep.folded).filter(|seed| seed % 2 == first) {
         let mut run = sweep.run(seed, Scheme::Cheap);
         let mut view = View::default();

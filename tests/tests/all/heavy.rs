@@ -5,7 +5,7 @@
 //! Multi-Paxos also uses five nodes, and the other protocols use four.
 
 use quorumscope_lab::keys::Scheme;
-use quorumscope_lab::scenario::profile::{Plan, Profile, SHORTEST_RUN, generate};
+use quorumscope_lab::scenario::profile::{FaultPlan, Profile, SHORTEST_RUN, generate};
 use quorumscope_lab::scenario::{ProtocolName, Run};
 
 /// A protocol, its node count, and the numbers of seeds to run, to fold, and to run with real signatures too.
@@ -30,7 +30,7 @@ pub const SWEEPS: [Sweep; 5] = [
 impl Sweep {
     /// The run of one seed at time 0.
     pub fn run(&self, seed: u64, signer: Scheme) -> Run {
-        let plan = Plan { signer, ..Profile::Heavy.plan() };
+        let plan = FaultPlan { signer, ..Profile::Heavy.plan() };
         let scenario = generate(self.protocol, self.nodes, seed, &plan, SHORTEST_RUN, &[]);
         Run::new(&scenario).expect("generated scenarios can run")
     }

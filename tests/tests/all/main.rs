@@ -4,7 +4,7 @@ mod browser;
 mod classes;
 mod features;
 mod fold;
-mod found;
+mod regressions;
 mod fuzz;
 mod heavy;
 mod live;

@@ -11,7 +11,7 @@ use quorumscope_lab::check::linearizable::{self, Verdict};
 use quorumscope_lab::check::property;
 use quorumscope_lab::scenario::{Fact, LINEARIZABILITY_BUDGET, ProtocolName, Run, Scenario};
 
-fn folder() -> PathBuf {
+fn witness_dir() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("scenarios/witness")
 }
 
@@ -24,7 +24,7 @@ fn short_name(rule: Rule) -> String {
 }
 
 fn witness(rule: Rule) -> Scenario {
-    let path = folder().join(format!("{}.toml", short_name(rule)));
+    let path = witness_dir().join(format!("{}.toml", short_name(rule)));
     let text = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     Scenario::from_toml(&text).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
@@ -84,8 +84,8 @@ fn list_of_rules() -> String {
 }
 
 /// All source files of `core`.
-fn sources(folder: &Path, found: &mut Vec<String>) {
-    for entry in std::fs::read_dir(folder).expect("a folder of sources").map(|entry| entry.expect("an entry").path()) {
+fn sources(dir: &Path, found: &mut Vec<String>) {
+    for entry in std::fs::read_dir(dir).expect("a folder of sources").map(|entry| entry.expect("an entry").path()) {
         if entry.is_dir() {
             sources(&entry, found);
         } else if entry.extension().is_some_and(|extension| extension == "rs") {
@@ -113,7 +113,7 @@ fn each_witness_disables_exactly_its_rule() {
         let names = facts().all(|fact| matches!(fact, Fact::Violation(Some(_))));
         assert!(names && facts().count() > 0, "{} names the property that breaks", scenario.name);
     }
-    let files = std::fs::read_dir(folder()).expect("the folder of witnesses").count();
+    let files = std::fs::read_dir(witness_dir()).expect("the folder of witnesses").count();
     assert_eq!(files, witnessed().count(), "a file for each rule and no other");
 }
 
@@ -167,8 +167,8 @@ fn section(text: &str, heading: &str) -> Vec<Vec<String>> {
 fn known_traps_reference_existing_rules_or_tests() {
     let text = include_str!("../../../docs/reference/traps.md");
     let mut code = Vec::new();
-    for folder in ["../core/src", "../node/src"] {
-        sources(&PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(folder), &mut code);
+    for dir in ["../core/src", "../node/src"] {
+        sources(&PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(dir), &mut code);
     }
     let rows = ["## Raft", "## Byzantine", "## Storage"].map(|heading| section(text, heading)).concat();
     assert!(rows.len() > 50, "{} rows", rows.len());
@@ -215,7 +215,7 @@ fn liveness_witnesses_make_progress_with_rule_enabled() {
         scenario.rules_off = masks(rule).to_vec();
         scenario.expect.iter_mut().for_each(|expect| expect.facts = vec![Fact::Live]);
         let run = run(&scenario);
-        assert!(run.until() >= run.calm().deadline(), "{} is judged after the bound", rule.name());
+        assert!(run.until() >= run.fault_free_period().deadline(), "{} is judged after the bound", rule.name());
         assert!(run.succeeded(), "{} on: {:?}", rule.name(), run.expectations());
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! These tests run only in Node, because the browser uses the same engine.
 
-use quorumscope_core::crypto::{Domain, Family, Forged, Identity, SignatureCheck, Statement};
+use quorumscope_core::crypto::{Domain, Family, InvalidSignature, Identity, SignatureCheck, Statement};
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::keys::{Keys, Scheme};
 use wasm_bindgen_test::wasm_bindgen_test;
@@ -43,7 +43,7 @@ fn batch_verification_identifies_forged_signature() {
         assert_eq!(verifier.verify(&claims[..1]), Ok(()));
         assert_eq!(verifier.verify(&claims), Ok(()));
         claims[30].signature.0[3] ^= 1;
-        assert_eq!(verifier.verify(&claims), Err(Forged { by: Identity::Node(NodeId(31)) }));
-        assert_eq!(verifier.verify(&claims[30..31]), Err(Forged { by: Identity::Node(NodeId(31)) }));
+        assert_eq!(verifier.verify(&claims), Err(InvalidSignature { by: Identity::Node(NodeId(31)) }));
+        assert_eq!(verifier.verify(&claims[30..31]), Err(InvalidSignature { by: Identity::Node(NodeId(31)) }));
     }
 }

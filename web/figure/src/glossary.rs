@@ -9,7 +9,7 @@ mod words;
 pub use words::WORDS;
 
 /// A glossary entry: the term and its definition.
-pub type Word = (&'static str, &'static str);
+pub type GlossaryEntry = (&'static str, &'static str);
 
 /// The terms without their definitions, so that a binary that only strips markup does not embed the definitions.
 const NAMES: [&str; WORDS.len()] = {
@@ -24,7 +24,7 @@ const NAMES: [&str; WORDS.len()] = {
 
 /// A segment of marked-up text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Piece<'a> {
+pub enum Segment<'a> {
     /// Plain text.
     Plain(&'a str),
     /// A glossary reference: its display text and the index of its term in [`WORDS`].
@@ -38,31 +38,31 @@ pub fn index(name: &str) -> Option<usize> {
 }
 
 /// A `[[...]]` span with no further brackets inside.
-struct Mark<'a> {
+struct TermSpan<'a> {
     start: usize,
     end: usize,
     shown: &'a str,
     name: &'a str,
 }
 
-fn marks(text: &str) -> impl Iterator<Item = Mark<'_>> {
+fn marks(text: &str) -> impl Iterator<Item = TermSpan<'_>> {
     text.match_indices('[').filter_map(move |(start, _)| {
         let rest = text.get(start..)?.strip_prefix("[[")?;
         let (inside, after) = rest.split_at(rest.find(['[', ']'])?);
         let (shown, name) = inside.split_once('|').unwrap_or((inside, inside));
-        after.starts_with("]]").then_some(Mark { start, end: start + inside.len() + 4, shown, name })
+        after.starts_with("]]").then_some(TermSpan { start, end: start + inside.len() + 4, shown, name })
     })
 }
 
 /// Splits `text` into plain text and glossary references.
 #[must_use]
-pub fn pieces(text: &str) -> Vec<Piece<'_>> {
-    let between = |from, to| text.get(from..to).filter(|plain: &&str| !plain.is_empty()).map(Piece::Plain);
+pub fn segments(text: &str) -> Vec<Segment<'_>> {
+    let between = |from, to| text.get(from..to).filter(|plain: &&str| !plain.is_empty()).map(Segment::Plain);
     let (mut pieces, mut from) = (Vec::new(), 0);
     for mark in marks(text) {
         if let Some(term) = index(mark.name) {
             pieces.extend(between(from, mark.start));
-            pieces.push(Piece::Term(mark.shown, term));
+            pieces.push(Segment::Term(mark.shown, term));
             from = mark.end;
         }
     }
@@ -73,7 +73,7 @@ pub fn pieces(text: &str) -> Vec<Piece<'_>> {
 /// Strips the glossary markup from `text`, for output that has no tooltips.
 #[must_use]
 pub fn plain(text: &str) -> String {
-    pieces(text).into_iter().map(|(Piece::Plain(shown) | Piece::Term(shown, _))| shown).collect()
+    segments(text).into_iter().map(|(Segment::Plain(shown) | Segment::Term(shown, _))| shown).collect()
 }
 
 /// Returns the terms that `text` references but the glossary does not define.
@@ -100,13 +100,13 @@ mod tests {
     #[test]
     fn only_bracketed_words_become_terms() {
         let (leader, term) = (index("leader").unwrap(), index("term").unwrap());
-        assert_eq!(pieces("Draw round the block."), [Piece::Plain("Draw round the block.")]);
+        assert_eq!(segments("Draw round the block."), [Segment::Plain("Draw round the block.")]);
         assert_eq!(
-            pieces("[[Leader]] of two [[terms|term]]"),
-            [Piece::Term("Leader", leader), Piece::Plain(" of two "), Piece::Term("terms", term)]
+            segments("[[Leader]] of two [[terms|term]]"),
+            [Segment::Term("Leader", leader), Segment::Plain(" of two "), Segment::Term("terms", term)]
         );
         assert_eq!(plain("“[[Leaders|leader]]” at [1 s], [[[term]]]"), "“Leaders” at [1 s], [term]");
-        assert!(pieces("").is_empty());
+        assert!(segments("").is_empty());
     }
 
     #[test]
@@ -120,7 +120,7 @@ mod tests {
     #[test]
     fn literal_escapes_glossary_markup() {
         let text = literal("x = [[[leader]]]");
-        assert_eq!(pieces(&text), [Piece::Plain(&text)]);
+        assert_eq!(segments(&text), [Segment::Plain(&text)]);
         assert_eq!(text.replace('\u{2060}', ""), "x = [[[leader]]]");
     }
 

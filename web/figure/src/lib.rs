@@ -4,9 +4,9 @@
 //! [`scene`], [`speed`], [`scenarios`] and [`lessons`].
 //!
 //! ```
-//! use quorumscope_figure::{Figure, FrameOptions, Options, Script, read_time};
+//! use quorumscope_figure::{Figure, FrameOptions, Overrides, Script, read_time};
 //!
-//! let mut figure = Figure::new(Script::read("split-brain", &Options::default())?)?;
+//! let mut figure = Figure::new(Script::read("split-brain", &Overrides::default())?)?;
 //! let at = read_time("700ms")?;
 //! while !figure.prepare(at) {}
 //! assert!(figure.frame(at, &FrameOptions::default()).contains(">leader</text>"));
@@ -31,7 +31,7 @@ pub use draw::{FrameOptions, Panel, Theme, stylesheet};
 pub use named::{names, pages, source_of};
 pub use player::Figure;
 pub use recording::{Event, EventKind, MAX_RECORDS};
-pub use script::{Options, Script, read_time};
+pub use script::{Overrides, Script, read_time};
 
 /// Why a figure cannot do what it was asked, in one line.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

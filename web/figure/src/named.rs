@@ -19,7 +19,7 @@ const ALIASES: [(&str, &str); 4] = [
 ];
 
 #[derive(Clone, Copy)]
-pub(crate) struct Named {
+pub(crate) struct NamedRun {
     id: &'static str,
     /// The page of the lesson, from 1; 0 for the scenario itself.
     page: usize,
@@ -33,20 +33,20 @@ pub(crate) struct Named {
 
 const COUNT: usize = CLASSICS.len() + OTHERS.len();
 
-static RUNS: [Named; COUNT] = {
-    let mut runs = [Named { id: "", page: 0, toml: "", at_ms: 0, span: [""; 2], show: &[] }; COUNT];
+static RUNS: [NamedRun; COUNT] = {
+    let mut runs = [NamedRun { id: "", page: 0, toml: "", at_ms: 0, span: [""; 2], show: &[] }; COUNT];
     let mut next = 0;
     while next < COUNT {
         let built = if next < CLASSICS.len() { &CLASSICS[next] } else { &OTHERS[next - CLASSICS.len()] };
-        runs[next] = Named { id: built.id, page: 0, toml: built.toml, at_ms: built.at, span: [""; 2], show: &[] };
+        runs[next] = NamedRun { id: built.id, page: 0, toml: built.toml, at_ms: built.at, span: [""; 2], show: &[] };
         next += 1;
     }
     runs
 };
 
-static PAGES: &[Named] = include!(concat!(env!("OUT_DIR"), "/pages.rs"));
+static PAGES: &[NamedRun] = include!(concat!(env!("OUT_DIR"), "/pages.rs"));
 
-impl Named {
+impl NamedRun {
     pub fn text(&self) -> String {
         self.toml.into()
     }
@@ -74,7 +74,7 @@ pub fn pages() -> impl Iterator<Item = String> {
 
 /// The name of each built-in scenario.
 pub fn names() -> impl Iterator<Item = &'static str> {
-    let name = |run: &Named| ALIASES.iter().find(|(_, id)| *id == run.id).map_or(run.id, |(alias, _)| alias);
+    let name = |run: &NamedRun| ALIASES.iter().find(|(_, id)| *id == run.id).map_or(run.id, |(alias, _)| alias);
     RUNS.iter().map(name)
 }
 
@@ -83,10 +83,10 @@ pub fn names() -> impl Iterator<Item = &'static str> {
 /// # Errors
 /// The name is unknown. The error suggests a similar one.
 pub fn source_of(name: &str) -> Result<String, ScenarioError> {
-    find(name).map(Named::text)
+    find(name).map(NamedRun::text)
 }
 
-pub(crate) fn find(name: &str) -> Result<&'static Named, ScenarioError> {
+pub(crate) fn find(name: &str) -> Result<&'static NamedRun, ScenarioError> {
     let (word, page) = name.split_once('/').unwrap_or((name, "0"));
     let id = ALIASES.iter().find(|(alias, _)| *alias == word).map_or(word, |(_, id)| id);
     let runs = || RUNS.iter().chain(PAGES).filter(|run| run.id == id);

@@ -4,10 +4,10 @@
 //! finished; if not, the caller repeats it. This lets a figure run on the main thread of a host page without blocking
 //! it.
 
-use quorumscope_core::few;
+use quorumscope_core::small_sort;
 use quorumscope_core::record::Body;
 use quorumscope_core::types::Time;
-use quorumscope_lab::scenario::share::{self, Link};
+use quorumscope_lab::scenario::share::{self, ShareLink};
 use quorumscope_lab::scenario::{RunError, Scenario};
 use quorumscope_lab::trace::chart::{Chart, Charts};
 use quorumscope_lab::trace::lanes::Lanes;
@@ -15,7 +15,7 @@ use quorumscope_lab::trace::timeline::MarkKind;
 use quorumscope_lab::view::View;
 
 use crate::Error;
-use crate::draw::{FRAME_MS, Film, FrameOptions, Moment, Outlook, Panel};
+use crate::draw::{FRAME_MS, Film, FrameOptions, FrameData, RingInputs, Panel};
 use crate::recording::{Event, EventKind, Recording};
 use crate::scene::lanes;
 use crate::scene::layout::GLIDE_MS;
@@ -46,12 +46,12 @@ pub struct Figure {
     chart: (Chart, Charts),
     /// A pending command and the new run that includes it, kept until that run reaches the command's time.
     replay: Option<((Time, String), Recording)>,
-    filming: Option<Filming>,
+    filming: Option<AnimationJob>,
 }
 
 /// A partially rendered animation.
-struct Filming {
-    order: (Time, Time, FrameOptions),
+struct AnimationJob {
+    request: (Time, Time, FrameOptions),
     next: Time,
     film: Film,
 }
@@ -120,8 +120,8 @@ impl Figure {
             }
         }
         let (speed, time) = (self.script.speed(), at.0 as f64);
-        let silence = speed.silence(time, (last.0 as f64, next.0 as f64), true);
-        let hurried = silence.map_or(time, |end| end.min(time + speed.hurried(real_ms)));
+        let silence = speed.idle_until(time, (last.0 as f64, next.0 as f64), true);
+        let hurried = silence.map_or(time, |end| end.min(time + speed.fast_span(real_ms)));
         let wanted = Time(hurried.max(time + speed.span(real_ms)).ceil() as u64);
         let caption = captions.iter().map(|(at, _)| *at).find(|caption| *caption > at);
         wanted.min(caption.unwrap_or(*end)).min(*end).min(self.known()).max(at)
@@ -151,15 +151,15 @@ impl Figure {
     }
 
     /// Renders the frame at time `at` as an SVG document.
-    pub fn frame(&mut self, at: Time, look: &FrameOptions) -> String {
-        self.moment(at, look).svg(look)
+    pub fn frame(&mut self, at: Time, options: &FrameOptions) -> String {
+        self.moment(at, options).svg(options)
     }
 
     /// Adds one frame to an animated SVG document, and returns the document after the last frame.
     ///
     /// # Errors
     /// Fails if the time range is empty or the document would exceed 8 MB.
-    pub fn animation(&mut self, from: Time, to: Time, look: &FrameOptions) -> Result<Option<String>, Error> {
+    pub fn animation(&mut self, from: Time, to: Time, options: &FrameOptions) -> Result<Option<String>, Error> {
         if !self.prepare(to.min(self.script.end)) {
             return Ok(None);
         }
@@ -167,17 +167,17 @@ impl Figure {
         if from >= to {
             return Err(Error::Option("an animation must start before it ends and before the run ends".into()));
         }
-        let order = (from, to, look.clone());
-        let begun = self.filming.take().filter(|filming| filming.order == order);
-        let mut filming = begun.unwrap_or(Filming { order, next: from, film: Film::default() });
-        let frame = FrameOptions { playing: filming.next < to, ..look.clone() };
-        filming.film.add(&self.moment(filming.next, &frame), look);
+        let order = (from, to, options.clone());
+        let begun = self.filming.take().filter(|filming| filming.request == order);
+        let mut filming = begun.unwrap_or(AnimationJob { request: order, next: from, film: Film::default() });
+        let frame = FrameOptions { playing: filming.next < to, ..options.clone() };
+        filming.film.add(&self.moment(filming.next, &frame), options);
         if filming.film.bytes > MAX_FILM_BYTES {
             let reached = filming.next.0 / 1_000;
             return Err(Error::Option(format!("the animation exceeds 8 MB at {reached}ms: end it before that")));
         }
         if filming.next >= to {
-            return Ok(Some(filming.film.svg(look, &self.script.scenario.name)));
+            return Ok(Some(filming.film.svg(options, &self.script.scenario.name)));
         }
         filming.next = self.advance(filming.next, FRAME_MS).min(to);
         self.filming = Some(filming);
@@ -245,48 +245,48 @@ impl Figure {
     /// Returns the URL fragment that opens this run in the web app at time `at`.
     #[must_use]
     pub fn link(&self, at: Time) -> String {
-        share::encode(&Link { cursor: at, ..Link::to(self.script.scenario.clone()) })
+        share::encode(&ShareLink { cursor: at, ..ShareLink::to(self.script.scenario.clone()) })
     }
 
     /// The duration that the lanes panel covers, in microseconds.
     #[must_use]
-    pub fn lanes_span(&self, look: &FrameOptions) -> Micros {
-        self.span((look.size().width * PIXEL_MS).min(AHEAD_MS))
+    pub fn lanes_span(&self, options: &FrameOptions) -> Micros {
+        self.span((options.size().width * PIXEL_MS).min(AHEAD_MS))
     }
 
     fn span(&self, real_ms: f64) -> Micros {
         self.script.speed().span(real_ms)
     }
 
-    fn moment(&mut self, at: Time, look: &FrameOptions) -> Moment<'_> {
+    fn moment(&mut self, at: Time, options: &FrameOptions) -> FrameData<'_> {
         let at = at.min(self.known());
         let (time, linger) = (at.0 as f64, self.span(LINGER_MS));
-        let window = match look.window {
+        let window = match options.window {
             Some((from, to)) => (from.0 as f64, to.max(from).0 as f64),
-            None => lanes::window(time, self.lanes_span(look), 0.0),
+            None => lanes::window(time, self.lanes_span(options), 0.0),
         };
         let details = self.script.details;
         let (weakened, glide) = (is_weakened(&self.script.scenario), self.span(GLIDE_MS));
         let timeline = &mut self.recording.timeline;
         let (from, to) = (Time(window.0 as u64), Time(window.1 as u64));
         let key = Some((from, to, timeline.position_at(to)));
-        if look.panels.contains(&Panel::Lanes) && self.lanes.1 != key {
+        if options.panels.contains(&Panel::Lanes) && self.lanes.1 != key {
             self.lanes = (timeline.lanes(from, to), key);
         }
-        if let Some(chart) = look.panels.contains(&Panel::Round).then(|| self.chart.1.follow(timeline, at)).flatten() {
+        if let Some(chart) = options.panels.contains(&Panel::Round).then(|| self.chart.1.follow(timeline, at)).flatten() {
             self.chart.0 = chart;
         }
         let position = timeline.position_at(at);
         let recent = (position.saturating_sub(RECENT)..position).filter_map(|back| timeline.record(back));
         let losses = recent.filter_map(|record| Loss::of(record, timeline)).collect();
         let ahead =
-            if look.playing && look.pace == Pace::Smooth { timeline.position_at(Time(at.0 + glide as u64)) } else { 0 };
+            if options.playing && options.pace == Pace::Smooth { timeline.position_at(Time(at.0 + glide as u64)) } else { 0 };
         let change = (position..ahead).filter_map(|next| timeline.record(next)).find_map(|record| match &record.body {
-            Body::LinksCut { cut } => Some((few::set(cut.iter().copied()), 1.0 - (record.at.0 as f64 - time) / glide)),
+            Body::LinksCut { cut } => Some((small_sort::set(cut.iter().copied()), 1.0 - (record.at.0 as f64 - time) / glide)),
             _ => None,
         });
         let view = timeline.view_at(position);
-        let outlook = Outlook { weakened, details, coming: change.map(|(cut, share)| (split(view, &cut), share)) };
-        Moment { view, time, losses, linger, outlook, lanes: &self.lanes.0, window, chart: &self.chart.0 }
+        let outlook = RingInputs { weakened, details, coming: change.map(|(cut, share)| (split(view, &cut), share)) };
+        FrameData { view, time, losses, linger, outlook, lanes: &self.lanes.0, window, chart: &self.chart.0 }
     }
 }

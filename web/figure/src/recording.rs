@@ -3,7 +3,7 @@
 use quorumscope_core::record::Body;
 use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
 use quorumscope_lab::scenario::{Run, RunError, Scenario, ScenarioError};
-use quorumscope_lab::trace::narrate::{self, Weight};
+use quorumscope_lab::trace::narrate::{self, Importance};
 use quorumscope_lab::trace::timeline::{Mark, MarkKind, Timeline};
 
 /// The number of records after which a figure stops simulating.
@@ -56,7 +56,7 @@ impl Recording {
     pub fn new(scenario: &Scenario) -> Result<Self, ScenarioError> {
         let mut run = Run::new(scenario)?;
         // After a command, or with another seed, a step may name a leader that does not exist.
-        run.set_forgiving(true);
+        run.set_lenient(true);
         Ok(Self {
             run,
             timeline: Timeline::new(),
@@ -86,36 +86,36 @@ impl Recording {
                 self.run.step();
             }
         }
-        self.take();
+        self.collect_records();
         let next = self.run.next_at().filter(|at| *at <= until);
         self.known = next.map_or(Some(until), |at| at.0.checked_sub(1).map(Time));
         if self.is_full() {
-            self.say(self.known.unwrap_or_default(), format!("The figure ends here: limit of {MAX_RECORDS} records"));
+            self.narrate(self.known.unwrap_or_default(), format!("The figure ends here: limit of {MAX_RECORDS} records"));
         }
         next.is_none()
     }
 
-    fn take(&mut self) {
+    fn collect_records(&mut self) {
         let (records, marks) = (self.timeline.len(), self.timeline.marks().len());
         self.timeline.push(self.run.take_records());
         for position in records..self.timeline.len() {
-            if let Some((at, line)) = self.line(position).filter(|(_, line)| line.weight == Weight::Headline) {
-                self.say(at, line.text);
+            if let Some((at, line)) = self.line(position).filter(|(_, line)| line.importance == Importance::Headline) {
+                self.narrate(at, line.text);
             }
         }
         let events: Vec<_> = self.timeline.marks().iter().skip(marks).filter_map(|mark| self.event(mark)).collect();
         self.events.extend(events);
         for (at, error) in self.run.take_skipped() {
-            self.say(at, format!("Skipped {error}"));
+            self.narrate(at, format!("Skipped {error}"));
             self.skipped.push(error);
         }
     }
 
-    fn say(&mut self, at: Time, text: String) {
+    fn narrate(&mut self, at: Time, text: String) {
         self.lines.insert(self.lines.partition_point(|(other, _)| *other <= at), (at, text));
     }
 
-    fn line(&self, position: u64) -> Option<(Time, narrate::Line)> {
+    fn line(&self, position: u64) -> Option<(Time, narrate::EventLine)> {
         let record = self.timeline.record(position)?;
         Some((
             record.at,
@@ -129,7 +129,7 @@ impl Recording {
         let kind = match (kind, &self.timeline.record(position)?.body) {
             (MarkKind::Leader, _) => {
                 let band = self.timeline.terms().iter().rfind(|band| band.from == at && Some(band.leader) == node)?;
-                let term = quorumscope_lab::trace::face::term(self.scenario().protocol, band.epoch, band.term);
+                let term = quorumscope_lab::trace::view_model::term(self.scenario().protocol, band.epoch, band.term);
                 text = format!("{} leads in {term}", band.leader);
                 EventKind::Election(band.term)
             }

@@ -12,13 +12,13 @@ pub use others::OTHERS;
 
 /// A built-in scenario.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Built {
+pub struct BuiltInScenario {
     /// The identifier used in forms and lookups.
     pub id: &'static str,
     /// The display title. Equals the `name` in the scenario file.
     pub title: &'static str,
     /// Aliases separated by `|`: first the former name (empty if there is none), then synonyms.
-    pub also: &'static str,
+    pub aliases: &'static str,
     /// The time of the key event, in milliseconds. The scenario opens shortly before it. 0 means the first timer
     /// expiry.
     pub at: u32,
@@ -36,12 +36,12 @@ const fn shown(
     at: u32,
     tries: &'static [&'static str],
     toml: &'static str,
-) -> Built {
-    Built { id, title, also, at, tries, toml }
+) -> BuiltInScenario {
+    BuiltInScenario { id, title, aliases: also, at, tries, toml }
 }
 
 /// The best-known scenarios, in lesson order.
-pub static CLASSICS: [Built; 9] = [
+pub static CLASSICS: [BuiltInScenario; 9] = [
     shown(
         "first-election",
         "Leader election",
@@ -137,30 +137,30 @@ pub static CLASSICS: [Built; 9] = [
 ];
 
 /// Iterates over all built-in scenarios in display order.
-pub fn all() -> impl Iterator<Item = &'static Built> {
+pub fn all() -> impl Iterator<Item = &'static BuiltInScenario> {
     CLASSICS.iter().chain(&OTHERS)
 }
 
 /// Looks up a scenario by id.
 #[must_use]
-pub fn by_id(id: &str) -> Option<&'static Built> {
+pub fn by_id(id: &str) -> Option<&'static BuiltInScenario> {
     all().find(|built| built.id == id)
 }
 
 /// Looks up a scenario by its title or, failing that, its former name.
 #[must_use]
-pub fn by_name(name: &str) -> Option<&'static Built> {
-    let is_earlier = |built: &&Built| !name.is_empty() && built.also.split('|').next() == Some(name);
+pub fn by_name(name: &str) -> Option<&'static BuiltInScenario> {
+    let is_earlier = |built: &&BuiltInScenario| !name.is_empty() && built.aliases.split('|').next() == Some(name);
     all().find(|built| built.title == name).or_else(|| all().find(is_earlier))
 }
 
 /// The scenario that the web app opens by default.
 #[must_use]
-pub fn first() -> &'static Built {
+pub fn first() -> &'static BuiltInScenario {
     &CLASSICS[0]
 }
 
-impl Built {
+impl BuiltInScenario {
     /// The protocol that the scenario runs.
     #[must_use]
     pub fn protocol(&self) -> ProtocolName {
@@ -171,7 +171,7 @@ impl Built {
     /// Whether every word of the query `typed` occurs in the scenario's title, synonyms, protocol name or id.
     #[must_use]
     pub fn fits(&self, typed: &str) -> bool {
-        let names = format!("{} {} {} {}", self.title, self.also, self.protocol().name(), self.id).to_lowercase();
+        let names = format!("{} {} {} {}", self.title, self.aliases, self.protocol().name(), self.id).to_lowercase();
         typed.to_lowercase().split_whitespace().all(|word| names.contains(word))
     }
 }

@@ -4,7 +4,7 @@
 //! comment line such as `#: 600ms The network splits.`, so the text remains a valid scenario.
 
 use quorumscope_core::types::Time;
-use quorumscope_lab::scenario::{self, MAX_DOCUMENT_BYTES, Scenario, ScenarioError, read_span};
+use quorumscope_lab::scenario::{self, MAX_DOCUMENT_BYTES, Scenario, ScenarioError, parse_duration};
 use toml::de::DeTable;
 
 use crate::draw::cluster::Details;
@@ -19,7 +19,7 @@ const SHORT: Time = Time(60_000_000);
 
 /// The options that override a scenario.
 #[derive(Clone, Debug, Default)]
-pub struct Options {
+pub struct Overrides {
     /// The protocol name. Defaults to the scenario's, or else `raft`.
     pub protocol: Option<String>,
     /// The number of nodes. Defaults to the scenario's, or else five (four for a Byzantine protocol).
@@ -52,7 +52,7 @@ pub struct Script {
 /// # Errors
 /// Returns `Error::Option` if `text` is not a valid duration.
 pub fn read_time(text: &str) -> Result<Time, Error> {
-    read_span(text).map(|span| Time(span.0)).map_err(Error::Option)
+    parse_duration(text).map(|span| Time(span.0)).map_err(Error::Option)
 }
 
 impl Script {
@@ -60,16 +60,16 @@ impl Script {
     ///
     /// # Errors
     /// Fails if the name is unknown, the scenario is invalid, or the options conflict with it.
-    pub fn read(source: &str, options: &Options) -> Result<Self, Error> {
+    pub fn read(source: &str, options: &Overrides) -> Result<Self, Error> {
         let word = source.trim();
         let is_name = !word.is_empty() && !word.contains(['=', '#', '[', '\n']);
         let named = is_name.then(|| named::find(word)).transpose()?;
-        let text = named.map_or_else(|| source.into(), named::Named::text);
+        let text = named.map_or_else(|| source.into(), named::NamedRun::text);
         let (mut scenario, has_until) = overridden(&text, options)?;
         let until = scenario.until;
         scenario.expect.clear();
         scenario.until = until.max(LONG);
-        let chosen = named.and_then(named::Named::details).unwrap_or_default();
+        let chosen = named.and_then(named::NamedRun::details).unwrap_or_default();
         let details = Details { disks: false, arrows: true, controls: false, ..chosen };
         let mut script = Self { scenario, details, captions: Vec::new(), start: Time(0), end: Time(0) };
         // Built-in captions are only accurate for the original protocol, node count and seed.
@@ -81,7 +81,7 @@ impl Script {
         let before = |key: Time| Time(key.0.saturating_sub(script.speed().span(900.0) as u64));
         let first_caption = script.captions.first().map(|(at, _)| *at);
         let lead = named.and_then(|named| first_caption.or(named.key().map(before))).unwrap_or_default();
-        let [begins, ends] = named.map(named::Named::span).unwrap_or_default();
+        let [begins, ends] = named.map(named::NamedRun::span).unwrap_or_default();
         let lead = begins.unwrap_or(lead);
         script.start = options.start.unwrap_or(if options.end.is_some_and(|end| end <= lead) { Time(0) } else { lead });
         let waits = script.scenario.steps.iter().any(|step| step.wait.is_some());
@@ -106,7 +106,7 @@ impl Script {
     }
 
     pub(crate) fn speed(&self) -> Speed {
-        Speed::suiting(latency(&self.scenario))
+        Speed::for_latency(latency(&self.scenario))
     }
 
     /// Estimates when the cluster has finished reacting to all steps and to an action at time `after`.
@@ -132,7 +132,7 @@ impl Script {
             let error = |message| ScenarioError { line: Some(number), message };
             let form = || error("a caption needs a time and text, such as #: 600ms The network splits.".into());
             let (at, caption) = line.split_once(' ').ok_or_else(form)?;
-            self.caption(Time(read_span(at).map_err(error)?.0), caption.trim());
+            self.caption(Time(parse_duration(at).map_err(error)?.0), caption.trim());
         }
         Ok(())
     }
@@ -141,7 +141,7 @@ impl Script {
 /// Parses a scenario with `options` overriding its keys, and also returns whether it sets `until`. The overrides are
 /// applied to the text, not the parsed result, so that the parser validates every step against the new protocol and
 /// nodes.
-fn overridden(text: &str, options: &Options) -> Result<(Scenario, bool), Error> {
+fn overridden(text: &str, options: &Overrides) -> Result<(Scenario, bool), Error> {
     let Some(Ok(table)) = (text.len() <= MAX_DOCUMENT_BYTES).then(|| DeTable::parse(text)) else {
         // Let the scenario parser report the error.
         return Ok((Scenario::from_toml(text)?, false));

@@ -12,7 +12,7 @@ const AROUND_MS: (f64, f64) = (1_400.0, 1_000.0);
 /// Idle periods shorter than this, in milliseconds of playback, are not fast-forwarded.
 const SHORT_MS: f64 = 1_500.0;
 /// The fast-forward speed: a multiple of the current speed, and a lower bound as a fraction of real time.
-const HURRY: (f64, f64) = (40.0, 0.4);
+const FAST_FORWARD: (f64, f64) = (40.0, 0.4);
 
 /// The mean latency of a scenario's slowest link.
 #[must_use]
@@ -47,7 +47,7 @@ impl Speed {
 
     /// Picks a speed at which a message with the given latency is easy to follow on screen.
     #[must_use]
-    pub fn suiting(latency: Micros) -> Self {
+    pub fn for_latency(latency: Micros) -> Self {
         /// The target on-screen flight time. The actual time may be shorter.
         const TRAVEL_MS: f64 = 1_300.0;
         Self::all().find(|speed| *speed == Self::REAL || speed.span(TRAVEL_MS) >= latency).unwrap_or(Self::NORMAL)
@@ -103,14 +103,14 @@ impl Speed {
 
     /// Like [`span`](Self::span), but while fast-forwarding through an idle period.
     #[must_use]
-    pub fn hurried(self, real_ms: f64) -> Micros {
-        (self.span(real_ms) * HURRY.0).max(real_ms * 1_000.0 * HURRY.1)
+    pub fn fast_span(self, real_ms: f64) -> Micros {
+        (self.span(real_ms) * FAST_FORWARD.0).max(real_ms * 1_000.0 * FAST_FORWARD.1)
     }
 
     /// Returns the time up to which playback may fast-forward from `time`, given the `last` and `next` events.
     /// `hurries` is true if playback is already fast-forwarding.
     #[must_use]
-    pub fn silence(self, time: Micros, (last, next): (Micros, Micros), hurries: bool) -> Option<Micros> {
+    pub fn idle_until(self, time: Micros, (last, next): (Micros, Micros), hurries: bool) -> Option<Micros> {
         let end = next - self.span(AROUND_MS.1);
         let worth = if hurries { 0.0 } else { self.span(SHORT_MS) };
         (time >= last + self.span(AROUND_MS.0) && end > time + worth).then_some(end)
@@ -124,10 +124,10 @@ mod tests {
     #[test]
     fn default_speed_shows_messages_for_about_one_second() {
         for latency in [1_000.0, 2_000.0, 10_000.0, 50_000.0, 100_000.0, 250_000.0] {
-            let travels_ms = latency / Speed::suiting(latency).span(1.0);
+            let travels_ms = latency / Speed::for_latency(latency).span(1.0);
             assert!((300.0..=1_300.0).contains(&travels_ms), "{latency} µs: {travels_ms} ms");
         }
-        assert_eq!(Speed::suiting(10_000.0), Speed::NORMAL);
+        assert_eq!(Speed::for_latency(10_000.0), Speed::NORMAL);
     }
 
     #[test]

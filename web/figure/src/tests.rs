@@ -6,7 +6,7 @@ use quorumscope_lab::trace::timeline::Timeline;
 use quorumscope_lab::view::{Liveness, View};
 use roxmltree::{Document, Node};
 
-use crate::{Error, EventKind, Figure, FrameOptions, Options, Panel, Script, Theme, names, scenarios};
+use crate::{Error, EventKind, Figure, FrameOptions, Overrides, Panel, Script, Theme, names, scenarios};
 
 const PROPOSAL: &str = "[[step]]\nat = '700ms'\npropose = { set = { key = 'x', value = '1' } }";
 
@@ -15,7 +15,7 @@ fn ms(millis: u64) -> Time {
 }
 
 fn prepared(source: &str, at: Time) -> Figure {
-    let mut figure = Figure::new(Script::read(source, &Options::default()).expect(source)).expect(source);
+    let mut figure = Figure::new(Script::read(source, &Overrides::default()).expect(source)).expect(source);
     while !figure.prepare(at) {}
     figure
 }
@@ -62,12 +62,12 @@ fn figure_matches_simulator_for_every_protocol() {
 fn scenarios_and_lesson_pages_load_by_name() {
     assert_eq!(names().count(), scenarios::all().count());
     for (name, built) in names().zip(scenarios::all()) {
-        let read = |name: &str| Script::read(name, &Options::default());
+        let read = |name: &str| Script::read(name, &Overrides::default());
         assert_eq!(read(name).expect(name).scenario.name, built.title);
     }
     for lesson in crate::lessons::all() {
         let id = lesson.id().expect("it is built in");
-        let read = |page: usize| Script::read(&format!("{id}/{page}"), &Options::default());
+        let read = |page: usize| Script::read(&format!("{id}/{page}"), &Overrides::default());
         for (page, slide) in (1..).zip(&lesson.slides) {
             let script = read(page).expect(id);
             assert_eq!((&script.scenario, script.start), (&slide.scenario, slide.start), "{id}/{page}");
@@ -89,7 +89,7 @@ fn violation_is_reported_and_drawn() {
 
 #[test]
 fn options_override_keys_and_preserve_error_lines() {
-    let options = Options { protocol: Some("paxos".into()), nodes: Some(3), seed: Some(9), ..Options::default() };
+    let options = Overrides { protocol: Some("paxos".into()), nodes: Some(3), seed: Some(9), ..Overrides::default() };
     let text = "about = '''\nnodes = 7'''\n'nodes' = [\n'n1', 'n5',\n] # two\nseed = 2\n";
     let Scenario { protocol, nodes, seed, about, .. } = Script::read(text, &options).expect("it is valid").scenario;
     assert_eq!((protocol.name(), nodes.len(), seed, about.as_str()), ("paxos", 3, 9, "nodes = 7"));
@@ -97,7 +97,7 @@ fn options_override_keys_and_preserve_error_lines() {
         let error = Script::read(&format!("{text}{more}"), &options).expect_err(more);
         assert!(error.to_string().starts_with(&format!("line {line}: ")), "{error}");
     }
-    assert!(matches!(Script::read("", &Options { nodes: Some(0), ..options }), Err(Error::Option(_))));
+    assert!(matches!(Script::read("", &Overrides { nodes: Some(0), ..options }), Err(Error::Option(_))));
 }
 
 #[test]
@@ -157,13 +157,13 @@ fn nodes_fit_without_overlap_at_any_size() {
     for count in [1, 2, 3, 4, 7, 9, 25] {
         let mut figure = prepared(&format!("nodes = {count}"), Time(0));
         for (width, height) in [(340.0, None), (0.0, Some(-1.0)), (f64::NAN, Some(f64::INFINITY)), (900.0, None)] {
-            let look = FrameOptions { width, height, ..all_panels() };
-            assert!(texts(&figure.frame(Time(u64::MAX), &look)).contains(&NodeId(count).to_string()));
+            let frame_options = FrameOptions { width, height, ..all_panels() };
+            assert!(texts(&figure.frame(Time(u64::MAX), &frame_options)).contains(&NodeId(count).to_string()));
             let layout =
-                look.layout(figure.view(Time(0)), crate::draw::cluster::Details::default()).expect("a cluster");
+                frame_options.layout(figure.view(Time(0)), crate::draw::cluster::Details::default()).expect("a cluster");
             for (id, at) in layout.nodes() {
                 let margins = [at.x, at.y, layout.space.size.width - at.x, layout.space.size.height - at.y];
-                assert!(margins.iter().all(|margin| *margin > layout.radius), "{count} nodes, {look:?}");
+                assert!(margins.iter().all(|margin| *margin > layout.radius), "{count} nodes, {frame_options:?}");
                 assert!(layout.nodes().all(|(other, there)| other == id || at.distance(there) > 2.0 * layout.radius));
             }
         }
@@ -172,8 +172,8 @@ fn nodes_fit_without_overlap_at_any_size() {
 
 #[test]
 fn animation_endpoints_match_static_frames() {
-    let (mut figure, look) = (prepared("leader-crash", Time(0)), all_panels());
-    let mut calls = core::iter::repeat_with(|| figure.animation(ms(600), ms(900), &look).expect("it is short"));
+    let (mut figure, frame_options) = (prepared("leader-crash", Time(0)), all_panels());
+    let mut calls = core::iter::repeat_with(|| figure.animation(ms(600), ms(900), &frame_options).expect("it is short"));
     let svg = calls.find_map(|svg| svg).expect("it ends");
     let document = Document::parse(&svg).expect("well-formed XML");
     for node in document.descendants().filter(|node| node.has_attribute("keyTimes")) {
@@ -186,7 +186,7 @@ fn animation_endpoints_match_static_frames() {
     for (at, is_hidden) in [(ms(600), at_first), (ms(900), at_last)] {
         let shown = document.descendants().filter(|node| node.has_tag_name("text") && !node.ancestors().any(is_hidden));
         let mut shown: Vec<_> = shown.filter_map(|node| node.text()).collect();
-        let mut still = texts(&figure.frame(at, &look));
+        let mut still = texts(&figure.frame(at, &frame_options));
         shown.sort_unstable();
         still.sort_unstable();
         assert_eq!(shown, still);
@@ -207,13 +207,13 @@ fn busy_run_stops_at_record_limit() {
 fn lanes_show_messages_dropped_by_partition() {
     let mut figure = prepared("split-brain", ms(700));
     let mut shows_loss = |from, to| {
-        let look = FrameOptions {
+        let frame_options = FrameOptions {
             panels: vec![Panel::Lanes],
             window: Some((from, to)),
             theme: Theme::Page,
             ..FrameOptions::default()
         };
-        figure.frame(to, &look).contains("stroke-bad")
+        figure.frame(to, &frame_options).contains("stroke-bad")
     };
     assert!(!shows_loss(ms(500), ms(580)));
     assert!(shows_loss(ms(620), ms(700)));
@@ -222,7 +222,7 @@ fn lanes_show_messages_dropped_by_partition() {
 #[test]
 fn built_in_captions_align_with_events() {
     for name in names() {
-        let Script { captions, scenario, .. } = Script::read(name, &Options::default()).expect(name);
+        let Script { captions, scenario, .. } = Script::read(name, &Overrides::default()).expect(name);
         let Some((last, _)) = captions.last() else { continue };
         let figure = prepared(name, *last);
         // The first caption sets the scene.
@@ -231,7 +231,7 @@ fn built_in_captions_align_with_events() {
             let has_step = scenario.steps.iter().any(|step| (before..=*at).contains(&step.at));
             assert!(has_step || figure.narration(before) != figure.narration(after), "{name}: {text}");
         }
-        let reseeded = Script::read(name, &Options { seed: Some(99), ..Options::default() }).expect(name);
+        let reseeded = Script::read(name, &Overrides { seed: Some(99), ..Overrides::default() }).expect(name);
         assert!(reseeded.captions.is_empty(), "{name}");
     }
 }

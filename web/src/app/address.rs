@@ -11,9 +11,9 @@ use yew::prelude::*;
 use super::{App, Message, learn};
 use crate::document::Document;
 use crate::js;
-use crate::link::{self, Opened};
-use crate::model::cursor::Place;
-use crate::model::pair::{Pairing, Side};
+use crate::link::{self, LinkContent};
+use crate::model::cursor::CursorPosition;
+use crate::model::pair::{PairAction, Side};
 use crate::model::selection::Views;
 use crate::model::{Action, Model, Notice};
 use crate::scenarios;
@@ -21,16 +21,16 @@ use crate::source::live;
 use crate::words::notice;
 
 /// The delay before the URL follows the cursor, in milliseconds. Browsers rate-limit history updates.
-const LATER_MS: i32 = 700;
+const WRITE_DELAY_MS: i32 = 700;
 
 /// The state encoded in the URL, and any pending update.
 #[derive(Default)]
 pub(super) struct Address {
-    said: Option<Said>,
+    written: Option<UrlState>,
     /// The origin of the run that is being opened.
-    opening: Option<Origin>,
+    opening: Option<OpenedFrom>,
     /// Whether an update is scheduled.
-    waits: bool,
+    is_scheduled: bool,
     /// The link to the run that the user left for a lesson.
     left: Option<String>,
 }
@@ -39,8 +39,8 @@ impl Address {
     /// Whether the URL is out of date in more than the cursor position. An edit counts once its run has reached the
     /// cursor.
     fn lacks_edit(&self, model: &Model) -> bool {
-        let differs = |said: &Said| *said != Said { place: said.place, ..Said::of(model) };
-        model.has_arrived() && self.said.as_ref().is_some_and(differs)
+        let differs = |state: &UrlState| *state != UrlState { place: state.place, ..UrlState::of(model) };
+        model.has_arrived() && self.written.as_ref().is_some_and(differs)
     }
 
     /// Remembers the laboratory's run before a lesson replaces it.
@@ -57,9 +57,9 @@ impl Address {
 }
 
 #[derive(Clone, PartialEq)]
-struct Said {
+struct UrlState {
     scenario: Document,
-    place: Place,
+    place: CursorPosition,
     views: Views,
     lecture: bool,
     note: String,
@@ -67,7 +67,7 @@ struct Said {
     pair: Option<(Document, Side)>,
 }
 
-impl Said {
+impl UrlState {
     fn of(model: &Model) -> Self {
         let Model { scenario, views, lecture, note, .. } = model;
         let (scenario, note) = (scenario.clone(), note.clone());
@@ -78,7 +78,7 @@ impl Said {
 
 /// How a run was opened.
 #[derive(Clone, Copy, PartialEq)]
-enum Origin {
+enum OpenedFrom {
     /// From the URL, which therefore needs no update.
     Address,
     /// From within the page. The run gets its own entry in the browser history.
@@ -87,13 +87,13 @@ enum Origin {
 
 impl App {
     /// Opens the run in the URL, or else the learner's next lesson.
-    pub(super) fn open_what_the_address_says(&mut self, context: &Context<Self>) {
+    pub(super) fn open_from_url(&mut self, context: &Context<Self>) {
         let fragment = js::fragment();
         match link::open(&fragment).filter(|_| !learn::is_addressed(&fragment)) {
             Some(Ok(opened)) => self.show(context, opened),
             Some(Err(reason)) => {
-                self.show(context, Opened::of(scenarios::first()));
-                self.say(notice::and(&reason, notice::FIRST_INSTEAD), true);
+                self.show(context, LinkContent::of(scenarios::first()));
+                self.notify(notice::and(&reason, notice::FIRST_INSTEAD), true);
             }
             None => self.show_lesson(context, &fragment),
         }
@@ -102,15 +102,15 @@ impl App {
     fn show_lesson(&mut self, context: &Context<Self>, fragment: &str) {
         // The header's `#learn` link opens the list. Rewrite the URL so that the link works a second time.
         let lists = fragment == "#learn";
-        self.address.opening = Some(Origin::Address);
+        self.address.opening = Some(OpenedFrom::Address);
         self.open_lesson(context, fragment);
         if lists {
-            (self.address.opening, self.address.said) = (None, None);
+            (self.address.opening, self.address.written) = (None, None);
         }
     }
 
     /// Opens the run in the URL after a `hashchange` event. Undo restores the previous run.
-    pub(super) fn follow_the_address(&mut self, context: &Context<Self>) {
+    pub(super) fn on_url_change(&mut self, context: &Context<Self>) {
         let mut fragment = js::fragment();
         let live = !self.model.offers.past || live::Attachment::from_fragment(&fragment).is_some();
         if live {
@@ -125,7 +125,7 @@ impl App {
         self.model.notice = None;
         match link::open(&fragment).filter(|_| !learn::is_addressed(&fragment)) {
             Some(Ok(opened)) => self.show(context, opened),
-            Some(Err(reason)) => self.say(notice::and(&reason, notice::GOES_ON), true),
+            Some(Err(reason)) => self.notify(notice::and(&reason, notice::GOES_ON), true),
             None => self.show_lesson(context, &fragment),
         }
     }
@@ -135,7 +135,7 @@ impl App {
         // The dialog offers no link for a run without a scenario.
         let Some(fragment) = link::make(&self.model, lecture) else { return };
         js::set_fragment(&fragment, false);
-        self.address.said = Some(Said::of(&self.model));
+        self.address.written = Some(UrlState::of(&self.model));
         let link = context.link().clone();
         js::copy(js::address(), move |copied| {
             let text = if copied { notice::COPIED } else { notice::NOT_COPIED };
@@ -147,8 +147,8 @@ impl App {
     /// Records the current state in the history before the page opens another run, so that Back returns to it.
     pub(super) fn leave_in_history(&mut self) {
         if self.address.opening.is_none() && self.is_addressed() {
-            self.write_address(false);
-            self.address.opening = Some(Origin::Page);
+            self.write_url(false);
+            self.address.opening = Some(OpenedFrom::Page);
         }
     }
 
@@ -160,28 +160,28 @@ impl App {
     }
 
     /// Updates the URL now, or schedules an update.
-    pub(super) fn keep_address(&mut self, context: &Context<Self>) {
+    pub(super) fn sync_url(&mut self, context: &Context<Self>) {
         if !self.is_addressed() {
             return;
         }
         match self.address.opening.take() {
-            Some(Origin::Address) => self.address.said = Some(Said::of(&self.model)),
-            Some(Origin::Page) => self.write_address(true),
-            None if self.address.lacks_edit(&self.model) => self.write_address(false),
-            None if self.address.waits || self.address.said.as_ref() == Some(&Said::of(&self.model)) => {}
+            Some(OpenedFrom::Address) => self.address.written = Some(UrlState::of(&self.model)),
+            Some(OpenedFrom::Page) => self.write_url(true),
+            None if self.address.lacks_edit(&self.model) => self.write_url(false),
+            None if self.address.is_scheduled || self.address.written.as_ref() == Some(&UrlState::of(&self.model)) => {}
             None => {
-                self.address.waits = true;
+                self.address.is_scheduled = true;
                 let link = context.link().clone();
-                js::after(LATER_MS, move || link.send_message(Message::WriteAddress));
+                js::after(WRITE_DELAY_MS, move || link.send_message(Message::WriteAddress));
             }
         }
     }
 
     /// Writes the current state to the URL if it has changed.
-    pub(super) fn write_address_now(&mut self) {
-        self.address.waits = false;
+    pub(super) fn write_url_now(&mut self) {
+        self.address.is_scheduled = false;
         if self.is_addressed() && self.address.opening.is_none() {
-            self.write_address(false);
+            self.write_url(false);
         }
     }
 
@@ -191,10 +191,10 @@ impl App {
         self.model.offers.past && is_open && !self.model.cursor.view.nodes.is_empty()
     }
 
-    fn write_address(&mut self, as_another: bool) {
-        let said = Some(Said::of(&self.model));
-        if self.address.said != said {
-            self.address.said = said;
+    fn write_url(&mut self, as_another: bool) {
+        let state = Some(UrlState::of(&self.model));
+        if self.address.written != state {
+            self.address.written = state;
             // A trace without a scenario has no link, so the URL stays unchanged.
             if let Some(fragment) = link::make(&self.model, self.model.lecture) {
                 js::set_fragment(&fragment, as_another);
@@ -202,20 +202,20 @@ impl App {
         }
     }
 
-    fn show(&mut self, context: &Context<Self>, opened: Opened) {
-        let Opened { scenario, place, views, lecture, note, pair, other_engine } = opened;
-        self.address.opening = Some(Origin::Address);
+    fn show(&mut self, context: &Context<Self>, opened: LinkContent) {
+        let LinkContent { scenario, cursor: place, views, lecture, note, pair, other_engine } = opened;
+        self.address.opening = Some(OpenedFrom::Address);
         let action = match place {
             Some(place) => Action::Return { scenario, place },
             None => Action::Open { scenario, at: None },
         };
-        self.act(context, action);
+        self.dispatch(context, action);
         if let Some((other, side)) = pair {
-            self.act(context, Action::Pair(Pairing::Beside(other, side)));
+            self.dispatch(context, Action::Pair(PairAction::Beside(other, side)));
         }
         (self.model.views, self.model.lecture, self.model.note) = (views, lecture, note);
         if other_engine {
-            self.say(notice::OTHER_ENGINE.into(), true);
+            self.notify(notice::OTHER_ENGINE.into(), true);
         }
     }
 }
@@ -226,7 +226,7 @@ mod tests {
     use quorumscope_core::types::NodeId;
 
     use super::*;
-    use crate::model::lesson::Learn;
+    use crate::model::lesson::LessonAction;
     use crate::model::tests::Page;
 
     const CRASH: Action = Action::Act(Command::Crash(NodeId(1)));
@@ -234,13 +234,13 @@ mod tests {
     #[test]
     fn only_edits_update_url_immediately() {
         let mut page = Page::open();
-        let mut address = Address { said: Some(Said::of(&page.model)), ..Address::default() };
+        let mut address = Address { written: Some(UrlState::of(&page.model)), ..Address::default() };
         page.run(Action::Seek(400_000.0));
         assert!(!address.lacks_edit(&page.model));
         for edit in [CRASH, Action::Undo, Action::Views(Views::Log)] {
             page.run(edit.clone());
             assert!(address.lacks_edit(&page.model), "{edit:?}");
-            address.said = Some(Said::of(&page.model));
+            address.written = Some(UrlState::of(&page.model));
         }
     }
 
@@ -251,13 +251,13 @@ mod tests {
         let left = (page.model.scenario.clone(), Some(page.model.cursor.place()));
         address.leave(&page.model);
         assert_eq!(address.way_back(link::LABORATORY, &page.model), None, "Back to the first scenario opens that");
-        page.run(Action::Learn(Learn::Resume));
+        page.run(Action::Learn(LessonAction::Resume));
         address.leave(&page.model);
         assert_eq!(address.way_back("#learn", &page.model), None);
         assert_eq!(Address::default().way_back(link::LABORATORY, &page.model), None);
         let link = address.way_back(link::LABORATORY, &page.model).expect("a run was left");
         let opened = link::open(&link).expect("a link").expect("it opens");
         assert_eq!(opened.scenario, left.0);
-        assert_eq!(opened.place.map(|place| place.position), left.1.map(|place| place.position));
+        assert_eq!(opened.cursor.map(|place| place.position), left.1.map(|place| place.position));
     }
 }

@@ -7,7 +7,7 @@ use yew::prelude::*;
 use super::App;
 use crate::js;
 use crate::model::Action;
-use crate::model::breaking::{Breaking, Chore};
+use crate::model::breaking::{SearchAction, SearchTask};
 use crate::model::cursor::instant;
 use crate::parts::bar;
 use crate::parts::icons::Icon;
@@ -36,7 +36,7 @@ impl App {
 
     /// Renders the status bar below the stage and the rule list dialog.
     pub(super) fn rules_strip(&self) -> Html {
-        let (search, pin) = (self.model.hunt().cloned(), self.model.pin().cloned());
+        let (search, pin) = (self.model.active_search().cloned(), self.model.pin().cloned());
         let cursor = pin.as_ref().map_or(Ordering::Less, |pin| instant(self.model.cursor.time).cmp(&pin.found.at));
         let props = StripProps { switches: self.switches(), search, pin, cursor };
         // In a comparison, the titles already show the differing rules and the violated properties.
@@ -45,12 +45,12 @@ impl App {
     }
 
     /// Starts a timer or a download for the search with this number.
-    pub(super) fn do_chore(&self, number: u32, chore: Chore) {
+    pub(super) fn run_search_task(&self, number: u32, chore: SearchTask) {
         let on = self.on.reform(Action::Break);
         match chore {
-            Chore::Wake(after_ms) => js::after(after_ms, move || on.emit(Breaking::Lasted(number, after_ms))),
-            Chore::Fetch(address) => wasm_bindgen_futures::spawn_local(async move {
-                on.emit(Breaking::Fetched(number, js::files::fetch(&address).await));
+            SearchTask::Wake(after_ms) => js::after(after_ms, move || on.emit(SearchAction::Elapsed(number, after_ms))),
+            SearchTask::Fetch(address) => wasm_bindgen_futures::spawn_local(async move {
+                on.emit(SearchAction::Fetched(number, js::files::fetch(&address).await));
             }),
         }
     }

@@ -12,22 +12,22 @@ use super::App;
 use super::Message;
 use crate::js;
 use crate::model::Action;
-use crate::model::pair::{Pairing, With};
+use crate::model::pair::{PairAction, CompareWith};
 use crate::model::selection::Tool;
-use crate::parts::door::Door;
+use crate::parts::connect::Door;
 use crate::parts::emits;
 use crate::parts::icons::{Icon, glyph};
 use crate::parts::part::part;
 use crate::parts::search::SearchField;
 use crate::parts::stage::{HintProps, hint_line};
-use crate::source::Offers;
+use crate::source::Capabilities;
 use crate::words::{self, act, hints, inspect, share};
 
 /// How long a notice stays, in milliseconds: long enough to read it twice.
 const NOTICE_MS: i32 = 7_000;
 
 /// The delay, in milliseconds, before checking again whether a notice is in use.
-const AGAIN_MS: i32 = 1_500;
+const RECHECK_MS: i32 = 1_500;
 
 /// Selects a notice that is hovered or focused.
 const IN_USE: &str = ".notice:hover, .notice:focus-within";
@@ -42,8 +42,8 @@ impl App {
             None if !choosing && let Some(age) = model.age() => Some(age),
             None if choosing => None,
             None => {
-                let silence = || model.hurries().then(|| hints::SILENCE.into());
-                model.look().map(Into::into).or_else(|| model.sentence().map(|told| literal(&told))).or_else(silence)
+                let silence = || model.is_fast_forwarding().then(|| hints::SILENCE.into());
+                model.first_suggestion().map(Into::into).or_else(|| model.sentence().map(|told| literal(&told))).or_else(silence)
             }
         };
         // Only its own browser can crash or restart a tab, so no hint may suggest that.
@@ -55,16 +55,16 @@ impl App {
             view: model.cursor.view.clone(),
             playing: model.playing,
             choosing,
-            offers: Offers { crash, ..model.offered() },
+            offers: Capabilities { crash, ..model.offered() },
             instead,
         };
         html! { <div class="caption">{ self.note() }{ part(props, hint_line) }{ self.search() }{ self.notice() }</div> }
     }
 
     /// Renders the page that prompts for the link to a live cluster.
-    pub(super) fn door(&self) -> Html {
+    pub(super) fn connect_page(&self) -> Html {
         let problem = self.model.notice.as_ref().map(|notice| notice.text.clone()).unwrap_or_default();
-        html! { <div class={classes!("app", self.room().names())}>{ self.top(false) }<Door {problem} /></div> }
+        html! { <div class={classes!("app", self.viewport().names())}>{ self.top(false) }<Door {problem} /></div> }
     }
 
     /// The note attached to a share link, until the user closes it.
@@ -84,7 +84,7 @@ impl App {
     /// The search field, while it is open.
     pub(super) fn search(&self) -> Html {
         let Some(search) = &self.model.search else { return Html::default() };
-        let found = (search.place(self.model.selection), search.hits.len());
+        let found = (search.hit_number(self.model.selection), search.hits.len());
         html! { <SearchField text={search.text.clone()} {found} on={self.on.clone()} /> }
     }
 
@@ -97,7 +97,7 @@ impl App {
                 <span>{ &notice.text }</span>
                 if notice.undo && self.model.can_undo() { <button onclick={send(Action::Undo)}>{ act::UNDO }</button> }
                 if notice.undo && self.model.before().is_some() {
-                    <button data-testid="compare-futures" onclick={send(Action::Pair(Pairing::Open(With::Before)))}>{ words::pair::BOTH_FUTURES }</button>
+                    <button data-testid="compare-futures" onclick={send(Action::Pair(PairAction::Open(CompareWith::Before)))}>{ words::pair::BOTH_FUTURES }</button>
                 }
                 <button class="square small" data-testid="notice-close" aria-label={inspect::CLOSE} onclick={send(Action::Notice(None))}>{ glyph(Icon::Close) }</button>
             </div>
@@ -105,30 +105,30 @@ impl App {
     }
 
     /// Starts the timeout of a new notice.
-    pub(super) fn let_pass(&mut self, context: &Context<Self>) {
-        if self.noticed.0 != self.model.notice {
-            self.noticed = (self.model.notice.clone(), self.noticed.1.wrapping_add(1));
-            if self.noticed.0.is_some() {
-                forget_later(context, self.noticed.1, NOTICE_MS);
+    pub(super) fn start_notice_timer(&mut self, context: &Context<Self>) {
+        if self.last_notice.0 != self.model.notice {
+            self.last_notice = (self.model.notice.clone(), self.last_notice.1.wrapping_add(1));
+            if self.last_notice.0.is_some() {
+                dismiss_later(context, self.last_notice.1, NOTICE_MS);
             }
         }
     }
 
     /// Dismisses notice `number` after its timeout if it is still shown and is neither hovered nor focused.
-    pub(super) fn forget(&mut self, context: &Context<Self>, number: u32) {
+    pub(super) fn dismiss(&mut self, context: &Context<Self>, number: u32) {
         // If the connection to a live cluster failed, keep the notice, which gives the reason.
-        if self.noticed.1 != number || self.model.is_outside() {
+        if self.last_notice.1 != number || self.model.is_outside() {
             return;
         }
-        if js::is_there(IN_USE) {
-            forget_later(context, number, AGAIN_MS);
+        if js::exists(IN_USE) {
+            dismiss_later(context, number, RECHECK_MS);
         } else {
             self.model.notice = None;
         }
     }
 }
 
-fn forget_later(context: &Context<App>, number: u32, milliseconds: i32) {
+fn dismiss_later(context: &Context<App>, number: u32, milliseconds: i32) {
     let link = context.link().clone();
-    js::after(milliseconds, move || link.send_message(Message::Forget(number)));
+    js::after(milliseconds, move || link.send_message(Message::DismissNotice(number)));
 }

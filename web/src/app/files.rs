@@ -7,43 +7,43 @@ use yew::prelude::*;
 use super::{App, Message};
 use crate::js;
 use crate::model::{Action, Notice};
-use crate::source::file::{self, MOST_BYTES, MOST_RECORDS, Trace};
+use crate::source::file::{self, MAX_BYTES, MAX_RECORDS, Trace};
 use crate::words::{learn, notice};
 
-fn said(text: String, bad: bool) -> Action {
+fn notice_action(text: String, bad: bool) -> Action {
     Action::Notice(Some(Notice { text, bad, undo: false }))
 }
 
 /// Identifies a file read by its sequence number and the number of the run shown at the time, so that stale results can
 /// be discarded.
-pub(super) type Turn = (u32, u32);
+pub(super) type ReadId = (u32, u32);
 
 impl App {
     /// Reads a file that the user has supplied.
     pub(super) fn read_file(&mut self, context: &Context<Self>, file: File) {
         if !self.model.offers.past {
-            return self.say(notice::FILE_BESIDE_LIVE.into(), true);
+            return self.notify(notice::FILE_BESIDE_LIVE.into(), true);
         }
         if file.name().ends_with(".toml") {
             let (on, is_learning) = (self.on.clone(), self.model.learning.is_some());
             return spawn_local(async move {
-                let action = match js::files::text(&file, MOST_BYTES).await {
+                let action = match js::files::text(&file, MAX_BYTES).await {
                     Ok(text) => super::learn::opening(&file.name(), &text),
-                    Err(reason) => said(notice::no_file(&file.name(), &reason), true),
+                    Err(reason) => notice_action(notice::no_file(&file.name(), &reason), true),
                 };
                 // A lesson file without pages may parse as a valid scenario, so warn the user.
                 let leaves_lesson = is_learning && matches!(action, Action::Open { .. });
                 on.emit(action);
                 if leaves_lesson {
-                    on.emit(said(learn::no_pages(&file.name()), false));
+                    on.emit(notice_action(learn::no_pages(&file.name()), false));
                 }
             });
         }
-        self.say(notice::reading(&file.name()), false);
-        self.turn = (self.turn.0.wrapping_add(1), self.model.run);
-        let (link, turn) = (context.link().clone(), self.turn);
+        self.notify(notice::reading(&file.name()), false);
+        self.read_id = (self.read_id.0.wrapping_add(1), self.model.run);
+        let (link, turn) = (context.link().clone(), self.read_id);
         spawn_local(async move {
-            let trace = match js::files::text(&file, MOST_BYTES).await {
+            let trace = match js::files::text(&file, MAX_BYTES).await {
                 Ok(text) => Trace::read(file.name(), &text).await,
                 Err(reason) => Err(notice::no_file(&file.name(), &reason)),
             };
@@ -52,22 +52,22 @@ impl App {
     }
 
     /// Opens a trace that has been read, unless another file or run has been opened since.
-    pub(super) fn open_file(&mut self, context: &Context<Self>, turn: Turn, trace: Result<Trace, String>) {
-        if turn == (self.turn.0, self.model.run) {
-            self.act(context, trace.map_or_else(|reason| said(reason, true), Action::Trace));
+    pub(super) fn open_file(&mut self, context: &Context<Self>, turn: ReadId, trace: Result<Trace, String>) {
+        if turn == (self.read_id.0, self.model.run) {
+            self.dispatch(context, trace.map_or_else(|reason| notice_action(reason, true), Action::Trace));
         }
     }
 
     /// Saves the run as a trace file.
     pub(super) fn save(&self) {
         let (on, run, scenario) = (self.on.clone(), self.model.cursor.view.clone(), self.model.scenario.clone());
-        let records = self.model.cursor.records(MOST_RECORDS);
+        let records = self.model.cursor.records(MAX_RECORDS);
         spawn_local(async move {
             let name = file::name(&run);
             on.emit(match file::text(&run, scenario.text(), &records).await {
-                Ok(text) if js::files::save(&name, &text) => said(notice::saved(&name), false),
-                Ok(_) => said(notice::NOT_SAVED.into(), true),
-                Err(reason) => said(reason, true),
+                Ok(text) if js::files::save(&name, &text) => notice_action(notice::saved(&name), false),
+                Ok(_) => notice_action(notice::NOT_SAVED.into(), true),
+                Err(reason) => notice_action(reason, true),
             });
         });
     }

@@ -9,7 +9,7 @@ use yew::prelude::*;
 use super::App;
 use crate::js;
 use crate::link::LESSON_LECTURE;
-use crate::model::lesson::{Learn, Learning, Phase};
+use crate::model::lesson::{LessonAction, LessonState, Phase};
 use crate::model::selection::Views;
 use crate::model::{Action, Notice};
 use crate::parts::glossary::Glossary;
@@ -21,12 +21,12 @@ use crate::words::{learn as words, notice, regions};
 pub(super) fn opening(name: &str, text: &str) -> Action {
     // Only lessons have a `scenario` key, so it identifies a lesson file even if the pages are missing.
     let builds_on = text.lines().filter_map(|line| line.split_once('=')).any(|(key, _)| key.trim() == "scenario");
-    let action = if File::is_meant(text) || builds_on {
-        let open = |lesson| Action::Learn(Learn::Open(Arc::new(lesson), 0));
-        Lesson::read(text).map(open).map_err(|error| words::refused(name, &error))
+    let action = if File::is_lesson(text) || builds_on {
+        let open = |lesson| Action::Learn(LessonAction::Open(Arc::new(lesson), 0));
+        Lesson::read(text).map(open).map_err(|error| words::invalid_file(name, &error))
     } else {
         let open = |scenario: Scenario| Action::Open { scenario: scenario.into(), at: None };
-        Scenario::from_toml(text).map(open).map_err(|error| words::refused(name, &error))
+        Scenario::from_toml(text).map(open).map_err(|error| words::invalid_file(name, &error))
     };
     action.unwrap_or_else(|text| Action::Notice(Some(Notice { text, bad: true, undo: false })))
 }
@@ -44,17 +44,17 @@ impl App {
         let opened = named.map(|text| link::open(text.trim_end_matches(LESSON_LECTURE)));
         if let Some(Ok((lesson, page))) = opened {
             self.model.lecture = fragment.ends_with(LESSON_LECTURE);
-            return self.act(context, Action::Learn(Learn::Open(lesson, page)));
+            return self.dispatch(context, Action::Learn(LessonAction::Open(lesson, page)));
         }
         let was_open = self.model.learning.is_some();
         if !was_open {
-            self.act(context, Action::Learn(Learn::Resume));
+            self.dispatch(context, Action::Learn(LessonAction::Resume));
         }
         if opened.is_some() || (was_open && fragment == "#learn") {
-            self.act(context, Action::Learn(Learn::List(true)));
+            self.dispatch(context, Action::Learn(LessonAction::List(true)));
         }
         if let Some(Err(reason)) = opened {
-            self.say(notice::and(&reason, words::CHOOSE), true);
+            self.notify(notice::and(&reason, words::CHOOSE), true);
         }
     }
 
@@ -63,16 +63,16 @@ impl App {
         let now = self.model.learning.as_ref().map_or((false, false), |learning| (true, learning.listing));
         let before = self.staged.replace(now);
         match (before, now) {
-            (Some((true, false)), (true, true)) => self.wanted = Some("#close-lessons"),
-            (Some((true, true)), (true, false)) => self.wanted = Some(".slide"),
+            (Some((true, false)), (true, true)) => self.pending_focus = Some("#close-lessons"),
+            (Some((true, true)), (true, false)) => self.pending_focus = Some(".slide"),
             _ => {}
         }
         before.map(|(had_lesson, _)| had_lesson) != Some(now.0)
     }
 
     /// Renders the whole page while a lesson is open.
-    pub(super) fn lesson_stage(&self, learning: &Learning) -> Html {
-        let (model, room, show) = (&self.model, self.room(), &learning.slide().show);
+    pub(super) fn lesson_stage(&self, learning: &LessonState) -> Html {
+        let (model, room, show) = (&self.model, self.viewport(), &learning.slide().show);
         let inert = model.blank || learning.listing;
         // The timeline would reveal the outcome, so it appears only after the answer. Small viewports omit it.
         let has_bar = show.timeline && room.has_two() && !room.is_narrow();

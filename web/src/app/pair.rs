@@ -6,18 +6,18 @@ use yew::html::Scope;
 use yew::prelude::*;
 
 use super::{App, Message};
-use crate::model::pair::{Pair, Pairing, Side};
+use crate::model::pair::{Pair, PairAction, Side};
 use crate::model::selection::{Sheet, Views};
 use crate::model::{Action, Model};
-use crate::parts::pair::{self, AboutProps, MenuProps, PartingProps, TitleProps};
+use crate::parts::pair::{self, AboutProps, MenuProps, DivergenceProps, TitleProps};
 use crate::parts::part::part;
-use crate::parts::timeline::Second;
+use crate::parts::timeline::SecondRun;
 use crate::words::{self as all_words, pair as words};
 
 /// Returns the action callback of each side.
 pub(super) fn receivers(link: &Scope<App>) -> [Callback<Action>; 2] {
     Side::BOTH.map(|side| {
-        let (link, inspect) = (link.clone(), Action::Pair(Pairing::Inspect(side)));
+        let (link, inspect) = (link.clone(), Action::Pair(PairAction::Inspect(side)));
         Callback::from(move |action| {
             link.send_message(Message::Action(inspect.clone()));
             link.send_message(Message::Action(action));
@@ -27,7 +27,7 @@ pub(super) fn receivers(link: &Scope<App>) -> [Callback<Action>; 2] {
 
 /// Whether an action opens or leaves a pair, so that Back undoes it.
 pub(super) fn is_new_page(action: &Action) -> bool {
-    matches!(action, Action::Pair(Pairing::Open(_) | Pairing::Keep(_)))
+    matches!(action, Action::Pair(PairAction::Open(_) | PairAction::Keep(_)))
 }
 
 impl App {
@@ -46,12 +46,12 @@ impl App {
     /// Renders both runs, with their first divergence and their metrics below.
     pub(super) fn pair_stage(&self, pair: &Pair) -> Html {
         let runs = pair.inspected.order(&self.model, &pair.other);
-        let (by_answers, known) = (pair.by_answers(), runs[0].cursor.known.min(runs[1].cursor.known));
+        let (by_answers, known) = (pair.by_responses(), runs[0].cursor.known.min(runs[1].cursor.known));
         let difference = pair.difference.clone().ok_or_else(|| {
             if pair.too_long {
                 words::TOO_LONG.into()
             } else {
-                words::no_difference(by_answers, pair.has_answers(), known)
+                words::no_difference(by_answers, pair.has_responses(), known)
             }
         });
         let changes = words::changes(pair.setup.count(), by_answers, runs.iter().map(|run| run.skipped().len()).sum());
@@ -63,8 +63,8 @@ impl App {
             <>
                 <div class="sides">{ for Side::BOTH.map(|side| self.side(pair, side, runs[side.index()])) }</div>
                 <div class="beside">
-                    { part(PartingProps { difference, by_answers, on: self.on.clone() }, pair::parting) }
-                    { part(pair.tallies, pair::figures) }
+                    { part(DivergenceProps { difference, by_answers, on: self.on.clone() }, pair::divergence) }
+                    { part(pair.tallies, pair::metrics) }
                     <div class="caption">
                         { self.note() }
                         if let Some(computing) = self.model.computing() { <p class="rules-of-pair">{ all_words::computing(&computing) }</p> }
@@ -104,12 +104,12 @@ impl App {
     }
 
     /// The timeline's second lane.
-    pub(super) fn second_lane(&self) -> Option<Second> {
+    pub(super) fn second_lane(&self) -> Option<SecondRun> {
         let Pair { other, inspected, difference, .. } = self.model.pair.as_deref()?;
         let difference = difference.as_ref().map(|difference| difference.at.0 as f64);
-        Some(Second {
+        Some(SecondRun {
             marks: other.cursor.marks.clone(),
-            protocol: other.cursor.view.runs(),
+            protocol: other.cursor.view.protocol_name(),
             inspected: *inspected,
             difference,
         })

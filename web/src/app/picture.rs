@@ -3,7 +3,7 @@
 use quorumscope_figure::Panel;
 use quorumscope_figure::draw::cluster::Details;
 use quorumscope_figure::scene::board::width_of_row;
-use quorumscope_lab::trace::face;
+use quorumscope_lab::trace::view_model;
 use yew::prelude::*;
 
 use super::App;
@@ -25,7 +25,7 @@ impl App {
             let roomy = self.model.has_two || self.model.pair.is_none() && self.model.shown_views() != Views::Both;
             return Details { legend: roomy, disks: roomy, ..Details::default() };
         };
-        self.room().details(&learning.slide().show)
+        self.viewport().details(&learning.slide().show)
     }
 
     /// Renders a run's cluster picture or its sequence diagram (lanes).
@@ -37,7 +37,7 @@ impl App {
         let (Model { cursor, scenario, .. }, details) = (run, self.details());
         html! {
             <Stage view={cursor.view.clone()} recent={cursor.recent.clone()} insight={run.insight.clone()}
-                space={self.room().space(self.ring_size, details)} {details} weakened={scenario.parsed().is_some_and(is_weakened)}
+                space={self.viewport().space(self.ring_size, details)} {details} weakened={scenario.parsed().is_some_and(is_weakened)}
                 time={cursor.time} linger={run.linger()} pace={run.pace} selection={run.selection} tool={run.tool.clone()}
                 offers={run.offered()} names={self.names.clone()} history={(run.can_undo(), run.can_redo())} on={on.clone()} />
         }
@@ -67,8 +67,8 @@ impl App {
         let (selection, on) = (run.selection, on.clone());
         let wants_log =
             self.model.learning.as_ref().is_some_and(|learning| learning.slide().show.below == Some(Panel::Logs));
-        if shown != Views::Log && !wants_log && face::board_kind(&view).is_some() {
-            let (alone, tall) = (shown == Views::Board, shown == Views::Board && self.room().has_two());
+        if shown != Views::Log && !wants_log && view_model::board_kind(&view).is_some() {
+            let (alone, tall) = (shown == Views::Board, shown == Views::Board && self.viewport().has_two());
             // Two rows of grids do not fit in half the stage, so scale down a single row instead.
             let one_row = width_of_row(view.nodes.len()).min(width / SMALLEST);
             let width = if self.model.pair.is_some() { width.max(one_row) } else { width };
@@ -84,11 +84,11 @@ impl App {
         const ENLARGED: f64 = 1.45;
         let below = self.model.learning.as_ref().and_then(|learning| learning.slide().show.below);
         if below == Some(Panel::Board) {
-            return self.room().board_width(self.stage_width, self.model.cursor.view.runs());
+            return self.viewport().board_width(self.stage_width, self.model.cursor.view.protocol_name());
         }
         let is_large = self.model.lecture && self.model.has_two || !self.model.shown_views().has_picture();
         let is_large = is_large && self.model.learning.is_none() && self.model.pair.is_none();
-        let across = if self.model.pair.is_some() && !self.room().is_phone() { 2.0 } else { 1.0 };
-        self.stage_width / across / if is_large && !self.room().is_phone() { ENLARGED } else { 1.0 }
+        let across = if self.model.pair.is_some() && !self.viewport().is_phone() { 2.0 } else { 1.0 };
+        self.stage_width / across / if is_large && !self.viewport().is_phone() { ENLARGED } else { 1.0 }
     }
 }

@@ -46,7 +46,7 @@ impl App {
             name: model.name(),
             scenario: model.scenario.clone(),
             live: !model.offers.past,
-            gone: model.gone,
+            gone: model.disconnected,
             views: model.shown_views(),
             has_two: model.has_both(),
             board: model.board_kind(),
@@ -68,7 +68,7 @@ impl App {
     }
 
     /// Executes a command from a keyboard shortcut or a shell button.
-    pub(super) fn obey(&mut self, context: &Context<Self>, name: &str, value: &str) {
+    pub(super) fn run_command(&mut self, context: &Context<Self>, name: &str, value: &str) {
         // `static/laboratory/presenter.js` sends a line for each tab: its id, a space, and its name.
         if name == "names" {
             let named = value.lines().filter_map(|line| line.split_once(' '));
@@ -77,22 +77,22 @@ impl App {
             return;
         }
         match keys::command(name, value, &self.model) {
-            Some(Command::Do(action)) => self.act(context, action),
+            Some(Command::Do(action)) => self.dispatch(context, action),
             Some(Command::Focus(selector, sheet)) => {
                 if sheet.is_some() {
-                    self.act(context, Action::Sheet(sheet));
+                    self.dispatch(context, Action::Sheet(sheet));
                 }
-                self.wanted = Some(selector);
+                self.pending_focus = Some(selector);
             }
             Some(Command::Rules) => js::dialog::open(crate::parts::rules::LIST),
-            Some(Command::Help) => self.help = js::shell::help_place(),
+            Some(Command::Help) => self.help = js::shell::legend_container(),
             Some(Command::Embed) => {
                 let model = &self.model;
                 js::files::open_snippets(model.scenario.text(), instant(model.cursor.time).0, panels(model.views));
             }
             Some(Command::Link { lecture }) => {
-                self.act(context, Action::Note(value.into()));
-                self.act(context, Action::Share { lecture });
+                self.dispatch(context, Action::Note(value.into()));
+                self.dispatch(context, Action::Share { lecture });
             }
             None => {}
         }

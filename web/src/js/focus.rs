@@ -55,7 +55,7 @@ impl Focus {
         match key.as_str() {
             "Tab" => leave_one_stop(&target),
             "ArrowUp" | "ArrowDown" if target.has_attribute(STOP) => {
-                go_on(&target, key == "ArrowDown");
+                move_focus(&target, key == "ArrowDown");
                 event.prevent_default();
                 event.stop_propagation();
             }
@@ -124,7 +124,7 @@ fn leave_one_stop(active: &Element) {
 }
 
 /// Moves the focus to the next or previous element with the same tab stop.
-fn go_on(from: &Element, forward: bool) {
+fn move_focus(from: &Element, forward: bool) {
     let of = stop(from);
     let mut beside: Vec<Element> = items().into_iter().filter(|item| stop(item) == of).collect();
     if !forward {

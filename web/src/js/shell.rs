@@ -17,7 +17,7 @@ pub fn watch_commands(callback: impl Fn(String, String) + 'static) {
 
 /// Returns the container for the page's symbol legend while the help dialog is open.
 #[must_use]
-pub fn help_place() -> Option<Element> {
+pub fn legend_container() -> Option<Element> {
     find("#help-more")
 }
 

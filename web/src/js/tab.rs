@@ -8,18 +8,18 @@ fn storage() -> Option<Storage> {
 
 /// Reads a value from `sessionStorage`.
 #[must_use]
-pub fn remembered(name: &str) -> Option<String> {
+pub fn load_session(name: &str) -> Option<String> {
     storage()?.get_item(name).ok()?
 }
 
 /// Writes a value to `sessionStorage`. Returns whether the write succeeded.
 #[must_use]
-pub fn remember(name: &str, value: &str) -> bool {
+pub fn store_session(name: &str, value: &str) -> bool {
     storage().is_some_and(|storage| storage.set_item(name, value).is_ok())
 }
 
 /// Removes a stored value.
-pub fn forget(name: &str) {
+pub fn remove_session(name: &str) {
     // If storage is unavailable, there is nothing to remove.
     let _ = storage().map(|storage| storage.remove_item(name));
 }

@@ -1,6 +1,6 @@
 //! Rule switches and the counterexample search.
 //!
-//! Toggling a rule edits the scenario. The search runs in the source (`source::hunt`); the model requests one slice of
+//! Toggling a rule edits the scenario. The search runs in the source (`source::active_search`); the model requests one slice of
 //! work after another until the search ends or times out. If it finds nothing, the model fetches the rule's witness. In
 //! both cases the run opens shortly before its violation, plays, and pauses at the violation.
 
@@ -8,14 +8,14 @@ use quorumscope_core::rules::{Rule, RuleKind};
 use quorumscope_lab::check::property;
 use quorumscope_lab::scenario::{Fact, When};
 
-use super::cursor::Place;
-use super::playing::Goal;
+use super::cursor::CursorPosition;
+use super::playing::SeekTarget;
 use super::selection::Selection;
 use super::{Effect, Model};
 use crate::document::Document;
 use crate::scene::motion::Micros;
 use crate::source::Request;
-use crate::source::hunt::{Ask, Counterexample, Progress, Reply, witness_address};
+use crate::source::targeted_search::{SearchRequest, Counterexample, SearchProgress, SearchReply, witness_address};
 
 /// The search stops trying new seeds after this many milliseconds.
 const TRYING_MS: i32 = 2_500;
@@ -27,7 +27,7 @@ const LEAD_MS: f64 = 8_000.0;
 
 /// An action on the rule switches or the search, from the user, a timer or a download.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Breaking {
+pub enum SearchAction {
     /// Switch a rule on or off.
     Switch(Rule, bool),
     /// Search for a counterexample.
@@ -41,17 +41,17 @@ pub enum Breaking {
     /// Play the events before the violation.
     Replay,
     /// The search with this number has run for this many milliseconds.
-    Lasted(u32, i32),
+    Elapsed(u32, i32),
     /// The witness for the search with this number has arrived, or could not be fetched.
     Fetched(u32, Option<String>),
 }
 
 /// A side effect that the application performs for a search.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Chore {
-    /// Send [`Breaking::Lasted`] after this many milliseconds.
+pub enum SearchTask {
+    /// Send [`SearchAction::Elapsed`] after this many milliseconds.
     Wake(i32),
-    /// Fetch this URL, and send [`Breaking::Fetched`].
+    /// Fetch this URL, and send [`SearchAction::Fetched`].
     Fetch(String),
 }
 
@@ -61,9 +61,9 @@ pub struct State {
     /// The sequence number of the latest search, used to discard stale responses.
     number: u32,
     search: Option<Search>,
-    pin: Option<Pin>,
+    pin: Option<PinnedViolation>,
     /// Whether the pinned run plays once it has opened.
-    starts: bool,
+    autoplay: bool,
 }
 
 /// A search that is in progress or has ended without a counterexample.
@@ -75,9 +75,9 @@ pub struct Search {
     pub runs: usize,
     /// The current phase.
     pub phase: Phase,
-    lasted_ms: i32,
+    elapsed_ms: i32,
     /// The number of the run that was open when the search started. Opening another run cancels the search.
-    beside: u32,
+    run_number: u32,
 }
 
 /// The phase of a counterexample search.
@@ -97,20 +97,20 @@ pub enum Phase {
     /// The search found nothing, and no witness exists.
     Nothing,
     /// The witness could not be loaded.
-    Unfetched,
+    FetchFailed,
 }
 
 impl Phase {
     /// Whether the search is under way.
     #[must_use]
     pub fn is_busy(self) -> bool {
-        !matches!(self, Self::Nothing | Self::Unfetched)
+        !matches!(self, Self::Nothing | Self::FetchFailed)
     }
 }
 
 /// A pinned counterexample. The page shows its violation while exactly this scenario is open.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Pin {
+pub struct PinnedViolation {
     /// The scenario.
     pub scenario: Document,
     /// The violation.
@@ -118,12 +118,12 @@ pub struct Pin {
     /// The disabled rules that cause the violation.
     pub blamed: Vec<Rule>,
     /// The source of the counterexample.
-    pub origin: Origin,
+    pub origin: PinOrigin,
 }
 
 /// The source of a counterexample.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Origin {
+pub enum PinOrigin {
     /// Found by the search.
     Search {
         /// The number of seeds tried.
@@ -140,10 +140,10 @@ pub enum Origin {
     Expected,
 }
 
-impl Pin {
+impl PinnedViolation {
     /// Returns the cursor position shortly before the decisive events.
-    fn opening(&self) -> Place {
-        Place { time: (self.found.decisive.0 as f64 - self.scenario.speed().span(LEAD_MS)).max(0.0), position: None }
+    fn opening(&self) -> CursorPosition {
+        CursorPosition { time: (self.found.decisive.0 as f64 - self.scenario.speed().span(LEAD_MS)).max(0.0), position: None }
     }
 }
 
@@ -163,54 +163,54 @@ impl Model {
 
     /// Returns the current search until it opens a run or is dismissed.
     #[must_use]
-    pub fn hunt(&self) -> Option<&Search> {
+    pub fn active_search(&self) -> Option<&Search> {
         self.breaking.search.as_ref()
     }
 
     /// The violation of the open run, if a search has found that run.
     #[must_use]
-    pub fn pin(&self) -> Option<&Pin> {
+    pub fn pin(&self) -> Option<&PinnedViolation> {
         self.breaking.pin.as_ref().filter(|pin| self.file.is_none() && pin.scenario == self.scenario)
     }
 
-    pub(super) fn break_it(&mut self, action: Breaking) -> Vec<Effect> {
+    pub(super) fn on_search_action(&mut self, action: SearchAction) -> Vec<Effect> {
         if !self.has_switches() {
             return Vec::new();
         }
         match action {
-            Breaking::Switch(rule, on) => return self.switch(rule, on),
-            Breaking::Find => {
+            SearchAction::Switch(rule, on) => return self.switch(rule, on),
+            SearchAction::Find => {
                 let number = self.begin_search();
-                let ask = Request::Hunt(number, Ask::Begin(self.scenario.text().into()));
-                let wake = |after_ms| Effect::Break(number, Chore::Wake(after_ms));
-                return vec![Effect::Ask(ask), wake(TRYING_MS), wake(SHRINKING_MS)];
+                let ask = Request::Hunt(number, SearchRequest::Begin(self.scenario.text().into()));
+                let wake = |after_ms| Effect::Break(number, SearchTask::Wake(after_ms));
+                return vec![Effect::Send(ask), wake(TRYING_MS), wake(SHRINKING_MS)];
             }
-            Breaking::Witness(rule) => {
+            SearchAction::Witness(rule) => {
                 self.begin_search();
                 return self.fetch_witness(Some(rule));
             }
-            Breaking::Cancel => self.breaking.search = None,
-            Breaking::Jump => return self.go_to_violation(),
-            Breaking::Replay => {
-                let Some(place) = self.pin().map(Pin::opening) else { return Vec::new() };
+            SearchAction::Cancel => self.breaking.search = None,
+            SearchAction::Jump => return self.go_to_violation(),
+            SearchAction::Replay => {
+                let Some(place) = self.pin().map(PinnedViolation::opening) else { return Vec::new() };
                 self.halt();
-                self.breaking.starts = true;
+                self.breaking.autoplay = true;
                 return self.seek(place.time);
             }
-            Breaking::Lasted(number, lasted_ms) => {
-                if let Some(search) = self.numbered(number) {
-                    search.lasted_ms = lasted_ms;
+            SearchAction::Elapsed(number, lasted_ms) => {
+                if let Some(search) = self.search_by_number(number) {
+                    search.elapsed_ms = lasted_ms;
                 }
             }
-            Breaking::Fetched(number, text) => {
-                let Some(search) = self.numbered(number) else { return Vec::new() };
+            SearchAction::Fetched(number, text) => {
+                let Some(search) = self.search_by_number(number) else { return Vec::new() };
                 if let (Phase::Witness(rule), Some(scenario)) = (search.phase, text) {
-                    return vec![Effect::Ask(Request::Hunt(
+                    return vec![Effect::Send(Request::Hunt(
                         number,
-                        Ask::Witness { rule: rule.name().into(), scenario },
+                        SearchRequest::Witness { rule: rule.name().into(), scenario },
                     ))];
                 }
-                search.phase = Phase::Unfetched;
+                search.phase = Phase::FetchFailed;
             }
         }
         Vec::new()
@@ -223,58 +223,58 @@ impl Model {
             return Vec::new();
         };
         self.end_pair();
-        self.remember(self.now());
-        let place = Place { time: self.cursor.time, position: None };
+        self.push_undo(self.now());
+        let place = CursorPosition { time: self.cursor.time, position: None };
         (self.playing, self.notice, self.key) = (false, None, None);
         // Update the scenario now, so that the switch moves immediately and a second toggle builds on the first.
         self.scenario = scenario.clone();
-        self.load(scenario, self.cursor.known.max(place.time), Goal::Place(place))
+        self.load(scenario, self.cursor.known.max(place.time), SeekTarget::Place(place))
     }
 
     fn begin_search(&mut self) -> u32 {
         let off = self.scenario.off().to_vec();
         self.playing = false;
-        self.breaking.search = Some(Search { off, runs: 0, phase: Phase::Trying, lasted_ms: 0, beside: self.run });
+        self.breaking.search = Some(Search { off, runs: 0, phase: Phase::Trying, elapsed_ms: 0, run_number: self.run });
         self.breaking.number += 1;
         self.breaking.number
     }
 
     /// The search with this number, if it is still under way.
-    fn numbered(&mut self, number: u32) -> Option<&mut Search> {
+    fn search_by_number(&mut self, number: u32) -> Option<&mut Search> {
         let is_current = self.breaking.number == number;
         self.breaking.search.as_mut().filter(|search| is_current && search.phase.is_busy())
     }
 
     /// Handles the response to one search slice and requests the next.
-    pub(super) fn hunted(&mut self, number: u32, Reply { runs, from, progress }: Reply) -> Vec<Effect> {
-        let Some(search) = self.numbered(number) else { return Vec::new() };
+    pub(super) fn on_search_reply(&mut self, number: u32, SearchReply { runs, from, progress }: SearchReply) -> Vec<Effect> {
+        let Some(search) = self.search_by_number(number) else { return Vec::new() };
         search.runs = search.runs.max(runs);
         let limit_ms = match (progress, search.phase) {
-            (Progress::Trying, _) => TRYING_MS,
-            (Progress::Shrinking(steps), _) => {
+            (SearchProgress::Trying, _) => TRYING_MS,
+            (SearchProgress::Shrinking(steps), _) => {
                 search.phase = Phase::Shrinking { from, steps };
                 SHRINKING_MS
             }
-            (Progress::Found(found), Phase::Witness(rule)) => {
-                let origin = Origin::Witness { runs: search.runs };
+            (SearchProgress::Found(found), Phase::Witness(rule)) => {
+                let origin = PinOrigin::Witness { runs: search.runs };
                 return self.play(found, vec![rule], origin);
             }
-            (Progress::Found(found), _) => {
+            (SearchProgress::Found(found), _) => {
                 let blamed = search.off.clone();
-                return self.play(found, blamed, Origin::Search { runs, from });
+                return self.play(found, blamed, PinOrigin::Search { runs, from });
             }
             // Some servers return an HTML page for any URL, which does not parse as a witness.
-            (Progress::Nothing, Phase::Witness(_)) => {
-                search.phase = Phase::Unfetched;
+            (SearchProgress::Nothing, Phase::Witness(_)) => {
+                search.phase = Phase::FetchFailed;
                 return Vec::new();
             }
-            (Progress::Nothing, _) => {
+            (SearchProgress::Nothing, _) => {
                 let rule = witnessed(&search.off);
                 return self.fetch_witness(rule);
             }
         };
-        let ask = if search.lasted_ms < limit_ms { Ask::More } else { Ask::Finish };
-        vec![Effect::Ask(Request::Hunt(number, ask))]
+        let ask = if search.elapsed_ms < limit_ms { SearchRequest::More } else { SearchRequest::Finish };
+        vec![Effect::Send(Request::Hunt(number, ask))]
     }
 
     fn fetch_witness(&mut self, rule: Option<Rule>) -> Vec<Effect> {
@@ -284,26 +284,26 @@ impl Model {
             return Vec::new();
         };
         search.phase = Phase::Witness(rule);
-        vec![Effect::Break(self.breaking.number, Chore::Fetch(address))]
+        vec![Effect::Break(self.breaking.number, SearchTask::Fetch(address))]
     }
 
-    fn play(&mut self, found: Counterexample, blamed: Vec<Rule>, origin: Origin) -> Vec<Effect> {
-        let pin = Pin { scenario: Document::from(found.scenario.as_str()).prolonged(), found, blamed, origin };
+    fn play(&mut self, found: Counterexample, blamed: Vec<Rule>, origin: PinOrigin) -> Vec<Effect> {
+        let pin = PinnedViolation { scenario: Document::from(found.scenario.as_str()).prolonged(), found, blamed, origin };
         let effects = self.open(pin.scenario.clone(), Some(pin.opening()));
-        (self.breaking.search, self.breaking.pin, self.breaking.starts) = (None, Some(pin), true);
+        (self.breaking.search, self.breaking.pin, self.breaking.autoplay) = (None, Some(pin), true);
         effects
     }
 
     fn go_to_violation(&mut self) -> Vec<Effect> {
         let Some((at, node)) = self.pin().map(|pin| (pin.found.at, pin.found.node)) else { return Vec::new() };
         self.halt();
-        self.breaking.starts = false;
+        self.breaking.autoplay = false;
         self.selection = node.map(Selection::Node).or(self.selection);
         self.seek(at.0 as f64)
     }
 
     /// Reconstructs the pin of a counterexample from a link or a file, once the cursor has reached the violation.
-    fn expected_pin(&self) -> Option<Pin> {
+    fn expected_pin(&self) -> Option<PinnedViolation> {
         let (blamed, [expect]) = (self.scenario.off(), &self.scenario.parsed()?.expect[..]) else { return None };
         let (When::At(at), [Fact::Violation(Some(property))]) = (&expect.when, &expect.facts[..]) else { return None };
         let seen = self.cursor.view.violations.iter().find(|seen| seen.at == *at && seen.property == *property);
@@ -316,14 +316,14 @@ impl Model {
         };
         let (scenario, property) = (self.scenario.text().into(), property.clone());
         let found = Counterexample { scenario, property, detail, node, at: *at, decisive: *at };
-        Some(Pin { scenario: self.scenario.clone(), found, blamed: blamed.to_vec(), origin: Origin::Expected })
+        Some(PinnedViolation { scenario: self.scenario.clone(), found, blamed: blamed.to_vec(), origin: PinOrigin::Expected })
     }
 
     /// Runs after an action moved the cursor from `before`. Cancels a search whose run is no longer open, starts a
     /// pinned run once it has opened, and pauses it at its violation.
     pub(super) fn follow_breaking(&mut self, before: Micros, is_frame: bool) -> Vec<Effect> {
         let (run, off) = (self.run, self.scenario.off());
-        self.breaking.search.take_if(|search| search.beside != run || search.off != off);
+        self.breaking.search.take_if(|search| search.run_number != run || search.off != off);
         if self.goal.is_none()
             && self.has_switches()
             && self.pair.is_none()
@@ -333,7 +333,7 @@ impl Model {
             self.breaking.pin = Some(pin);
         }
         let at = self.pin().map(|pin| pin.found.at.0 as f64);
-        if self.goal.is_none() && core::mem::take(&mut self.breaking.starts) {
+        if self.goal.is_none() && core::mem::take(&mut self.breaking.autoplay) {
             self.playing |= at.is_some();
         }
         match at {

@@ -6,17 +6,17 @@
 use std::sync::Arc;
 
 use quorumscope_core::entry::{Entry, EntryKind};
-use quorumscope_core::record::{Began, Body, Record};
+use quorumscope_core::record::{StreamStart, Body, Record};
 use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
 use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::trace::chart::{Chart, Charts};
-use quorumscope_lab::trace::face::Ring;
+use quorumscope_lab::trace::view_model::RingStyle;
 use quorumscope_lab::trace::lanes::Lanes;
 use quorumscope_lab::trace::timeline::{Mark, MarkKind, TermBand, Timeline};
-use quorumscope_lab::trace::why::committed::{Support, support};
+use quorumscope_lab::trace::explanation::committed::{CommitSupport, support};
 use quorumscope_lab::view::View;
 
-use super::insight::{self, Insight, Line, Written};
+use super::insight::{self, Insight, EventRow, WrittenEntries};
 use super::selection::Selection;
 use crate::scene::motion::{Loss, Micros};
 use crate::shared::Shared;
@@ -24,13 +24,13 @@ use crate::shared::Shared;
 /// The timeline with a cursor on it.
 pub struct Cursor {
     pub(super) timeline: Timeline,
-    written: Written,
+    written: WrittenEntries,
     /// The view at the position.
     pub view: Shared<View>,
     /// Recent events that are still drawn.
     pub recent: Shared<Recent>,
     /// The latest events, as text.
-    pub lines: Shared<Vec<Line>>,
+    pub lines: Shared<Vec<EventRow>>,
     /// The events in the lanes' time window, if the lanes are shown.
     pub lanes: Shared<Lanes>,
     /// The start and end of the lanes' time window.
@@ -59,7 +59,7 @@ pub struct Cursor {
 
 /// A moment of a run. Several records may share a time, so the position says how many records have passed.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Place {
+pub struct CursorPosition {
     /// The time.
     pub time: Micros,
     /// The number of records that have passed. `None` means all records up to that time.
@@ -91,7 +91,7 @@ pub struct Recent {
     /// Entries that were decided.
     pub decided: Vec<(LogIndex, Term, Micros)>,
     /// The nodes whose quorum committed the last entry in `decided`.
-    pub support: Support,
+    pub support: CommitSupport,
 }
 
 /// The maximum number of records to scan for recent events. At high playback speed there can be thousands.
@@ -101,7 +101,7 @@ impl Default for Cursor {
     fn default() -> Self {
         Self {
             timeline: Timeline::default(),
-            written: Written::default(),
+            written: WrittenEntries::default(),
             view: Shared::default(),
             recent: Shared::default(),
             lines: Shared::default(),
@@ -125,7 +125,7 @@ impl Cursor {
     /// Forgets all records. The view stays until the cursor moves.
     pub fn clear(&mut self) {
         self.timeline = Timeline::default();
-        self.written = Written::default();
+        self.written = WrittenEntries::default();
         self.next = (0, 0, 0);
         self.known = 0.0;
         self.began = 0.0;
@@ -177,11 +177,11 @@ impl Cursor {
         let first = self.timeline.marks().iter().find(|mark| mark.kind == MarkKind::Leader);
         let Some((position, Some(winner))) = first.map(|mark| (mark.position, mark.node)) else { return false };
         let view = self.timeline.view_at(position);
-        view.nodes.get(&winner).is_some_and(|node| view.role_face(node).ring != Ring::Crowned)
+        view.nodes.get(&winner).is_some_and(|node| view.role_display(node).ring != RingStyle::Crowned)
     }
 
     /// Lays out the lanes for a time window, if the window or the records have changed.
-    pub fn lay_lanes(&mut self, window: (Micros, Micros)) {
+    pub fn layout_lanes(&mut self, window: (Micros, Micros)) {
         if self.window != window || self.laid != self.marks {
             self.lanes = Shared::new(self.timeline.lanes(instant(window.0), instant(window.1)));
             (self.window, self.laid) = (window, self.marks.clone());
@@ -189,7 +189,7 @@ impl Cursor {
     }
 
     /// Finds the round at the cursor.
-    pub fn lay_chart(&mut self) {
+    pub fn layout_chart(&mut self) {
         if self.charts.1 != self.marks {
             self.charts = (Charts::default(), self.marks.clone());
         }
@@ -216,7 +216,7 @@ impl Cursor {
             return from(0).cloned().collect();
         };
         let View { protocol, name, nodes, voters, clients, .. } = &*self.view;
-        let began = Began {
+        let began = StreamStart {
             protocol: protocol.clone(),
             name: name.clone(),
             nodes: nodes.keys().copied().collect(),
@@ -238,12 +238,12 @@ impl Cursor {
 
     /// The cursor's time and position.
     #[must_use]
-    pub fn place(&self) -> Place {
-        Place { time: self.time, position: Some(self.position) }
+    pub fn place(&self) -> CursorPosition {
+        CursorPosition { time: self.time, position: Some(self.position) }
     }
 
     /// Seeks to `place`. A position that does not match the time comes from a different run and is ignored.
-    pub fn go_back_to(&mut self, place: Place, linger: Micros) {
+    pub fn go_back_to(&mut self, place: CursorPosition, linger: Micros) {
         self.time = place.time.clamp(self.began, self.known);
         let now = instant(self.time);
         let over = self.timeline.position_at(now);

@@ -7,25 +7,25 @@ use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::record::Command;
 use quorumscope_core::types::NodeId;
 
-use super::cursor::{Place, instant};
-use super::playing::{AHEAD, BEFORE_MS, Goal};
+use super::cursor::{CursorPosition, instant};
+use super::playing::{AHEAD, BEFORE_MS, SeekTarget};
 use super::selection::{Tool, Views};
 use super::{Effect, Model};
 use crate::document::Document;
 use crate::scenarios;
 use crate::scene::motion::Micros;
 use crate::source::file::Trace;
-use crate::source::{Offers, Request};
+use crate::source::{Capabilities, Request};
 
 /// The maximum undo depth. Each level stores a scenario.
 pub(super) const UNDO_LIMIT: usize = 200;
 
 /// The state of a run before an edit, enough to restore it.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Past {
+pub(super) struct UndoState {
     pub(super) scenario: Document,
     known: Micros,
-    place: Place,
+    place: CursorPosition,
 }
 
 impl Model {
@@ -62,16 +62,16 @@ impl Model {
         if let Command::Crash(node) = command {
             self.crashed.push((instant(self.cursor.time), node));
         }
-        self.commanded = Some(command.clone());
-        vec![Effect::Ask(Request::Act { at: instant(self.cursor.time), command })]
+        self.last_command = Some(command.clone());
+        vec![Effect::Send(Request::Act { at: instant(self.cursor.time), command })]
     }
 
-    pub(super) fn now(&self) -> Past {
-        Past { scenario: self.scenario.clone(), known: self.cursor.known, place: self.cursor.place() }
+    pub(super) fn now(&self) -> UndoState {
+        UndoState { scenario: self.scenario.clone(), known: self.cursor.known, place: self.cursor.place() }
     }
 
     /// Undoes or redoes the last edit.
-    pub(super) fn travel(&mut self, back: bool) -> Vec<Effect> {
+    pub(super) fn undo_or_redo(&mut self, back: bool) -> Vec<Effect> {
         let now = self.now();
         let (from, to) = if back { (&mut self.undo, &mut self.redo) } else { (&mut self.redo, &mut self.undo) };
         let Some(past) = from.pop() else { return Vec::new() };
@@ -81,21 +81,21 @@ impl Model {
         } else {
             self.leave(&past.scenario);
         }
-        self.load(past.scenario, past.known.max(past.place.time), Goal::Place(past.place))
+        self.load(past.scenario, past.known.max(past.place.time), SeekTarget::Place(past.place))
     }
 
     /// Shows a run from a file. It is read-only, and undo returns to the previous run.
     pub(super) fn show_trace(&mut self, trace: Trace) {
         if !self.scenario.is_empty() {
-            self.remember(self.now());
+            self.push_undo(self.now());
         }
         let scenario = trace.scenario.as_str().into();
         self.leave(&scenario);
         (self.goal, self.opening, self.learning) = (None, None, None);
         let end = trace.end();
-        self.void(scenario);
+        self.reset_run(scenario);
         self.file = Some(trace.file);
-        self.offers = Offers::RECORDED;
+        self.offers = Capabilities::RECORDED;
         self.finished = true;
         self.cursor.push(trace.records, end);
         let begin = self.cursor.first_deadline().map_or(0.0, |deadline| deadline - self.speed.span(BEFORE_MS));
@@ -131,37 +131,37 @@ impl Model {
         }
     }
 
-    pub(super) fn open(&mut self, scenario: Document, at: Option<Place>) -> Vec<Effect> {
+    pub(super) fn open(&mut self, scenario: Document, at: Option<CursorPosition>) -> Vec<Effect> {
         // Reopening the same scenario leaves nothing to undo.
         if !self.scenario.is_empty() && scenario != self.scenario {
-            self.remember(self.now());
+            self.push_undo(self.now());
         }
         self.learning = None;
         self.begin(scenario, at)
     }
 
     /// Starts a run at `at`, or else at its key moment.
-    pub(super) fn begin(&mut self, scenario: Document, at: Option<Place>) -> Vec<Effect> {
+    pub(super) fn begin(&mut self, scenario: Document, at: Option<CursorPosition>) -> Vec<Effect> {
         self.leave(&scenario);
         let name = scenario.name().to_owned();
         let key = scenarios::by_name(&name).map(|built| built.at).filter(|key| *key > 0 && at.is_none());
         self.key = key.map(|key| f64::from(key) * 1_000.0 - self.speed.span(BEFORE_MS));
-        let at = at.or(self.key.map(|time| Place { time, position: None }));
-        let goal = at.map_or(Goal::FirstDeadline, Goal::Place);
+        let at = at.or(self.key.map(|time| CursorPosition { time, position: None }));
+        let goal = at.map_or(SeekTarget::FirstDeadline, SeekTarget::Place);
         let time = at.unwrap_or_default().time;
         self.opening = Some((name, time));
         self.load(scenario, time.max(AHEAD), goal)
     }
 
-    pub(super) fn load(&mut self, scenario: Document, until: Micros, goal: Goal) -> Vec<Effect> {
+    pub(super) fn load(&mut self, scenario: Document, until: Micros, goal: SeekTarget) -> Vec<Effect> {
         self.goal = Some(goal);
-        self.asked = until;
+        self.requested_until = until;
         self.awaited += 1;
         let choices = self.questions();
-        vec![Effect::Ask(Request::Open { scenario: scenario.text().into(), until: instant(until), choices })]
+        vec![Effect::Send(Request::Open { scenario: scenario.text().into(), until: instant(until), choices })]
     }
 
-    pub(super) fn remember(&mut self, past: Past) {
+    pub(super) fn push_undo(&mut self, past: UndoState) {
         self.redo.clear();
         self.undo.push(past);
         if self.undo.len() > UNDO_LIMIT {

@@ -4,17 +4,17 @@
 
 use quorumscope_core::record::Role;
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::trace::face;
-use quorumscope_lab::trace::members::Part;
+use quorumscope_lab::trace::view_model;
+use quorumscope_lab::trace::members::MemberStatus;
 use quorumscope_lab::view::{Liveness, NodeView, View};
 
 use crate::scene::ring;
-use crate::source::Offers;
+use crate::source::Capabilities;
 use crate::words::hints::{self as words, Device, Stopped};
 
 /// Returns the hint for the current view.
 #[must_use]
-pub fn next(view: &View, playing: bool, offers: Offers, device: Device) -> String {
+pub fn next(view: &View, playing: bool, offers: Capabilities, device: Device) -> String {
     let up = |node: &&NodeView| node.liveness == Liveness::Up;
     let leader = view.leader();
     let members = view.members();
@@ -36,26 +36,26 @@ pub fn next(view: &View, playing: bool, offers: Offers, device: Device) -> Strin
     let asks = view.nodes.values().filter(up).any(|node| campaigns(node.status.role));
     let asked_for = view.clients.values().any(|client| !client.operations.is_empty());
     if let Some(violation) = view.violations.last() {
-        let conflict = ring::broken(view);
+        let conflict = ring::find_conflict(view);
         return words::violated(&violation.property, conflict.as_ref(), violation.at == view.at, device);
     }
     if view.nodes.is_empty() {
         return words::WAITING.into();
     }
-    if let Some(lacks) = view.lacks() {
+    if let Some(lacks) = view.explain_stall() {
         return words::lacks(lacks, down.filter(|_| !only_looks), device);
     }
     if offers.network && ring::groups(view).len() > 1 {
         return words::PARTITIONED.into();
     }
-    if let Some(liars) = face::liars(view).filter(|liars| liars.too_many) {
-        return liars.words;
+    if let Some(liars) = view_model::byzantine_voters(view).filter(|liars| liars.too_many) {
+        return liars.text;
     }
     if let Some(leader) = leader.filter(|_| only_looks) {
         return words::leader_watched(leader);
     }
-    if view.may_lie() {
-        return among_liars(view, down, asked_for, device);
+    if view.is_bft() {
+        return byzantine_hint(view, down, asked_for, device);
     }
     if members.is_joint() {
         return words::joint(&members);
@@ -70,7 +70,7 @@ pub fn next(view: &View, playing: bool, offers: Offers, device: Device) -> Strin
         (None, Some(_)) => words::NO_LEADER.into(),
         (Some(leader), None) if members.voters == [leader] => words::only_voter(leader, device),
         (Some(winner), _)
-            if view.nodes.get(&winner).is_some_and(|node| view.role_face(node).ring != face::Ring::Crowned) =>
+            if view.nodes.get(&winner).is_some_and(|node| view.role_display(node).ring != view_model::RingStyle::Crowned) =>
         {
             words::proposer(winner, device)
         }
@@ -82,11 +82,11 @@ pub fn next(view: &View, playing: bool, offers: Offers, device: Device) -> Strin
 }
 
 /// The hint for Byzantine protocols, which have view changes instead of elections.
-fn among_liars(view: &View, down: Option<Stopped>, asked_for: bool, device: Device) -> String {
+fn byzantine_hint(view: &View, down: Option<Stopped>, asked_for: bool, device: Device) -> String {
     let spare = view
         .nodes
         .iter()
-        .find(|(id, node)| node.liveness == Liveness::Up && matches!(view.part(**id), Part::StandsBy | Part::Retired));
+        .find(|(id, node)| node.liveness == Liveness::Up && matches!(view.member_status(**id), MemberStatus::Standby | MemberStatus::Retired));
     match (view.leader(), down) {
         (None, _) => without_a_leader(view),
         (Some(_), Some(Stopped { node, paused: false })) if let Some((spare, _)) = spare => {
@@ -94,8 +94,8 @@ fn among_liars(view: &View, down: Option<Stopped>, asked_for: bool, device: Devi
         }
         (Some(leader), Some(down)) => words::leader_and_stopped(leader, down, device),
         (Some(leader), None) if !asked_for => words::leader(leader, device),
-        (Some(leader), None) if view.nodes.get(&leader).is_some_and(|node| node.lies) => words::leader_lies(leader),
-        (Some(leader), None) => words::leader_and_liars(leader, device),
+        (Some(leader), None) if view.nodes.get(&leader).is_some_and(|node| node.is_byzantine) => words::byzantine_leader(leader),
+        (Some(leader), None) => words::leader_and_byzantine(leader, device),
     }
 }
 
@@ -133,18 +133,18 @@ mod tests {
         for id in 1..=3 {
             view.nodes.insert(NodeId(id), NodeView { liveness: Liveness::Up, ..NodeView::default() });
         }
-        let before = next(&view, true, Offers::SIMULATION, Device::Keyboard);
+        let before = next(&view, true, Capabilities::SIMULATION, Device::Keyboard);
         view.nodes.get_mut(&NodeId(2)).expect("n2 is there").status.role = Role::Leader;
-        let led = next(&view, true, Offers::SIMULATION, Device::Keyboard);
+        let led = next(&view, true, Capabilities::SIMULATION, Device::Keyboard);
         assert_ne!(before, led);
         view.nodes.get_mut(&NodeId(3)).expect("n3 is there").status.role = Role::PreCandidate;
-        assert_eq!(next(&view, true, Offers::SIMULATION, Device::Keyboard), led, "no election is on");
+        assert_eq!(next(&view, true, Capabilities::SIMULATION, Device::Keyboard), led, "no election is on");
         assert!(led.contains("n2") && led.ends_with("crash it (K)."));
-        let touch = next(&view, true, Offers::SIMULATION, Device::Touch);
+        let touch = next(&view, true, Capabilities::SIMULATION, Device::Touch);
         assert!(touch.ends_with("crash it.") && !touch.contains('('), "{touch}");
         view.nodes.get_mut(&NodeId(1)).expect("n1 is there").liveness = Liveness::Crashed;
-        assert!(next(&view, true, Offers::SIMULATION, Device::Keyboard).contains("n1"));
-        assert_eq!(next(&view, true, Offers::RECORDED, Device::Keyboard), words::leader_watched(NodeId(2)));
+        assert!(next(&view, true, Capabilities::SIMULATION, Device::Keyboard).contains("n1"));
+        assert_eq!(next(&view, true, Capabilities::RECORDED, Device::Keyboard), words::leader_watched(NodeId(2)));
     }
 
     #[test]
@@ -152,7 +152,7 @@ mod tests {
         let mut view = View { voters: vec![NodeId(1)], ..View::default() };
         view.nodes.insert(NodeId(1), NodeView { liveness: Liveness::Up, ..NodeView::default() });
         view.nodes.get_mut(&NodeId(1)).expect("n1 is there").status.role = Role::Leader;
-        let said = next(&view, true, Offers::SIMULATION, Device::Keyboard);
+        let said = next(&view, true, Capabilities::SIMULATION, Device::Keyboard);
         assert_eq!(said, words::only_voter(NodeId(1), Device::Keyboard));
     }
 
@@ -164,7 +164,7 @@ mod tests {
         }
         let pause = |view: &mut View, id| {
             view.nodes.get_mut(&NodeId(id)).expect("it is there").liveness = Liveness::Paused;
-            next(view, false, Offers::SIMULATION, Device::Keyboard)
+            next(view, false, Capabilities::SIMULATION, Device::Keyboard)
         };
         view.nodes.get_mut(&NodeId(2)).expect("n2 is there").status.role = Role::Leader;
         let follower = pause(&mut view.clone(), 1);
@@ -182,7 +182,7 @@ mod tests {
             for id in 1..=4 {
                 view.nodes.insert(NodeId(id), NodeView { liveness: Liveness::Up, ..NodeView::default() });
             }
-            let said = |view: &View| next(view, true, Offers::SIMULATION, Device::Keyboard);
+            let said = |view: &View| next(view, true, Capabilities::SIMULATION, Device::Keyboard);
             let nobody_leads = if protocol == "hotstuff" { words::IN_TURN } else { words::VIEW_CHANGE };
             assert_eq!(said(&view), nobody_leads);
             view.nodes.get_mut(&NodeId(1)).expect("n1 is there").liveness = Liveness::Crashed;
@@ -199,10 +199,10 @@ mod tests {
         let violation =
             quorumscope_lab::view::Violation { at, node: None, property: "Durability".into(), detail: String::new() };
         let mut view = View { at, violations: vec![violation], ..View::default() };
-        let here = next(&view, false, Offers::SIMULATION, Device::Keyboard);
+        let here = next(&view, false, Capabilities::SIMULATION, Device::Keyboard);
         assert!(here.contains("Durability") && !here.contains("Jump back"), "{here}");
         view.at = quorumscope_core::types::Time(8);
-        assert!(next(&view, false, Offers::SIMULATION, Device::Keyboard).contains("Jump back"));
+        assert!(next(&view, false, Capabilities::SIMULATION, Device::Keyboard).contains("Jump back"));
     }
 
     #[test]
@@ -215,17 +215,17 @@ mod tests {
         client.operations.push(quorumscope_lab::view::OperationView {
             number: quorumscope_core::types::RequestNumber(1),
             operation: "set x = 1".into(),
-            asked: quorumscope_core::types::Time(0),
+            invoked_at: quorumscope_core::types::Time(0),
             attempts: 1,
             to: NodeId(1),
-            heard: Vec::new(),
-            told: None,
+            replies: Vec::new(),
+            completion: None,
             early: None,
         });
         view.nodes.get_mut(&NodeId(1)).expect("n1 is there").status.role = Role::Leader;
-        assert!(next(&view, true, Offers::SIMULATION, Device::Keyboard).contains("make it [[Byzantine]]"));
-        view.nodes.get_mut(&NodeId(1)).expect("n1 is there").lies = true;
-        let said = next(&view, true, Offers::SIMULATION, Device::Keyboard);
+        assert!(next(&view, true, Capabilities::SIMULATION, Device::Keyboard).contains("make it [[Byzantine]]"));
+        view.nodes.get_mut(&NodeId(1)).expect("n1 is there").is_byzantine = true;
+        let said = next(&view, true, Capabilities::SIMULATION, Device::Keyboard);
         assert!(said.contains("n1 leads and is Byzantine") && !said.contains("make it"), "{said}");
     }
 
@@ -237,7 +237,7 @@ mod tests {
         }
         view.nodes.get_mut(&NodeId(1)).expect("n1 is there").status.role = Role::Leader;
         view.nodes.get_mut(&NodeId(4)).expect("n4 is there").liveness = Liveness::Crashed;
-        let said = next(&view, true, Offers::SIMULATION, Device::Keyboard);
+        let said = next(&view, true, Capabilities::SIMULATION, Device::Keyboard);
         assert!(said.contains("n4") && said.contains("n5"), "{said}");
     }
 
@@ -246,9 +246,9 @@ mod tests {
         let mut view = View { protocol: "pbft".into(), voters: (1..=4).map(NodeId).collect(), ..View::default() };
         for id in 1..=4 {
             let lies = id > 2;
-            view.nodes.insert(NodeId(id), NodeView { liveness: Liveness::Up, lies, ..NodeView::default() });
+            view.nodes.insert(NodeId(id), NodeView { liveness: Liveness::Up, is_byzantine: lies, ..NodeView::default() });
         }
-        assert!(next(&view, true, Offers::SIMULATION, Device::Keyboard).contains("no guarantee holds"));
+        assert!(next(&view, true, Capabilities::SIMULATION, Device::Keyboard).contains("no guarantee holds"));
     }
 
     #[test]
@@ -258,8 +258,8 @@ mod tests {
             view.nodes.insert(NodeId(id), NodeView { liveness: Liveness::Up, ..NodeView::default() });
         }
         view.nodes.get_mut(&NodeId(2)).expect("n2 is there").status.role = Role::Leader;
-        let before = next(&view, true, Offers::SIMULATION, Device::Keyboard);
+        let before = next(&view, true, Capabilities::SIMULATION, Device::Keyboard);
         view.nodes.get_mut(&NodeId(1)).expect("n1 is there").liveness = Liveness::Crashed;
-        assert_eq!(next(&view, true, Offers::SIMULATION, Device::Keyboard), before);
+        assert_eq!(next(&view, true, Capabilities::SIMULATION, Device::Keyboard), before);
     }
 }

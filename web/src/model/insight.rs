@@ -1,6 +1,6 @@
 //! Explanations of the selection, and the list of recent events.
 //!
-//! The texts come from the lab crate (`trace::why`, `trace::narrate`); this module finds the relevant records before
+//! The texts come from the lab crate (`trace::explanation`, `trace::narrate`); this module finds the relevant records before
 //! the cursor. Searches are bounded, so a long run costs no more than a short one.
 
 use std::sync::Arc;
@@ -9,44 +9,44 @@ use litemap::LiteMap;
 use quorumscope_core::entry::Entry;
 use quorumscope_core::record::{Body, Endpoint, Record};
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, Term, Time};
-use quorumscope_lab::trace::narrate::{self, Weight};
+use quorumscope_lab::trace::narrate::{self, Importance};
 use quorumscope_lab::trace::state::state_of;
 use quorumscope_lab::trace::timeline::{Mark, MarkKind, Timeline};
-use quorumscope_lab::trace::why::committed::{Support, support, why_committed};
-use quorumscope_lab::trace::why::role::why_role;
-use quorumscope_lab::trace::why::{self, Explanation, Link, Rounds, leader};
+use quorumscope_lab::trace::explanation::committed::{CommitSupport, support, explain_commit};
+use quorumscope_lab::trace::explanation::role::explain_role;
+use quorumscope_lab::trace::explanation::{self, Explanation, CausalLink, LeaderRounds, leader};
 use quorumscope_lab::view::View;
 
 use super::selection::Selection;
 use crate::words::insight as words;
 
 /// Every log entry ever written, by index and term.
-pub type Written = LiteMap<(LogIndex, Term), Arc<Entry>>;
+pub type WrittenEntries = LiteMap<(LogIndex, Term), Arc<Entry>>;
 
 /// The inspector's explanations of the selection.
 #[derive(Debug, Default)]
 pub struct Insight {
     /// Questions and their answers.
-    pub why: Vec<Why>,
+    pub why: Vec<Explained>,
     /// The causes of the first answer, latest first.
-    pub chain: Vec<Link>,
+    pub chain: Vec<CausalLink>,
     /// The nodes that commit the selected entry, or hold it so far.
-    pub support: Option<(LogIndex, Support)>,
+    pub support: Option<(LogIndex, CommitSupport)>,
     /// The responses that a leader has received.
-    pub rounds: Option<Rounds>,
+    pub rounds: Option<LeaderRounds>,
     /// The selected node's Byzantine behaviour.
-    pub lies: Option<Lies>,
+    pub lies: Option<AttackState>,
     /// A node's applied index and the contents of its state machine.
     pub state: Option<(LogIndex, Vec<(String, String)>)>,
     /// The reason why the selected message has not been sent yet, if it is sent later.
-    pub unsent: Option<Unsent>,
+    pub unsent: Option<UnsentReason>,
     /// The time of the selected node's last record, if it has been silent for long.
     pub silent_since: Option<Time>,
 }
 
 /// The reason why a message has not been sent yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Unsent {
+pub enum UnsentReason {
     /// The message is sent at this later time.
     Until(Time),
     /// The message is waiting for a disk write on its sender.
@@ -55,20 +55,20 @@ pub enum Unsent {
 
 /// A node's Byzantine behaviour at the cursor.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Lies {
+pub struct AttackState {
     /// The time at which the node became Byzantine.
     pub since: Time,
     /// The time at which the node started its current attacks.
     pub at: Time,
     /// The current attacks, by their names in scenario commands.
-    pub tricks: Vec<String>,
+    pub attacks: Vec<String>,
     /// The endpoints that the attacks target.
     pub against: Vec<Endpoint>,
 }
 
 /// A question and its answer.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Why {
+pub struct Explained {
     /// The question.
     pub question: String,
     /// The answer.
@@ -79,7 +79,7 @@ pub struct Why {
 
 /// One line in the list of events.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Line {
+pub struct EventRow {
     /// The record.
     pub id: RecordId,
     /// The time at which it occurs.
@@ -97,7 +97,7 @@ const SEARCHED: u64 = 6_000;
 /// At most this many lines are listed.
 const LINES: usize = 9;
 /// The number of lines reserved for major events: crashes, elections and partitions.
-const TURNS: usize = 4;
+const MAJOR_LINES: usize = 4;
 /// At most this many events are folded into those lines.
 const FOLDED: usize = 48;
 /// A live node records each heartbeat, so its state is considered stale after this many microseconds without a record.
@@ -109,7 +109,7 @@ const LINKS: usize = 12;
 #[must_use]
 pub fn about(
     timeline: &Timeline,
-    written: &Written,
+    written: &WrittenEntries,
     view: &View,
     position: u64,
     selection: Option<Selection>,
@@ -119,17 +119,17 @@ pub fn about(
     let newest_first = || (position.saturating_sub(SEARCHED)..position).rev().filter_map(|at| timeline.record(at));
     let mut insight = Insight::default();
     let mut origin = None;
-    let told = |question, answer: why::Answer| {
+    let told = |question, answer: explanation::ExplainedRecord| {
         let at = lookup(answer.record).map(|record| record.at);
-        Why { question, answer: answer.explanation, at }
+        Explained { question, answer: answer.explanation, at }
     };
-    if let Some((before, now)) = change_of_leaders(timeline, view, selection)
+    if let Some((before, now)) = leader_change(timeline, view, selection)
         && let Some(change) =
-            leader::why_changed(since_it_leads(timeline, position, now), lookup, view.runs(), before, now)
+            leader::explain_leader_change(records_at_election(timeline, position, now), lookup, view.protocol_name(), before, now)
     {
         insight.chain = change.causes;
         let question = words::LEADER_CHANGED.into();
-        insight.why.push(Why { question, answer: change.explanation, at: Some(change.at) });
+        insight.why.push(Explained { question, answer: change.explanation, at: Some(change.at) });
     }
     match selection {
         Some(Selection::Node(node)) => {
@@ -143,7 +143,7 @@ pub fn about(
             let mut crashes: Vec<&Record> = marked(timeline, position, MarkKind::Crash).collect();
             crashes.reverse();
             let earlier = crashes.into_iter().chain(epochs.iter().rev().copied()).chain(timeline.record(0));
-            let role = why_role(newest_first().chain(earlier), lookup, view, node);
+            let role = explain_role(newest_first().chain(earlier), lookup, view, node);
             // A leader that replaced another one is already explained.
             if let Some(mut answer) = role.filter(|_| insight.why.is_empty() || view.leader() != Some(node)) {
                 let crashed =
@@ -157,19 +157,19 @@ pub fn about(
             // The start of the epoch may be older than the search window, so find it through its mark.
             if let Some(record) = epochs.last() {
                 origin.get_or_insert(record.id);
-                let answer = why::explain(record, view.runs(), lookup);
-                insight.why.push(Why { question: words::voters(view), answer, at: Some(record.at) });
+                let answer = explanation::explain(record, view.protocol_name(), lookup);
+                insight.why.push(Explained { question: words::voters(view), answer, at: Some(record.at) });
             }
-            if let Some(answer) = (view.presentation().why_vote)(&mut newest_first(), &lookup, node) {
+            if let Some(answer) = (view.presentation().explain_vote)(&mut newest_first(), &lookup, node) {
                 insight.why.push(told(words::vote(node), answer));
             }
         }
         Some(Selection::Entry(node, index)) => {
             let records = || newest_first().chain(since_committed(timeline, index));
-            if let Some(answer) = why_committed(records(), view, node, index) {
+            if let Some(answer) = explain_commit(records(), view, node, index) {
                 let term = view.nodes.get(&node).and_then(|node| node.term_at(index));
                 insight.support = term.map(|term| (index, support(records(), view, index, term)));
-                insight.why.push(Why {
+                insight.why.push(Explained {
                     question: words::committed(index, is_committed(view, node, index)),
                     answer,
                     at: None,
@@ -186,23 +186,23 @@ pub fn about(
             }
             origin = Some(id);
             if let Some(record) = lookup(id) {
-                insight.why.push(Why {
+                insight.why.push(Explained {
                     question: words::HAPPENED.into(),
-                    answer: why::explain(record, view.runs(), lookup),
+                    answer: explanation::explain(record, view.protocol_name(), lookup),
                     at: Some(record.at),
                 });
                 // Explain a commit by the replicas that store the entry, or by its proofs.
                 if let Body::Decided { index, .. } = record.body
                     && let Some(node) = view.nodes.keys().copied().find(|node| is_committed(view, *node, index))
-                    && let Some(answer) = why_committed(newest_first(), view, node, index)
+                    && let Some(answer) = explain_commit(newest_first(), view, node, index)
                 {
-                    insight.why = vec![Why { question: words::committed(index, true), answer, at: None }];
+                    insight.why = vec![Explained { question: words::committed(index, true), answer, at: None }];
                 }
             }
         }
         Some(Selection::Link(..) | Selection::Client(_)) | None => {}
     }
-    if let Some(chain) = origin.filter(|_| insight.chain.is_empty()).and_then(|id| why::chain(id, view.runs(), lookup))
+    if let Some(chain) = origin.filter(|_| insight.chain.is_empty()).and_then(|id| explanation::chain(id, view.protocol_name(), lookup))
     {
         insight.chain = chain.links.into_iter().skip(1).take(LINKS).collect();
     }
@@ -211,7 +211,7 @@ pub fn about(
 
 /// The previous and the current leader, if the change needs explaining: one of them is selected, or nothing is selected
 /// and leaders do not rotate.
-fn change_of_leaders(timeline: &Timeline, view: &View, selection: Option<Selection>) -> Option<(NodeId, NodeId)> {
+fn leader_change(timeline: &Timeline, view: &View, selection: Option<Selection>) -> Option<(NodeId, NodeId)> {
     let mut bands = timeline.terms().iter().rev().filter(|band| band.from <= view.at).map(|band| band.leader);
     let now = bands.next().filter(|now| view.leader() == Some(*now))?;
     let before = bands.next().filter(|before| *before != now)?;
@@ -234,7 +234,7 @@ fn silent_since(timeline: &Timeline, position: u64, node: NodeId) -> Option<Time
 }
 
 /// The records up to the moment at which a node last became leader before a position, newest first.
-fn since_it_leads(timeline: &Timeline, position: u64, leader: NodeId) -> impl Iterator<Item = &Record> {
+fn records_at_election(timeline: &Timeline, position: u64, leader: NodeId) -> impl Iterator<Item = &Record> {
     let now = position.checked_sub(1).and_then(|last| timeline.record(last)).map_or(Time(0), |record| record.at);
     let band = timeline.terms().iter().rfind(|band| band.leader == leader && band.from <= now);
     let position = band.map_or(0, |band| timeline.position_at(band.from).min(position));
@@ -264,14 +264,14 @@ fn crashed_by(record: &Record, node: NodeId, at: Time) -> bool {
 }
 
 /// Returns the reason why a copy of a message has not been sent at `position`, or `None` if it has.
-fn unsent(timeline: &Timeline, view: &View, position: u64, id: RecordId, copy: u32) -> Option<Unsent> {
+fn unsent(timeline: &Timeline, view: &View, position: u64, id: RecordId, copy: u32) -> Option<UnsentReason> {
     // A message that the network drops at once has no departure.
     let sent = || timeline.find(id).map(|record| record + 1);
     let left = timeline.departure(id, copy).or_else(sent).filter(|left| *left > position)?;
     if view.nodes.values().any(|node| node.waiting.contains_key(&id)) {
-        return Some(Unsent::Disk);
+        return Some(UnsentReason::Disk);
     }
-    Some(Unsent::Until(timeline.record(left.checked_sub(1)?)?.at))
+    Some(UnsentReason::Until(timeline.record(left.checked_sub(1)?)?.at))
 }
 
 /// Returns the records of the marks of one kind before `position`, oldest first.
@@ -281,12 +281,12 @@ fn marked(timeline: &Timeline, position: u64, kind: MarkKind) -> impl Iterator<I
 }
 
 /// Returns a node's current Byzantine behaviour. The latest command wins, and a node never becomes honest again.
-fn lies(timeline: &Timeline, position: u64, node: NodeId) -> Option<Lies> {
-    let mut told: Option<Lies> = None;
+fn lies(timeline: &Timeline, position: u64, node: NodeId) -> Option<AttackState> {
+    let mut told: Option<AttackState> = None;
     for record in marked(timeline, position, MarkKind::Lie).filter(|record| record.node == Some(node)) {
         if let Body::Lies { tricks, against } = &record.body {
             let since = told.as_ref().map_or(record.at, |before| before.since);
-            told = Some(Lies { since, at: record.at, tricks: tricks.clone(), against: against.clone() });
+            told = Some(AttackState { since, at: record.at, attacks: tricks.clone(), against: against.clone() });
         }
     }
     told
@@ -295,10 +295,10 @@ fn lies(timeline: &Timeline, position: u64, node: NodeId) -> Option<Lies> {
 /// Returns the latest events before `position`, newest first. Major events stay in the list until newer ones replace
 /// them, however many heartbeats have passed since.
 #[must_use]
-pub fn lines(timeline: &Timeline, position: u64) -> Vec<Line> {
+pub fn lines(timeline: &Timeline, position: u64) -> Vec<EventRow> {
     let newest = (position.saturating_sub(SEARCHED / 10)..position).rev();
     let told = |at: u64| Some((at, line(timeline, timeline.record(at)?)?));
-    let mut lines: Vec<(u64, Line)> = Vec::new();
+    let mut lines: Vec<(u64, EventRow)> = Vec::new();
     for (at, line) in newest.filter_map(told).take(FOLDED) {
         // Repeated faults are never collapsed into one line.
         let folds = !line.headline || timeline.record(at).is_some_and(|record| matches!(record.body, Body::Noted(_)));
@@ -314,7 +314,7 @@ pub fn lines(timeline: &Timeline, position: u64) -> Vec<Line> {
     let before = timeline.marks().partition_point(|mark| mark.position <= position);
     let turns = timeline.marks().get(..before).unwrap_or_default().iter().rev();
     let turns = turns.filter(|mark| !matches!(mark.kind, MarkKind::Commit | MarkKind::Gap));
-    let mut turns: Vec<(u64, Line)> = turns.filter_map(|mark| turn(timeline, mark)).take(TURNS).collect();
+    let mut turns: Vec<(u64, EventRow)> = turns.filter_map(|mark| turn(timeline, mark)).take(MAJOR_LINES).collect();
     let oldest = turns.last().map_or(0, |(at, _)| *at);
     turns.extend(stepped_down(timeline, position).filter(|(at, _)| *at > oldest));
     let is_turn = |at: u64| turns.iter().any(|(turn, _)| *turn == at);
@@ -330,7 +330,7 @@ pub fn lines(timeline: &Timeline, position: u64) -> Vec<Line> {
 }
 
 /// The line that describes a mark: that of its own record, or of a note by its node in the same event.
-fn turn(timeline: &Timeline, mark: &Mark) -> Option<(u64, Line)> {
+fn turn(timeline: &Timeline, mark: &Mark) -> Option<(u64, EventRow)> {
     /// An upper bound on the notes that a node emits in one event before its status record.
     const NOTES: u64 = 64;
     let own = timeline.record(mark.position.checked_sub(1)?)?;
@@ -343,7 +343,7 @@ fn turn(timeline: &Timeline, mark: &Mark) -> Option<(u64, Line)> {
 }
 
 /// The line of the last leader that stepped down before a position. The timeline does not mark it.
-fn stepped_down(timeline: &Timeline, position: u64) -> Option<(u64, Line)> {
+fn stepped_down(timeline: &Timeline, position: u64) -> Option<(u64, EventRow)> {
     let now = timeline.record(position.checked_sub(1)?)?.at;
     let mut bands = timeline.terms().iter().rev().filter(|_| !timeline.protocol().presentation().rotates);
     let (leader, end) = bands.find_map(|band| Some((band.leader, band.to.filter(|to| *to <= now)?)))?;
@@ -354,14 +354,14 @@ fn stepped_down(timeline: &Timeline, position: u64) -> Option<(u64, Line)> {
 }
 
 /// Returns the event list line for a record, if it has one.
-pub(super) fn line(timeline: &Timeline, record: &Record) -> Option<Line> {
+pub(super) fn line(timeline: &Timeline, record: &Record) -> Option<EventRow> {
     let lookup = |id: RecordId| timeline.find(id).and_then(|found| timeline.record(found));
     let line = narrate::line(record, timeline.protocol(), lookup)?;
-    Some(Line {
+    Some(EventRow {
         id: record.id,
         at: record.at,
         text: line.text,
-        headline: line.weight == Weight::Headline,
+        headline: line.importance == Importance::Headline,
         repeats: None,
     })
 }
@@ -415,7 +415,7 @@ mod tests {
         let mut timeline = of_five("3s", &steps.each_ref().map(|(at, step)| (*at, step.as_str())));
         let position = timeline.position_at(Time(1_900_000));
         let view = timeline.view_at(position).clone();
-        let insight = about(&timeline, &Written::default(), &view, position, None, &[]);
+        let insight = about(&timeline, &WrittenEntries::default(), &view, position, None, &[]);
         let at = insight.why[0].at.expect("it has a time");
         assert!((1_500_000..1_900_000).contains(&at.0), "{:?}", insight.why);
     }

@@ -10,7 +10,7 @@ use quorumscope_core::types::Time;
 use quorumscope_figure::Panel;
 use quorumscope_lab::scenario::Scenario;
 
-use super::cursor::Place;
+use super::cursor::CursorPosition;
 use super::selection::Views;
 use super::{Effect, Model};
 use crate::lessons::{self, Lesson, Page, Slide};
@@ -22,11 +22,11 @@ use crate::words::learn as words;
 const READING_MS: (f64, f64) = (700.0, 230.0);
 
 /// The minimum duration of a page when sizing the timeline window.
-const LEAST_WINDOW: Micros = 40_000.0;
+const MIN_WINDOW: Micros = 40_000.0;
 
 /// The learner's current position in a lesson.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Learning {
+pub struct LessonState {
     /// The lesson.
     pub lesson: Arc<Lesson>,
     /// The open page, from 0.
@@ -38,7 +38,7 @@ pub struct Learning {
     /// Whether the list of lessons covers the page.
     pub listing: bool,
     /// When each choice came true, in the run up to `judged`.
-    came: Vec<Option<Time>>,
+    met_at: Vec<Option<Time>>,
     judged: Micros,
 }
 
@@ -55,7 +55,7 @@ pub enum Phase {
 
 /// An action on the lesson stage.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Learn {
+pub enum LessonAction {
     /// Open a page of a lesson.
     Open(Arc<Lesson>, usize),
     /// Open the page at which the learner left off.
@@ -72,7 +72,7 @@ pub enum Learn {
     Leave,
 }
 
-impl Learning {
+impl LessonState {
     /// Returns the text of the open page.
     #[must_use]
     pub fn words(&self) -> &Page {
@@ -93,7 +93,7 @@ impl Learning {
 
     /// The answer, as far as the run is known, and the time at which the page stops.
     fn outcome(&self) -> (Option<usize>, Micros) {
-        let (answer, end) = self.slide().outcome(self.came.iter().copied());
+        let (answer, end) = self.slide().outcome(self.met_at.iter().copied());
         (answer, end.0 as f64)
     }
 
@@ -120,35 +120,35 @@ pub fn read(progress: &str, lesson: &Lesson) -> usize {
 
 /// Returns the action that resumes a lesson, or restarts it if it is finished.
 #[must_use]
-pub fn resume(progress: &str, lesson: Arc<Lesson>) -> Learn {
+pub fn resume(progress: &str, lesson: Arc<Lesson>) -> LessonAction {
     let page = read(progress, &lesson) % lesson.slides.len();
-    Learn::Open(lesson, page)
+    LessonAction::Open(lesson, page)
 }
 
 impl Model {
-    pub(super) fn learn(&mut self, action: Learn) -> Vec<Effect> {
+    pub(super) fn learn(&mut self, action: LessonAction) -> Vec<Effect> {
         match (action, &mut self.learning) {
-            (Learn::Open(lesson, page), _) => return self.turn(lesson, page),
-            (Learn::Resume, _) => return self.resume(),
+            (LessonAction::Open(lesson, page), _) => return self.open_page(lesson, page),
+            (LessonAction::Resume, _) => return self.resume(),
             (_, None) => {}
-            (Learn::List(listing), Some(learning)) => {
+            (LessonAction::List(listing), Some(learning)) => {
                 learning.listing = listing;
                 self.playing &= !listing;
             }
-            (Learn::Leave, Some(_)) => {
+            (LessonAction::Leave, Some(_)) => {
                 if self.views == Views::Ring {
                     self.views = Views::Both;
                 }
                 return self.open(self.scenario.clone(), Some(self.cursor.place()));
             }
-            (Learn::Forward | Learn::Back, Some(learning)) if learning.listing => learning.listing = false,
-            (Learn::Predict(choice), Some(learning)) => {
+            (LessonAction::Forward | LessonAction::Back, Some(learning)) if learning.listing => learning.listing = false,
+            (LessonAction::Predict(choice), Some(learning)) => {
                 if learning.phase == Phase::Asked && !learning.listing && choice < learning.words().choices.len() {
                     (learning.chosen, learning.phase, self.playing) = (Some(choice), Phase::Running, true);
                 }
             }
-            (Learn::Forward, Some(_)) => return self.forward(),
-            (Learn::Back, Some(_)) => return self.back(),
+            (LessonAction::Forward, Some(_)) => return self.forward(),
+            (LessonAction::Back, Some(_)) => return self.back(),
         }
         Vec::new()
     }
@@ -162,14 +162,14 @@ impl Model {
         let listing = open.is_none();
         let Some(lesson) = open.or_else(|| lessons::nth(0)) else { return Vec::new() };
         let effects = self.learn(resume(&self.progress, lesson));
-        self.learn(Learn::List(listing));
+        self.learn(LessonAction::List(listing));
         effects
     }
 
-    fn turn(&mut self, lesson: Arc<Lesson>, page: usize) -> Vec<Effect> {
+    fn open_page(&mut self, lesson: Arc<Lesson>, page: usize) -> Vec<Effect> {
         let Some(slide) = lesson.slides.get(page) else { return Vec::new() };
         let scenario = Scenario { name: words::run(&lesson.file.name, page + 1), ..slide.scenario.clone() };
-        let start = Place { time: slide.start.0 as f64, position: None };
+        let start = CursorPosition { time: slide.start.0 as f64, position: None };
         self.views = match slide.show.picture {
             Panel::Lanes => Views::Lanes,
             Panel::Round => Views::Round,
@@ -177,7 +177,7 @@ impl Model {
         };
         self.sheet = None;
         let (chosen, phase) = (None, Phase::Asked);
-        self.learning = Some(Learning { lesson, page, chosen, phase, listing: false, came: Vec::new(), judged: -1.0 });
+        self.learning = Some(LessonState { lesson, page, chosen, phase, listing: false, met_at: Vec::new(), judged: -1.0 });
         self.begin(scenario.into(), Some(start))
     }
 
@@ -195,8 +195,8 @@ impl Model {
                 let next = (learning.page + 1 < learning.lesson.slides.len())
                     .then(|| (Arc::clone(&learning.lesson), learning.page + 1));
                 return match next.or_else(|| Some((learning.following()?, 0))) {
-                    Some((lesson, page)) => self.turn(lesson, page),
-                    None => self.learn(Learn::List(true)),
+                    Some((lesson, page)) => self.open_page(lesson, page),
+                    None => self.learn(LessonAction::List(true)),
                 };
             }
         }
@@ -204,13 +204,13 @@ impl Model {
     }
 
     fn back(&mut self) -> Vec<Effect> {
-        let Some(Learning { lesson, page, phase, .. }) = self.learning.clone() else { return Vec::new() };
+        let Some(LessonState { lesson, page, phase, .. }) = self.learning.clone() else { return Vec::new() };
         let before = || lessons::nth(lesson.number?.checked_sub(1)?).map(|it| (it.slides.len() - 1, it));
         let place = match phase {
             Phase::Running | Phase::Answered(_) => Some((page, Arc::clone(&lesson))),
             Phase::Asked => page.checked_sub(1).map(|page| (page, Arc::clone(&lesson))).or_else(before),
         };
-        place.map_or_else(Vec::new, |(page, lesson)| self.turn(lesson, page))
+        place.map_or_else(Vec::new, |(page, lesson)| self.open_page(lesson, page))
     }
 
     /// The choices of the open question, as expectations for the source.
@@ -221,12 +221,12 @@ impl Model {
     /// Stores which choices have come true in the known run.
     pub(super) fn judged(&mut self, choices: &[Expectation]) {
         if let Some(learning) = &mut self.learning {
-            learning.came = choices.iter().map(|it| it.settled.filter(|_| it.held == Some(true))).collect();
+            learning.met_at = choices.iter().map(|it| it.settled.filter(|_| it.held == Some(true))).collect();
             learning.judged = self.cursor.known;
         }
     }
 
-    fn running(&self) -> Option<&Learning> {
+    fn running(&self) -> Option<&LessonState> {
         self.learning.as_ref().filter(|learning| learning.phase == Phase::Running)
     }
 
@@ -266,10 +266,10 @@ impl Model {
             let pages = read(&self.progress, &learning.lesson).max(learning.page + 1);
             let others = self.progress.split_whitespace().filter(|word| word.split('=').next() != Some(id));
             self.progress = others.flat_map(|word| [word, " "]).collect::<String>() + &format!("{id}={pages}");
-            effects.push(Effect::KeepProgress(self.progress.clone()));
+            effects.push(Effect::SaveProgress(self.progress.clone()));
         }
         // The timeline shows this page, and a little of what follows.
-        self.window = Some((end - start).max(LEAST_WINDOW) * 1.8);
+        self.window = Some((end - start).max(MIN_WINDOW) * 1.8);
         self.halt();
         if self.cursor.time > end {
             self.cursor.seek(end, self.linger());

@@ -22,13 +22,13 @@ fn watch(page: &mut Page) -> f64 {
     watched
 }
 
-fn learn(page: &mut Page, action: Learn) {
+fn learn(page: &mut Page, action: LessonAction) {
     page.run(Action::Learn(action));
 }
 
 fn open(id: &str, number: usize) -> Page {
     let mut page = Page::open();
-    learn(&mut page, Learn::Open(lessons::by_id(id).expect("it is built in"), number));
+    learn(&mut page, LessonAction::Open(lessons::by_id(id).expect("it is built in"), number));
     page
 }
 
@@ -41,19 +41,19 @@ fn place(page: &Page) -> (&'static str, usize, Phase) {
 #[test]
 fn forward_key_completes_all_lessons() {
     let mut page = Page::open();
-    learn(&mut page, Learn::Resume);
+    learn(&mut page, LessonAction::Resume);
     for lesson in lessons::all() {
         for (number, checked) in lesson.check().enumerate() {
             let id = lesson.id().expect("it is built in");
             assert_eq!(place(&page), (id, number, Phase::Asked));
-            learn(&mut page, Learn::Forward);
+            learn(&mut page, LessonAction::Forward);
             assert!(page.model.playing || lesson.slides[number].start == checked.end, "{id} {number}");
             if page.model.playing {
-                learn(&mut page, Learn::Forward);
+                learn(&mut page, LessonAction::Forward);
             }
             assert_eq!(place(&page), (id, number, Phase::Answered(checked.answer)));
             assert_eq!((page.model.cursor.time, page.model.playing), (checked.end.0 as f64, false), "{id} {number}");
-            learn(&mut page, Learn::Forward);
+            learn(&mut page, LessonAction::Forward);
         }
         assert_eq!(lesson::read(&page.model.progress, &lesson), lesson.slides.len());
     }
@@ -63,7 +63,7 @@ fn forward_key_completes_all_lessons() {
 #[test]
 fn first_election_completes_with_readable_captions() {
     let mut page = open("first-election", 0);
-    learn(&mut page, Learn::Predict(0));
+    learn(&mut page, LessonAction::Predict(0));
     let mut captions = Vec::new();
     while page.model.playing {
         page.run(Action::Frame(FRAME_MS));
@@ -80,15 +80,15 @@ fn first_election_completes_with_readable_captions() {
 fn back_returns_to_question_then_previous_page() {
     let mut page = open("log-replication", 0);
     let start = page.model.cursor.time;
-    learn(&mut page, Learn::Predict(7));
+    learn(&mut page, LessonAction::Predict(7));
     assert_eq!(place(&page).2, Phase::Asked, "there is no such choice");
-    learn(&mut page, Learn::Predict(0));
-    learn(&mut page, Learn::Predict(1));
+    learn(&mut page, LessonAction::Predict(0));
+    learn(&mut page, LessonAction::Predict(1));
     watch(&mut page);
     assert_eq!(page.model.learning.as_ref().and_then(|learning| learning.chosen), Some(0), "a prediction stands");
-    learn(&mut page, Learn::Back);
+    learn(&mut page, LessonAction::Back);
     assert_eq!((place(&page), page.model.cursor.time), (("log-replication", 0, Phase::Asked), start));
-    learn(&mut page, Learn::Back);
+    learn(&mut page, LessonAction::Back);
     assert_eq!(place(&page), ("first-election", 3, Phase::Asked));
 }
 
@@ -102,7 +102,7 @@ fn resume_opens_next_unanswered_page() {
     ] {
         let mut page = Page::open();
         page.model.progress = progress.into();
-        learn(&mut page, Learn::Resume);
+        learn(&mut page, LessonAction::Resume);
         assert_eq!(place(&page), (id, number, Phase::Asked), "{progress}");
     }
 }
@@ -111,10 +111,10 @@ fn resume_opens_next_unanswered_page() {
 fn leaving_lesson_keeps_cursor_and_drops_question() {
     let mut page = open("cut-off-leader", 3);
     assert_eq!(link::make(&page.model, true).as_deref(), Some("#learn=cut-off-leader/4&lecture"));
-    learn(&mut page, Learn::Forward);
+    learn(&mut page, LessonAction::Forward);
     watch(&mut page);
     let moment = page.model.cursor.place();
-    learn(&mut page, Learn::Leave);
+    learn(&mut page, LessonAction::Leave);
     assert_eq!((&page.model.learning, page.model.cursor.place()), (&None, moment));
     assert!(page.model.scenario.text().contains("majority-quorum") && page.model.expectations.is_empty());
 }
@@ -125,9 +125,9 @@ fn unanswered_question_ends_at_last_deadline() {
                 [[page]]\nat = '0ms'\ntext = 'One node.'\nask = 'How many lead?'\nwhy = 'None.'\n\
                 choices = [{ say = 'Two', by = '9s', leaders = 2 }, { say = 'Three', at = '1s', leaders = 3 }]";
     let mut page = Page::open();
-    learn(&mut page, Learn::Open(lessons::Lesson::read(text).expect("it is a lesson").into(), 0));
-    learn(&mut page, Learn::Predict(0));
-    learn(&mut page, Learn::Forward);
+    learn(&mut page, LessonAction::Open(lessons::Lesson::read(text).expect("it is a lesson").into(), 0));
+    learn(&mut page, LessonAction::Predict(0));
+    learn(&mut page, LessonAction::Forward);
     assert_eq!((place(&page).2, page.model.cursor.time), (Phase::Answered(None), 9e6));
 }
 
@@ -163,7 +163,7 @@ fn playback_fast_forwards_only_idle_periods() {
         page.run(Action::Frame(FRAME_MS));
         watched += FRAME_MS;
         let passed = page.model.cursor.time - before;
-        if page.model.hurries() {
+        if page.model.is_fast_forwarding() {
             quick += passed;
             let lines = page.model.cursor.lines.first().expect("much has happened").at.0 as f64;
             assert!(lines <= before, "nothing happens while time hurries: {before}");
@@ -182,7 +182,7 @@ fn playback_keeps_normal_speed_after_last_event() {
     page.run(Action::TogglePlay);
     for _ in 0..500 {
         page.run(Action::Frame(FRAME_MS));
-        assert!(!page.model.hurries());
+        assert!(!page.model.is_fast_forwarding());
     }
 }
 
@@ -193,9 +193,9 @@ fn scenarios_open_at_key_moment_with_hint() {
         page.run(Action::Open { scenario: Document::from(built.toml).prolonged(), at: None });
         let before = f64::from(built.at) * 1_000.0 - page.model.cursor.time;
         assert!(before > 0.0 && before <= page.model.speed.span(1_000.0), "{}: {before} µs", built.title);
-        assert_eq!(page.model.look(), Some(built.tries[0]));
+        assert_eq!(page.model.first_suggestion(), Some(built.tries[0]));
         page.run(Action::StepForward);
-        assert_eq!(page.model.look(), None, "{}", built.title);
+        assert_eq!(page.model.first_suggestion(), None, "{}", built.title);
     }
 }
 
@@ -208,11 +208,11 @@ fn minutes(ids: &[&str]) -> f64 {
     let mut minutes = 0.0;
     for id in ids {
         for (number, shown) in lessons::by_id(id).expect("it is built in").file.pages.iter().enumerate() {
-            let choices = shown.choices.iter().map(|choice| &choice.say);
-            let words = [&shown.text.text, &shown.ask.text, &shown.why.text].into_iter().chain(choices);
+            let choices = shown.choices.iter().map(|choice| &choice.statement);
+            let words = [&shown.text.text, &shown.question.text, &shown.explanation.text].into_iter().chain(choices);
             minutes += words.map(|text| text.split(' ').count()).sum::<usize>() as f64 / WORDS_A_MINUTE;
             let mut page = open(id, number);
-            learn(&mut page, Learn::Predict(0));
+            learn(&mut page, LessonAction::Predict(0));
             let watched = watch(&mut page);
             assert!(watched < 40_000.0, "{id} page {number}: {watched} ms");
             minutes += (watched + THINKS_MS) / 60_000.0;

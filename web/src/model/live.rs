@@ -15,7 +15,7 @@ impl Model {
     /// Whether the page failed to connect to a live cluster and has received no records.
     #[must_use]
     pub fn is_outside(&self) -> bool {
-        self.gone && self.cursor.timeline.is_empty()
+        self.disconnected && self.cursor.timeline.is_empty()
     }
 
     /// Returns a staleness warning if the cursor is in a gap or the connection has closed.
@@ -23,7 +23,7 @@ impl Model {
     pub fn age(&self) -> Option<String> {
         let now = instant(self.cursor.time);
         let gap = self.cursor.marks.gaps.iter().find(|(from, to)| (*from..*to).contains(&now));
-        gap.copied().map(words::gap).or_else(|| self.gone.then(|| words::gone(instant(self.cursor.known))))
+        gap.copied().map(words::gap).or_else(|| self.disconnected.then(|| words::disconnected(instant(self.cursor.known))))
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! [`Model::update`] is the only reducer. It takes an action and returns effects, so all logic runs in native tests.
 //! The components render the model and dispatch actions, and the application executes the effects. `playing` handles
-//! playback and the cursor, `edits` handles edits and undo, `answers` handles the source's responses, `reading` has the
+//! playback and the cursor, `edits` handles edits and undo, `responses` handles the source's responses, `queries` has the
 //! queries for components, and `lesson` handles lessons.
 
 use quorumscope_core::record::Command;
@@ -13,10 +13,10 @@ use crate::scene::lanes;
 use crate::scene::motion::{Micros, Pace};
 use crate::shared::Shared;
 use crate::source::file::Trace;
-use crate::source::{Answer, Expectation, Offers, Request};
+use crate::source::{Response, Expectation, Capabilities, Request};
 use crate::words;
 
-mod answers;
+mod responses;
 pub mod breaking;
 pub mod cursor;
 mod edits;
@@ -30,18 +30,18 @@ mod live;
 mod moment_tests;
 pub mod pair;
 mod playing;
-mod reading;
+mod queries;
 pub mod search;
 pub mod selection;
 pub use quorumscope_figure::speed;
 #[cfg(test)]
 pub(crate) mod tests;
 
-use cursor::{Cursor, Place};
-use edits::Past;
+use cursor::{Cursor, CursorPosition};
+use edits::UndoState;
 use insight::Insight;
-use lesson::{Learn, Learning};
-use playing::Goal;
+use lesson::{LessonAction, LessonState};
+use playing::SeekTarget;
 use search::Search;
 use selection::{Selection, Sheet, Tool, Views};
 use speed::Speed;
@@ -51,7 +51,7 @@ pub struct Model {
     /// The records and the cursor on them.
     pub cursor: Cursor,
     /// The source's capabilities.
-    pub offers: Offers,
+    pub offers: Capabilities,
     /// The scenario, including the user's edits as additional steps.
     pub scenario: Document,
     /// The name of the trace file, if the records come from one.
@@ -99,13 +99,13 @@ pub struct Model {
     /// The visible duration of the lanes (the sequence diagram).
     pub span: Micros,
     /// Whether the connection to the live cluster has closed or was rejected.
-    pub gone: bool,
+    pub disconnected: bool,
     /// The learner's progress, as space-separated `ID=PAGES` items.
     pub progress: String,
     /// The scenario list's filter text and highlighted index. `None` while the list is closed.
     pub list: Option<(String, usize)>,
     /// The open lesson. Without one the page is the laboratory.
-    pub learning: Option<Learning>,
+    pub learning: Option<LessonState>,
     /// The second run of a side-by-side comparison.
     pub pair: Option<Box<pair::Pair>>,
     pairs: pair::Pairs,
@@ -118,14 +118,14 @@ pub struct Model {
     /// The counterexample search and its result.
     breaking: breaking::State,
     /// The last command sent to the source.
-    commanded: Option<Command>,
-    undo: Vec<Past>,
-    redo: Vec<Past>,
-    acting: Option<Past>,
-    asked: Micros,
+    last_command: Option<Command>,
+    undo: Vec<UndoState>,
+    redo: Vec<UndoState>,
+    acting: Option<UndoState>,
+    requested_until: Micros,
     /// The number of requested runs that have not opened yet. The page will show the last one.
     awaited: u32,
-    goal: Option<Goal>,
+    goal: Option<SeekTarget>,
     /// The position at which a play-to-next-mark segment started.
     leg: Option<u64>,
     /// The name of a requested run that is not shown yet, and the time at which it will open.
@@ -134,8 +134,8 @@ pub struct Model {
     /// The key moment at which the run opened. `None` if a link or an action specified the time.
     key: Option<Micros>,
     /// Whether playback is fast-forwarding through an idle period.
-    hurries: bool,
-    told: (u64, Option<Selection>),
+    fast_forwarding: bool,
+    narrated: (u64, Option<Selection>),
     silent_ms: f64,
 }
 
@@ -179,7 +179,7 @@ pub enum Action {
     /// Seek to a time.
     Seek(Micros),
     /// Play up to the next mark.
-    LeadOn,
+    PlayToMark,
     /// Turn lecture mode on or off.
     Lecture(bool),
     /// Blank the screen, so that the audience looks at the speaker, or restore it.
@@ -216,7 +216,7 @@ pub enum Action {
     /// Apply a command to the cluster at the cursor's time.
     Act(Command),
     /// Toggle a rule, or control the counterexample search.
-    Break(breaking::Breaking),
+    Break(breaking::SearchAction),
     /// Undo the last edit.
     Undo,
     /// Redo the last undone edit.
@@ -239,16 +239,16 @@ pub enum Action {
         /// The scenario.
         scenario: Document,
         /// The cursor's time and position.
-        place: Place,
+        place: CursorPosition,
     },
     /// Open or navigate a lesson.
-    Learn(Learn),
+    Learn(LessonAction),
     /// Set the scenario list's filter text and highlighted index. `None` closes the list.
     List(Option<(String, usize)>),
     /// Open, inspect or close a side-by-side comparison.
-    Pair(pair::Pairing),
+    Pair(pair::PairAction),
     /// A response from the source.
-    Answered(Answer),
+    Response(Response),
     /// Copy a link to this moment.
     Share {
         /// Whether the link opens in lecture mode.
@@ -262,34 +262,34 @@ pub enum Action {
 #[derive(Clone, Debug, PartialEq)]
 pub enum Effect {
     /// Send a request to the source.
-    Ask(Request),
+    Send(Request),
     /// Write a link to this moment to the URL and copy it to the clipboard.
     Share {
         /// Whether the link opens in lecture mode.
         lecture: bool,
     },
     /// Start a timer or a download for the search with this number.
-    Break(u32, breaking::Chore),
+    Break(u32, breaking::SearchTask),
     /// Save the run as a file.
     Save,
     /// Scroll the answer to a prediction into view.
     ShowAnswer,
     /// Store the learner's progress in each lesson.
-    KeepProgress(String),
+    SaveProgress(String),
 }
 
 /// The lanes' initial time span: one PBFT request, from the client and back, in the default network.
 const SPAN: Micros = 120_000.0;
 /// A shorter span would show a single message, and a longer one would blur all messages.
-const LEAST_SPAN: Micros = 3_750.0;
-const MOST_SPAN: Micros = 3_840_000.0;
+const MIN_SPAN: Micros = 3_750.0;
+const MAX_SPAN: Micros = 3_840_000.0;
 /// The minimum interval between screen reader announcements, in milliseconds.
 const NARRATION_MS: f64 = 1_500.0;
 
 impl Model {
     /// Creates a model without a run.
     #[must_use]
-    pub fn new(offers: Offers, pace: Pace) -> Self {
+    pub fn new(offers: Capabilities, pace: Pace) -> Self {
         let live = !offers.past;
         Self {
             cursor: Cursor::default(),
@@ -317,7 +317,7 @@ impl Model {
             notice: None,
             window: None,
             span: SPAN,
-            gone: false,
+            disconnected: false,
             progress: String::new(),
             list: None,
             learning: None,
@@ -327,19 +327,19 @@ impl Model {
             skipped: Vec::new(),
             crashed: Vec::new(),
             breaking: breaking::State::default(),
-            commanded: None,
+            last_command: None,
             undo: Vec::new(),
             redo: Vec::new(),
             acting: None,
-            asked: 0.0,
+            requested_until: 0.0,
             awaited: 0,
             goal: None,
             leg: None,
             opening: None,
             finished: false,
             key: None,
-            hurries: false,
-            told: (0, None),
+            fast_forwarding: false,
+            narrated: (0, None),
             silent_ms: 0.0,
         }
     }
@@ -352,18 +352,18 @@ impl Model {
         if let Some(search) = &mut self.search {
             search.follow(&self.cursor.timeline);
         }
-        self.tell_skipped(before);
-        self.tell();
+        self.notify_skipped(before);
+        self.update_narration();
         if self.shown_views() == Views::Lanes {
-            self.cursor.lay_lanes(lanes::window(self.cursor.time, self.span, self.cursor.began));
+            self.cursor.layout_lanes(lanes::window(self.cursor.time, self.span, self.cursor.began));
         } else if self.shown_views() == Views::Round {
-            self.cursor.lay_chart();
+            self.cursor.layout_chart();
         }
         effects
     }
 
     /// Shows a notice when the cursor passes a skipped step.
-    fn tell_skipped(&mut self, before: Micros) {
+    fn notify_skipped(&mut self, before: Micros) {
         let passed = |at: Time| self.pair.is_none() && at.0 as f64 > before && at.0 as f64 <= self.cursor.time;
         if let Some((at, reason)) = self.skipped.iter().rev().find(|(at, _)| passed(*at)) {
             self.notice = Some(Notice { text: words::notice::skipped(*at, reason), bad: false, undo: false });
@@ -371,12 +371,12 @@ impl Model {
     }
 
     /// Updates the explanations and the narration if the selection or the position has changed.
-    fn tell(&mut self) {
+    fn update_narration(&mut self) {
         let now = (self.cursor.shown, self.selection);
-        if self.told == now {
+        if self.narrated == now {
             return;
         }
-        self.told = now;
+        self.narrated = now;
         self.insight = Shared::new(self.cursor.about(self.selection, &self.crashed));
         let line = self.cursor.lines.iter().find(|line| line.headline);
         // Rate-limit announcements during playback so that each can be heard.
@@ -404,7 +404,7 @@ impl Model {
             Action::NextMark => return self.jump(true),
             Action::PreviousMark => return self.jump(false),
             Action::Seek(time) => return self.seek(time),
-            Action::LeadOn => return self.lead_on(),
+            Action::PlayToMark => return self.play_to_mark(),
             Action::Lecture(lecture) => self.lecture = lecture,
             Action::Blank(blank) => {
                 self.blank = blank;
@@ -425,7 +425,7 @@ impl Model {
                 let (from, to) = self.shown();
                 self.window = Some(((to - from) * factor).clamp(20_000.0, 600_000_000.0));
             }
-            Action::Span(factor) => self.span = (self.span * factor).clamp(LEAST_SPAN, MOST_SPAN),
+            Action::Span(factor) => self.span = (self.span * factor).clamp(MIN_SPAN, MAX_SPAN),
             Action::Search(text) => self.search = text.map(|text| Search::new(text, &self.cursor.timeline)),
             Action::Hit { forward } => return self.go_to_hit(forward),
             Action::Select(selection) => self.selection = selection,
@@ -434,18 +434,18 @@ impl Model {
             Action::Split => return self.split(),
             Action::Views(views) => {
                 self.views = views;
-                return self.foresee_round();
+                return self.prefetch_round();
             }
             Action::Sheet(sheet) => self.sheet = sheet,
             Action::Act(command) => return self.act(command),
-            Action::Break(action) => return self.break_it(action),
-            Action::Undo => return self.travel(true),
-            Action::Redo => return self.travel(false),
+            Action::Break(action) => return self.on_search_action(action),
+            Action::Undo => return self.undo_or_redo(true),
+            Action::Redo => return self.undo_or_redo(false),
             Action::Open { scenario, at } => {
                 if at.is_none() {
                     self.choose_views(&scenario);
                 }
-                return self.open(scenario, at.map(|time| Place { time, position: None }));
+                return self.open(scenario, at.map(|time| CursorPosition { time, position: None }));
             }
             Action::RunAgain => return self.open(self.scenario.prolonged(), Some(self.cursor.place())),
             Action::Learn(learn) => return self.learn(learn),
@@ -454,7 +454,7 @@ impl Model {
             Action::Pair(pairing) => return self.pairing(pairing),
             Action::SaveTrace => return vec![Effect::Save],
             Action::Return { scenario, place } => return self.open(scenario, Some(place)),
-            Action::Answered(answer) => return self.answered(answer),
+            Action::Response(response) => return self.on_response(response),
             Action::Share { lecture } => return vec![Effect::Share { lecture }],
             Action::Notice(notice) => self.notice = notice,
         }

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::record::{AnyHard, Body, NodeState, NodeStatus, Record};
-use quorumscope_core::snapshot::Base;
+use quorumscope_core::snapshot::LogBase;
 use quorumscope_core::types::{Incarnation, NodeId, Term};
 use quorumscope_lab::scenario::Scenario;
 use quorumscope_lab::trace::lanes::Flight;
@@ -15,29 +15,29 @@ use super::*;
 use crate::scenarios;
 
 /// A page whose source responds only on demand.
-struct Slow {
+struct ManualPage {
     page: Page,
-    answers: VecDeque<Answer>,
+    responses: VecDeque<Response>,
 }
 
-impl Slow {
+impl ManualPage {
     fn open(scenario: &str, at: Micros) -> Self {
-        let mut slow = Self { page: Page::open(), answers: VecDeque::new() };
-        slow.ask_for(scenario, at);
+        let mut slow = Self { page: Page::open(), responses: VecDeque::new() };
+        slow.request(scenario, at);
         slow
     }
 
-    fn ask_for(&mut self, scenario: &str, at: Micros) {
+    fn request(&mut self, scenario: &str, at: Micros) {
         for effect in self.page.model.update(Action::Open { scenario: scenario.into(), at: Some(at) }) {
-            if let Effect::Ask(request) = effect {
-                self.page.engine.handle(request, &mut |answer| self.answers.push_back(answer));
+            if let Effect::Send(request) = effect {
+                self.page.engine.handle(request, &mut |response| self.responses.push_back(response));
             }
         }
     }
 
-    fn hear_one(&mut self) -> bool {
-        let Some(answer) = self.answers.pop_front() else { return false };
-        self.page.run(Action::Answered(answer));
+    fn deliver_one(&mut self) -> bool {
+        let Some(response) = self.responses.pop_front() else { return false };
+        self.page.run(Action::Response(response));
         true
     }
 }
@@ -45,13 +45,13 @@ impl Slow {
 #[test]
 fn requested_run_stays_hidden_until_computed() {
     let built = scenarios::by_id("leader-lost").expect("it is there");
-    let mut slow = Slow::open(built.toml, 1_100_000.0);
+    let mut slow = ManualPage::open(built.toml, 1_100_000.0);
     assert_eq!(slow.page.model.name(), scenarios::first().title, "another run is still seen");
     let mut heard = 0;
     while slow.page.model.cursor.view.name != built.title {
         let computing = slow.page.model.computing().expect("it is not seen yet");
         assert_eq!((computing.name.as_str(), computing.until), (built.title, 1_100_000.0));
-        assert!(slow.hear_one(), "it never came");
+        assert!(slow.deliver_one(), "it never came");
         heard += 1;
     }
     assert!(heard > 4, "it took more than one answer");
@@ -61,9 +61,9 @@ fn requested_run_stays_hidden_until_computed() {
 #[test]
 fn later_of_two_requested_runs_is_shown() {
     let toml = |id| scenarios::by_id(id).expect("it is there").toml;
-    let mut slow = Slow::open(toml("leader-lost"), 1_100_000.0);
-    slow.ask_for(toml("lossy"), 700_000.0);
-    while slow.hear_one() {}
+    let mut slow = ManualPage::open(toml("leader-lost"), 1_100_000.0);
+    slow.request(toml("lossy"), 700_000.0);
+    while slow.deliver_one() {}
     let model = &slow.page.model;
     assert_eq!((model.cursor.view.name.as_str(), model.cursor.time), ("Lossy network", 700_000.0));
     assert_eq!(model.computing(), None);
@@ -71,7 +71,7 @@ fn later_of_two_requested_runs_is_shown() {
 
 #[test]
 fn commands_are_ignored_while_computing() {
-    let mut slow = Slow::open(scenarios::by_id("leader-lost").expect("it is there").toml, 1_100_000.0);
+    let mut slow = ManualPage::open(scenarios::by_id("leader-lost").expect("it is there").toml, 1_100_000.0);
     assert!(slow.page.model.update(Action::Act(Command::Crash(NodeId(1)))).is_empty());
 }
 
@@ -135,9 +135,9 @@ fn future_message_is_unsent_and_unexplained() {
     let written = flights.iter().find(waits).expect("one waits for its sender's disk").key;
     let later = flights.last().filter(|flight| flight.departed.0 > 20_000).expect("one leaves later");
     page.run(Action::Select(Some(Selection::Message(written.0, written.1))));
-    assert_eq!(page.model.insight.unsent, Some(insight::Unsent::Disk));
+    assert_eq!(page.model.insight.unsent, Some(insight::UnsentReason::Disk));
     page.run(Action::Select(Some(Selection::Message(later.key.0, later.key.1))));
-    assert_eq!(page.model.insight.unsent, Some(insight::Unsent::Until(later.departed)));
+    assert_eq!(page.model.insight.unsent, Some(insight::UnsentReason::Until(later.departed)));
     assert!(page.model.insight.why.is_empty() && page.model.insight.chain.is_empty());
     page.run(Action::Seek(later.departed.0 as f64));
     assert_eq!(page.model.insight.unsent, None);
@@ -197,7 +197,7 @@ fn truncated_export_keeps_newest_records_after_gap() {
         status: NodeStatus::default(),
         hard: AnyHard::Raft(HardState { current_term: Term(1), voted_for: None }),
         log: Vec::new(),
-        base: Base::default(),
+        base: LogBase::default(),
         snapshot: None,
         new_disk: false,
     };
@@ -213,7 +213,7 @@ fn truncated_export_keeps_newest_records_after_gap() {
 /// PBFT opens in the round view unless the user has chosen other views.
 #[test]
 fn pbft_defaults_to_round_view() {
-    let mut model = Model::new(Offers::SIMULATION, Pace::Smooth);
+    let mut model = Model::new(Capabilities::SIMULATION, Pace::Smooth);
     let mut after = |chosen: Option<Views>, id: &str| {
         let built = scenarios::all().find(|built| built.id == id).expect(id);
         model.views = chosen.unwrap_or(model.views);

@@ -4,7 +4,7 @@
 //! without listed events and slows down before the next one. If records are missing, the model requests them and
 //! remembers the cursor's destination until they arrive.
 
-use super::cursor::{Place, instant};
+use super::cursor::{CursorPosition, instant};
 use super::search::Search;
 use super::selection::Views;
 use super::speed::Speed;
@@ -27,11 +27,11 @@ const LIVE_DELAY: Micros = 120_000.0;
 
 /// The cursor's destination once the records have arrived.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Goal {
+pub(super) enum SeekTarget {
     /// Just before the first timer runs out.
     FirstDeadline,
     /// A specific time and position.
-    Place(Place),
+    Place(CursorPosition),
     /// One event further.
     Step,
     /// The next mark, or else the end of the known records.
@@ -50,9 +50,9 @@ impl Model {
             (self.cursor.known - LIVE_DELAY).max(self.cursor.time + elapsed * 1_000.0 * 0.25)
         } else {
             let step = self.speed.span(elapsed);
-            let silence = self.silence();
-            self.hurries = silence.is_some();
-            let quick = self.speed.hurried(elapsed);
+            let silence = self.idle_until();
+            self.fast_forwarding = silence.is_some();
+            let quick = self.speed.fast_span(elapsed);
             self.paced(silence.map_or(self.cursor.time + step, |end| (self.cursor.time + quick).min(end)), elapsed)
         };
         self.cursor.advance(self.within_pair(time), self.linger());
@@ -60,11 +60,11 @@ impl Model {
         if self.finished && self.cursor.time >= self.cursor.known {
             self.playing = false;
         }
-        self.keep_ahead()
+        self.prefetch()
     }
 
     /// Returns the end of the idle period (no listed events) around the cursor, or `None` to play at normal speed.
-    fn silence(&mut self) -> Option<Micros> {
+    fn idle_until(&mut self) -> Option<Micros> {
         if self.speed.span(1.0) >= Speed::REAL.span(1.0) {
             return None;
         }
@@ -76,28 +76,28 @@ impl Model {
         if next >= self.cursor.known && self.cursor.known > last_step && !self.awaits_answer() {
             return None;
         }
-        self.speed.silence(self.cursor.time, (told, next), self.hurries)
+        self.speed.idle_until(self.cursor.time, (told, next), self.fast_forwarding)
     }
 
     /// Whether playback is fast-forwarding through an idle period.
     #[must_use]
-    pub fn hurries(&self) -> bool {
-        self.playing && self.hurries
+    pub fn is_fast_forwarding(&self) -> bool {
+        self.playing && self.fast_forwarding
     }
 
     /// Requests more of the run if the cursor nears the end of the known records.
-    pub(super) fn keep_ahead(&mut self) -> Vec<Effect> {
+    pub(super) fn prefetch(&mut self) -> Vec<Effect> {
         let ahead = AHEAD.min(self.speed.span(4_000.0)).max(FORESIGHT);
-        if !self.offers.past || self.cursor.time + ahead <= self.asked || self.finished {
+        if !self.offers.past || self.cursor.time + ahead <= self.requested_until || self.finished {
             return Vec::new();
         }
-        self.asked = self.cursor.time + ahead * 2.0;
-        vec![Effect::Ask(Request::Until(instant(self.asked)))]
+        self.requested_until = self.cursor.time + ahead * 2.0;
+        vec![Effect::Send(Request::Until(instant(self.requested_until)))]
     }
 
     /// The round view shows a whole round, so it needs records beyond the cursor even while paused.
-    pub(super) fn foresee_round(&mut self) -> Vec<Effect> {
-        if self.views == Views::Round && self.opening.is_none() { self.keep_ahead() } else { Vec::new() }
+    pub(super) fn prefetch_round(&mut self) -> Vec<Effect> {
+        if self.views == Views::Round && self.opening.is_none() { self.prefetch() } else { Vec::new() }
     }
 
     pub(super) fn halt(&mut self) {
@@ -114,16 +114,16 @@ impl Model {
         self.leg = None;
         self.cursor.seek(time, self.linger());
         if time <= self.cursor.known || !self.offers.past || self.finished {
-            return self.keep_ahead();
+            return self.prefetch();
         }
-        self.goal = Some(Goal::Place(Place { time, position: None }));
-        self.asked = time + AHEAD;
-        vec![Effect::Ask(Request::Until(instant(self.asked)))]
+        self.goal = Some(SeekTarget::Place(CursorPosition { time, position: None }));
+        self.requested_until = time + AHEAD;
+        vec![Effect::Send(Request::Until(instant(self.requested_until)))]
     }
 
     /// Plays to the next mark and pauses, or jumps there if already doing so. Skips all but the end of a long idle
     /// period. This is the presenter's "next" action.
-    pub(super) fn lead_on(&mut self) -> Vec<Effect> {
+    pub(super) fn play_to_mark(&mut self) -> Vec<Effect> {
         if !self.offers.past || (self.playing && self.leg.is_some()) {
             return self.jump(true);
         }
@@ -134,7 +134,7 @@ impl Model {
         }
         self.leg = Some(self.cursor.position);
         self.playing = true;
-        self.keep_ahead()
+        self.prefetch()
     }
 
     /// Pauses if play-to-next-mark has reached its mark.
@@ -148,11 +148,11 @@ impl Model {
 
     pub(super) fn step_forward(&mut self) -> Vec<Effect> {
         self.halt();
-        let mut effects = self.keep_ahead();
+        let mut effects = self.prefetch();
         if !self.cursor.step_forward(self.linger()) && self.offers.past && !self.finished {
-            self.goal = Some(Goal::Step);
-            self.asked = self.cursor.known + AHEAD;
-            effects.push(Effect::Ask(Request::Until(instant(self.asked))));
+            self.goal = Some(SeekTarget::Step);
+            self.requested_until = self.cursor.known + AHEAD;
+            effects.push(Effect::Send(Request::Until(instant(self.requested_until))));
         }
         effects
     }
@@ -163,14 +163,14 @@ impl Model {
         match target {
             Some(target) => self.cursor.go_to(target, self.linger()),
             None if forward && self.offers.past && !self.finished => {
-                self.goal = Some(Goal::Mark);
-                self.asked = self.cursor.known + AHEAD;
-                return vec![Effect::Ask(Request::Until(instant(self.asked)))];
+                self.goal = Some(SeekTarget::Mark);
+                self.requested_until = self.cursor.known + AHEAD;
+                return vec![Effect::Send(Request::Until(instant(self.requested_until)))];
             }
             None if forward => self.cursor.seek(self.cursor.known, self.linger()),
             None => self.cursor.seek(0.0, self.linger()),
         }
-        self.keep_ahead()
+        self.prefetch()
     }
 
     /// Goes to a search hit and selects it.
@@ -180,7 +180,7 @@ impl Model {
         self.halt();
         self.cursor.go_to(self.cursor.after_event(hit.position), self.linger());
         self.selection = Some(hit.selection);
-        self.keep_ahead()
+        self.prefetch()
     }
 
     /// The position right after the next mark's event. There the list of events and the picture agree.
@@ -199,13 +199,13 @@ impl Model {
     /// Moves the cursor to its goal once the records have arrived.
     pub(super) fn arrive(&mut self) -> Vec<Effect> {
         match self.goal {
-            Some(Goal::Place(place)) if self.cursor.known >= place.time => {
+            Some(SeekTarget::Place(place)) if self.cursor.known >= place.time => {
                 self.goal = None;
                 self.opening = None;
                 self.cursor.go_back_to(place, self.linger());
-                return self.foresee_round();
+                return self.prefetch_round();
             }
-            Some(Goal::FirstDeadline) => {
+            Some(SeekTarget::FirstDeadline) => {
                 self.opening = None;
                 if let Some(deadline) = self.cursor.first_deadline() {
                     self.goal = None;
@@ -215,19 +215,19 @@ impl Model {
                     self.cursor.seek(0.0, self.linger());
                 }
             }
-            Some(Goal::Step) => {
+            Some(SeekTarget::Step) => {
                 if self.cursor.step_forward(self.linger()) {
                     self.goal = None;
                 }
             }
-            Some(Goal::Mark) => {
+            Some(SeekTarget::Mark) => {
                 self.goal = None;
                 match self.mark_after(self.cursor.position) {
                     Some(target) => self.cursor.go_to(target, self.linger()),
                     None => self.cursor.seek(self.cursor.known, self.linger()),
                 }
             }
-            Some(Goal::Place(_)) | None => {}
+            Some(SeekTarget::Place(_)) | None => {}
         }
         Vec::new()
     }

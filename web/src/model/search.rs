@@ -65,7 +65,7 @@ impl Search {
         let lookup = |id: RecordId| timeline.find(id).and_then(|found| timeline.record(found));
         let protocol = timeline.protocol();
         for position in from.max(timeline.len().saturating_sub(SEARCHED))..timeline.len() {
-            let Some(record) = timeline.record(position).filter(|record| query.finds(record, protocol, lookup)) else {
+            let Some(record) = timeline.record(position).filter(|record| query.matches(record, protocol, lookup)) else {
                 continue;
             };
             if hits.len() < HITS {
@@ -91,7 +91,7 @@ impl Search {
 
     /// The number of the selected hit, counted from 1.
     #[must_use]
-    pub fn place(&self, selection: Option<Selection>) -> Option<usize> {
+    pub fn hit_number(&self, selection: Option<Selection>) -> Option<usize> {
         self.hits.iter().position(|hit| Some(hit.selection) == selection).map(|place| place + 1)
     }
 }
@@ -134,7 +134,7 @@ mod tests {
         assert_eq!(seen, *search.hits);
         let before = search.next(position, selection, false).expect("one before the last");
         assert_eq!(before, seen[seen.len() - 2]);
-        assert_eq!(search.place(selection), Some(seen.len()));
+        assert_eq!(search.hit_number(selection), Some(seen.len()));
     }
 
     #[test]

@@ -24,7 +24,7 @@ pub(crate) struct Page {
 
 impl Page {
     pub(crate) fn open() -> Self {
-        let mut page = Self { model: Model::new(Offers::SIMULATION, Pace::Smooth), engine: Engine::default() };
+        let mut page = Self { model: Model::new(Capabilities::SIMULATION, Pace::Smooth), engine: Engine::default() };
         page.run(Action::Open { scenario: scenarios::first().toml.into(), at: None });
         page
     }
@@ -34,8 +34,8 @@ impl Page {
         let mut actions = VecDeque::from([action]);
         while let Some(action) = actions.pop_front() {
             for effect in self.model.update(action) {
-                if let Effect::Ask(request) = effect {
-                    self.engine.handle(request, &mut |answer| actions.push_back(Action::Answered(answer)));
+                if let Effect::Send(request) = effect {
+                    self.engine.handle(request, &mut |response| actions.push_back(Action::Response(response)));
                 }
             }
         }
@@ -228,9 +228,9 @@ fn operation_is_pending_until_session_opens() {
 
 /// A live cluster whose first record is at 50 s.
 fn live() -> Model {
-    let mut model = Model::new(Offers::LIVE, Pace::Smooth);
-    let offers = Offers { crash: true, ..Offers::LIVE };
-    model.update(Action::Answered(Answer::Attached { offers }));
+    let mut model = Model::new(Capabilities::LIVE, Pace::Smooth);
+    let offers = Capabilities { crash: true, ..Capabilities::LIVE };
+    model.update(Action::Response(Response::Attached { offers }));
     let record = |sequence, at| Record {
         id: RecordId { origin: NodeId(1), sequence },
         cause: None,
@@ -240,7 +240,7 @@ fn live() -> Model {
         body: Body::Paused,
     };
     let records = vec![record(1, 50_000_000), record(2, 52_000_000)];
-    model.update(Action::Answered(Answer::Records { records, known: Time(53_000_000) }));
+    model.update(Action::Response(Response::Records { records, known: Time(53_000_000) }));
     model
 }
 
@@ -257,7 +257,7 @@ fn live_command_while_rewound_shows_notice() {
     let mut model = live();
     model.update(Action::Seek(51_000_000.0));
     model.update(Action::Act(Command::Crash(NodeId(2))));
-    model.update(Action::Answered(Answer::Acted { at: Time(53_000_000), scenario: String::new() }));
+    model.update(Action::Response(Response::Acted { at: Time(53_000_000), scenario: String::new() }));
     let notice = model.notice.clone().expect("it was done");
     assert!(notice.text.contains("n2 was crashed now") && notice.text.contains("51.000 s"), "{notice:?}");
     model.update(Action::ToEnd);
@@ -267,8 +267,8 @@ fn live_command_while_rewound_shows_notice() {
 #[test]
 fn disconnect_resets_live_capabilities() {
     let mut model = live();
-    model.update(Action::Answered(Answer::Detached { reason: "gone".into() }));
-    assert_eq!((model.gone, model.offers), (true, Offers::LIVE));
+    model.update(Action::Response(Response::Detached { reason: "gone".into() }));
+    assert_eq!((model.disconnected, model.offers), (true, Capabilities::LIVE));
 }
 
 pub(super) fn opened(id: &str, at: Micros) -> Page {
@@ -342,23 +342,23 @@ fn pbft_has_own_capabilities_and_checks() {
     assert!(offered.crash && offered.propose);
     assert!(!(offered.reads || offered.transfer || offered.snapshot));
     assert!(offered.members, "voters change by epochs");
-    let checked = page.model.cursor.view.checked();
+    let checked = page.model.cursor.view.checked_properties();
     assert!(checked.contains(&"Agreement") && !checked.contains(&"Election safety"), "{checked:?}");
     let raft = opened("leader-lost", 600_000.0);
-    assert!(raft.model.offered().reads && raft.model.cursor.view.checked().contains(&"Election safety"));
+    assert!(raft.model.offered().reads && raft.model.cursor.view.checked_properties().contains(&"Election safety"));
 }
 
 /// The jump lands after the event, so the node's state matches the event's description.
 #[test]
 fn hybrid_board_matches_event_at_marks() {
-    use quorumscope_lab::trace::face::{Board, board};
+    use quorumscope_lab::trace::view_model::{Board, board};
     use quorumscope_lab::trace::timeline::MarkKind;
     let mut page = opened("hybrid-members", 20_000_000.0);
     page.seek(20_000_000.0);
     let marks = page.model.cursor.marks.marks.clone();
     let told = |page: &Page, node: NodeId| {
         let Some(Board::Grids(grids)) = board(&page.model.cursor.view, 8) else { panic!("the hybrid has grids") };
-        grids.into_iter().find(|grid| grid.node == node).expect("a grid each").words
+        grids.into_iter().find(|grid| grid.node == node).expect("a grid each").description
     };
     let mut seen = std::collections::BTreeMap::new();
     page.run(Action::Seek(0.0));
@@ -368,7 +368,7 @@ fn hybrid_board_matches_event_at_marks() {
         let position = page.model.cursor.position;
         assert!(position > before);
         for mark in marks.iter().filter(|mark| mark.position > before && mark.position <= position) {
-            let Some(node) = mark.node.filter(|node| !page.model.cursor.view.nodes[node].lies) else { continue };
+            let Some(node) = mark.node.filter(|node| !page.model.cursor.view.nodes[node].is_byzantine) else { continue };
             let words = told(&page, node);
             match mark.kind {
                 MarkKind::Switch => assert!(words.starts_with("PBFT:"), "{words}"),

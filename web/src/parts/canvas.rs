@@ -5,15 +5,15 @@
 
 use std::rc::Rc;
 
-use quorumscope_figure::shape::ink::BACKGROUND;
-use quorumscope_figure::shape::{Form, Motion, Selection, Shape};
+use quorumscope_figure::shape::colour::BACKGROUND;
+use quorumscope_figure::shape::{Geometry, Motion, Selection, Shape};
 use yew::html::{onclick, onkeydown};
 use yew::prelude::*;
 use yew::virtual_dom::{AttributeOrProperty, Attributes, VTag};
 
 use super::part::{keyed_part, part};
 use crate::model::Action;
-use crate::scene::geometry::Fixed;
+use crate::scene::geometry::FixedDecimal;
 
 /// The attributes that Yew compares by position, which is faster than by name.
 static COMMON: [&str; 25] = [
@@ -94,13 +94,13 @@ fn element(shape: &Shape, on: &Callback<Selection>) -> Html {
             tag.add_child(html! { <title>{ title.clone() }</title> });
         }
     }
-    match &shape.form {
-        Form::Group { shapes, .. } if shape.motion == Motion::Rest => tag.add_child(list(shapes, on)),
+    match &shape.geometry {
+        Geometry::Group { shapes, .. } if shape.motion == Motion::Rest => tag.add_child(list(shapes, on)),
         // An animated group moves on every frame, but its children rarely change, so memoize them.
-        Form::Group { shapes, .. } => {
+        Geometry::Group { shapes, .. } => {
             tag.add_child(part((shapes.clone(), on.clone()), |(shapes, on)| list(shapes, on)))
         }
-        Form::Text(_, text, font) => {
+        Geometry::Text(_, text, font) => {
             if font.halo {
                 set("stroke", BACKGROUND.token().into());
                 set("stroke-width", "3.5".into());
@@ -111,7 +111,7 @@ fn element(shape: &Shape, on: &Callback<Selection>) -> Html {
             }
             tag.add_child(text.clone().into());
         }
-        Form::Circle(..) | Form::Rect(..) | Form::Path(_) => {}
+        Geometry::Circle(..) | Geometry::Rect(..) | Geometry::Path(_) => {}
     }
     tag.set_attributes(Attributes::Dynamic { keys: &COMMON, values: values.into() });
     for (name, value) in others {
@@ -131,27 +131,27 @@ fn pressed(selection: Selection, on: Callback<Selection>) -> Callback<KeyboardEv
 }
 
 /// Renders shapes centred on the origin as a legend icon.
-pub fn sign(shapes: &[Shape]) -> Html {
+pub fn legend_icon(shapes: &[Shape]) -> Html {
     html! { <svg class="legend-glyph" viewBox="-15 -15 30 30" aria-hidden="true">{ canvas(shapes, &Callback::noop()) }</svg> }
 }
 
 /// Formats a coordinate for SVG with one decimal place.
 #[must_use]
 pub fn px(value: f64) -> String {
-    Fixed(value, 1).to_string()
+    FixedDecimal(value, 1).to_string()
 }
 
 /// Like [`canvas`], but memoizes each shape so that unchanged ones are not rebuilt.
 pub fn resting(shapes: Vec<Shape>, on: &Callback<Action>) -> Html {
-    group(shapes.into_iter().map(|shape| kept(shape, on, false)).collect())
+    group(shapes.into_iter().map(|shape| memoized(shape, on, false)).collect())
 }
 
 /// Like `resting`, but a click on a node toggles it in the partition being selected.
 pub fn choosing(shapes: Vec<Shape>, on: &Callback<Action>) -> Html {
-    group(shapes.into_iter().map(|shape| kept(shape, on, true)).collect())
+    group(shapes.into_iter().map(|shape| memoized(shape, on, true)).collect())
 }
 
-fn kept(shape: Shape, on: &Callback<Action>, chooses: bool) -> Html {
+fn memoized(shape: Shape, on: &Callback<Action>, chooses: bool) -> Html {
     let key = shape.hooks.as_ref().and_then(|hooks| hooks.key.as_deref()).map(Into::into);
     keyed_part(key, (shape, on.clone(), chooses), |&(ref shape, ref on, chooses)| {
         let on = on.reform(move |selection| match selection {

@@ -3,22 +3,22 @@
 //! This is the lower part of the right panel: the operations with their results, the form for a new one, and the
 //! checks.
 
-use quorumscope_core::few;
+use quorumscope_core::small_sort;
 use quorumscope_core::machine::any::{AnyCommand, MachineKind};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::protocol::ReadConsistency;
-use quorumscope_core::record::{Command, Fate, Verdict};
+use quorumscope_core::record::{Command, EarlyAckOutcome, Verdict};
 use quorumscope_core::types::{ClientId, NodeId, TimeDelta};
 use quorumscope_lab::check::property::EDGE_STATE;
 use quorumscope_lab::scenario::ProtocolName;
-use quorumscope_lab::trace::face::{self, Sign};
+use quorumscope_lab::trace::view_model::{self, Glyph};
 use quorumscope_lab::view::{OperationView, View, Violation};
 use yew::prelude::*;
 
 use crate::js;
 use crate::model::Action;
 use crate::shared::Shared;
-use crate::source::{Expectation, Offers};
+use crate::source::{Expectation, Capabilities};
 use crate::words::{act, checks as words, inspect};
 
 /// The props of the clients' section.
@@ -33,7 +33,7 @@ pub struct ClientsProps {
     /// Operations that wait for a client to send them.
     pub pending: Vec<String>,
     /// The source's capabilities.
-    pub offers: Offers,
+    pub offers: Capabilities,
     /// Callback that dispatches actions to the model.
     pub on: Callback<Action>,
 }
@@ -49,9 +49,9 @@ pub fn clients(props: &ClientsProps) -> Html {
         .iter()
         .flat_map(|(id, client)| client.operations.iter().rev().take(OPERATIONS).map(|operation| (*id, operation)))
         .collect();
-    few::sort(&mut operations, |a, b| a.1.asked > b.1.asked);
+    small_sort::sort(&mut operations, |a, b| a.1.invoked_at > b.1.invoked_at);
     operations.truncate(OPERATIONS);
-    let protocol = props.view.runs();
+    let protocol = props.view.protocol_name();
     html! {
         <section class="clients">
             <h2>{ inspect::CLIENTS }</h2>
@@ -68,26 +68,26 @@ pub fn clients(props: &ClientsProps) -> Html {
 }
 
 fn line(client: ClientId, operation: &OperationView, machine: MachineKind) -> Html {
-    let (mut sign, verdict) = face::operation(operation);
-    let refused = operation.told.as_ref().is_some_and(|(_, _, result)| face::is_refusal(result));
+    let (mut sign, verdict) = view_model::operation(operation);
+    let refused = operation.completion.as_ref().is_some_and(|(_, _, result)| view_model::is_rejection(result));
     if machine != MachineKind::Kv && refused {
-        sign = Some(Sign::Minus);
+        sign = Some(Glyph::Minus);
     }
     let (class, mark) = match sign {
-        Some(Sign::Plus) => ("ok", "✓"),
-        Some(Sign::Minus) => ("bad", "✕"),
-        Some(Sign::Question) => ("unknown", "?"),
+        Some(Glyph::Plus) => ("ok", "✓"),
+        Some(Glyph::Minus) => ("bad", "✕"),
+        Some(Glyph::Question) => ("unknown", "?"),
         None => ("waits", "…"),
     };
-    let told = operation.told.as_ref().map_or_else(
-        || match operation.heard.iter().max_by_key(|word| word.equal) {
+    let told = operation.completion.as_ref().map_or_else(
+        || match operation.replies.iter().max_by_key(|word| word.equal) {
             None => format!("{} · {}{}", words::WAITS, operation.to, words::attempts(operation.attempts)),
-            Some(word) => words::not_proven(verdict, word.by, word.equal, word.needed),
+            Some(word) => words::unconfirmed(verdict, word.by, word.equal, word.needed),
         },
         |(at, _, result)| {
             // The outcome of a command with an early response is known only after that response, so show no duration.
-            let took = if judged(operation) { TimeDelta(0) } else { *at - operation.asked };
-            words::told(told_of(operation, sign, verdict, machine, result), took) + &words::attempts(operation.attempts)
+            let took = if judged(operation) { TimeDelta(0) } else { *at - operation.invoked_at };
+            words::outcome(result_text(operation, sign, verdict, machine, result), took) + &words::attempts(operation.attempts)
         },
     );
     html! {
@@ -99,20 +99,20 @@ fn line(client: ClientId, operation: &OperationView, machine: MachineKind) -> Ht
 
 /// Returns the text for a client's result. A get, a workflow command and a failure show the result itself. Other
 /// successes, and early responses with a known outcome, show the verdict.
-fn told_of<'a>(
+fn result_text<'a>(
     operation: &OperationView,
-    sign: Option<Sign>,
+    sign: Option<Glyph>,
     verdict: &'a str,
     machine: MachineKind,
     result: &'a str,
 ) -> &'a str {
     let plain = machine != MachineKind::Workflow && !operation.operation.starts_with("get");
-    if result.is_empty() || judged(operation) || (plain && sign == Some(Sign::Plus)) { verdict } else { result }
+    if result.is_empty() || judged(operation) || (plain && sign == Some(Glyph::Plus)) { verdict } else { result }
 }
 
 /// Whether the operation got an early response and its final outcome is now known.
 fn judged(operation: &OperationView) -> bool {
-    matches!(&operation.told, Some((_, Verdict::Early, _))) && operation.early != Some(Fate::Open)
+    matches!(&operation.completion, Some((_, Verdict::Early, _))) && operation.early != Some(EarlyAckOutcome::Open)
 }
 
 #[derive(Properties, PartialEq)]
@@ -161,7 +161,7 @@ fn Propose(props: &ProposeProps) -> Html {
                     { for ways(props.protocol, query.as_ref(), props.to, &props.on) }
                 </p>
             }
-            <p class="quiet">{ if empty { act::NO_KEY.to_owned() } else { props.to.map_or_else(|| props.protocol.presentation().requests_go.to_owned(), act::to) } }</p>
+            <p class="quiet">{ if empty { act::NO_KEY.to_owned() } else { props.to.map_or_else(|| props.protocol.presentation().request_routing.to_owned(), act::to) } }</p>
         </form>
     }
 }
@@ -201,7 +201,7 @@ fn Order(props: &OrderProps) -> Html {
     let text = use_state(|| act::example(props.machine).to_owned());
     let name = use_state(|| act::example_name(props.machine).to_owned());
     let read = AnyCommand::read(props.machine, &text);
-    let query = AnyCommand::look(props.machine, name.trim());
+    let query = AnyCommand::lookup(props.machine, name.trim());
     let write = |state: &UseStateHandle<String>| {
         let state = state.clone();
         Callback::from(move |event: InputEvent| state.set(js::field_text(&event)))
@@ -231,7 +231,7 @@ fn Order(props: &OrderProps) -> Html {
             <form class="propose order" onsubmit={submit} aria-label={inspect::PROPOSE}>
                 <input id="propose-key" data-testid="propose-command" aria-label={act::COMMAND} value={(*text).clone()} oninput={write(&text)} maxlength="120" autocomplete="off" spellcheck="false" />
                 <button class="primary" data-testid="propose-order" type="submit" disabled={read.is_err()}>{ act::ORDER }</button>
-                <p class="quiet">{ match read { Err(why) => why, Ok(_) => props.to.map_or_else(|| props.protocol.presentation().requests_go.to_owned(), act::to) } }</p>
+                <p class="quiet">{ match read { Err(why) => why, Ok(_) => props.to.map_or_else(|| props.protocol.presentation().request_routing.to_owned(), act::to) } }</p>
             </form>
             if props.reads {
                 <form class="propose order" onsubmit={look} aria-label={act::READS}>
@@ -259,7 +259,7 @@ pub struct ChecksProps {
     /// Whether the run is still being computed. No checks are shown then.
     pub computing: bool,
     /// The source's capabilities. A live cluster is not checked.
-    pub offers: Offers,
+    pub offers: Capabilities,
 }
 
 /// The properties that are checked after every event, and the scenario's expectations.
@@ -274,7 +274,7 @@ pub fn checks(props: &ChecksProps) -> Html {
     // Without edge replicas, the edge state property cannot fail, so omit it.
     let edges = !props.view.members().edges.is_empty();
     let checked = |name: &&&str| edges || **name != EDGE_STATE || broken(name).is_some();
-    let properties = props.view.checked();
+    let properties = props.view.checked_properties();
     // Show only the first violation of each property, which is the most informative.
     let mut others: Vec<&Violation> = Vec::new();
     for violation in &props.view.violations {
@@ -324,10 +324,10 @@ mod tests {
 
     #[test]
     fn result_text_omits_zero_duration() {
-        assert_eq!(words::told("done", TimeDelta(0)), "done");
-        assert_eq!(words::told("done", TimeDelta(31_000)), "done after 31 ms");
+        assert_eq!(words::outcome("done", TimeDelta(0)), "done");
+        assert_eq!(words::outcome("done", TimeDelta(31_000)), "done after 31 ms");
         assert_eq!(
-            words::told("key not stored on that node", TimeDelta(48_000)),
+            words::outcome("key not stored on that node", TimeDelta(48_000)),
             "key not stored on that node, after 48 ms"
         );
     }

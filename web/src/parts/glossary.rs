@@ -4,23 +4,23 @@
 //! on hover, focus or tap. It is hoverable, persists until the user leaves it, and closes with Escape (WCAG 2.2,
 //! 1.4.13). Assistive technology reads the definitions from a hidden list.
 
-use quorumscope_figure::glossary::{self, Piece, WORDS};
+use quorumscope_figure::glossary::{self, Segment, WORDS};
 use yew::prelude::*;
 
-use crate::js::{self, Touch};
+use crate::js::{self, TermEvent};
 
 /// The hover delay before a tooltip opens or closes, in milliseconds.
-const REST_MS: i32 = 350;
+const HOVER_DELAY_MS: i32 = 350;
 
 /// Renders a text with keyboard-accessible tooltips on its marked terms.
 pub fn explained(text: &str) -> Html {
-    let piece = |piece: Piece| match piece {
-        Piece::Plain(text) => html! { { text.to_owned() } },
-        Piece::Term(form, word) => html! {
+    let piece = |piece: Segment| match piece {
+        Segment::Plain(text) => html! { { text.to_owned() } },
+        Segment::Term(form, word) => html! {
             <span class="word" tabindex="0" role="button" data-keys="" data-stop="words" data-word={word.to_string()} aria-describedby={id(word)}>{ form.to_owned() }</span>
         },
     };
-    glossary::pieces(text).into_iter().map(piece).collect()
+    glossary::segments(text).into_iter().map(piece).collect()
 }
 
 /// The id of the element from which assistive technology reads a term's definition.
@@ -37,9 +37,9 @@ pub fn number(era: &str) -> (String, String) {
 /// The glossary tooltip component.
 #[derive(Default)]
 pub struct Glossary {
-    open: Option<Touch>,
+    open: Option<TermEvent>,
     /// The hover target that is waiting for its delay to expire.
-    next: Option<Touch>,
+    next: Option<TermEvent>,
     /// An interaction counter, so that a later interaction cancels a pending hover timer.
     turn: u32,
 }
@@ -47,7 +47,7 @@ pub struct Glossary {
 /// Messages of the tooltip component.
 pub enum Message {
     /// A user interaction.
-    Touch(Option<Touch>),
+    Touch(Option<TermEvent>),
     /// The hover timer for this interaction number has fired.
     Rested(u32),
 }
@@ -57,7 +57,7 @@ impl Component for Glossary {
     type Properties = ();
 
     fn create(context: &Context<Self>) -> Self {
-        js::watch_words(context.link().callback(Message::Touch));
+        js::watch_terms(context.link().callback(Message::Touch));
         Self::default()
     }
 
@@ -69,14 +69,14 @@ impl Component for Glossary {
                 self.turn = self.turn.wrapping_add(1);
                 // A tooltip opened by focus or tap stays open when the pointer moves elsewhere.
                 let stays =
-                    |touch: &Touch, open: Touch| !open.rests && (touch.word.is_none() || touch.word == open.word);
-                let held = |touch: &Touch| touch.rests && self.open.is_some_and(|open| stays(touch, open));
+                    |touch: &TermEvent, open: TermEvent| !open.is_hover && (touch.word.is_none() || touch.word == open.word);
+                let held = |touch: &TermEvent| touch.is_hover && self.open.is_some_and(|open| stays(touch, open));
                 let touch = touch.filter(|touch| !held(touch));
-                if let Some(touch) = touch.filter(|touch| touch.rests && (touch.word.is_some() || self.open.is_some()))
+                if let Some(touch) = touch.filter(|touch| touch.is_hover && (touch.word.is_some() || self.open.is_some()))
                 {
                     self.next = Some(touch);
                     let (link, turn) = (context.link().clone(), self.turn);
-                    js::after(REST_MS, move || link.send_message(Message::Rested(turn)));
+                    js::after(HOVER_DELAY_MS, move || link.send_message(Message::Rested(turn)));
                     return false;
                 }
                 touch

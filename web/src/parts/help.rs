@@ -1,10 +1,10 @@
 //! The laboratory's section of the help dialog: the symbol legend. The shell lists the keyboard shortcuts above it.
 
 use quorumscope_figure::draw::message::sample;
-use quorumscope_lab::trace::face::MessageKind;
+use quorumscope_lab::trace::view_model::MessageKind;
 use yew::prelude::*;
 
-use super::canvas::sign;
+use super::canvas::legend_icon;
 use crate::scene::geometry::Point;
 use crate::words::help as words;
 
@@ -18,7 +18,7 @@ pub fn signs() -> Html {
             </dl>
             <h3>{ words::MESSAGES_TITLE }</h3>
             <dl class="signs messages" data-testid="help-messages">
-                { for MessageKind::all().map(|kind| html! { <div><dt>{ sign(&[sample(kind, Point::default(), 1.0)]) }</dt><dd>{ kind.help() }</dd></div> }) }
+                { for MessageKind::all().map(|kind| html! { <div><dt>{ legend_icon(&[sample(kind, Point::default(), 1.0)]) }</dt><dd>{ kind.help() }</dd></div> }) }
             </dl>
         </>
     }

@@ -10,22 +10,22 @@ use quorumscope_core::machine::range_of;
 use quorumscope_core::record::{Direction, Endpoint, Progress};
 use quorumscope_core::types::{LogIndex, NodeId, RecordId};
 use quorumscope_lab::protocols::Feature;
-use quorumscope_lab::trace::face;
-use quorumscope_lab::trace::members::Changing;
+use quorumscope_lab::trace::view_model;
+use quorumscope_lab::trace::members::ChangeMechanism;
 use quorumscope_lab::view::{Liveness, NodeView, View};
 use yew::prelude::*;
 
 use super::glossary::explained;
 use super::icons::{Icon, glyph};
 use super::members::actions_of_member;
-use super::operations::{actions_of_disk, actions_of_liar, actions_of_link, actions_of_message, actions_of_node};
+use super::operations::{actions_of_disk, byzantine_actions, actions_of_link, actions_of_message, actions_of_node};
 use crate::model::Action;
-use crate::model::insight::{Insight, Lies, Line, Unsent, Why};
+use crate::model::insight::{Insight, AttackState, EventRow, UnsentReason, Explained};
 use crate::model::selection::Selection;
 use crate::parts::emits;
 use crate::scene::ring::{self, hue_in, is_cut};
 use crate::shared::Shared;
-use crate::source::Offers;
+use crate::source::Capabilities;
 use crate::words::{self, insight as texts, inspect};
 
 /// The props of the inspector.
@@ -36,11 +36,11 @@ pub struct Props {
     /// The explanations of the selection.
     pub insight: Shared<Insight>,
     /// The recent events.
-    pub lines: Shared<Vec<Line>>,
+    pub lines: Shared<Vec<EventRow>>,
     /// The current selection, if any.
     pub selection: Option<Selection>,
     /// The source's capabilities.
-    pub offers: Offers,
+    pub offers: Capabilities,
     /// The kind of replicated state machine.
     pub machine: MachineKind,
     /// The names that edges subscribe to in this run.
@@ -92,7 +92,7 @@ pub fn inspector(props: &Props) -> Html {
 
 /// The answers to "why?". They are above the data, because users want them most.
 fn why(props: &Props) -> Html {
-    let answer = |why: &Why| {
+    let answer = |why: &Explained| {
         html! {
             <section class="why" data-testid="why">
                 <h2>{ &why.question }</h2>
@@ -128,12 +128,12 @@ fn of_node(id: NodeId, props: &Props) -> Html {
     let Some(node) = props.view.nodes.get(&id) else { return Html::default() };
     let status = &node.status;
     let up = matches!(node.liveness, Liveness::Up | Liveness::Paused);
-    let look = props.view.role_face(node);
+    let look = props.view.role_display(node);
     let nobody = |node: Option<NodeId>| node.map_or_else(|| inspect::NOBODY.to_owned(), |node| node.to_string());
     let durable_log = node.durable.0.min(node.last_index().0);
     let (members, cluster) = (props.view.members_at(node), props.view.members());
     let rounds = props.insight.rounds.as_ref();
-    let verdict = face::verdict(&props.view, id);
+    let verdict = view_model::verdict(&props.view, id);
     html! {
         <>
             <h2>{ words::inspector::node(id) }{ close(props) }</h2>
@@ -142,20 +142,20 @@ fn of_node(id: NodeId, props: &Props) -> Html {
                 <p class="note" data-testid="silent">{ words::inspector::silent(id, at) }</p>
             }
             <dl class="values">
-                { row(inspect::ROLE, face::marked(look.words, node.lies, verdict.is_some())) }
+                { row(inspect::ROLE, view_model::marked(look.text, node.is_byzantine, verdict.is_some())) }
                 if up {
                     { row(&words::inspector::era(props.view.era()), html! { <b class="hued" data-hue={hue_in(&props.view, status.term).to_string()}>{ status.term.within_instance().0 }</b> }) }
-                    if props.view.runs().supports(Feature::Votes) { { row(inspect::VOTED_FOR, nobody(status.voted_for)) } }
+                    if props.view.protocol_name().supports(Feature::Votes) { { row(inspect::VOTED_FOR, nobody(status.voted_for)) } }
                     { row(inspect::LEADER, status.leader.map_or_else(|| inspect::UNKNOWN.to_owned(), |leader| leader.to_string())) }
                 }
-                if let Some(lies) = &props.insight.lies { { row(inspect::LIES, lying(lies, props)) } }
-                if let Some(verdict) = verdict { { row(inspect::CONVICTED, html! { <span data-testid="verdict"><b>{ words::inspector::at(verdict.at) }</b>{ ": " }{ verdict.words }</span> }) } }
-                if let Some(threat) = face::threat(&props.view, node) { { row(inspect::THREAT, html! { <span data-testid="threat"><b>{ threat.level }</b>{ ": " }{ threat.reasons }</span> }) } }
-                if props.view.changing() == Changing::ByEpochs { { row(inspect::EPOCH, words::inspector::epoch(node.epoch(), props.view.epoch, up)) } }
-                { row(inspect::PART, face::part_words(props.view.part_among(id, &cluster))) }
-                { row(inspect::MEMBERS, face::members(&members)) }
+                if let Some(lies) = &props.insight.lies { { row(inspect::LIES, attack_rows(lies, props)) } }
+                if let Some(verdict) = verdict { { row(inspect::CONVICTED, html! { <span data-testid="verdict"><b>{ words::inspector::at(verdict.at) }</b>{ ": " }{ verdict.text }</span> }) } }
+                if let Some(threat) = view_model::threat(&props.view, node) { { row(inspect::THREAT, html! { <span data-testid="threat"><b>{ threat.level }</b>{ ": " }{ threat.reasons }</span> }) } }
+                if props.view.change_mechanism() == ChangeMechanism::ByEpochs { { row(inspect::EPOCH, words::inspector::epoch(node.epoch(), props.view.epoch, up)) } }
+                { row(inspect::PART, view_model::member_status_label(props.view.member_status_in(id, &cluster))) }
+                { row(inspect::MEMBERS, view_model::members(&members)) }
                 if let Some(rounds) = rounds { { row(inspect::ROUND, words::inspector::rounds(rounds, props.view.at)) } }
-                if let Some(conflict) = ring::broken(&props.view).filter(|conflict| conflict.at(id).is_some()) { { row(inspect::DIFFERS, html! { <span class="bad" data-testid="differs">{ conflict.words }</span> }) } }
+                if let Some(conflict) = ring::find_conflict(&props.view).filter(|conflict| conflict.at(id).is_some()) { { row(inspect::DIFFERS, html! { <span class="bad" data-testid="differs">{ conflict.text }</span> }) } }
                 { row(inspect::LOG, words::inspector::log(node.log.len() as u64, node.base.index, status.commit, up)) }
                 if let Some(edge) = cluster.edge(id) {
                     { row(inspect::HOLDS, holds(edge, &props.subscribed)) }
@@ -164,15 +164,15 @@ fn of_node(id: NodeId, props: &Props) -> Html {
                 if let Some(snapshot) = &node.snapshot {
                     { row(inspect::SNAPSHOT, words::inspector::snapshot(snapshot.index)) }
                 }
-                if let Some(timer) = status.timer { { row(face::timer_words(timer.kind), words::inspector::timer(&timer)) } }
+                if let Some(timer) = status.timer { { row(view_model::timer_label(timer.kind), words::inspector::timer(&timer)) } }
                 { row(inspect::DISK, disk(node, durable_log)) }
                 { row(inspect::STARTS, node.incarnation.0.to_string()) }
             </dl>
             if !status.progress.is_empty() { { progress(id, node, props) } }
             if let Some((through, rows)) = &props.insight.state { { state(*through, rows) } }
-            if props.offers.past && props.offers.crash { { actions_of_liar(id, props.insight.lies.as_ref(), &props.view, &props.on) } }
+            if props.offers.past && props.offers.crash { { byzantine_actions(id, props.insight.lies.as_ref(), &props.view, &props.on) } }
             if props.offers.members { { actions_of_member(id, &props.view, subscribing(props), &props.on) } }
-            { on_their_way(id, props) }
+            { in_flight(id, props) }
             if props.offers.network { { links(id, props) } }
             if props.offers.crash { { actions_of_disk(id, &props.on) } }
         </>
@@ -180,23 +180,23 @@ fn of_node(id: NodeId, props: &Props) -> Html {
 }
 
 /// Describes a Byzantine node's current attacks and when they began.
-fn lying(lies: &Lies, props: &Props) -> Html {
-    let known = face::tricks(&props.view);
+fn attack_rows(lies: &AttackState, props: &Props) -> Html {
+    let known = view_model::attacks(&props.view);
     let words = |name: &String| {
         known.iter().find(|(known, _)| known == name).map_or_else(String::new, |(_, words)| (*words).into())
     };
     html! {
         <span data-testid="lies">
             <b>{ words::inspector::since(lies.since, lies.at) }</b>
-            { for lies.tricks.iter().map(|name| html! { <span class="trick"><b>{ name }</b>{ ": " }{ words(name) }</span> }) }
-            <span class="quiet">{ words::inspector::against(&face::picked(&props.view, &lies.tricks, &lies.against)) }</span>
+            { for lies.attacks.iter().map(|name| html! { <span class="trick"><b>{ name }</b>{ ": " }{ words(name) }</span> }) }
+            <span class="quiet">{ words::inspector::against(&view_model::targeted(&props.view, &lies.attacks, &lies.against)) }</span>
         </span>
     }
 }
 
 /// Whether edges are available. They need a simulation, and a state machine with parts to subscribe to.
 fn subscribing(props: &Props) -> bool {
-    props.offers.past && props.machine != MachineKind::Cluster && props.view.runs().supports(Feature::Edges)
+    props.offers.past && props.machine != MachineKind::Cluster && props.view.protocol_name().supports(Feature::Edges)
 }
 
 /// An edge's subscriptions. The configuration has only range numbers, so the names come from the subscription requests.
@@ -218,7 +218,7 @@ fn progress(id: NodeId, node: &NodeView, props: &Props) -> Html {
     let members = props.view.members_at(node);
     let heard = |known: &Progress| {
         let rounds = props.insight.rounds.as_ref()?;
-        let (_, _, at) = rounds.heard.iter().find(|(other, ..)| *other == known.node)?;
+        let (_, _, at) = rounds.acked.iter().find(|(other, ..)| *other == known.node)?;
         Some(words::inspector::ago(props.view.at - *at))
     };
     // An observer gets committed entries at its own pace. All other peers get every entry that the window allows.
@@ -258,14 +258,14 @@ fn disk(node: &NodeView, durable: u64) -> String {
 }
 
 /// Lists a node's in-flight messages as buttons, so that they are accessible by keyboard.
-fn on_their_way(id: NodeId, props: &Props) -> Html {
+fn in_flight(id: NodeId, props: &Props) -> Html {
     let end = Endpoint::Node(id);
     let messages = props.view.messages.iter().filter(|(_, message)| message.from == end || message.to == end);
     let buttons: Vec<Html> = messages
         .take(6)
         .map(|((id, copy), message)| {
             let (id, copy, on) = (*id, *copy, props.on.clone());
-            let look = face::message(&message.content);
+            let look = view_model::message(&message.content);
             let click =
                 Callback::from(move |_: MouseEvent| on.emit(Action::Select(Some(Selection::Message(id, copy)))));
             html! {
@@ -278,7 +278,7 @@ fn on_their_way(id: NodeId, props: &Props) -> Html {
     if buttons.is_empty() {
         return Html::default();
     }
-    html! { <details class="chain"><summary>{ words::inspector::on_their_way(buttons.len()) }</summary><ol>{ for buttons }</ol></details> }
+    html! { <details class="chain"><summary>{ words::inspector::in_flight(buttons.len()) }</summary><ol>{ for buttons }</ol></details> }
 }
 
 /// Renders a node's network links, with a toggle for each direction.
@@ -323,13 +323,13 @@ fn of_link(from: NodeId, to: NodeId, props: &Props) -> Html {
 fn of_message(id: RecordId, copy: u32, props: &Props) -> Html {
     let Some(message) = props.view.messages.get(&(id, copy)) else {
         let text = match props.insight.unsent {
-            Some(Unsent::Until(at)) => inspect::unsent(at),
-            Some(Unsent::Disk) => inspect::WAITS.into(),
+            Some(UnsentReason::Until(at)) => inspect::unsent(at),
+            Some(UnsentReason::Disk) => inspect::WAITS.into(),
             None => inspect::ARRIVED.into(),
         };
         return html! { <><h2>{ words::inspector::MESSAGE }{ close(props) }</h2>{ why(props) }<p class="quiet" data-testid="not-on-its-way">{ text }</p></> };
     };
-    let look = face::message(&message.content);
+    let look = view_model::message(&message.content);
     html! {
         <>
             <h2>{ words::inspector::MESSAGE }{ close(props) }</h2>{ why(props) }
@@ -364,7 +364,7 @@ fn of_entry(node: NodeId, index: LogIndex, props: &Props) -> Html {
     html! {
         <>
             <h2>{ words::inspector::entry(index, node) }{ close(props) }</h2>{ why(props) }
-            <p class="title">{ face::entry(entry.borrowed()).text }</p>
+            <p class="title">{ view_model::entry(entry.borrowed()).text }</p>
             <dl class="values">
                 { row(&words::inspector::era(props.view.era()), html! { <b class="hued" data-hue={hue_in(&props.view, entry.term).to_string()}>{ entry.term.within_instance().0 }</b> }) }
                 { row(inspect::ON, holds(&|_| true)) }

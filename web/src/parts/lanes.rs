@@ -16,10 +16,10 @@ use super::table::view_box;
 use crate::model::Action;
 use crate::model::selection::{Selection, Views};
 use crate::parts::emits;
-use crate::scene::lanes::{Frame, beside};
+use crate::scene::lanes::{LanesLayout, neighbour};
 use crate::scene::layout::Size;
 use crate::scene::motion::{Micros, Pace};
-use crate::scene::steps::Steps;
+use crate::scene::steps::RoundLayout;
 use crate::shared::Shared;
 use crate::words::{lanes as words, regions};
 
@@ -75,7 +75,7 @@ impl Props {
             _ => return,
         };
         event.prevent_default();
-        if let Some((id, copy)) = beside(&self.flights(), self.chosen().map(|flight| flight.key), self.time, forward) {
+        if let Some((id, copy)) = neighbour(&self.flights(), self.chosen().map(|flight| flight.key), self.time, forward) {
             self.on.emit(Action::Select(Some(Selection::Message(id, copy))));
         }
     }
@@ -123,9 +123,9 @@ pub fn lanes(props: &Props) -> Html {
 }
 
 fn in_real_time(Props { view, lanes, window, time, selection, on, .. }: &Props, size: Size) -> Html {
-    let frame = Frame::new(size, view, *window);
+    let frame = LanesLayout::new(size, view, *window);
     let still = part((lanes.clone(), frame.clone(), *selection, on.clone()), |(lanes, frame, selection, on)| {
-        canvas(&in_time::still(lanes, frame, *selection), &selects(on))
+        canvas(&in_time::static_layer(lanes, frame, *selection), &selects(on))
     });
     let cursor = canvas(&in_time::cursor(&frame, *time), &Callback::noop());
     let names =
@@ -141,14 +141,14 @@ fn by_phase(
     size: Size,
     reserved: f64,
 ) -> Html {
-    let steps = Steps::new(size, reserved, view, chart, *time);
+    let steps = RoundLayout::new(size, reserved, view, chart, *time);
     let filled = canvas(&round::filled(chart, &steps, *time, *pace), &Callback::noop());
     let still = part((chart.clone(), steps.clone(), *selection, on.clone()), |(chart, steps, selection, on)| {
-        canvas(&round::still(chart, steps, *selection), &selects(on))
+        canvas(&round::static_layer(chart, steps, *selection), &selects(on))
     });
     let standing =
         part((view.clone(), chart.clone(), steps, *selection, on.clone()), |(view, chart, steps, selection, on)| {
-            resting(round::standing(view, chart, steps, *selection), on)
+            resting(round::state_layer(view, chart, steps, *selection), on)
         });
     html! { <g class="round">{ still }{ filled }{ standing }</g> }
 }

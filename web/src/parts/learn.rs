@@ -9,14 +9,14 @@ use super::glossary::explained;
 use crate::js;
 use crate::lessons::{self, Lesson};
 use crate::model::Action;
-use crate::model::lesson::{self, Learn, Learning, Phase};
+use crate::model::lesson::{self, LessonAction, LessonState, Phase};
 use crate::words::learn as words;
 
 /// The props of a page.
 #[derive(PartialEq)]
 pub struct PageProps {
     /// The learner's position in the lesson.
-    pub learning: Learning,
+    pub learning: LessonState,
     /// Whether the run plays.
     pub playing: bool,
     /// Callback that dispatches actions to the model.
@@ -31,9 +31,9 @@ fn unbroken(text: &str) -> String {
 /// Renders the open page: its explanation, its question and the run's answer.
 pub fn page(props: &PageProps) -> Html {
     let PageProps { learning, on, .. } = props;
-    let Learning { lesson, page, chosen, phase, .. } = learning;
+    let LessonState { lesson, page, chosen, phase, .. } = learning;
     let shown = learning.words();
-    let send = |action: Learn| emits(on, Action::Learn(action));
+    let send = |action: LessonAction| emits(on, Action::Learn(action));
     let choice = |(place, say): (usize, &String)| {
         let class = match phase {
             Phase::Answered(answer) if *answer == Some(place) => Some("ok"),
@@ -42,11 +42,11 @@ pub fn page(props: &PageProps) -> Html {
         };
         html! {
             <button {class} aria-pressed={(*chosen == Some(place)).to_string()} aria-disabled={(*phase != Phase::Asked).to_string()}
-                data-testid={format!("choice-{place}")} onclick={send(Learn::Predict(place))}>{ unbroken(say) }</button>
+                data-testid={format!("choice-{place}")} onclick={send(LessonAction::Predict(place))}>{ unbroken(say) }</button>
         }
     };
-    let ask = quorumscope_figure::glossary::plain(&shown.ask.text);
-    let are_short = shown.choices.iter().all(|choice| choice.say.len() <= 8);
+    let ask = quorumscope_figure::glossary::plain(&shown.question.text);
+    let are_short = shown.choices.iter().all(|choice| choice.statement.len() <= 8);
     let state = match phase {
         Phase::Asked => "asked",
         Phase::Running => "running",
@@ -56,20 +56,20 @@ pub fn page(props: &PageProps) -> Html {
         <div class="page" data-testid="page" data-lesson={lesson.id()} data-page={page.to_string()} data-link={lessons::link::make(lesson, *page)} data-phase={state}>
             <div class="place">
                 <p>{ words::place(lesson.number, page + 1, lesson.slides.len()) }</p>
-                <button class="plain" id="all-lessons" data-testid="all-lessons" onclick={send(Learn::List(true))}>{ words::LESSONS }</button>
+                <button class="plain" id="all-lessons" data-testid="all-lessons" onclick={send(LessonAction::List(true))}>{ words::LESSONS }</button>
             </div>
             <h1>{ &lesson.file.name }</h1>
             <div aria-live="polite">
                 { for shown.text.text.split("\n\n").map(|text| html! { <p class="idea">{ explained(&unbroken(text)) }</p> }) }
-                <p class="ask">{ explained(&unbroken(&shown.ask.text)) }</p>
+                <p class="ask">{ explained(&unbroken(&shown.question.text)) }</p>
             </div>
             <div class={classes!("choices", are_short.then_some("in-a-row"))} role="group" aria-label={ask}>
-                { for shown.choices.iter().map(|choice| &choice.say).enumerate().map(choice) }
+                { for shown.choices.iter().map(|choice| &choice.statement).enumerate().map(choice) }
             </div>
             <div aria-live="polite" data-testid="outcome">
                 if let Phase::Answered(answer) = *phase {
                     <p class="verdict"><b>{ unbroken(&shown.verdict(*chosen, answer)) }</b>
-                        if answer.is_some() { { " " }{ explained(&unbroken(&shown.why.text)) } }
+                        if answer.is_some() { { " " }{ explained(&unbroken(&shown.explanation.text)) } }
                         if !shown.source.is_empty() { { " " }<cite>{ &shown.source }</cite> }
                     </p>
                 }
@@ -82,7 +82,7 @@ pub fn page(props: &PageProps) -> Html {
 
 /// Renders the navigation buttons: back, forward and open in the laboratory.
 fn ways(PageProps { learning, playing, on }: &PageProps) -> Html {
-    let send = |action: Learn| emits(on, Action::Learn(action));
+    let send = |action: LessonAction| emits(on, Action::Learn(action));
     let forward = match learning.phase {
         Phase::Asked => words::WATCH,
         Phase::Running => words::SKIP,
@@ -91,17 +91,17 @@ fn ways(PageProps { learning, playing, on }: &PageProps) -> Html {
         Phase::Answered(_) => words::LESSONS,
     };
     let (first, action) = match learning.phase {
-        Phase::Asked => (words::BACK, Action::Learn(Learn::Back)),
+        Phase::Asked => (words::BACK, Action::Learn(LessonAction::Back)),
         Phase::Running => (if *playing { words::PAUSE } else { words::PLAY }, Action::TogglePlay),
-        Phase::Answered(_) => (words::AGAIN, Action::Learn(Learn::Back)),
+        Phase::Answered(_) => (words::AGAIN, Action::Learn(LessonAction::Back)),
     };
     let is_first = learning.phase == Phase::Asked && learning.page == 0 && learning.lesson.number.is_none();
     let is_answered = matches!(learning.phase, Phase::Answered(_));
     html! {
         <div class="ways">
             <button data-testid="back" disabled={is_first} onclick={emits(on, action)}>{ first }</button>
-            <button class="plain" data-testid="to-laboratory" onclick={send(Learn::Leave)}>{ words::LEAVE }</button>
-            <button id="turn" class={is_answered.then_some("primary")} data-testid="turn" onclick={send(Learn::Forward)}>{ forward }</button>
+            <button class="plain" data-testid="to-laboratory" onclick={send(LessonAction::Leave)}>{ words::LEAVE }</button>
+            <button id="turn" class={is_answered.then_some("primary")} data-testid="turn" onclick={send(LessonAction::Forward)}>{ forward }</button>
         </div>
     }
 }
@@ -137,7 +137,7 @@ pub fn list(props: &ListProps) -> Html {
     html! {
         <>
             <div class="place"><h1>{ words::LESSONS }</h1>
-                <button id="close-lessons" onclick={emits(&props.on, Action::Learn(Learn::List(false)))}>{ words::CLOSE }</button>
+                <button id="close-lessons" onclick={emits(&props.on, Action::Learn(LessonAction::List(false)))}>{ words::CLOSE }</button>
             </div>
             <p>{ words::INVITATION }</p>
             <ol>

@@ -4,7 +4,7 @@ use yew::prelude::*;
 
 use super::bar as bar_part;
 use super::glossary::explained;
-use super::own::OwnRun;
+use super::custom_run::OwnRun;
 use super::steps::{steps, with_moments};
 use crate::document::Document;
 use crate::js;
@@ -57,7 +57,7 @@ pub fn lesson(props: &Props) -> Html {
 }
 
 /// Renders the file input for traces, which can also be dropped anywhere. `laboratory/start.js` sends other files to
-/// `story.html`.
+/// `analysis.html`.
 fn open_file(props: &Props) -> Html {
     let files = props.files.clone();
     let chosen =

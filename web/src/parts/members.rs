@@ -4,13 +4,13 @@
 //! Byzantine protocol the operator signs it, and an honest node forwards it. The run shows the outcome and its reason.
 
 use litemap::LiteMap;
-use quorumscope_core::few;
+use quorumscope_core::small_sort;
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::record::Command;
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::protocols::{Feature, ProtocolName};
-use quorumscope_lab::trace::face;
-use quorumscope_lab::trace::members::{Changing, Part};
+use quorumscope_lab::trace::view_model;
+use quorumscope_lab::trace::members::{ChangeMechanism, MemberStatus};
 use quorumscope_lab::view::{Liveness, View};
 use strum::IntoStaticStr;
 use yew::prelude::*;
@@ -24,7 +24,7 @@ use crate::words::act;
 /// A change to one node's membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr)]
 #[strum(serialize_all = "kebab-case")]
-enum Edit {
+enum MemberEdit {
     Add,
     Observe,
     Promote,
@@ -32,18 +32,18 @@ enum Edit {
     Remove,
 }
 
-impl Edit {
+impl MemberEdit {
     const ALL: [Self; 5] = [Self::Add, Self::Observe, Self::Promote, Self::Demote, Self::Remove];
 
-    fn words(self, changing: Changing) -> &'static str {
+    fn words(self, changing: ChangeMechanism) -> &'static str {
         match (self, changing) {
             (Self::Add, _) => act::ADD,
             (Self::Observe, _) => act::OBSERVE,
             (Self::Demote, _) => act::DEMOTE,
-            (Self::Promote, Changing::ByEpochs) => act::GIVE_VOTE,
-            (Self::Remove, Changing::ByEpochs) => act::TAKE_VOTE,
-            (Self::Promote, Changing::ByLog) => act::PROMOTE,
-            (Self::Remove, Changing::ByLog) => act::REMOVE,
+            (Self::Promote, ChangeMechanism::ByEpochs) => act::GIVE_VOTE,
+            (Self::Remove, ChangeMechanism::ByEpochs) => act::TAKE_VOTE,
+            (Self::Promote, ChangeMechanism::ByLog) => act::PROMOTE,
+            (Self::Remove, ChangeMechanism::ByLog) => act::REMOVE,
         }
     }
 
@@ -53,40 +53,40 @@ impl Edit {
 
     /// Whether the edit applies to a node with this membership role. Without learners, a spare node becomes a voter
     /// directly.
-    fn fits(self, part: Part, protocol: ProtocolName) -> bool {
+    fn fits(self, part: MemberStatus, protocol: ProtocolName) -> bool {
         let learners = protocol.supports(Feature::Learners);
         match self {
-            Self::Add => part == Part::Spare && learners,
-            Self::Observe => part == Part::Spare && protocol.supports(Feature::Observers),
-            Self::Promote if part == Part::Spare => !learners,
-            Self::Promote => matches!(part, Part::Learner | Part::StandsBy | Part::Retired),
-            Self::Demote => matches!(part, Part::Voter | Part::Joining) && learners,
-            Self::Remove => matches!(part, Part::Voter | Part::Joining | Part::Learner | Part::Observer | Part::Edge),
+            Self::Add => part == MemberStatus::Spare && learners,
+            Self::Observe => part == MemberStatus::Spare && protocol.supports(Feature::Observers),
+            Self::Promote if part == MemberStatus::Spare => !learners,
+            Self::Promote => matches!(part, MemberStatus::Learner | MemberStatus::Standby | MemberStatus::Retired),
+            Self::Demote => matches!(part, MemberStatus::Voter | MemberStatus::Joining) && learners,
+            Self::Remove => matches!(part, MemberStatus::Voter | MemberStatus::Joining | MemberStatus::Learner | MemberStatus::Observer | MemberStatus::Edge),
         }
     }
 }
 
 /// Combines these edits into one change.
-fn change(wanted: &LiteMap<NodeId, Edit>) -> MembershipChange {
+fn change(wanted: &LiteMap<NodeId, MemberEdit>) -> MembershipChange {
     let whom = |edit| wanted.iter().filter(|(_, wanted)| **wanted == edit).map(|(node, _)| *node).collect();
     MembershipChange {
-        add: whom(Edit::Add),
-        promote: whom(Edit::Promote),
-        remove: whom(Edit::Remove),
-        observe: whom(Edit::Observe),
-        demote: whom(Edit::Demote),
+        add: whom(MemberEdit::Add),
+        promote: whom(MemberEdit::Promote),
+        remove: whom(MemberEdit::Remove),
+        observe: whom(MemberEdit::Observe),
+        demote: whom(MemberEdit::Demote),
         edge: Vec::new(),
     }
 }
 
 /// Whether these edits leave no voter: they remove or demote every voter and promote no node.
-fn leaves_no_voter(view: &View, wanted: &LiteMap<NodeId, Edit>) -> bool {
+fn leaves_no_voter(view: &View, wanted: &LiteMap<NodeId, MemberEdit>) -> bool {
     let members = view.members();
     let votes = |node: &NodeId| match wanted.get(node) {
-        Some(Edit::Remove | Edit::Demote) => false,
-        Some(Edit::Promote) => true,
-        Some(Edit::Add | Edit::Observe) | None => {
-            members.is_voter(*node) && matches!(view.part_among(*node, &members), Part::Voter | Part::Joining)
+        Some(MemberEdit::Remove | MemberEdit::Demote) => false,
+        Some(MemberEdit::Promote) => true,
+        Some(MemberEdit::Add | MemberEdit::Observe) | None => {
+            members.is_voter(*node) && matches!(view.member_status_in(*node, &members), MemberStatus::Voter | MemberStatus::Joining)
         }
     };
     !wanted.is_empty() && !view.nodes.keys().any(votes)
@@ -95,13 +95,13 @@ fn leaves_no_voter(view: &View, wanted: &LiteMap<NodeId, Edit>) -> bool {
 /// Renders a node's membership actions, and on the leader the form for batch changes. `subscribing` says whether the
 /// node can be added as an edge.
 pub fn actions_of_member(id: NodeId, view: &Shared<View>, subscribing: bool, on: &Callback<Action>) -> Html {
-    let changing = view.changing();
+    let changing = view.change_mechanism();
     let Some(leader) = asked(view) else {
-        let nobody = if changing == Changing::ByEpochs { act::NOBODY_TO_ASK } else { act::NO_LEADER };
+        let nobody = if changing == ChangeMechanism::ByEpochs { act::NOBODY_TO_ASK } else { act::NO_LEADER };
         return html! { <p class="quiet">{ nobody }</p> };
     };
-    let part = view.part(id);
-    let button = |edit: Edit| {
+    let part = view.member_status(id);
+    let button = |edit: MemberEdit| {
         let mut wanted = LiteMap::new();
         wanted.insert(id, edit);
         let command = Command::Reconfigure { node: leader, change: change(&wanted) };
@@ -110,9 +110,9 @@ pub fn actions_of_member(id: NodeId, view: &Shared<View>, subscribing: bool, on:
     };
     html! {
         <>
-            <div class="actions">{ for Edit::ALL.into_iter().filter(|edit| edit.fits(part, view.runs())).map(button) }</div>
-            if subscribing && part == Part::Spare { { subscription(id, leader, on) } }
-            if id == leader || changing == Changing::ByEpochs { { form(leader, view, on) } }
+            <div class="actions">{ for MemberEdit::ALL.into_iter().filter(|edit| edit.fits(part, view.protocol_name())).map(button) }</div>
+            if subscribing && part == MemberStatus::Spare { { subscription(id, leader, on) } }
+            if id == leader || changing == ChangeMechanism::ByEpochs { { form(leader, view, on) } }
         </>
     }
 }
@@ -120,17 +120,17 @@ pub fn actions_of_member(id: NodeId, view: &Shared<View>, subscribing: bool, on:
 /// The node that receives a change: the leader. In a Byzantine protocol, the leader if it is honest, or else the first
 /// honest voter that is up.
 fn asked(view: &View) -> Option<NodeId> {
-    let honest = |node: &NodeId| view.nodes.get(node).is_some_and(|node| !node.lies && node.liveness == Liveness::Up);
-    match view.changing() {
-        Changing::ByLog => view.leader(),
-        Changing::ByEpochs => view.leader().filter(honest).or_else(|| view.voters.iter().copied().find(honest)),
+    let honest = |node: &NodeId| view.nodes.get(node).is_some_and(|node| !node.is_byzantine && node.liveness == Liveness::Up);
+    match view.change_mechanism() {
+        ChangeMechanism::ByLog => view.leader(),
+        ChangeMechanism::ByEpochs => view.leader().filter(honest).or_else(|| view.voters.iter().copied().find(honest)),
     }
 }
 
 /// The distinct range names in a list of keys. Keys with the same text before the first `/` are one range.
 fn ranges(text: &str) -> Vec<String> {
     let names = text.split([' ', ',']).filter_map(|key| key.split('/').next()).filter(|name| !name.is_empty());
-    few::distinct(names.map(str::to_owned))
+    small_sort::distinct(names.map(str::to_owned))
 }
 
 /// The form that adds a node as an edge, with the keys that it should hold.
@@ -155,19 +155,19 @@ fn subscription(id: NodeId, leader: NodeId, on: &Callback<Action>) -> Html {
 
 /// Renders the form for several changes in one step. Adding and removing voters together is a joint change.
 fn form(leader: NodeId, view: &Shared<View>, on: &Callback<Action>) -> Html {
-    let (members, changing) = (view.members(), view.changing());
+    let (members, changing) = (view.members(), view.change_mechanism());
     let (title, ask, hint) = match changing {
-        Changing::ByEpochs => (act::CHANGE_VOTERS, act::ASK_AS_OPERATOR, Some(act::EPOCH_HINT)),
-        Changing::ByLog => (act::CHANGE_MEMBERS, act::PROPOSE_CHANGE, None),
+        ChangeMechanism::ByEpochs => (act::CHANGE_VOTERS, act::ASK_AS_OPERATOR, Some(act::EPOCH_HINT)),
+        ChangeMechanism::ByLog => (act::CHANGE_MEMBERS, act::PROPOSE_CHANGE, None),
     };
     let list = |node: NodeId| format!("wanted-{node}");
     let row = |node: NodeId| {
-        let part = view.part_among(node, &members);
+        let part = view.member_status_in(node, &members);
         html! {
-            <label key={node.0}><b>{ node.to_string() }</b><span>{ face::part_words(part) }</span>
+            <label key={node.0}><b>{ node.to_string() }</b><span>{ view_model::member_status_label(part) }</span>
                 <select data-testid={list(node)}>
                     <option key="" value="" selected=true>{ act::STAYS }</option>
-                    { for Edit::ALL.into_iter().filter(|edit| edit.fits(part, view.runs())).map(|edit| html! {
+                    { for MemberEdit::ALL.into_iter().filter(|edit| edit.fits(part, view.protocol_name())).map(|edit| html! {
                         <option key={edit.name()} value={edit.name()}>{ edit.words(changing) }</option>
                     }) }
                 </select>
@@ -179,8 +179,8 @@ fn form(leader: NodeId, view: &Shared<View>, on: &Callback<Action>) -> Html {
         Callback::from(move |event: SubmitEvent| {
             event.prevent_default();
             let chosen = |node: &NodeId, after| js::take_choice(&event, &list(*node), after);
-            let edit = |name: String| Edit::ALL.into_iter().find(|edit| edit.name() == name);
-            let wanted = few::map(view.nodes.keys().filter_map(|node| Some((*node, edit(chosen(node, None))?))));
+            let edit = |name: String| MemberEdit::ALL.into_iter().find(|edit| edit.name() == name);
+            let wanted = small_sort::map(view.nodes.keys().filter_map(|node| Some((*node, edit(chosen(node, None))?))));
             if leaves_no_voter(&view, &wanted) {
                 // Keep the choices, so that the user can correct them.
                 on.emit(Action::Notice(Some(Notice { text: act::NOBODY_VOTES.into(), bad: true, undo: false })));
@@ -213,7 +213,7 @@ mod tests {
     #[test]
     fn edits_combine_into_one_membership_change() {
         let mut wanted = LiteMap::new();
-        for (node, edit) in [(1, Edit::Remove), (2, Edit::Promote), (3, Edit::Add), (4, Edit::Observe)] {
+        for (node, edit) in [(1, MemberEdit::Remove), (2, MemberEdit::Promote), (3, MemberEdit::Add), (4, MemberEdit::Observe)] {
             wanted.insert(NodeId(node), edit);
         }
         let list = |node| vec![NodeId(node)];
@@ -232,10 +232,10 @@ mod tests {
         assert!(!leaves_no_voter(&view, &wanted), "nothing is asked for");
         for id in 1..=4 {
             assert!(!leaves_no_voter(&view, &wanted), "n{id} is left");
-            wanted.insert(NodeId(id), Edit::Remove);
+            wanted.insert(NodeId(id), MemberEdit::Remove);
         }
         assert!(leaves_no_voter(&view, &wanted));
-        wanted.insert(NodeId(5), Edit::Promote);
+        wanted.insert(NodeId(5), MemberEdit::Promote);
         assert!(!leaves_no_voter(&view, &wanted), "n5 gets a vote");
     }
 
@@ -247,13 +247,13 @@ mod tests {
 
     #[test]
     fn available_edits_depend_on_membership_role() {
-        let by = |protocol, part| Edit::ALL.into_iter().filter(|edit| edit.fits(part, protocol)).collect::<Vec<_>>();
+        let by = |protocol, part| MemberEdit::ALL.into_iter().filter(|edit| edit.fits(part, protocol)).collect::<Vec<_>>();
         let edits = |part| by(ProtocolName::Raft, part);
-        assert_eq!(edits(Part::Voter), [Edit::Demote, Edit::Remove]);
-        assert_eq!(by(ProtocolName::Pbft, Part::Voter), [Edit::Remove]);
-        assert_eq!(edits(Part::Learner), [Edit::Promote, Edit::Remove]);
-        assert_eq!(edits(Part::Spare), [Edit::Add, Edit::Observe]);
-        assert_eq!(edits(Part::Leaving), []);
-        assert_eq!([edits(Part::StandsBy), edits(Part::Retired)], [[Edit::Promote], [Edit::Promote]]);
+        assert_eq!(edits(MemberStatus::Voter), [MemberEdit::Demote, MemberEdit::Remove]);
+        assert_eq!(by(ProtocolName::Pbft, MemberStatus::Voter), [MemberEdit::Remove]);
+        assert_eq!(edits(MemberStatus::Learner), [MemberEdit::Promote, MemberEdit::Remove]);
+        assert_eq!(edits(MemberStatus::Spare), [MemberEdit::Add, MemberEdit::Observe]);
+        assert_eq!(edits(MemberStatus::Leaving), []);
+        assert_eq!([edits(MemberStatus::Standby), edits(MemberStatus::Retired)], [[MemberEdit::Promote], [MemberEdit::Promote]]);
     }
 }

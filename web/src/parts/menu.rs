@@ -4,7 +4,7 @@
 
 use quorumscope_core::record::Command;
 use quorumscope_core::types::NodeId;
-use quorumscope_figure::draw::cluster::Cluster;
+use quorumscope_figure::draw::cluster::ClusterPicture;
 use quorumscope_lab::view::{Liveness, View};
 use yew::prelude::*;
 
@@ -13,7 +13,7 @@ use crate::model::Action;
 use crate::parts::emits;
 use crate::scene::ring::groups;
 use crate::shared::Shared;
-use crate::source::Offers;
+use crate::source::Capabilities;
 use crate::words::{act, stage as words};
 
 /// The props of the menu.
@@ -22,11 +22,11 @@ pub struct Props {
     /// The view at the cursor.
     pub view: Shared<View>,
     /// The cluster picture in which the menu is placed.
-    pub cluster: Shared<Cluster>,
+    pub cluster: Shared<ClusterPicture>,
     /// The selected node.
     pub node: NodeId,
     /// The source's capabilities.
-    pub offers: Offers,
+    pub offers: Capabilities,
     /// Callback that dispatches actions to the model.
     pub on: Callback<Action>,
 }
@@ -42,7 +42,7 @@ pub fn sizes(count: usize, letters: f64) -> [(f64, f64); 2] {
 
 /// Renders the menu, or nothing if the node has no actions.
 pub fn menu(Props { view, cluster, node, offers, on }: &Props) -> Html {
-    let (items, letters) = (items(view, *node, *offers), cluster.layout.space.letters);
+    let (items, letters) = (items(view, *node, *offers), cluster.layout.space.font_size);
     let sizes = sizes(items.len(), letters);
     let Some((form, bounds)) = cluster.menu(*node, &sizes).filter(|_| !items.is_empty()) else {
         return Html::default();
@@ -62,7 +62,7 @@ pub fn menu(Props { view, cluster, node, offers, on }: &Props) -> Html {
     }
 }
 
-fn items(view: &View, id: NodeId, offers: Offers) -> Vec<Item> {
+fn items(view: &View, id: NodeId, offers: Capabilities) -> Vec<Item> {
     let crash = (offers.crash, (Icon::Close, act::CRASH, "menu-crash", Command::Crash(id)));
     let mut items = match view.nodes.get(&id).map(|node| node.liveness) {
         Some(Liveness::Up) => vec![

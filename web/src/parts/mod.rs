@@ -7,7 +7,7 @@
 pub mod bar;
 pub mod board;
 pub mod canvas;
-pub mod door;
+pub mod connect;
 pub mod forms;
 pub mod glossary;
 pub mod help;
@@ -19,7 +19,7 @@ pub mod lesson;
 pub mod members;
 pub mod menu;
 pub mod operations;
-pub mod own;
+pub mod custom_run;
 pub mod pages;
 pub mod pair;
 pub mod part;

@@ -2,17 +2,17 @@
 
 use quorumscope_core::record::{Command, Direction, Endpoint};
 use quorumscope_core::types::{NodeId, RecordId, TimeDelta};
-use quorumscope_lab::sim::HANGS;
-use quorumscope_lab::trace::face;
-use quorumscope_lab::trace::members::Part;
+use quorumscope_lab::sim::HUNG_LATENCY;
+use quorumscope_lab::trace::view_model;
+use quorumscope_lab::trace::members::MemberStatus;
 use quorumscope_lab::view::{Liveness, NodeView, View};
 use yew::prelude::*;
 
 use crate::js;
 use crate::model::Action;
-use crate::model::insight::Lies;
+use crate::model::insight::AttackState;
 use crate::parts::emits;
-use crate::source::Offers;
+use crate::source::Capabilities;
 use crate::words::act;
 
 fn button(
@@ -30,7 +30,7 @@ fn button(
 }
 
 /// Renders the crash, restart, pause, resume, snapshot and timeout buttons, and leadership transfer for a voter.
-pub fn actions_of_node(id: NodeId, node: &NodeView, votes: bool, offers: Offers, on: &Callback<Action>) -> Html {
+pub fn actions_of_node(id: NodeId, node: &NodeView, votes: bool, offers: Capabilities, on: &Callback<Action>) -> Html {
     let (crashing, pausing) = (offers.crash, offers.pause);
     let buttons = match node.liveness {
         Liveness::Up => html! {
@@ -65,7 +65,7 @@ pub fn actions_of_disk(node: NodeId, on: &Callback<Action>) -> Html {
             <summary data-testid="disk-faults">{ act::DISK }</summary>
             <div class="actions">
                 { set(act::DISK_SLOW, "disk-slow", (TimeDelta::from_millis(100), TimeDelta::from_millis(100))) }
-                { set(act::DISK_HANG, "disk-hang", (HANGS, HANGS)) }
+                { set(act::DISK_HANG, "disk-hang", (HUNG_LATENCY, HUNG_LATENCY)) }
                 { set(act::DISK_NORMAL, "disk-normal", (TimeDelta(500), TimeDelta(2_000))) }
             </div>
         </details>
@@ -73,20 +73,20 @@ pub fn actions_of_disk(node: NodeId, on: &Callback<Action>) -> Html {
 }
 
 /// Renders the attacks that a node can perform. Empty if the protocol is not Byzantine fault tolerant.
-pub fn actions_of_liar(id: NodeId, lies: Option<&Lies>, view: &View, on: &Callback<Action>) -> Html {
-    let tricks = face::tricks(view);
+pub fn byzantine_actions(id: NodeId, lies: Option<&AttackState>, view: &View, on: &Callback<Action>) -> Html {
+    let tricks = view_model::attacks(view);
     if tricks.is_empty() {
         return Html::default();
     }
-    if view.part(id) == Part::StandsBy {
+    if view.member_status(id) == MemberStatus::Standby {
         return html! { <p class="quiet" data-testid="no-lies">{ act::LIE_NO_VOTE }</p> };
     }
-    let liars = face::liars(view);
+    let liars = view_model::byzantine_voters(view);
     let others: Vec<NodeId> =
         liars.iter().flat_map(|liars| liars.nodes.iter().copied()).filter(|other| *other != id).collect();
     let lie = |nodes: Vec<NodeId>, name: &'static str| {
         let on = on.clone();
-        let victims = face::victims(view, name, &nodes);
+        let victims = view_model::victims(view, name, &nodes);
         Callback::from(move |_: MouseEvent| {
             let chosen = js::ticked(&format!("[data-victims={name}]"));
             let against = victims.iter().filter(|victim| chosen.contains(&victim.to_string())).copied().collect();
@@ -95,9 +95,9 @@ pub fn actions_of_liar(id: NodeId, lies: Option<&Lies>, view: &View, on: &Callba
     };
     let trick = |(name, words): (&'static str, &'static str)| {
         let together: Vec<NodeId> = others.iter().copied().chain([id]).collect();
-        let active = lies.is_some_and(|lies| lies.tricks.iter().any(|active| active == name));
+        let active = lies.is_some_and(|lies| lies.attacks.iter().any(|active| active == name));
         let told = format!("trick-{name}");
-        let victims = face::victims(view, name, &[id]);
+        let victims = view_model::victims(view, name, &[id]);
         html! {
             // The key includes the node, so that the targets checked for one node do not carry over to another.
             <li key={format!("{id}-{name}")}><button onclick={lie(vec![id], name)} data-testid={format!("lie-{name}")} aria-pressed={active.to_string()} aria-describedby={told.clone()}>{ name }</button><span><span id={told.clone()}>{ words }</span>
@@ -110,7 +110,7 @@ pub fn actions_of_liar(id: NodeId, lies: Option<&Lies>, view: &View, on: &Callba
         <details class="deceive" data-testid="deceive">
             <summary data-testid="lie-menu">{ if lies.is_some() { act::LIE_OTHERWISE } else { act::LIE } }</summary>
             <p class="quiet">{ act::LIE_HINT }</p>
-            if let Some(liars) = &liars { <p class={classes!("quiet", liars.too_many.then_some("bad"))} data-testid="liars">{ &liars.words }</p> }
+            if let Some(liars) = &liars { <p class={classes!("quiet", liars.too_many.then_some("bad"))} data-testid="liars">{ &liars.text }</p> }
             <ul>{ for tricks.into_iter().map(trick) }</ul>
         </details>
     }
@@ -127,7 +127,7 @@ pub fn actions_of_link(from: NodeId, to: NodeId, cut: bool, on: &Callback<Action
     let (from, to) = (Endpoint::Node(from), Endpoint::Node(to));
     html! {
         <div class="actions">
-            if cut { { button("primary", act::MEND, "mend", None, Command::Mend(Direction { from, to }), on) } }
+            if cut { { button("primary", act::HEAL_LINK, "mend", None, Command::Mend(Direction { from, to }), on) } }
             else { { button("danger", act::CUT, "cut", None, Command::Cut(Direction { from, to }), on) } }
         </div>
     }

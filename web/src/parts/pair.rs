@@ -1,7 +1,7 @@
 //! Components of a side-by-side comparison: the menu that opens it, each side's title, the first divergence, the
 //! metrics, and the list of differences between the scenarios.
 
-use quorumscope_core::few;
+use quorumscope_core::small_sort;
 use quorumscope_core::rules::{Rule, RuleKind};
 use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::ProtocolName;
@@ -10,12 +10,12 @@ use yew::prelude::*;
 use super::emits;
 use super::icons::{Icon, glyph};
 use crate::model::Action;
-use crate::model::pair::{Change, Difference, Pairing, Setup, Side, Tally, With};
+use crate::model::pair::{ScenarioChange, Difference, PairAction, ScenarioDiff, Side, Tally, CompareWith};
 use crate::shared::Shared;
 use crate::words::marks::clock;
 use crate::words::{notice, pair as words, rules};
 
-fn does(on: &Callback<Action>, pairing: Pairing) -> Callback<MouseEvent> {
+fn does(on: &Callback<Action>, pairing: PairAction) -> Callback<MouseEvent> {
     emits(on, Action::Pair(pairing))
 }
 
@@ -39,13 +39,13 @@ pub struct MenuProps {
 
 /// The button "Compare" and its menu. The browser opens and closes the menu, and moves the focus.
 pub fn menu(props: &MenuProps) -> Html {
-    let offer = |with: With, test: String, text: &'static str, disabled: bool| {
-        let click = does(&props.on, Pairing::Open(with));
+    let offer = |with: CompareWith, test: String, text: &'static str, disabled: bool| {
+        let click = does(&props.on, PairAction::Open(with));
         html! { <button popovertarget="compare" popovertargetaction="hide" data-testid={format!("compare-{test}")} {disabled} onclick={click}>{ text }</button> }
     };
     let rules = |keep: &dyn Fn(&Rule) -> bool| -> Html {
         let own = Rule::ALL.into_iter().filter(|rule| props.protocol.has(*rule)).filter(keep);
-        own.map(|rule| offer(With::Rule(rule), rule.name().into(), rules::says(rule).0, false)).collect()
+        own.map(|rule| offer(CompareWith::Rule(rule), rule.name().into(), rules::description(rule).0, false)).collect()
     };
     let of_kind = |kind: RuleKind| rules(&|rule| rule.kind() == kind && !props.off.contains(rule));
     let others = ProtocolName::ALL.into_iter().filter(|other| *other != props.protocol);
@@ -54,10 +54,10 @@ pub fn menu(props: &MenuProps) -> Html {
             <button class="tool" popovertarget="compare" title={words::MENU} aria-label={words::COMPARE} data-testid="compare">{ glyph(Icon::Compare) }<span>{ words::COMPARE }</span></button>
             <section id="compare" popover="auto" aria-label={words::MENU}>
                 <h2>{ words::MENU }</h2>
-                <div>{ offer(With::Before, "before".into(), words::BEFORE, props.no_before.is_some()) }</div>
+                <div>{ offer(CompareWith::Before, "before".into(), words::BEFORE, props.no_before.is_some()) }</div>
                 if let Some(why) = props.no_before { <p class="quiet">{ why }</p> }
                 <h3>{ words::PROTOCOL }</h3>
-                <div>{ for others.map(|other| offer(With::Protocol(other), other.name().into(), other.presentation().title, false)) }</div>
+                <div>{ for others.map(|other| offer(CompareWith::Protocol(other), other.name().into(), other.presentation().title, false)) }</div>
                 <h3>{ words::RULE }</h3>
                 <div class="of-rules">{ rules(&|rule| props.off.contains(rule)) }</div>
                 { for [RuleKind::Safety, RuleKind::Liveness].map(|kind| html! {
@@ -74,7 +74,7 @@ pub struct TitleProps {
     /// The side.
     pub side: Side,
     /// The titles.
-    pub setup: Shared<Setup>,
+    pub setup: Shared<ScenarioDiff>,
     /// Whether this side is inspected.
     pub inspected: bool,
     /// The properties that this run has violated up to the cursor.
@@ -85,20 +85,20 @@ pub struct TitleProps {
 
 /// The line above a side's picture.
 pub fn title(TitleProps { side, setup, inspected, broken, on }: &TitleProps) -> Html {
-    let (title, broken) = (&setup.titles[side.index()], few::distinct(broken.iter().map(String::as_str)));
+    let (title, broken) = (&setup.titles[side.index()], small_sort::distinct(broken.iter().map(String::as_str)));
     html! {
         <div class="side-title">
-            <button class="plain named" aria-pressed={inspected.to_string()} title={words::inspect(*side, title)} data-testid="side-title" onclick={does(on, Pairing::Inspect(*side))}>{ badge(*side) }<span>{ title }</span></button>
+            <button class="plain named" aria-pressed={inspected.to_string()} title={words::inspect(*side, title)} data-testid="side-title" onclick={does(on, PairAction::Inspect(*side))}>{ badge(*side) }<span>{ title }</span></button>
             if broken.is_empty() { <span class="verdict" title={words::SAFE} data-testid="side-safe"><i aria-hidden="true">{ "✓" }</i><span>{ words::SAFE }</span></span> }
             else { <span class="verdict broken" data-testid="side-broken"><i aria-hidden="true">{ "✕" }</i><span>{ words::broken(&broken) }</span></span> }
-            <button class="keep" title={words::keep(*side)} aria-label={words::keep(*side)} data-testid="keep" onclick={does(on, Pairing::Keep(*side))}>{ words::KEEP }</button>
+            <button class="keep" title={words::keep(*side)} aria-label={words::keep(*side)} data-testid="keep" onclick={does(on, PairAction::Keep(*side))}>{ words::KEEP }</button>
         </div>
     }
 }
 
 /// The props of the first difference.
 #[derive(PartialEq)]
-pub struct PartingProps {
+pub struct DivergenceProps {
     /// The first divergence, or a message that says how far the runs were compared without one.
     pub difference: Result<Shared<Difference>, String>,
     /// Whether the runs are compared by what their clients see.
@@ -108,7 +108,7 @@ pub struct PartingProps {
 }
 
 /// The first difference: one sentence for each side, and between them the button that goes there.
-pub fn parting(props: &PartingProps) -> Html {
+pub fn divergence(props: &DivergenceProps) -> Html {
     let (name, meaning) = words::difference(props.by_answers);
     let difference = match &props.difference {
         Ok(difference) => difference,
@@ -120,7 +120,7 @@ pub fn parting(props: &PartingProps) -> Html {
     html! {
         <div class="parting">
             { said(Side::A) }
-            <button title={meaning} data-testid="to-difference" onclick={does(&props.on, Pairing::ToDifference)}>
+            <button title={meaning} data-testid="to-difference" onclick={does(&props.on, PairAction::ToDifference)}>
                 <span>{ name }</span><b><i aria-hidden="true">{ "≠" }</i>{ clock(difference.at.0 as f64) }</b>
             </button>
             { said(Side::B) }
@@ -129,10 +129,10 @@ pub fn parting(props: &PartingProps) -> Html {
 }
 
 /// A metric's value, formatted text and note.
-type Figure = (u64, String, String);
+type Metric = (u64, String, String);
 
 /// Renders the metrics of both runs. The bars of a row share one scale and grow outward from the metric's name.
-pub fn figures(tallies: &[Tally; 2]) -> Html {
+pub fn metrics(tallies: &[Tally; 2]) -> Html {
     let rows = [
         tallies.map(|tally| (tally.messages, words::count(tally.messages), String::new())),
         tallies.map(|tally| (tally.bytes, words::count(tally.bytes), String::new())),
@@ -141,7 +141,7 @@ pub fn figures(tallies: &[Tally; 2]) -> Html {
             (tally.latency.unwrap_or_default().0, median, behind)
         }),
     ];
-    let row = |(cells, (name, meaning)): (&[Figure; 2], (&'static str, &'static str))| {
+    let row = |(cells, (name, meaning)): (&[Metric; 2], (&'static str, &'static str))| {
         let most = cells[0].0.max(cells[1].0).max(1);
         // Draw bars only if both runs have a value to compare.
         let is_pair = cells.iter().all(|cell| cell.0 > 0);
@@ -152,7 +152,7 @@ pub fn figures(tallies: &[Tally; 2]) -> Html {
         };
         html! { <tr>{ cell(Side::A) }<th scope="row" title={meaning}>{ name }</th>{ cell(Side::B) }</tr> }
     };
-    html! { <table class="figures" aria-label={words::FIGURES} data-testid="figures">
+    html! { <table class="figures" aria-label={words::METRICS} data-testid="figures">
     <thead><tr><th scope="col">{ badge(Side::A) }</th><td>{ words::UP_TO_CURSOR }</td><th scope="col">{ badge(Side::B) }</th></tr></thead>
     <tbody>{ for rows.iter().zip(words::MEASURES).map(row) }</tbody></table> }
 }
@@ -163,7 +163,7 @@ pub struct AboutProps {
     /// The inspected side.
     pub inspected: Side,
     /// The differences between the scenarios.
-    pub setup: Shared<Setup>,
+    pub setup: Shared<ScenarioDiff>,
     /// The steps that each run has skipped.
     pub skipped: [Vec<(Time, String)>; 2],
     /// Whether to show the full section, because nothing is selected.
@@ -174,7 +174,7 @@ pub struct AboutProps {
 
 /// Renders the side selector, the differences between the scenarios, and the definitions of the metrics.
 pub fn about(AboutProps { inspected, setup, skipped, whole, on }: &AboutProps) -> Html {
-    let change = |Change { text, reason }: &Change| {
+    let change = |ScenarioChange { text, reason }: &ScenarioChange| {
         html! { <li>{ text }if let Some(reason) = reason { <small>{ reason }</small> }</li> }
     };
     let side = |side: Side| {
@@ -204,7 +204,7 @@ pub fn about(AboutProps { inspected, setup, skipped, whole, on }: &AboutProps) -
             }
             <div class="which" role="group" aria-label={words::INSPECTED}><span aria-hidden="true">{ words::INSPECTED }</span>
                 { for Side::BOTH.map(|side| html! {
-                    <button aria-pressed={(side == *inspected).to_string()} aria-label={words::side(side, &setup.titles[side.index()])} onclick={does(on, Pairing::Inspect(side))}>{ badge(side) }</button>
+                    <button aria-pressed={(side == *inspected).to_string()} aria-label={words::side(side, &setup.titles[side.index()])} onclick={does(on, PairAction::Inspect(side))}>{ badge(side) }</button>
                 }) }
             </div>
         </section>

@@ -10,7 +10,7 @@ use super::pages;
 use crate::document::Document;
 use crate::js;
 use crate::model::Action;
-use crate::scenarios::{self, Built};
+use crate::scenarios::{self, BuiltInScenario};
 use crate::words::bar as texts;
 
 /// The props of the picker.
@@ -25,18 +25,18 @@ pub struct Props {
 }
 
 /// The name of a scenario's group.
-fn group(built: &Built) -> &'static str {
+fn group(built: &BuiltInScenario) -> &'static str {
     built.protocol().presentation().title
 }
 
 /// The matching scenarios, in the order of their groups.
-fn fitting(typed: &str) -> Vec<&'static Built> {
+fn fitting(typed: &str) -> Vec<&'static BuiltInScenario> {
     let of = |protocol| scenarios::all().filter(move |built| built.protocol() == protocol);
     let all = ProtocolName::ALL.into_iter().flat_map(of);
     all.filter(|built| built.fits(typed)).collect()
 }
 
-fn open(built: &Built) -> Action {
+fn open(built: &BuiltInScenario) -> Action {
     Action::Open { scenario: Document::from(built.toml).prolonged(), at: None }
 }
 

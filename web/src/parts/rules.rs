@@ -12,8 +12,8 @@ use super::icons::{Icon, glyph};
 use crate::document::Document;
 use crate::js;
 use crate::model::Action;
-use crate::model::breaking::{Breaking, Origin, Pin, Search, witnessed};
-use crate::model::pair::{Pairing, With};
+use crate::model::breaking::{SearchAction, PinOrigin, PinnedViolation, Search, witnessed};
+use crate::model::pair::{PairAction, CompareWith};
 use crate::words::{inspect, rules as words};
 
 /// The selector of the list's dialog.
@@ -35,15 +35,15 @@ impl Switches {
         self.scenario.parsed().is_some_and(|scenario| scenario.protocol.has(rule))
     }
 
-    fn button(&self, text: &'static str, name: &'static str, action: Breaking) -> Html {
-        let class = (action == Breaking::Find).then_some("primary");
+    fn button(&self, text: &'static str, name: &'static str, action: SearchAction) -> Html {
+        let class = (action == SearchAction::Find).then_some("primary");
         html! { <button {class} data-testid={name} onclick={emits(&self.on, Action::Break(action))}>{ text }</button> }
     }
 
     /// Renders a rule's switch and description, followed by its citation if `cited`.
     fn switch(&self, rule: Rule, cited: bool) -> Html {
-        let (is_on, (sentence, section)) = (!self.scenario.off().contains(&rule), words::says(rule));
-        let onclick = emits(&self.on, Action::Break(Breaking::Switch(rule, !is_on)));
+        let (is_on, (sentence, section)) = (!self.scenario.off().contains(&rule), words::description(rule));
+        let onclick = emits(&self.on, Action::Break(SearchAction::Switch(rule, !is_on)));
         html! {
             <button key={rule.name()} class="rule" role="switch" aria-checked={is_on.to_string()} disabled={!self.movable} data-rule={rule.name()} title={rule.name()} {onclick}>
                 <i></i>
@@ -60,7 +60,7 @@ impl Switches {
     /// The switches of the rules that an explanation names.
     pub fn beside(&self, names: &[&str]) -> Html {
         let rules = names.iter().filter_map(|name| Rule::named(name)).filter(|rule| self.movable && self.has(*rule));
-        quorumscope_core::few::distinct(rules).into_iter().map(|rule| self.switch(rule, false)).collect()
+        quorumscope_core::small_sort::distinct(rules).into_iter().map(|rule| self.switch(rule, false)).collect()
     }
 }
 
@@ -70,7 +70,7 @@ pub fn list(switches: &Switches) -> Html {
     let topics = words::TOPICS.iter().filter(|(_, rules)| rules.iter().any(|said| switches.has(said.0)));
     let find = switches.on.reform(|_: MouseEvent| {
         js::dialog::close(LIST);
-        Action::Break(Breaking::Find)
+        Action::Break(SearchAction::Find)
     });
     let close = Callback::from(|_: MouseEvent| js::dialog::close(LIST));
     // The content fills the dialog, so only a click on the backdrop reaches the dialog's close handler.
@@ -101,7 +101,7 @@ pub struct StripProps {
     /// The search.
     pub search: Option<Search>,
     /// The violation of the open run.
-    pub pin: Option<Pin>,
+    pub pin: Option<PinnedViolation>,
     /// Whether the cursor is before the violation, at it, or after it.
     pub cursor: Ordering,
 }
@@ -116,13 +116,13 @@ pub fn strip(props: &StripProps) -> Html {
     }
     let busy = search.as_ref().is_some_and(|search| search.phase.is_busy());
     let pin = pin.as_ref().filter(|_| search.is_none());
-    let witness = pin.filter(|pin| matches!(pin.origin, Origin::Search { .. })).and_then(|pin| witnessed(&pin.blamed));
+    let witness = pin.filter(|pin| matches!(pin.origin, PinOrigin::Search { .. })).and_then(|pin| witnessed(&pin.blamed));
     // One button changes its function, so that it keeps the keyboard focus from the search to the violation.
     let first = match pin {
-        _ if busy => switches.button(words::CANCEL, "cancel-search", Breaking::Cancel),
-        Some(_) if reached => switches.button(words::REPLAY, "replay", Breaking::Replay),
-        Some(_) => switches.button(words::JUMP, "to-violation", Breaking::Jump),
-        None => switches.button(words::FIND, "find", Breaking::Find),
+        _ if busy => switches.button(words::CANCEL, "cancel-search", SearchAction::Cancel),
+        Some(_) if reached => switches.button(words::REPLAY, "replay", SearchAction::Replay),
+        Some(_) => switches.button(words::JUMP, "to-violation", SearchAction::Jump),
+        None => switches.button(words::FIND, "find", SearchAction::Find),
     };
     html! {
         <section class={classes!("breaking", pin.map(|_| "pinned"), reached.then_some("reached"), cursor.is_eq().then_some("now"))} aria-label={words::REGION} data-testid="breaking">
@@ -137,13 +137,13 @@ pub fn strip(props: &StripProps) -> Html {
                 <div class="doing">
                     { first }
                     if let Some(rule) = pin.map_or(off, |pin| &pin.blamed).first().filter(|_| !busy) {
-                        <button data-testid="compare-rule" onclick={emits(&switches.on, Action::Pair(Pairing::Open(With::Rule(*rule))))}>{ words::COMPARE }</button>
+                        <button data-testid="compare-rule" onclick={emits(&switches.on, Action::Pair(PairAction::Open(CompareWith::Rule(*rule))))}>{ words::COMPARE }</button>
                     }
                     if let Some(rule) = witness {
-                        <button title={words::WITNESS_TITLE} data-testid="play-witness" onclick={emits(&switches.on, Action::Break(Breaking::Witness(rule)))}>{ words::WITNESS }</button>
+                        <button title={words::WITNESS_TITLE} data-testid="play-witness" onclick={emits(&switches.on, Action::Break(SearchAction::Witness(rule)))}>{ words::WITNESS }</button>
                     }
                     if search.is_some() && !busy {
-                        <button class="square" aria-label={inspect::CLOSE} onclick={emits(&switches.on, Action::Break(Breaking::Cancel))}>{ glyph(Icon::Close) }</button>
+                        <button class="square" aria-label={inspect::CLOSE} onclick={emits(&switches.on, Action::Break(SearchAction::Cancel))}>{ glyph(Icon::Close) }</button>
                     }
                 </div>
             }
@@ -151,11 +151,11 @@ pub fn strip(props: &StripProps) -> Html {
     }
 }
 
-fn pinned(pin: &Pin) -> Html {
+fn pinned(pin: &PinnedViolation) -> Html {
     let origin = match pin.origin {
-        Origin::Search { .. } => "search",
-        Origin::Witness { .. } => "witness",
-        Origin::Expected => "expected",
+        PinOrigin::Search { .. } => "search",
+        PinOrigin::Witness { .. } => "witness",
+        PinOrigin::Expected => "expected",
     };
     html! {
         <div data-testid="pin" data-origin={origin}>

@@ -5,19 +5,19 @@
 
 use std::collections::BTreeSet;
 
-use quorumscope_core::few;
+use quorumscope_core::small_sort;
 use quorumscope_core::record::Command;
 use quorumscope_core::types::NodeId;
-use quorumscope_figure::draw::cluster::{Cluster, Details, Pointed};
-use quorumscope_figure::draw::traffic::Instant;
+use quorumscope_figure::draw::cluster::{ClusterPicture, Details, Highlights};
+use quorumscope_figure::draw::traffic::TrafficFrame;
 use quorumscope_figure::draw::{message, node, traffic, wording};
-use quorumscope_figure::shape::ink::{BAD, MUTED};
+use quorumscope_figure::shape::colour::{BAD, MUTED};
 use quorumscope_figure::shape::{Shape, stroke};
-use quorumscope_lab::trace::face;
+use quorumscope_lab::trace::view_model;
 use quorumscope_lab::view::View;
 use yew::prelude::*;
 
-use super::canvas::{canvas, choosing, px, resting, selects, sign};
+use super::canvas::{canvas, choosing, px, resting, selects, legend_icon};
 use super::glossary::{self, explained};
 use super::icons::{Icon, glyph};
 use super::menu;
@@ -29,13 +29,13 @@ use crate::model::selection::{Selection, Tool};
 use crate::model::{Action, hint};
 use crate::parts::emits;
 use crate::scene::geometry::{Point, inside};
-use crate::scene::glide::{Glide, Wanted};
+use crate::scene::glide::{Transition, LayoutInputs};
 use crate::scene::glyph::cross;
 use crate::scene::layout::Space;
 use crate::scene::motion::{Micros, Pace, fade};
 use crate::scene::{ring, table};
 use crate::shared::Shared;
-use crate::source::Offers;
+use crate::source::Capabilities;
 use crate::words::{act, hints, regions, search as texts, stage as words};
 
 /// The props of the stage.
@@ -66,7 +66,7 @@ pub struct Props {
     /// The tool for clicks.
     pub tool: Tool,
     /// The source's capabilities.
-    pub offers: Offers,
+    pub offers: Capabilities,
     /// Whether undo and redo are possible.
     pub history: (bool, bool),
     /// Callback that dispatches actions to the model.
@@ -80,9 +80,9 @@ const WORDY: f64 = 720.0;
 #[component]
 pub fn Stage(props: &Props) -> Html {
     let Props { view, space, details, weakened, names, selection, tool, offers, .. } = props;
-    let (lasso, glide, redraw) = (use_state(Vec::<Point>::new), use_mut_ref(Glide::default), use_force_update());
+    let (lasso, glide, redraw) = (use_state(Vec::<Point>::new), use_mut_ref(Transition::default), use_force_update());
     let wanted =
-        Wanted { view: view.clone(), space: *space, details: *details, weakened: *weakened, names: names.clone() };
+        LayoutInputs { view: view.clone(), space: *space, details: *details, weakened: *weakened, names: names.clone() };
     let cluster = glide.borrow_mut().cluster(wanted, props.pace, js::now_ms());
     let waiting = use_mut_ref(bool::default);
     if glide.borrow().is_moving() && !waiting.replace(true) {
@@ -154,7 +154,7 @@ const DRAWING: &str = ".ring > svg";
 fn lasso_handlers(
     lasso: &UseStateHandle<Vec<Point>>,
     choosing: bool,
-    cluster: &Shared<Cluster>,
+    cluster: &Shared<ClusterPicture>,
     on: &Callback<Action>,
 ) -> (Pointer, Pointer, Pointer) {
     let down = {
@@ -179,7 +179,7 @@ fn lasso_handlers(
         let (lasso, cluster, on) = (lasso.clone(), cluster.clone(), on.clone());
         Callback::from(move |_: PointerEvent| {
             let held: BTreeSet<NodeId> =
-                few::set(cluster.layout.nodes().filter(|(_, place)| inside(&lasso, *place)).map(|(node, _)| node));
+                small_sort::set(cluster.layout.nodes().filter(|(_, place)| inside(&lasso, *place)).map(|(node, _)| node));
             // A short drag is a click on a node, which chooses it by itself.
             if lasso.len() > 8 && !held.is_empty() {
                 on.emit(Action::Tool(Tool::Partition(held)));
@@ -193,19 +193,19 @@ fn lasso_handlers(
 #[derive(PartialEq)]
 struct RestProps {
     view: Shared<View>,
-    cluster: Shared<Cluster>,
+    cluster: Shared<ClusterPicture>,
     selection: Option<Selection>,
     tool: Tool,
     on: Callback<Action>,
 }
 
 fn ground(props: &RestProps) -> Html {
-    resting(props.cluster.ground(&props.view, props.selection), &props.on)
+    resting(props.cluster.background(&props.view, props.selection), &props.on)
 }
 
 fn nodes(RestProps { cluster, view, selection, tool, on, .. }: &RestProps) -> Html {
     let shapes =
-        |chosen| cluster.nodes(&Pointed { selection: *selection, chosen, term: Some(glossary::number(view.era())) });
+        |chosen| cluster.nodes(&Highlights { selection: *selection, chosen, term: Some(glossary::number(view.era())) });
     match tool {
         Tool::Partition(chosen) => choosing(shapes(chosen.iter().copied().collect()), on),
         Tool::Select => resting(shapes(Vec::new()), on),
@@ -213,14 +213,14 @@ fn nodes(RestProps { cluster, view, selection, tool, on, .. }: &RestProps) -> Ht
 }
 
 /// Renders the per-frame layers below the nodes. Each kind has its own group, so that messages keep their DOM elements.
-fn traffic(props: &Props, cluster: &Cluster, on: &Callback<Selection>) -> Html {
+fn traffic(props: &Props, cluster: &ClusterPicture, on: &Callback<Selection>) -> Html {
     let Props { view, recent, time, linger, pace, selection, .. } = props;
-    let now = Instant { time: *time, pace: *pace, losses: &recent.losses, linger: *linger, selection: *selection };
+    let now = TrafficFrame { time: *time, pace: *pace, losses: &recent.losses, linger: *linger, selection: *selection };
     canvas(&[cluster.timers(view, *time), cluster.losses(now), cluster.messages(view, now)].map(Shape::group), on)
 }
 
 /// The flash of the entry that has just been committed, and the copies of that entry or of the selected one.
-fn flashes(Props { view, recent, insight, time, linger, details, .. }: &Props, cluster: &Cluster) -> Vec<Shape> {
+fn flashes(Props { view, recent, insight, time, linger, details, .. }: &Props, cluster: &ClusterPicture) -> Vec<Shape> {
     let fading = recent.decided.iter().rev().map(|(index, _, at)| (*index, fade(*at, *time, *linger)));
     let decided = fading.filter(|_| details.commits).find(|(_, strength)| *strength > 0.0);
     let lit = insight.support.as_ref().map(|(index, support)| (*index, support, 1.0));
@@ -228,7 +228,7 @@ fn flashes(Props { view, recent, insight, time, linger, details, .. }: &Props, c
     let copies =
         lit.filter(|_| details.disks).map(|(index, support, strength)| cluster.copies(index, support, strength));
     let flash = |(index, strength)| {
-        cluster.commit([&view.decided_words(index), &recent.support.words], &recent.support.by, strength)
+        cluster.commit([&view.decided_caption(index), &recent.support.words], &recent.support.by, strength)
     };
     copies.into_iter().chain(decided.and_then(flash)).collect()
 }
@@ -254,11 +254,11 @@ fn legend_of(LegendProps { view, losing, ring }: &LegendProps, details: Details)
     /// The most terms in the legend. Further terms are identified by their numbers alone.
     const TERMS: usize = 4;
     let terms = table::legend_terms(view, if details.terms { TERMS } else { 0 });
-    let is_drawn = |kind: &face::MessageKind| match kind {
-        face::MessageKind::ClientRequest | face::MessageKind::ClientAnswer => details.clients,
-        other => details.heartbeats || !other.look().1.is_empty(),
+    let is_drawn = |kind: &view_model::MessageKind| match kind {
+        view_model::MessageKind::ClientRequest | view_model::MessageKind::ClientAnswer => details.clients,
+        other => details.heartbeats || !other.appearance().1.is_empty(),
     };
-    let kinds = face::legend(view).into_iter().filter(is_drawn);
+    let kinds = view_model::legend(view).into_iter().filter(is_drawn);
     let sample = |kind| match ring {
         true => traffic::sample(view, kind, Point::default(), 1.0),
         false => message::sample(kind, Point::default(), 1.0),
@@ -267,7 +267,7 @@ fn legend_of(LegendProps { view, losing, ring }: &LegendProps, details: Details)
     if *ring && details.timers && view.nodes.values().any(|node| node.status.timer.is_some()) {
         signs.push((Shape::path("M0-10A10 10 0 1 1-8.700-5", stroke(MUTED, 4.5)), words::TIMER));
     }
-    if *ring && view.nodes.values().any(|node| face::threat(view, node).is_some()) {
+    if *ring && view.nodes.values().any(|node| view_model::threat(view, node).is_some()) {
         signs.push((Shape::placed(Point::default(), 1.5, node::meter(2)), words::THREAT));
     }
     signs.extend((!view.convicted.is_empty()).then(|| (Shape::group(node::seal()), words::CONVICTED)));
@@ -277,7 +277,7 @@ fn legend_of(LegendProps { view, losing, ring }: &LegendProps, details: Details)
             { for terms.iter().map(|term| html! {
                 <li class="term" data-hue={ring::hue_in(view, *term).to_string()}><i class="swatch"></i>{ words::term(view, *term) }</li>
             }) }
-            { for signs.into_iter().map(|(shape, words)| html! { <li>{ sign(&[shape]) }{ words }</li> }) }
+            { for signs.into_iter().map(|(shape, words)| html! { <li>{ legend_icon(&[shape]) }{ words }</li> }) }
         </ul>
     }
 }
@@ -287,7 +287,7 @@ struct ToolsProps {
     tool: Tool,
     nodes: usize,
     is_cut: bool,
-    offers: Offers,
+    offers: Capabilities,
     history: (bool, bool),
     on: Callback<Action>,
 }
@@ -343,7 +343,7 @@ pub struct HintProps {
     /// Whether the user is selecting the nodes of a partition.
     pub choosing: bool,
     /// The source's capabilities.
-    pub offers: Offers,
+    pub offers: Capabilities,
     /// A text that replaces the hint.
     pub instead: Option<String>,
 }

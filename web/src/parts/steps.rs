@@ -3,7 +3,7 @@
 //! The time of each step, and each time in the scenario's text, is clickable and moves the cursor there.
 
 use quorumscope_core::types::Time;
-use quorumscope_lab::scenario::{Step, read_span};
+use quorumscope_lab::scenario::{Step, parse_duration};
 use yew::prelude::*;
 
 use crate::document::Document;
@@ -21,7 +21,7 @@ pub fn steps(scenario: &Document, on: &Callback<Action>) -> Html {
     }
     html! {
         <details class="steps"><summary data-testid="steps">{ words::steps(steps.len()) }</summary>
-            <ol>{ for steps.iter().map(|step| html! { <li>{ when(step, on) }<span>{ told(step) }</span></li> }) }</ol>
+            <ol>{ for steps.iter().map(|step| html! { <li>{ when(step, on) }<span>{ step_text(step) }</span></li> }) }</ol>
         </details>
     }
 }
@@ -52,7 +52,7 @@ fn time_text(time: Time) -> String {
 }
 
 /// A step's condition and action, as in scenario files but without their punctuation.
-fn told(step: &Step) -> String {
+fn step_text(step: &Step) -> String {
     let told = step.action_text().filter(|_| step.wait.is_none()).unwrap_or_else(|| step.text());
     told.replace(['"', '{', '}', '='], "").split_whitespace().collect::<Vec<_>>().join(" ")
 }
@@ -65,7 +65,7 @@ fn pieces(text: &str) -> Vec<(&str, Option<Micros>)> {
         let link = &text[start + 1..];
         if let Some((time, after)) = link.find(['[', ']']).map(|end| link.split_at(end))
             && after.starts_with(']')
-            && let Ok(span) = read_span(&time.replace(' ', ""))
+            && let Ok(span) = parse_duration(&time.replace(' ', ""))
         {
             pieces.extend([(&text[from..start], None), (time, Some(span.0 as f64))]);
             from = start + time.len() + 2;
@@ -113,9 +113,9 @@ mod tests {
         let scenario =
             "protocol = \"raft\"\nnodes = 3\n[[step]]\nat = \"1s\"\npropose = { set = { key = \"x\", value = \"1\" } }";
         let scenario = Scenario::from_toml(scenario).expect("it can be read");
-        assert_eq!(told(&scenario.steps[0]), "propose set key x, value 1");
+        assert_eq!(step_text(&scenario.steps[0]), "propose set key x, value 1");
         let waits = "protocol = \"raft\"\nnodes = 3\n[[step]]\nwhen = \"a node leads\"\ncrash = \"leader\"";
         let scenario = Scenario::from_toml(waits).expect("it can be read");
-        assert_eq!(told(&scenario.steps[0]), "when one node leads: crash leader");
+        assert_eq!(step_text(&scenario.steps[0]), "when one node leads: crash leader");
     }
 }

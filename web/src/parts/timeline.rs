@@ -30,7 +30,7 @@ pub struct Props {
     /// The timeline's contents.
     pub marks: Shared<Marks>,
     /// The other run of a pair.
-    pub second: Option<Second>,
+    pub second: Option<SecondRun>,
     /// The search hits.
     pub hits: Option<Shared<Vec<Hit>>>,
     /// The protocol, which names the bands.
@@ -57,7 +57,7 @@ pub struct Props {
 
 /// The run that shares the timeline with the inspected one.
 #[derive(PartialEq)]
-pub struct Second {
+pub struct SecondRun {
     /// The run's marks and terms.
     pub marks: Shared<Marks>,
     /// The run's protocol.
@@ -252,17 +252,17 @@ fn band_of(band: &TermBand, protocol: ProtocolName, begun: bool, height: f64, ru
 /// appears beside that mark, because neither implies the other.
 fn thinned<'a>(marks: &'a [Mark], ruler: &Ruler) -> Vec<(&'a Mark, f64)> {
     /// The minimum distance between two marks, in pixels.
-    const ROOM: f64 = 13.0;
+    const MARK_SPACING: f64 = 13.0;
     let mut shown: Vec<(&Mark, f64)> = Vec::new();
     for mark in marks.iter().filter(|mark| ruler.shows(mark.at.0 as f64)) {
         let x = ruler.x(mark.at.0 as f64);
         match shown.last_mut() {
-            Some((before, at)) if x - *at < ROOM => {
+            Some((before, at)) if x - *at < MARK_SPACING => {
                 let changes = matches!(before.kind, MarkKind::Switch | MarkKind::Return);
                 if weight(mark) > weight(before) {
                     *before = mark;
                 } else if mark.kind == MarkKind::Epoch && changes {
-                    let beside = *at + ROOM;
+                    let beside = *at + MARK_SPACING;
                     shown.push((mark, beside));
                 }
             }

@@ -6,12 +6,12 @@
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{NodeId, Time};
-use quorumscope_figure::draw::cluster::{Cluster, Details, Pointed};
-use quorumscope_figure::draw::traffic::Instant;
+use quorumscope_figure::draw::cluster::{ClusterPicture, Details, Highlights};
+use quorumscope_figure::draw::traffic::TrafficFrame;
 use quorumscope_figure::draw::{board, lanes, logs, round};
-use quorumscope_figure::lessons::{self, Show};
-use quorumscope_figure::shape::{Bounds, Form, Shape, faults};
-use quorumscope_figure::{Figure, Options, Panel, Script, names, pages};
+use quorumscope_figure::lessons::{self, PageDisplay};
+use quorumscope_figure::shape::{Bounds, Geometry, Shape, faults};
+use quorumscope_figure::{Figure, Overrides, Panel, Script, names, pages};
 use quorumscope_lab::scenario::Run;
 use quorumscope_lab::trace::chart::{Chart, Charts};
 use quorumscope_lab::trace::lanes::Lanes;
@@ -19,10 +19,10 @@ use quorumscope_lab::trace::timeline::Timeline;
 use quorumscope_lab::view::View;
 
 use super::geometry::Point;
-use super::lanes::{Frame, window};
+use super::lanes::{LanesLayout, window};
 use super::layout::{Layout, RIM, Size, Space};
 use super::motion::Pace;
-use super::room::Viewport;
+use super::viewport::Viewport;
 use crate::parts::lanes::drawing;
 use crate::parts::menu;
 use crate::sweep;
@@ -48,26 +48,26 @@ fn spaces() -> impl Iterator<Item = Space> {
 const LESSONS: [(f64, f64); 3] = [(795.0, 638.0), (488.0, 368.0), (390.0, 354.0)];
 
 fn figure(source: &str) -> Figure {
-    Figure::new(Script::read(source, &Options::default()).expect(source)).expect(source)
+    Figure::new(Script::read(source, &Overrides::default()).expect(source)).expect(source)
 }
 
 /// Counts the text shapes with this class.
 fn count(shapes: &[Shape], class: &str) -> usize {
     let has = |shape: &Shape| {
-        matches!(shape.form, Form::Text(..)) && shape.hooks.as_ref().is_some_and(|hooks| hooks.class == class)
+        matches!(shape.geometry, Geometry::Text(..)) && shape.hooks.as_ref().is_some_and(|hooks| hooks.class == class)
     };
     shapes.iter().map(|shape| usize::from(has(shape)) + count(shape.children(), class)).sum()
 }
 
 /// Returns all layout defects in the cluster picture of a view.
 fn flaws(view: &View, time: Time, space: Space, details: Details) -> Vec<String> {
-    let cluster = Cluster::new(view, Layout::new(space, &details.cast(view)), details, false);
+    let cluster = ClusterPicture::new(view, Layout::new(space, &details.cast(view)), details, false);
     let (layout, time) = (&cluster.layout, time.0 as f64);
-    let mut shapes = cluster.ground(view, None);
+    let mut shapes = cluster.background(view, None);
     shapes.extend(
-        cluster.messages(view, Instant { time, pace: Pace::Smooth, losses: &[], linger: 0.0, selection: None }),
+        cluster.messages(view, TrafficFrame { time, pace: Pace::Smooth, losses: &[], linger: 0.0, selection: None }),
     );
-    shapes.extend(cluster.nodes(&Pointed::default()));
+    shapes.extend(cluster.nodes(&Highlights::default()));
     shapes.extend(cluster.commit(["entry 12 is committed", "on 3 of 5 disks"], &[NodeId(1)], 1.0));
     let legend = Bounds::new(Point::default(), space.size.width, space.reserved.0);
     let mut flaws = faults(&shapes, space.size, &[legend]);
@@ -96,7 +96,7 @@ fn flaws(view: &View, time: Time, space: Space, details: Details) -> Vec<String>
             menu.is_within(space.size) && layout.nodes().all(|(_, at)| menu.distance(at) >= layout.radius)
         };
         demand(
-            !details.actions || cluster.menu(node, &menu::sizes(4, space.letters)).is_some_and(is_clear),
+            !details.actions || cluster.menu(node, &menu::sizes(4, space.font_size)).is_some_and(is_clear),
             format!("{node} has no room for its menu"),
         );
     }
@@ -112,15 +112,15 @@ fn flaws_in_all_windows(case: &str, view: &View, time: Time) -> impl Iterator<It
 }
 
 /// Returns the display settings of the lesson page `name`, given as `ID/PAGE`.
-fn show(name: &str) -> Option<Show> {
+fn show(name: &str) -> Option<PageDisplay> {
     let (id, page) = name.split_once('/')?;
     let page: usize = page.parse().expect(name);
     Some(lessons::by_id(id).expect(name).slides[page - 1].show.clone())
 }
 
 /// Returns the size left for a lesson's picture above the log or the board.
-fn above(below: Option<Panel>, room: Viewport, view: &View, (width, height): Pixels) -> Size {
-    let wide = room.board_width(width, view.runs());
+fn above(below: Option<Panel>, viewport: Viewport, view: &View, (width, height): Pixels) -> Size {
+    let wide = viewport.board_width(width, view.protocol_name());
     let board = board::draw(view, wide, false, None).filter(|_| below == Some(Panel::Board));
     let taken = board.map(|(_, high)| high * width / wide).or(below.map(|_| logs::height(view, width)));
     Size { width, height: height - taken.unwrap_or(0.0) }
@@ -144,8 +144,8 @@ fn shortened(shapes: &[Shape], within: bool) -> Vec<String> {
         let is_head = shape.hooks.as_ref().is_some_and(|hooks| {
             hooks.class == "name" || matches!(hooks.test.as_deref(), Some("phase" | "step" | "round-title"))
         });
-        match &shape.form {
-            Form::Text(_, text, _) if (within || is_head) && text.ends_with('…') => {
+        match &shape.geometry {
+            Geometry::Text(_, text, _) if (within || is_head) && text.ends_with('…') => {
                 vec![format!("{text:?} is cut short")]
             }
             _ => shortened(shape.children(), within || is_head),
@@ -164,8 +164,8 @@ fn flaws_of_lanes(view: &View, chart: &Chart, (in_time, span): (&Lanes, (f64, f6
     let rounds = rounds.chain([(size((390.0, 340.0)), 0.0)]);
     let rounds =
         rounds.map(|(size, reserved)| ("round", size, round::draw(view, chart, size, reserved, time, Pace::Smooth)));
-    let frames = stages.map(|(stage, lecture)| Frame::new(drawing(stage, false, lecture).0, view, span));
-    let frames = frames.into_iter().chain([Frame::compact(size((390.0, 220.0)), view, span)]);
+    let frames = stages.map(|(stage, lecture)| LanesLayout::new(drawing(stage, false, lecture).0, view, span));
+    let frames = frames.into_iter().chain([LanesLayout::compact(size((390.0, 220.0)), view, span)]);
     let diagrams = frames.map(|frame| ("lanes", frame.size, lanes::draw(view, in_time, &frame, Some(time))));
     let found = |(name, size, shapes): (&str, Size, Vec<Shape>)| {
         let all = [faults(&shapes, size, &[]), shortened(&shapes, false)].concat();
@@ -178,9 +178,9 @@ fn flaws_of_lanes(view: &View, chart: &Chart, (in_time, span): (&Lanes, (f64, f6
 fn round_and_lane_labels_are_never_obscured() {
     let mut flaws = Vec::new();
     for name in names().map(String::from).chain(pages()).step_by(sweep::stride()) {
-        let script = Script::read(&name, &Options::default()).expect(&name);
+        let script = Script::read(&name, &Overrides::default()).expect(&name);
         let (mut run, mut timeline) = (Run::new(&script.scenario).expect(&name), Timeline::new());
-        run.set_forgiving(true);
+        run.set_lenient(true);
         run.run_until(Time(script.end.0 + 200_000));
         timeline.push(run.take_records());
         let (mut charts, mut chart) = (Charts::default(), Chart::default());
@@ -206,9 +206,9 @@ fn cluster_labels_are_never_obscured() {
             flaws.extend(flaws_in_all_windows(&format!("{name} at {}us", at.0), figure.view(at), at));
             for ((window, lecture, _), picture) in STAGES.into_iter().zip(LESSONS) {
                 let Some(show) = &show else { continue };
-                let room = Viewport::new(Size { width: window.0, height: window.1 }, lecture);
-                let details = room.details(show);
-                let space = room.space(above(show.below, room, figure.view(at), picture), details);
+                let viewport = Viewport::new(Size { width: window.0, height: window.1 }, lecture);
+                let details = viewport.details(show);
+                let space = viewport.space(above(show.below, viewport, figure.view(at), picture), details);
                 let found = self::flaws(figure.view(at), at, space, details).into_iter();
                 flaws.extend(found.map(|flaw| format!("{name} at {}us, lesson {} wide: {flaw}", at.0, picture.0)));
             }
@@ -223,13 +223,13 @@ fn commit_text_fits_its_background() {
     while !figure.prepare(at) {}
     let view = figure.view(at);
     for space in spaces() {
-        let cluster = Cluster::new(view, Layout::new(space, &Details::default().cast(view)), Details::default(), false);
+        let cluster = ClusterPicture::new(view, Layout::new(space, &Details::default().cast(view)), Details::default(), false);
         let flash =
             cluster.commit(["entry 12 is committed", "on 3 of 5 disks"], &[NodeId(1)], 1.0).expect("it has room");
-        let Form::Rect(corner, (width, height), _) = flash.children()[0].form else { panic!("no plate: {flash:?}") };
+        let Geometry::Rect(corner, (width, height), _) = flash.children()[0].geometry else { panic!("no plate: {flash:?}") };
         let plate = Bounds::new(corner, width, height);
         for shape in flash.children() {
-            let Form::Text(at, text, font) = &shape.form else { continue };
+            let Geometry::Text(at, text, font) = &shape.geometry else { continue };
             assert_eq!(plate.with(Bounds::of_text(*at, text, *font)), plate, "{text}");
         }
     }

@@ -4,16 +4,16 @@
 //! so the transition looks the same during playback, after a step, after a user command and on a live cluster.
 
 use quorumscope_core::types::NodeId;
-use quorumscope_figure::draw::cluster::{Cluster, Details};
+use quorumscope_figure::draw::cluster::{ClusterPicture, Details};
 use quorumscope_lab::view::View;
 
-use super::layout::{Cast, GLIDE_MS, Layout, Space};
+use super::layout::{Participants, GLIDE_MS, Layout, Space};
 use super::motion::Pace;
 use crate::shared::Shared;
 
 /// The inputs that determine the cluster's final layout.
 #[derive(Clone, PartialEq)]
-pub struct Wanted {
+pub struct LayoutInputs {
     /// The view at the cursor.
     pub view: Shared<View>,
     /// The space available for the cluster.
@@ -28,16 +28,16 @@ pub struct Wanted {
 
 /// The cached layout and the animation state from the last render.
 #[derive(Default)]
-pub struct Glide {
-    shown: Option<(Wanted, Shared<Cluster>)>,
-    goal: Option<(Cast, Layout)>,
+pub struct Transition {
+    shown: Option<(LayoutInputs, Shared<ClusterPicture>)>,
+    goal: Option<(Participants, Layout)>,
     /// The layout that the animation started from, and its start time in milliseconds.
     left: Option<(Layout, f64)>,
 }
 
-impl Glide {
+impl Transition {
     /// Returns the cluster at real time `now`, in milliseconds. Returns the cached value if nothing has changed.
-    pub fn cluster(&mut self, wanted: Wanted, pace: Pace, now: f64) -> Shared<Cluster> {
+    pub fn cluster(&mut self, wanted: LayoutInputs, pace: Pace, now: f64) -> Shared<ClusterPicture> {
         if let Some((_, cluster)) = self.shown.as_ref().filter(|(shown, _)| *shown == wanted && self.left.is_none()) {
             return cluster.clone();
         }
@@ -45,7 +45,7 @@ impl Glide {
         let goal = match self.goal.take() {
             Some((before, goal)) if before == cast && goal.space == space => goal,
             before => {
-                let count = |cast: &Cast| cast.groups.iter().map(Vec::len).sum::<usize>();
+                let count = |cast: &Participants| cast.groups.iter().map(Vec::len).sum::<usize>();
                 let regrouped =
                     before.is_some_and(|(before, _)| before.groups != cast.groups && count(&before) == count(&cast));
                 if regrouped && pace == Pace::Smooth {
@@ -60,7 +60,7 @@ impl Glide {
             None => goal.clone(),
         };
         let cluster =
-            Shared::new(Cluster::with_names(&wanted.view, layout, wanted.details, wanted.weakened, &wanted.names));
+            Shared::new(ClusterPicture::with_names(&wanted.view, layout, wanted.details, wanted.weakened, &wanted.names));
         (self.shown, self.goal) = (Some((wanted, cluster.clone())), Some((cast, goal)));
         cluster
     }
@@ -80,13 +80,13 @@ mod tests {
     use super::*;
     use crate::scene::layout::Size;
 
-    fn pair(cut: bool) -> Wanted {
+    fn pair(cut: bool) -> LayoutInputs {
         let mut view = View::default();
         for (node, other) in [(NodeId(1), NodeId(2)), (NodeId(2), NodeId(1))] {
             view.nodes.insert(node, NodeView::default());
             view.cut.extend(cut.then_some((Endpoint::Node(node), Endpoint::Node(other))));
         }
-        Wanted {
+        LayoutInputs {
             view: Shared::new(view),
             space: Size::default().into(),
             details: Details::default(),
@@ -97,18 +97,18 @@ mod tests {
 
     #[test]
     fn partition_animates_then_caches_layout() {
-        let (mut glide, apart) = (Glide::default(), pair(true));
+        let (mut glide, apart) = (Transition::default(), pair(true));
         let first = glide.cluster(pair(false), Pace::Smooth, 0.0).layout.node(NodeId(1));
         assert_eq!(glide.cluster(apart.clone(), Pace::Smooth, 10.0).layout.node(NodeId(1)), first);
         assert!(glide.is_moving());
         let last = glide.cluster(apart.clone(), Pace::Smooth, 10.0 + GLIDE_MS);
         assert!(!glide.is_moving() && glide.cluster(apart.clone(), Pace::Smooth, 9e9) == last);
-        assert_eq!(last.layout, Glide::default().cluster(apart, Pace::Smooth, 0.0).layout);
+        assert_eq!(last.layout, Transition::default().cluster(apart, Pace::Smooth, 0.0).layout);
     }
 
     #[test]
     fn reduced_motion_skips_partition_animation() {
-        let mut glide = Glide::default();
+        let mut glide = Transition::default();
         glide.cluster(pair(false), Pace::Steps, 0.0);
         assert_eq!(glide.cluster(pair(true), Pace::Steps, 0.0).layout.settled, 1.0);
     }

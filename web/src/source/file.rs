@@ -13,10 +13,10 @@ use wasm_bindgen::prelude::*;
 use crate::words::notice;
 
 /// The maximum file size that the page opens: a few minutes of records, which fit in a browser tab's memory.
-pub const MOST_BYTES: f64 = 64e6;
+pub const MAX_BYTES: f64 = 64e6;
 
-/// The maximum number of records in a saved file. At about 240 bytes each, the file stays below `MOST_BYTES`.
-pub const MOST_RECORDS: u64 = 200_000;
+/// The maximum number of records in a saved file. At about 240 bytes each, the file stays below `MAX_BYTES`.
+pub const MAX_RECORDS: u64 = 200_000;
 
 #[wasm_bindgen(raw_module = "./traces.js")]
 extern "C" {

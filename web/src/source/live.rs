@@ -1,6 +1,6 @@
 //! The source for a live cluster.
 //!
-//! It connects to the relay over a WebSocket, with the token from the URL that `serve` prints (`#live=ROOM&token=…`).
+//! It connects to the relay over a WebSocket, with the token from the URL that `serve` prints (`#live=MARK_SPACING&token=…`).
 //! Once admitted, the tab stores the token and the fragment becomes `#live`, so a reload reconnects and a projector
 //! does not show the token. Without a token the page does not connect.
 //!
@@ -11,13 +11,13 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use quorumscope_core::types::Time;
-use quorumscope_core::wire::{Ability, Cluster, Frame, Hello, Records, Role};
+use quorumscope_core::wire::{Capability, ClusterInfo, Frame, Hello, Records, Role};
 use wasm_bindgen::JsCast as _;
 use wasm_bindgen::prelude::*;
 use web_sys::{BinaryType, MessageEvent, WebSocket};
 use yew::Callback;
 
-use super::{Answer, Offers, Request, Source};
+use super::{Response, Capabilities, Request, Source};
 use crate::js;
 use crate::words::{live as words, notice};
 
@@ -28,7 +28,7 @@ const PATH: &str = "/live";
 const FRAGMENT: &str = "#live";
 
 /// The `sessionStorage` key for the fragment with the accepted room and token.
-const REMEMBERED: &str = "quorumscope.live";
+const STORAGE_KEY: &str = "quorumscope.live";
 
 /// The address and the credentials of a live cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,10 +42,10 @@ pub struct Attachment {
 }
 
 impl Attachment {
-    /// Reads `#live=ROOM&token=TOKEN`, or `#live` for what this tab remembers. The relay is the page's own host.
+    /// Reads `#live=MARK_SPACING&token=TOKEN`, or `#live` for what this tab remembers. The relay is the page's own host.
     #[must_use]
     pub fn from_fragment(fragment: &str) -> Option<Self> {
-        let remembered = || js::tab::remembered(REMEMBERED).and_then(|fragment| read(&fragment)).unwrap_or_default();
+        let remembered = || js::tab::load_session(STORAGE_KEY).and_then(|fragment| read(&fragment)).unwrap_or_default();
         let (room, token) = if fragment == FRAGMENT { remembered() } else { read(fragment)? };
         let (host, encrypted) = js::host()?;
         let scheme = if encrypted { "wss" } else { "ws" };
@@ -57,7 +57,7 @@ impl Attachment {
         match (self.room.as_str(), self.token.as_str()) {
             ("", "") => "",
             (_, "") => words::NO_TOKEN,
-            _ => words::NO_ANSWER,
+            _ => words::NO_RESPONSE,
         }
     }
 }
@@ -84,7 +84,7 @@ pub fn pasted(text: &str) -> Option<&str> {
 }
 
 /// A connection to a live cluster.
-pub struct Live {
+pub struct LiveSource {
     socket: Option<WebSocket>,
     state: Rc<RefCell<State>>,
     _listeners: Vec<Closure<dyn FnMut(JsValue)>>,
@@ -100,14 +100,14 @@ struct State {
     is_admitted: bool,
 }
 
-impl Live {
-    /// Connects to the relay. The result is reported through `answer`.
+impl LiveSource {
+    /// Connects to the relay. The result is reported through `respond`.
     #[must_use]
-    pub fn open(attachment: Attachment, answer: Callback<Answer>) -> Self {
+    pub fn open(attachment: Attachment, respond: Callback<Response>) -> Self {
         let state = Rc::new(RefCell::new(State::default()));
         let has_token = !attachment.token.is_empty();
         let Some(socket) = has_token.then(|| WebSocket::new(&attachment.url).ok()).flatten() else {
-            answer.emit(Answer::Detached { reason: attachment.unconnected().into() });
+            respond.emit(Response::Detached { reason: attachment.unconnected().into() });
             return Self { socket: None, state, _listeners: Vec::new() };
         };
         socket.set_binary_type(BinaryType::Arraybuffer);
@@ -122,13 +122,13 @@ impl Live {
             Closure::<dyn FnMut(JsValue)>::new(move |_| send(&socket, &hello))
         };
         let received = {
-            let (state, answer) = (Rc::clone(&state), answer.clone());
+            let (state, respond) = (Rc::clone(&state), respond.clone());
             Closure::<dyn FnMut(JsValue)>::new(move |event: JsValue| {
                 let bytes = event.dyn_into::<MessageEvent>().ok().map(|event| event.data());
                 let Some(bytes) = bytes.filter(|data| data.is_instance_of::<js_sys::ArrayBuffer>()) else { return };
                 match Frame::decode(&js_sys::Uint8Array::new(&bytes).to_vec()) {
-                    Ok(frame) => receive(frame, &state, &answer),
-                    Err(error) => answer.emit(Answer::Failed { reason: error.to_string() }),
+                    Ok(frame) => receive(frame, &state, &respond),
+                    Err(error) => respond.emit(Response::Failed { reason: error.to_string() }),
                 }
             })
         };
@@ -140,14 +140,14 @@ impl Live {
                 drop(state);
                 let reason = match problem {
                     Some(problem) if !is_admitted => {
-                        js::tab::forget(REMEMBERED);
-                        words::refused(&problem)
+                        js::tab::remove_session(STORAGE_KEY);
+                        words::rejected(&problem)
                     }
                     Some(problem) => problem,
                     None if is_admitted => notice::DISCONNECTED.into(),
-                    None => words::NO_ANSWER.into(),
+                    None => words::NO_RESPONSE.into(),
                 };
-                answer.emit(Answer::Detached { reason });
+                respond.emit(Response::Detached { reason });
             })
         };
         socket.set_onopen(Some(opened.as_ref().unchecked_ref()));
@@ -157,28 +157,28 @@ impl Live {
     }
 }
 
-/// Translates a relay frame into an `Answer`.
-fn receive(frame: Frame, state: &RefCell<State>, answer: &Callback<Answer>) {
+/// Translates a relay frame into an `Response`.
+fn receive(frame: Frame, state: &RefCell<State>, respond: &Callback<Response>) {
     match frame {
-        Frame::Cluster(cluster) => answer.emit(Answer::Attached { offers: offers(&cluster) }),
+        Frame::Cluster(cluster) => respond.emit(Response::Attached { offers: offers(&cluster) }),
         Frame::Records(Records { at, records, .. }) => {
             let newest = records.iter().map(|record| record.at).max().unwrap_or_default();
             let known = at.max(newest).max(state.borrow().known);
             state.borrow_mut().known = known;
-            answer.emit(Answer::Records { records, known });
+            respond.emit(Response::Records { records, known });
         }
-        Frame::Done { problem: Some(problem), .. } => answer.emit(Answer::Refused { reason: problem.text }),
+        Frame::Done { problem: Some(problem), .. } => respond.emit(Response::Rejected { reason: problem.text }),
         Frame::Problem(problem) => {
             state.borrow_mut().problem = Some(problem.text.clone());
-            answer.emit(Answer::Refused { reason: problem.text });
+            respond.emit(Response::Rejected { reason: problem.text });
         }
         Frame::Done { problem: None, .. } => {
-            answer.emit(Answer::Acted { at: state.borrow().known, scenario: String::new() });
+            respond.emit(Response::Acted { at: state.borrow().known, scenario: String::new() });
         }
         Frame::Welcome(_) => {
             state.borrow_mut().is_admitted = true;
             let fragment = js::fragment();
-            if read(&fragment).is_some() && js::tab::remember(REMEMBERED, &fragment) {
+            if read(&fragment).is_some() && js::tab::store_session(STORAGE_KEY, &fragment) {
                 js::set_fragment(FRAGMENT, false);
             }
         }
@@ -197,19 +197,19 @@ fn receive(frame: Frame, state: &RefCell<State>, answer: &Callback<Answer>) {
     }
 }
 
-fn offers(cluster: &Cluster) -> Offers {
+fn offers(cluster: &ClusterInfo) -> Capabilities {
     let can = |ability| cluster.abilities.contains(&ability);
-    Offers {
+    Capabilities {
         past: false,
-        propose: can(Ability::Propose),
-        crash: can(Ability::Crash),
-        pause: can(Ability::Pause) && can(Ability::Timeout),
-        snapshot: can(Ability::Snapshot),
-        network: can(Ability::Links),
+        propose: can(Capability::Propose),
+        crash: can(Capability::Crash),
+        pause: can(Capability::Pause) && can(Capability::Timeout),
+        snapshot: can(Capability::Snapshot),
+        network: can(Capability::Links),
         messages: false,
-        transfer: can(Ability::Transfer),
-        reads: can(Ability::Read),
-        members: can(Ability::Members),
+        transfer: can(Capability::Transfer),
+        reads: can(Capability::Read),
+        members: can(Capability::Members),
     }
 }
 
@@ -218,8 +218,8 @@ fn send(socket: &WebSocket, frame: &Frame) {
     let _ = socket.send_with_u8_array(&frame.encode());
 }
 
-impl Source for Live {
-    fn ask(&mut self, request: Request) {
+impl Source for LiveSource {
+    fn request(&mut self, request: Request) {
         match request {
             Request::Act { command, .. } => {
                 let mut state = self.state.borrow_mut();
@@ -233,12 +233,12 @@ impl Source for Live {
         }
     }
 
-    fn offers(&self) -> Offers {
-        Offers::LIVE
+    fn offers(&self) -> Capabilities {
+        Capabilities::LIVE
     }
 }
 
-impl Drop for Live {
+impl Drop for LiveSource {
     fn drop(&mut self) {
         if let Some(socket) = &self.socket {
             socket.set_onopen(None);
@@ -275,7 +275,7 @@ mod tests {
     fn connection_error_distinguishes_missing_token() {
         let told = |(room, token)| Attachment { url: String::new(), room, token }.unconnected();
         assert_eq!(read("#live=x&token=").map(told), Some(words::NO_TOKEN));
-        assert_eq!(read("#live=x&token=y").map(told), Some(words::NO_ANSWER));
+        assert_eq!(read("#live=x&token=y").map(told), Some(words::NO_RESPONSE));
         assert_eq!(told((String::new(), String::new())), "");
     }
 }

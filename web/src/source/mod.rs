@@ -11,7 +11,7 @@ use quorumscope_lab::view::View;
 use serde::{Deserialize, Serialize};
 
 pub mod file;
-pub mod hunt;
+pub mod targeted_search;
 pub mod live;
 pub mod simulation;
 pub mod worker;
@@ -46,12 +46,12 @@ pub enum Request {
         command: Command,
     },
     /// Work on the search with this number.
-    Hunt(u32, hunt::Ask),
+    Hunt(u32, targeted_search::SearchRequest),
 }
 
 /// A response from a source.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub enum Answer {
+pub enum Response {
     /// A run has started. All earlier records are invalid.
     Opened {
         /// The scenario in its canonical form.
@@ -62,7 +62,7 @@ pub enum Answer {
         /// The number of the pair.
         pair: u32,
         /// The wrapped response.
-        answer: Box<Self>,
+        response: Box<Self>,
     },
     /// More records.
     Records {
@@ -79,7 +79,7 @@ pub enum Answer {
         scenario: String,
     },
     /// The command was rejected, and nothing has changed.
-    Refused {
+    Rejected {
         /// The reason, in one sentence.
         reason: String,
     },
@@ -112,18 +112,18 @@ pub enum Answer {
     /// The page has attached to a live cluster.
     Attached {
         /// The cluster's capabilities.
-        offers: Offers,
+        offers: Capabilities,
     },
     /// The state of the search with this number.
-    Hunted(u32, hunt::Reply),
+    Hunted(u32, targeted_search::SearchReply),
 }
 
-impl Answer {
+impl Response {
     /// Whether the response concerns a simulated run rather than the source itself.
     #[must_use]
     pub fn is_of_a_run(&self) -> bool {
-        use Answer::{Acted, Choices, Expectations, Failed, Finished, Opened, Records, Refused, Skipped};
-        matches!(self, Opened { .. } | Records { .. } | Acted { .. } | Refused { .. } | Failed { .. } | Skipped { .. })
+        use Response::{Acted, Choices, Expectations, Failed, Finished, Opened, Records, Rejected, Skipped};
+        matches!(self, Opened { .. } | Records { .. } | Acted { .. } | Rejected { .. } | Failed { .. } | Skipped { .. })
             || matches!(self, Expectations(_) | Choices(_) | Finished { .. })
     }
 }
@@ -143,7 +143,7 @@ pub struct Expectation {
 
 /// The capabilities of a source. The page offers only these.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Offers {
+pub struct Capabilities {
     /// The run can be replayed and edited, which enables scenarios, undo and links.
     pub past: bool,
     /// Clients can send requests.
@@ -166,7 +166,7 @@ pub struct Offers {
     pub members: bool,
 }
 
-impl Offers {
+impl Capabilities {
     /// A simulation has all capabilities.
     pub const SIMULATION: Self = Self {
         past: true,
@@ -183,7 +183,7 @@ impl Offers {
     /// The capabilities that the running protocol supports.
     #[must_use]
     pub fn within(self, view: &View) -> Self {
-        let protocol = view.runs();
+        let protocol = view.protocol_name();
         let Self { snapshot, transfer, reads, members, .. } = self;
         Self {
             snapshot: snapshot && protocol.supports(Feature::ManualSnapshots),
@@ -215,8 +215,8 @@ impl Offers {
 /// A source that is running; dropping it stops it.
 pub trait Source {
     /// Sends a request. Responses arrive asynchronously.
-    fn ask(&mut self, request: Request);
+    fn request(&mut self, request: Request);
 
     /// Returns the source's capabilities.
-    fn offers(&self) -> Offers;
+    fn offers(&self) -> Capabilities;
 }

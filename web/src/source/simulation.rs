@@ -12,7 +12,7 @@ use quorumscope_core::types::{Time, TimeDelta};
 use quorumscope_lab::scenario::{Run, Scenario, ScenarioError};
 use yew::Callback;
 
-use super::{Answer, Expectation, Offers, Request, Source};
+use super::{Response, Expectation, Capabilities, Request, Source};
 
 /// The interval between copies of the run. An edit in the past reruns at most this much.
 const KEYFRAME: TimeDelta = TimeDelta::from_millis(250);
@@ -27,7 +27,7 @@ pub struct Engine {
     run: Option<Run>,
     keyframes: VecDeque<Run>,
     start: Option<Run>,
-    hunter: super::hunt::Hunter,
+    searcher: super::targeted_search::Searcher,
     /// The engine of the second run of a pair.
     second: Option<Box<Self>>,
     /// How many of the run's last expectations are choices of a question. They are not part of the scenario.
@@ -36,7 +36,7 @@ pub struct Engine {
 
 impl Engine {
     /// Handles a request and passes each response to `out`.
-    pub fn handle(&mut self, request: Request, out: &mut dyn FnMut(Answer)) {
+    pub fn handle(&mut self, request: Request, out: &mut dyn FnMut(Response)) {
         match request {
             Request::Open { scenario, until, choices } => {
                 self.choices = choices.matches("[[expect]]").count();
@@ -47,10 +47,10 @@ impl Engine {
                 });
                 self.open(read.and_then(|scenario| Run::new(&scenario)), until, out);
             }
-            Request::Hunt(number, ask) => out(Answer::Hunted(number, self.hunter.handle(ask))),
+            Request::Hunt(number, ask) => out(Response::Hunted(number, self.searcher.handle(ask))),
             Request::Second { request: None, .. } => self.second = None,
             Request::Second { pair, request: Some(request) } => {
-                let mut out = |answer| out(Answer::Second { pair, answer: Box::new(answer) });
+                let mut out = |answer| out(Response::Second { pair, response: Box::new(answer) });
                 self.second.get_or_insert_default().handle(*request, &mut out);
             }
             Request::Until(until) => self.run_until(until, out),
@@ -58,22 +58,22 @@ impl Engine {
         }
     }
 
-    fn open(&mut self, run: Result<Run, ScenarioError>, until: Time, out: &mut dyn FnMut(Answer)) {
+    fn open(&mut self, run: Result<Run, ScenarioError>, until: Time, out: &mut dyn FnMut(Response)) {
         match run {
             Ok(mut run) => {
                 // After an edit or with another seed, a step may name a leader that does not exist. The run skips it.
-                run.set_forgiving(true);
-                out(Answer::Opened { scenario: self.text(&run) });
+                run.set_lenient(true);
+                out(Response::Opened { scenario: self.text(&run) });
                 self.keyframes.clear();
                 self.start = Some(run.clone());
                 self.run = Some(run);
                 self.run_until(until, out);
             }
-            Err(error) => out(Answer::Failed { reason: error.to_string() }),
+            Err(error) => out(Response::Failed { reason: error.to_string() }),
         }
     }
 
-    fn run_until(&mut self, until: Time, out: &mut dyn FnMut(Answer)) {
+    fn run_until(&mut self, until: Time, out: &mut dyn FnMut(Response)) {
         let Some(run) = &mut self.run else { return };
         loop {
             let now = run.simulation().now();
@@ -82,9 +82,9 @@ impl Engine {
             let records = run.take_records();
             let known = run.simulation().now().max(next);
             for (at, error) in run.take_skipped() {
-                out(Answer::Skipped { at, reason: error.message });
+                out(Response::Skipped { at, reason: error.message });
             }
-            out(Answer::Records { records, known });
+            out(Response::Records { records, known });
             let last = self.keyframes.back().map_or(Time(0), |keyframe| keyframe.simulation().now());
             if known - last >= KEYFRAME {
                 self.keyframes.push_back(run.clone());
@@ -100,28 +100,28 @@ impl Engine {
         // The expectations of steps follow the scenario's own.
         let end = run.scenario().expect.len();
         let choices = own.drain(end - self.choices..end).collect();
-        out(Answer::Expectations(own));
-        out(Answer::Choices(choices));
+        out(Response::Expectations(own));
+        out(Response::Choices(choices));
         if run.finished() {
-            out(Answer::Finished { problem: run.error().map(ToString::to_string) });
+            out(Response::Finished { problem: run.error().map(ToString::to_string) });
         }
     }
 
     /// Rewinds to `at`, executes the command, and continues from there.
-    fn act(&mut self, at: Time, command: Command, out: &mut dyn FnMut(Answer)) {
+    fn act(&mut self, at: Time, command: Command, out: &mut dyn FnMut(Response)) {
         let Some(mut run) = self.run_at(at) else { return };
         match run.command(command) {
             Ok(()) => {
                 while self.keyframes.back().is_some_and(|keyframe| keyframe.simulation().now() > at) {
                     self.keyframes.pop_back();
                 }
-                out(Answer::Acted { at, scenario: self.text(&run) });
-                out(Answer::Records { records: run.take_records(), known: at });
+                out(Response::Acted { at, scenario: self.text(&run) });
+                out(Response::Records { records: run.take_records(), known: at });
                 // Older keyframes lack this step, so a seek to a later moment must start here.
                 self.keyframes.push_back(run.clone());
                 self.run = Some(run);
             }
-            Err(error) => out(Answer::Refused { reason: error.to_string() }),
+            Err(error) => out(Response::Rejected { reason: error.to_string() }),
         }
     }
 
@@ -154,27 +154,27 @@ fn expectations(run: &Run) -> Vec<Expectation> {
 }
 
 /// An engine on the main thread. Responses arrive in a later task, as they do from a worker.
-pub struct Local {
+pub struct LocalSource {
     engine: Rc<RefCell<Engine>>,
-    answer: Callback<Answer>,
+    respond: Callback<Response>,
 }
 
-impl Local {
+impl LocalSource {
     /// An engine without a run.
     #[must_use]
-    pub fn open(answer: Callback<Answer>) -> Self {
-        Self { engine: Rc::default(), answer }
+    pub fn open(answer: Callback<Response>) -> Self {
+        Self { engine: Rc::default(), respond: answer }
     }
 }
 
-impl Source for Local {
-    fn ask(&mut self, request: Request) {
-        let (engine, answer) = (Rc::clone(&self.engine), self.answer.clone());
+impl Source for LocalSource {
+    fn request(&mut self, request: Request) {
+        let (engine, answer) = (Rc::clone(&self.engine), self.respond.clone());
         // A timer lets the browser draw between two slices of a search.
         crate::js::after(0, move || engine.borrow_mut().handle(request, &mut |batch| answer.emit(batch)));
     }
 
-    fn offers(&self) -> Offers {
-        Offers::SIMULATION
+    fn offers(&self) -> Capabilities {
+        Capabilities::SIMULATION
     }
 }

@@ -8,8 +8,8 @@ use wasm_bindgen::prelude::*;
 use web_sys::{DedicatedWorkerGlobalScope, MessageEvent, Worker};
 use yew::{Callback, Properties};
 
-use super::simulation::{Engine, Local};
-use super::{Answer, Offers, Request, Source};
+use super::simulation::{Engine, LocalSource};
+use super::{Response, Capabilities, Request, Source};
 use crate::words::notice;
 
 /// The props of the page.
@@ -20,7 +20,7 @@ pub struct Props {
 }
 
 /// A simulation in a worker.
-pub struct Remote {
+pub struct WorkerSource {
     worker: Worker,
     /// Requests queued until the worker is ready. `None` afterwards.
     waiting: std::rc::Rc<std::cell::RefCell<Option<Vec<Request>>>>,
@@ -30,19 +30,19 @@ pub struct Remote {
 
 /// A simulation in a worker, or in this thread if there is no worker.
 #[must_use]
-pub fn open(props: &Props, answer: Callback<Answer>) -> Box<dyn Source> {
+pub fn open(props: &Props, answer: Callback<Response>) -> Box<dyn Source> {
     match props.worker.clone() {
-        Some(worker) => Box::new(Remote::open(worker, answer)),
-        None => Box::new(Local::open(answer)),
+        Some(worker) => Box::new(WorkerSource::open(worker, answer)),
+        None => Box::new(LocalSource::open(answer)),
     }
 }
 
-impl Remote {
-    fn open(worker: Worker, answer: Callback<Answer>) -> Self {
+impl WorkerSource {
+    fn open(worker: Worker, answer: Callback<Response>) -> Self {
         let waiting = std::rc::Rc::new(std::cell::RefCell::new(Some(Vec::new())));
         let on_error = {
             let answer = answer.clone();
-            Closure::<dyn FnMut()>::new(move || answer.emit(Answer::Failed { reason: notice::NO_WORKER.into() }))
+            Closure::<dyn FnMut()>::new(move || answer.emit(Response::Failed { reason: notice::NO_WORKER.into() }))
         };
         worker.set_onerror(Some(on_error.as_ref().unchecked_ref()));
         let on_message = {
@@ -64,20 +64,20 @@ impl Remote {
     }
 }
 
-impl Source for Remote {
-    fn ask(&mut self, request: Request) {
+impl Source for WorkerSource {
+    fn request(&mut self, request: Request) {
         match self.waiting.borrow_mut().as_mut() {
             Some(waiting) => waiting.push(request),
             None => send(&self.worker, &request),
         }
     }
 
-    fn offers(&self) -> Offers {
-        Offers::SIMULATION
+    fn offers(&self) -> Capabilities {
+        Capabilities::SIMULATION
     }
 }
 
-impl Drop for Remote {
+impl Drop for WorkerSource {
     fn drop(&mut self) {
         self.worker.terminate();
     }
@@ -90,7 +90,7 @@ fn send(worker: &Worker, request: &Request) {
     }
 }
 
-fn decode(data: &JsValue) -> Option<Answer> {
+fn decode(data: &JsValue) -> Option<Response> {
     let bytes = data.dyn_ref::<js_sys::Uint8Array>()?.to_vec();
     postcard::from_bytes(&bytes).ok()
 }

@@ -20,9 +20,9 @@ pub mod bar {
         ("./#learn", "Learn: lessons with questions", "learn lessons tutorial course teach"),
         ("./#live", "Live: watch running nodes", "live running real nodes watch"),
         (
-            "story.html",
+            "analysis.html",
             "Your logs: why did the leader change?",
-            "your logs story etcd consul nomad vault mongodb ovn zookeeper ceph nats rabbitmq jepsen tlc",
+            "your logs analysis etcd consul nomad vault mongodb ovn zookeeper ceph nats rabbitmq jepsen tlc",
         ),
         ("map.html", "Map: agents, zones and shards", "map agents federation zones regions shards migration"),
         ("docs/", "Docs: guides and reference", "docs documentation manual help reference glossary api"),
@@ -195,7 +195,7 @@ pub mod help {
 
     #[cfg(test)]
     mod tests {
-        use quorumscope_lab::trace::face::MessageKind;
+        use quorumscope_lab::trace::view_model::MessageKind;
 
         #[test]
         fn message_kinds_have_help_and_manual_entry() {
@@ -205,7 +205,7 @@ pub mod help {
             };
             for kind in MessageKind::all() {
                 assert!(!kind.help().is_empty(), "{kind:?}");
-                let (shape, letter, _) = kind.look();
+                let (shape, letter, _) = kind.appearance();
                 let shape = format!("{shape:?}").to_lowercase();
                 assert!(letter.is_empty() || has(&shape, letter), "{kind:?}: {shape} {letter}");
             }

@@ -96,7 +96,7 @@ pub mod inspect {
 pub mod inspector {
     use quorumscope_core::record::{Endpoint, Progress, Timer};
     use quorumscope_core::types::{ClientId, LogIndex, NodeId, Time, TimeDelta};
-    use quorumscope_lab::trace::why::Rounds;
+    use quorumscope_lab::trace::explanation::LeaderRounds;
 
     /// Title for a selected message.
     pub const MESSAGE: &str = "Message";
@@ -232,7 +232,7 @@ pub mod inspector {
 
     /// A leader's last confirmed heartbeat, on which its lease and check-quorum rely.
     #[must_use]
-    pub fn rounds(rounds: &Rounds, now: Time) -> String {
+    pub fn rounds(rounds: &LeaderRounds, now: Time) -> String {
         match rounds.proven {
             Some((_, sent)) => format!("A majority acknowledged the heartbeat sent {}", ago(now - sent)),
             None => "No majority has acknowledged a recent heartbeat".into(),
@@ -272,7 +272,7 @@ pub mod inspector {
 
     /// Heading of a node's in-flight messages.
     #[must_use]
-    pub fn on_their_way(count: usize) -> String {
+    pub fn in_flight(count: usize) -> String {
         format!("Messages in flight ({count})")
     }
 
@@ -306,8 +306,8 @@ pub mod inspector {
 pub mod insight {
     use quorumscope_core::record::Role;
     use quorumscope_core::types::{LogIndex, NodeId};
-    use quorumscope_lab::trace::face::{self, Ring};
-    use quorumscope_lab::trace::members::Part;
+    use quorumscope_lab::trace::view_model::{self, RingStyle};
+    use quorumscope_lab::trace::members::MemberStatus;
     use quorumscope_lab::view::View;
 
     /// The question about a selected event.
@@ -323,20 +323,20 @@ pub mod insight {
     #[must_use]
     pub fn role(view: &View, node: NodeId) -> String {
         let Some(shown) = view.nodes.get(&node) else { return String::new() };
-        let (look, part) = (view.role_face(shown), view.part(node));
-        let is_voter = matches!(part, Part::Voter | Part::Joining | Part::Leaving);
-        if look.ring == Ring::Small && (is_voter || matches!(part, Part::StandsBy | Part::Retired)) {
+        let (look, part) = (view.role_display(shown), view.member_status(node));
+        let is_voter = matches!(part, MemberStatus::Voter | MemberStatus::Joining | MemberStatus::Leaving);
+        if look.ring == RingStyle::Small && (is_voter || matches!(part, MemberStatus::Standby | MemberStatus::Retired)) {
             return format!("Why does {node} have no vote?");
         }
-        if look.ring == Ring::Crossed {
+        if look.ring == RingStyle::Crossed {
             return format!("Why is {node} down?");
         }
-        let role = face::standing(look, part);
+        let role = view_model::status_label(look, part);
         let article = match (look.ring, shown.status.role) {
-            (Ring::Paused, _) => "",
-            (Ring::Small, _) if part == Part::Spare => "",
+            (RingStyle::Paused, _) => "",
+            (RingStyle::Small, _) if part == MemberStatus::Spare => "",
             // A leader with a plain ring is described as "an old leader".
-            (Ring::Small, Role::Observer | Role::Edge) | (Ring::Plain, Role::Leader) => "an ",
+            (RingStyle::Small, Role::Observer | Role::Edge) | (RingStyle::Plain, Role::Leader) => "an ",
             _ => "a ",
         };
         format!("Why is {node} {article}{role}?")
@@ -384,13 +384,13 @@ pub mod checks {
 
     /// Status of an operation that has too few matching replies to confirm its result.
     #[must_use]
-    pub fn not_proven(verdict: &str, by: NodeId, equal: u32, needed: u32) -> String {
+    pub fn unconfirmed(verdict: &str, by: NodeId, equal: u32, needed: u32) -> String {
         format!("{verdict} · {by}: {equal} of {needed} equal replies")
     }
 
     /// An operation's outcome, and how long the client waited for it.
     #[must_use]
-    pub fn told(what: &str, took: TimeDelta) -> String {
+    pub fn outcome(what: &str, took: TimeDelta) -> String {
         let ms = took.0 as f64 / 1_000.0;
         // A live cluster may report the request and the response together, so no duration was measured.
         if ms < 0.5 {

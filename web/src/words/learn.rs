@@ -62,7 +62,7 @@ pub fn run(lesson: &str, page: usize) -> String {
 
 /// Error for a file that is not a valid lesson or scenario.
 #[must_use]
-pub fn refused(file: &str, error: &dyn core::fmt::Display) -> String {
+pub fn invalid_file(file: &str, error: &dyn core::fmt::Display) -> String {
     format!("{file} cannot be opened: {error}")
 }
 

@@ -32,17 +32,17 @@ pub const OWN_NODES: &str = "Watch nodes that you run yourself";
 /// The link to the laboratory.
 pub const SIMULATE: &str = "Simulate a cluster instead";
 /// The relay did not accept a connection.
-pub const NO_ANSWER: &str = "No cluster responds at this address. Start one, and open the link that it prints.";
+pub const NO_RESPONSE: &str = "No cluster responds at this address. Start one, and open the link that it prints.";
 
 /// Formats the relay's reason for rejecting the connection.
 #[must_use]
-pub fn refused(reason: &str) -> String {
+pub fn rejected(reason: &str) -> String {
     format!("The cluster rejected the connection: {reason}.")
 }
 
 /// The connection has ended.
 #[must_use]
-pub fn gone(last: Time) -> String {
+pub fn disconnected(last: Time) -> String {
     format!("The connection ended at {}. You can still rewind through the recording.", at(last))
 }
 

@@ -1,10 +1,10 @@
 //! The page's user-facing text.
 //!
 //! This directory holds all text that is not specific to a protocol, so that it can be translated in one place. Each
-//! area of the page has a file. The names of messages, roles and events come from the lab crate (`trace::face`,
-//! `trace::why`). A lesson's text is in its own file (`lessons`).
+//! area of the page has a file. The names of messages, roles and events come from the lab crate (`trace::view_model`,
+//! `trace::explanation`). A lesson's text is in its own file (`lessons`).
 
-mod acts;
+mod actions;
 mod bar_and_help;
 mod inspectors;
 pub mod lanes;
@@ -16,7 +16,7 @@ pub mod rules;
 mod stages;
 mod timeline;
 
-pub use acts::act;
+pub use actions::act;
 pub use bar_and_help::{bar, help, notice, share};
 pub use inspectors::{checks, insight, inspect, inspector};
 pub use lessons::{lesson, own};

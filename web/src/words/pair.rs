@@ -45,7 +45,7 @@ pub const OWN_MESSAGE: &str = "it refers to a message that exists only in this r
 /// The heading of the definitions.
 pub const COUNTED: &str = "What is counted";
 /// Accessible name of the metrics table.
-pub const FIGURES: &str = "Both runs up to the cursor";
+pub const METRICS: &str = "Both runs up to the cursor";
 /// Heading of the middle column of the metrics table.
 pub const UP_TO_CURSOR: &str = "up to the cursor";
 /// The name and definition of each metric.
@@ -130,7 +130,7 @@ fn quoted(operation: &str) -> String {
 
 /// A client accepts an outcome.
 #[must_use]
-pub fn told(client: ClientId, operation: &str, verdict: Verdict, after: TimeDelta) -> String {
+pub fn accepted(client: ClientId, operation: &str, verdict: Verdict, after: TimeDelta) -> String {
     let what = match verdict {
         Verdict::Ok => "gets the result of",
         Verdict::Failed => "gets an error for",
@@ -307,7 +307,7 @@ pub fn acted(alone: Option<Side>) -> String {
 
 /// Says that one run rejected a command, or both if `side` is `None`.
 #[must_use]
-pub fn refused(side: Option<Side>, reason: &str) -> String {
+pub fn rejected(side: Option<Side>, reason: &str) -> String {
     let who = side.map_or_else(|| "Both runs".into(), |side| format!("Run {}", letter(side)));
     format!("{who} rejected the action: {}.", reason.trim_end_matches('.'))
 }
@@ -335,6 +335,6 @@ pub fn rules_of(kind: RuleKind) -> &'static str {
 
 /// Describes what a rule requires while it is enabled.
 #[must_use]
-pub fn rule_says(rule: Rule) -> String {
-    format!("The rule says: {}", super::rules::says(rule).0)
+pub fn rule_text(rule: Rule) -> String {
+    format!("The rule says: {}", super::rules::description(rule).0)
 }

@@ -6,8 +6,8 @@ use quorumscope_lab::check::property;
 use quorumscope_lab::scenario::ProtocolName;
 
 use super::{joined, marks};
-use crate::model::breaking::{Origin, Phase, Pin, Search};
-use crate::source::hunt::Counterexample;
+use crate::model::breaking::{PinOrigin, Phase, PinnedViolation, Search};
+use crate::source::targeted_search::Counterexample;
 
 mod catalogue;
 
@@ -46,7 +46,7 @@ const PROMISE: &str = "a promise waits for its write";
 
 /// Returns a rule's description and its citation.
 #[must_use]
-pub fn says(rule: Rule) -> (&'static str, &'static str) {
+pub fn description(rule: Rule) -> (&'static str, &'static str) {
     let said = TOPICS.iter().flat_map(|(_, rules)| *rules).find(|said| said.0 == rule);
     said.map_or((rule.name(), ""), |(_, sentence, section)| (sentence, section))
 }
@@ -93,8 +93,8 @@ pub fn search(search: &Search) -> String {
             format!("{nothing} No witness exists either: the cluster slows down but still makes progress.")
         }
         Phase::Nothing => format!("{nothing} No witness exists either: only a unit test shows the attack."),
-        Phase::Unfetched if search.runs == 0 => UNFETCHED.into(),
-        Phase::Unfetched => format!("{nothing} {UNFETCHED}"),
+        Phase::FetchFailed if search.runs == 0 => UNFETCHED.into(),
+        Phase::FetchFailed => format!("{nothing} {UNFETCHED}"),
     }
 }
 
@@ -155,22 +155,22 @@ pub fn detail(found: &Counterexample, protocol: ProtocolName) -> String {
 
 /// Describes the source of the pinned counterexample.
 #[must_use]
-pub fn origin(pin: &Pin) -> String {
+pub fn origin(pin: &PinnedViolation) -> String {
     let mut text = match pin.origin {
-        Origin::Search { runs, from } => {
+        PinOrigin::Search { runs, from } => {
             let left = pin.scenario.steps().len();
             let shrunk =
                 if left < from { format!(", and shrank it from {from} steps to {left}") } else { String::new() };
             format!("The search found this run on attempt {runs}{shrunk}.")
         }
-        Origin::Expected => "This run's scenario expects this violation.".into(),
-        Origin::Witness { runs: 0 } => "This is the rule's witness, a scenario from the tests.".into(),
-        Origin::Witness { runs } => {
+        PinOrigin::Expected => "This run's scenario expects this violation.".into(),
+        PinOrigin::Witness { runs: 0 } => "This is the rule's witness, a scenario from the tests.".into(),
+        PinOrigin::Witness { runs } => {
             format!("The search found no violation in {}, so the page plays the rule's witness.", counted(runs, "run"))
         }
     };
     // Several protocols share some rules, and the witness runs one of them.
-    if let (Origin::Witness { .. }, Some(scenario)) = (pin.origin, pin.scenario.parsed())
+    if let (PinOrigin::Witness { .. }, Some(scenario)) = (pin.origin, pin.scenario.parsed())
         && pin.blamed.iter().any(|rule| !rule.name().starts_with(scenario.protocol.name()))
     {
         text = format!("{text} It runs {}.", scenario.protocol.presentation().title);

@@ -5,7 +5,7 @@ pub mod stage {
     use std::collections::BTreeSet;
 
     use quorumscope_core::types::{NodeId, Term};
-    use quorumscope_lab::trace::face;
+    use quorumscope_lab::trace::view_model;
     use quorumscope_lab::view::View;
 
     /// Accessible name of the legend.
@@ -22,7 +22,7 @@ pub mod stage {
     /// A term's or view's name.
     #[must_use]
     pub fn term(view: &View, term: Term) -> String {
-        face::term(view.runs(), view.epoch_of(term), term)
+        view_model::term(view.protocol_name(), view.epoch_of(term), term)
     }
 
     /// Accessible name of a node's context menu.
@@ -47,7 +47,7 @@ pub mod hints {
     use quorumscope_core::membership::Membership;
     use quorumscope_core::types::NodeId;
     use quorumscope_figure::glossary::literal;
-    use quorumscope_lab::trace::face::{Conflict, Side};
+    use quorumscope_lab::trace::view_model::{Conflict, ConflictSide};
 
     /// The input device, which determines whether hints mention keyboard shortcuts.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -141,14 +141,14 @@ pub mod hints {
 
     /// Hint for an honest leader of a BFT protocol, after the first client request.
     #[must_use]
-    pub fn leader_and_liars(node: NodeId, device: Device) -> String {
+    pub fn leader_and_byzantine(node: NodeId, device: Device) -> String {
         let k = device.keys(" (K)");
         format!("{node} leads. Select it and make it [[Byzantine]], or crash it{k}: which of the two costs more?")
     }
 
     /// Hint for a Byzantine leader.
     #[must_use]
-    pub fn leader_lies(node: NodeId) -> String {
+    pub fn byzantine_leader(node: NodeId) -> String {
         format!(
             "{node} leads and is Byzantine. Select it to see its attack, then compare the votes that the others received."
         )
@@ -244,10 +244,10 @@ pub mod hints {
     pub fn violated(property: &str, conflict: Option<&Conflict>, now: bool, device: Device) -> String {
         let back = device.keys(" (Shift ←)");
         if let Some(conflict) = conflict {
-            let side = |side: &Side| format!("{} on {}", side.label, and(&side.nodes));
+            let side = |side: &ConflictSide| format!("{} on {}", side.label, and(&side.nodes));
             let sides = conflict.sides.iter().map(side).collect::<Vec<_>>().join(", ");
             let differ = if sides.is_empty() {
-                conflict.words.clone()
+                conflict.text.clone()
             } else {
                 format!("Entry {} differs: {sides}.", conflict.index.0)
             };

@@ -18,7 +18,7 @@ pub mod time {
 pub mod marks {
     use quorumscope_core::types::Term;
     use quorumscope_lab::scenario::ProtocolName;
-    use quorumscope_lab::trace::face;
+    use quorumscope_lab::trace::view_model;
     use quorumscope_lab::trace::timeline::TermBand;
 
     /// Formats a time in milliseconds, or in seconds from 10 s on.
@@ -41,7 +41,7 @@ pub mod marks {
     #[must_use]
     pub fn band(protocol: ProtocolName, band: &TermBand) -> String {
         let does = if protocol == ProtocolName::Paxos { "proposes" } else { "leads" };
-        format!("{} · {} {does}", face::term(protocol, band.epoch, band.term), band.leader)
+        format!("{} · {} {does}", view_model::term(protocol, band.epoch, band.term), band.leader)
     }
 
     /// The label of a narrow band: only the term number.

@@ -1,4 +1,4 @@
-// Browser glue for story.html: files, the worker, live polling, commands and timers. Contains no user-facing text.
+// Browser glue for analysis.html: files, the worker, live polling, commands and timers. Contains no user-facing text.
 import { MAX_FILES, clearFiles, collect, isTrace, loadFiles, replaced, storeFiles, toNamedFile } from "./files.js";
 
 const EXAMPLE = [1, 2, 3].map((member) => `hashicorp-raft-${member}.log`);
@@ -85,7 +85,7 @@ async function download(url) {
   const response = await fetch(url, { mode: "same-origin", cache: "no-store" });
   if (!response.ok) throw new Error(`${response.status} ${response.statusText}`);
   const name = url.split("/").at(-1);
-  return { name, blob: await response.blob(), live: response.headers.get("x-story-live") === "1" };
+  return { name, blob: await response.blob(), live: response.headers.get("x-analysis-live") === "1" };
 }
 
 /** Shows a same-origin file, and polls it while the server marks it as live. */

@@ -1,5 +1,5 @@
 // Collects dropped files and stores them in IndexedDB, so they survive a reload or the navigation from the
-// laboratory to story.html. A file is `{ name, blob }`.
+// laboratory to analysis.html. A file is `{ name, blob }`.
 
 /** Bounds the traversal if the wrong directory is dropped. Enough for rotated logs. */
 export const MAX_FILES = 2000;
@@ -43,7 +43,7 @@ export async function collect(blobs, entries) {
 /** Runs one request on the store and waits for its transaction to complete. */
 function transact(createRequest) {
   return new Promise((resolve, reject) => {
-    const opening = indexedDB.open("quorumscope.story");
+    const opening = indexedDB.open("quorumscope.analysis");
     opening.onupgradeneeded = () => opening.result.createObjectStore(STORE);
     opening.onerror = () => reject(opening.error);
     opening.onsuccess = () => {
@@ -56,7 +56,7 @@ function transact(createRequest) {
   });
 }
 
-/** Opens story.html with these files. A single trace is passed to `openTrace` instead. */
+/** Opens analysis.html with these files. A single trace is passed to `openTrace` instead. */
 export async function forwardFiles(blobs, entries, openTrace) {
   try {
     const files = await collect(blobs, entries);
@@ -64,13 +64,13 @@ export async function forwardFiles(blobs, entries, openTrace) {
     // If the files are too large, store handles.
     if (!(await storeFiles(files))) await transact((store) => store.put(files, STORE));
   } catch {
-    // story.html will find no files and prompt again.
+    // analysis.html will find no files and prompt again.
   }
-  location.assign("story.html?dropped");
+  location.assign("analysis.html?dropped");
 }
 
 /** Notifies other tabs that their stored files were replaced. */
-export const replaced = new BroadcastChannel("quorumscope.story");
+export const replaced = new BroadcastChannel("quorumscope.analysis");
 
 /** Replaces the stored files. Resolves to whether that succeeded. */
 export async function storeFiles(files, isWanted = () => true) {

@@ -1,11 +1,11 @@
-// Starts story.html. The app is in web/story.
-import init, { start } from "./quorumscope_story.js";
+// Starts analysis.html. The app is in web/analysis.
+import init, { start } from "./quorumscope_analysis.js";
 import { connect } from "./browser.js";
 
 try {
-  const module = await WebAssembly.compileStreaming(fetch(new URL("quorumscope_story_bg.wasm", import.meta.url)));
+  const module = await WebAssembly.compileStreaming(fetch(new URL("quorumscope_analysis_bg.wasm", import.meta.url)));
   await init({ module_or_path: module });
-  connect(start(document.getElementById("story")), module);
+  connect(start(document.getElementById("analysis")), module);
 } catch (error) {
   const note = document.getElementById("not-started");
   if (!note) throw error;

@@ -1,5 +1,5 @@
-// Analyses files in a worker, so that story.html stays responsive.
-import init, { Reading } from "./quorumscope_story.js";
+// Analyses files in a worker, so that analysis.html stays responsive.
+import init, { Reading } from "./quorumscope_analysis.js";
 
 /** The minimum interval between progress reports. */
 const PROGRESS_MS = 100;

@@ -18,7 +18,7 @@ function startWorker() {
   }
 }
 
-/** Forwards files to story.html, except one trace, lesson or scenario. Off in live mode, to keep the recording. */
+/** Forwards files to analysis.html, except one trace, lesson or scenario. Off in live mode, to keep the recording. */
 function watchFiles() {
   let redispatched;
   const openTrace = file => {

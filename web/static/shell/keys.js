@@ -2,7 +2,7 @@
 
 const LABORATORY = ["laboratory", "live"];
 const LECTURES = ["learn", ...LABORATORY];
-const PLAYERS = [...LABORATORY, "story", "map"];
+const PLAYERS = [...LABORATORY, "analysis", "map"];
 const EVERYWHERE = ["learn", ...PLAYERS, "docs", "other"];
 
 /**
@@ -19,8 +19,8 @@ export const KEYS = [
   [{ PageUp: "lead-back" }, PLAYERS, "previous mark"],
   [{ Home: "start", End: "end" }, PLAYERS, "jump to the start or the end"],
   [{ "−": "slower", "+": "faster" }, PLAYERS, "slower, faster"],
-  [{ "[": "more-time", "]": "less-time" }, [...LABORATORY, "story"], "zoom the lanes out or in"],
-  [{ 0: "all-time" }, ["story"], "zoom the lanes to fit"],
+  [{ "[": "more-time", "]": "less-time" }, [...LABORATORY, "analysis"], "zoom the lanes out or in"],
+  [{ 0: "all-time" }, ["analysis"], "zoom the lanes to fit"],
   [{ "→": "lead-on", PageDown: "lead-on" }, ["learn"], "next step: question, run, answer, next page"],
   [{ "←": "lead-back", PageUp: "lead-back" }, ["learn"], "back"],
   [{ "1 … 9": "number" }, ["learn"], "choose an answer"],

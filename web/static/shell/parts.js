@@ -50,9 +50,9 @@ export const PAGES = {
     about: "This page records a running cluster. You can rewind while the recording continues.",
     manual: ["Reading the picture", "docs/reference/picture.html"],
   },
-  story: {
+  analysis: {
     title: "Your logs",
-    path: "story.html",
+    path: "analysis.html",
     about: "This page analyses a cluster's logs. Each mark is a leader change. Drag the lanes to pan; scroll or pinch to zoom.",
     manual: ["How to collect and read logs", "docs/how-to/logs.html"],
   },
@@ -95,7 +95,7 @@ export const SHARE_ACTIONS = {
   embed: ["Embed or export", "A live figure, an image or a video."],
   "save-scenario": ["Save the scenario", "A TOML file with your actions."],
   "save-report": ["Save the report", "Markdown, for a ticket."],
-  "save-story": ["Save the analysis", "A JSON file that this page can reopen."],
+  "save-analysis": ["Save the analysis", "A JSON file that this page can reopen."],
 };
 
 /** The share dialog's intro text for each kind of link. */

@@ -5,7 +5,7 @@
 use js_sys::{Array, Uint8Array};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::types::MonoTime;
-use quorumscope_live::tab::{self, Failure, Input, Store};
+use quorumscope_live::tab::{self, Failure, Input, JournalWrite};
 use quorumscope_live::trust::Invitation;
 use serde::Serialize;
 use wasm_bindgen::prelude::*;
@@ -26,7 +26,7 @@ pub fn room_of(link: &str) -> Option<String> {
 #[wasm_bindgen]
 pub struct Tab {
     tab: tab::Tab,
-    start: Option<Store>,
+    start: Option<JournalWrite>,
 }
 
 #[wasm_bindgen]
@@ -106,8 +106,8 @@ fn mono(milliseconds: f64) -> MonoTime {
     MonoTime((milliseconds * 1_000.0) as u64)
 }
 
-fn store(store: Option<Store>) -> JsValue {
-    to_js(&store.map(|Store { key, bytes, prune }| (key, bytes, prune)))
+fn store(store: Option<JournalWrite>) -> JsValue {
+    to_js(&store.map(|JournalWrite { key, bytes, prune }| (key, bytes, prune)))
 }
 
 /// Serializes a value, or returns `null` if a number is too large for JavaScript. Terms, indexes and keys never are.

@@ -3,7 +3,7 @@
 //! A test selects its short variant through `tests/sweep.rs`. Tests without one are listed in [`SKIPPED`]. Every run
 //! ends with a report of what it left out.
 
-use crate::place;
+use crate::paths;
 use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::Value;
 use std::cmp::Reverse;
@@ -24,7 +24,7 @@ struct Skipped {
 const SKIPPED: [Skipped; 6] = [
     Skipped { description: "tests of the page in Chromium", prefixes: &["browser::"] },
     Skipped { description: "tests of real processes", prefixes: &["native::"] },
-    Skipped { description: "tests of `explore` with a NATS server", prefixes: &["machines::nats::"] },
+    Skipped { description: "tests of `explore` with a NATS server", prefixes: &["distributed::nats::"] },
     Skipped { description: "tests of nodes behind the relay", prefixes: &["live::"] },
     Skipped { description: "replays of the golden runs in the npm package", prefixes: &["parity::npm_package"] },
     Skipped {
@@ -40,43 +40,43 @@ const SKIPPED: [Skipped; 6] = [
             "check::conviction::tests::folded_convictions",
             "classes::simulated_classrooms",
             "excerpts::single_log_agrees",
-            "exhaust::tests::equal_projections",
-            "exhaust::tests::figure_8",
-            "exhaust::tests::idle_message_reduction",
-            "exhaust::tests::search_finds_no_violation",
-            "explore::hunt::tests::targeted_plans_pass",
+            "model_check::tests::equal_projections",
+            "model_check::tests::figure_8",
+            "model_check::tests::idle_message_reduction",
+            "model_check::tests::search_finds_no_violation",
+            "explore::targeted_search::tests::targeted_plans_pass",
             "explore::one_seed::tests::heavy_cas_runs",
             "explore::shrink::tests::shrunk_liveness_failure",
             "fold::",
-            "machines::merged_shards_match_single_run",
+            "distributed::merged_shards_match_single_run",
             "model::breaking::tests::every_witness_plays",
             "model::breaking::tests::search_",
             "model::lesson_tests::forward_key_completes",
             "model::moment_tests::expectation_verdict_appears",
             "model::moment_tests::opening_past_the_end",
             "model::tests::built_in_scenarios_survive_reseeding",
-            "own_nodes::correct_raft_passes",
-            "own_nodes::busy_loop_ends_the_run",
-            "own_nodes::threaded_and_wrapped_nodes",
-            "own_nodes::starter_passes_alone",
+            "maelstrom::correct_raft_passes",
+            "maelstrom::busy_loop_ends_the_run",
+            "maelstrom::threaded_and_wrapped_nodes",
+            "maelstrom::starter_passes_alone",
             "parity::heavy",
-            "protocols::hybrid::rounds::tests::liars::tolerates_two",
+            "protocols::hybrid::rounds::tests::byzantine::tolerates_two",
             "protocols::hybrid::rounds::tests::runs::seven_replicas",
-            "protocols::hybrid::tests::liars::switch_tolerates_two",
+            "protocols::hybrid::tests::byzantine::switch_tolerates_two",
             "protocols::hybrid::tests::rules::requests_ordered_after_pbft_ends",
             "protocols::hybrid::tests::switching::seven_replicas",
-            "protocols::hybrid::tests::wandering::",
-            "scenario::draw::tests::generated_steps_resolve",
+            "protocols::hybrid::tests::random::",
+            "scenario::generate::tests::generated_steps_resolve",
             "scenario::tests::operator_mistakes",
             "scenario::vocabulary::tests::every_message_matches",
             "scenario::vocabulary::tests::runs_increment_only_declared_counters",
             "server::api::tests::replacement::hotstuff",
             "server::api::tests::replacement::hybrid",
-            "server::api::tests::truth::node_with_stale_data_copy",
-            "server::api::tests::truth::restarted_node_is_ready",
-            "sought::keep_going_counts_violations",
-            "sought::explore_targets_one_property",
-            "sought::documented_byzantine_example",
+            "server::api::tests::readiness::node_with_stale_data_copy",
+            "server::api::tests::readiness::restarted_node_is_ready",
+            "properties::keep_going_counts_violations",
+            "properties::explore_targets_one_property",
+            "properties::documented_byzantine_example",
             "storage::disk::tests::large::replaced_snapshot_still_serves",
             "storage::disk::tests::power_cut::incremental_store",
             "storage::disk::tests::repair::repair_from_peer_keeps",
@@ -161,7 +161,7 @@ impl Suite {
 
     fn command(&self) -> Command {
         let mut command = Command::new(&self.executable);
-        command.current_dir(&self.dir).env("QUORUMSCOPE_QUICK", "1").env("QUORUMSCOPE_BIN", place::binary());
+        command.current_dir(&self.dir).env("QUORUMSCOPE_QUICK", "1").env("QUORUMSCOPE_BIN", paths::binary());
         command
     }
 
@@ -177,7 +177,7 @@ impl Suite {
         command.args(["--quiet", "--exact", "--test-threads", &threads.to_string()]).args(selected);
         let output = command.output().with_context(|| format!("cannot start {}", self.executable.display()))?;
 
-        let source = self.source.strip_prefix(place::root()).unwrap_or(&self.source);
+        let source = self.source.strip_prefix(paths::root()).unwrap_or(&self.source);
         let mut stdout = io::stdout().lock();
         write!(stdout, "-- {} ({})", source.display(), output.status)?;
         stdout.write_all(&output.stdout)?;
@@ -188,12 +188,12 @@ impl Suite {
 
 /// Compiles the test targets that the cargo options in `selection` select, and lists their tests.
 fn build(selection: &[&str]) -> Result<Vec<Suite>> {
-    let mut command = place::cargo(&["test", "--locked", "--profile", "dev", "--no-run"]);
+    let mut command = paths::cargo(&["test", "--locked", "--profile", "dev", "--no-run"]);
     command.arg("--message-format=json-render-diagnostics").args(selection).stderr(Stdio::inherit());
     let mut suites = Vec::new();
-    for message in serde_json::Deserializer::from_slice(&place::output(&mut command)?).into_iter() {
+    for message in serde_json::Deserializer::from_slice(&paths::output(&mut command)?).into_iter() {
         if let Some(mut suite) = Suite::from_message(&message?) {
-            let listed = String::from_utf8(place::output(suite.command().arg("--list"))?)?;
+            let listed = String::from_utf8(paths::output(suite.command().arg("--list"))?)?;
             suite.tests = listed.lines().filter_map(|line| line.strip_suffix(": test")).map(String::from).collect();
             suites.push(suite);
         }
@@ -283,7 +283,7 @@ impl Member {
 }
 
 fn members() -> Result<Vec<Member>> {
-    let metadata = place::output(&mut place::cargo(&["metadata", "--locked", "--no-deps", "--format-version", "1"]))?;
+    let metadata = paths::output(&mut paths::cargo(&["metadata", "--locked", "--no-deps", "--format-version", "1"]))?;
     parse_members(&serde_json::from_slice(&metadata)?).context("unexpected output of `cargo metadata`")
 }
 
@@ -343,7 +343,7 @@ mod tests {
 
     #[test]
     fn report_counts_only_skipped_tests() {
-        let names = ["native::a", "native::b", ONE_CLUSTER, "story::browser::c"].map(String::from);
+        let names = ["native::a", "native::b", ONE_CLUSTER, "analysis::browser::c"].map(String::from);
         let report = report(&names);
         assert!(report.ends_with("skipped: 2 tests of real processes"), "{report}");
         assert!(!report.contains("Chromium"), "{report}");
@@ -352,8 +352,8 @@ mod tests {
     #[test]
     fn crate_is_found_by_directory_or_package() {
         let members = members().unwrap();
-        for name in ["lab/story", "lab/story/", "quorumscope-story"] {
-            assert_eq!(find(&members, name).unwrap().package, "quorumscope-story");
+        for name in ["lab/analysis", "lab/analysis/", "quorumscope-analysis"] {
+            assert_eq!(find(&members, name).unwrap().package, "quorumscope-analysis");
         }
         assert_eq!(find(&members, "cli").unwrap().selection(), ["--bin=quorumscope", "--test=commands"]);
     }

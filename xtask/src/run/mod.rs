@@ -27,7 +27,7 @@ use tokio::process::Child;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::page::{self, Build};
-use crate::place;
+use crate::paths;
 use options::Options;
 use process_group::ProcessGroup;
 use sources::Fingerprints;
@@ -60,7 +60,7 @@ async fn supervise(options: Options) -> Result<ExitCode> {
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
 
-    let dir = place::target().join("run");
+    let dir = paths::target().join("run");
     fs::create_dir_all(&dir)?;
     let lock = File::create(dir.join("lock"))?;
     if let Err(TryLockError::WouldBlock) = lock.try_lock() {
@@ -109,8 +109,8 @@ impl Run {
     /// Publishes what earlier runs have built from the same sources, and plans the remaining stages.
     fn new(options: Options, dir: PathBuf, address: SocketAddr) -> Result<Self> {
         let has_node = page::has_node();
-        let sources = Fingerprints::read(&place::root(), has_node)?;
-        let web_root = WebRoot::reset(&dir, &place::root().join("web"))?;
+        let sources = Fingerprints::read(&paths::root(), has_node)?;
+        let web_root = WebRoot::reset(&dir, &paths::root().join("web"))?;
         let first_build = options.first_build();
         let builds = [Build::Release, first_build].map(|build| BuildId::new(sources.page, build));
         let reusable = builds.into_iter().find(|id| web_root.is_complete(id));
@@ -202,7 +202,7 @@ impl Run {
 
     async fn build(&self, stage: Stage) -> Result<()> {
         // Read before the build: an edit during the build must invalidate its output.
-        let sources = Fingerprints::read(&place::root(), self.has_node)?;
+        let sources = Fingerprints::read(&paths::root(), self.has_node)?;
         let staging = self.dir.join("staging");
         let build = if stage == Stage::Optimised { Build::Release } else { self.options.first_build() };
         let id = BuildId::new(sources.page, build);
@@ -212,7 +212,7 @@ impl Run {
             command
         };
         match stage {
-            Stage::Server => self.execute(stage, place::cargo(&["build", "--locked", "-p", "quorumscope"])).await,
+            Stage::Server => self.execute(stage, paths::cargo(&["build", "--locked", "-p", "quorumscope"])).await,
             Stage::Docs => {
                 let mut command = xtask("docs-into");
                 command.arg(&staging);
@@ -222,7 +222,7 @@ impl Run {
             Stage::Laboratory | Stage::Pages | Stage::Optimised => {
                 let is_complete = stage != Stage::Laboratory;
                 // `dist/` is where `quorumscope` and the tests look for the optimised page.
-                let output = if is_complete && build == Build::Release { place::dist() } else { staging };
+                let output = if is_complete && build == Build::Release { paths::dist() } else { staging };
                 let mut command = xtask("page");
                 command.arg("--out").arg(&output);
                 command.args((build == Build::Dev).then_some("--dev"));
@@ -257,7 +257,7 @@ impl Run {
 
     async fn start_native_server(&self, static_server: StaticServer) -> Result<Child> {
         let listener = static_server.into_listener().await?;
-        let mut command = Command::new(place::binary());
+        let mut command = Command::new(paths::binary());
         command.args(["serve", "--listener-on-stdin", "--web-dir"]).arg(self.web_root.path());
         command.args(&self.options.serve).stdin(OwnedFd::from(listener));
         self.children.spawn(command).context("cannot start the native server")

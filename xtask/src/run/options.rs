@@ -8,7 +8,7 @@ use std::process::Command;
 use anyhow::Result;
 
 use crate::page::Build;
-use crate::place;
+use crate::paths;
 
 const HELP: &str = "Build the laboratory and serve it, with native nodes behind it
 
@@ -80,9 +80,9 @@ fn value_of(name: &str, arguments: &[OsString]) -> Option<String> {
 /// Prints the help, followed by that of `quorumscope serve` if the binary is built.
 pub fn print_help() -> Result<()> {
     println!("{HELP}");
-    if place::binary().exists() {
+    if paths::binary().exists() {
         println!();
-        Command::new(place::binary()).args(["serve", "--help"]).status()?;
+        Command::new(paths::binary()).args(["serve", "--help"]).status()?;
     }
     Ok(())
 }

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::progress::Progress;
 use super::web_root::WebRoot;
-use crate::place;
+use crate::paths;
 
 /// The redraw interval of the elapsed time.
 const TICK: Duration = Duration::from_secs(1);
@@ -147,7 +147,7 @@ impl Status {
     }
 
     fn log_name(&self) -> String {
-        self.log.strip_prefix(place::root()).unwrap_or(&self.log).display().to_string()
+        self.log.strip_prefix(paths::root()).unwrap_or(&self.log).display().to_string()
     }
 
     fn publish_or_warn(&self) {

@@ -19,7 +19,7 @@ use std::{fmt, fs, io};
 use anyhow::{Context as _, Result};
 
 use crate::page::Build;
-use crate::place::{copy_files, files_in};
+use crate::paths::{copy_files, files_in};
 
 /// The relay knows this name too.
 pub const UNFINISHED: &str = "unfinished.html";
@@ -234,10 +234,10 @@ fn remove(path: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::place;
+    use crate::paths;
 
     fn open(dir: &Path) -> WebRoot {
-        WebRoot::reset(dir, &place::root().join("web")).unwrap()
+        WebRoot::reset(dir, &paths::root().join("web")).unwrap()
     }
 
     fn output(files: &[(&str, &str)]) -> tempfile::TempDir {

@@ -8,19 +8,19 @@ use futures_util::StreamExt as _;
 use indicatif::ProgressBar;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
-use super::ledger::{Claim, Ledger, MAX_CLAIMS};
-use super::{Answer, COORDINATORS, JOBS, Job, Request, Server, encode};
-use crate::explore::search::{ENGINE, Plans};
-use crate::explore::sweep::{Swept, progress};
+use super::ledger::{ClaimOutcome, Ledger, MAX_CLAIMS};
+use super::{CoordinatorResponse, COORDINATORS, JOBS, Job, Request, Server, encode};
+use crate::explore::search::{ENGINE, SearchPlan};
+use crate::explore::sweep::{SweepResult, progress};
 use crate::failure::Failure;
-use crate::story::block_on;
+use crate::analysis::block_on;
 
 /// How often the coordinator checks whether the queue has lost its jobs.
-const CHECK_EVERY: Duration = Duration::from_secs(2);
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 struct Coordinator<'a> {
     server: Server,
-    plans: &'a Plans,
+    plans: &'a SearchPlan,
     ledger: Ledger,
     /// The NATS subject for this sweep's jobs.
     subject: String,
@@ -28,41 +28,41 @@ struct Coordinator<'a> {
 }
 
 /// Distributes all seeds to workers and waits for the results.
-pub(in crate::explore) fn coordinate(url: &str, plans: &Plans) -> Result<Swept, Failure> {
+pub(in crate::explore) fn coordinate(url: &str, search_plan: &SearchPlan) -> Result<SweepResult, Failure> {
     block_on(async {
         let began = Instant::now();
         let server = Server::connect(url).await?;
         let queue = server.queue().await?;
         let id: String = server.client.new_inbox().chars().filter(char::is_ascii_alphanumeric).collect();
         let mut coordinator = Coordinator {
-            ledger: Ledger::new(plans.seeds.clone(), plans.search.keep_going),
+            ledger: Ledger::new(search_plan.seeds.clone(), search_plan.search.keep_going),
             subject: format!("{JOBS}{id}"),
-            bar: progress(plans.seeds.end - plans.seeds.start),
+            bar: progress(search_plan.seeds.end - search_plan.seeds.start),
             server,
-            plans,
+            plans: search_plan,
         };
         let outcome = coordinator.serve(format!("{COORDINATORS}{id}")).await;
         coordinator.bar.finish_and_clear();
         // Best-effort cleanup: workers also drop the jobs of a coordinator that has exited.
-        let _ = timeout(CHECK_EVERY, queue.purge().filter(&coordinator.subject)).await;
-        outcome.map(|()| Swept { tally: coordinator.ledger.tally().clone(), failure: None, took: began.elapsed() })
+        let _ = timeout(CHECK_INTERVAL, queue.purge().filter(&coordinator.subject)).await;
+        outcome.map(|()| SweepResult { tally: coordinator.ledger.tally().clone(), failure: None, elapsed: began.elapsed() })
     })
 }
 
 impl Coordinator<'_> {
     async fn serve(&mut self, address: String) -> Result<(), Failure> {
-        let mut requests = self.server.client.subscribe(address).await.map_err(|error| self.server.refused(&error))?;
+        let mut requests = self.server.client.subscribe(address).await.map_err(|error| self.server.queue_error(&error))?;
         // Fail early: a server that rejects the first job will reject the others too.
-        if let Some(seeds) = self.ledger.offer() {
+        if let Some(seeds) = self.ledger.next_job() {
             self.publish(seeds).await?;
         }
         let name = &self.server.name;
         self.note(&format!("waiting for workers; start `quorumscope explore --worker --nats {name}` on each machine"));
-        let mut checks = interval(CHECK_EVERY);
+        let mut checks = interval(CHECK_INTERVAL);
         checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         while !self.ledger.is_finished() {
-            while let Some(seeds) = self.ledger.offer() {
-                // If publishing fails, `offer_lost_jobs` retries later.
+            while let Some(seeds) = self.ledger.next_job() {
+                // If publishing fails, `republish_lost_jobs` retries later.
                 let _ = self.publish(seeds).await;
             }
             tokio::select! {
@@ -71,41 +71,41 @@ impl Coordinator<'_> {
                         self.note("cannot parse a worker's request; build all workers from this commit");
                         continue;
                     };
-                    let answer = self.on_request(request)?;
+                    let response = self.on_request(request)?;
                     // If the response is lost, the worker leaves the job in the queue.
-                    let _ = self.server.client.publish(reply, encode(&answer).into()).await;
+                    let _ = self.server.client.publish(reply, encode(&response).into()).await;
                 }
-                _ = checks.tick() => self.offer_lost_jobs().await,
+                _ = checks.tick() => self.republish_lost_jobs().await,
             }
         }
         Ok(())
     }
 
-    fn on_request(&mut self, request: Request) -> Result<Answer, Failure> {
+    fn on_request(&mut self, request: Request) -> Result<CoordinatorResponse, Failure> {
         match request {
             Request::Claim(Job { engine, .. }) if engine != ENGINE => {
                 self.note(&format!("rejected a worker with engine {}; expected {ENGINE}", engine.escape_debug()));
-                Ok(Answer::OtherEngine)
+                Ok(CoordinatorResponse::OtherEngine)
             }
             Request::Claim(Job { seeds, .. }) => match self.ledger.claim(&seeds) {
-                Claim::Granted => Ok(Answer::Run(Box::new(self.plans.search.clone()))),
-                Claim::Needless => Ok(Answer::Done),
-                Claim::TooOften => Err(Failure::environment(format!(
+                ClaimOutcome::Granted => Ok(CoordinatorResponse::Run(Box::new(self.plans.search.clone()))),
+                ClaimOutcome::NotNeeded => Ok(CoordinatorResponse::Done),
+                ClaimOutcome::TooManyClaims => Err(Failure::environment(format!(
                     "workers claimed seeds {seeds:?} {MAX_CLAIMS} times without returning a result; \
                      run --seeds {seeds:?} without --nats to see why"
                 ))),
             },
             Request::Result { seeds, tally, took } => {
-                self.ledger.count(&seeds, tally.map_err(Failure::input)?, took);
+                self.ledger.record_result(&seeds, tally.map_err(Failure::input)?, took);
                 self.bar.set_position(self.ledger.tally().runs);
-                Ok(Answer::Done)
+                Ok(CoordinatorResponse::Done)
             }
         }
     }
 
     /// Republishes all open jobs if the queue is empty. A job stays queued until its result is counted, so an empty
     /// queue means that they were lost.
-    async fn offer_lost_jobs(&self) {
+    async fn republish_lost_jobs(&self) {
         if !self.server.is_connected() {
             return;
         }
@@ -123,7 +123,7 @@ impl Coordinator<'_> {
     async fn publish(&self, seeds: Range<u64>) -> Result<(), Failure> {
         let job = encode(&Job { engine: ENGINE.into(), seeds });
         let stored = async { self.server.jetstream.publish(self.subject.clone(), job.into()).await?.await };
-        stored.await.map(drop).map_err(|error| self.server.refused(&error))
+        stored.await.map(drop).map_err(|error| self.server.queue_error(&error))
     }
 
     fn note(&self, text: &str) {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::explore::tally::Tally;
 
 /// The target duration of a job: short enough that a killed worker loses little, long enough to keep server load low.
-const JOB: Duration = Duration::from_secs(10);
+const JOB_DURATION: Duration = Duration::from_secs(10);
 
 /// The job size, in seeds, before the workers' speed is known and near the end of the sweep.
 const SMALL_JOB_SEEDS: u64 = 8;
@@ -23,71 +23,71 @@ pub(super) const MAX_CLAIMS: u32 = 10;
 /// The state of one sweep.
 pub(super) struct Ledger {
     /// The seeds not yet assigned to a job.
-    fresh: Range<u64>,
+    unassigned: Range<u64>,
     keep_going: bool,
     /// The jobs without a result, keyed by their first seed.
-    open: BTreeMap<u64, Open>,
+    open: BTreeMap<u64, OpenJob>,
     tally: Tally,
     /// The total time that workers spent on the runs in `tally`.
-    worked: Duration,
+    work_time: Duration,
 }
 
-struct Open {
+struct OpenJob {
     end: u64,
     claims: u32,
 }
 
 /// The outcome of a worker's attempt to claim a job.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Claim {
+pub(super) enum ClaimOutcome {
     Granted,
     /// The range has a result, or the sweep no longer needs one.
-    Needless,
+    NotNeeded,
     /// The job has exceeded [`MAX_CLAIMS`].
-    TooOften,
+    TooManyClaims,
 }
 
 impl Ledger {
     pub(super) fn new(seeds: Range<u64>, keep_going: bool) -> Self {
-        Self { fresh: seeds, keep_going, open: BTreeMap::new(), tally: Tally::default(), worked: Duration::ZERO }
+        Self { unassigned: seeds, keep_going, open: BTreeMap::new(), tally: Tally::default(), work_time: Duration::ZERO }
     }
 
     /// Returns the next job to enqueue, or `None` if no seeds are left or enough jobs are unclaimed.
-    pub(super) fn offer(&mut self) -> Option<Range<u64>> {
-        if self.fresh.is_empty() || self.open.values().filter(|job| job.claims == 0).count() >= WAITING_JOBS {
+    pub(super) fn next_job(&mut self) -> Option<Range<u64>> {
+        if self.unassigned.is_empty() || self.open.values().filter(|job| job.claims == 0).count() >= WAITING_JOBS {
             return None;
         }
-        let left = self.fresh.end - self.fresh.start;
+        let left = self.unassigned.end - self.unassigned.start;
         let by_speed = match self.tally.runs {
             0 => SMALL_JOB_SEEDS,
-            runs => (runs as f64 * JOB.div_duration_f64(self.worked)) as u64,
+            runs => (runs as f64 * JOB_DURATION.div_duration_f64(self.work_time)) as u64,
         };
         // Jobs shrink towards the end, so that the workers finish together.
         let size = by_speed.min((left / (2 * WAITING_JOBS as u64)).max(SMALL_JOB_SEEDS)).clamp(1, left);
-        let job = self.fresh.start..self.fresh.start + size;
-        self.fresh.start = job.end;
-        self.open.insert(job.start, Open { end: job.end, claims: 0 });
+        let job = self.unassigned.start..self.unassigned.start + size;
+        self.unassigned.start = job.end;
+        self.open.insert(job.start, OpenJob { end: job.end, claims: 0 });
         Some(job)
     }
 
     /// Records a worker's claim on `seeds` and decides whether it may run them.
-    pub(super) fn claim(&mut self, seeds: &Range<u64>) -> Claim {
-        let Some(job) = self.job(seeds) else { return Claim::Needless };
+    pub(super) fn claim(&mut self, seeds: &Range<u64>) -> ClaimOutcome {
+        let Some(job) = self.job(seeds) else { return ClaimOutcome::NotNeeded };
         job.claims += 1;
-        if job.claims > MAX_CLAIMS { Claim::TooOften } else { Claim::Granted }
+        if job.claims > MAX_CLAIMS { ClaimOutcome::TooManyClaims } else { ClaimOutcome::Granted }
     }
 
     /// Counts the first complete result of a job, and ignores all others.
-    pub(super) fn count(&mut self, seeds: &Range<u64>, tally: Tally, took: Duration) {
-        if self.job(seeds).is_none() || !tally.fits(seeds, self.keep_going) {
+    pub(super) fn record_result(&mut self, seeds: &Range<u64>, tally: Tally, took: Duration) {
+        if self.job(seeds).is_none() || !tally.is_consistent(seeds, self.keep_going) {
             return;
         }
         self.open.remove(&seeds.start);
         self.tally.add(tally);
-        self.worked = self.worked.saturating_add(took);
+        self.work_time = self.work_time.saturating_add(took);
         // Lower ranges stay open, because one of them may hold the first failure.
         if let Some(failed) = self.tally.first_failed.filter(|_| !self.keep_going) {
-            self.fresh.end = self.fresh.start;
+            self.unassigned.end = self.unassigned.start;
             self.open.retain(|first, _| *first < failed);
         }
     }
@@ -98,14 +98,14 @@ impl Ledger {
     }
 
     pub(super) fn is_finished(&self) -> bool {
-        self.fresh.is_empty() && self.open.is_empty()
+        self.unassigned.is_empty() && self.open.is_empty()
     }
 
     pub(super) fn tally(&self) -> &Tally {
         &self.tally
     }
 
-    fn job(&mut self, seeds: &Range<u64>) -> Option<&mut Open> {
+    fn job(&mut self, seeds: &Range<u64>) -> Option<&mut OpenJob> {
         self.open.get_mut(&seeds.start).filter(|job| job.end == seeds.end)
     }
 }
@@ -137,14 +137,14 @@ mod tests {
             let (mut random, seeds) = (Rng::new(round, 1), 3..2_000);
             let (mut ledger, mut queue) = (Ledger::new(seeds.clone(), keep_going), Vec::new());
             while !ledger.is_finished() {
-                queue.extend(std::iter::from_fn(|| ledger.offer()));
+                queue.extend(std::iter::from_fn(|| ledger.next_job()));
                 if queue.is_empty() {
                     queue = ledger.open();
                 }
                 let job = queue.swap_remove(random.below(queue.len() as u64) as usize);
                 ledger.claim(&job);
                 for _ in 0..random.below(3) {
-                    ledger.count(&job, result(&job, keep_going), Duration::from_millis(random.below(3_000)));
+                    ledger.record_result(&job, result(&job, keep_going), Duration::from_millis(random.below(3_000)));
                 }
             }
             let alone = result(&seeds, keep_going);
@@ -156,24 +156,24 @@ mod tests {
     #[test]
     fn job_size_adapts_to_worker_speed() {
         let mut ledger = Ledger::new(0..1_000_000, true);
-        let first = ledger.offer().unwrap();
-        ledger.count(&first, result(&first, true), Duration::from_millis(250));
-        assert_eq!(ledger.offer(), Some(8..8 + 320));
+        let first = ledger.next_job().unwrap();
+        ledger.record_result(&first, result(&first, true), Duration::from_millis(250));
+        assert_eq!(ledger.next_job(), Some(8..8 + 320));
     }
 
     #[test]
     fn ledger_ignores_incomplete_result() {
         let mut ledger = Ledger::new(0..8, true);
-        let job = ledger.offer().unwrap();
-        ledger.count(&job, result(&(0..7), true), JOB);
+        let job = ledger.next_job().unwrap();
+        ledger.record_result(&job, result(&(0..7), true), JOB_DURATION);
         assert_eq!(ledger.open(), [job]);
     }
 
     #[test]
     fn claim_fails_after_max_claims() {
         let mut ledger = Ledger::new(0..8, true);
-        let job = ledger.offer().unwrap();
-        (0..MAX_CLAIMS).for_each(|_| assert_eq!(ledger.claim(&job), Claim::Granted));
-        assert_eq!(ledger.claim(&job), Claim::TooOften);
+        let job = ledger.next_job().unwrap();
+        (0..MAX_CLAIMS).for_each(|_| assert_eq!(ledger.claim(&job), ClaimOutcome::Granted));
+        assert_eq!(ledger.claim(&job), ClaimOutcome::TooManyClaims);
     }
 }

@@ -19,7 +19,7 @@ use async_nats::jetstream::{self, stream};
 use async_nats::{Client, Event};
 use serde::{Deserialize, Serialize};
 
-use super::search::Search;
+use super::search::SearchOptions;
 use super::tally::Tally;
 use crate::failure::Failure;
 use crate::nats::Url;
@@ -39,7 +39,7 @@ const COORDINATORS: &str = "quorumscope.explore.coordinators.";
 const JOB_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
 
 /// The ping interval. With the client's default of one minute, detecting a dead server would take three minutes.
-const PING_EVERY: Duration = Duration::from_secs(5);
+const PING_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A message in the queue.
 #[derive(Serialize, Deserialize)]
@@ -61,9 +61,9 @@ enum Request {
 /// The coordinator's response to a worker.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Answer {
+enum CoordinatorResponse {
     /// The worker should run the job with these options.
-    Run(Box<Search>),
+    Run(Box<SearchOptions>),
     /// The job needs no more work.
     Done,
     /// The worker's engine version differs, so it must leave the job to other workers.
@@ -84,7 +84,7 @@ impl Server {
         let url = Url::parse(url)?;
         let (name, options) = (url.name(), url.options());
         let lost = format!("quorumscope: lost the connection to {name}; work resumes after reconnecting");
-        let options = options.name("quorumscope explore").ping_interval(PING_EVERY).event_callback(move |event| {
+        let options = options.name("quorumscope explore").ping_interval(PING_INTERVAL).event_callback(move |event| {
             if event == Event::Disconnected {
                 eprintln!("{lost}");
             }
@@ -111,10 +111,10 @@ impl Server {
             max_age: JOB_LIFETIME,
             ..Default::default()
         };
-        self.jetstream.get_or_create_stream(config).await.map_err(|error| self.refused(&error))
+        self.jetstream.get_or_create_stream(config).await.map_err(|error| self.queue_error(&error))
     }
 
-    fn refused(&self, error: &dyn std::error::Error) -> Failure {
+    fn queue_error(&self, error: &dyn std::error::Error) -> Failure {
         let advice = "check the limits and permissions of the account";
         Failure::environment(format!("{} rejected the queue {STREAM} ({error}); {advice}", self.name))
     }

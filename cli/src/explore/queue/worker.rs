@@ -10,25 +10,25 @@ use futures_util::StreamExt as _;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
-use super::{Answer, COORDINATORS, JOBS, Job, Request, Server, encode};
-use crate::explore::search::{ENGINE, Search, understand};
+use super::{CoordinatorResponse, COORDINATORS, JOBS, Job, Request, Server, encode};
+use crate::explore::search::{ENGINE, SearchOptions, validate};
 use crate::explore::sweep::sweep;
 use crate::explore::tally::Tally;
 use crate::failure::Failure;
 use crate::report;
-use crate::story::block_on;
+use crate::analysis::block_on;
 
 /// All workers share this consumer.
 const CONSUMER: &str = "workers";
 
 /// The server redelivers a job after this long without a progress acknowledgement.
-const SILENCE: Duration = Duration::from_secs(10);
+const ACK_WAIT: Duration = Duration::from_secs(10);
 
-/// The interval between progress acknowledgements. Several fit into [`SILENCE`], so losing one is harmless.
-const PROGRESS_EVERY: Duration = Duration::from_secs(2);
+/// The interval between progress acknowledgements. Several fit into [`ACK_WAIT`], so losing one is harmless.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The timeout of one fetch, and the delay after a failed one.
-const FETCH: Duration = Duration::from_secs(1);
+const FETCH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs jobs until a signal terminates the process, or until no job has arrived for `idle`.
 pub(in crate::explore) fn work(url: &str, threads: usize, idle: Option<Duration>) -> Result<(), Failure> {
@@ -39,12 +39,12 @@ pub(in crate::explore) fn work(url: &str, threads: usize, idle: Option<Duration>
         let mut last_job = Instant::now();
         while idle.is_none_or(|idle| last_job.elapsed() < idle) {
             if !server.is_connected() {
-                sleep(FETCH).await;
+                sleep(FETCH_TIMEOUT).await;
                 continue;
             }
             // Recreate the consumer after an empty fetch, because the server may have lost it.
             let known = if jobs.is_some() { jobs.take() } else { consumer(&server).await.ok() };
-            let pause = sleep(FETCH);
+            let pause = sleep(FETCH_TIMEOUT);
             let Some(message) = fetch(known.as_ref()).await else {
                 pause.await;
                 continue;
@@ -53,7 +53,7 @@ pub(in crate::explore) fn work(url: &str, threads: usize, idle: Option<Duration>
             (jobs, last_job) = (known, Instant::now());
         }
         // The last acknowledgement may still be in the client's buffer.
-        let _ = timeout(FETCH, server.client.flush()).await;
+        let _ = timeout(FETCH_TIMEOUT, server.client.flush()).await;
         Ok(())
     })
 }
@@ -61,19 +61,19 @@ pub(in crate::explore) fn work(url: &str, threads: usize, idle: Option<Duration>
 async fn consumer(server: &Server) -> Result<PullConsumer, Failure> {
     let config = pull::Config {
         durable_name: Some(CONSUMER.into()),
-        ack_wait: SILENCE,
+        ack_wait: ACK_WAIT,
         max_ack_pending: -1,
         ..Default::default()
     };
-    server.queue().await?.get_or_create_consumer(CONSUMER, config).await.map_err(|error| server.refused(&error))
+    server.queue().await?.get_or_create_consumer(CONSUMER, config).await.map_err(|error| server.queue_error(&error))
 }
 
 /// Fetches a single job. A message stream would prefetch jobs, which would then time out in the local buffer.
 async fn fetch(jobs: Option<&PullConsumer>) -> Option<Message> {
-    jobs?.batch().max_messages(1).expires(FETCH).messages().await.ok()?.next().await?.ok()
+    jobs?.batch().max_messages(1).expires(FETCH_TIMEOUT).messages().await.ok()?.next().await?.ok()
 }
 
-/// Runs one job. An unacknowledged job is redelivered after [`SILENCE`], so lost messages need no extra handling.
+/// Runs one job. An unacknowledged job is redelivered after [`ACK_WAIT`], so lost messages need no extra handling.
 async fn run(server: &Server, message: &Message, threads: usize) -> Result<(), Failure> {
     let Ok(Job { engine, seeds }) = serde_json::from_slice(&message.payload) else {
         eprintln!("quorumscope: dropped a message on {} that is not a job", message.subject.escape_debug());
@@ -82,43 +82,43 @@ async fn run(server: &Server, message: &Message, threads: usize) -> Result<(), F
     };
     let coordinator = message.subject.replacen(JOBS, COORDINATORS, 1);
     let ask = async |request| match server.client.request(coordinator.clone(), encode(&request).into()).await {
-        Ok(answer) => serde_json::from_slice(&answer.payload).ok(),
+        Ok(response) => serde_json::from_slice(&response.payload).ok(),
         // No responders means that the coordinator has exited. If it was only disconnected, it republishes the job.
-        Err(error) => (error.kind() == RequestErrorKind::NoResponders).then_some(Answer::Done),
+        Err(error) => (error.kind() == RequestErrorKind::NoResponders).then_some(CoordinatorResponse::Done),
     };
-    let mut answer = ask(Request::Claim(Job { engine: ENGINE.into(), seeds: seeds.clone() })).await;
-    if let Some(Answer::Run(search)) = answer {
+    let mut response = ask(Request::Claim(Job { engine: ENGINE.into(), seeds: seeds.clone() })).await;
+    if let Some(CoordinatorResponse::Run(search)) = response {
         report::print(&format!("running seeds {seeds:?}\n"))?;
         let (began, range) = (Instant::now(), seeds.clone());
         let mut running = spawn_blocking(move || tally(&search, range, threads));
         let tally = loop {
-            match timeout(PROGRESS_EVERY, &mut running).await {
+            match timeout(PROGRESS_INTERVAL, &mut running).await {
                 Ok(ended) => break ended.map_err(|error| Failure::environment(format!("seeds {seeds:?}: {error}")))?,
                 Err(_) => drop(message.ack_with(AckKind::Progress).await),
             }
         };
-        answer = ask(Request::Result { seeds, tally, took: began.elapsed() }).await;
+        response = ask(Request::Result { seeds, tally, took: began.elapsed() }).await;
     }
-    match answer {
-        Some(Answer::Done) => drop(message.ack().await),
-        Some(Answer::OtherEngine) => {
+    match response {
+        Some(CoordinatorResponse::Done) => drop(message.ack().await),
+        Some(CoordinatorResponse::OtherEngine) => {
             let _ = message.ack_with(AckKind::Nak(None)).await;
-            let _ = timeout(FETCH, server.client.flush()).await;
+            let _ = timeout(FETCH_TIMEOUT, server.client.flush()).await;
             return Err(Failure::input(format!(
                 "the sweep needs engine {}, but this worker has {ENGINE}; \
                  build the worker from the coordinator's commit",
                 engine.escape_debug()
             )));
         }
-        Some(Answer::Run(_)) | None => {}
+        Some(CoordinatorResponse::Run(_)) | None => {}
     }
     Ok(())
 }
 
-fn tally(search: &Search, seeds: Range<u64>, threads: usize) -> Result<Tally, String> {
-    let plans = understand(search)?;
-    if seeds.is_empty() || seeds.start < plans.seeds.start || seeds.end > plans.seeds.end {
+fn tally(search: &SearchOptions, seeds: Range<u64>, threads: usize) -> Result<Tally, String> {
+    let search_plan = validate(search)?;
+    if seeds.is_empty() || seeds.start < search_plan.seeds.start || seeds.end > search_plan.seeds.end {
         return Err(format!("seeds {seeds:?} are not part of the sweep"));
     }
-    sweep(&plans, seeds, threads).map(|swept| swept.tally).map_err(|error| error.to_string())
+    sweep(&search_plan, seeds, threads).map(|sweep_result| sweep_result.tally).map_err(|error| error.to_string())
 }

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use quorumscope_node::api::client::Client;
-use quorumscope_node::backup::groups::{Level, Saved};
+use quorumscope_node::backup::groups::{Level, GroupsBackup};
 use serde_json::Value;
 
 use super::names;
@@ -11,12 +11,12 @@ use crate::failure::Failure;
 
 /// Retries a membership change until no group is pending, and returns the last response.
 pub(super) async fn change(client: &mut Client, change: &Value) -> Result<Value, Failure> {
-    let deadline = Instant::now() + client.patience();
+    let deadline = Instant::now() + client.timeout();
     loop {
-        let answer = client.post("/raft/members", change).await?;
-        let pending = names(&answer["pending"]).collect::<Vec<_>>().join(", ");
+        let response = client.post("/raft/members", change).await?;
+        let pending = names(&response["pending"]).collect::<Vec<_>>().join(", ");
         if pending.is_empty() {
-            return Ok(answer);
+            return Ok(response);
         }
         if Instant::now() >= deadline {
             let advice = "check `admin status`, and repeat the command to wait longer";
@@ -28,10 +28,10 @@ pub(super) async fn change(client: &mut Client, change: &Value) -> Result<Value,
 }
 
 /// Adds each region's backup to a gateway's backup, except for the `skipped` regions.
-pub(super) async fn complete(client: &Client, saved: &mut Option<Saved>, skipped: &[String]) -> Result<(), Failure> {
+pub(super) async fn complete(client: &Client, saved: &mut Option<GroupsBackup>, skipped: &[String]) -> Result<(), Failure> {
     let (parts, lacking) = match saved {
-        Some(Saved::Federation { parts, lacking }) => (parts, lacking),
-        Some(Saved::Shards { .. }) | None => (&mut Vec::new(), &mut Vec::new()),
+        Some(GroupsBackup::Federation { parts, lacking }) => (parts, lacking),
+        Some(GroupsBackup::Shards { .. }) | None => (&mut Vec::new(), &mut Vec::new()),
     };
     if let Some(name) = skipped.iter().find(|name| lacking.iter().all(|(region, _)| region != *name)) {
         return Err(Failure::input(format!("{name} is not another region in this backup; remove --skip-region")));
@@ -44,8 +44,8 @@ pub(super) async fn complete(client: &Client, saved: &mut Option<Saved>, skipped
         let mut region =
             client.with_endpoints(endpoints).ok_or_else(|| failed(&"the gateway knows none of its nodes"))?;
         let bytes = region.backup().await.map_err(|error| failed(&error))?;
-        match Saved::decode(&bytes).map_err(|error| failed(&error))? {
-            Some(Saved::Federation { parts: own, .. })
+        match GroupsBackup::decode(&bytes).map_err(|error| failed(&error))? {
+            Some(GroupsBackup::Federation { parts: own, .. })
                 if own.iter().all(|it| it.level == Level::Region(name.clone())) =>
             {
                 parts.extend(own);

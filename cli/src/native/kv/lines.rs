@@ -6,7 +6,7 @@ use std::io::{self, Write as _};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use quorumscope_node::api::client::{Change, Effect, Entry};
+use quorumscope_node::api::client::{WatchEvent, WatchEventKind, Entry};
 use serde_json::{Value, json};
 
 use crate::failure::Failure;
@@ -18,11 +18,11 @@ pub(super) fn entry(Entry { key, revision, value, ttl }: &Entry) -> Output {
     Output::new(json, format!("{}\t{revision}\t{}", escape(key.as_bytes()), escape(value)))
 }
 
-pub(super) fn change(Change { key, revision, effect }: &Change) -> Output {
+pub(super) fn change(WatchEvent { key, revision, kind: effect }: &WatchEvent) -> Output {
     let (kind, value) = match effect {
-        Effect::Set(value) => ("set", Some(value)),
-        Effect::Delete => ("delete", None),
-        Effect::Expire => ("expire", None),
+        WatchEventKind::Set(value) => ("set", Some(value)),
+        WatchEventKind::Delete => ("delete", None),
+        WatchEventKind::Expire => ("expire", None),
     };
     let json = json!({ "type": kind, "key": key, "revision": revision });
     let line = format!("{kind}\t{}\t{revision}", escape(key.as_bytes()));

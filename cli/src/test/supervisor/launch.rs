@@ -17,14 +17,14 @@ use rustix::process::{TimeStampCounterReadability, set_time_stamp_counter_readab
 use rustix::thread::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity};
 use seccompiler::{BpfProgram, SeccompAction, SeccompFilter, TargetArch};
 
-use super::Supervised;
-use super::calls::TRAPPED;
+use super::SupervisedNode;
+use super::syscalls::TRAPPED;
 
 /// A path to this binary that stays valid if its file is replaced.
 const OWN_BINARY: &str = "/proc/self/exe";
 
 /// A traced launcher process, which leads its own process group.
-pub struct Launched {
+pub struct Launcher {
     pub root: Pid,
     pub stdin: ChildStdin,
     pub stdout: ChildStdout,
@@ -32,7 +32,7 @@ pub struct Launched {
 }
 
 /// Starts the launcher and attaches to it.
-pub fn launch(command: &[String]) -> io::Result<Launched> {
+pub fn launch(command: &[String]) -> io::Result<Launcher> {
     let mut launcher = Command::new(OWN_BINARY);
     launcher.args(["become-node", "--"]).args(command).process_group(0);
     let mut child = launcher.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
@@ -55,7 +55,7 @@ pub fn launch(command: &[String]) -> io::Result<Launched> {
     };
     stdin.write_all(b"\n")?;
     rustix::io::ioctl_fionbio(&stdin, true)?;
-    Ok(Launched { root, stdin, stdout, stderr })
+    Ok(Launcher { root, stdin, stdout, stderr })
 }
 
 /// Runs in the launcher: installs the filter and execs the program. Returns only on failure.
@@ -76,7 +76,7 @@ pub fn become_node(command: &[String]) -> io::Result<Infallible> {
 
 /// Checks that the kernel allows everything the supervisor needs. The error names the forbidden feature.
 pub fn probe() -> io::Result<()> {
-    Supervised::start(&[OWN_BINARY.into()], Rng::new(0, 0))?.tree.probe()
+    SupervisedNode::start(&[OWN_BINARY.into()], Rng::new(0, 0))?.tree.probe()
 }
 
 /// Pins the calling thread and its nodes to one core, `offset` cores after that of the first caller.

@@ -1,13 +1,13 @@
 //! Virtual time for an unmodified program, on Linux x86-64.
 //!
 //! The program runs under ptrace. A seccomp filter traps each system call that reads a clock, blocks or requests random
-//! bytes, and `calls` emulates it. Only one thread runs at a time, until it would block. A step ends when all threads
+//! bytes, and `syscalls` emulates it. Only one thread runs at a time, until it would block. A step ends when all threads
 //! of all the node's processes are blocked. Read `launch` for how a node starts, then `tree` for scheduling.
 //!
 //! This is not a sandbox: every other system call reaches the kernel. Threads are never preempted, so races between
 //! them are not detected.
 
-mod calls;
+mod syscalls;
 mod launch;
 mod memory;
 mod tree;
@@ -20,29 +20,29 @@ use std::process::ChildStdin;
 
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::Time;
-use quorumscope_lab::guest::{Guest, Input, Output, Trouble};
+use quorumscope_lab::maelstrom::{NodeUnderTest, Input, Output, NodeFailure};
 
 pub use launch::{become_node, pin, probe};
-use tree::Tree;
+use tree::ProcessTree;
 use watchdog::Watchdog;
 
 /// One node in virtual time. Only the thread that started it may use it: ptrace binds a tracee to a thread.
-pub struct Supervised {
-    tree: Tree,
+pub struct SupervisedNode {
+    tree: ProcessTree,
     watchdog: Watchdog,
     stdin: Option<ChildStdin>,
     /// Input that did not fit into the pipe yet.
     unsent: VecDeque<u8>,
 }
 
-impl Supervised {
+impl SupervisedNode {
     /// Starts the program and stops it before its first instruction. `rng` supplies all its random bytes.
     pub fn start(command: &[String], rng: Rng) -> io::Result<Self> {
-        let launch::Launched { root, stdin, stdout, stderr } = launch::launch(command)?;
-        let mut tree = Tree::new(root, rng);
-        let watchdog = Watchdog::start(root, tree.pulse.clone(), stdout, stderr)?;
+        let launch::Launcher { root, stdin, stdout, stderr } = launch::launch(command)?;
+        let mut tree = ProcessTree::new(root, rng);
+        let watchdog = Watchdog::start(root, tree.heartbeat.clone(), stdout, stderr)?;
         if !tree.run_to_exec() {
-            let (_, reason) = watchdog.take();
+            let (_, reason) = watchdog.take_output();
             return Err(io::Error::other(String::from_utf8_lossy(&reason).trim()));
         }
         Ok(Self { tree, watchdog, stdin: Some(stdin), unsent: VecDeque::new() })
@@ -56,7 +56,7 @@ impl Supervised {
         written > 0
     }
 
-    fn run_until_idle(&mut self, now: Time) -> Result<Option<Time>, Trouble> {
+    fn run_until_idle(&mut self, now: Time) -> Result<Option<Time>, NodeFailure> {
         self.feed();
         loop {
             let next = self.tree.run_until_idle(now)?;
@@ -67,7 +67,7 @@ impl Supervised {
     }
 }
 
-impl Guest for Supervised {
+impl NodeUnderTest for SupervisedNode {
     fn step(&mut self, now: Time, input: Input<'_>) -> Output {
         match input {
             Input::Nothing => {}
@@ -77,11 +77,11 @@ impl Guest for Supervised {
             }
             Input::End => self.stdin = None,
         }
-        let (next, trouble) = match self.run_until_idle(now) {
+        let (next, failure) = match self.run_until_idle(now) {
             Ok(next) => (next, None),
-            Err(trouble) => (None, Some(trouble)),
+            Err(failure) => (None, Some(failure)),
         };
-        let (stdout, stderr) = self.watchdog.take();
-        Output { stdout, stderr, next, trouble: self.watchdog.verdict().or(trouble) }
+        let (stdout, stderr) = self.watchdog.take_output();
+        Output { stdout, stderr, next, failure: self.watchdog.verdict().or(failure) }
     }
 }

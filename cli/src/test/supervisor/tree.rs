@@ -15,13 +15,13 @@ use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::Time;
-use quorumscope_lab::guest::Trouble;
+use quorumscope_lab::maelstrom::NodeFailure;
 use rustix::process::{PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 
-use super::calls::{Timer, Turn};
+use super::syscalls::{Timer, Scheduling};
 use super::memory::Memory;
 use super::wait::{Thread, Wait, is_any_ready};
-use super::watchdog::Pulse;
+use super::watchdog::Heartbeat;
 
 /// The maximum number of ptrace stops per step. Starting an interpreter takes a few thousand.
 const MAX_STOPS: u64 = 500_000;
@@ -33,13 +33,13 @@ const WALL_NS: u64 = 1_700_000_000_000_000_000;
 const PID_LIMIT: i32 = 1 << 22;
 
 /// The process tree of one node.
-pub struct Tree {
+pub struct ProcessTree {
     /// The first process. Its id is also that of the process group.
     root: Pid,
     pub threads: VecDeque<Thread>,
     pub processes: BTreeMap<Pid, Process>,
     /// Exited processes, as (child, parent) pairs.
-    ended: Vec<(Pid, Pid)>,
+    exited: Vec<(Pid, Pid)>,
     /// New threads whose first stop was reported before their parent's clone event.
     early: Vec<Pid>,
     pub timers: Vec<Timer>,
@@ -49,7 +49,7 @@ pub struct Tree {
     /// vote.
     pub wall_ns: u64,
     pub rng: Rng,
-    pub pulse: Arc<Pulse>,
+    pub heartbeat: Arc<Heartbeat>,
     stops: u64,
 }
 
@@ -57,23 +57,23 @@ pub struct Tree {
 pub struct Process {
     parent: Option<Pid>,
     /// The deterministic value that `getpid` returns. Programs often seed their RNG with it.
-    pub alias: i32,
+    pub virtual_pid: i32,
     handle: Option<OwnedFd>,
 }
 
-impl Tree {
+impl ProcessTree {
     pub fn new(root: Pid, mut rng: Rng) -> Self {
         let mut tree = Self {
             root,
             threads: VecDeque::new(),
             processes: BTreeMap::new(),
-            ended: Vec::new(),
+            exited: Vec::new(),
             early: Vec::new(),
             timers: Vec::new(),
             now_ns: 0,
             wall_ns: WALL_NS + rng.below(1_000_000_000_000),
             rng,
-            pulse: Arc::default(),
+            heartbeat: Arc::default(),
             stops: 0,
         };
         tree.add_process(root, None);
@@ -86,7 +86,7 @@ impl Tree {
             let signal = match waitpid(self.root, Some(WaitPidFlag::__WALL)) {
                 Ok(WaitStatus::PtraceEvent(_, _, libc::PTRACE_EVENT_EXEC)) => break,
                 Ok(WaitStatus::PtraceEvent(..)) => None,
-                Ok(WaitStatus::Stopped(_, Signal::SIGSEGV)) if self.answer_rdtsc(self.root) == Ok(true) => None,
+                Ok(WaitStatus::Stopped(_, Signal::SIGSEGV)) if self.emulate_rdtsc(self.root) == Ok(true) => None,
                 Ok(WaitStatus::Stopped(_, signal)) => Some(signal),
                 _ => return false,
             };
@@ -106,11 +106,11 @@ impl Tree {
     }
 
     /// Runs threads until all are blocked. Returns the earliest deadline.
-    pub fn run_until_idle(&mut self, now: Time) -> Result<Option<Time>, Trouble> {
+    pub fn run_until_idle(&mut self, now: Time) -> Result<Option<Time>, NodeFailure> {
         (self.now_ns, self.stops) = (self.now_ns.max(now.0 * 1_000), 0);
         while let Some(thread) = self.next_thread() {
             let ran = self.run(thread);
-            self.pulse.rest();
+            self.heartbeat.idle();
             ran?;
         }
         let deadlines = self.threads.iter().filter_map(|thread| thread.deadline_ns);
@@ -121,16 +121,16 @@ impl Tree {
     /// Dequeues the next runnable thread. The caller must run it immediately, before another consumes what it waited
     /// for.
     fn next_thread(&mut self) -> Option<Thread> {
-        if let Some(place) = self.threads.iter().position(|thread| matches!(thread.wait, Wait::Nothing)) {
-            return self.threads.remove(place);
+        if let Some(index) = self.threads.iter().position(|thread| matches!(thread.wait, Wait::Runnable)) {
+            return self.threads.remove(index);
         }
         self.fire_timers();
         let is_late = |thread: &Thread| thread.deadline_ns.is_some_and(|deadline| deadline <= self.now_ns);
-        let (place, is_ready) = self.threads.iter().enumerate().find_map(|(place, thread)| {
+        let (index, is_ready) = self.threads.iter().enumerate().find_map(|(index, thread)| {
             let is_ready = self.is_ready(thread.process, &thread.wait);
-            (is_ready || is_late(thread)).then_some((place, is_ready))
+            (is_ready || is_late(thread)).then_some((index, is_ready))
         })?;
-        let mut thread = self.threads.remove(place)?;
+        let mut thread = self.threads.remove(index)?;
         if is_ready {
             thread.wake()
         } else {
@@ -142,40 +142,40 @@ impl Tree {
     /// Whether the kernel would complete this wait immediately.
     pub fn is_ready(&self, process: Pid, wait: &Wait) -> bool {
         match wait {
-            Wait::Nothing => true,
+            Wait::Runnable => true,
             Wait::Sleep | Wait::Futex { .. } | Wait::Vfork(_) => false,
             Wait::Descriptors { copies, .. } => is_any_ready(copies),
             Wait::Child(wanted) => {
                 let is_meant = |child: &Pid, parent| parent == Some(process) && wanted.is_none_or(|id| id == *child);
                 // An exited child remains a zombie until its parent reaps it.
-                self.ended.iter().any(|(child, parent)| is_meant(child, Some(*parent)) && kill(*child, None).is_ok())
+                self.exited.iter().any(|(child, parent)| is_meant(child, Some(*parent)) && kill(*child, None).is_ok())
                     || !self.processes.iter().any(|(child, known)| is_meant(child, known.parent))
             }
         }
     }
 
     /// Runs one thread until it blocks or exits.
-    fn run(&mut self, mut thread: Thread) -> Result<(), Trouble> {
+    fn run(&mut self, mut thread: Thread) -> Result<(), NodeFailure> {
         let mut signal = None;
         loop {
             self.stops += 1;
             if self.stops > MAX_STOPS {
-                return Err(Trouble::NeverWaits(MAX_STOPS));
+                return Err(NodeFailure::NeverWaits(MAX_STOPS));
             }
-            self.pulse.beat(thread.id);
+            self.heartbeat.beat(thread.id);
             // This fails only for a thread that was killed, and the wait reports that.
             let _ = ptrace::cont(thread.id, signal.take());
             let turn = match self.next_stop(&thread)? {
                 None => return Ok(()),
                 Some(WaitStatus::PtraceEvent(_, _, event)) => self.on_event(&mut thread, event)?,
                 Some(WaitStatus::Stopped(_, sent)) => {
-                    let is_handled = sent == Signal::SIGSEGV && self.answer_rdtsc(thread.id).unwrap_or(false);
+                    let is_handled = sent == Signal::SIGSEGV && self.emulate_rdtsc(thread.id).unwrap_or(false);
                     signal = Some(sent).filter(|_| !is_handled);
-                    Turn::GoesOn
+                    Scheduling::Continue
                 }
-                Some(_) => Turn::GoesOn,
+                Some(_) => Scheduling::Continue,
             };
-            if turn == Turn::Ends {
+            if turn == Scheduling::Switch {
                 self.threads.push_back(thread);
                 return Ok(());
             }
@@ -183,12 +183,12 @@ impl Tree {
     }
 
     /// Waits until the running thread stops, or returns `None` when it has ended.
-    fn next_stop(&mut self, thread: &Thread) -> Result<Option<WaitStatus>, Trouble> {
+    fn next_stop(&mut self, thread: &Thread) -> Result<Option<WaitStatus>, NodeFailure> {
         loop {
-            let status = self.wait().map_err(|error| Trouble::Unsupported(format!("cannot be traced ({error})")))?;
+            let status = self.wait().map_err(|error| NodeFailure::Unsupported(format!("cannot be traced ({error})")))?;
             let (id, end) = match status {
-                WaitStatus::Exited(id, code) => (id, Trouble::Exited(code)),
-                WaitStatus::Signaled(id, signal, _) => (id, Trouble::Killed(signal as i32)),
+                WaitStatus::Exited(id, code) => (id, NodeFailure::Exited(code)),
+                WaitStatus::Signaled(id, signal, _) => (id, NodeFailure::Killed(signal as i32)),
                 // After an exec, the thread has the id of its process.
                 WaitStatus::PtraceEvent(_, _, libc::PTRACE_EVENT_EXEC) => return Ok(Some(status)),
                 _ if status.pid() == Some(thread.id) => return Ok(Some(status)),
@@ -200,8 +200,8 @@ impl Tree {
             if id == self.root {
                 return Err(end);
             }
-            self.on_end(id);
-            if id == thread.process || (id == thread.id && thread.is_leaving) {
+            self.on_exit(id);
+            if id == thread.process || (id == thread.id && thread.is_exiting) {
                 return Ok(None);
             }
         }
@@ -211,9 +211,9 @@ impl Tree {
         waitpid(Pid::from_raw(-self.root.as_raw()), Some(WaitPidFlag::__WALL))
     }
 
-    fn on_event(&mut self, thread: &mut Thread, event: i32) -> Result<Turn, Trouble> {
+    fn on_event(&mut self, thread: &mut Thread, event: i32) -> Result<Scheduling, NodeFailure> {
         match event {
-            libc::PTRACE_EVENT_SECCOMP => return self.on_call(thread),
+            libc::PTRACE_EVENT_SECCOMP => return self.on_syscall(thread),
             libc::PTRACE_EVENT_EXEC => {
                 thread.id = thread.process;
                 self.threads.retain(|other| other.process != thread.process);
@@ -222,7 +222,7 @@ impl Tree {
                 let _ = self.prepare_program(thread.id);
             }
             libc::PTRACE_EVENT_CLONE | libc::PTRACE_EVENT_FORK | libc::PTRACE_EVENT_VFORK => {
-                let Ok(child) = ptrace::getevent(thread.id) else { return Ok(Turn::GoesOn) };
+                let Ok(child) = ptrace::getevent(thread.id) else { return Ok(Scheduling::Continue) };
                 let child = Pid::from_raw(child as i32);
                 if self.early.extract_if(.., |id| *id == child).count() == 0 {
                     let _ = waitpid(child, Some(WaitPidFlag::__WALL));
@@ -234,12 +234,12 @@ impl Tree {
                 self.add_thread(child, if is_thread { thread.process } else { child });
                 if event == libc::PTRACE_EVENT_VFORK {
                     thread.wait = Wait::Vfork(child);
-                    return Ok(Turn::Ends);
+                    return Ok(Scheduling::Switch);
                 }
             }
             _ => {}
         }
-        Ok(Turn::GoesOn)
+        Ok(Scheduling::Continue)
     }
 
     fn add_thread(&mut self, id: Pid, process: Pid) {
@@ -250,21 +250,21 @@ impl Tree {
         let alias = PID_LIMIT + self.rng.below(1 << 28) as i32;
         let handle =
             rustix::process::Pid::from_raw(id.as_raw()).and_then(|id| pidfd_open(id, PidfdFlags::empty()).ok());
-        self.processes.insert(id, Process { parent, alias, handle });
+        self.processes.insert(id, Process { parent, virtual_pid: alias, handle });
     }
 
-    fn on_end(&mut self, id: Pid) {
+    fn on_exit(&mut self, id: Pid) {
         self.threads.retain(|thread| thread.id != id);
         if let Some(process) = self.processes.remove(&id) {
-            self.ended.retain(|(child, _)| kill(*child, None).is_ok());
-            self.ended.extend(process.parent.map(|parent| (id, parent)));
+            self.exited.retain(|(child, _)| kill(*child, None).is_ok());
+            self.exited.extend(process.parent.map(|parent| (id, parent)));
             self.end_vfork(id);
         }
         // When a thread exits, the kernel clears its TID word and wakes its joiners. Do the same for our emulated
         // waiters.
         for thread in &mut self.threads {
             if matches!(thread.wait, Wait::Futex { address, value } if thread.memory().read(address) != Ok(value)) {
-                thread.answer(0);
+                thread.set_result(0);
                 thread.wake();
             }
         }
@@ -303,7 +303,7 @@ impl Tree {
 
     /// Emulates `rdtsc` or `rdtscp` if the thread faulted on one, and returns whether it did. The counter runs at 1
     /// GHz.
-    fn answer_rdtsc(&mut self, id: Pid) -> nix::Result<bool> {
+    fn emulate_rdtsc(&mut self, id: Pid) -> nix::Result<bool> {
         let mut registers = ptrace::getregs(id)?;
         match Memory(id).read(registers.rip)? {
             [0x0F, 0x31, _] => registers.rip += 2,
@@ -317,7 +317,7 @@ impl Tree {
     }
 }
 
-impl Drop for Tree {
+impl Drop for ProcessTree {
     fn drop(&mut self) {
         let _ = killpg(self.root, Signal::SIGKILL);
         while self.wait() != Err(Errno::ECHILD) {}

@@ -23,13 +23,13 @@ pub struct Thread {
     /// The number of clock reads since the thread last blocked.
     pub clock_reads: u32,
     /// Whether the thread is exiting while its process keeps running.
-    pub is_leaving: bool,
+    pub is_exiting: bool,
 }
 
 /// The condition that a thread is blocked on.
 pub enum Wait {
     /// The thread is runnable.
-    Nothing,
+    Runnable,
     /// The thread waits only for its deadline.
     Sleep,
     /// The thread waits on the futex at `address`, which held `value`.
@@ -44,8 +44,8 @@ pub enum Wait {
 
 impl Thread {
     pub fn new(id: Pid, process: Pid, registers: user_regs_struct) -> Self {
-        let wait = Wait::Nothing;
-        Self { id, process, wait, deadline_ns: None, registers, empty_polls: 0, clock_reads: 0, is_leaving: false }
+        let wait = Wait::Runnable;
+        Self { id, process, wait, deadline_ns: None, registers, empty_polls: 0, clock_reads: 0, is_exiting: false }
     }
 
     pub fn memory(&self) -> Memory {
@@ -53,7 +53,7 @@ impl Thread {
     }
 
     /// Skips the thread's pending system call and sets its return value.
-    pub fn answer(&mut self, result: i64) {
+    pub fn set_result(&mut self, result: i64) {
         self.registers.orig_rax = u64::MAX;
         self.registers.rax = result.cast_unsigned();
         self.store_registers();
@@ -64,9 +64,9 @@ impl Thread {
         let _ = ptrace::setregs(self.id, self.registers);
     }
 
-    /// Unblocks the thread. The kernel executes the system call unless `answer` has skipped it.
+    /// Unblocks the thread. The kernel executes the system call unless `set_result` has skipped it.
     pub fn wake(&mut self) {
-        (self.wait, self.deadline_ns) = (Wait::Nothing, None);
+        (self.wait, self.deadline_ns) = (Wait::Runnable, None);
     }
 
     /// Unblocks the thread and completes its system call as timed out.
@@ -77,7 +77,7 @@ impl Thread {
                 let _ = self.memory().write(*address, &vec![0; *length]);
             }
         }
-        self.answer(if matches!(self.wait, Wait::Futex { .. }) { -i64::from(nix::libc::ETIMEDOUT) } else { 0 });
+        self.set_result(if matches!(self.wait, Wait::Futex { .. }) { -i64::from(nix::libc::ETIMEDOUT) } else { 0 });
         self.wake();
     }
 }

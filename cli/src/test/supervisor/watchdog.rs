@@ -16,9 +16,9 @@ use std::time::Duration;
 
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
-use quorumscope_lab::guest::{FLOOD_BYTES, Trouble};
+use quorumscope_lab::maelstrom::{FLOOD_BYTES, NodeFailure};
 
-const TICKS_A_SECOND: u64 = 100;
+const TICKS_PER_SECOND: u64 = 100;
 
 /// The CPU time that a thread may use between two stops.
 const LOOP_SECONDS: u64 = 5;
@@ -31,13 +31,13 @@ const PIPE_BYTES: usize = 256 << 10;
 
 /// The heartbeat that the supervisor sends to its watchdog.
 #[derive(Default)]
-pub struct Pulse {
+pub struct Heartbeat {
     beats: AtomicU64,
     /// The running thread, or 0.
     running: AtomicI32,
 }
 
-impl Pulse {
+impl Heartbeat {
     /// Records that `thread` is about to run.
     pub fn beat(&self, thread: Pid) {
         self.beats.fetch_add(1, Relaxed);
@@ -45,7 +45,7 @@ impl Pulse {
     }
 
     /// Records that no thread is running.
-    pub fn rest(&self) {
+    pub fn idle(&self) {
         self.running.store(0, Relaxed);
     }
 }
@@ -59,11 +59,11 @@ pub struct Watchdog {
 struct Shared {
     /// The stdout and stderr pipes, each with the bytes read so far.
     pipes: [(PipeReader, Vec<u8>); 2],
-    verdict: Option<Trouble>,
+    verdict: Option<NodeFailure>,
 }
 
 impl Watchdog {
-    pub fn start(group: Pid, pulse: Arc<Pulse>, stdout: ChildStdout, stderr: ChildStderr) -> io::Result<Self> {
+    pub fn start(group: Pid, heartbeat: Arc<Heartbeat>, stdout: ChildStdout, stderr: ChildStderr) -> io::Result<Self> {
         let pipes = [OwnedFd::from(stdout), OwnedFd::from(stderr)].map(|pipe| (PipeReader::from(pipe), Vec::new()));
         for (pipe, _) in &pipes {
             rustix::io::ioctl_fionbio(pipe, true)?;
@@ -75,11 +75,11 @@ impl Watchdog {
         let watched = shared.clone();
         thread::Builder::new().spawn(move || {
             let mut stall = Stall::default();
-            while dropped.recv_timeout(Duration::from_millis(1_000 / TICKS_A_SECOND)) == Err(RecvTimeoutError::Timeout)
+            while dropped.recv_timeout(Duration::from_millis(1_000 / TICKS_PER_SECOND)) == Err(RecvTimeoutError::Timeout)
             {
                 let mut shared = lock(&watched);
                 shared.drain();
-                shared.verdict = shared.verdict.take().or_else(|| stall.tick(&pulse));
+                shared.verdict = shared.verdict.take().or_else(|| stall.tick(&heartbeat));
                 if shared.verdict.is_some() {
                     let _ = killpg(group, Signal::SIGKILL);
                     return;
@@ -90,14 +90,14 @@ impl Watchdog {
     }
 
     /// Returns the node's stdout and stderr output since the last call.
-    pub fn take(&self) -> (Vec<u8>, Vec<u8>) {
+    pub fn take_output(&self) -> (Vec<u8>, Vec<u8>) {
         let mut shared = lock(&self.shared);
         shared.drain();
         shared.pipes.each_mut().map(|(_, bytes)| std::mem::take(bytes)).into()
     }
 
     /// Why the watchdog has killed the node, if it has.
-    pub fn verdict(&self) -> Option<Trouble> {
+    pub fn verdict(&self) -> Option<NodeFailure> {
         lock(&self.shared).verdict.clone()
     }
 }
@@ -108,7 +108,7 @@ impl Shared {
             // The read ends with `WouldBlock` once the pipe is empty; the bytes read so far are kept.
             let _ = pipe.take((FLOOD_BYTES + 1 - bytes.len()) as u64).read_to_end(bytes);
             if bytes.len() > FLOOD_BYTES {
-                self.verdict = Some(Trouble::Floods);
+                self.verdict = Some(NodeFailure::Floods);
             }
         }
     }
@@ -129,13 +129,13 @@ struct Stall {
 }
 
 impl Stall {
-    fn tick(&mut self, pulse: &Pulse) -> Option<Trouble> {
-        let (beats, thread) = (pulse.beats.load(Relaxed), pulse.running.load(Relaxed));
+    fn tick(&mut self, heartbeat: &Heartbeat) -> Option<NodeFailure> {
+        let (beats, thread) = (heartbeat.beats.load(Relaxed), heartbeat.running.load(Relaxed));
         if beats != self.beats || thread == 0 {
             *self = Self { beats, ..Self::default() };
         }
         self.ticks += 1;
-        if !self.ticks.is_multiple_of(TICKS_A_SECOND) {
+        if !self.ticks.is_multiple_of(TICKS_PER_SECOND) {
             return None;
         }
         // After the name come the state and, as the 12th and 13th field, the CPU time. See proc_pid_stat(5).
@@ -143,13 +143,13 @@ impl Stall {
         let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
         let cpu: u64 = fields.get(11..13)?.iter().filter_map(|field| field.parse::<u64>().ok()).sum();
         if cpu.saturating_sub(*self.first_cpu.get_or_insert(cpu)) >= LOOP_SECONDS * 100 {
-            return Some(Trouble::Loops(LOOP_SECONDS));
+            return Some(NodeFailure::Loops(LOOP_SECONDS));
         }
         self.seconds_asleep += u64::from(fields.first() == Some(&"S"));
         (self.seconds_asleep >= BLOCKED_SECONDS).then(|| {
             let call = fs::read_to_string(format!("/proc/{thread}/syscall")).unwrap_or_default();
             let number = call.split_whitespace().next().unwrap_or("?");
-            Trouble::Unsupported(format!("blocked for {BLOCKED_SECONDS} s in system call {number}"))
+            NodeFailure::Unsupported(format!("blocked for {BLOCKED_SECONDS} s in system call {number}"))
         })
     }
 }

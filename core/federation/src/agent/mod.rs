@@ -1,7 +1,7 @@
 //! The agent execution model.
 //!
 //! An agent is a program plus a key-value [`State`]. A [`Runtime`] runs the program once per request. The program reads
-//! the state and returns a response, a [`Change`] and outgoing messages ([`Effect`]s). It has no other state between
+//! the state and returns a response, a [`WriteSet`] and outgoing messages ([`AgentMessage`]s). It has no other state between
 //! requests.
 //!
 //! As a result, a failed request has no side effects, and a migration only copies plain data. Programs need not be
@@ -36,47 +36,47 @@ pub const MAX_CHANGE_BYTES: u64 = 512 << 10;
 /// The maximum size of an agent's state. Each voter of the data group keeps the state in memory.
 pub const MAX_STATE_BYTES: u64 = 64 << 20;
 /// The fixed overhead charged per key, so that the size limits also bound the number of keys.
-const KEY_BYTES: u64 = 64;
+const KEY_OVERHEAD_BYTES: u64 = 64;
 /// The fixed overhead charged per message, which covers the receiver's name.
-const EFFECT_BYTES: u64 = 256;
+const MESSAGE_OVERHEAD_BYTES: u64 = 256;
 /// The maximum length of an agent or device name.
 pub const MAX_NAME_BYTES: usize = 64;
 
 /// Runs the programs of agents.
 pub trait Runtime: Debug + Send + Sync {
     /// Runs `program` on one request against `state`.
-    fn call(&self, program: &str, state: &State, request: &Bytes) -> Ran;
+    fn call(&self, program: &str, state: &State, request: &Bytes) -> RunResult;
 
     /// Returns whether this host is still fetching the program. Requests are held until it arrives.
-    fn awaits(&self, _program: &str) -> bool {
+    fn is_fetching(&self, _program: &str) -> bool {
         false
     }
 }
 
 /// The result of running one request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Ran {
+pub struct RunResult {
     /// The program's response.
-    pub answer: Answer,
+    pub response: AgentResponse,
     /// The program's writes to the state.
-    pub change: Change,
+    pub change: WriteSet,
     /// The messages that the program sent, in order.
-    pub effects: Vec<Effect>,
+    pub messages: Vec<AgentMessage>,
     /// The fuel consumed, including the cost of instantiation. Zero if the runtime does not meter fuel.
     pub fuel: u64,
 }
 
-impl Ran {
+impl RunResult {
     /// Creates a result with the given response and no writes or messages.
     #[must_use]
-    pub fn answering(answer: Answer) -> Self {
-        Self { answer, change: Change::default(), effects: Vec::new(), fuel: 0 }
+    pub fn with_response(response: AgentResponse) -> Self {
+        Self { response, change: WriteSet::default(), messages: Vec::new(), fuel: 0 }
     }
 }
 
 /// A message sent by a program. A receiving agent runs it as a request; a device reads it from its mailbox.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Effect {
+pub struct AgentMessage {
     /// The receiver's name.
     pub to: String,
     /// The payload.
@@ -85,8 +85,8 @@ pub struct Effect {
 
 /// Returns the size that a message with this payload counts towards the limits.
 #[must_use]
-pub fn effect_bytes(bytes: &[u8]) -> u64 {
-    EFFECT_BYTES + bytes.len() as u64
+pub fn message_bytes(bytes: &[u8]) -> u64 {
+    MESSAGE_OVERHEAD_BYTES + bytes.len() as u64
 }
 
 /// Returns whether `name` is a valid receiver name: 1 to 64 ASCII letters, digits, `-` or `_`.
@@ -97,7 +97,7 @@ pub fn is_name(name: &str) -> bool {
 }
 
 /// A program's response to a request.
-pub type Answer = Result<Bytes, Fault>;
+pub type AgentResponse = Result<Bytes, Fault>;
 
 /// The reason a request failed. A failed request does not modify the state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
@@ -127,9 +127,9 @@ pub enum Fault {
 
 /// A set of writes, as the new value for each key. `None` deletes the key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Change(pub BTreeMap<Bytes, Option<Bytes>>);
+pub struct WriteSet(pub BTreeMap<Bytes, Option<Bytes>>);
 
-impl Change {
+impl WriteSet {
     /// Returns the size that the change counts towards the limits.
     #[must_use]
     pub fn bytes(&self) -> u64 {
@@ -172,7 +172,7 @@ impl State {
     }
 
     /// Applies a change.
-    pub fn apply(&mut self, change: &Change) {
+    pub fn apply(&mut self, change: &WriteSet) {
         (self.bytes, self.digest) = self.after(change);
         for (key, value) in &change.0 {
             let values = Arc::make_mut(&mut self.values);
@@ -184,25 +184,25 @@ impl State {
     }
 
     /// Runs a request and enforces the size limits. On a fault, the writes and messages are discarded.
-    pub fn run(&self, runtime: &dyn Runtime, program: &str, request: &Bytes) -> Ran {
+    pub fn run(&self, runtime: &dyn Runtime, program: &str, request: &Bytes) -> RunResult {
         let ran = runtime.call(program, self, request);
-        let fits = |answer: &Bytes| {
-            let sent = ran.effects.iter().map(|effect| &effect.bytes);
-            sent.clone().chain([answer]).all(|bytes| bytes.len() <= MAX_MESSAGE_BYTES)
-                && ran.change.bytes() + sent.map(|bytes| effect_bytes(bytes)).sum::<u64>() <= MAX_CHANGE_BYTES
+        let fits = |response: &Bytes| {
+            let sent = ran.messages.iter().map(|effect| &effect.bytes);
+            sent.clone().chain([response]).all(|bytes| bytes.len() <= MAX_MESSAGE_BYTES)
+                && ran.change.bytes() + sent.map(|bytes| message_bytes(bytes)).sum::<u64>() <= MAX_CHANGE_BYTES
                 && self.after(&ran.change).0 <= MAX_STATE_BYTES
         };
-        let fault = match &ran.answer {
-            Ok(answer) if !fits(answer) => Fault::TooLarge,
-            Ok(_) if !ran.effects.iter().all(|effect| is_name(&effect.to)) => Fault::NoName,
+        let fault = match &ran.response {
+            Ok(response) if !fits(response) => Fault::TooLarge,
+            Ok(_) if !ran.messages.iter().all(|effect| is_name(&effect.to)) => Fault::NoName,
             Ok(_) => return ran,
             Err(fault) => *fault,
         };
-        Ran { fuel: ran.fuel, ..Ran::answering(Err(fault)) }
+        RunResult { fuel: ran.fuel, ..RunResult::with_response(Err(fault)) }
     }
 
     /// The size and the digest that the state would have after a change.
-    fn after(&self, change: &Change) -> (u64, Digest) {
+    fn after(&self, change: &WriteSet) -> (u64, Digest) {
         let (mut bytes, mut sum) = (self.bytes, self.digest.0);
         for (key, value) in &change.0 {
             if let Some(old) = self.values.get(key) {
@@ -217,5 +217,5 @@ impl State {
 }
 
 fn size(key: &[u8], value: &[u8]) -> u64 {
-    KEY_BYTES + key.len() as u64 + value.len() as u64
+    KEY_OVERHEAD_BYTES + key.len() as u64 + value.len() as u64
 }

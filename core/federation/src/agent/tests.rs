@@ -3,59 +3,59 @@
 use super::*;
 
 /// Runs the requests in order. Returns the responses and the final state.
-fn session(runtime: &Wasm, program: &str, requests: &[&[u8]]) -> (Vec<Answer>, State) {
-    let (mut answers, mut state) = (Vec::new(), State::default());
+fn session(runtime: &Wasm, program: &str, requests: &[&[u8]]) -> (Vec<AgentResponse>, State) {
+    let (mut responses, mut state) = (Vec::new(), State::default());
     for request in requests {
-        let Ran { answer, change, .. } = state.run(runtime, program, &Bytes::copy_from_slice(request));
+        let RunResult { response, change, .. } = state.run(runtime, program, &Bytes::copy_from_slice(request));
         state.apply(&change);
-        answers.push(answer);
+        responses.push(response);
     }
-    (answers, state)
+    (responses, state)
 }
 
-fn answers(program: &str, requests: &[&[u8]]) -> Vec<Bytes> {
-    session(&Wasm::shipped(), program, requests).0.into_iter().map(Result::unwrap).collect()
+fn responses(program: &str, requests: &[&[u8]]) -> Vec<Bytes> {
+    session(&Wasm::builtin(), program, requests).0.into_iter().map(Result::unwrap).collect()
 }
 
 /// Runs a program that stores a key and then does `body`.
-fn after_a_write(body: &str) -> (Answer, State) {
-    let mut runtime = Wasm::shipped();
+fn after_a_write(body: &str) -> (AgentResponse, State) {
+    let mut runtime = Wasm::builtin();
     let text = format!(
         r#"(module (import "agent" "set" (func $set (param i32 i32 i32 i32))) (memory (export "memory") 1)
            (func $write (param i32) (call $set (i32.const 0) (i32.const 1) (i32.const 0) (local.get 0)))
            (func (export "handle") (call $write (i32.const 1)) {body}))"#
     );
     runtime.install("test", text.as_bytes()).unwrap();
-    let (mut answers, state) = session(&runtime, "test", &[b""]);
-    (answers.remove(0), state)
+    let (mut responses, state) = session(&runtime, "test", &[b""]);
+    (responses.remove(0), state)
 }
 
 #[test]
 fn counter_adds_requests() {
     let [zero, two, five, seven] = [0, 2, 5, 7].map(u64::to_le_bytes);
-    assert_eq!(answers("counter", &[b"", &two, &five, b""]), [&zero[..], &two, &seven, &seven]);
+    assert_eq!(responses("counter", &[b"", &two, &five, b""]), [&zero[..], &two, &seven, &seven]);
 }
 
 #[test]
 fn queue_pops_jobs_in_fifo_order() {
     let [zero, one, two] = [0, 1, 2].map(u64::to_le_bytes);
-    let given = answers("queue", &[b"+wash", b"+dry", b"-", b"?", b"-", b"-", b"?"]);
+    let given = responses("queue", &[b"+wash", b"+dry", b"-", b"?", b"-", b"-", b"?"]);
     assert_eq!(given, [&one[..], &two, b"wash", &one, b"dry", b"", &zero]);
 }
 
 #[test]
 fn cache_evicts_key_on_slot_collision() {
-    let given = answers("cache", &[b"Aa", b"Aa=1", b"b=22", b"Aa", b"BB", b"BB=3", b"Aa", b"BB", b"b"]);
+    let given = responses("cache", &[b"Aa", b"Aa=1", b"b=22", b"Aa", b"BB", b"BB=3", b"Aa", b"BB", b"b"]);
     assert_eq!(given, ["", "", "", "1", "", "", "", "3", "22"]);
 }
 
 #[test]
 fn relay_forwards_payload_and_rejects_invalid_messages() {
-    let runtime = Wasm::shipped();
+    let runtime = Wasm::builtin();
     let run = |request: String| {
         let ran = State::default().run(&runtime, "relay", &request.into());
-        assert!(ran.answer.is_ok() || ran.change.0.is_empty() && ran.effects.is_empty());
-        ran.answer.map(|_| ran.effects.into_iter().map(|effect| (effect.to, effect.bytes)).collect::<Vec<_>>())
+        assert!(ran.response.is_ok() || ran.change.0.is_empty() && ran.messages.is_empty());
+        ran.response.map(|_| ran.messages.into_iter().map(|effect| (effect.to, effect.bytes)).collect::<Vec<_>>())
     };
     assert_eq!(run("a,b-2 c d".into()), Ok(["a", "b-2"].map(|name| (name.into(), "c d".into())).into()));
     assert_eq!(run("a".into()), Ok(Vec::new()));
@@ -77,7 +77,7 @@ fn failed_request_leaves_state_unchanged() {
     ] {
         assert_eq!(after_a_write(body), (Err(fault), State::default()), "{body}");
     }
-    assert_eq!(session(&Wasm::shipped(), "absent", &[b""]).0, [Err(Fault::NoProgram)]);
+    assert_eq!(session(&Wasm::builtin(), "absent", &[b""]).0, [Err(Fault::NoProgram)]);
 }
 
 #[test]
@@ -86,7 +86,7 @@ fn install_rejects_invalid_program_with_one_line_error() {
     let (foreign, greedy) =
         (format!(r#"(module (import "os" "exit" (func)) {handle})"#), format!("(module (memory 257) {handle})"));
     for text in ["hello", "(module)", &foreign, &greedy] {
-        let error = Wasm::shipped().install("test", text.as_bytes()).unwrap_err();
+        let error = Wasm::builtin().install("test", text.as_bytes()).unwrap_err();
         assert_eq!(error.to_string().lines().count(), 1);
     }
 }
@@ -102,12 +102,12 @@ fn syntax_error_reports_line_and_column() {
 
 #[test]
 fn counter_traps_on_malformed_number() {
-    assert_eq!(session(&Wasm::shipped(), "counter", &[b"5", b"123456789"]).0, [Err(Fault::Trap), Err(Fault::Trap)]);
+    assert_eq!(session(&Wasm::builtin(), "counter", &[b"5", b"123456789"]).0, [Err(Fault::Trap), Err(Fault::Trap)]);
 }
 
 #[test]
 fn state_digest_is_independent_of_history() {
-    let runtime = Wasm::shipped();
+    let runtime = Wasm::builtin();
     let state = |requests: &[&[u8]]| session(&runtime, "cache", requests).1;
     assert_eq!(state(&[b"a=1", b"b=2"]), state(&[b"b=77", b"a=1", b"b=2"]));
     assert_ne!(state(&[b"a=1", b"b=2"]).digest(), state(&[b"a=2", b"b=1"]).digest());

@@ -22,7 +22,7 @@ use wasmi::{
 };
 
 use super::{
-    Change, Effect, FUEL, Fault, KEY_BYTES, MAX_CHANGE_BYTES, MAX_NAME_BYTES, Ran, Runtime, State, effect_bytes,
+    WriteSet, AgentMessage, FUEL, Fault, KEY_OVERHEAD_BYTES, MAX_CHANGE_BYTES, MAX_NAME_BYTES, RunResult, Runtime, State, message_bytes,
 };
 
 /// Instantiation costs this much fuel, plus one unit per `BYTES_PER_FUEL` bytes of program and memory.
@@ -36,7 +36,7 @@ const MAX_TABLE: usize = 10_000;
 pub const MAX_PROGRAM_BYTES: usize = 1 << 20;
 
 /// The built-in programs.
-const SHIPPED: [(&str, &str); 4] = [
+const BUILTIN: [(&str, &str); 4] = [
     ("counter", include_str!("../../agents/counter.wat")),
     ("queue", include_str!("../../agents/queue.wat")),
     ("cache", include_str!("../../agents/cache.wat")),
@@ -62,9 +62,9 @@ pub enum ProgramError {
 struct Call {
     state: State,
     request: Bytes,
-    answer: Bytes,
-    change: Change,
-    effects: Vec<Effect>,
+    response: Bytes,
+    change: WriteSet,
+    messages: Vec<AgentMessage>,
     written: u64,
     limits: StoreLimits,
 }
@@ -100,9 +100,9 @@ impl Wasm {
 
     /// A runtime with the programs `counter`, `queue`, `cache` and `relay`.
     #[must_use]
-    pub fn shipped() -> Self {
+    pub fn builtin() -> Self {
         let mut runtime = Self::empty();
-        for (name, text) in SHIPPED {
+        for (name, text) in BUILTIN {
             runtime.install(name, text.as_bytes()).expect("bundled programs are covered by tests");
         }
         runtime
@@ -136,9 +136,9 @@ impl Wasm {
         let call = Call {
             state,
             request,
-            answer: Bytes::new(),
-            change: Change::default(),
-            effects: Vec::new(),
+            response: Bytes::new(),
+            change: WriteSet::default(),
+            messages: Vec::new(),
             written: 0,
             limits: limits.build(),
         };
@@ -164,23 +164,23 @@ fn in_one_line(error: &wat::Error) -> ProgramError {
 }
 
 impl Runtime for Wasm {
-    fn call(&self, program: &str, state: &State, request: &Bytes) -> Ran {
-        let Some((module, length)) = self.programs.get(program) else { return Ran::answering(Err(Fault::NoProgram)) };
+    fn call(&self, program: &str, state: &State, request: &Bytes) -> RunResult {
+        let Some((module, length)) = self.programs.get(program) else { return RunResult::with_response(Err(Fault::NoProgram)) };
         let Ok((mut store, handle, memory)) = self.instantiate(module, state.clone(), request.clone()) else {
-            return Ran { fuel: FUEL, ..Ran::answering(Err(Fault::Trap)) };
+            return RunResult { fuel: FUEL, ..RunResult::with_response(Err(Fault::Trap)) };
         };
         let ended = handle.call(&mut store, ());
         // The size of a non-exported memory is unknown, so charge for the maximum.
         let bytes = length + memory.map_or(MAX_MEMORY_BYTES, |memory| memory.data_size(&store));
         let fuel = FUEL.saturating_sub(store.get_fuel().unwrap_or(0)) + INSTANCE_FUEL + (bytes / BYTES_PER_FUEL) as u64;
-        let Call { answer, change, effects, written, .. } = store.into_data();
-        let answer = match ended {
-            Ok(()) => Ok(answer),
+        let Call { response, change, messages: effects, written, .. } = store.into_data();
+        let response = match ended {
+            Ok(()) => Ok(response),
             Err(_) if written > MAX_CHANGE_BYTES => Err(Fault::TooLarge),
             Err(error) if error.as_trap_code() == Some(TrapCode::OutOfFuel) => Err(Fault::OutOfFuel),
             Err(_) => Err(Fault::Trap),
         };
-        Ran { answer, change, effects, fuel }
+        RunResult { response, change, messages: effects, fuel }
     }
 }
 
@@ -188,15 +188,15 @@ type Program<'a> = Caller<'a, Call>;
 
 fn imports(engine: &Engine) -> Result<Linker<Call>, Error> {
     let mut linker = Linker::new(engine);
-    linker.func_wrap("agent", "request", |mut program: Program, at: u32, room: u32| {
+    linker.func_wrap("agent", "request", |mut program: Program, at: u32, capacity: u32| {
         let request = program.data().request.clone();
-        give(&mut program, at, room, &request)
+        give(&mut program, at, capacity, &request)
     })?;
-    linker.func_wrap("agent", "get", |mut program: Program, key: u32, length: u32, at: u32, room: u32| {
+    linker.func_wrap("agent", "get", |mut program: Program, key: u32, length: u32, at: u32, capacity: u32| {
         let key = take(&mut program, key, length)?;
         let Call { change, state, .. } = program.data();
         let value = change.0.get(&key).cloned().unwrap_or_else(|| state.get(&key).cloned());
-        value.map_or(Ok(-1), |value| give(&mut program, at, room, &value))
+        value.map_or(Ok(-1), |value| give(&mut program, at, capacity, &value))
     })?;
     linker.func_wrap("agent", "set", |mut program: Program, key: u32, length: u32, at: u32, bytes: u32| {
         let value = take(&mut program, at, bytes)?;
@@ -208,12 +208,12 @@ fn imports(engine: &Engine) -> Result<Linker<Call>, Error> {
     linker.func_wrap("agent", "send", |mut program: Program, name: u32, length: u32, at: u32, bytes: u32| {
         // Read one byte past the limit, so that an overlong name is detected.
         let name = take(&mut program, name, length.min(MAX_NAME_BYTES as u32 + 1))?;
-        let effect = Effect { to: String::from_utf8_lossy(&name).into(), bytes: take(&mut program, at, bytes)? };
+        let effect = AgentMessage { to: String::from_utf8_lossy(&name).into(), bytes: take(&mut program, at, bytes)? };
         let call = program.data_mut();
-        call.count(effect_bytes(&effect.bytes)).map(|()| call.effects.push(effect))
+        call.count(message_bytes(&effect.bytes)).map(|()| call.messages.push(effect))
     })?;
     linker.func_wrap("agent", "answer", |mut program: Program, at: u32, length: u32| {
-        take(&mut program, at, length).map(|answer| program.data_mut().answer = answer)
+        take(&mut program, at, length).map(|response| program.data_mut().response = response)
     })?;
     Ok(linker)
 }
@@ -221,7 +221,7 @@ fn imports(engine: &Engine) -> Result<Linker<Call>, Error> {
 fn write(program: &mut Program, key: u32, length: u32, value: Option<Bytes>) -> Result<(), Error> {
     let key = take(program, key, length)?;
     let call = program.data_mut();
-    call.count(KEY_BYTES + u64::from(length) + value.as_ref().map_or(0, |value| value.len() as u64))?;
+    call.count(KEY_OVERHEAD_BYTES + u64::from(length) + value.as_ref().map_or(0, |value| value.len() as u64))?;
     call.change.0.insert(key, value);
     Ok(())
 }
@@ -230,15 +230,15 @@ fn take(program: &mut Program, at: u32, length: u32) -> Result<Bytes, Error> {
     Ok(Bytes::copy_from_slice(window(program, at, length as usize)?))
 }
 
-fn give(program: &mut Program, at: u32, room: u32, bytes: &[u8]) -> Result<i32, Error> {
-    let fitting = bytes.get(..room as usize).unwrap_or(bytes);
+fn give(program: &mut Program, at: u32, capacity: u32, bytes: &[u8]) -> Result<i32, Error> {
+    let fitting = bytes.get(..capacity as usize).unwrap_or(bytes);
     window(program, at, fitting.len())?.copy_from_slice(fitting);
     Ok(i32::try_from(bytes.len()).unwrap_or(i32::MAX))
 }
 
 /// Returns a slice of the program's memory and charges fuel for the access.
 fn window<'a>(program: &'a mut Program, at: u32, length: usize) -> Result<&'a mut [u8], Error> {
-    let fuel = program.get_fuel()?.checked_sub(KEY_BYTES + length as u64).ok_or(TrapCode::OutOfFuel)?;
+    let fuel = program.get_fuel()?.checked_sub(KEY_OVERHEAD_BYTES + length as u64).ok_or(TrapCode::OutOfFuel)?;
     program.set_fuel(fuel)?;
     let memory = program.get_export("memory").and_then(Extern::into_memory).ok_or(TrapCode::MemoryOutOfBounds)?;
     let window = memory.data_mut(program).get_mut(at as usize..).and_then(|rest| rest.get_mut(..length));

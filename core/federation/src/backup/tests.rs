@@ -3,16 +3,16 @@
 use bytes::Bytes;
 use quorumscope_core::crypto::PublicKey;
 use quorumscope_core::entry::{Entry, EntryKind};
-use quorumscope_core::executor::Machine as _;
+use quorumscope_core::executor::LogApplier as _;
 use quorumscope_core::types::{ClientId, Digest, NodeId, RequestNumber, WallTime};
 
 use super::*;
-use crate::agent::{Change, Effect};
-use crate::cluster::{Chore, Command, Fact, Mirror, Mode, Role, Spec};
-use crate::data::{self, Memory, Operation, Outcome, Record};
+use crate::agent::{WriteSet, AgentMessage};
+use crate::cluster::{DataTask, Command, CompletedStep, Mirror, MigrationMode, Role, Spec};
+use crate::data::{self, LoadedState, Operation, Outcome, Record};
 use crate::join::{Applicant, Genesis, Permissions};
 use crate::rules::Rules;
-use crate::types::{AgentId, Epoch, Kind, ProcessId, Profile, Resources, Seq, Zone, decode, encode};
+use crate::types::{AgentId, Epoch, NodeKind, ProcessId, NodeProfile, Resources, Seq, Zone, decode, encode};
 
 const MOVED: AgentId = AgentId(1);
 const ENDED: AgentId = AgentId(2);
@@ -24,7 +24,7 @@ struct Federation {
 }
 
 fn founded(nonce: u64) -> ClusterGroup {
-    let profile = Profile { zone: Zone(1), kind: Kind::Voter, capacity: Resources { cpu_milli: 9, memory_mib: 9 } };
+    let profile = NodeProfile { zone: Zone(1), kind: NodeKind::Voter, capacity: Resources { cpu_milli: 9, memory_mib: 9 } };
     let founder =
         |node| Applicant { node: NodeId(node), key: PublicKey([0; 32]), profile, permissions: Permissions::ALL };
     ClusterGroup::new(&Genesis { nonce, founders: [1, 2, 3].map(founder).into(), topology: None }, Rules::default())
@@ -65,9 +65,9 @@ impl Federation {
             number: RequestNumber(seq.0),
             seen: Seq(0),
             request: Bytes::new(),
-            change: Change([(Bytes::new(), Some(encode(&seq)))].into()),
+            change: WriteSet([(Bytes::new(), Some(encode(&seq)))].into()),
             answer: Ok(Bytes::new()),
-            effects: vec![Effect { to: "lamp".into(), bytes: Bytes::new() }],
+            effects: vec![AgentMessage { to: "lamp".into(), bytes: Bytes::new() }],
         };
         assert!(matches!(self.tell(host, agent, Operation::Append(record)), Outcome::Recorded(it) if it.seq == seq));
     }
@@ -75,7 +75,7 @@ impl Federation {
     fn clean(&mut self, agent: AgentId) {
         let state = &self.cluster.state().agents[&agent];
         let node = state.nodes(Role::Leaving).next().unwrap();
-        self.decide(Command::Report(node, agent, Fact::Cleaned(state.copy(node).unwrap().index)));
+        self.decide(Command::Report(node, agent, CompletedStep::Cleaned(state.copy(node).unwrap().index)));
     }
 
     fn effects(&self) -> Vec<RequestNumber> {
@@ -93,17 +93,17 @@ fn history() -> Vec<Federation> {
         |it| it.write(ENDED),
         |it| it.decide(Command::Up(NodeId(2), ProcessId::default())),
         |it| assert_eq!(it.tell(NodeId(1), MOVED, Operation::Ban(NodeId(3))), Outcome::Done),
-        |it| it.decide(Command::Migrate { agent: MOVED, epoch: Epoch(1), to: Some(NodeId(2)), mode: Mode::Live }),
+        |it| it.decide(Command::Migrate { agent: MOVED, epoch: Epoch(1), to: Some(NodeId(2)), mode: MigrationMode::Live }),
         |it| it.write(MOVED),
-        |it| it.decide(Command::Report(NodeId(1), MOVED, Fact::Serialized(Epoch(1)))),
-        |it| it.decide(Command::Report(NodeId(2), MOVED, Fact::Ready(Epoch(1)))),
-        |it| it.decide(Command::Report(NodeId(1), MOVED, Fact::Quiesced(Epoch(1)))),
+        |it| it.decide(Command::Report(NodeId(1), MOVED, CompletedStep::Serialized(Epoch(1)))),
+        |it| it.decide(Command::Report(NodeId(2), MOVED, CompletedStep::Ready(Epoch(1)))),
+        |it| it.decide(Command::Report(NodeId(1), MOVED, CompletedStep::Quiesced(Epoch(1)))),
         |it| it.write(MOVED),
         |it| it.clean(MOVED),
         |it| it.decide(Command::End(ENDED)),
         |it| it.clean(ENDED),
         |it| assert_eq!(it.tell(NodeId(1), ENDED, Operation::Drop), Outcome::Done),
-        |it| it.decide(Command::Done(NodeId(1), Chore::Drop(ENDED))),
+        |it| it.decide(Command::Done(NodeId(1), DataTask::Drop(ENDED))),
         |it| it.decide(spawn("ended")),
         |it| it.write(AgentId(3)),
         |it| it.write(MOVED),
@@ -133,14 +133,14 @@ fn restore_keeps_each_agent_with_state_and_messages() {
             let living = later.cluster.state().agents.iter().filter(|(_, agent)| !agent.ended);
             let living: Vec<_> = living.map(|(id, _)| *id).collect();
             assert!(new.cluster.state().agents.keys().eq(&living));
-            assert!(!new.data.holds(ENDED) || living.contains(&ENDED));
+            assert!(!new.data.has_history(ENDED) || living.contains(&ENDED));
             for id in living {
                 let agent = new.cluster.state().agents[&id].clone();
                 assert_eq!((agent.copies.len(), agent.holder(), agent.moving), (1, Some(NodeId(3)), None));
                 assert_eq!(new.cluster.state().named(&agent.spec.name), Some(id));
                 assert!(last.cluster.state().agents.get(&id).is_none_or(|old| old.epoch < agent.epoch));
-                let (mut memory, seq) = (Memory::default(), began.data.seq(id));
-                assert!(memory.take(new.data.load(memory.next_load(id))));
+                let (mut memory, seq) = (LoadedState::default(), began.data.seq(id));
+                assert!(memory.apply_chunk(new.data.load(memory.next_load(id))));
                 assert_eq!(memory.state.get(&[]).and_then(|bytes| decode(bytes)).unwrap_or(Seq(0)), seq);
                 new.write(id);
                 assert!(new.effects().last() > last.effects().last(), "a device would skip this effect");

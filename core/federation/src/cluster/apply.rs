@@ -5,20 +5,20 @@ use std::collections::BTreeMap;
 use quorumscope_core::types::{LogIndex, NodeId};
 
 use super::{
-    AbortCause, Agent, Chore, ClusterGroup, Command, Decision, Fact, Health, MAX_AGENTS, MAX_GLOBAL_AGENTS, Member,
-    Refusal, Role, Spec, Want,
+    AbortCause, Agent, DataTask, ClusterGroup, Command, Decision, CompletedStep, Health, MAX_AGENTS, MAX_GLOBAL_AGENTS, Member,
+    ClusterRejection, Role, Spec, PlacementNeed,
 };
 use crate::agent::MAX_NAME_BYTES;
 use crate::join::Departure;
 use crate::rules::Rule;
-use crate::types::{AgentId, Epoch, Kind, ProcessId};
+use crate::types::{AgentId, Epoch, NodeKind, ProcessId};
 
-/// Limits on a [`Spec`], because each replica keeps all specs in memory. Keep [`Refusal::BadSpec`]'s text in sync.
+/// Limits on a [`Spec`], because each replica keeps all specs in memory. Keep [`ClusterRejection::BadSpec`]'s text in sync.
 const MAX_REPLICAS: u8 = 9;
 const MAX_HINTS: usize = 16;
 
 impl ClusterGroup {
-    pub(super) fn on_command(&mut self, command: Command) -> Result<(), Refusal> {
+    pub(super) fn on_command(&mut self, command: Command) -> Result<(), ClusterRejection> {
         let suspect = Health::Suspect(self.state.index, self.state.log_time);
         match command {
             Command::Join(application) => {
@@ -29,20 +29,20 @@ impl ClusterGroup {
             }
             Command::Up(node, process) => self.on_up(node, process)?,
             Command::Refute(node, suspicion) => {
-                self.trust(node)?;
+                self.check_trusted(node)?;
                 require(self.suspicion(node) == Some(suspicion))?;
-                self.become_health(node, Health::Up, Decision::Refuted(node));
+                self.set_health(node, Health::Up, Decision::Refuted(node));
             }
             Command::Report(node, agent, fact) => self.on_report(node, agent, fact)?,
             Command::Suspect(verdict) => {
                 let member = self.state.members.get(&verdict.node);
                 require(member.is_some_and(|member| member.health == Health::Up && member.since == verdict.since))?;
-                self.become_health(verdict.node, suspect, Decision::Suspected(verdict));
+                self.set_health(verdict.node, suspect, Decision::Suspected(verdict));
             }
             Command::Confirm(node, suspicion) => {
                 let by_index = self.rules.on(Rule::ConfirmByIndex);
                 require(self.suspicion(node).is_some_and(|present| present == suspicion || !by_index))?;
-                self.become_health(node, Health::Down, Decision::Confirmed(node));
+                self.set_health(node, Health::Down, Decision::Confirmed(node));
                 self.drop_copies(node, false);
             }
             Command::Spawn(specs) => self.on_spawn(specs)?,
@@ -53,12 +53,12 @@ impl ClusterGroup {
                 self.abort(id, AbortCause::Operator);
             }
             Command::Quarantine(node) => {
-                self.trust(node)?;
+                self.check_trusted(node)?;
                 self.demote_for_quarantine(node)?;
                 self.state.roster.quarantine(node);
-                self.order(Chore::Ban(node));
+                self.queue_task(DataTask::Ban(node));
                 match self.state.is_up(node) {
-                    true => self.become_health(node, suspect, Decision::Quarantined(node)),
+                    true => self.set_health(node, suspect, Decision::Quarantined(node)),
                     false => self.decisions.push(Decision::Quarantined(node)),
                 }
             }
@@ -70,23 +70,23 @@ impl ClusterGroup {
             Command::Demote(node) => self.on_demote(node)?,
             Command::Aligned(node, index, group) => self.on_aligned(node, index, group)?,
             Command::Resign(node, process) => {
-                self.trust(node)?;
+                self.check_trusted(node)?;
                 let member = self.state.members.get(&node);
                 require(member.is_some_and(|member| member.process == process && member.health != Health::Down))?;
-                self.become_health(node, Health::Down, Decision::Resigned(node));
+                self.set_health(node, Health::Down, Decision::Resigned(node));
                 self.drop_copies(node, false);
             }
             Command::Knows(node, version) => {
-                self.trust(node)?;
+                self.check_trusted(node)?;
                 self.on_knows(node, version)?;
             }
-            Command::Done(node, chore) => {
-                self.trust(node)?;
-                require(self.state.chores.remove(&chore))?;
-                self.decisions.push(Decision::Done(chore));
-                match chore {
-                    Chore::Drop(agent) => self.forget(agent),
-                    Chore::Ban(_) => {}
+            Command::Done(node, task) => {
+                self.check_trusted(node)?;
+                require(self.state.chores.remove(&task))?;
+                self.decisions.push(Decision::Done(task));
+                match task {
+                    DataTask::Drop(agent) => self.remove_agent(agent),
+                    DataTask::Ban(_) => {}
                 }
             }
         }
@@ -95,17 +95,17 @@ impl ClusterGroup {
 
     /// A newer process proves that the old one has ended, so its agents can be reassigned without waiting for the lease
     /// to expire.
-    fn on_up(&mut self, node: NodeId, process: ProcessId) -> Result<(), Refusal> {
-        self.trust(node)?;
+    fn on_up(&mut self, node: NodeId, process: ProcessId) -> Result<(), ClusterRejection> {
+        self.check_trusted(node)?;
         let disk = self.state.members.get(&node).map_or(process.disk, |member| member.process.disk);
         if disk != process.disk && self.rules.on(Rule::SameDisk) {
-            return Err(Refusal::OtherDisk(node));
+            return Err(ClusterRejection::OtherDisk(node));
         }
         if let Some(member) = self.state.members.get(&node).filter(|member| member.process >= process) {
             return require(member.process == process);
         }
         self.state.members.insert(node, Member { process, ..Member::default() });
-        self.become_health(node, Health::Up, Decision::Up(node, process));
+        self.set_health(node, Health::Up, Decision::Up(node, process));
         // A gateway's restart does not end the leases of its region's hosts.
         if !self.state.is_global() || !self.rules.on(Rule::RegionOutlivesGateway) {
             self.drop_copies(node, !self.rules.on(Rule::RestartNewEpoch));
@@ -113,20 +113,20 @@ impl ClusterGroup {
         Ok(())
     }
 
-    fn on_report(&mut self, node: NodeId, id: AgentId, fact: Fact) -> Result<(), Refusal> {
-        self.trust(node)?;
-        let agent = self.state.agents.get(&id).ok_or(Refusal::NoAgent(id))?;
-        let (copy, mut moving) = (agent.copy(node).ok_or(Refusal::Outdated)?, agent.moving);
+    fn on_report(&mut self, node: NodeId, id: AgentId, fact: CompletedStep) -> Result<(), ClusterRejection> {
+        self.check_trusted(node)?;
+        let agent = self.state.agents.get(&id).ok_or(ClusterRejection::NoAgent(id))?;
+        let (copy, mut moving) = (agent.copy(node).ok_or(ClusterRejection::Outdated)?, agent.moving);
         let news = |done: &mut bool| require(!core::mem::replace(done, true));
         match (fact, copy.role, &mut moving) {
-            (Fact::Quiesced(epoch), Role::Holder, Some(moving)) if epoch == agent.epoch => news(&mut moving.quiesced)?,
-            (Fact::Serialized(epoch), Role::Holder, Some(moving)) if epoch == agent.epoch => {
+            (CompletedStep::Quiesced(epoch), Role::Holder, Some(moving)) if epoch == agent.epoch => news(&mut moving.quiesced)?,
+            (CompletedStep::Serialized(epoch), Role::Holder, Some(moving)) if epoch == agent.epoch => {
                 news(&mut moving.serialized)?
             }
-            (Fact::Ready(epoch), Role::Target, Some(moving)) if epoch == agent.epoch => news(&mut moving.ready)?,
-            (Fact::Cleaned(index), Role::Leaving, _) if index == copy.index => {}
-            (Fact::Quiesced(_) | Fact::Serialized(_) | Fact::Ready(_) | Fact::Cleaned(_), ..) => {
-                return Err(Refusal::Outdated);
+            (CompletedStep::Ready(epoch), Role::Target, Some(moving)) if epoch == agent.epoch => news(&mut moving.ready)?,
+            (CompletedStep::Cleaned(index), Role::Leaving, _) if index == copy.index => {}
+            (CompletedStep::Quiesced(_) | CompletedStep::Serialized(_) | CompletedStep::Ready(_) | CompletedStep::Cleaned(_), ..) => {
+                return Err(ClusterRejection::Outdated);
             }
         }
         self.decisions.push(Decision::Reported(node, id, fact));
@@ -137,7 +137,7 @@ impl ClusterGroup {
         Ok(())
     }
 
-    fn on_spawn(&mut self, specs: Vec<Spec>) -> Result<(), Refusal> {
+    fn on_spawn(&mut self, specs: Vec<Spec>) -> Result<(), ClusterRejection> {
         let (state, mut batch) = (&mut self.state, BTreeMap::new());
         for spec in &specs {
             let named = [&spec.name, &spec.program].iter().all(|name| (1..=MAX_NAME_BYTES).contains(&name.len()));
@@ -145,38 +145,38 @@ impl ClusterGroup {
                 || !(1..=MAX_REPLICAS).contains(&spec.replicas)
                 || spec.data.len().max(spec.related.len()) > MAX_HINTS
             {
-                return Err(Refusal::BadSpec);
+                return Err(ClusterRejection::BadSpec);
             }
             let taken = match state.named(&spec.name).and_then(|id| state.agents.get(&id)) {
                 Some(namesake) => namesake.ended || namesake.spec != *spec,
                 None => batch.insert(&spec.name, spec).is_some_and(|other| other != spec),
             };
             if taken {
-                return Err(Refusal::NameTaken);
+                return Err(ClusterRejection::NameTaken);
             }
         }
         if state.agents.len() + batch.len() > if state.is_global() { MAX_GLOBAL_AGENTS } else { MAX_AGENTS } {
-            return Err(Refusal::TooManyAgents);
+            return Err(ClusterRejection::TooManyAgents);
         }
         for spec in specs {
             let id = AgentId(state.born.0 + 1);
             if *state.names.entry(spec.name.clone()).or_insert(id) == id {
                 state.born = id;
                 state.agents.insert(id, Agent { spec, ..Agent::default() });
-                state.due.insert((Want::Holder, id));
+                state.due.insert((PlacementNeed::Holder, id));
             }
         }
         Ok(())
     }
 
     /// Starts a new epoch, which fences off the old program's records. Idempotent.
-    fn on_upgrade(&mut self, id: AgentId, epoch: Epoch, program: String) -> Result<(), Refusal> {
+    fn on_upgrade(&mut self, id: AgentId, epoch: Epoch, program: String) -> Result<(), ClusterRejection> {
         let agent = self.living(id)?;
         match agent.moving {
-            _ if self.state.adopts(id) => return Err(Refusal::Global(id)),
-            _ if !(1..=MAX_NAME_BYTES).contains(&program.len()) => return Err(Refusal::BadSpec),
+            _ if self.state.adopts(id) => return Err(ClusterRejection::Global(id)),
+            _ if !(1..=MAX_NAME_BYTES).contains(&program.len()) => return Err(ClusterRejection::BadSpec),
             _ if agent.spec.program == program => return Ok(()),
-            Some(_) => return Err(Refusal::NotSettled(id)),
+            Some(_) => return Err(ClusterRejection::NotSettled(id)),
             None => require(agent.epoch == epoch)?,
         }
         self.edit(id, |agent| (agent.spec.program, agent.epoch) = (program, epoch.next()));
@@ -184,12 +184,12 @@ impl ClusterGroup {
     }
 
     /// Idempotent, even after the agent has been removed from the state.
-    fn on_end(&mut self, id: AgentId) -> Result<(), Refusal> {
+    fn on_end(&mut self, id: AgentId) -> Result<(), ClusterRejection> {
         match self.living(id) {
-            _ if self.state.adopts(id) => return Err(Refusal::Global(id)),
+            _ if self.state.adopts(id) => return Err(ClusterRejection::Global(id)),
             Ok(_) => self.decisions.push(Decision::Ended(id)),
-            Err(Refusal::Ended(_)) => return Ok(()),
-            Err(refusal) => return Err(refusal),
+            Err(ClusterRejection::Ended(_)) => return Ok(()),
+            Err(rejection) => return Err(rejection),
         }
         self.end(id);
         Ok(())
@@ -203,13 +203,13 @@ impl ClusterGroup {
     }
 
     /// The node may still serve its agents under a lease, so they must be migrated. `settle` starts the migrations.
-    fn on_leave(&mut self, node: NodeId) -> Result<(), Refusal> {
-        let admission = self.state.roster.members().get(&node).ok_or(Refusal::NotAMember(node))?;
+    fn on_leave(&mut self, node: NodeId) -> Result<(), ClusterRejection> {
+        let admission = self.state.roster.members().get(&node).ok_or(ClusterRejection::NotAMember(node))?;
         if admission.departure.is_some() {
             return Ok(());
         }
-        if admission.applicant.profile.kind == Kind::Voter {
-            return Err(Refusal::Votes(node));
+        if admission.applicant.profile.kind == NodeKind::Voter {
+            return Err(ClusterRejection::Votes(node));
         }
         self.state.roster.depart(node, Departure::Leaving);
         self.decisions.push(Decision::Departed(node, Departure::Leaving));
@@ -226,19 +226,19 @@ impl ClusterGroup {
         Ok(())
     }
 
-    pub(super) fn living(&self, id: AgentId) -> Result<&Agent, Refusal> {
+    pub(super) fn living(&self, id: AgentId) -> Result<&Agent, ClusterRejection> {
         let first = if self.state.is_global() { AgentId::global(1) } else { AgentId(1) };
         let was_born = (first..=self.state.born).contains(&id);
         let agent = self.state.agents.get(&id).filter(|agent| !agent.ended);
-        agent.ok_or(if was_born { Refusal::Ended(id) } else { Refusal::NoAgent(id) })
+        agent.ok_or(if was_born { ClusterRejection::Ended(id) } else { ClusterRejection::NoAgent(id) })
     }
 
     /// Returns an error if the node is not a member, is quarantined or has left.
-    pub(super) fn trust(&self, node: NodeId) -> Result<(), Refusal> {
-        let admission = self.state.roster.members().get(&node).ok_or(Refusal::NotAMember(node))?;
+    pub(super) fn check_trusted(&self, node: NodeId) -> Result<(), ClusterRejection> {
+        let admission = self.state.roster.members().get(&node).ok_or(ClusterRejection::NotAMember(node))?;
         match (admission.quarantined, admission.departure) {
-            (true, _) => Err(Refusal::Quarantined(node)),
-            (false, Some(Departure::Left)) => Err(Refusal::Left(node)),
+            (true, _) => Err(ClusterRejection::Quarantined(node)),
+            (false, Some(Departure::Left)) => Err(ClusterRejection::Left(node)),
             (false, Some(Departure::Leaving) | None) => Ok(()),
         }
     }
@@ -250,7 +250,7 @@ impl ClusterGroup {
         }
     }
 
-    fn become_health(&mut self, node: NodeId, health: Health, decision: Decision) {
+    fn set_health(&mut self, node: NodeId, health: Health, decision: Decision) {
         let Some(member) = self.state.members.get_mut(&node) else { return };
         (member.health, member.changed) = (health, self.state.index);
         if health == Health::Up {
@@ -270,6 +270,6 @@ impl ClusterGroup {
     }
 }
 
-pub(super) fn require(still_true: bool) -> Result<(), Refusal> {
-    if still_true { Ok(()) } else { Err(Refusal::Outdated) }
+pub(super) fn require(still_true: bool) -> Result<(), ClusterRejection> {
+    if still_true { Ok(()) } else { Err(ClusterRejection::Outdated) }
 }

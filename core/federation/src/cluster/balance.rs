@@ -10,25 +10,25 @@
 use quorumscope_core::types::{NodeId, TimeDelta, WallTime};
 
 use super::apply::require;
-use super::settle::{MAX_PLACEMENTS, Place};
-use super::{Agent, ClusterGroup, Decision, Mode, Reason, Refusal, Role};
+use super::reconcile::{MAX_PLACEMENTS, Placement};
+use super::{Agent, ClusterGroup, Decision, MigrationMode, MigrationReason, ClusterRejection, Role};
 use crate::rules::Rule;
 use crate::types::{AgentId, Version};
 
 /// The minimum score improvement that justifies rebalancing an agent.
-const LEAST_GAIN: u32 = 200;
+const MIN_GAIN: u32 = 200;
 /// How long a node must be up without suspicion before agents are rebalanced onto it, in log time.
-pub const STEADY: TimeDelta = TimeDelta::from_secs(5 * 60);
+pub const MIN_UPTIME: TimeDelta = TimeDelta::from_secs(5 * 60);
 /// How long an agent must stay in the same epoch before it can be rebalanced, in log time.
-pub const REST: TimeDelta = TimeDelta::from_secs(10 * 60);
+pub const MOVE_COOLDOWN: TimeDelta = TimeDelta::from_secs(10 * 60);
 /// Rebalancing allows one concurrent migration per this many agents, but always at least one.
 pub const AGENTS_PER_MOVE: usize = 50;
 /// The interval between rebalancing rounds. Each round considers the next [`MAX_PLACEMENTS`] agents.
-const ROUND: TimeDelta = TimeDelta::from_secs(10);
+const REBALANCE_INTERVAL: TimeDelta = TimeDelta::from_secs(10);
 
 impl ClusterGroup {
-    pub(super) fn on_knows(&mut self, node: NodeId, version: Version) -> Result<(), Refusal> {
-        let known = self.state.knows.get_mut(&node).ok_or(Refusal::Outdated)?;
+    pub(super) fn on_knows(&mut self, node: NodeId, version: Version) -> Result<(), ClusterRejection> {
+        let known = self.state.knows.get_mut(&node).ok_or(ClusterRejection::Outdated)?;
         require(version > *known)?;
         *known = version;
         self.upgrade();
@@ -54,31 +54,31 @@ impl ClusterGroup {
         }
         let next = self.state.agents.range(self.state.round.1..).take(MAX_PLACEMENTS + 1);
         let ids: Vec<AgentId> = next.map(|(id, _)| *id).collect();
-        self.state.round = (self.state.log_time + ROUND, ids.get(MAX_PLACEMENTS).copied().unwrap_or_default());
+        self.state.round = (self.state.log_time + REBALANCE_INTERVAL, ids.get(MAX_PLACEMENTS).copied().unwrap_or_default());
         let most = (self.state.agents.len() / AGENTS_PER_MOVE).max(1);
         for id in ids.into_iter().take(MAX_PLACEMENTS) {
             if self.state.moving.len() >= most && self.rules.on(Rule::NoRushBack) {
                 self.state.round.1 = id;
                 return;
             }
-            if let Some((gain, place)) = self.state.agents.get(&id).and_then(|agent| self.better_place(agent)) {
+            if let Some((gain, place)) = self.state.agents.get(&id).and_then(|agent| self.better_node(agent)) {
                 self.decisions.push(Decision::Rebalanced(id, gain));
-                self.begin_move(id, place, Mode::Live, Reason::Balance);
+                self.begin_move(id, place, MigrationMode::Live, MigrationReason::Balance);
             }
         }
     }
 
     /// Returns the score gain and the best node for the holder, if the gain justifies a migration.
-    fn better_place(&self, agent: &Agent) -> Option<(u32, Place)> {
+    fn better_node(&self, agent: &Agent) -> Option<(u32, Placement)> {
         let waited =
             |since: WallTime, span: TimeDelta| self.state.log_time >= since + span || !self.rules.on(Rule::NoRushBack);
         let holder =
-            agent.holder().filter(|_| self.can_move(agent) && !agent.pinned && waited(agent.epoch_began, REST))?;
+            agent.holder().filter(|_| self.can_move(agent) && !agent.pinned && waited(agent.epoch_began, MOVE_COOLDOWN))?;
         let present = self.state.demand(agent, Role::Target, |demand| self.board.score_in_place(holder, demand))?;
         let (node, score) = self.state.demand(agent, Role::Target, |demand| self.board.choose(demand))?;
         let gain = score.total().saturating_sub(present.total());
-        let steady = waited(self.state.members.get(&node)?.up_at, STEADY);
-        if !steady || gain < LEAST_GAIN || score.copies_in_zone > present.copies_in_zone {
+        let steady = waited(self.state.members.get(&node)?.up_at, MIN_UPTIME);
+        if !steady || gain < MIN_GAIN || score.copies_in_zone > present.copies_in_zone {
             return None;
         }
         // Explanations are expensive, so compute one only for a migration that will start.

@@ -3,10 +3,10 @@
 use quorumscope_core::types::{LogIndex, NodeId};
 use serde::{Deserialize, Serialize};
 
-use super::{Health, Mirror, Mode, Move, Role, Spec, Vote};
+use super::{Health, Mirror, MigrationMode, Migration, Role, Spec, VoterStatus};
 use crate::detector::Verdict;
-use crate::join::{Application, Departure, JoinRefusal};
-use crate::scheduler::{Explanation, Filtered};
+use crate::join::{JoinRequest, Departure, JoinRejection};
+use crate::scheduler::{Explanation, FilterReason};
 use crate::topology::Topology;
 use crate::types::{AgentId, Epoch, ProcessId, Resources, Version};
 
@@ -14,13 +14,13 @@ use crate::types::{AgentId, Epoch, ProcessId, Resources, Version};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
     /// A node asks to become a member.
-    Join(Box<Application>),
+    Join(Box<JoinRequest>),
     /// A node starts a process, with empty memory.
     Up(NodeId, ProcessId),
     /// A node refutes the suspicion recorded at this index.
     Refute(NodeId, LogIndex),
     /// A node has completed a migration step.
-    Report(NodeId, AgentId, Fact),
+    Report(NodeId, AgentId, CompletedStep),
     /// The leader marks a node as suspect, which stops its lease renewals.
     Suspect(Verdict),
     /// The leader confirms the suspicion recorded at this index, after waiting for the node's lease to expire.
@@ -36,7 +36,7 @@ pub enum Command {
         /// The target node. If `None`, the scheduler chooses one.
         to: Option<NodeId>,
         /// The migration mode.
-        mode: Mode,
+        mode: MigrationMode,
     },
     /// An operator aborts an agent's migration in this epoch.
     Abort(AgentId, Epoch),
@@ -49,7 +49,7 @@ pub enum Command {
     /// A node has ended this process and dropped its copies, because it cannot reach the data group.
     Resign(NodeId, ProcessId),
     /// A voter has forwarded a decision to the data group.
-    Done(NodeId, Chore),
+    Done(NodeId, DataTask),
     /// A voter reports that it supports this scheduler version. The voter must not be downgraded afterwards.
     Knows(NodeId, Version),
     /// A gateway sends its region the list of global agents assigned to it. Retried until it succeeds.
@@ -66,7 +66,7 @@ pub enum Command {
 
 /// A decision to forward to the data group. Every live voter forwards it, so no single node can block it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Chore {
+pub enum DataTask {
     /// Ban this quarantined node.
     Ban(NodeId),
     /// Delete the history of this agent, which was terminated and has no copies left.
@@ -75,7 +75,7 @@ pub enum Chore {
 
 /// A completed migration step, reported by the node that performed it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Fact {
+pub enum CompletedStep {
     /// The source has stopped serving in this epoch.
     Quiesced(Epoch),
     /// The data group has the source's checkpoint.
@@ -88,7 +88,7 @@ pub enum Fact {
 
 /// The reason a command was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-pub enum Refusal {
+pub enum ClusterRejection {
     /// The command could not be decoded or is invalid.
     #[error("the cluster cannot decode this command: run the same version on all nodes")]
     Malformed,
@@ -97,7 +97,7 @@ pub enum Refusal {
     Outdated,
     /// The roster rejected a join request.
     #[error(transparent)]
-    Join(#[from] JoinRefusal),
+    Join(#[from] JoinRejection),
     /// The node is not in the roster.
     #[error("{0} is not a member: add it with a join token")]
     NotAMember(NodeId),
@@ -124,7 +124,7 @@ pub enum Refusal {
     NotSettled(AgentId),
     /// The requested target fails a scheduler filter.
     #[error("{0} {1}: choose another target")]
-    BadTarget(NodeId, Filtered),
+    BadTarget(NodeId, FilterReason),
     /// No node passes the scheduler's filters.
     #[error("no other node can host the agent: add a node or free up capacity")]
     NoTarget,
@@ -159,7 +159,7 @@ pub enum Refusal {
 
 /// The reason a node was chosen for a copy.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Choice {
+pub enum PlacementReason {
     /// The scheduler chose the node. The explanation is present only if [enabled](super::ClusterGroup::explaining).
     Scheduled(Option<Explanation>),
     /// The operator specified the node.
@@ -205,20 +205,20 @@ pub enum Decision {
         /// The agent's epoch.
         epoch: Epoch,
         /// The reason this node was chosen.
-        choice: Choice,
+        choice: PlacementReason,
     },
     /// An agent has no holder, and no node fits.
     Pending(AgentId, Option<Explanation>),
     /// A node completed a migration step.
-    Reported(NodeId, AgentId, Fact),
+    Reported(NodeId, AgentId, CompletedStep),
     /// The target of a migration became the holder in this epoch.
     Resumed(NodeId, AgentId, Epoch),
     /// A migration was aborted. The source remains the holder, in this epoch.
     Aborted(AgentId, Epoch, AbortCause),
     /// An agent was terminated. Its nodes will delete their copies.
     Ended(AgentId),
-    /// The data group has applied a decision. After [`Chore::Drop`], the agent is removed from the cluster state.
-    Done(Chore),
+    /// The data group has applied a decision. After [`DataTask::Drop`], the agent is removed from the cluster state.
+    Done(DataTask),
     /// A node begins to leave, or has left.
     Departed(NodeId, Departure),
     /// A node declared itself down, and its copies were released.
@@ -232,12 +232,12 @@ pub enum Decision {
     /// The region no longer holds a global agent. Its host deletes the copy.
     Released(AgentId),
     /// A node's voting status changed.
-    Vote(NodeId, Vote),
+    Vote(NodeId, VoterStatus),
 }
 
 /// The part of the cluster state that concerns one node. A linearizable read of the view renews the node's lease.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct View {
+pub struct LocalView {
     /// The node's latest process.
     pub process: ProcessId,
     /// The node's health.
@@ -259,7 +259,7 @@ pub struct View {
     /// Whether the node has left the cluster.
     pub left: bool,
     /// The decisions that the node must forward to the data group.
-    pub chores: Vec<Chore>,
+    pub chores: Vec<DataTask>,
     /// The scheduler version that the node has reported to support. `None` for non-voters.
     pub knows: Option<Version>,
 }
@@ -284,5 +284,5 @@ pub struct Assignment {
     /// The node that holds the epoch.
     pub holder: Option<NodeId>,
     /// The migration in progress, if any.
-    pub moving: Option<Move>,
+    pub moving: Option<Migration>,
 }

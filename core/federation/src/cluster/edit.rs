@@ -5,22 +5,22 @@
 
 use quorumscope_core::types::NodeId;
 
-use super::{Agent, Chore, Cluster, ClusterGroup, Decision, Health, Role, Want};
+use super::{Agent, DataTask, ClusterState, ClusterGroup, Decision, Health, Role, PlacementNeed};
 use crate::join::Departure;
 use crate::rules::{Rule, Rules};
-use crate::scheduler::{Board, Candidate};
+use crate::scheduler::{Scheduler, Candidate};
 use crate::types::AgentId;
 
-impl Cluster {
+impl ClusterState {
     /// The nodes with their unreserved capacity.
     #[must_use]
-    pub fn board(&self, rules: Rules) -> Board {
+    pub fn board(&self, rules: Rules) -> Scheduler {
         let candidates = self.roster.members().keys().filter_map(|node| {
             let empty = self.candidate(*node)?;
             let needs = self.hosted(*node).filter_map(|id| Some(self.agents.get(&id)?.spec.need));
-            Some((*node, Candidate { free: needs.fold(empty.free, |free, need| free.less(need)), ..empty }))
+            Some((*node, Candidate { free: needs.fold(empty.free, |free, need| free.saturating_sub(need)), ..empty }))
         });
-        Board::new(candidates, rules)
+        Scheduler::new(candidates, rules)
     }
 
     /// Returns the node as a scheduling candidate with its full capacity free.
@@ -31,22 +31,22 @@ impl Cluster {
             profile,
             free: profile.capacity,
             up: self.is_up(node),
-            hosts,
-            leaves: admission.departure.is_some(),
+            may_host: hosts,
+            is_leaving: admission.departure.is_some(),
         })
     }
 
-    pub(super) fn wants(&self, agent: &Agent, want: Want) -> bool {
+    pub(super) fn wants(&self, agent: &Agent, want: PlacementNeed) -> bool {
         match (want, agent.holder()) {
-            (Want::Holder, holder) => holder.is_none() && !agent.ended,
-            (Want::Drain, Some(holder)) => agent.moving.is_none() && self.roster.departure(holder).is_some(),
-            (Want::Standby, Some(_)) => agent.nodes(Role::Standby).count() + 1 < agent.spec.replicas.into(),
-            (Want::Drain | Want::Standby, None) => false,
+            (PlacementNeed::Holder, holder) => holder.is_none() && !agent.ended,
+            (PlacementNeed::Drain, Some(holder)) => agent.moving.is_none() && self.roster.departure(holder).is_some(),
+            (PlacementNeed::Standby, Some(_)) => agent.nodes(Role::Standby).count() + 1 < agent.spec.replicas.into(),
+            (PlacementNeed::Drain | PlacementNeed::Standby, None) => false,
         }
     }
 
     /// Marks the node's view as changed, so that the leader notifies the node.
-    fn mark(&mut self, node: NodeId) {
+    fn mark_changed(&mut self, node: NodeId) {
         if let Some(member) = self.members.get_mut(&node) {
             member.changed = self.index;
         }
@@ -77,10 +77,10 @@ impl ClusterGroup {
             Some(_) => state.moving.insert(id),
             None => state.moving.remove(&id),
         };
-        let wants = Want::ALL.map(|want| state.wants(agent, want).then_some((want, id)));
+        let wants = PlacementNeed::ALL.map(|want| state.wants(agent, want).then_some((want, id)));
         state.due.extend(wants.into_iter().flatten());
         for node in &after {
-            state.mark(*node);
+            state.mark_changed(*node);
             if state.hosted.insert((*node, id)) {
                 self.board.reserve(*node, need);
             }
@@ -91,9 +91,9 @@ impl ClusterGroup {
             self.review(node);
         }
         if droppable && self.state.adopts(id) {
-            self.forget(id);
+            self.remove_agent(id);
         } else if droppable {
-            self.order(Chore::Drop(id));
+            self.queue_task(DataTask::Drop(id));
         }
     }
 
@@ -103,7 +103,7 @@ impl ClusterGroup {
         if state.roster.departure(node) == Some(Departure::Leaving) && state.hosted(node).next().is_none() {
             state.roster.depart(node, Departure::Left);
             state.members.entry(node).and_modify(|member| member.health = Health::Down);
-            state.mark(node);
+            state.mark_changed(node);
             self.decisions.push(Decision::Departed(node, Departure::Left));
         }
         let Some(empty) = state.candidate(node) else { return };
@@ -114,19 +114,19 @@ impl ClusterGroup {
     }
 
     /// Queues a decision for the voters to forward to the data group.
-    pub(super) fn order(&mut self, chore: Chore) {
-        if self.state.chores.insert(chore) {
-            self.state.knows.keys().copied().collect::<Vec<_>>().into_iter().for_each(|voter| self.state.mark(voter));
+    pub(super) fn queue_task(&mut self, task: DataTask) {
+        if self.state.chores.insert(task) {
+            self.state.knows.keys().copied().collect::<Vec<_>>().into_iter().for_each(|voter| self.state.mark_changed(voter));
         }
     }
 
     /// Removes a terminated agent that has no copies.
-    pub(super) fn forget(&mut self, id: AgentId) {
+    pub(super) fn remove_agent(&mut self, id: AgentId) {
         if self.state.agents.get(&id).is_some_and(|agent| agent.copies.is_empty())
             && let Some(agent) = self.state.agents.remove(&id)
         {
             self.state.names.remove(&agent.spec.name);
-            for want in Want::ALL {
+            for want in PlacementNeed::ALL {
                 self.state.waiting.remove(&(want, id));
             }
         }

@@ -3,17 +3,17 @@
 //! A node goes from up to suspect, and from there back to up or on to down. An agent's epoch passes to another process
 //! only after its holder has quiesced, is confirmed down, or has restarted.
 //!
-//! Migrations have no coordinator. Each node reports the steps that it has completed, and `settle` advances the state
+//! Migrations have no coordinator. Each node reports the steps that it has completed, and `reconcile` advances the state
 //! after each entry. A migration therefore continues after any node fails, including the leader. Suggested reading
-//! order: `command`, `apply`, `settle`, `edit`.
+//! order: `command`, `apply`, `reconcile`, `edit`.
 
 mod apply;
 mod balance;
 mod command;
 mod edit;
-mod inherit;
+mod restore;
 mod region;
-mod settle;
+mod reconcile;
 #[cfg(test)]
 mod tests;
 mod voters;
@@ -22,29 +22,29 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use quorumscope_core::entry::{EntryKind, EntryRef};
-use quorumscope_core::executor::Machine;
+use quorumscope_core::executor::LogApplier;
 use quorumscope_core::machine::InvalidSnapshot;
-use quorumscope_core::protocol::Applied;
+use quorumscope_core::protocol::ApplyResult;
 use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::types::{Digest, LogIndex, NodeId, TimeDelta, WallTime};
 use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
-pub use balance::{AGENTS_PER_MOVE, REST, STEADY};
-pub use command::{AbortCause, Assignment, Choice, Chore, Command, Decision, Fact, Refusal, View};
+pub use balance::{AGENTS_PER_MOVE, MOVE_COOLDOWN, MIN_UPTIME};
+pub use command::{AbortCause, Assignment, PlacementReason, DataTask, Command, Decision, CompletedStep, ClusterRejection, LocalView};
 pub use region::{MAX_GLOBAL_AGENTS, Mirror};
-pub use voters::{Vote, Voters};
+pub use voters::{VoterStatus, Voters};
 
 use crate::join::{Departure, Genesis, Roster};
 use crate::rules::Rules;
-use crate::scheduler::{Board, Score};
+use crate::scheduler::{Scheduler, Score};
 use crate::topology::Topology;
-use crate::types::{AgentId, Epoch, Kind, ProcessId, Resources, Version, Zone, decode, digest, encode};
+use crate::types::{AgentId, Epoch, NodeKind, ProcessId, Resources, Version, Zone, decode, digest, encode};
 
 /// The maximum number of agents in a cluster. Each replica keeps all of them in memory.
 pub const MAX_AGENTS: usize = 65_536;
-/// The maximum number of `Chore`s in one view. The rest are delivered in later views.
-const MAX_CHORES: usize = 64;
+/// The maximum number of `DataTask`s in one view. The rest are delivered in later views.
+const MAX_TASKS: usize = 64;
 
 /// An agent's specification, as given by the operator.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -58,7 +58,7 @@ pub struct Spec {
     /// The number of copies: the holder and its standbys.
     pub replicas: u8,
     /// If set, restricts the agent to nodes of this kind.
-    pub kind: Option<Kind>,
+    pub kind: Option<NodeKind>,
     /// The preferred zone.
     pub zone: Option<Zone>,
     /// The nodes that store the agent's input data.
@@ -121,14 +121,14 @@ pub struct Reservation {
 
 /// The migration mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Mode {
+pub enum MigrationMode {
     /// The source serves until the target has caught up.
     Live,
     /// The source stops first.
     StopStart,
 }
 
-impl Mode {
+impl MigrationMode {
     /// Returns the migration timeout, in log time. Clients are blocked for the whole of a stop-start migration.
     #[must_use]
     pub fn deadline(self) -> TimeDelta {
@@ -141,7 +141,7 @@ impl Mode {
 
 /// The reason for a migration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Reason {
+pub enum MigrationReason {
     /// An operator requested it.
     Operator,
     /// The agent's node is leaving the cluster.
@@ -152,11 +152,11 @@ pub enum Reason {
 
 /// The progress of a migration, until the target resumes the agent (step 4).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Move {
+pub struct Migration {
     /// The migration mode.
-    pub mode: Mode,
+    pub mode: MigrationMode,
     /// The reason for the migration.
-    pub reason: Reason,
+    pub reason: MigrationReason,
     /// The log time at which the migration is aborted.
     pub deadline: WallTime,
     /// Whether the source has stopped serving (step 1).
@@ -177,7 +177,7 @@ pub struct Agent {
     /// The agent's copies, sorted by node. An agent without a holder is pending.
     pub copies: Vec<(NodeId, Reservation)>,
     /// The migration in progress, if any.
-    pub moving: Option<Move>,
+    pub moving: Option<Migration>,
     /// Whether the agent was terminated. It stays in the state until its copies and history are deleted.
     pub ended: bool,
     /// Whether an operator chose the agent's node explicitly. Pinned agents are not rebalanced.
@@ -190,14 +190,14 @@ pub struct Agent {
 
 /// A placement that an agent needs, in priority order, so that standbys never take capacity that a holder needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-enum Want {
+enum PlacementNeed {
     Holder,
     /// A migration away from a leaving node.
     Drain,
     Standby,
 }
 
-impl Want {
+impl PlacementNeed {
     const ALL: [Self; 3] = [Self::Holder, Self::Drain, Self::Standby];
 }
 
@@ -222,7 +222,7 @@ impl Agent {
 
 /// The replicated state of the cluster group.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Cluster {
+pub struct ClusterState {
     /// The index of the last applied entry.
     pub index: LogIndex,
     /// The log time of the last applied entry.
@@ -238,7 +238,7 @@ pub struct Cluster {
     /// The most recently assigned agent ID.
     pub born: AgentId,
     /// The decisions that have yet to be forwarded to the data group.
-    pub chores: BTreeSet<Chore>,
+    pub chores: BTreeSet<DataTask>,
     /// The version of the scheduler.
     pub scheduler: Version,
     /// The nodes that vote.
@@ -258,12 +258,12 @@ pub struct Cluster {
     /// The agents that are migrating.
     moving: BTreeSet<AgentId>,
     /// The placements that the scheduler has yet to attempt.
-    due: BTreeSet<(Want, AgentId)>,
+    due: BTreeSet<(PlacementNeed, AgentId)>,
     /// The placements that found no node. They are retried when a node comes up or frees capacity.
-    waiting: BTreeSet<(Want, AgentId)>,
+    waiting: BTreeSet<(PlacementNeed, AgentId)>,
 }
 
-impl Cluster {
+impl ClusterState {
     /// Returns the configured topology, or the default for the cluster's size.
     #[must_use]
     pub fn topology(&self) -> Topology {
@@ -290,7 +290,7 @@ impl Cluster {
 
     /// Returns the part of the state that concerns `node`, or `None` if the node has never been up.
     #[must_use]
-    pub fn view(&self, node: NodeId) -> Option<View> {
+    pub fn view(&self, node: NodeId) -> Option<LocalView> {
         let (member, admitted, topology) = (self.members.get(&node)?, self.roster.members(), self.topology());
         let living = self.members.iter().filter(|(_, member)| member.health != Health::Down);
         let living = living.filter_map(|(id, _)| Some((*id, admitted.get(id)?.applicant.profile)));
@@ -312,8 +312,8 @@ impl Cluster {
             })
         });
         let admission = admitted.get(&node)?;
-        let does_chores = admission.applicant.profile.kind == Kind::Voter && !admission.quarantined;
-        Some(View {
+        let does_chores = admission.applicant.profile.kind == NodeKind::Voter && !admission.quarantined;
+        Some(LocalView {
             process: member.process,
             health: member.health,
             since: member.since,
@@ -325,12 +325,12 @@ impl Cluster {
             assignments: assignments.collect(),
             knows: self.knows.get(&node).copied(),
             left: admission.departure == Some(Departure::Left),
-            chores: self.chores.iter().copied().take(if does_chores { MAX_CHORES } else { 0 }).collect(),
+            chores: self.chores.iter().copied().take(if does_chores { MAX_TASKS } else { 0 }).collect(),
         })
     }
 }
 
-/// The cluster group's state machine. A read query is an encoded [`NodeId`] and returns that node's [`View`], if any.
+/// The cluster group's state machine. A read query is an encoded [`NodeId`] and returns that node's [`LocalView`], if any.
 /// An empty query returns the [`Voters`].
 #[derive(Clone, Debug)]
 pub struct ClusterGroup {
@@ -340,9 +340,9 @@ pub struct ClusterGroup {
     groups: u8,
     /// The latest scheduler version that this replica supports. Only used if the rule `scheduler-version` is off.
     pub program: Version,
-    state: Cluster,
-    /// A cache of [`Cluster::board`], which would otherwise scan all agents.
-    board: Board,
+    state: ClusterState,
+    /// A cache of [`ClusterState::board`], which would otherwise scan all agents.
+    board: Scheduler,
     decisions: Vec<Decision>,
 }
 
@@ -351,7 +351,7 @@ impl ClusterGroup {
     #[must_use]
     pub fn new(genesis: &Genesis, rules: Rules) -> Self {
         let voters = Voters::new(genesis);
-        let state = Cluster {
+        let state = ClusterState {
             index: LogIndex::ZERO,
             log_time: WallTime(0),
             roster: Roster::new(genesis),
@@ -392,7 +392,7 @@ impl ClusterGroup {
 
     /// Returns the replicated state.
     #[must_use]
-    pub fn state(&self) -> &Cluster {
+    pub fn state(&self) -> &ClusterState {
         &self.state
     }
 
@@ -406,25 +406,25 @@ impl ClusterGroup {
     ///
     /// # Errors
     /// Returns the reason if the command is rejected. A rejected command has no effect, except for a [`Mirror`] that
-    /// returns [`Refusal::Releasing`].
-    pub fn execute(&mut self, index: LogIndex, log_time: WallTime, command: Option<Command>) -> Result<(), Refusal> {
+    /// returns [`ClusterRejection::Releasing`].
+    pub fn execute(&mut self, index: LogIndex, log_time: WallTime, command: Option<Command>) -> Result<(), ClusterRejection> {
         (self.state.index, self.state.log_time) = (index, log_time);
         self.decisions.clear();
-        let answer = command.map_or(Err(Refusal::Malformed), |command| self.on_command(command));
-        self.settle();
-        answer
+        let response = command.map_or(Err(ClusterRejection::Malformed), |command| self.on_command(command));
+        self.reconcile();
+        response
     }
 }
 
-impl Machine for ClusterGroup {
-    fn apply(&mut self, entry: EntryRef<'_>) -> Option<Applied> {
+impl LogApplier for ClusterGroup {
+    fn apply(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
         let payload = (entry.kind == EntryKind::Command).then_some(entry.payload);
-        let answer = self.execute(entry.index, entry.log_time, payload.and_then(decode));
-        payload.map(|_| Applied {
+        let response = self.execute(entry.index, entry.log_time, payload.and_then(decode));
+        payload.map(|_| ApplyResult {
             index: entry.index,
             client: entry.client,
             number: entry.number,
-            result: encode(&answer),
+            result: encode(&response),
         })
     }
 

@@ -11,7 +11,7 @@ use quorumscope_core::types::LogIndex;
 use serde::{Deserialize, Serialize};
 
 use super::apply::require;
-use super::{Agent, Cluster, ClusterGroup, Decision, Refusal, Spec, Want};
+use super::{Agent, ClusterState, ClusterGroup, Decision, ClusterRejection, Spec, PlacementNeed};
 use crate::rules::Rule;
 use crate::types::{AgentId, Epoch, Resources};
 
@@ -27,7 +27,7 @@ pub struct Mirror {
     pub agents: BTreeMap<AgentId, (Epoch, String, Resources)>,
 }
 
-impl Cluster {
+impl ClusterState {
     /// Returns whether this is the global group, whose nodes are regions.
     #[must_use]
     pub fn is_global(&self) -> bool {
@@ -50,9 +50,9 @@ impl ClusterGroup {
     }
 
     /// Releases the agents that are not listed or are listed with a different epoch, and adopts the missing ones.
-    pub(super) fn on_mirror(&mut self, Mirror { index, agents }: Mirror) -> Result<(), Refusal> {
+    pub(super) fn on_mirror(&mut self, Mirror { index, agents }: Mirror) -> Result<(), ClusterRejection> {
         if self.state.is_global() || agents.len() > MAX_GLOBAL_AGENTS || !agents.keys().all(|id| id.is_global()) {
-            return Err(Refusal::Malformed);
+            return Err(ClusterRejection::Malformed);
         }
         require(index >= self.state.mirrored || !self.rules.on(Rule::MirrorByIndex))?;
         self.state.mirrored = index;
@@ -64,14 +64,14 @@ impl ClusterGroup {
             self.end(id);
         }
         for (id, (epoch, program, need)) in agents {
-            if let Entry::Vacant(place) = self.state.agents.entry(id) {
+            if let Entry::Vacant(vacant) = self.state.agents.entry(id) {
                 let spec = Spec { program, need, replicas: 1, ..Spec::default() };
-                place.insert(Agent { spec, epoch: epoch.in_region(), ..Agent::default() });
-                self.state.due.insert((Want::Holder, id));
+                vacant.insert(Agent { spec, epoch: epoch.in_region(), ..Agent::default() });
+                self.state.due.insert((PlacementNeed::Holder, id));
                 self.decisions.push(Decision::Adopted(id, epoch));
             }
         }
         let releasing = self.state.agents.range(AgentId::GLOBAL..).find(|(_, agent)| agent.ended);
-        releasing.map_or(Ok(()), |(id, _)| Err(Refusal::Releasing(*id)))
+        releasing.map_or(Ok(()), |(id, _)| Err(ClusterRejection::Releasing(*id)))
     }
 }

@@ -5,8 +5,8 @@ use quorumscope_core::crypto::PublicKey;
 use super::*;
 use crate::join::{Applicant, Permissions};
 use crate::rules::Rule;
-use crate::scheduler::Filtered;
-use crate::types::Profile;
+use crate::scheduler::FilterReason;
+use crate::types::NodeProfile;
 
 const FIRST: AgentId = AgentId(1);
 
@@ -14,7 +14,7 @@ const FIRST: AgentId = AgentId(1);
 fn group(room: u32) -> ClusterGroup {
     let capacity = Resources { cpu_milli: room, memory_mib: room };
     let profile =
-        |node| Profile { zone: Zone(1), kind: if node == 3 { Kind::Voter } else { Kind::Observer }, capacity };
+        |node| NodeProfile { zone: Zone(1), kind: if node == 3 { NodeKind::Voter } else { NodeKind::Observer }, capacity };
     let founder = |node| Applicant {
         node: NodeId(node),
         key: PublicKey([0; 32]),
@@ -27,7 +27,7 @@ fn group(room: u32) -> ClusterGroup {
     group
 }
 
-fn run(group: &mut ClusterGroup, command: impl Into<Option<Command>>) -> Result<(), Refusal> {
+fn run(group: &mut ClusterGroup, command: impl Into<Option<Command>>) -> Result<(), ClusterRejection> {
     group.execute(group.state.index.next(), WallTime(0), command.into())
 }
 
@@ -37,16 +37,16 @@ fn spec(name: impl ToString) -> Spec {
 }
 
 fn migrate(epoch: u64, to: u32) -> Command {
-    Command::Migrate { agent: FIRST, epoch: Epoch(epoch), to: Some(NodeId(to)), mode: Mode::Live }
+    Command::Migrate { agent: FIRST, epoch: Epoch(epoch), to: Some(NodeId(to)), mode: MigrationMode::Live }
 }
 
 #[test]
 fn spawn_is_atomic_and_idempotent() {
     let mut group = group(9);
-    assert_eq!(run(&mut group, Command::Spawn(vec![spec("a"), spec("")])), Err(Refusal::BadSpec));
+    assert_eq!(run(&mut group, Command::Spawn(vec![spec("a"), spec("")])), Err(ClusterRejection::BadSpec));
     assert_eq!(
         run(&mut group, Command::Spawn(vec![spec("a"), Spec { replicas: 2, ..spec("a") }])),
-        Err(Refusal::NameTaken)
+        Err(ClusterRejection::NameTaken)
     );
     assert!(group.state.agents.is_empty());
     (0..2).for_each(|_| run(&mut group, Command::Spawn(vec![spec("a"), spec("b")])).unwrap());
@@ -60,11 +60,11 @@ fn upgrade_starts_epoch_and_ignores_late_duplicate() {
     let upgrade = |epoch, program: &str| Command::Upgrade(FIRST, Epoch(epoch), program.into());
     (0..2).for_each(|_| run(&mut group, upgrade(1, "cache")).unwrap());
     run(&mut group, upgrade(2, "queue")).unwrap();
-    assert_eq!(run(&mut group, upgrade(1, "cache")), Err(Refusal::Outdated));
+    assert_eq!(run(&mut group, upgrade(1, "cache")), Err(ClusterRejection::Outdated));
     let agent = &group.state.agents[&FIRST];
     assert_eq!((agent.spec.program.as_str(), agent.epoch), ("queue", Epoch(3)));
-    run(&mut group, Command::Migrate { agent: FIRST, epoch: Epoch(3), to: None, mode: Mode::Live }).unwrap();
-    assert_eq!(run(&mut group, upgrade(3, "cache")), Err(Refusal::NotSettled(FIRST)));
+    run(&mut group, Command::Migrate { agent: FIRST, epoch: Epoch(3), to: None, mode: MigrationMode::Live }).unwrap();
+    assert_eq!(run(&mut group, upgrade(3, "cache")), Err(ClusterRejection::NotSettled(FIRST)));
 }
 
 #[test]
@@ -81,10 +81,10 @@ fn placement_is_limited_to_1024_agents_per_entry() {
 fn migrate_needs_current_epoch_settled_agent_and_capacity() {
     let mut group = group(1);
     run(&mut group, Command::Spawn(vec![spec("a"), spec("b")])).unwrap();
-    assert_eq!(run(&mut group, migrate(0, 3)), Err(Refusal::Outdated));
-    assert_eq!(run(&mut group, migrate(1, 2)), Err(Refusal::BadTarget(NodeId(2), Filtered::Full)));
+    assert_eq!(run(&mut group, migrate(0, 3)), Err(ClusterRejection::Outdated));
+    assert_eq!(run(&mut group, migrate(1, 2)), Err(ClusterRejection::BadTarget(NodeId(2), FilterReason::Full)));
     assert_eq!(run(&mut group, migrate(1, 3)), Ok(()));
-    assert_eq!(run(&mut group, migrate(1, 3)), Err(Refusal::NotSettled(FIRST)));
+    assert_eq!(run(&mut group, migrate(1, 3)), Err(ClusterRejection::NotSettled(FIRST)));
 }
 
 #[test]
@@ -97,9 +97,9 @@ fn quarantined_node_cannot_refute_restart_or_report() {
     for command in [
         Command::Refute(node, suspicion),
         Command::Up(node, process),
-        Command::Report(node, FIRST, Fact::Quiesced(Epoch(1))),
+        Command::Report(node, FIRST, CompletedStep::Quiesced(Epoch(1))),
     ] {
-        assert_eq!(run(&mut group, command), Err(Refusal::Quarantined(node)));
+        assert_eq!(run(&mut group, command), Err(ClusterRejection::Quarantined(node)));
     }
     run(&mut group, Command::Confirm(node, suspicion)).unwrap();
     assert_eq!(group.state.agents[&FIRST].holder(), Some(NodeId(2)));
@@ -107,27 +107,27 @@ fn quarantined_node_cannot_refute_restart_or_report() {
 
 #[test]
 fn confirm_rejects_outdated_suspicion() {
-    for (rules, answer) in
-        [(Rules::default(), Err(Refusal::Outdated)), (Rules::default().without(Rule::ConfirmByIndex), Ok(()))]
+    for (rules, response) in
+        [(Rules::default(), Err(ClusterRejection::Outdated)), (Rules::default().without(Rule::ConfirmByIndex), Ok(()))]
     {
         let mut group = ClusterGroup { rules, ..group(1) };
         run(&mut group, Command::Quarantine(NodeId(1))).unwrap();
-        assert_eq!(run(&mut group, Command::Confirm(NodeId(1), LogIndex(1))), answer);
+        assert_eq!(run(&mut group, Command::Confirm(NodeId(1), LogIndex(1))), response);
     }
 }
 
 #[test]
 fn ended_agent_frees_capacity_and_name_but_not_id() {
     let mut group = group(1);
-    assert_eq!(run(&mut group, Command::End(FIRST)), Err(Refusal::NoAgent(FIRST)));
+    assert_eq!(run(&mut group, Command::End(FIRST)), Err(ClusterRejection::NoAgent(FIRST)));
     run(&mut group, Command::Spawn(["a", "b", "c", "d"].map(spec).into())).unwrap();
     let reservation = group.state.index;
     run(&mut group, Command::End(FIRST)).unwrap();
-    assert_eq!(run(&mut group, migrate(1, 2)), Err(Refusal::Ended(FIRST)));
-    run(&mut group, Command::Report(NodeId(1), FIRST, Fact::Cleaned(reservation))).unwrap();
+    assert_eq!(run(&mut group, migrate(1, 2)), Err(ClusterRejection::Ended(FIRST)));
+    run(&mut group, Command::Report(NodeId(1), FIRST, CompletedStep::Cleaned(reservation))).unwrap();
     assert_eq!(group.state.agents[&AgentId(4)].holder(), Some(NodeId(1)));
-    assert_eq!(run(&mut group, Command::Spawn(vec![spec("a")])), Err(Refusal::NameTaken));
-    for command in [Command::Done(NodeId(3), Chore::Drop(FIRST)), Command::Spawn(vec![spec("a")]), Command::End(FIRST)]
+    assert_eq!(run(&mut group, Command::Spawn(vec![spec("a")])), Err(ClusterRejection::NameTaken));
+    for command in [Command::Done(NodeId(3), DataTask::Drop(FIRST)), Command::Spawn(vec![spec("a")]), Command::End(FIRST)]
     {
         run(&mut group, command).unwrap();
     }
@@ -137,12 +137,12 @@ fn ended_agent_frees_capacity_and_name_but_not_id() {
 #[test]
 fn leave_drains_agents_is_final_and_rejects_voters() {
     let (mut group, node) = (group(1), NodeId(1));
-    assert_eq!(run(&mut group, Command::Leave(NodeId(3))), Err(Refusal::Votes(NodeId(3))));
+    assert_eq!(run(&mut group, Command::Leave(NodeId(3))), Err(ClusterRejection::Votes(NodeId(3))));
     run(&mut group, Command::Spawn(vec![Spec { replicas: 3, ..spec("a") }])).unwrap();
     let reservation = group.state.index;
     run(&mut group, Command::Leave(node)).unwrap();
     // No other node fits, so a standby is the target.
-    for (reporter, fact) in [(2, Fact::Ready(Epoch(1))), (1, Fact::Quiesced(Epoch(1))), (1, Fact::Cleaned(reservation))]
+    for (reporter, fact) in [(2, CompletedStep::Ready(Epoch(1))), (1, CompletedStep::Quiesced(Epoch(1))), (1, CompletedStep::Cleaned(reservation))]
     {
         assert_eq!(group.state.roster.departure(node), Some(Departure::Leaving));
         run(&mut group, Command::Report(NodeId(reporter), FIRST, fact)).unwrap();
@@ -150,7 +150,7 @@ fn leave_drains_agents_is_final_and_rejects_voters() {
     assert_eq!(group.state.agents[&FIRST].holder(), Some(NodeId(2)));
     assert_eq!(
         run(&mut group, Command::Up(node, ProcessId { deaths: 1, ..ProcessId::default() })),
-        Err(Refusal::Left(node))
+        Err(ClusterRejection::Left(node))
     );
     assert_eq!(run(&mut group, Command::Leave(node)), Ok(()));
 }
@@ -176,8 +176,8 @@ fn rebalancing_waits_for_stability_cooldown_and_previous_move() {
     moving(minutes(0), Some(Command::Spawn(["a", "b", "c"].map(homely).into())));
     // The operator puts the first agent on n2.
     moving(minutes(0), Some(migrate(1, 2)));
-    moving(minutes(0), Some(Command::Report(NodeId(2), FIRST, Fact::Ready(Epoch(1)))));
-    moving(minutes(0), Some(Command::Report(NodeId(1), FIRST, Fact::Quiesced(Epoch(1)))));
+    moving(minutes(0), Some(Command::Report(NodeId(2), FIRST, CompletedStep::Ready(Epoch(1)))));
+    moving(minutes(0), Some(Command::Report(NodeId(1), FIRST, CompletedStep::Quiesced(Epoch(1)))));
     moving(minutes(0), up(1));
     assert_eq!(moving(minutes(11), None), [0; 0], "the first scheduler moves nothing");
     moving(minutes(11), up(2));
@@ -200,17 +200,17 @@ fn align(group: &mut ClusterGroup, groups: core::ops::Range<u8>) {
 fn membership_change_ends_when_all_groups_report() {
     let (mut group, [one, two, three]) = (group(1).with_groups(3), [1, 2, 3].map(NodeId));
     run(&mut group, Command::Promote(one)).unwrap();
-    assert_eq!(run(&mut group, Command::Demote(three)), Err(Refusal::NoMajority(three)), "n1 may not have caught up");
+    assert_eq!(run(&mut group, Command::Demote(three)), Err(ClusterRejection::NoMajority(three)), "n1 may not have caught up");
     let first = group.state.voters.index;
     align(&mut group, 0..2);
     [Command::Promote(two), Command::Demote(one)].into_iter().for_each(|command| run(&mut group, command).unwrap());
-    assert_eq!(run(&mut group, Command::Aligned(three, first, 2)), Err(Refusal::Outdated));
+    assert_eq!(run(&mut group, Command::Aligned(three, first, 2)), Err(ClusterRejection::Outdated));
     align(&mut group, 1..3);
-    assert_eq!(run(&mut group, Command::Leave(one)), Err(Refusal::Votes(one)));
+    assert_eq!(run(&mut group, Command::Leave(one)), Err(ClusterRejection::Votes(one)));
     align(&mut group, 0..1);
     assert_eq!((group.state.voters.counted(), group.state.voters.are_changing()), (vec![two, three], false));
     run(&mut group, Command::Leave(one)).unwrap();
-    assert_eq!(run(&mut group, Command::Promote(one)), Err(Refusal::Left(one)));
+    assert_eq!(run(&mut group, Command::Promote(one)), Err(ClusterRejection::Left(one)));
 }
 
 #[test]
@@ -219,7 +219,7 @@ fn quarantine_demotes_voter_and_rejects_concurrent_second() {
     [one, two].into_iter().for_each(|node| run(&mut group, Command::Promote(node)).unwrap());
     align(&mut group, 0..2);
     run(&mut group, Command::Quarantine(one)).unwrap();
-    assert_eq!(run(&mut group, Command::Quarantine(two)), Err(Refusal::NoMajority(two)));
+    assert_eq!(run(&mut group, Command::Quarantine(two)), Err(ClusterRejection::NoMajority(two)));
     align(&mut group, 0..2);
     assert_eq!(group.state.voters.counted(), [two, three]);
     assert!(group.state.is_up(two));

@@ -10,17 +10,17 @@ use quorumscope_core::types::{LogIndex, NodeId};
 use serde::{Deserialize, Serialize};
 
 use super::apply::require;
-use super::{ClusterGroup, Decision, Refusal};
+use super::{ClusterGroup, Decision, ClusterRejection};
 use crate::join::Genesis;
 use crate::rules::Rule;
-use crate::types::Kind;
+use crate::types::NodeKind;
 
-/// The maximum number of voters, since each stores every record. Keep [`Refusal::TooManyVoters`]'s text in sync.
+/// The maximum number of voters, since each stores every record. Keep [`ClusterRejection::TooManyVoters`]'s text in sync.
 const MAX_VOTERS: usize = 9;
 
 /// A node's voting status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Vote {
+pub enum VoterStatus {
     /// The node was promoted, but may not be a voter in all groups yet.
     Gaining,
     /// The node is a voter in all groups.
@@ -37,37 +37,37 @@ pub struct Voters {
     /// The index of the entry that last changed a voting status, or zero for the initial configuration.
     pub index: LogIndex,
     /// Each node's voting status.
-    pub votes: BTreeMap<NodeId, Vote>,
+    pub votes: BTreeMap<NodeId, VoterStatus>,
 }
 
 impl Voters {
     pub(super) fn new(genesis: &Genesis) -> Self {
-        let founders = genesis.founders.iter().filter(|founder| founder.profile.kind == Kind::Voter);
-        Self { index: LogIndex::ZERO, votes: founders.map(|founder| (founder.node, Vote::Held)).collect() }
+        let founders = genesis.founders.iter().filter(|founder| founder.profile.kind == NodeKind::Voter);
+        Self { index: LogIndex::ZERO, votes: founders.map(|founder| (founder.node, VoterStatus::Held)).collect() }
     }
 
     /// Returns the node's voting status, or `None` if it has never been a voter.
     #[must_use]
-    pub fn of(&self, node: NodeId) -> Option<Vote> {
+    pub fn of(&self, node: NodeId) -> Option<VoterStatus> {
         self.votes.get(&node).copied()
     }
 
     /// Returns the voters of the target configuration, sorted.
     #[must_use]
     pub fn wanted(&self) -> Vec<NodeId> {
-        self.with(&[Vote::Gaining, Vote::Held])
+        self.with(&[VoterStatus::Gaining, VoterStatus::Held])
     }
 
     /// Returns the nodes that may be a voter in at least one group, sorted.
     #[must_use]
     pub fn counted(&self) -> Vec<NodeId> {
-        self.with(&[Vote::Gaining, Vote::Held, Vote::Losing])
+        self.with(&[VoterStatus::Gaining, VoterStatus::Held, VoterStatus::Losing])
     }
 
     /// Returns whether a membership change is in progress.
     #[must_use]
     pub fn are_changing(&self) -> bool {
-        self.votes.values().any(|vote| matches!(vote, Vote::Gaining | Vote::Losing))
+        self.votes.values().any(|vote| matches!(vote, VoterStatus::Gaining | VoterStatus::Losing))
     }
 
     /// Returns whether the other live voters still form a majority if `node` is demoted.
@@ -77,13 +77,13 @@ impl Voters {
     /// a majority of all current voters.
     #[must_use]
     pub fn can_spare(&self, node: NodeId, at_once: bool, is_up: impl Fn(NodeId) -> bool) -> bool {
-        let others = self.with(&[Vote::Held]).into_iter().filter(|voter| *voter != node);
+        let others = self.with(&[VoterStatus::Held]).into_iter().filter(|voter| *voter != node);
         let all = if at_once { self.counted().len() } else { others.clone().count() };
         others.filter(|voter| is_up(*voter)).count() > all / 2
     }
 
     /// Returns the nodes whose status is one of `votes`.
-    pub fn with(&self, votes: &[Vote]) -> Vec<NodeId> {
+    pub fn with(&self, votes: &[VoterStatus]) -> Vec<NodeId> {
         self.votes.iter().filter(|(_, vote)| votes.contains(vote)).map(|(node, _)| *node).collect()
     }
 }
@@ -96,67 +96,67 @@ impl ClusterGroup {
         Self { groups, ..self }
     }
 
-    pub(super) fn on_promote(&mut self, node: NodeId) -> Result<(), Refusal> {
-        self.trust(node)?;
+    pub(super) fn on_promote(&mut self, node: NodeId) -> Result<(), ClusterRejection> {
+        self.check_trusted(node)?;
         let wanted = self.state.voters.wanted();
         if wanted.contains(&node) {
             return Ok(());
         }
         if !self.state.is_up(node) || self.state.roster.departure(node).is_some() {
-            return Err(Refusal::CannotVote(node));
+            return Err(ClusterRejection::CannotVote(node));
         }
         if wanted.len() >= MAX_VOTERS {
-            return Err(Refusal::TooManyVoters);
+            return Err(ClusterRejection::TooManyVoters);
         }
         self.state.knows.entry(node).or_insert(self.state.scheduler);
-        self.become_vote(node, Vote::Gaining);
+        self.set_voter_status(node, VoterStatus::Gaining);
         Ok(())
     }
 
-    pub(super) fn on_demote(&mut self, node: NodeId) -> Result<(), Refusal> {
-        self.state.roster.members().get(&node).ok_or(Refusal::NotAMember(node))?;
+    pub(super) fn on_demote(&mut self, node: NodeId) -> Result<(), ClusterRejection> {
+        self.state.roster.members().get(&node).ok_or(ClusterRejection::NotAMember(node))?;
         if self.state.voters.wanted().contains(&node) {
             self.keep_majority(node, false)?;
-            self.become_vote(node, Vote::Losing);
+            self.set_voter_status(node, VoterStatus::Losing);
         }
         Ok(())
     }
 
-    pub(super) fn demote_for_quarantine(&mut self, node: NodeId) -> Result<(), Refusal> {
+    pub(super) fn demote_for_quarantine(&mut self, node: NodeId) -> Result<(), ClusterRejection> {
         if self.state.voters.counted().contains(&node) {
             self.keep_majority(node, true)?;
-            self.become_vote(node, Vote::Losing);
+            self.set_voter_status(node, VoterStatus::Losing);
         }
         Ok(())
     }
 
-    pub(super) fn on_aligned(&mut self, node: NodeId, index: LogIndex, group: u8) -> Result<(), Refusal> {
+    pub(super) fn on_aligned(&mut self, node: NodeId, index: LogIndex, group: u8) -> Result<(), ClusterRejection> {
         let voters = &self.state.voters;
         require(index == voters.index && voters.are_changing() && voters.wanted().contains(&node))?;
         require(group < self.groups && self.state.aligned.insert(group))?;
         if self.state.aligned.len() == usize::from(self.groups) {
-            for node in self.state.voters.with(&[Vote::Gaining]) {
-                self.become_vote(node, Vote::Held);
+            for node in self.state.voters.with(&[VoterStatus::Gaining]) {
+                self.set_voter_status(node, VoterStatus::Held);
             }
-            for node in self.state.voters.with(&[Vote::Losing]) {
+            for node in self.state.voters.with(&[VoterStatus::Losing]) {
                 self.state.knows.remove(&node);
-                self.become_vote(node, Vote::Lost);
+                self.set_voter_status(node, VoterStatus::Lost);
             }
             self.upgrade();
         }
         Ok(())
     }
 
-    fn keep_majority(&self, node: NodeId, at_once: bool) -> Result<(), Refusal> {
+    fn keep_majority(&self, node: NodeId, at_once: bool) -> Result<(), ClusterRejection> {
         let is_kept = self.state.voters.can_spare(node, at_once, |voter| self.state.is_up(voter));
-        if is_kept || !self.rules.on(Rule::KeepMajority) { Ok(()) } else { Err(Refusal::NoMajority(node)) }
+        if is_kept || !self.rules.on(Rule::KeepMajority) { Ok(()) } else { Err(ClusterRejection::NoMajority(node)) }
     }
 
-    fn become_vote(&mut self, node: NodeId, vote: Vote) {
+    fn set_voter_status(&mut self, node: NodeId, vote: VoterStatus) {
         if self.state.voters.votes.insert(node, vote) != Some(vote) {
             self.state.voters.index = self.state.index;
             self.state.aligned.clear();
-            self.state.roster.set_kind(node, if vote == Vote::Lost { Kind::Observer } else { Kind::Voter });
+            self.state.roster.set_kind(node, if vote == VoterStatus::Lost { NodeKind::Observer } else { NodeKind::Voter });
             self.decisions.push(Decision::Vote(node, vote));
             self.review(node);
         }

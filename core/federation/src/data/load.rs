@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::agent::{Change, State};
+use crate::agent::{WriteSet, State};
 use crate::types::{AgentId, Seq};
 
 /// The soft size limit of a response, applied separately to its changes and to its keys.
@@ -21,7 +21,7 @@ const CHANGE_BYTES: u64 = 64;
 
 /// A read request for the next chunk of an agent's state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Load {
+pub struct LoadRequest {
     /// The agent to load.
     pub agent: AgentId,
     /// The sequence number of the reader's last record.
@@ -30,12 +30,12 @@ pub struct Load {
     pub last_key: Option<Bytes>,
 }
 
-/// The response to a [`Load`].
+/// The response to a [`LoadRequest`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Loaded {
+pub struct LoadResponse {
     /// Whether the reader must discard its state first.
     restart: bool,
-    changes: Vec<Change>,
+    changes: Vec<WriteSet>,
     /// The reader's position after applying this response.
     seq: Seq,
     last_key: Option<Bytes>,
@@ -45,7 +45,7 @@ pub struct Loaded {
 
 /// A host's copy of an agent's state, which may be only partially loaded.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Memory {
+pub struct LoadedState {
     /// The sequence number of the last applied record.
     pub seq: Seq,
     /// The keys and values loaded so far.
@@ -53,15 +53,15 @@ pub struct Memory {
     last_key: Option<Bytes>,
 }
 
-impl Memory {
+impl LoadedState {
     /// Returns the request for the next chunk.
     #[must_use]
-    pub fn next_load(&self, agent: AgentId) -> Load {
-        Load { agent, after: self.seq, last_key: self.last_key.clone() }
+    pub fn next_load(&self, agent: AgentId) -> LoadRequest {
+        LoadRequest { agent, after: self.seq, last_key: self.last_key.clone() }
     }
 
     /// Applies the response to [`Self::next_load`]. Returns whether the copy is now complete and up to date.
-    pub fn take(&mut self, loaded: Loaded) -> bool {
+    pub fn apply_chunk(&mut self, loaded: LoadResponse) -> bool {
         if loaded.restart {
             self.state = State::default();
         }
@@ -73,18 +73,18 @@ impl Memory {
 
 /// The data group's copy of a state.
 #[derive(Clone, Debug, Default, Hash, Serialize, Deserialize)]
-pub(super) struct Stored {
+pub(super) struct StoredState {
     pub(super) seq: Seq,
     pub(super) state: State,
     /// The latest changes, up to `seq`.
-    tail: VecDeque<Change>,
+    tail: VecDeque<WriteSet>,
     tail_bytes: u64,
 }
 
-impl Stored {
+impl StoredState {
     /// Applies a change and trims the tail to at most eight chunks. A small state keeps a shorter tail, because it is
     /// quick to reload.
-    pub(super) fn append(&mut self, change: Change, chunk_bytes: u64) {
+    pub(super) fn append(&mut self, change: WriteSet, chunk_bytes: u64) {
         self.seq = self.seq.next();
         self.state.apply(&change);
         self.tail_bytes += cost(&change);
@@ -95,7 +95,7 @@ impl Stored {
         }
     }
 
-    pub(super) fn load(&self, Load { after, last_key, .. }: Load, chunk_bytes: u64) -> Loaded {
+    pub(super) fn load(&self, LoadRequest { after, last_key, .. }: LoadRequest, chunk_bytes: u64) -> LoadResponse {
         let missing = self.seq.0.checked_sub(after.0).and_then(|missing| usize::try_from(missing).ok());
         let first = missing.and_then(|missing| self.tail.len().checked_sub(missing));
         let mut loaded = match first.filter(|_| after > Seq(0)) {
@@ -103,14 +103,14 @@ impl Stored {
                 let changes: Vec<_> =
                     chunk(self.tail.range(first..), chunk_bytes, |change| cost(change)).cloned().collect();
                 let seq = Seq(after.0 + changes.len() as u64);
-                Loaded { restart: false, changes, seq, last_key, behind: seq < self.seq }
+                LoadResponse { restart: false, changes, seq, last_key, behind: seq < self.seq }
             }
-            None => Loaded { restart: true, seq: self.seq, ..Loaded::default() },
+            None => LoadResponse { restart: true, seq: self.seq, ..LoadResponse::default() },
         };
         // The stored keys reflect the latest record, so only send them to a reader that has caught up.
         if !loaded.behind && (loaded.restart || loaded.last_key.is_some()) {
             let keys = chunk(self.state.keys_after(loaded.last_key.as_ref()), chunk_bytes, |(.., bytes)| *bytes);
-            let keys = Change(keys.map(|(key, value, _)| (key.clone(), Some(value.clone()))).collect());
+            let keys = WriteSet(keys.map(|(key, value, _)| (key.clone(), Some(value.clone()))).collect());
             loaded.last_key = keys.0.keys().next_back().filter(|_| keys.bytes() >= chunk_bytes).cloned();
             loaded.changes.push(keys);
         }
@@ -118,7 +118,7 @@ impl Stored {
     }
 }
 
-fn cost(change: &Change) -> u64 {
+fn cost(change: &WriteSet) -> u64 {
     CHANGE_BYTES + change.bytes()
 }
 
@@ -145,10 +145,10 @@ mod tests {
     fn chunked_load_converges_under_concurrent_writes() {
         let (mut restarts, mut behind, mut partial) = (0, 0, 0);
         for seed in crate::sweep::seeds(0..100) {
-            let (mut rng, mut stored, mut memory) = (Rng::new(seed, 1), Stored::default(), Memory::default());
-            let write = |stored: &mut Stored, rng: &mut Rng| {
+            let (mut rng, mut stored, mut memory) = (Rng::new(seed, 1), StoredState::default(), LoadedState::default());
+            let write = |stored: &mut StoredState, rng: &mut Rng| {
                 let value = (rng.below(4) > 0).then(|| Bytes::from(vec![rng.bits() as u8; rng.below(40) as usize]));
-                stored.append(Change([(Bytes::from(vec![rng.below(50) as u8]), value)].into()), CHUNK);
+                stored.append(WriteSet([(Bytes::from(vec![rng.below(50) as u8]), value)].into()), CHUNK);
             };
             (0..100).for_each(|_| write(&mut stored, &mut rng));
             let is_whole = (0..1_000).any(|round| {
@@ -158,7 +158,7 @@ mod tests {
                 assert!((encode(&loaded).len() as u64) < 2 * CHUNK);
                 restarts += u32::from(loaded.restart && round > 0);
                 (behind, partial) = (behind + u32::from(loaded.behind), partial + u32::from(loaded.last_key.is_some()));
-                memory.take(loaded)
+                memory.apply_chunk(loaded)
             });
             assert!(is_whole && (memory.seq, &memory.state) == (stored.seq, &stored.state), "seed {seed}");
         }

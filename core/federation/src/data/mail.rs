@@ -1,4 +1,4 @@
-//! Exactly-once delivery of the messages (`Effect`s) that agents send.
+//! Exactly-once delivery of the messages (`AgentMessage`s) that agents send.
 //!
 //! The entry that accepts a record also appends its messages to the receivers' [`Mailbox`]es, one per name. The
 //! receiver runs the first message as a request, and the entry that accepts the resulting record dequeues the message.
@@ -18,7 +18,7 @@ use quorumscope_core::types::{ClientId, NodeId, RequestNumber};
 use serde::{Deserialize, Serialize};
 
 use super::Outcome;
-use crate::agent::{Effect, Fault, effect_bytes};
+use crate::agent::{AgentMessage, Fault, message_bytes};
 use crate::rules::{Rule, Rules};
 use crate::types::{AgentId, Epoch, Seq};
 
@@ -32,7 +32,7 @@ const ALL_MAILBOXES: u64 = 256;
 
 /// A message queued in a mailbox.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Posted {
+pub struct QueuedMessage {
     /// The message number. Starts at 1 and increases across all agents.
     pub number: RequestNumber,
     /// The sender.
@@ -51,7 +51,7 @@ pub struct Mailbox {
     /// The agent with this name, if any, and the host that last acquired an epoch for it.
     pub receiver: Option<(AgentId, NodeId)>,
     /// The undelivered messages, oldest first.
-    pub effects: VecDeque<Posted>,
+    pub effects: VecDeque<QueuedMessage>,
     /// The total size of `effects`, including per-message overhead.
     pub bytes: u64,
     /// The number of messages that ended in a fault at this receiver.
@@ -114,20 +114,20 @@ impl Mail {
         });
     }
 
-    pub(super) fn post(&mut self, (from, epoch, seq): (AgentId, Epoch, Seq), effects: Vec<Effect>) {
-        for Effect { to, bytes } in effects {
+    pub(super) fn post(&mut self, (from, epoch, seq): (AgentId, Epoch, Seq), effects: Vec<AgentMessage>) {
+        for AgentMessage { to, bytes } in effects {
             self.posted.0 += 1;
-            let posted = Posted { number: self.posted, from, epoch, seq, bytes };
+            let posted = QueuedMessage { number: self.posted, from, epoch, seq, bytes };
             self.edit(&to, |mailbox| {
-                mailbox.bytes += effect_bytes(&posted.bytes);
+                mailbox.bytes += message_bytes(&posted.bytes);
                 mailbox.effects.push_back(posted);
             });
         }
     }
 
     /// Returns whether the messages sent by a client request fit.
-    pub(super) fn fits(&self, effects: &[Effect], limit: u64, rules: Rules) -> bool {
-        let is_full = |effect: &Effect| self.get(&effect.to).is_some_and(|mailbox| mailbox.bytes >= limit);
+    pub(super) fn fits(&self, effects: &[AgentMessage], limit: u64, rules: Rules) -> bool {
+        let is_full = |effect: &AgentMessage| self.get(&effect.to).is_some_and(|mailbox| mailbox.bytes >= limit);
         !effects.iter().any(is_full) && self.fits_all(effects, 0, limit) || !rules.on(Rule::BoundMailbox)
     }
 
@@ -136,12 +136,12 @@ impl Mail {
     pub(super) fn take(
         &mut self,
         name: &str,
-        (fault, effects): (Option<Fault>, &[Effect]),
+        (fault, effects): (Option<Fault>, &[AgentMessage]),
         limit: u64,
         rules: Rules,
     ) -> bool {
         let Some(own) = self.get(name) else { return true };
-        let freed = own.effects.front().map_or(0, |first| effect_bytes(&first.bytes));
+        let freed = own.effects.front().map_or(0, |first| message_bytes(&first.bytes));
         let since = own.wait.as_ref().map_or(self.posted, |wait| wait.since);
         let is_full = |to: &&str| {
             // For fairness, a full mailbox accepts one record from each sender that has waited longer than all queued
@@ -181,16 +181,16 @@ impl Mail {
             return Outcome::Diverged;
         }
         self.edit(name, |mailbox| {
-            let is_named = |first: &mut Posted| first.number <= number || !rules.on(Rule::AcknowledgeByNumber);
+            let is_named = |first: &mut QueuedMessage| first.number <= number || !rules.on(Rule::AcknowledgeByNumber);
             while let Some(first) = mailbox.effects.pop_front_if(is_named) {
-                mailbox.bytes -= effect_bytes(&first.bytes);
+                mailbox.bytes -= message_bytes(&first.bytes);
             }
         });
         Outcome::Done
     }
 
-    fn fits_all(&self, effects: &[Effect], freed: u64, limit: u64) -> bool {
-        let sent: u64 = effects.iter().map(|effect| effect_bytes(&effect.bytes)).sum();
+    fn fits_all(&self, effects: &[AgentMessage], freed: u64, limit: u64) -> bool {
+        let sent: u64 = effects.iter().map(|effect| message_bytes(&effect.bytes)).sum();
         sent <= freed || self.bytes - freed + sent <= ALL_MAILBOXES * limit
     }
 
@@ -225,13 +225,13 @@ mod tests {
 
     const ORIGIN: (AgentId, Epoch, Seq) = (AgentId(1), Epoch(1), Seq(1));
 
-    fn effects(names: &[&str]) -> Vec<Effect> {
-        names.iter().map(|name| Effect { to: (*name).into(), bytes: Bytes::new() }).collect()
+    fn effects(names: &[&str]) -> Vec<AgentMessage> {
+        names.iter().map(|name| AgentMessage { to: (*name).into(), bytes: Bytes::new() }).collect()
     }
 
     #[test]
     fn total_mailbox_limit_still_allows_forwarding() {
-        let (mut mail, limit, rules) = (Mail::default(), effect_bytes(&[]), Rules::default());
+        let (mut mail, limit, rules) = (Mail::default(), message_bytes(&[]), Rules::default());
         for name in (0..ALL_MAILBOXES).map(|number| number.to_string()) {
             assert!(mail.fits(&effects(&[&name]), limit, rules));
             mail.post(ORIGIN, effects(&[&name]));

@@ -10,9 +10,9 @@ use crate::types::digest;
 
 /// The fingerprint of each session's last request.
 #[derive(Clone, Debug, Default, Hash, serde::Serialize, serde::Deserialize)]
-pub(super) struct Requests(BTreeMap<ClientId, Digest>);
+pub(super) struct Fingerprints(BTreeMap<ClientId, Digest>);
 
-impl Requests {
+impl Fingerprints {
     pub(super) fn remember(&mut self, client: ClientId, request: &[u8]) {
         self.0.insert(client, digest(&request));
     }
@@ -30,13 +30,13 @@ impl Requests {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use quorumscope_core::executor::Machine as _;
+    use quorumscope_core::executor::LogApplier as _;
     use quorumscope_core::membership::Membership;
     use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
     use quorumscope_core::types::{NodeId, RequestNumber};
 
     use super::*;
-    use crate::agent::Change;
+    use crate::agent::WriteSet;
     use crate::data::{Command, DataGroup, Operation, Outcome, Record};
     use crate::types::{AgentId, Epoch, Seq};
 
@@ -48,7 +48,7 @@ mod tests {
             number: RequestNumber(1),
             seen: Seq(0),
             request: request.into(),
-            change: Change::default(),
+            change: WriteSet::default(),
             answer: Ok(Bytes::new()),
             effects: Vec::new(),
         };

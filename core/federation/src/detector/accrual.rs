@@ -45,7 +45,7 @@ impl fmt::Display for Phi {
 
 /// The settings of a detector.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Detection {
+pub struct DetectorSettings {
     /// The interval between probes of the same node.
     pub probe: TimeDelta,
     /// The acceptable pause, which is added to the mean interval.
@@ -61,7 +61,7 @@ pub struct Detection {
 /// The φ estimator for one node, based on the recent intervals between its acks.
 #[derive(Clone, Debug)]
 pub struct Accrual {
-    settings: Detection,
+    settings: DetectorSettings,
     intervals: VecDeque<u64>,
     sum: u64,
     squares: u64,
@@ -73,14 +73,14 @@ pub struct Accrual {
 impl Accrual {
     /// Creates an estimator seeded with the probe interval, so that it also works for a node that never responds.
     #[must_use]
-    pub fn new(settings: Detection) -> Self {
+    pub fn new(settings: DetectorSettings) -> Self {
         let mut accrual = Self { settings, intervals: VecDeque::new(), sum: 0, squares: 0, expected: 0, deviation: 1 };
         accrual.push(settings.probe);
         accrual
     }
 
     /// Adds an interval to the sampling window.
-    pub fn learn(&mut self, interval: TimeDelta) {
+    pub fn add_sample(&mut self, interval: TimeDelta) {
         if self.settings.history > 0 {
             self.push(interval);
         }
@@ -93,15 +93,15 @@ impl Accrual {
             return Phi(0);
         };
         // The position in the table, in thousandths of a row.
-        let place = above.saturating_mul(4_000) / self.deviation;
-        let row = usize::try_from(place / 1_000).ok().and_then(|row| TABLE.get(row..));
+        let offset = above.saturating_mul(4_000) / self.deviation;
+        let row = usize::try_from(offset / 1_000).ok().and_then(|row| TABLE.get(row..));
         let Some([low, high, ..]) = row else { return Phi::MAX };
-        Phi((low + (high - low) * (place % 1_000) / 1_000) as u16).min(Phi::MAX)
+        Phi((low + (high - low) * (offset % 1_000) / 1_000) as u16).min(Phi::MAX)
     }
 
     /// Returns the time since the last ack at which φ reaches [`Phi::DOUBT`].
     #[must_use]
-    pub fn patience(&self) -> TimeDelta {
+    pub fn timeout(&self) -> TimeDelta {
         TimeDelta(self.expected.saturating_add(self.deviation.saturating_mul(DOUBT_DEVIATIONS).div_ceil(1_000)))
     }
 

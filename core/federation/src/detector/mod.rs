@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use quorumscope_core::types::{LogIndex, MonoTime, NodeId, TimeDelta};
 use serde::{Deserialize, Serialize};
 
-pub use accrual::{Accrual, Detection, Phi};
+pub use accrual::{Accrual, DetectorSettings, Phi};
 
 use crate::rules::{Rule, Rules};
 
@@ -80,9 +80,9 @@ struct Watch {
     since: LogIndex,
     accrual: Accrual,
     /// The time from which silence is measured.
-    heard: MonoTime,
+    silent_since: MonoTime,
     /// The time of the last direct ack, if it can be used to sample the next interval.
-    answered: Option<MonoTime>,
+    last_ack: Option<MonoTime>,
     /// When indirect probing began, and the number of helpers asked.
     doubted: Option<(MonoTime, u8)>,
     /// When the current run of acks without a lease began.
@@ -91,8 +91,8 @@ struct Watch {
 }
 
 impl Watch {
-    fn count_anew(&mut self, now: MonoTime) {
-        (self.heard, self.answered, self.doubted, self.unleased, self.cause) = (now, None, None, None, None);
+    fn reset(&mut self, now: MonoTime) {
+        (self.silent_since, self.last_ack, self.doubted, self.unleased, self.cause) = (now, None, None, None, None);
     }
 }
 
@@ -101,7 +101,7 @@ impl Watch {
 pub struct Detector {
     id: NodeId,
     rules: Rules,
-    settings: Detection,
+    settings: DetectorSettings,
     lease: TimeDelta,
     watches: BTreeMap<NodeId, Watch>,
     peers: Vec<NodeId>,
@@ -114,7 +114,7 @@ pub struct Detector {
 impl Detector {
     /// Creates a detector that monitors no nodes yet. `lease` is the cluster's lease duration.
     #[must_use]
-    pub fn new(id: NodeId, settings: Detection, lease: TimeDelta, rules: Rules, now: MonoTime) -> Self {
+    pub fn new(id: NodeId, settings: DetectorSettings, lease: TimeDelta, rules: Rules, now: MonoTime) -> Self {
         let (watches, peers) = (BTreeMap::new(), Vec::new());
         Self { id, rules, settings, lease, watches, peers, turn: 0, next_probe: now, awake: now }
     }
@@ -125,11 +125,11 @@ impl Detector {
         for &(node, since) in nodes {
             let watch = self.watches.entry(node).or_insert_with(|| {
                 let accrual = Accrual::new(self.settings);
-                Watch { since, accrual, heard: now, answered: None, doubted: None, unleased: None, cause: None }
+                Watch { since, accrual, silent_since: now, last_ack: None, doubted: None, unleased: None, cause: None }
             });
             if watch.since != since {
                 watch.since = since;
-                watch.count_anew(now);
+                watch.reset(now);
             }
         }
         peers.clone_into(&mut self.peers);
@@ -138,12 +138,12 @@ impl Detector {
     /// Returns the current suspicion level of `node`, or `None` if it is not monitored.
     #[must_use]
     pub fn phi(&self, now: MonoTime, node: NodeId) -> Option<Phi> {
-        self.watches.get(&node).map(|watch| watch.accrual.phi(now - watch.heard))
+        self.watches.get(&node).map(|watch| watch.accrual.phi(now - watch.silent_since))
     }
 
     /// Returns the current suspicion level of each monitored node.
     pub fn levels(&self, now: MonoTime) -> impl Iterator<Item = (NodeId, Phi)> {
-        self.watches.iter().map(move |(node, watch)| (*node, watch.accrual.phi(now - watch.heard)))
+        self.watches.iter().map(move |(node, watch)| (*node, watch.accrual.phi(now - watch.silent_since)))
     }
 
     /// Returns the verdicts from the last tick that are still valid.
@@ -156,7 +156,7 @@ impl Detector {
 
     /// Sends the probes that are due and updates the verdict on each monitored node.
     pub fn tick(&mut self, now: MonoTime, mut send: impl FnMut(NodeId, Probe)) {
-        self.notice_own_pause(now);
+        self.detect_local_pause(now);
         let probe = self.settings.probe;
         let due = now >= self.next_probe;
         if due {
@@ -167,11 +167,11 @@ impl Detector {
             if due {
                 send(node, Probe::Ping { origin: None });
             }
-            let silence = now - watch.heard;
-            if silence < watch.accrual.patience() {
+            let silence = now - watch.silent_since;
+            if silence < watch.accrual.timeout() {
                 let stranded = watch
                     .unleased
-                    .is_some_and(|since| watch.heard - since >= TimeDelta(self.lease.0.saturating_mul(2)));
+                    .is_some_and(|since| watch.silent_since - since >= TimeDelta(self.lease.0.saturating_mul(2)));
                 watch.cause = (stranded && self.rules.on(Rule::NoLeaseIsSuspect)).then_some(Cause::NoLease);
                 continue;
             }
@@ -192,36 +192,36 @@ impl Detector {
 
     /// Handles a message and returns the message to send next, if any. `leased` is whether this node has a lease.
     pub fn receive(&mut self, now: MonoTime, from: NodeId, probe: Probe, leased: bool) -> Option<(NodeId, Probe)> {
-        self.notice_own_pause(now);
+        self.detect_local_pause(now);
         match probe {
             Probe::Ping { origin } => return Some((from, Probe::Ack { origin, leased })),
             Probe::PingFor(node) => return Some((node, Probe::Ping { origin: Some(from) })),
             Probe::Ack { origin: Some(origin), leased } => return Some((origin, Probe::AckFor { node: from, leased })),
-            Probe::Ack { origin: None, leased } => self.on_answer(now, from, leased, true),
-            Probe::AckFor { node, leased } => self.on_answer(now, node, leased, false),
+            Probe::Ack { origin: None, leased } => self.on_ack(now, from, leased, true),
+            Probe::AckFor { node, leased } => self.on_ack(now, node, leased, false),
         }
         None
     }
 
-    fn on_answer(&mut self, now: MonoTime, node: NodeId, leased: bool, direct: bool) {
+    fn on_ack(&mut self, now: MonoTime, node: NodeId, leased: bool, direct: bool) {
         let Some(watch) = self.watches.get_mut(&node) else { return };
-        if direct && let Some(before) = watch.answered.replace(now) {
+        if direct && let Some(before) = watch.last_ack.replace(now) {
             // Cap the sample. Uncapped, a single outage would make the detector insensitive. If long samples were
             // discarded instead, a link that has become slow would stay suspect forever.
-            let (interval, patience) = (now - before, watch.accrual.patience());
-            if interval < patience || self.rules.on(Rule::LearnCapped) {
-                watch.accrual.learn(interval.min(patience));
+            let (interval, timeout) = (now - before, watch.accrual.timeout());
+            if interval < timeout || self.rules.on(Rule::LearnCapped) {
+                watch.accrual.add_sample(interval.min(timeout));
             }
         }
-        (watch.heard, watch.doubted) = (now, None);
+        (watch.silent_since, watch.doubted) = (now, None);
         watch.unleased = if leased { None } else { watch.unleased.or(Some(now)) };
         watch.cause = watch.cause.filter(|cause| *cause == Cause::NoLease && !leased);
     }
 
     /// Resets the timers after a local pause, which says nothing about other nodes (Lifeguard, Dadgar et al. 2018).
-    fn notice_own_pause(&mut self, now: MonoTime) {
+    fn detect_local_pause(&mut self, now: MonoTime) {
         if now - self.awake > self.settings.probe && self.rules.on(Rule::OwnPause) {
-            self.watches.values_mut().for_each(|watch| watch.count_anew(now));
+            self.watches.values_mut().for_each(|watch| watch.reset(now));
         }
         self.awake = now;
     }

@@ -3,7 +3,7 @@
 use super::*;
 use crate::topology::Timing;
 
-const SETTINGS: Detection = Timing::SMALL.detection;
+const SETTINGS: DetectorSettings = Timing::SMALL.detection;
 const WATCHED: NodeId = NodeId(2);
 const ACK: Probe = Probe::Ack { origin: None, leased: true };
 
@@ -42,9 +42,9 @@ fn phi_matches_normal_distribution_tail() {
 fn phi_is_monotonic_and_reaches_threshold_at_timeout() {
     let mut accrual = Accrual::new(SETTINGS);
     for interval in [250_000, 0, 900_000, u64::MAX] {
-        accrual.learn(TimeDelta(interval));
+        accrual.add_sample(TimeDelta(interval));
         assert!((0..64).map(|bits| accrual.phi(TimeDelta(1 << bits))).is_sorted());
-        assert_eq!((accrual.phi(TimeDelta(u64::MAX)), accrual.phi(accrual.patience())), (Phi::MAX, Phi::DOUBT));
+        assert_eq!((accrual.phi(TimeDelta(u64::MAX)), accrual.phi(accrual.timeout())), (Phi::MAX, Phi::DOUBT));
     }
 }
 

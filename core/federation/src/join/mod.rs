@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::rules::{Rule, Rules};
 use crate::topology::{Timing, Topology};
-use crate::types::{Kind, MAX_NODES, Profile, encode};
+use crate::types::{NodeKind, MAX_NODES, NodeProfile, encode};
 
 /// The maximum lifetime of a token, which limits the damage from a leaked one.
 pub const MAX_TOKEN_LIFE: TimeDelta = TimeDelta::from_secs(24 * 3_600);
@@ -57,7 +57,7 @@ pub struct Applicant {
     /// The node's public key.
     pub key: PublicKey,
     /// The node's zone, kind and capacity.
-    pub profile: Profile,
+    pub profile: NodeProfile,
     /// The requested permissions.
     pub permissions: Permissions,
 }
@@ -121,15 +121,15 @@ impl Token {
 
     /// Creates a join request signed with the token's secret.
     #[must_use]
-    pub fn redeem(self, secret: [u8; 32], applicant: Applicant) -> Application {
+    pub fn redeem(self, secret: [u8; 32], applicant: Applicant) -> JoinRequest {
         let holder = Ed25519Signer::new(Identity::Node(applicant.node), secret);
-        Application { token: self, applicant, proof: holder.sign(&statement(PROOF, &(self, applicant))) }
+        JoinRequest { token: self, applicant, proof: holder.sign(&statement(PROOF, &(self, applicant))) }
     }
 }
 
 /// A request to join.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Application {
+pub struct JoinRequest {
     /// The token being redeemed.
     pub token: Token,
     /// The joining node.
@@ -140,7 +140,7 @@ pub struct Application {
 
 /// The reason a join request was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-pub enum JoinRefusal {
+pub enum JoinRejection {
     /// The token is for a different cluster.
     #[error("the token is for another cluster: check the address, or get a token from this cluster")]
     OtherCluster,
@@ -235,35 +235,35 @@ impl Roster {
     ///
     /// # Errors
     /// Returns the first check that fails.
-    pub fn admit(&mut self, application: &Application, log_time: WallTime, rules: Rules) -> Result<(), JoinRefusal> {
-        let Application { token, applicant, proof } = *application;
+    pub fn admit(&mut self, application: &JoinRequest, log_time: WallTime, rules: Rules) -> Result<(), JoinRejection> {
+        let JoinRequest { token, applicant, proof } = *application;
         self.check_issuer(&token)?;
         if rules.on(Rule::TokenProof) && !signed(token.key, statement(PROOF, &(token, applicant)), proof) {
-            return Err(JoinRefusal::NoProof);
+            return Err(JoinRejection::NoProof);
         }
         if let Some(user) = self.members.values().find(|member| member.token == Some(token.key)) {
             // Ignore the kind, because the node may have been promoted since it joined.
-            let profile = Profile { kind: user.applicant.profile.kind, ..applicant.profile };
+            let profile = NodeProfile { kind: user.applicant.profile.kind, ..applicant.profile };
             return if user.applicant == (Applicant { profile, ..applicant }) {
                 Ok(())
             } else {
-                Err(JoinRefusal::Reused(user.applicant.node))
+                Err(JoinRejection::Reused(user.applicant.node))
             };
         }
         let mut members = self.members.values().map(|member| member.applicant);
         let rival = members.find(|member| member.node == applicant.node || member.key == applicant.key);
         Err(if log_time >= token.grant.expires {
-            JoinRefusal::Expired
+            JoinRejection::Expired
         } else if token.grant.expires - log_time > MAX_TOKEN_LIFE {
-            JoinRefusal::TooLong
+            JoinRejection::TooLong
         } else if !token.grant.permissions.include(applicant.permissions) {
-            JoinRefusal::NotPermitted
-        } else if applicant.profile.kind == Kind::Voter {
-            JoinRefusal::NoVote
+            JoinRejection::NotPermitted
+        } else if applicant.profile.kind == NodeKind::Voter {
+            JoinRejection::NoVote
         } else if let Some(rival) = rival {
-            JoinRefusal::Taken(rival.node)
+            JoinRejection::Taken(rival.node)
         } else if self.members.len() >= MAX_NODES {
-            JoinRefusal::Full
+            JoinRejection::Full
         } else {
             self.members.insert(applicant.node, Admission::new(applicant, Some(token.key)));
             return Ok(());
@@ -287,29 +287,29 @@ impl Roster {
         self.members.entry(node).and_modify(|member| member.departure = Some(departure));
     }
 
-    pub(crate) fn set_kind(&mut self, node: NodeId, kind: Kind) {
+    pub(crate) fn set_kind(&mut self, node: NodeId, kind: NodeKind) {
         self.members.entry(node).and_modify(|member| member.applicant.profile.kind = kind);
     }
 
-    fn check_issuer(&self, token: &Token) -> Result<(), JoinRefusal> {
+    fn check_issuer(&self, token: &Token) -> Result<(), JoinRejection> {
         let grant = token.grant;
         if grant.cluster != self.cluster {
-            return Err(JoinRefusal::OtherCluster);
+            return Err(JoinRejection::OtherCluster);
         }
-        let issuer = self.members.get(&grant.issuer).ok_or(JoinRefusal::Forged)?;
+        let issuer = self.members.get(&grant.issuer).ok_or(JoinRejection::Forged)?;
         if !signed(issuer.applicant.key, statement(TOKEN, &(grant, token.key)), token.signature) {
-            return Err(JoinRefusal::Forged);
+            return Err(JoinRejection::Forged);
         }
         if issuer.quarantined {
-            return Err(JoinRefusal::IssuerQuarantined(grant.issuer));
+            return Err(JoinRejection::IssuerQuarantined(grant.issuer));
         }
         if issuer.departure == Some(Departure::Left) {
-            return Err(JoinRefusal::IssuerLeft(grant.issuer));
+            return Err(JoinRejection::IssuerLeft(grant.issuer));
         }
         // A voter may grant any permission. Otherwise no node could invite once the founders are gone.
-        let votes = issuer.applicant.profile.kind == Kind::Voter;
+        let votes = issuer.applicant.profile.kind == NodeKind::Voter;
         if !votes && !issuer.applicant.permissions.include(Permissions { invite: true, ..grant.permissions }) {
-            return Err(JoinRefusal::IssuerNotEntitled(grant.issuer));
+            return Err(JoinRejection::IssuerNotEntitled(grant.issuer));
         }
         Ok(())
     }

@@ -12,7 +12,7 @@ fn signer(node: u8) -> Ed25519Signer {
 }
 
 fn applicant(node: u8, permissions: Permissions) -> Applicant {
-    let profile = Profile { zone: Zone(1), kind: Kind::Observer, capacity: Resources::default() };
+    let profile = NodeProfile { zone: Zone(1), kind: NodeKind::Observer, capacity: Resources::default() };
     Applicant { node: NodeId(node.into()), key: signer(node).public_key(), profile, permissions }
 }
 
@@ -35,14 +35,14 @@ fn token(grant: Grant) -> Token {
 }
 
 /// Sends the request to a new cluster, and checks that the roster changes only on success.
-fn ask(application: Application) -> Result<(), JoinRefusal> {
+fn ask(application: JoinRequest) -> Result<(), JoinRejection> {
     let mut roster = Roster::new(&genesis(1));
-    let answer = roster.admit(&application, NOW, Rules::default());
-    assert_eq!(answer.is_err(), roster == Roster::new(&genesis(1)));
-    answer
+    let response = roster.admit(&application, NOW, Rules::default());
+    assert_eq!(response.is_err(), roster == Roster::new(&genesis(1)));
+    response
 }
 
-fn join(token: Token) -> Result<(), JoinRefusal> {
+fn join(token: Token) -> Result<(), JoinRejection> {
     ask(token.redeem(SECRET, applicant(9, HOST)))
 }
 
@@ -54,7 +54,7 @@ fn token_admits_one_node_idempotently() {
     assert_eq!(roster.admit(&first, WallTime(9_000), rules), Ok(()));
     assert_eq!(
         roster.admit(&token.redeem(SECRET, applicant(8, HOST)), NOW, rules),
-        Err(JoinRefusal::Reused(NodeId(9)))
+        Err(JoinRejection::Reused(NodeId(9)))
     );
     assert_eq!(roster.members().len(), 4);
 }
@@ -62,9 +62,9 @@ fn token_admits_one_node_idempotently() {
 #[test]
 fn token_expires_and_has_maximum_lifetime() {
     let until = |expires| join(token(Grant { expires, ..grant() }));
-    assert_eq!(until(NOW), Err(JoinRefusal::Expired));
+    assert_eq!(until(NOW), Err(JoinRejection::Expired));
     assert_eq!(until(NOW + MAX_TOKEN_LIFE), Ok(()));
-    assert_eq!(until(NOW + MAX_TOKEN_LIFE + TimeDelta(1)), Err(JoinRefusal::TooLong));
+    assert_eq!(until(NOW + MAX_TOKEN_LIFE + TimeDelta(1)), Err(JoinRejection::TooLong));
 }
 
 #[test]
@@ -74,33 +74,33 @@ fn join_rejects_altered_or_wrongly_signed_token() {
     let rekeyed = Token { key: signer(5).public_key(), ..genuine };
     let (misnamed, unknown) =
         (Token::issue(grant(), &signer(7), SECRET), token(Grant { issuer: NodeId(7), ..grant() }));
-    assert_eq!([raised, rekeyed, misnamed, unknown].map(join), [Err(JoinRefusal::Forged); 4]);
+    assert_eq!([raised, rekeyed, misnamed, unknown].map(join), [Err(JoinRejection::Forged); 4]);
 }
 
 #[test]
 fn join_rejects_token_with_other_genesis_nonce() {
-    assert_eq!(join(token(Grant { cluster: genesis(2).id(), ..grant() })), Err(JoinRefusal::OtherCluster));
+    assert_eq!(join(token(Grant { cluster: genesis(2).id(), ..grant() })), Err(JoinRejection::OtherCluster));
 }
 
 #[test]
 fn join_rejects_permissions_beyond_grant() {
-    assert_eq!(join(token(Grant { permissions: Permissions::default(), ..grant() })), Err(JoinRefusal::NotPermitted));
+    assert_eq!(join(token(Grant { permissions: Permissions::default(), ..grant() })), Err(JoinRejection::NotPermitted));
     let mut voter = applicant(9, HOST);
-    voter.profile.kind = Kind::Voter;
-    assert_eq!(ask(token(grant()).redeem(SECRET, voter)), Err(JoinRefusal::NoVote));
+    voter.profile.kind = NodeKind::Voter;
+    assert_eq!(ask(token(grant()).redeem(SECRET, voter)), Err(JoinRejection::NoVote));
 }
 
 #[test]
 fn issuer_cannot_grant_beyond_own_permissions() {
     for issuer in [NodeId(2), NodeId(3)] {
-        assert_eq!(join(token(Grant { issuer, ..grant() })), Err(JoinRefusal::IssuerNotEntitled(issuer)));
+        assert_eq!(join(token(Grant { issuer, ..grant() })), Err(JoinRejection::IssuerNotEntitled(issuer)));
     }
 }
 
 #[test]
 fn join_rejects_proof_replayed_by_other_applicant() {
     let seen = token(grant()).redeem(SECRET, applicant(9, HOST));
-    assert_eq!(ask(Application { applicant: applicant(8, HOST), ..seen }), Err(JoinRefusal::NoProof));
+    assert_eq!(ask(JoinRequest { applicant: applicant(8, HOST), ..seen }), Err(JoinRejection::NoProof));
 }
 
 #[test]
@@ -108,7 +108,7 @@ fn join_rejects_id_or_key_of_existing_member() {
     for rival in
         [Applicant { node: NodeId(2), ..applicant(9, HOST) }, Applicant { node: NodeId(9), ..applicant(2, HOST) }]
     {
-        assert_eq!(ask(token(grant()).redeem(SECRET, rival)), Err(JoinRefusal::Taken(NodeId(2))));
+        assert_eq!(ask(token(grant()).redeem(SECRET, rival)), Err(JoinRejection::Taken(NodeId(2))));
     }
 }
 
@@ -116,13 +116,13 @@ fn join_rejects_id_or_key_of_existing_member() {
 fn quarantine_invalidates_issued_tokens() {
     let mut roster = Roster::new(&genesis(1));
     roster.quarantine(NodeId(1));
-    let answer = roster.admit(&token(grant()).redeem(SECRET, applicant(9, HOST)), NOW, Rules::default());
-    assert_eq!(answer, Err(JoinRefusal::IssuerQuarantined(NodeId(1))));
+    let response = roster.admit(&token(grant()).redeem(SECRET, applicant(9, HOST)), NOW, Rules::default());
+    assert_eq!(response, Err(JoinRejection::IssuerQuarantined(NodeId(1))));
 }
 
 #[test]
 fn leaving_invalidates_issued_tokens() {
     let (mut roster, application) = (Roster::new(&genesis(1)), token(grant()).redeem(SECRET, applicant(4, HOST)));
     roster.depart(NodeId(1), Departure::Left);
-    assert_eq!(roster.admit(&application, NOW, Rules::default()), Err(JoinRefusal::IssuerLeft(NodeId(1))));
+    assert_eq!(roster.admit(&application, NOW, Rules::default()), Err(JoinRejection::IssuerLeft(NodeId(1))));
 }

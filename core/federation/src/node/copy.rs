@@ -10,13 +10,13 @@ use std::collections::VecDeque;
 
 use quorumscope_core::types::{MonoTime, NodeId};
 
-use super::link::{Link, Topic};
+use super::link::{GroupClient, Topic};
 use super::region::GlobalLease;
 use super::turn::Turn;
-use super::{Config, Effect, Event, Message, Reply, Request, Step};
-use crate::agent::{Change, Ran};
-use crate::cluster::{self, Assignment, Fact, Mode, Role};
-use crate::data::{Command, Loaded, MAILBOX, Memory, Operation, Outcome, Receipt, Record};
+use super::{Config, Effect, Event, Message, Reply, Request, MigrationStep};
+use crate::agent::{WriteSet, RunResult};
+use crate::cluster::{self, Assignment, CompletedStep, MigrationMode, Role};
+use crate::data::{Command, LoadResponse, MAILBOX, LoadedState, Operation, Outcome, Receipt, Record};
 use crate::rules::Rule;
 use crate::types::{Seq, decode};
 
@@ -32,7 +32,7 @@ pub(super) struct Context<'a> {
     pub now: MonoTime,
     pub leased: bool,
     pub global_lease: &'a GlobalLease,
-    pub link: &'a mut Link,
+    pub link: &'a mut GroupClient,
     pub turn: &'a mut Turn,
     pub out: &'a mut Vec<Effect>,
 }
@@ -43,7 +43,7 @@ enum Awaited {
     Acquire,
     Load,
     Checkpoint,
-    Record(Request, Change),
+    Record(Request, WriteSet),
 }
 
 /// A copy's progress in its current role and epoch.
@@ -63,14 +63,14 @@ struct MoveProgress {
     transferring: bool,
     caught_up: bool,
     /// The last migration step reported. The link retries the report until it is applied.
-    reported: Option<Fact>,
+    reported: Option<CompletedStep>,
 }
 
 #[derive(Clone, Debug)]
 pub(super) struct AgentCopy {
     assignment: Assignment,
     /// `None` once the copy is deleted.
-    memory: Option<Memory>,
+    memory: Option<LoadedState>,
     queue: VecDeque<Request>,
     awaited: Option<Awaited>,
     progress: Progress,
@@ -104,8 +104,8 @@ impl AgentCopy {
             self.progress.moving = MoveProgress::default();
         }
         match (old.role, role) {
-            (Role::Target, Role::Holder) => self.begin(Step::Resume, cx),
-            (Role::Holder, Role::Leaving) => self.begin(Step::Reroute, cx),
+            (Role::Target, Role::Holder) => self.begin(MigrationStep::Resume, cx),
+            (Role::Holder, Role::Leaving) => self.begin(MigrationStep::Reroute, cx),
             _ => {}
         }
         if role == Role::Leaving {
@@ -119,13 +119,13 @@ impl AgentCopy {
 
     pub(super) fn tick(&mut self, cx: &mut Context) {
         if self.assignment.role == Role::Leaving && self.memory.take().is_some() {
-            self.begin(Step::CleanUp, cx);
+            self.begin(MigrationStep::CleanUp, cx);
         }
         self.drive(cx);
     }
 
     /// Promotes a standby locally if its holder is in `dead`. That list is empty unless `decide-by-log` is off.
-    pub(super) fn take_over(&mut self, dead: &[NodeId], cx: &mut Context) {
+    pub(super) fn promote_standby(&mut self, dead: &[NodeId], cx: &mut Context) {
         let Assignment { role, epoch, holder, .. } = self.assignment;
         if role == Role::Standby && holder.is_some_and(|holder| dead.contains(&holder)) {
             self.assign(Assignment { role: Role::Holder, epoch: epoch.next(), ..self.assignment.clone() }, cx);
@@ -134,7 +134,7 @@ impl AgentCopy {
 
     pub(super) fn on_request(&mut self, request: Request, cx: &mut Context) {
         // A retry keeps its queue position. Otherwise requests would starve if queueing took longer than their timeout.
-        let place = self.queue.iter().position(|waiting| *waiting == request).unwrap_or(usize::MAX);
+        let index = self.queue.iter().position(|waiting| *waiting == request).unwrap_or(usize::MAX);
         // A new request supersedes the same client's earlier ones.
         self.queue.retain(|waiting| waiting.client != request.client || waiting.number > request.number);
         if self.progress.fenced || matches!(self.assignment.role, Role::Standby | Role::Leaving) {
@@ -145,27 +145,27 @@ impl AgentCopy {
         } else if self.queue.len() >= MAX_QUEUE + usize::from(request.client == MAILBOX) {
             reply(&request, Reply::Overloaded, cx);
         } else if !matches!(&self.awaited, Some(Awaited::Record(open, _)) if *open == request) {
-            self.queue.insert(place.min(self.queue.len()), request);
+            self.queue.insert(index.min(self.queue.len()), request);
             self.drive(cx);
         }
     }
 
     /// Handles the data group's response. If it cannot be decoded, `drive` issues the next request.
-    pub(super) fn on_answer(&mut self, bytes: &[u8], cx: &mut Context) {
+    pub(super) fn on_response(&mut self, bytes: &[u8], cx: &mut Context) {
         let was_loaded = self.progress.acquired && self.progress.loaded;
         match self.awaited.take() {
             Some(Awaited::Load) => decode(bytes).into_iter().for_each(|loaded| self.on_loaded(loaded, bytes.len(), cx)),
             Some(awaited) => self.on_outcome(awaited, decode(bytes).unwrap_or(Outcome::Malformed), cx),
             None => {}
         }
-        if let Some(Memory { seq, .. }) = self.memory.as_ref().filter(|_| !was_loaded && self.serves()) {
+        if let Some(LoadedState { seq, .. }) = self.memory.as_ref().filter(|_| !was_loaded && self.serves()) {
             cx.out.push(Effect::Note(Event::Serving(self.assignment.agent, self.assignment.epoch, *seq)));
         }
         self.drive(cx);
     }
 
-    fn on_loaded(&mut self, loaded: Loaded, bytes: usize, cx: &Context) {
-        if !self.memory.as_mut().is_some_and(|memory| memory.take(loaded)) {
+    fn on_loaded(&mut self, loaded: LoadResponse, bytes: usize, cx: &Context) {
+        if !self.memory.as_mut().is_some_and(|memory| memory.apply_chunk(loaded)) {
             return;
         }
         (self.progress.loaded, self.progress.next_load) = (true, cx.now + cx.config.timing.renewal());
@@ -177,7 +177,7 @@ impl AgentCopy {
             (Outcome::Done, Awaited::Acquire) => self.progress.acquired = true,
             (Outcome::Resumed(loaded), Awaited::Acquire) => {
                 self.progress.acquired = true;
-                self.progress.loaded = self.memory.as_mut().is_some_and(|memory| memory.take(loaded));
+                self.progress.loaded = self.memory.as_mut().is_some_and(|memory| memory.apply_chunk(loaded));
             }
             (Outcome::Done, Awaited::Checkpoint) => self.progress.moving.checkpointed = true,
             (Outcome::Recorded(receipt), Awaited::Record(request, change)) => {
@@ -203,21 +203,21 @@ impl AgentCopy {
     }
 
     /// Handles a receipt. It may be for an earlier record of the same request, whose change was already applied.
-    fn on_recorded(&mut self, receipt: Receipt, request: &Request, change: &Change, cx: &mut Context) {
-        let Some(Memory { seq: last, state, .. }) = &mut self.memory else { return };
-        let Receipt { epoch, seq, answer, .. } = receipt;
+    fn on_recorded(&mut self, receipt: Receipt, request: &Request, change: &WriteSet, cx: &mut Context) {
+        let Some(LoadedState { seq: last, state, .. }) = &mut self.memory else { return };
+        let Receipt { epoch, seq, answer: response, .. } = receipt;
         if (epoch, seq) == (self.assignment.epoch, last.next()) || !cx.config.rules.on(Rule::AnswerNamesRecord) {
             // The data group turns a record into a fault if its messages do not fit.
-            if answer.is_ok() {
+            if response.is_ok() {
                 state.apply(change);
             }
             *last = last.next();
         }
-        reply(request, Reply::Answered { answer, seq, epoch, stale: false }, cx);
+        reply(request, Reply::Answered { answer: response, seq, epoch, stale: false }, cx);
     }
 
     /// Returns whether any state has been loaded from the data group.
-    fn has_begun(&self) -> bool {
+    fn has_started(&self) -> bool {
         self.progress.loaded || self.memory.as_ref().is_some_and(|memory| memory.seq > Seq(0))
     }
 
@@ -228,27 +228,27 @@ impl AgentCopy {
 
     pub(super) fn drive(&mut self, cx: &mut Context) {
         let moving = self.assignment.moving;
-        let must_stop = moving.is_some_and(|moving| moving.mode == Mode::StopStart || moving.ready);
+        let must_stop = moving.is_some_and(|moving| moving.mode == MigrationMode::StopStart || moving.ready);
         if self.assignment.role == Role::Holder && must_stop && !self.progress.moving.quiesced {
             self.progress.moving.quiesced = true;
-            self.begin(Step::Quiesce, cx);
+            self.begin(MigrationStep::Quiesce, cx);
         }
         if self.awaited.is_none() && !self.progress.fenced {
             match self.assignment.role {
                 Role::Holder => self.drive_holder(cx),
                 Role::Target if moving.is_some_and(|moving| moving.serialized) && !self.progress.moving.caught_up => {
                     if !core::mem::replace(&mut self.progress.moving.transferring, true) {
-                        self.begin(Step::Transfer, cx);
+                        self.begin(MigrationStep::Transfer, cx);
                     }
                     self.load(cx);
                 }
-                Role::Standby if cx.now >= self.progress.next_load && (self.has_begun() || cx.link.may_start()) => {
+                Role::Standby if cx.now >= self.progress.next_load && (self.has_started() || cx.link.may_start()) => {
                     self.load(cx)
                 }
                 Role::Target | Role::Standby | Role::Leaving => {}
             }
         }
-        if let Some(fact) = self.fact().filter(|fact| self.progress.moving.reported != Some(*fact)) {
+        if let Some(fact) = self.completed_step().filter(|fact| self.progress.moving.reported != Some(*fact)) {
             let agent = self.assignment.agent;
             self.progress.moving.reported = Some(fact);
             cx.link.command(cx.now, Topic::Report(agent), &cluster::Command::Report(cx.config.id, agent, fact), cx.out);
@@ -257,7 +257,7 @@ impl AgentCopy {
 
     fn drive_holder(&mut self, cx: &mut Context) {
         let wants_checkpoint =
-            self.assignment.moving.is_some_and(|moving| moving.mode == Mode::Live || moving.quiesced);
+            self.assignment.moving.is_some_and(|moving| moving.mode == MigrationMode::Live || moving.quiesced);
         // Acquire the epoch before loading. Until then the old host can still write, and a load would miss the write.
         if !self.progress.acquired && (self.progress.loaded || cx.config.rules.on(Rule::AcquireFirst)) {
             let begun = self.memory.as_ref().filter(|memory| memory.seq > Seq(0) && !self.progress.loaded);
@@ -270,15 +270,15 @@ impl AgentCopy {
             }
         } else if !self.progress.loaded {
             self.load(cx);
-        } else if let Some(Memory { seq, state, .. }) =
+        } else if let Some(LoadedState { seq, state, .. }) =
             self.memory.as_ref().filter(|_| wants_checkpoint && !self.progress.moving.checkpointed)
         {
             self.command(Operation::Checkpoint { seq: *seq, digest: state.digest() }, Awaited::Checkpoint, cx);
-            self.begin(Step::Serialize, cx);
+            self.begin(MigrationStep::Serialize, cx);
         }
         while self.awaited.is_none()
             && self.serves()
-            && !(cx.config.runtime.awaits(&self.assignment.program) && cx.config.rules.on(Rule::WaitForProgram))
+            && !(cx.config.runtime.is_fetching(&self.assignment.program) && cx.config.rules.on(Rule::WaitForProgram))
             && let Some(request) = self.queue.pop_front_if(|request| cx.turn.admits(request.agent))
         {
             self.run(request, cx);
@@ -286,30 +286,30 @@ impl AgentCopy {
     }
 
     /// Returns the migration step that this node has completed but the cluster group has not recorded.
-    fn fact(&self) -> Option<Fact> {
+    fn completed_step(&self) -> Option<CompletedStep> {
         let (Assignment { role, epoch, reservation, .. }, done) = (&self.assignment, &self.progress.moving);
         match (role, self.assignment.moving) {
-            (Role::Leaving, _) => self.memory.is_none().then_some(Fact::Cleaned(*reservation)),
-            (Role::Holder, Some(moving)) if done.quiesced && !moving.quiesced => Some(Fact::Quiesced(*epoch)),
-            (Role::Holder, Some(moving)) if done.checkpointed && !moving.serialized => Some(Fact::Serialized(*epoch)),
-            (Role::Target, Some(moving)) if done.caught_up && !moving.ready => Some(Fact::Ready(*epoch)),
+            (Role::Leaving, _) => self.memory.is_none().then_some(CompletedStep::Cleaned(*reservation)),
+            (Role::Holder, Some(moving)) if done.quiesced && !moving.quiesced => Some(CompletedStep::Quiesced(*epoch)),
+            (Role::Holder, Some(moving)) if done.checkpointed && !moving.serialized => Some(CompletedStep::Serialized(*epoch)),
+            (Role::Target, Some(moving)) if done.caught_up && !moving.ready => Some(CompletedStep::Ready(*epoch)),
             (Role::Holder | Role::Target | Role::Standby, _) => None,
         }
     }
 
     fn run(&mut self, request: Request, cx: &mut Context) {
-        let Some(Memory { seq: last, state, .. }) = &self.memory else { return };
-        let Ran { answer, change, effects, fuel } =
+        let Some(LoadedState { seq: last, state, .. }) = &self.memory else { return };
+        let RunResult { response, change, messages: effects, fuel } =
             state.run(&*cx.config.runtime, &self.assignment.program, &request.bytes);
         cx.turn.spend(fuel);
         let (epoch, seq) = (self.assignment.epoch, last.next());
         if request.read {
             let covered = cx.global_lease.covers(cx.now, self.assignment.agent, epoch);
             let stale = !cx.leased || !covered && cx.config.rules.on(Rule::RegionLease);
-            return reply(&request, Reply::Answered { answer, seq: *last, epoch, stale }, cx);
+            return reply(&request, Reply::Answered { answer: response, seq: *last, epoch, stale }, cx);
         }
         if !cx.config.rules.on(Rule::AcceptFirst) {
-            reply(&request, Reply::Answered { answer: answer.clone(), seq, epoch, stale: false }, cx);
+            reply(&request, Reply::Answered { answer: response.clone(), seq, epoch, stale: false }, cx);
         }
         let (client, number, before) = (request.client, request.number, state.digest());
         let record = Record {
@@ -320,7 +320,7 @@ impl AgentCopy {
             seen: request.seen,
             request: request.bytes.clone(),
             change: change.clone(),
-            answer,
+            answer: response,
             effects,
         };
         self.command(Operation::Append(record), Awaited::Record(request, change), cx);
@@ -338,7 +338,7 @@ impl AgentCopy {
         self.awaited = Some(Awaited::Load);
     }
 
-    fn begin(&self, step: Step, cx: &mut Context) {
+    fn begin(&self, step: MigrationStep, cx: &mut Context) {
         cx.out.push(Effect::Note(Event::Began(self.assignment.agent, step)));
     }
 }

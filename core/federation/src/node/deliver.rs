@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 
 use quorumscope_core::types::{MonoTime, TimeDelta};
 
-use super::{Effect, Message, Node, Request};
+use super::{Effect, Message, AgentHost, Request};
 use crate::data::{DataGroup, MAILBOX};
 use crate::rules::Rule;
 use crate::types::{AgentId, Epoch, Seq};
 
 /// The timeout after which an undelivered message is sent again.
-const REPEAT: TimeDelta = TimeDelta::from_millis(500);
+const RESEND_TIMEOUT: TimeDelta = TimeDelta::from_millis(500);
 /// The maximum number of messages sent per call. The next call resumes after the last receiver served.
 const WINDOW: usize = 128;
 
@@ -24,7 +24,7 @@ pub(super) struct Deliveries {
     last: AgentId,
 }
 
-impl Node {
+impl AgentHost {
     /// Delivers mailbox messages. A voter of the data group calls this after each tick and after applying entries.
     /// `data` is the applied state if this node is the leader, and `None` otherwise.
     pub fn deliver(&mut self, now: MonoTime, data: Option<&DataGroup>, out: &mut Vec<Effect>) {
@@ -36,10 +36,10 @@ impl Node {
                 break;
             }
             if sent.get(&due.agent).is_none_or(|(attempt, _)| *attempt != due.attempt) {
-                let (agent, number, bytes) = (due.agent, due.effect.number, due.effect.bytes.clone());
+                let (agent, number, bytes) = (due.agent, due.message.number, due.message.bytes.clone());
                 let request = Request { agent, client: MAILBOX, number, seen: Seq(0), read: false, bytes };
                 out.push(Effect::Send(due.host, Message::Request(request)));
-                sent.insert(agent, (due.attempt, now + REPEAT));
+                sent.insert(agent, (due.attempt, now + RESEND_TIMEOUT));
                 *last = agent;
             }
         }

@@ -9,8 +9,8 @@
 use quorumscope_core::types::{LogIndex, MonoTime, NodeId, TimeDelta};
 
 use super::link::Topic;
-use super::{Effect, Node, Standing};
-use crate::cluster::{Assignment, Command, Fact, Health, Mirror, Mode, Refusal, Role, View};
+use super::{Effect, AgentHost, Registration};
+use crate::cluster::{Assignment, Command, CompletedStep, Health, Mirror, MigrationMode, ClusterRejection, Role, LocalView};
 use crate::detector::{Cause, Verdict};
 use crate::rules::Rule;
 use crate::types::decode;
@@ -23,28 +23,28 @@ pub(super) struct Gateway {
     mirrored: bool,
     next_mirror: MonoTime,
     /// The time of the region's last response.
-    heard: MonoTime,
+    last_response: MonoTime,
     next_read: MonoTime,
 }
 
-impl Node {
+impl AgentHost {
     /// Makes a newly started node of the global group the gateway of the region with these voters. The transport must
     /// assign the voters IDs that differ from all gateway IDs.
     #[must_use]
     pub fn gateway_of(mut self, region_voters: Vec<NodeId>) -> Self {
         self.link.connect(region_voters, Vec::new());
-        self.gateway = Some(Gateway { heard: self.next_tick, ..Gateway::default() });
+        self.gateway = Some(Gateway { last_response: self.next_tick, ..Gateway::default() });
         self
     }
 
     pub(super) fn region_is_silent(&self, now: MonoTime) -> bool {
-        let patience = TimeDelta(self.config.timing.lease.0.saturating_mul(2));
-        self.gateway.as_ref().is_some_and(|gateway| now >= gateway.heard + patience)
+        let timeout = TimeDelta(self.config.timing.lease.0.saturating_mul(2));
+        self.gateway.as_ref().is_some_and(|gateway| now >= gateway.last_response + timeout)
             && self.config.rules.on(Rule::SilentRegionIsSuspect)
     }
 
-    pub(super) fn tend_region(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
-        if self.standing == Standing::Refused {
+    pub(super) fn maintain_region(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
+        if self.registration == Registration::Rejected {
             // The region has left the global group or is quarantined. No more views will arrive, so release all agents.
             self.set_mirror(Mirror { index: LogIndex::MAX, ..Mirror::default() });
         }
@@ -62,7 +62,7 @@ impl Node {
     }
 
     /// On a gateway, removes the assignments from `view` and forwards them to the region.
-    pub(super) fn pass_on(&mut self, now: MonoTime, view: &mut View, out: &mut Vec<Effect>) {
+    pub(super) fn forward_view(&mut self, now: MonoTime, view: &mut LocalView, out: &mut Vec<Effect>) {
         if self.gateway.is_none() {
             return;
         }
@@ -70,22 +70,22 @@ impl Node {
         let running = assignments.iter().filter(|it| it.role == Role::Holder && !must_stop(it));
         let agents = running.map(|it| (it.agent, (it.epoch, it.program.clone(), it.need)));
         self.set_mirror(Mirror { index, agents: agents.collect() });
-        self.tend_region(now, out);
+        self.maintain_region(now, out);
         if self.region_is_silent(now) && view.health == Health::Up {
             let verdict = Verdict { node: id, since: view.since, by: id, cause: Cause::RegionSilent };
-            self.link.command(now, Topic::Standing, &Command::Suspect(verdict), out);
+            self.link.command(now, Topic::Registration, &Command::Suspect(verdict), out);
         }
         if self.gateway.as_ref().is_some_and(|gateway| gateway.mirrored) || !self.config.rules.on(Rule::ReleaseFirst) {
-            for (agent, fact) in assignments.iter().filter_map(|it| Some((it.agent, fact(it)?))) {
+            for (agent, fact) in assignments.iter().filter_map(|it| Some((it.agent, completed_step(it)?))) {
                 self.link.command(now, Topic::Report(agent), &Command::Report(id, agent, fact), out);
             }
         }
     }
 
-    pub(super) fn on_region_answer(&mut self, now: MonoTime, topic: Topic, answer: &[u8], out: &mut Vec<Effect>) {
+    pub(super) fn on_region_response(&mut self, now: MonoTime, topic: Topic, response: &[u8], out: &mut Vec<Effect>) {
         let Some(gateway) = &mut self.gateway else { return };
-        gateway.heard = now;
-        if topic == Topic::Mirror && decode::<Result<(), Refusal>>(answer) == Some(Ok(())) {
+        gateway.last_response = now;
+        if topic == Topic::Mirror && decode::<Result<(), ClusterRejection>>(response) == Some(Ok(())) {
             gateway.mirrored = true;
             self.renew_now(now, out);
         }
@@ -102,18 +102,18 @@ impl Node {
 }
 
 fn must_stop(assignment: &Assignment) -> bool {
-    assignment.moving.is_some_and(|moving| moving.mode == Mode::StopStart || moving.ready)
+    assignment.moving.is_some_and(|moving| moving.mode == MigrationMode::StopStart || moving.ready)
 }
 
 /// Returns the migration step to report once the region has applied the mirror. A target region loads the state only
 /// after it gets the epoch, so it is ready immediately.
-fn fact(assignment: &Assignment) -> Option<Fact> {
+fn completed_step(assignment: &Assignment) -> Option<CompletedStep> {
     match (assignment.role, assignment.moving) {
-        (Role::Leaving, _) => Some(Fact::Cleaned(assignment.reservation)),
+        (Role::Leaving, _) => Some(CompletedStep::Cleaned(assignment.reservation)),
         (Role::Holder, Some(moving)) if must_stop(assignment) && !moving.quiesced => {
-            Some(Fact::Quiesced(assignment.epoch))
+            Some(CompletedStep::Quiesced(assignment.epoch))
         }
-        (Role::Target, Some(moving)) if !moving.ready => Some(Fact::Ready(assignment.epoch)),
+        (Role::Target, Some(moving)) if !moving.ready => Some(CompletedStep::Ready(assignment.epoch)),
         (Role::Holder | Role::Target | Role::Standby, _) => None,
     }
 }

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use quorumscope_core::types::{LogIndex, MonoTime, NodeId, Now, TimeDelta};
 
 use super::link::Topic;
-use super::{Effect, Message, Node};
-use crate::cluster::{Cluster, Command, Health};
+use super::{Effect, Message, AgentHost};
+use crate::cluster::{ClusterState, Command, Health};
 use crate::detector::Cause;
 use crate::rules::Rule;
 
@@ -22,17 +22,17 @@ pub(super) struct Leadership {
     waits: BTreeMap<NodeId, (LogIndex, MonoTime)>,
 }
 
-impl Node {
+impl AgentHost {
     /// Performs the leader's duties. A voter of the cluster group calls this after each tick and after applying
     /// entries. `cluster` is the applied state if this node is the leader, and `None` otherwise.
-    pub fn lead(&mut self, now: Now, cluster: Option<&Cluster>, out: &mut Vec<Effect>) {
+    pub fn lead(&mut self, now: Now, cluster: Option<&ClusterState>, out: &mut Vec<Effect>) {
         let Some(cluster) = cluster else {
             if self.leadership.take().is_some() {
                 self.link.cancel(|topic| matches!(topic, Topic::Health(_)));
             }
             return;
         };
-        self.hear_voters(now.mono, &cluster.voters);
+        self.on_voters_announced(now.mono, &cluster.voters);
         let (rules, timing) = (self.config.rules, self.config.timing);
         let leadership = self.leadership.get_or_insert(Leadership {
             since: now.mono,
@@ -70,7 +70,7 @@ impl Node {
         }
         // No node could renew its lease without a leader, so a new leader initially ignores `NoLease` verdicts.
         let leases_were_given = now.mono - leadership.since >= TimeDelta(timing.lease.0.saturating_mul(2));
-        for verdict in self.detector.verdicts().chain(self.rumours.verdicts()) {
+        for verdict in self.detector.verdicts().chain(self.gossip.verdicts()) {
             let current = cluster.members.get(&verdict.node).is_some_and(|member| member.since == verdict.since);
             if current && cluster.is_up(verdict.node) && (verdict.cause != Cause::NoLease || leases_were_given) {
                 commands.push((verdict.node, Command::Suspect(verdict)));

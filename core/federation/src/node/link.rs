@@ -11,12 +11,12 @@ use quorumscope_core::types::{Incarnation, MonoTime, NodeId, RequestNumber, Time
 use serde::Serialize;
 
 use super::message::START_MASK;
-use super::{Ask, Effect, Group};
-use crate::cluster::Chore;
+use super::{GroupRequest, Effect, Group};
+use crate::cluster::DataTask;
 use crate::types::{AgentId, encode};
 
 /// The timeout after which a request is retried on the next voter.
-const RETRY: TimeDelta = TimeDelta::from_millis(300);
+const RETRY_TIMEOUT: TimeDelta = TimeDelta::from_millis(300);
 /// Backpressure limit. While this many history requests are in flight, a node starts only one agent per tick. It also
 /// retries at most this many per tick. Otherwise thousands of retries would keep a slow data group from catching up.
 const WINDOW: usize = 128;
@@ -24,7 +24,7 @@ const WINDOW: usize = 128;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Topic {
     /// The node's own `Join`, `Up` or `Refute`.
-    Standing,
+    Registration,
     /// A read of the node's view, which renews the lease.
     View,
     /// The report of a migration step.
@@ -39,12 +39,12 @@ pub(super) enum Topic {
     Voters,
     /// A leader's report that its group has applied a membership change.
     Aligned(u8),
-    /// The report that a `Chore` is done.
-    Done(Chore),
+    /// The report that a `DataTask` is done.
+    Done(DataTask),
     /// A command or read on an agent's history.
     History(AgentId),
     /// A decision forwarded to the data group.
-    Chore(Chore),
+    DataTask(DataTask),
     /// An empty read that checks whether the data group is reachable.
     Reach,
     /// A host's read of its region's view in the global group, which renews the lease for global agents.
@@ -56,10 +56,10 @@ pub(super) enum Topic {
 }
 
 impl Topic {
-    /// Returns the kind of group that handles this topic, and its index in [`Link::groups`].
+    /// Returns the kind of group that handles this topic, and its index in [`GroupClient::groups`].
     fn group(self) -> (Group, usize) {
         match self {
-            Self::Standing
+            Self::Registration
             | Self::View
             | Self::Report(_)
             | Self::Health(_)
@@ -69,15 +69,15 @@ impl Topic {
             | Self::Aligned(_)
             | Self::Done(_) => (Group::Cluster, 0),
             Self::History(agent) if agent.is_global() => (Group::Data, 3),
-            Self::History(_) | Self::Chore(_) | Self::Reach => (Group::Data, 1),
+            Self::History(_) | Self::DataTask(_) | Self::Reach => (Group::Data, 1),
             Self::GlobalView | Self::Mirror | Self::Region => (Group::Cluster, 2),
         }
     }
 }
 
 #[derive(Clone, Debug)]
-struct Question {
-    ask: Ask,
+struct PendingRequest {
+    request: GroupRequest,
     first_sent: MonoTime,
     to: NodeId,
     retry: MonoTime,
@@ -86,48 +86,48 @@ struct Question {
 }
 
 #[derive(Clone, Debug)]
-struct Voters {
+struct GroupVoters {
     all: Vec<NodeId>,
     /// The probable leader.
-    guess: NodeId,
+    leader_hint: NodeId,
 }
 
-impl Voters {
+impl GroupVoters {
     fn of(all: Vec<NodeId>) -> Self {
-        Self { guess: all.first().copied().unwrap_or_default(), all }
+        Self { leader_hint: all.first().copied().unwrap_or_default(), all }
     }
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Link {
+pub(super) struct GroupClient {
     start: Incarnation,
-    asked: u64,
+    last_number: u64,
     /// The number of agents that may still start before the next tick.
     starts: usize,
     /// The node's own cluster and data groups, then the remote ones: a host's global groups or a gateway's region.
-    groups: [Voters; 4],
-    open: BTreeMap<Topic, Question>,
+    groups: [GroupVoters; 4],
+    open: BTreeMap<Topic, PendingRequest>,
 }
 
-impl Link {
+impl GroupClient {
     /// `voters` are those of the cluster group and of the data group.
     pub(super) fn new(start: Incarnation, voters: [Vec<NodeId>; 2]) -> Self {
         let [cluster, data] = voters;
-        let groups = [cluster, data, Vec::new(), Vec::new()].map(Voters::of);
-        Self { start, asked: 0, starts: WINDOW, groups, open: BTreeMap::new() }
+        let groups = [cluster, data, Vec::new(), Vec::new()].map(GroupVoters::of);
+        Self { start, last_number: 0, starts: WINDOW, groups, open: BTreeMap::new() }
     }
 
     /// Sets the voters of the remote cluster group and data group.
     pub(super) fn connect(&mut self, cluster: Vec<NodeId>, data: Vec<NodeId>) {
-        (self.groups[2], self.groups[3]) = (Voters::of(cluster), Voters::of(data));
+        (self.groups[2], self.groups[3]) = (GroupVoters::of(cluster), GroupVoters::of(data));
     }
 
     /// Updates the voters of the node's own two groups.
     pub(super) fn replace_voters(&mut self, all: &[NodeId]) {
         for voters in self.groups.iter_mut().take(2) {
-            let kept = Some(voters.guess).filter(|guess| all.contains(guess));
-            *voters = Voters::of(all.to_vec());
-            voters.guess = kept.unwrap_or(voters.guess);
+            let kept = Some(voters.leader_hint).filter(|guess| all.contains(guess));
+            *voters = GroupVoters::of(all.to_vec());
+            voters.leader_hint = kept.unwrap_or(voters.leader_hint);
         }
     }
 
@@ -136,13 +136,13 @@ impl Link {
     }
 
     /// Returns whether request `number` is in flight to a remote group.
-    pub(super) fn asks_other_level(&self, number: RequestNumber) -> bool {
-        self.open.iter().any(|(topic, question)| question.ask.number == number && topic.group().1 >= 2)
+    pub(super) fn is_remote_request(&self, number: RequestNumber) -> bool {
+        self.open.iter().any(|(topic, pending)| pending.request.number == number && topic.group().1 >= 2)
     }
 
     /// Returns when the oldest in-flight request to the node's own data group was first sent.
     pub(super) fn awaits_data_since(&self) -> Option<MonoTime> {
-        self.open.iter().filter(|(topic, _)| topic.group().1 == 1).map(|(_, question)| question.first_sent).min()
+        self.open.iter().filter(|(topic, _)| topic.group().1 == 1).map(|(_, pending)| pending.first_sent).min()
     }
 
     /// Cancels the requests of the matching topics. A cancelled command may still be applied.
@@ -151,11 +151,11 @@ impl Link {
     }
 
     pub(super) fn command(&mut self, now: MonoTime, topic: Topic, command: &impl Serialize, out: &mut Vec<Effect>) {
-        self.ask(now, topic, false, encode(command), out);
+        self.submit(now, topic, false, encode(command), out);
     }
 
     pub(super) fn read(&mut self, now: MonoTime, topic: Topic, query: &impl Serialize, out: &mut Vec<Effect>) {
-        self.ask(now, topic, true, encode(query), out);
+        self.submit(now, topic, true, encode(query), out);
     }
 
     /// Takes one agent start from this tick's budget. On `false`, the agent must try again at the next tick.
@@ -167,22 +167,22 @@ impl Link {
         let is_history = |topic: &Topic| matches!(topic, Topic::History(_));
         self.starts = WINDOW.saturating_sub(self.open.keys().filter(|topic| is_history(topic)).count()).max(1);
         let mut repeats = 0..WINDOW;
-        for (topic, question) in self.open.iter_mut().filter(|(_, question)| now >= question.retry) {
+        for (topic, pending) in self.open.iter_mut().filter(|(_, pending)| now >= pending.retry) {
             if is_history(topic) && repeats.next().is_none() {
                 continue;
             }
             let voters = &mut self.groups[topic.group().1];
-            if voters.guess == question.to {
-                let next = voters.all.iter().skip_while(|voter| **voter != question.to).nth(1);
-                voters.guess = next.or(voters.all.first()).copied().unwrap_or_default();
+            if voters.leader_hint == pending.to {
+                let next = voters.all.iter().skip_while(|voter| **voter != pending.to).nth(1);
+                voters.leader_hint = next.or(voters.all.first()).copied().unwrap_or_default();
             }
-            (question.to, question.retry, question.redirected) = (voters.guess, now + RETRY, false);
-            out.push(Effect::Ask(question.to, question.ask.clone()));
+            (pending.to, pending.retry, pending.redirected) = (voters.leader_hint, now + RETRY_TIMEOUT, false);
+            out.push(Effect::Submit(pending.to, pending.request.clone()));
         }
     }
 
     /// Handles a response. If it completes a request, returns the topic, the time of the first attempt, and the result.
-    pub(super) fn on_told(
+    pub(super) fn on_response(
         &mut self,
         now: MonoTime,
         (start, number): (u32, RequestNumber),
@@ -190,15 +190,15 @@ impl Link {
         out: &mut Vec<Effect>,
     ) -> Option<(Topic, MonoTime, Bytes)> {
         let own = u64::from(start) == u64::from(self.start.0) & START_MASK;
-        let (&topic, question) = self.open.iter_mut().find(|(_, question)| own && question.ask.number == number)?;
+        let (&topic, pending) = self.open.iter_mut().find(|(_, pending)| own && pending.request.number == number)?;
         match outcome {
             Outcome::Applied { result, .. } | Outcome::Read { result, .. } => {
                 return Some((topic, self.open.remove(&topic)?.first_sent, result));
             }
-            Outcome::NotLeader { leader: Some(leader) } if !question.redirected => {
-                self.groups[topic.group().1].guess = leader;
-                (question.to, question.retry, question.redirected) = (leader, now + RETRY, true);
-                out.push(Effect::Ask(leader, question.ask.clone()));
+            Outcome::NotLeader { leader: Some(leader) } if !pending.redirected => {
+                self.groups[topic.group().1].leader_hint = leader;
+                (pending.to, pending.retry, pending.redirected) = (leader, now + RETRY_TIMEOUT, true);
+                out.push(Effect::Submit(leader, pending.request.clone()));
             }
             // `tick` retries the request after its timeout.
             Outcome::NotLeader { .. }
@@ -211,13 +211,13 @@ impl Link {
         None
     }
 
-    fn ask(&mut self, now: MonoTime, topic: Topic, read: bool, bytes: Bytes, out: &mut Vec<Effect>) {
-        let (group, place) = topic.group();
-        self.asked += 1;
-        let ask = Ask { group, start: self.start, number: RequestNumber(self.asked), read, bytes };
-        let to = self.groups[place].guess;
-        out.push(Effect::Ask(to, ask.clone()));
-        self.open.insert(topic, Question { ask, first_sent: now, to, retry: now + RETRY, redirected: false });
+    fn submit(&mut self, now: MonoTime, topic: Topic, read: bool, bytes: Bytes, out: &mut Vec<Effect>) {
+        let (group, index) = topic.group();
+        self.last_number += 1;
+        let request = GroupRequest { group, start: self.start, number: RequestNumber(self.last_number), read, bytes };
+        let to = self.groups[index].leader_hint;
+        out.push(Effect::Submit(to, request.clone()));
+        self.open.insert(topic, PendingRequest { request, first_sent: now, to, retry: now + RETRY_TIMEOUT, redirected: false });
     }
 }
 
@@ -227,10 +227,10 @@ mod tests {
 
     #[test]
     fn retries_to_silent_group_are_bounded_per_tick() {
-        let (mut link, mut out) = (Link::new(Incarnation(1), [vec![NodeId(1)], vec![NodeId(1)]]), Vec::new());
+        let (mut link, mut out) = (GroupClient::new(Incarnation(1), [vec![NodeId(1)], vec![NodeId(1)]]), Vec::new());
         (0..1_000).for_each(|agent| link.read(MonoTime(0), Topic::History(AgentId(agent)), &(), &mut Vec::new()));
         link.read(MonoTime(0), Topic::Reach, &(), &mut Vec::new());
-        link.tick(MonoTime(0) + RETRY, &mut out);
+        link.tick(MonoTime(0) + RETRY_TIMEOUT, &mut out);
         assert_eq!((out.len(), link.may_start(), link.may_start()), (WINDOW + 1, true, false));
     }
 }

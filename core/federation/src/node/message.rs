@@ -7,8 +7,8 @@ use quorumscope_core::types::{ClientId, Incarnation, NodeId, RequestNumber};
 use serde::{Deserialize, Serialize};
 use strum::Display;
 
-use crate::agent::Answer;
-use crate::cluster::{Refusal, Voters};
+use crate::agent::AgentResponse;
+use crate::cluster::{ClusterRejection, Voters};
 use crate::detector::{Probe, Verdict};
 use crate::types::{AgentId, Epoch, Seq, sender};
 
@@ -30,7 +30,7 @@ impl Group {
 
 /// A command or linearizable read, sent to a voter of a group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Ask {
+pub struct GroupRequest {
     /// The target group.
     pub group: Group,
     /// The sender's incarnation.
@@ -43,8 +43,8 @@ pub struct Ask {
     pub bytes: Bytes,
 }
 
-impl Ask {
-    /// Converts the request to protocol input. The client ID encodes the sender's process, for [`Message::told`].
+impl GroupRequest {
+    /// Converts the request to protocol input. The client ID encodes the sender's process, for [`Message::response`].
     #[must_use]
     pub fn input<M>(self, from: NodeId) -> Input<M> {
         let client = ClientId(u64::from(from.0) << 20 | u64::from(self.start.0) & START_MASK);
@@ -69,7 +69,7 @@ pub enum Message {
     Hint,
     /// A request from a client or the agent's previous host, or a mailbox message from the data group's leader.
     Request(Request),
-    /// A voter's response to an [`Ask`].
+    /// A voter's response to an [`GroupRequest`].
     Told {
         /// The low 20 bits of the requester's incarnation.
         start: u32,
@@ -87,9 +87,9 @@ pub enum Message {
 }
 
 impl Message {
-    /// Converts the protocol's response to [`Ask::input`] into a receiver and a message.
+    /// Converts the protocol's response to [`GroupRequest::input`] into a receiver and a message.
     #[must_use]
-    pub fn told(client: ClientId, number: RequestNumber, outcome: Outcome) -> (NodeId, Self) {
+    pub fn response(client: ClientId, number: RequestNumber, outcome: Outcome) -> (NodeId, Self) {
         (sender(client), Self::Told { start: (client.0 & START_MASK) as u32, number, outcome })
     }
 }
@@ -118,7 +118,7 @@ pub enum Reply {
     /// The program has run.
     Answered {
         /// The program's response.
-        answer: Answer,
+        answer: AgentResponse,
         /// For a write, its record. For a read, the last record that it observed.
         seq: Seq,
         /// The epoch in which the request ran.
@@ -142,7 +142,7 @@ pub enum Reply {
 /// The six steps of a migration. In a live migration, `Quiesce` comes after `Transfer`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Display)]
 #[strum(serialize_all = "lowercase")]
-pub enum Step {
+pub enum MigrationStep {
     /// The source stops serving.
     Quiesce,
     /// The source asks the data group for a checkpoint.
@@ -159,7 +159,7 @@ pub enum Step {
     CleanUp,
 }
 
-impl Step {
+impl MigrationStep {
     /// All steps.
     pub const ALL: [Self; 6] =
         [Self::Quiesce, Self::Serialize, Self::Transfer, Self::Resume, Self::Reroute, Self::CleanUp];
@@ -169,15 +169,15 @@ impl Step {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Event {
     /// The node's failure detector issued a verdict.
-    Judged(Verdict),
+    Detected(Verdict),
     /// The node received a new verdict by gossip.
-    Heard(Verdict),
+    Gossiped(Verdict),
     /// The node learned that it was declared down, and dropped its copies.
     FoundDead,
     /// The cluster group rejected the node permanently.
-    Refused(Refusal),
+    Rejected(ClusterRejection),
     /// The node started a migration step.
-    Began(AgentId, Step),
+    Began(AgentId, MigrationStep),
     /// The node started serving an agent, with the state as of this record.
     Serving(AgentId, Epoch, Seq),
     /// The data group rejected this epoch.
@@ -192,7 +192,7 @@ pub enum Effect {
     /// Send a message. It may be lost, delayed or duplicated.
     Send(NodeId, Message),
     /// Send a request to this voter's replica, and deliver the response to the node.
-    Ask(NodeId, Ask),
+    Submit(NodeId, GroupRequest),
     /// Reply to a client's request.
     Reply(ClientId, RequestNumber, Reply),
     /// An event for observers.

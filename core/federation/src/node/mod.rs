@@ -1,11 +1,11 @@
 //! One node of a federation, without I/O.
 //!
-//! A [`Node`] hosts agents, probes other nodes, and performs the leader's duties if it leads the cluster group. It is
-//! driven by a [`Process`](crate::process::Process), which calls [`Node::tick`] when the clock reaches
-//! [`Node::next_tick`], passes messages to [`Node::receive`], calls [`Node::lead`], [`Node::deliver`] and
-//! [`Node::begin_turn`], and executes the resulting [`Effect`]s.
+//! A [`AgentHost`] hosts agents, probes other nodes, and performs the leader's duties if it leads the cluster group. It is
+//! driven by a [`Process`](crate::process::Process), which calls [`AgentHost::tick`] when the clock reaches
+//! [`AgentHost::next_tick`], passes messages to [`AgentHost::receive`], calls [`AgentHost::lead`], [`AgentHost::deliver`] and
+//! [`AgentHost::begin_turn`], and executes the resulting [`Effect`]s.
 //!
-//! A node persists only its incarnation number. It obtains its lease through a linearizable read of its [`View`]. The
+//! A node persists only its incarnation number. It obtains its lease through a linearizable read of its [`LocalView`]. The
 //! lease protects only local reads; writes are fenced by the data group.
 //!
 //! A node trusts every message. The process is responsible for authorizing the senders.
@@ -26,26 +26,26 @@ use std::sync::Arc;
 
 use quorumscope_core::types::{Incarnation, MonoTime, NodeId};
 
-pub use message::{Ask, Effect, Event, Group, Message, Reply, Request, Step};
-pub use region::Global;
+pub use message::{GroupRequest, Effect, Event, Group, Message, Reply, Request, MigrationStep};
+pub use region::GlobalConfig;
 pub use voters::counts_before_up;
 
 use crate::agent::{MAX_MESSAGE_BYTES, Runtime};
-use crate::cluster::{Command, Health, Refusal, View};
+use crate::cluster::{Command, Health, ClusterRejection, LocalView};
 use crate::detector::{Detector, Verdict};
-use crate::join::Application;
+use crate::join::JoinRequest;
 use crate::rules::{Rule, Rules};
-use crate::topology::{Rumours, Timing, Topology};
+use crate::topology::{GossipState, Timing, Topology};
 use crate::types::{AgentId, ProcessId, Version, decode};
 use copy::{AgentCopy, Context, reply};
 use deliver::Deliveries;
 use gateway::Gateway;
 use lead::Leadership;
-use link::{Link, Topic};
-use reach::Reach;
+use link::{GroupClient, Topic};
+use reach::Reachability;
 use region::GlobalLease;
 use turn::Turn;
-use voters::Electorate;
+use voters::VoterView;
 
 /// The settings of a node.
 #[derive(Clone, Debug)]
@@ -57,7 +57,7 @@ pub struct Config {
     /// The initial voters of the data group, sorted. After a membership change, both groups have the same voters.
     pub data_voters: Vec<NodeId>,
     /// The node's join request. `None` for a founder.
-    pub application: Option<Box<Application>>,
+    pub application: Option<Box<JoinRequest>>,
     /// The cluster's timing parameters.
     pub timing: Timing,
     /// The enabled rules.
@@ -68,68 +68,68 @@ pub struct Config {
 
 /// The node's registration status with the cluster group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Standing {
+enum Registration {
     Joining,
     Starting,
     Started,
     /// The node has resigned and is waiting for the data group to become reachable.
     Stranded,
-    Refused,
+    Rejected,
 }
 
 /// The in-memory state of a running node.
 #[derive(Clone, Debug)]
-pub struct Node {
+pub struct AgentHost {
     config: Config,
     /// The latest scheduler version that this node supports. Only simulations lower it.
     pub program: Version,
     process: ProcessId,
-    standing: Standing,
+    registration: Registration,
     lease_end: MonoTime,
     /// Whether the lease was valid at the last tick or renewal. Only used if the rule `clock-per-read` is off.
     was_leased: bool,
     next_renewal: MonoTime,
     next_tick: MonoTime,
     copies: BTreeMap<AgentId, AgentCopy>,
-    link: Link,
+    link: GroupClient,
     detector: Detector,
     /// The nodes on which the detector had a verdict at the last tick.
     judged: Vec<NodeId>,
-    rumours: Rumours,
+    gossip: GossipState,
     /// Empty unless the topology is gossip.
     gossip_peers: Vec<NodeId>,
     leadership: Option<Leadership>,
     deliveries: Deliveries,
     turn: Turn,
-    reach: Reach,
-    electorate: Electorate,
+    reach: Reachability,
+    voter_view: VoterView,
     global_lease: GlobalLease,
     gateway: Option<Gateway>,
 }
 
-impl Node {
+impl AgentHost {
     /// Starts the node. `start` must be higher than on any previous start of this node.
     #[must_use]
     pub fn start(config: Config, start: Incarnation, now: MonoTime) -> Self {
         Self {
             program: Version::LATEST,
             process: ProcessId { start, deaths: 0, disk: 0 },
-            standing: if config.application.is_some() { Standing::Joining } else { Standing::Starting },
+            registration: if config.application.is_some() { Registration::Joining } else { Registration::Starting },
             lease_end: now,
             was_leased: false,
             next_renewal: now,
             next_tick: now,
             copies: BTreeMap::new(),
-            link: Link::new(start, [config.cluster_voters.clone(), config.data_voters.clone()]),
+            link: GroupClient::new(start, [config.cluster_voters.clone(), config.data_voters.clone()]),
             detector: Detector::new(config.id, config.timing.detection, config.timing.lease, config.rules, now),
             judged: Vec::new(),
-            rumours: Rumours::default(),
+            gossip: GossipState::default(),
             gossip_peers: Vec::new(),
             leadership: None,
             deliveries: Deliveries::default(),
             turn: Turn::default(),
-            reach: Reach::default(),
-            electorate: Electorate::default(),
+            reach: Reachability::default(),
+            voter_view: VoterView::default(),
             global_lease: GlobalLease::default(),
             gateway: None,
             config,
@@ -179,12 +179,12 @@ impl Node {
         self.detect(now, out);
         self.check_reach(now, out);
         self.renew_global(now, out);
-        self.tend_region(now, out);
+        self.maintain_region(now, out);
         self.renew(now, out);
         let dead = if self.config.rules.on(Rule::DecideByLog) { Vec::new() } else { self.judged.clone() };
         let (copies, mut cx) = self.context(now, out);
         for copy in copies.values_mut() {
-            copy.take_over(&dead, &mut cx);
+            copy.promote_standby(&dead, &mut cx);
             copy.tick(&mut cx);
         }
     }
@@ -193,17 +193,17 @@ impl Node {
     pub fn receive(&mut self, now: MonoTime, from: NodeId, message: Message, out: &mut Vec<Effect>) {
         match message {
             Message::Probe(probe) => {
-                let answer = self.detector.receive(now, from, probe, now < self.lease_end);
-                out.extend(answer.map(|(to, probe)| Effect::Send(to, Message::Probe(probe))));
+                let response = self.detector.receive(now, from, probe, now < self.lease_end);
+                out.extend(response.map(|(to, probe)| Effect::Send(to, Message::Probe(probe))));
             }
             Message::Rumours(verdicts) => {
-                let news = verdicts.into_iter().filter(|verdict| self.rumours.hear(*verdict));
-                out.extend(news.map(|verdict| Effect::Note(Event::Heard(verdict))));
+                let news = verdicts.into_iter().filter(|verdict| self.gossip.record(*verdict));
+                out.extend(news.map(|verdict| Effect::Note(Event::Gossiped(verdict))));
             }
             Message::Hint => self.renew_now(now, out),
             Message::TryData => self.on_try_data(now, from, out),
-            Message::DataAnswers => self.on_data_answers(now),
-            Message::Voters(voters) => self.hear_voters(now, &voters),
+            Message::DataAnswers => self.on_data_reachable(now),
+            Message::Voters(voters) => self.on_voters_announced(now, &voters),
             Message::Request(request) => {
                 let (copies, mut cx) = self.context(now, out);
                 match copies.get_mut(&request.agent) {
@@ -212,25 +212,25 @@ impl Node {
                     None => reply(&request, Reply::Elsewhere(None), &mut cx),
                 }
             }
-            Message::Told { start, number, outcome } => match self.link.on_told(now, (start, number), outcome, out) {
-                Some((Topic::Standing, _, answer)) => self.on_standing(now, decode(&answer), out),
-                Some((Topic::View, sent, answer)) => {
-                    decode::<Option<View>>(&answer)
+            Message::Told { start, number, outcome } => match self.link.on_response(now, (start, number), outcome, out) {
+                Some((Topic::Registration, _, response)) => self.on_registration(now, decode(&response), out),
+                Some((Topic::View, sent, response)) => {
+                    decode::<Option<LocalView>>(&response)
                         .flatten()
                         .into_iter()
                         .for_each(|view| self.on_view(now, sent, view, out));
                     self.renew(now, out);
                 }
-                Some((Topic::History(agent), _, answer)) => {
+                Some((Topic::History(agent), _, response)) => {
                     let (copies, mut cx) = self.context(now, out);
-                    copies.entry(agent).and_modify(|copy| copy.on_answer(&answer, &mut cx));
+                    copies.entry(agent).and_modify(|copy| copy.on_response(&response, &mut cx));
                 }
-                Some((Topic::Chore(chore), _, answer)) => self.on_chore(now, chore, &answer, out),
-                Some((Topic::GlobalView, sent, answer)) => self.on_global_view(sent, &answer),
-                Some((topic @ (Topic::Mirror | Topic::Region), _, answer)) => {
-                    self.on_region_answer(now, topic, &answer, out)
+                Some((Topic::DataTask(task), _, response)) => self.on_task_response(now, task, &response, out),
+                Some((Topic::GlobalView, sent, response)) => self.on_global_view(sent, &response),
+                Some((topic @ (Topic::Mirror | Topic::Region), _, response)) => {
+                    self.on_region_response(now, topic, &response, out)
                 }
-                Some((Topic::Voters, sent, answer)) => self.on_voters_read(sent, &answer),
+                Some((Topic::Voters, sent, response)) => self.on_voters_read(sent, &response),
                 Some((Topic::Aligned(_), ..)) => {}
                 Some((Topic::Reach, ..)) => self.on_reached(now, out),
                 Some((Topic::Report(_) | Topic::Health(_) | Topic::Resign | Topic::Version | Topic::Done(_), ..))
@@ -244,15 +244,15 @@ impl Node {
         let verdicts: Vec<Verdict> = self.detector.verdicts().collect();
         for verdict in &verdicts {
             if !self.judged.contains(&verdict.node) {
-                out.push(Effect::Note(Event::Judged(*verdict)));
+                out.push(Effect::Note(Event::Detected(*verdict)));
             }
             // Gossip the verdict again while it is not in the log, since it may not have reached the leader.
-            if !self.gossip_peers.is_empty() && !self.rumours.hear(*verdict) && now >= self.next_renewal {
-                self.rumours.repeat(verdict.node);
+            if !self.gossip_peers.is_empty() && !self.gossip.record(*verdict) && now >= self.next_renewal {
+                self.gossip.resend(verdict.node);
             }
         }
         self.judged = verdicts.iter().map(|verdict| verdict.node).collect();
-        self.rumours
+        self.gossip
             .tick(now, &self.gossip_peers, |to, verdicts| out.push(Effect::Send(to, Message::Rumours(verdicts))));
     }
 
@@ -264,48 +264,48 @@ impl Node {
     /// Sends the next request needed for a lease: `Join`, `Up` or a view read. Only one read is in flight at a time, so
     /// that views arrive in order.
     fn renew(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
-        let topic = if self.standing == Standing::Started { Topic::View } else { Topic::Standing };
+        let topic = if self.registration == Registration::Started { Topic::View } else { Topic::Registration };
         if now < self.next_renewal || self.link.is_open(topic) {
             return;
         }
         self.next_renewal = now + self.config.timing.renewal();
-        match (self.standing, &self.config.application) {
-            (Standing::Starting, _) if self.region_is_silent(now) => {}
-            (Standing::Joining, Some(application)) => {
+        match (self.registration, &self.config.application) {
+            (Registration::Starting, _) if self.region_is_silent(now) => {}
+            (Registration::Joining, Some(application)) => {
                 self.link.command(now, topic, &Command::Join(application.clone()), out)
             }
-            (Standing::Joining | Standing::Starting, _) => {
+            (Registration::Joining | Registration::Starting, _) => {
                 self.link.command(now, topic, &Command::Up(self.config.id, self.process), out)
             }
-            (Standing::Started, _) => self.link.read(now, topic, &self.config.id, out),
-            (Standing::Stranded | Standing::Refused, _) => {}
+            (Registration::Started, _) => self.link.read(now, topic, &self.config.id, out),
+            (Registration::Stranded | Registration::Rejected, _) => {}
         }
     }
 
-    fn on_standing(&mut self, now: MonoTime, answer: Option<Result<(), Refusal>>, out: &mut Vec<Effect>) {
-        self.standing = match (self.standing, answer) {
-            (Standing::Joining, Some(Ok(()))) => Standing::Starting,
-            (Standing::Starting, Some(Ok(()))) => Standing::Started,
-            (Standing::Joining | Standing::Starting, Some(Err(refusal))) => {
-                out.push(Effect::Note(Event::Refused(refusal)));
-                Standing::Refused
+    fn on_registration(&mut self, now: MonoTime, response: Option<Result<(), ClusterRejection>>, out: &mut Vec<Effect>) {
+        self.registration = match (self.registration, response) {
+            (Registration::Joining, Some(Ok(()))) => Registration::Starting,
+            (Registration::Starting, Some(Ok(()))) => Registration::Started,
+            (Registration::Joining | Registration::Starting, Some(Err(rejection))) => {
+                out.push(Effect::Note(Event::Rejected(rejection)));
+                Registration::Rejected
             }
-            (Standing::Started | Standing::Stranded | Standing::Refused, _) | (_, None) => return,
+            (Registration::Started | Registration::Stranded | Registration::Rejected, _) | (_, None) => return,
         };
-        self.electorate.accepted |= self.standing == Standing::Started;
+        self.voter_view.accepted |= self.registration == Registration::Started;
         self.renew_now(now, out);
     }
 
-    fn on_view(&mut self, now: MonoTime, sent: MonoTime, mut view: View, out: &mut Vec<Effect>) {
-        self.pass_on(now, &mut view, out);
+    fn on_view(&mut self, now: MonoTime, sent: MonoTime, mut view: LocalView, out: &mut Vec<Effect>) {
+        self.forward_view(now, &mut view, out);
         if view.left {
-            out.push(Effect::Note(Event::Refused(Refusal::Left(self.config.id))));
+            out.push(Effect::Note(Event::Rejected(ClusterRejection::Left(self.config.id))));
             self.detector.watch(now, &[], &[]);
-            return self.become_new_process(now, Standing::Refused);
+            return self.become_new_process(now, Registration::Rejected);
         }
         if view.process != self.process || view.health == Health::Down {
             out.push(Effect::Note(Event::FoundDead));
-            return self.become_new_process(now, Standing::Starting);
+            return self.become_new_process(now, Registration::Starting);
         }
         match view.health {
             // Start the lease at the send time. The response may be delayed, and the leader can only assume that the
@@ -313,14 +313,14 @@ impl Node {
             Health::Up if self.config.rules.on(Rule::LeaseFromSend) => self.lease_end = sent + self.config.timing.lease,
             Health::Up => self.lease_end = now + self.config.timing.lease,
             Health::Suspect(suspicion, _) if !view.quarantined && !self.region_is_silent(now) => {
-                self.link.command(now, Topic::Standing, &Command::Refute(self.config.id, suspicion), out);
+                self.link.command(now, Topic::Registration, &Command::Refute(self.config.id, suspicion), out);
             }
             Health::Suspect(..) | Health::Down => {}
         }
         self.was_leased = now < self.lease_end;
         self.detector.watch(now, &view.watched, &view.peers);
         self.gossip_peers = if view.topology == Topology::Gossip { view.peers } else { Vec::new() };
-        self.do_chores(now, &view.chores, out);
+        self.run_tasks(now, &view.chores, out);
         if view.knows.is_some_and(|known| known < self.program) && !view.quarantined {
             self.link.command(now, Topic::Version, &Command::Knows(self.config.id, self.program), out);
         }
@@ -339,11 +339,11 @@ impl Node {
     }
 
     /// Resets the node after it was declared down. Its reservations were released, so it discards all copies.
-    fn become_new_process(&mut self, now: MonoTime, standing: Standing) {
+    fn become_new_process(&mut self, now: MonoTime, standing: Registration) {
         self.copies.clear();
         self.link.cancel(|topic| !matches!(topic, Topic::Health(_) | Topic::Aligned(_)));
         self.process.deaths = self.process.deaths.saturating_add(1);
-        (self.standing, self.lease_end, self.was_leased, self.next_renewal) = (standing, now, false, now);
+        (self.registration, self.lease_end, self.was_leased, self.next_renewal) = (standing, now, false, now);
     }
 
     fn context<'a>(

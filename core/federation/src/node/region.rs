@@ -10,14 +10,14 @@ use std::collections::BTreeMap;
 use quorumscope_core::types::{MonoTime, NodeId, RequestNumber};
 
 use super::link::Topic;
-use super::{Effect, Node};
-use crate::cluster::{Health, Role, View};
+use super::{Effect, AgentHost};
+use crate::cluster::{Health, Role, LocalView};
 use crate::topology::Timing;
 use crate::types::{AgentId, Epoch, decode};
 
 /// A regional host's configuration for reaching the global groups.
 #[derive(Clone, Debug)]
-pub struct Global {
+pub struct GlobalConfig {
     /// The region's node ID in the global group.
     pub region: NodeId,
     /// The voters of the global cluster group. The transport must assign them IDs that are unused in the region.
@@ -44,10 +44,10 @@ impl GlobalLease {
     }
 }
 
-impl Node {
+impl AgentHost {
     /// Enables a newly started node to host global agents.
     #[must_use]
-    pub fn in_region(mut self, global: Global) -> Self {
+    pub fn in_region(mut self, global: GlobalConfig) -> Self {
         self.link.connect(global.cluster_voters, global.data_voters);
         self.global_lease.global = Some((global.region, global.timing));
         self
@@ -56,8 +56,8 @@ impl Node {
     /// Returns whether request `number` is in flight to the other level: from a host to the global groups, or from a
     /// gateway to its region. The transport must drop all other responses from that level.
     #[must_use]
-    pub fn asks_other_level(&self, number: RequestNumber) -> bool {
-        self.link.asks_other_level(number)
+    pub fn is_remote_request(&self, number: RequestNumber) -> bool {
+        self.link.is_remote_request(number)
     }
 
     pub(super) fn renew_global(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
@@ -69,9 +69,9 @@ impl Node {
         }
     }
 
-    pub(super) fn on_global_view(&mut self, sent: MonoTime, answer: &[u8]) {
-        let (lease, view) = (&mut self.global_lease, decode::<Option<View>>(answer).flatten());
-        if let (Some((_, timing)), Some(View { health: Health::Up, assignments, .. })) = (lease.global, view) {
+    pub(super) fn on_global_view(&mut self, sent: MonoTime, response: &[u8]) {
+        let (lease, view) = (&mut self.global_lease, decode::<Option<LocalView>>(response).flatten());
+        if let (Some((_, timing)), Some(LocalView { health: Health::Up, assignments, .. })) = (lease.global, view) {
             let held = assignments.iter().filter(|assignment| assignment.role == Role::Holder);
             (lease.end, lease.epochs) = (sent + timing.lease, held.map(|held| (held.agent, held.epoch)).collect());
         }

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use quorumscope_core::types::MonoTime;
 
-use super::{Effect, Node};
+use super::{Effect, AgentHost};
 use crate::agent::FUEL;
 use crate::types::AgentId;
 
@@ -40,7 +40,7 @@ impl Turn {
     }
 }
 
-impl Node {
+impl AgentHost {
     /// Begins a turn. Until the next turn, new requests start only while less than [`FUEL`] has been used in total.
     ///
     /// If this is never called, there is no limit. That suits simulations, where requests take no time.
@@ -71,7 +71,7 @@ mod tests {
     use super::*;
     use crate::agent::Wasm;
     use crate::cluster::{Assignment, Role};
-    use crate::data::{Loaded, Outcome};
+    use crate::data::{LoadResponse, Outcome};
     use crate::join::Genesis;
     use crate::types::{Epoch, Seq, encode};
 
@@ -79,8 +79,8 @@ mod tests {
     const HOST: NodeId = NodeId(1);
 
     /// A host that serves one agent for each program.
-    fn host(programs: &[&str]) -> Node {
-        let mut runtime = Wasm::shipped();
+    fn host(programs: &[&str]) -> AgentHost {
+        let mut runtime = Wasm::builtin();
         let spin = r#"(module (memory 1) (func (export "handle")
             (loop (memory.fill (i32.const 0) (i32.const 0) (i32.const 65536)) (br 0))))"#;
         runtime.install("spin", spin.as_bytes()).unwrap();
@@ -94,7 +94,7 @@ mod tests {
             rules: Default::default(),
             runtime: Arc::new(runtime),
         };
-        let (mut node, mut out) = (Node::start(config, Incarnation(1), NOW), Vec::new());
+        let (mut node, mut out) = (AgentHost::start(config, Incarnation(1), NOW), Vec::new());
         let (copies, mut cx) = node.context(NOW, &mut out);
         for (agent, program) in (1..).map(AgentId).zip(programs) {
             let assignment = Assignment {
@@ -110,7 +110,7 @@ mod tests {
             };
             let copy = copies.entry(agent).or_insert(AgentCopy::new(assignment.clone()));
             copy.assign(assignment, &mut cx);
-            copy.on_answer(&encode(&Outcome::Resumed(Loaded::default())), &mut cx);
+            copy.on_response(&encode(&Outcome::Resumed(LoadResponse::default())), &mut cx);
         }
         node
     }
@@ -122,7 +122,7 @@ mod tests {
     }
 
     /// Sends a read to each of `agents` in one turn. Returns the agents that responded in each turn.
-    fn turns(mut node: Node, agents: &[u64]) -> Vec<Vec<u64>> {
+    fn turns(mut node: AgentHost, agents: &[u64]) -> Vec<Vec<u64>> {
         let (mut turns, mut out) = (Vec::<Vec<u64>>::new(), Vec::new());
         node.begin_turn(NOW, &mut out);
         (1..).zip(agents).for_each(|(client, agent)| node.receive(NOW, HOST, read(client, *agent), &mut out));

@@ -20,18 +20,18 @@ use quorumscope_core::protocols::raft::{self, Raft};
 use quorumscope_core::types::{LogIndex, MonoTime, NodeId, Term};
 
 use super::link::Topic;
-use super::{Effect, Group, Message, Node};
+use super::{Effect, Group, Message, AgentHost};
 use crate::cluster::{Command, Voters};
 use crate::rules::Rule;
 use crate::types::decode;
 
 /// A node's knowledge of the current voters.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Electorate {
+pub(super) struct VoterView {
     /// The latest known configuration.
     voters: Voters,
     /// When a configuration was last learned other than by a linearizable read.
-    heard: MonoTime,
+    learned_at: MonoTime,
     /// The send time of the latest completed read of the voters.
     read: MonoTime,
     next_announcement: MonoTime,
@@ -61,7 +61,7 @@ pub fn counts_before_up(raft: &Raft, message: &raft::Message) -> bool {
         || matches!(message, PreVoteReply(reply) if reply.vote_granted)
 }
 
-impl Node {
+impl AgentHost {
     /// Sets the disk ID of a newly started node. The ID must change whenever the disk is formatted.
     #[must_use]
     pub fn on_disk(mut self, disk: u32) -> Self {
@@ -72,18 +72,18 @@ impl Node {
     /// Returns whether the replicas may process all messages, rather than only those that pass [`counts_before_up`].
     #[must_use]
     pub fn is_accepted(&self) -> bool {
-        self.electorate.accepted || !self.config.rules.on(Rule::EmptyStoreWaits)
+        self.voter_view.accepted || !self.config.rules.on(Rule::EmptyStoreWaits)
     }
 
     /// Returns the latest voter configuration known to this node. Empty until the first one is learned.
     #[must_use]
     pub fn voters(&self) -> &Voters {
-        &self.electorate.voters
+        &self.voter_view.voters
     }
 
     /// Returns the voter announcement to broadcast, if one is due. Call this after each tick.
     pub fn announcement(&mut self, now: MonoTime) -> Option<Message> {
-        let Electorate { voters, next_announcement, .. } = &mut self.electorate;
+        let VoterView { voters, next_announcement, .. } = &mut self.voter_view;
         let is_due = now >= *next_announcement && voters.of(self.config.id).is_some();
         (is_due && self.config.rules.on(Rule::AnnounceVoters)).then(|| {
             *next_announcement = now + self.config.timing.renewal();
@@ -98,7 +98,7 @@ impl Node {
         if raft.role() != Role::Leader {
             return None;
         }
-        let Electorate { voters, heard, read, terms, .. } = &mut self.electorate;
+        let VoterView { voters, learned_at: heard, read, terms, .. } = &mut self.voter_view;
         let fresh = Tenure { term: raft.current_term(), since: now, reported: LogIndex::ZERO };
         let tenure = terms.entry(group).or_insert(fresh);
         if tenure.term != fresh.term {
@@ -124,26 +124,26 @@ impl Node {
     }
 
     /// A read overrides all earlier announcements, even a false one with a higher index.
-    pub(super) fn on_voters_read(&mut self, sent: MonoTime, answer: &[u8]) {
-        if let Some(voters) = decode::<Voters>(answer).filter(|_| sent >= self.electorate.heard) {
-            self.electorate.read = sent;
-            if voters.index != self.electorate.voters.index {
-                self.take_voters(&voters);
+    pub(super) fn on_voters_read(&mut self, sent: MonoTime, response: &[u8]) {
+        if let Some(voters) = decode::<Voters>(response).filter(|_| sent >= self.voter_view.learned_at) {
+            self.voter_view.read = sent;
+            if voters.index != self.voter_view.voters.index {
+                self.adopt_voters(&voters);
             }
         }
     }
 
-    pub(super) fn hear_voters(&mut self, now: MonoTime, voters: &Voters) {
-        if voters.index > self.electorate.voters.index {
-            self.electorate.heard = now;
-            self.take_voters(voters);
+    pub(super) fn on_voters_announced(&mut self, now: MonoTime, voters: &Voters) {
+        if voters.index > self.voter_view.voters.index {
+            self.voter_view.learned_at = now;
+            self.adopt_voters(voters);
         }
     }
 
-    fn take_voters(&mut self, voters: &Voters) {
+    fn adopt_voters(&mut self, voters: &Voters) {
         (self.config.cluster_voters, self.config.data_voters) = (voters.wanted(), voters.wanted());
         self.link.replace_voters(&voters.counted());
-        (self.electorate.voters, self.electorate.next_announcement) = (voters.clone(), MonoTime(0));
+        (self.voter_view.voters, self.voter_view.next_announcement) = (voters.clone(), MonoTime(0));
     }
 }
 

@@ -12,8 +12,8 @@ use quorumscope_core::types::NodeId;
 
 use super::{Context, Origin, Packet, Platform, Process};
 use crate::cluster::Command;
-use crate::data::{self, Load, Operation};
-use crate::node::{Ask, Global, Group, Message, Node, Reply, Request};
+use crate::data::{self, LoadRequest, Operation};
+use crate::node::{GroupRequest, GlobalConfig, Group, Message, AgentHost, Reply, Request};
 use crate::rules::Rule;
 use crate::types::{AgentId, Epoch, decode};
 
@@ -21,17 +21,17 @@ use crate::types::{AgentId, Epoch, decode};
 #[derive(Clone, Debug)]
 pub enum Level {
     /// The federation has no regions.
-    Alone,
+    Standalone,
     /// The gateway of the region with these initial voters.
     Gateway(Vec<NodeId>),
     /// A node of a region that connects to these gateways, nearest first.
-    Region(Global, Vec<NodeId>),
+    Region(GlobalConfig, Vec<NodeId>),
 }
 
 impl Level {
-    pub(super) fn connect(&self, node: Node) -> Node {
+    pub(super) fn connect(&self, node: AgentHost) -> AgentHost {
         match self {
-            Self::Alone => node,
+            Self::Standalone => node,
             Self::Gateway(voters) => node.gateway_of(voters.clone()),
             Self::Region(global, _) => node.in_region(global.clone()),
         }
@@ -53,7 +53,7 @@ impl Border {
 
     /// Returns the next hop towards `node`. A gateway sends all of a region's traffic to that region's leader; other
     /// processes send directly.
-    pub(super) fn entrance(&self, node: NodeId, platform: &dyn Platform) -> NodeId {
+    pub(super) fn next_hop(&self, node: NodeId, platform: &dyn Platform) -> NodeId {
         let (Origin::Region(region) | Origin::Gateway(region)) = platform.origin(node) else {
             return self.leaders.get(&node).copied().unwrap_or(node);
         };
@@ -64,24 +64,24 @@ impl Border {
     pub(super) fn gateways(&self) -> &[NodeId] {
         match &self.level {
             Level::Region(_, gateways) => gateways,
-            Level::Alone | Level::Gateway(_) => &[],
+            Level::Standalone | Level::Gateway(_) => &[],
         }
     }
 }
 
 impl Process {
     /// Announces the region's leader to the gateways, so that they need not track the region's voters.
-    pub(super) fn tell_gateways(&mut self, cx: &mut Context) {
+    pub(super) fn notify_gateways(&mut self, cx: &mut Context) {
         if cx.leads(Group::Cluster) {
             self.border.gateways().to_vec().into_iter().for_each(|gateway| self.send(gateway, Packet::Leads, cx));
         }
     }
 
     pub(super) fn on_packet_from_gateway(&mut self, (from, of): (NodeId, NodeId), packet: Packet, cx: &mut Context) {
-        let Level::Region(Global { region, .. }, _) = self.border.level else { return };
+        let Level::Region(GlobalConfig { region, .. }, _) = self.border.level else { return };
         match packet {
-            Packet::Node(message) => self.on_answer_from_abroad(from, message, cx),
-            Packet::Ask(ask) if self.guard(Rule::GatewayMayAsk, of == region && gateway_may_ask(&ask)) => {
+            Packet::Node(message) => self.on_remote_response(from, message, cx),
+            Packet::Ask(ask) if self.guard(Rule::GatewayMayAsk, of == region && gateway_may_request(&ask)) => {
                 cx.submit(from, ask);
             }
             Packet::Call(request) if self.guard(Rule::GlobalCallsOnly, request.agent.is_global()) => {
@@ -101,9 +101,9 @@ impl Process {
         let Level::Gateway(_) = self.border.level else { return };
         let held = |agent| self.holder(agent, cx).filter(|(holder, _)| *holder == region).map(|(_, epoch)| epoch);
         match packet {
-            Packet::Node(message) if region == self.id => self.on_answer_from_abroad(from, message, cx),
-            Packet::Ask(ask) if self.guard(Rule::RegionMayAsk, region_may_ask(region, held, &ask)) => {
-                cx.submit(from, ask);
+            Packet::Node(message) if region == self.id => self.on_remote_response(from, message, cx),
+            Packet::Ask(request) if self.guard(Rule::RegionMayAsk, region_may_request(region, held, &request)) => {
+                cx.submit(from, request);
             }
             Packet::Reply(client, number, reply)
                 if self.guard(Rule::RepliesFromHolder, self.calls.agent((client, number)).and_then(held).is_some()) =>
@@ -122,9 +122,9 @@ impl Process {
     }
 
     /// Accepts a response only if the request went to the other level, so that it cannot forge a lease at this level.
-    fn on_answer_from_abroad(&mut self, from: NodeId, message: Message, cx: &Context) {
+    fn on_remote_response(&mut self, from: NodeId, message: Message, cx: &Context) {
         if let Message::Told { number, .. } = message
-            && self.guard(Rule::AnswersByLevel, self.node.asks_other_level(number))
+            && self.guard(Rule::AnswersByLevel, self.node.is_remote_request(number))
         {
             self.node.receive(cx.now.mono, from, message, &mut self.effects);
         }
@@ -141,12 +141,12 @@ impl Process {
 }
 
 /// Authorizes a request from `region` to the global groups. `held` returns the global epoch of an agent that it holds.
-pub(super) fn region_may_ask(region: NodeId, held: impl Fn(AgentId) -> Option<Epoch>, ask: &Ask) -> bool {
-    match (ask.group, ask.read) {
-        (Group::Cluster, true) => decode(&ask.bytes) == Some(region),
+pub(super) fn region_may_request(region: NodeId, held: impl Fn(AgentId) -> Option<Epoch>, request: &GroupRequest) -> bool {
+    match (request.group, request.read) {
+        (Group::Cluster, true) => decode(&request.bytes) == Some(region),
         (Group::Cluster, false) | (Group::Programs, _) => false,
-        (Group::Data, true) => decode(&ask.bytes).is_some_and(|load: Load| held(load.agent).is_some()),
-        (Group::Data, false) => decode(&ask.bytes).is_some_and(|data::Command { agent, epoch, operation }| {
+        (Group::Data, true) => decode(&request.bytes).is_some_and(|load: LoadRequest| held(load.agent).is_some()),
+        (Group::Data, false) => decode(&request.bytes).is_some_and(|data::Command { agent, epoch, operation }| {
             let is_own = match operation {
                 Operation::Acquire(_) | Operation::Append(_) | Operation::Checkpoint { .. } => true,
                 Operation::Resume(_, load) => load.agent == agent,
@@ -158,7 +158,7 @@ pub(super) fn region_may_ask(region: NodeId, held: impl Fn(AgentId) -> Option<Ep
 }
 
 /// Authorizes a request from a region's own gateway to the region's groups.
-fn gateway_may_ask(ask: &Ask) -> bool {
-    let fits = if ask.read { ask.bytes.is_empty() } else { matches!(decode(&ask.bytes), Some(Command::Mirror(_))) };
-    ask.group == Group::Cluster && fits
+fn gateway_may_request(request: &GroupRequest) -> bool {
+    let fits = if request.read { request.bytes.is_empty() } else { matches!(decode(&request.bytes), Some(Command::Mirror(_))) };
+    request.group == Group::Cluster && fits
 }

@@ -7,28 +7,28 @@ use std::collections::BTreeMap;
 
 use quorumscope_core::types::{ClientId, MonoTime, NodeId, RequestNumber, TimeDelta};
 
-use super::{Answered, Context, Output, Packet, Process};
+use super::{CallResult, Context, Output, Packet, Process};
 use crate::data::MAILBOX;
 use crate::node::{Message, Reply, Request};
 use crate::rules::Rule;
 use crate::types::{AgentId, Epoch};
 
 /// The retry delay after a rejection, or if the holder is unknown or not connected.
-const SOON: TimeDelta = TimeDelta::from_millis(20);
+const RETRY_DELAY: TimeDelta = TimeDelta::from_millis(20);
 
 /// The timeout after which a request without a reply is retried.
-const SILENCE: TimeDelta = TimeDelta::from_secs(1);
+const RESPONSE_TIMEOUT: TimeDelta = TimeDelta::from_secs(1);
 
 /// How long a host remembers which voter sent a request. A voter that is still waiting retries within this time.
-const REMEMBERED: TimeDelta = TimeDelta::from_secs(3);
+const CALLER_TTL: TimeDelta = TimeDelta::from_secs(3);
 
 type Key = (ClientId, RequestNumber);
 
 #[derive(Debug)]
-struct Open {
+struct PendingCall {
     request: Request,
     /// Whether the client accepts a read from a host without a lease.
-    takes_stale: bool,
+    accepts_stale: bool,
     /// The holder and epoch according to the local replica when the request was last routed.
     holder: Option<(NodeId, Epoch)>,
     sent: u32,
@@ -41,7 +41,7 @@ struct Open {
 #[derive(Debug, Default)]
 pub(super) struct Calls {
     /// The requests of this node's clients.
-    open: BTreeMap<Key, Open>,
+    open: BTreeMap<Key, PendingCall>,
     /// A lower bound on the time of the next retry.
     next_retry: Option<MonoTime>,
     /// The requests received by this host, each with its sender and arrival time.
@@ -63,7 +63,7 @@ impl Calls {
     }
 
     pub(super) fn sweep(&mut self, now: MonoTime) {
-        self.callers.retain(|_, (_, since)| now - *since < REMEMBERED);
+        self.callers.retain(|_, (_, since)| now - *since < CALLER_TTL);
     }
 
     fn retry_at(&mut self, key: Key, at: MonoTime) {
@@ -73,11 +73,11 @@ impl Calls {
 }
 
 impl Process {
-    pub(super) fn call(&mut self, request: Request, takes_stale: bool, cx: &mut Context) {
+    pub(super) fn call(&mut self, request: Request, accepts_stale: bool, cx: &mut Context) {
         let key = (request.client, request.number);
         // Keep the attempt count, because the call that this one replaces may still run.
         let sent = self.calls.open.get(&key).map_or(0, |earlier| earlier.sent);
-        let open = Open { request, takes_stale, holder: None, sent, redirected: false, retry: MonoTime(0) };
+        let open = PendingCall { request, accepts_stale, holder: None, sent, redirected: false, retry: MonoTime(0) };
         self.calls.open.insert(key, open);
         self.route(key, None, cx);
     }
@@ -124,16 +124,16 @@ impl Process {
         let is_final = match reply {
             Reply::Elsewhere(Some(holder)) if !open.redirected => return self.route(key, Some(holder), cx),
             Reply::Elsewhere(_) => false,
-            Reply::Answered { stale, .. } => !stale || open.takes_stale,
+            Reply::Answered { stale, .. } => !stale || open.accepts_stale,
             // Only final on the first attempt. Otherwise an earlier attempt may still run despite the rejection.
             Reply::Overloaded => open.sent == 1,
             Reply::TooLarge | Reply::Expired(_) | Reply::Outdated => true,
         };
         if is_final {
             self.calls.cancel(key);
-            cx.out.push(Output::Answered(key.0, key.1, Answered { host, reply }));
+            cx.out.push(Output::Respond(key.0, key.1, CallResult { host, reply }));
         } else {
-            self.calls.retry_at(key, cx.now.mono + SOON);
+            self.calls.retry_at(key, cx.now.mono + RETRY_DELAY);
         }
     }
 
@@ -144,14 +144,14 @@ impl Process {
     /// Sends a request to the redirect target `named`, if any, or else to the holder.
     fn route(&mut self, key: Key, named: Option<NodeId>, cx: &mut Context) {
         let holder = self.calls.agent(key).and_then(|agent| self.holder(agent, cx));
-        let to = named.or(holder.map(|(node, _)| self.border.entrance(node, cx.platform)));
+        let to = named.or(holder.map(|(node, _)| self.border.next_hop(node, cx.platform)));
         let to = to.filter(|to| self.reaches(*to, cx));
         let Some(open) = self.calls.open.get_mut(&key) else { return };
         (open.holder, open.redirected, open.sent) = (holder, named.is_some(), open.sent.saturating_add(1));
-        let Some(to) = to else { return self.calls.retry_at(key, cx.now.mono + SOON) };
+        let Some(to) = to else { return self.calls.retry_at(key, cx.now.mono + RETRY_DELAY) };
         let call = Packet::Call(open.request.clone());
         self.send(to, call, cx);
         let repeats = self.rules.on(Rule::RepeatCalls);
-        self.calls.retry_at(key, if repeats { cx.now.mono + SILENCE } else { MonoTime(u64::MAX / 2) });
+        self.calls.retry_at(key, if repeats { cx.now.mono + RESPONSE_TIMEOUT } else { MonoTime(u64::MAX / 2) });
     }
 }

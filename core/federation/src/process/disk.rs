@@ -12,7 +12,7 @@ use quorumscope_core::types::{NodeId, TimeDelta};
 
 use super::{Context, Output, Packet, Process};
 use crate::detector::Probe;
-use crate::node::{Ask, Group, Message};
+use crate::node::{GroupRequest, Group, Message};
 use crate::rules::Rule;
 
 /// The disk is considered slow once a write has been pending for this long.
@@ -20,7 +20,7 @@ pub const SLOW_DISK: TimeDelta = TimeDelta::from_secs(1);
 
 /// The voters that have acked a probe since this leader's disk became slow, which shows that their disks are healthy.
 #[derive(Debug, Default)]
-pub(super) struct Handover(BTreeSet<NodeId>);
+pub(super) struct LeaderTransfer(BTreeSet<NodeId>);
 
 impl Process {
     pub(super) fn ignores_probes(&self, cx: &Context) -> bool {
@@ -28,14 +28,14 @@ impl Process {
     }
 
     /// Returns whether to drop the host's request because the disk is slow.
-    pub(super) fn withholds(&self, ask: &Ask, cx: &Context) -> bool {
-        ask.group == Group::Cluster && is_slow(cx) && self.rules.on(Rule::SlowDiskNoLease)
+    pub(super) fn withholds(&self, request: &GroupRequest, cx: &Context) -> bool {
+        request.group == Group::Cluster && is_slow(cx) && self.rules.on(Rule::SlowDiskNoLease)
     }
 
     /// Probes potential successors after each tick, since the detector does not probe all voters in a gossip topology.
-    pub(super) fn seek_successor(&mut self, cx: &mut Context) {
-        if !self.must_hand_over(cx) {
-            return self.handover.0.clear();
+    pub(super) fn probe_successors(&mut self, cx: &mut Context) {
+        if !self.must_transfer(cx) {
+            return self.transfer.0.clear();
         }
         for voter in self.voters.clone() {
             if voter != self.id && self.node.detector().phi(cx.now.mono, voter).is_none() {
@@ -46,19 +46,19 @@ impl Process {
 
     /// Transfers leadership once the healthy voters form a majority without this node, which may fail to persist a
     /// vote.
-    pub(super) fn on_probe_answered(&mut self, from: NodeId, cx: &mut Context) {
+    pub(super) fn on_probe_ack(&mut self, from: NodeId, cx: &mut Context) {
         let platform = cx.platform;
-        let Some(raft) = platform.raft(Group::Cluster).filter(|_| self.must_hand_over(cx)) else { return };
+        let Some(raft) = platform.raft(Group::Cluster).filter(|_| self.must_transfer(cx)) else { return };
         if raft.membership().is_voter(from) {
-            self.handover.0.insert(from);
-            if 2 * self.handover.0.len() > raft.membership().voters.len() {
-                self.handover.0.clear();
+            self.transfer.0.insert(from);
+            if 2 * self.transfer.0.len() > raft.membership().voters.len() {
+                self.transfer.0.clear();
                 cx.out.push(Output::Submit(Group::Cluster, Input::TransferLeadership { to: from }));
             }
         }
     }
 
-    fn must_hand_over(&self, cx: &Context) -> bool {
+    fn must_transfer(&self, cx: &Context) -> bool {
         cx.leads(Group::Cluster) && is_slow(cx) && self.rules.on(Rule::SlowLeaderYields)
     }
 }

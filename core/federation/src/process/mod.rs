@@ -1,6 +1,6 @@
 //! One process of a federation, without I/O.
 //!
-//! A [`Process`] connects the network, the replicas of the three groups, and the agent host (a [`Node`]). Both the
+//! A [`Process`] connects the network, the replicas of the three groups, and the agent host (a [`AgentHost`]). Both the
 //! native node and the simulation run it. The caller repeats three steps:
 //!
 //! 1. Pass an [`Input`] and the time to [`Process::step`], which reads local state through a [`Platform`].
@@ -19,7 +19,7 @@ mod border;
 mod calls;
 mod disk;
 mod programs;
-mod seam;
+mod interface;
 #[cfg(test)]
 mod tests;
 mod trust;
@@ -33,27 +33,27 @@ use quorumscope_core::types::{Incarnation, MonoTime, NodeId, Now, TimeDelta};
 pub use border::Level;
 pub use disk::SLOW_DISK;
 pub use programs::{MAX_STORED_BYTES, Programs, program_name};
-pub use seam::{Answered, Input, Origin, Output, Packet, Platform};
+pub use interface::{CallResult, Input, Origin, Output, Packet, Platform};
 
-use crate::cluster::Cluster;
+use crate::cluster::ClusterState;
 use crate::data::MAILBOX;
-use crate::node::{Ask, Config, Effect, Group, Message, Node, Reply};
+use crate::node::{GroupRequest, Config, Effect, Group, Message, AgentHost, Reply};
 use crate::rules::Rules;
 use crate::types::Version;
 use border::Border;
 use calls::Calls;
-use disk::Handover;
+use disk::LeaderTransfer;
 use programs::Fetches;
 
 /// The interval for fetching missing programs and removing stale calls.
-const SWEEP_EVERY: TimeDelta = TimeDelta::from_millis(200);
+const SWEEP_INTERVAL: TimeDelta = TimeDelta::from_millis(200);
 
 /// A running node, from startup to shutdown.
 #[derive(Debug)]
 pub struct Process {
     id: NodeId,
     rules: Rules,
-    node: Node,
+    node: AgentHost,
     /// The initial voters of the cluster group and of the other groups.
     founders: [Vec<NodeId>; 2],
     /// The nodes that are trusted as voters, sorted.
@@ -61,7 +61,7 @@ pub struct Process {
     border: Border,
     calls: Calls,
     fetches: Fetches,
-    handover: Handover,
+    transfer: LeaderTransfer,
     next_sweep: MonoTime,
     /// The host's pending effects and the loopback packets. Both are empty between steps.
     effects: Vec<Effect>,
@@ -91,13 +91,13 @@ impl Process {
         let mut process = Self {
             id,
             rules,
-            node: level.connect(Node::start(config, start, now).on_disk(disk)),
+            node: level.connect(AgentHost::start(config, start, now).on_disk(disk)),
             founders,
             voters: Vec::new(),
             border: Border::new(level),
             calls: Calls::default(),
             fetches: Fetches::default(),
-            handover: Handover::default(),
+            transfer: LeaderTransfer::default(),
             next_sweep: now,
             effects: Vec::new(),
             local: VecDeque::new(),
@@ -115,14 +115,14 @@ impl Process {
 
     /// Returns the agent host.
     #[must_use]
-    pub fn node(&self) -> &Node {
+    pub fn node(&self) -> &AgentHost {
         &self.node
     }
 
     /// Returns the local replica of the cluster state, or `None` if this node is not a voter.
     #[must_use]
-    pub fn cluster<'a>(&self, platform: &'a dyn Platform) -> Option<&'a Cluster> {
-        platform.cluster().filter(|_| self.votes(platform))
+    pub fn cluster<'a>(&self, platform: &'a dyn Platform) -> Option<&'a ClusterState> {
+        platform.cluster().filter(|_| self.is_voter(platform))
     }
 
     /// Returns when the process next needs [`Input::Time`].
@@ -137,9 +137,9 @@ impl Process {
         let cx = &mut Context { now, platform, out };
         match input {
             Input::Packet(from, packet) => self.on_packet(from, packet, cx),
-            Input::Answer(client, number, outcome) => {
-                let (to, told) = Message::told(client, number, outcome);
-                self.send(to, Packet::Node(told), cx);
+            Input::Response(client, number, outcome) => {
+                let (to, response) = Message::response(client, number, outcome);
+                self.send(to, Packet::Node(response), cx);
             }
             Input::Applied(Group::Cluster) => {
                 self.lead(cx);
@@ -168,15 +168,15 @@ impl Process {
         if now >= self.node.next_tick() {
             self.node.tick(now, &mut self.effects);
             self.lead(cx);
-            self.tend_voters(cx);
+            self.maintain_voters(cx);
             self.deliver(cx);
-            self.seek_successor(cx);
+            self.probe_successors(cx);
         }
         self.retry_calls(cx);
         if now >= self.next_sweep {
-            self.next_sweep = now + SWEEP_EVERY;
+            self.next_sweep = now + SWEEP_INTERVAL;
             self.calls.sweep(now);
-            self.tell_gateways(cx);
+            self.notify_gateways(cx);
             self.fetch_missing(cx);
         }
     }
@@ -187,7 +187,7 @@ impl Process {
 
     /// Delivers mailbox messages. They may add data, so they stay queued while disk space is low.
     fn deliver(&mut self, cx: &Context) {
-        let data = cx.platform.data().filter(|_| cx.leads(Group::Data) && cx.platform.has_room());
+        let data = cx.platform.data().filter(|_| cx.leads(Group::Data) && cx.platform.has_free_space());
         self.node.deliver(cx.now.mono, data, &mut self.effects);
     }
 
@@ -201,12 +201,12 @@ impl Process {
                 self.reply((request.client, request.number), Reply::Elsewhere(Some(to)), cx);
             }
             Effect::Send(to, message) => self.send(to, Packet::Node(message), cx),
-            Effect::Ask(_, ask) if self.withholds(&ask, cx) => {}
-            Effect::Ask(to, ask) if cx.platform.origin(to) != Origin::Home => {
-                self.send(self.border.entrance(to, cx.platform), Packet::Ask(ask), cx);
+            Effect::Submit(_, ask) if self.withholds(&ask, cx) => {}
+            Effect::Submit(to, ask) if cx.platform.origin(to) != Origin::Home => {
+                self.send(self.border.next_hop(to, cx.platform), Packet::Ask(ask), cx);
             }
             // Prefer the leader known to the local replica over the host's guess.
-            Effect::Ask(guess, ask) => self.send(cx.leader(ask.group).unwrap_or(guess), Packet::Ask(ask), cx),
+            Effect::Submit(guess, ask) => self.send(cx.leader(ask.group).unwrap_or(guess), Packet::Ask(ask), cx),
             Effect::Reply(client, number, reply) => self.reply((client, number), reply, cx),
             Effect::Note(event) => cx.out.push(Output::Note(event)),
         }
@@ -231,7 +231,7 @@ impl Context<'_> {
         self.platform.raft(group).is_some_and(|raft| raft.role() == Role::Leader)
     }
 
-    fn submit(&mut self, from: NodeId, ask: Ask) {
-        self.out.push(Output::Submit(ask.group, ask.input(from)));
+    fn submit(&mut self, from: NodeId, request: GroupRequest) {
+        self.out.push(Output::Submit(request.group, request.input(from)));
     }
 }

@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::entry::{EntryKind, EntryRef};
-use quorumscope_core::executor::Machine;
+use quorumscope_core::executor::LogApplier;
 use quorumscope_core::machine::InvalidSnapshot;
-use quorumscope_core::protocol::Applied;
+use quorumscope_core::protocol::ApplyResult;
 use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::types::{Digest, MonoTime, NodeId, TimeDelta};
 
@@ -23,10 +23,10 @@ use crate::types::{decode, digest, encode};
 pub const MAX_STORED_BYTES: usize = 256 << 20;
 
 /// The minimum size charged per program, which bounds the number of programs.
-const LEAST_BYTES: usize = 64 << 10;
+const MIN_CHARGED_BYTES: usize = 64 << 10;
 
 /// The retry interval for fetching a missing program.
-const FETCH_EVERY: TimeDelta = TimeDelta::from_millis(500);
+const FETCH_INTERVAL: TimeDelta = TimeDelta::from_millis(500);
 
 /// The name of an uploaded program: its SHA-256, in 64 hexadecimal digits.
 #[must_use]
@@ -39,16 +39,16 @@ pub fn program_name(program: &[u8]) -> String {
 #[derive(Clone, Debug, Default)]
 pub struct Programs(pub BTreeMap<String, Bytes>);
 
-impl Machine for Programs {
-    fn apply(&mut self, entry: EntryRef<'_>) -> Option<Applied> {
+impl LogApplier for Programs {
+    fn apply(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
         (entry.kind == EntryKind::Command).then(|| {
-            let all = self.0.values().map(Bytes::len).chain([entry.payload.len()]).map(|bytes| bytes.max(LEAST_BYTES));
+            let all = self.0.values().map(Bytes::len).chain([entry.payload.len()]).map(|bytes| bytes.max(MIN_CHARGED_BYTES));
             let name = program_name(entry.payload);
             if all.sum::<usize>() <= MAX_STORED_BYTES {
                 self.0.insert(name.clone(), Bytes::copy_from_slice(entry.payload));
             }
             let result = encode(&self.0.contains_key(&name));
-            Applied { index: entry.index, client: entry.client, number: entry.number, result }
+            ApplyResult { index: entry.index, client: entry.client, number: entry.number, result }
         })
     }
 
@@ -96,7 +96,7 @@ impl Process {
     /// Requests a missing program, unless it was requested recently or is already being compiled.
     pub(super) fn fetch(&mut self, name: &str, cx: &mut Context) {
         let (now, last) = (cx.now.mono, self.fetches.missing.get(name).copied());
-        if self.fetches.found.contains(name) || last.is_some_and(|(since, _)| now - since < FETCH_EVERY) {
+        if self.fetches.found.contains(name) || last.is_some_and(|(since, _)| now - since < FETCH_INTERVAL) {
             return;
         }
         let tries = last.map_or(0, |(_, tries)| tries + 1);
@@ -134,7 +134,7 @@ fn in_turn(nodes: &[NodeId], tries: usize) -> Option<NodeId> {
 fn full_store_rejects_new_program_but_accepts_duplicate() {
     use quorumscope_core::entry::Entry;
 
-    let names = (1..MAX_STORED_BYTES / LEAST_BYTES).map(|number| (number.to_string(), Bytes::new()));
+    let names = (1..MAX_STORED_BYTES / MIN_CHARGED_BYTES).map(|number| (number.to_string(), Bytes::new()));
     let mut programs = Programs(names.collect());
     let stores = |program: &'static str| {
         let (index, term, log_time, client, number, class, tags) = Default::default();

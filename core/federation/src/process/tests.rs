@@ -5,24 +5,24 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quorumscope_core::crypto::PublicKey;
 use quorumscope_core::entry::Proposal;
-use quorumscope_core::executor::{self, Executor, Machine};
+use quorumscope_core::executor::{self, Executor, LogApplier};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::{self, Outcome};
 use quorumscope_core::protocols::raft::{self, AllOn, Raft};
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{ClientId, LogIndex, RequestNumber, WallTime};
 
-use super::border::region_may_ask;
-use super::trust::may_ask;
+use super::border::region_may_request;
+use super::trust::may_request;
 use super::*;
 use crate::agent::Wasm;
-use crate::cluster::{ClusterGroup, Command, Refusal, Spec, View, Vote, Voters};
-use crate::data::{self, DataGroup, Memory, Operation};
+use crate::cluster::{ClusterGroup, Command, ClusterRejection, Spec, LocalView, VoterStatus, Voters};
+use crate::data::{self, DataGroup, LoadedState, Operation};
 use crate::detector::Probe;
 use crate::join::{Applicant, Genesis, Permissions};
-use crate::node::{Global, Request};
+use crate::node::{GlobalConfig, Request};
 use crate::topology::Timing;
-use crate::types::{AgentId, Epoch, Kind, Profile, Resources, Seq, Zone, encode};
+use crate::types::{AgentId, Epoch, NodeKind, NodeProfile, Resources, Seq, Zone, encode};
 
 const VOTER: NodeId = NodeId(1);
 const MEMBER: NodeId = NodeId(2);
@@ -45,7 +45,7 @@ impl Platform for Replicas {
         Some([self.0.protocol(), self.1.protocol(), self.2.protocol()][group as usize])
     }
 
-    fn cluster(&self) -> Option<&Cluster> {
+    fn cluster(&self) -> Option<&ClusterState> {
         Some(self.0.machine().state())
     }
 
@@ -61,7 +61,7 @@ impl Platform for Replicas {
         TimeDelta(0)
     }
 
-    fn has_room(&self) -> bool {
+    fn has_free_space(&self) -> bool {
         true
     }
 
@@ -97,13 +97,13 @@ struct Site {
 
 impl Site {
     fn start(level: Level) -> Self {
-        fn replica<M: Machine>(machine: M, now: Now) -> Executor<Raft, M> {
+        fn replica<M: LogApplier>(machine: M, now: Now) -> Executor<Raft, M> {
             let image = DiskImage::formatted(1, VOTER, Membership::of(vec![VOTER]));
             Executor::recover(&raft::Config::new(vec![VOTER], AllOn), VOTER, image, machine, 1, now)
         }
         let founder = |node| {
-            let kind = if node == VOTER { Kind::Voter } else { Kind::Observer };
-            let profile = Profile { zone: Zone(0), kind, capacity: Resources::default() };
+            let kind = if node == VOTER { NodeKind::Voter } else { NodeKind::Observer };
+            let profile = NodeProfile { zone: Zone(0), kind, capacity: Resources::default() };
             Applicant { node, key: PublicKey([0; 32]), profile, permissions: Permissions::ALL }
         };
         let genesis = Genesis { nonce: 0, founders: [VOTER, MEMBER, BANNED, LEFT].map(founder).into(), topology: None };
@@ -137,8 +137,8 @@ impl Site {
     fn submit(&mut self, group: Group, input: protocol::Input<raft::Message>) {
         let mut inputs = vec![Input::Applied(group)];
         let emit = |output| {
-            if let executor::Output::Answer(client, number, outcome) = output {
-                inputs.push(Input::Answer(client, number, outcome));
+            if let executor::Output::Response(client, number, outcome) = output {
+                inputs.push(Input::Response(client, number, outcome));
             }
         };
         let stepped = match group {
@@ -182,12 +182,12 @@ impl Site {
         let Request { client, number, .. } = request;
         self.step(Input::Cancel(client, number));
         self.step(Input::Call { request, takes_stale: false });
-        matches!(self.step(Input::Packet(from, Packet::Reply(client, number, reply)))[..], [Output::Answered(..)])
+        matches!(self.step(Input::Packet(from, Packet::Reply(client, number, reply)))[..], [Output::Respond(..)])
     }
 
     /// Returns whether the node accepts an announcement from `from` that `MEMBER` replaces `VOTER`.
     fn believes(&mut self, from: NodeId) -> bool {
-        let voters = Voters { index: LogIndex(1_000), votes: [(MEMBER, Vote::Held), (VOTER, Vote::Losing)].into() };
+        let voters = Voters { index: LogIndex(1_000), votes: [(MEMBER, VoterStatus::Held), (VOTER, VoterStatus::Losing)].into() };
         self.step(Input::Packet(from, Packet::Node(Message::Voters(voters))));
         self.process.node.voters().index == LogIndex(1_000)
     }
@@ -202,7 +202,7 @@ impl Site {
 
     /// Returns whether a response from `from` completes the in-flight read, allowing the next one to start.
     fn ends_read(&mut self, from: NodeId, number: RequestNumber) -> bool {
-        !self.step(Input::Packet(from, told(number, encode(&None::<View>)))).is_empty()
+        !self.step(Input::Packet(from, response(number, encode(&None::<LocalView>)))).is_empty()
             || self.reacts(VOTER, Packet::Node(Message::Hint))
     }
 }
@@ -212,17 +212,17 @@ fn request() -> Request {
     Request { agent: AgentId(1), client, number, seen: Seq(0), read: true, bytes: Bytes::new() }
 }
 
-fn ask(group: Group, read: bool, bytes: Bytes) -> Ask {
-    Ask { group, start: Incarnation(1), number: RequestNumber(1), read, bytes }
+fn group_request(group: Group, read: bool, bytes: Bytes) -> GroupRequest {
+    GroupRequest { group, start: Incarnation(1), number: RequestNumber(1), read, bytes }
 }
 
-fn told(number: RequestNumber, result: Bytes) -> Packet {
+fn response(number: RequestNumber, result: Bytes) -> Packet {
     Packet::Node(Message::Told { start: 1, number, outcome: Outcome::Applied { index: LogIndex(1), result } })
 }
 
 fn in_region() -> Site {
     let (cluster_voters, data_voters) = (GATEWAYS.into(), GATEWAYS.into());
-    let global = Global { region: NodeId(1), cluster_voters, data_voters, timing: Timing::SMALL };
+    let global = GlobalConfig { region: NodeId(1), cluster_voters, data_voters, timing: Timing::SMALL };
     Site::start(Level::Region(global, GATEWAYS.into()))
 }
 
@@ -231,8 +231,8 @@ fn peer_requests_are_authorized_by_identity_and_role() {
     let (own, other) = (NodeId(4), NodeId(5));
     // Whether the request is allowed from a voter, a non-voting member and a non-member.
     let allowed = |group, read, bytes| {
-        let ask = ask(group, read, bytes);
-        [(true, true), (false, true), (false, false)].map(|(votes, trusted)| may_ask(own, votes, trusted, &ask))
+        let request = group_request(group, read, bytes);
+        [(true, true), (false, true), (false, false)].map(|(votes, trusted)| may_request(own, votes, trusted, &request))
     };
     let command = |command: Command| allowed(Group::Cluster, false, encode(&command));
     assert_eq!(command(Command::Up(own, Default::default())), [true; 3]);
@@ -254,7 +254,7 @@ fn peer_requests_are_authorized_by_identity_and_role() {
 
 #[test]
 fn leader_verifies_announced_voters_against_log() {
-    let mut site = Site::start(Level::Alone);
+    let mut site = Site::start(Level::Standalone);
     assert!(site.believes(VOTER));
     site.run_for_a_second();
     assert!(site.process.node.voters().index < LogIndex(1_000));
@@ -263,7 +263,7 @@ fn leader_verifies_announced_voters_against_log() {
 
 #[test]
 fn probes_require_member_and_forwarding_requires_voter() {
-    let mut site = Site::start(Level::Alone);
+    let mut site = Site::start(Level::Standalone);
     let mut reactions = |packet: Packet| SENDERS.map(|from| site.reacts(from, packet.clone()));
     assert_eq!(reactions(Packet::Node(Message::Probe(Probe::PingFor(MEMBER)))), MEMBERS);
     assert_eq!(reactions(Packet::Call(request())), VOTERS);
@@ -277,7 +277,7 @@ fn probes_require_member_and_forwarding_requires_voter() {
 
 #[test]
 fn call_ignores_unwanted_stale_read_and_rejected_retry() {
-    let mut site = Site::start(Level::Alone);
+    let mut site = Site::start(Level::Standalone);
     let read = |stale| Reply::Answered { answer: Ok(Bytes::new()), seq: Seq(0), epoch: Epoch(1), stale };
     assert_eq!([true, false].map(|stale| site.ends_call(MEMBER, request(), read(stale))), [false, true]);
     assert!(site.ends_call(MEMBER, request(), Reply::Overloaded));
@@ -288,9 +288,9 @@ fn call_ignores_unwanted_stale_read_and_rejected_retry() {
 
 #[test]
 fn only_voters_send_hints_responses_and_announcements() {
-    let mut site = Site::start(Level::Alone);
+    let mut site = Site::start(Level::Standalone);
     assert_eq!(SENDERS.map(|from| site.reacts(from, Packet::Node(Message::Hint))), VOTERS);
-    let mut site = Site::start(Level::Alone);
+    let mut site = Site::start(Level::Standalone);
     let number = site.open_read();
     assert_eq!(SENDERS.map(|from| site.ends_read(from, number)), VOTERS);
     // This node is the leader, so it also ignores announcements from other voters.
@@ -300,7 +300,7 @@ fn only_voters_send_hints_responses_and_announcements() {
 
 #[test]
 fn program_transfer_requires_member_voter_and_request() {
-    let mut site = Site::start(Level::Alone);
+    let mut site = Site::start(Level::Standalone);
     site.commit(Group::Programs, Bytes::from_static(b"stored"));
     assert_eq!(SENDERS.map(|from| site.reacts(from, Packet::Fetch(program_name(b"stored")))), MEMBERS);
 
@@ -315,14 +315,14 @@ fn program_transfer_requires_member_voter_and_request() {
 #[test]
 fn region_is_authorized_only_for_own_agents() {
     let ([own, other], held, foreign) = ([1, 2].map(NodeId), AgentId::global(1), AgentId::global(2));
-    let may = |ask: Ask| region_may_ask(own, |agent| (agent == held).then_some(Epoch(2)), &ask);
-    assert_eq!([own, other].map(|region| may(ask(Group::Cluster, true, encode(&region)))), [true, false]);
-    assert!(!may(ask(Group::Cluster, false, encode(&Command::Up(own, Default::default())))));
-    let load = |agent| may(ask(Group::Data, true, encode(&Memory::default().next_load(agent))));
+    let may = |request: GroupRequest| region_may_request(own, |agent| (agent == held).then_some(Epoch(2)), &request);
+    assert_eq!([own, other].map(|region| may(group_request(Group::Cluster, true, encode(&region)))), [true, false]);
+    assert!(!may(group_request(Group::Cluster, false, encode(&Command::Up(own, Default::default())))));
+    let load = |agent| may(group_request(Group::Data, true, encode(&LoadedState::default().next_load(agent))));
     assert_eq!([held, foreign].map(load), [true, false]);
     let write = |agent, epoch, operation| {
         let command = data::Command { agent, epoch: Epoch(epoch).in_region().next(), operation };
-        may(ask(Group::Data, false, encode(&command)))
+        may(group_request(Group::Data, false, encode(&command)))
     };
     assert_eq!([1, 2, 3].map(|epoch| write(held, epoch, Operation::Acquire(String::new()))), [false, true, false]);
     assert!(!write(foreign, 2, Operation::Acquire(String::new())) && !write(held, 2, Operation::Drop));
@@ -331,7 +331,7 @@ fn region_is_authorized_only_for_own_agents() {
 #[test]
 fn region_accepts_mirror_only_from_own_gateway() {
     let mut site = in_region();
-    let mut may = |from, read, bytes| site.reacts(from, Packet::Ask(ask(Group::Cluster, read, bytes)));
+    let mut may = |from, read, bytes| site.reacts(from, Packet::Ask(group_request(Group::Cluster, read, bytes)));
     assert_eq!(GATEWAYS.map(|from| may(from, false, encode(&Command::Mirror(Default::default())))), [true, false]);
     assert!(!may(GATEWAYS[0], false, encode(&Command::End(AgentId(1)))));
     assert!(!may(GATEWAYS[0], true, encode(&MEMBER)));
@@ -351,12 +351,12 @@ fn region_accepts_only_gateway_calls_to_global_agents() {
 fn gateway_accepts_response_only_from_queried_peer() {
     let mut site = Site::start(Level::Gateway(vec![REGIONAL[0]]));
     let asked = site.sent.iter().rev().find_map(|sent| match sent {
-        (_, Packet::Ask(ask)) if site.process.node.asks_other_level(ask.number) => Some(ask.number),
+        (_, Packet::Ask(ask)) if site.process.node.is_remote_request(ask.number) => Some(ask.number),
         _ => None,
     });
     let closes = |from| {
-        site.step(Input::Packet(from, told(asked.unwrap(), encode(&Err::<(), _>(Refusal::Outdated)))));
-        !site.process.node.asks_other_level(asked.unwrap())
+        site.step(Input::Packet(from, response(asked.unwrap(), encode(&Err::<(), _>(ClusterRejection::Outdated)))));
+        !site.process.node.is_remote_request(asked.unwrap())
     };
     assert_eq!([REGIONAL[1], REGIONAL[0]].map(closes), [false, true]);
     let number = site.open_read();

@@ -1,7 +1,7 @@
 //! Authorizes incoming packets.
 //!
 //! A certificate proves only the sender's node ID. The sender may be a voter, a non-voting member, a quarantined member
-//! or a non-member. The state machines trust the node ID inside a command, so [`may_ask`] checks it against the
+//! or a non-member. The state machines trust the node ID inside a command, so [`may_request`] checks it against the
 //! sender's.
 
 use quorumscope_core::protocols::raft::{self, Raft};
@@ -12,7 +12,7 @@ use crate::cluster::Command;
 use crate::data::{self, Operation};
 use crate::detector::Probe;
 use crate::join::{Departure, Roster};
-use crate::node::{Ask, Group, Message, counts_before_up};
+use crate::node::{GroupRequest, Group, Message, counts_before_up};
 use crate::rules::Rule;
 use crate::types::decode;
 
@@ -26,7 +26,7 @@ impl Process {
 
     pub(super) fn on_packet(&mut self, from: NodeId, packet: Packet, cx: &mut Context) {
         match cx.platform.origin(from) {
-            Origin::Home => self.on_packet_from_home(from, packet, cx),
+            Origin::Home => self.on_local_packet(from, packet, cx),
             Origin::Gateway(region) => self.on_packet_from_gateway((from, region), packet, cx),
             Origin::Region(region) => self.on_packet_from_region((from, region), packet, cx),
         }
@@ -37,7 +37,7 @@ impl Process {
         holds || !self.rules.on(rule)
     }
 
-    fn on_packet_from_home(&mut self, from: NodeId, packet: Packet, cx: &mut Context) {
+    fn on_local_packet(&mut self, from: NodeId, packet: Packet, cx: &mut Context) {
         let votes = self.voters.contains(&from);
         // A non-voter has no roster, so it accepts probes from any authenticated node. Probes cannot decide anything.
         let is_member = self.cluster(cx.platform).map(|cluster| is_trusted(&cluster.roster, from));
@@ -58,19 +58,19 @@ impl Process {
             ) => {
                 if self.guard(Rule::ProbesFromMembers, trusted) {
                     if matches!(message, Message::Probe(Probe::Ack { origin: None, .. })) {
-                        self.on_probe_answered(from, cx);
+                        self.on_probe_ack(from, cx);
                     }
                     self.node.receive(cx.now.mono, from, message, &mut self.effects);
                 }
             }
-            Packet::Ask(ask) if self.guard(Rule::MayAsk, may_ask(from, votes, trusted, &ask)) => cx.submit(from, ask),
+            Packet::Ask(ask) if self.guard(Rule::MayAsk, may_request(from, votes, trusted, &ask)) => cx.submit(from, ask),
             Packet::Call(request) if may_call => self.on_call(from, request, cx),
             Packet::Relayed(gateway, request) if may_call => self.on_call(gateway, request, cx),
             // A node that was just demoted may still have calls in flight.
             Packet::Reply(client, number, reply) if self.guard(Rule::RepliesFromMembers, is_member == Some(true)) => {
                 self.on_reply(from, (client, number), reply, cx);
             }
-            Packet::Fetch(name) if self.guard(Rule::ProgramsForMembers, trusted) && self.votes(cx.platform) => {
+            Packet::Fetch(name) if self.guard(Rule::ProgramsForMembers, trusted) && self.is_voter(cx.platform) => {
                 self.on_fetch(from, &name, cx);
             }
             Packet::Program(program) if votes => self.install(program, cx),
@@ -92,10 +92,10 @@ fn is_trusted(roster: &Roster, node: NodeId) -> bool {
 /// Authorizes a peer's request to a group. A node may act only for itself, and operator commands must use the API.
 ///
 /// An untrusted node may still send requests about itself, so that it learns why the cluster rejects it.
-pub(super) fn may_ask(from: NodeId, votes: bool, trusted: bool, ask: &Ask) -> bool {
-    match (ask.group, ask.read) {
-        (Group::Cluster, true) => decode(&ask.bytes) == Some(from) || votes && ask.bytes.is_empty(),
-        (Group::Cluster, false) => decode(&ask.bytes).is_some_and(|command| match command {
+pub(super) fn may_request(from: NodeId, votes: bool, trusted: bool, request: &GroupRequest) -> bool {
+    match (request.group, request.read) {
+        (Group::Cluster, true) => decode(&request.bytes) == Some(from) || votes && request.bytes.is_empty(),
+        (Group::Cluster, false) => decode(&request.bytes).is_some_and(|command| match command {
             Command::Up(node, _)
             | Command::Refute(node, _)
             | Command::Report(node, ..)
@@ -127,7 +127,7 @@ pub(super) fn may_ask(from: NodeId, votes: bool, trusted: bool, ask: &Ask) -> bo
                 Operation::Drop | Operation::Ban(_) => votes,
                 Operation::Acknowledge(..) => false,
             };
-            trusted && decode(&ask.bytes).is_some_and(allowed)
+            trusted && decode(&request.bytes).is_some_and(allowed)
         }
         (Group::Programs, _) => false,
     }

@@ -7,7 +7,7 @@ use quorumscope_core::protocol::Input;
 use quorumscope_core::types::{LogIndex, NodeId, TimeDelta};
 
 use super::{Context, Origin, Output, Packet, Platform, Process};
-use crate::cluster::{Vote, Voters};
+use crate::cluster::{VoterStatus, Voters};
 use crate::node::{Group, Message};
 use crate::rules::Rule;
 
@@ -23,12 +23,12 @@ impl Process {
 
     /// Returns whether this node is a voter of the cluster group. If not, its replicas are empty or stale.
     #[must_use]
-    pub fn votes(&self, platform: &dyn Platform) -> bool {
+    pub fn is_voter(&self, platform: &dyn Platform) -> bool {
         platform.raft(Group::Cluster).is_some_and(|raft| raft.membership().is_voter(self.id)) && !self.is_demoted()
     }
 
     /// Advances membership changes and announces the voters. Called after each tick.
-    pub(super) fn tend_voters(&mut self, cx: &mut Context) {
+    pub(super) fn maintain_voters(&mut self, cx: &mut Context) {
         let (now, platform) = (cx.now.mono, cx.platform);
         for group in Group::ALL {
             let raft = platform.raft(group);
@@ -47,7 +47,7 @@ impl Process {
     /// Handles a voter announcement. A voter that knows its leader trusts only that leader, so that a false
     /// announcement does not spread. Other nodes trust any voter. Nodes known to be quarantined are never trusted.
     pub(super) fn on_announcement(&mut self, from: NodeId, voters: Voters, cx: &mut Context) {
-        let is_believed = match cx.leader(Group::Cluster).filter(|_| self.votes(cx.platform)) {
+        let is_believed = match cx.leader(Group::Cluster).filter(|_| self.is_voter(cx.platform)) {
             Some(leader) => from == leader,
             None => self.voters.contains(&from) || self.is_lost(cx),
         };
@@ -96,6 +96,6 @@ impl Process {
 
     /// A node that was down while it was demoted is still a voter according to its own Raft log.
     fn is_demoted(&self) -> bool {
-        self.node.voters().of(self.id) == Some(Vote::Lost)
+        self.node.voters().of(self.id) == Some(VoterStatus::Lost)
     }
 }

@@ -6,7 +6,7 @@
 //! 2. Keep the nodes whose zone has the fewest copies of the agent.
 //! 3. Take the highest [`Score`]. Ties go to the lowest node ID.
 //!
-//! [`Board::explain`] evaluates every node and is the reference implementation. [`Board::choose`] computes the same
+//! [`Scheduler::explain`] evaluates every node and is the reference implementation. [`Scheduler::choose`] computes the same
 //! result using an index.
 //!
 //! Preemption is not supported.
@@ -21,7 +21,7 @@ use quorumscope_core::types::NodeId;
 use serde::{Deserialize, Serialize};
 
 use crate::rules::{Rule, Rules};
-use crate::types::{Kind, Profile, Resources, Zone};
+use crate::types::{NodeKind, NodeProfile, Resources, Zone};
 
 /// The score for a node that has the agent's data. No other single component exceeds it.
 const DATA: u32 = 1_000;
@@ -36,20 +36,20 @@ const LOAD: u64 = 1_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Candidate {
     /// The node's zone, kind and total capacity.
-    pub profile: Profile,
+    pub profile: NodeProfile,
     /// The capacity that is not reserved.
     pub free: Resources,
     /// Whether the node is up and not suspect.
     pub up: bool,
     /// Whether the node has permission to host agents.
-    pub hosts: bool,
+    pub may_host: bool,
     /// Whether the node is leaving the cluster.
-    pub leaves: bool,
+    pub is_leaving: bool,
 }
 
 impl Candidate {
     fn usable(&self) -> bool {
-        self.up && self.hosts && !self.leaves
+        self.up && self.may_host && !self.is_leaving
     }
 
     fn load(&self) -> u32 {
@@ -65,7 +65,7 @@ pub struct Demand<'a> {
     /// The resources to reserve.
     pub need: Resources,
     /// If set, restricts the copy to nodes of this kind.
-    pub kind: Option<Kind>,
+    pub kind: Option<NodeKind>,
     /// The preferred zone.
     pub zone: Option<Zone>,
     /// The nodes that store the agent's input data.
@@ -80,7 +80,7 @@ pub struct Demand<'a> {
 
 /// The reason a node is not eligible for a copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, thiserror::Error)]
-pub enum Filtered {
+pub enum FilterReason {
     /// The node is down, suspect or unknown.
     #[error("is not up")]
     NotUp,
@@ -140,21 +140,21 @@ pub struct Explanation {
     /// The eligible nodes, best first. The first one gets the copy.
     pub ranked: Vec<(NodeId, Score)>,
     /// The ineligible nodes, each with the reason.
-    pub filtered: Vec<(NodeId, Filtered)>,
+    pub filtered: Vec<(NodeId, FilterReason)>,
 }
 
 /// The scheduler's view of all nodes, indexed by load.
 #[derive(Clone, Debug)]
-pub struct Board {
+pub struct Scheduler {
     rules: Rules,
     nodes: BTreeMap<NodeId, Candidate>,
     /// The usable nodes of each zone and kind.
-    by_load: BTreeMap<(Zone, Kind), EmptiestFirst>,
+    by_load: BTreeMap<(Zone, NodeKind), EmptiestFirst>,
 }
 
 type EmptiestFirst = BTreeSet<(Reverse<u32>, NodeId)>;
 
-impl Board {
+impl Scheduler {
     /// Creates a board with the given nodes.
     pub fn new(nodes: impl IntoIterator<Item = (NodeId, Candidate)>, rules: Rules) -> Self {
         let mut board = Self { rules, nodes: BTreeMap::new(), by_load: BTreeMap::new() };
@@ -184,22 +184,22 @@ impl Board {
     ///
     /// # Errors
     /// Returns the first filter that the node fails.
-    pub fn judge(&self, id: NodeId, demand: &Demand) -> Result<Score, Filtered> {
-        let node = self.nodes.get(&id).filter(|node| node.up).ok_or(Filtered::NotUp)?;
-        if node.leaves {
-            return Err(Filtered::Leaving);
+    pub fn evaluate(&self, id: NodeId, demand: &Demand) -> Result<Score, FilterReason> {
+        let node = self.nodes.get(&id).filter(|node| node.up).ok_or(FilterReason::NotUp)?;
+        if node.is_leaving {
+            return Err(FilterReason::Leaving);
         }
-        if !node.hosts {
-            return Err(Filtered::NoPermission);
+        if !node.may_host {
+            return Err(FilterReason::NoPermission);
         }
         if demand.kind.is_some_and(|kind| kind != node.profile.kind) {
-            return Err(Filtered::Kind);
+            return Err(FilterReason::Kind);
         }
         if demand.taken.contains(&id) {
-            return Err(Filtered::HasCopy);
+            return Err(FilterReason::HasCopy);
         }
         if !node.free.covers(demand.need) {
-            return Err(Filtered::Full);
+            return Err(FilterReason::Full);
         }
         Ok(Score::of(id, node, demand))
     }
@@ -207,7 +207,7 @@ impl Board {
     /// Returns the score of a node that already hosts the copy, as if the copy's reservation were free.
     #[must_use]
     pub fn score_in_place(&self, id: NodeId, demand: &Demand) -> Option<Score> {
-        self.get(id).map(|node| Score::of(id, &Candidate { free: node.free.more(demand.need), ..node }, demand))
+        self.get(id).map(|node| Score::of(id, &Candidate { free: node.free.saturating_add(demand.need), ..node }, demand))
     }
 
     /// Filters and ranks every node.
@@ -215,7 +215,7 @@ impl Board {
     pub fn explain(&self, demand: &Demand) -> Explanation {
         let mut explanation = Explanation::default();
         for id in self.nodes.keys() {
-            match self.judge(*id, demand) {
+            match self.evaluate(*id, demand) {
                 Ok(score) => explanation.ranked.push((*id, score)),
                 Err(reason) => explanation.filtered.push((*id, reason)),
             }
@@ -230,7 +230,7 @@ impl Board {
     /// in `demand` or the least loaded eligible node of its zone.
     #[must_use]
     pub fn choose(&self, demand: &Demand) -> Option<(NodeId, Score)> {
-        let judged = |id: &NodeId| Some((*id, self.judge(*id, demand).ok()?));
+        let judged = |id: &NodeId| Some((*id, self.evaluate(*id, demand).ok()?));
         let allowed = self.by_load.iter().filter(|((_, kind), _)| demand.kind.is_none_or(|only| only == *kind));
         let emptiest = allowed.filter_map(|(_, nodes)| nodes.iter().find_map(|(_, id)| judged(id)));
         let named = demand.data.iter().chain(demand.related).filter_map(judged);
@@ -240,14 +240,14 @@ impl Board {
     /// Subtracts `need` from a node's free capacity.
     pub fn reserve(&mut self, id: NodeId, need: Resources) {
         if let Some(node) = self.get(id) {
-            self.set(id, Candidate { free: node.free.less(need), ..node });
+            self.set(id, Candidate { free: node.free.saturating_sub(need), ..node });
         }
     }
 
     /// Adds `need` back to a node's free capacity.
     pub fn release(&mut self, id: NodeId, need: Resources) {
         if let Some(node) = self.get(id) {
-            self.set(id, Candidate { free: node.free.more(need), ..node });
+            self.set(id, Candidate { free: node.free.saturating_add(need), ..node });
         }
     }
 

@@ -5,30 +5,30 @@ use quorumscope_core::rng::Rng;
 use super::*;
 use crate::sweep;
 
-fn room(amount: u32) -> Resources {
+fn resources(amount: u32) -> Resources {
     Resources { cpu_milli: amount, memory_mib: amount }
 }
 
 fn node(zone: u32, free: u32) -> Candidate {
-    let profile = Profile { zone: Zone(zone), kind: Kind::Observer, capacity: room(100) };
-    Candidate { profile, free: room(free), up: true, hosts: true, leaves: false }
+    let profile = NodeProfile { zone: Zone(zone), kind: NodeKind::Observer, capacity: resources(100) };
+    Candidate { profile, free: resources(free), up: true, may_host: true, is_leaving: false }
 }
 
-fn board(nodes: &[Candidate]) -> Board {
-    Board::new((1..).map(NodeId).zip(nodes.iter().copied()), Rules::default())
+fn board(nodes: &[Candidate]) -> Scheduler {
+    Scheduler::new((1..).map(NodeId).zip(nodes.iter().copied()), Rules::default())
 }
 
 #[test]
 fn explanation_lists_filter_or_score_per_node() {
     let fine = node(1, 50);
-    let edge = Candidate { profile: Profile { kind: Kind::Edge, ..fine.profile }, ..fine };
-    let (down, guest) = (Candidate { up: false, ..fine }, Candidate { hosts: false, ..fine });
+    let edge = Candidate { profile: NodeProfile { kind: NodeKind::Edge, ..fine.profile }, ..fine };
+    let (down, guest) = (Candidate { up: false, ..fine }, Candidate { may_host: false, ..fine });
     let board = board(&[down, guest, edge, fine, node(1, 9), node(2, 100), fine]);
-    let (seventh, kind) = ([NodeId(7)], Some(Kind::Observer));
-    let demand = Demand { need: room(10), kind, zone: Some(Zone(1)), taken: &[NodeId(4)], ..Demand::default() };
+    let (seventh, kind) = ([NodeId(7)], Some(NodeKind::Observer));
+    let demand = Demand { need: resources(10), kind, zone: Some(Zone(1)), taken: &[NodeId(4)], ..Demand::default() };
     let explanation = board.explain(&Demand { data: &seventh, related: &seventh, ..demand });
 
-    let reasons = [Filtered::NotUp, Filtered::NoPermission, Filtered::Kind, Filtered::HasCopy, Filtered::Full];
+    let reasons = [FilterReason::NotUp, FilterReason::NoPermission, FilterReason::Kind, FilterReason::HasCopy, FilterReason::Full];
     assert_eq!(explanation.filtered, (1..).map(NodeId).zip(reasons).collect::<Vec<_>>());
     let best = Score { copies_in_zone: 0, data: 1_000, zone: 400, affinity: 500, load: 500 };
     assert_eq!(explanation.ranked, [(NodeId(7), best), (NodeId(6), Score { load: 1_000, ..Score::default() })]);
@@ -37,7 +37,7 @@ fn explanation_lists_filter_or_score_per_node() {
 #[test]
 fn scarcest_resource_determines_load_score() {
     let lopsided = Candidate { free: Resources { cpu_milli: 100, memory_mib: 20 }, ..node(1, 0) };
-    assert_eq!(board(&[lopsided]).judge(NodeId(1), &Demand::default()).unwrap().load, 200);
+    assert_eq!(board(&[lopsided]).evaluate(NodeId(1), &Demand::default()).unwrap().load, 200);
 }
 
 #[test]
@@ -50,7 +50,7 @@ fn unused_zone_outranks_other_scores() {
 #[test]
 fn equal_agents_spread_evenly_until_nodes_are_full() {
     let (mut board, demand) = (board(&[node(1, 100), node(1, 100), node(2, 100)]), Demand::default());
-    let demand = Demand { need: room(50), ..demand };
+    let demand = Demand { need: resources(50), ..demand };
     let mut order = Vec::new();
     while let Some((id, _)) = board.choose(&demand) {
         board.reserve(id, demand.need);
@@ -63,17 +63,17 @@ fn equal_agents_spread_evenly_until_nodes_are_full() {
 fn indexed_choice_matches_explanation_ranking() {
     let mut rng = Rng::new(1, 0);
     let mut draw = |bound: u32| rng.below(bound.into()) as u32;
-    let (kinds, mut placed, mut pending) = ([Kind::Voter, Kind::Observer, Kind::Edge], 0, 0);
+    let (kinds, mut placed, mut pending) = ([NodeKind::Voter, NodeKind::Observer, NodeKind::Edge], 0, 0);
     for _ in 0..sweep::cases(200) {
         let mut nodes = [node(0, 0); 12];
         for node in &mut nodes {
-            let profile = Profile { zone: Zone(draw(3)), kind: kinds[draw(3) as usize], capacity: room(40 * draw(4)) };
+            let profile = NodeProfile { zone: Zone(draw(3)), kind: kinds[draw(3) as usize], capacity: resources(40 * draw(4)) };
             *node = Candidate {
                 profile,
                 free: profile.capacity,
                 up: draw(8) > 0,
-                hosts: draw(8) > 0,
-                leaves: draw(16) == 0,
+                may_host: draw(8) > 0,
+                is_leaving: draw(16) == 0,
             };
         }
         let mut board = board(&nodes);

@@ -8,19 +8,19 @@
 //! key's changes exactly once and in order, on any node.
 
 use quorumscope_core::machine::kv::{
-    Changes, Cursor, List, MAX_PAGE_KEYS, NoteKind, PAGE_BYTES, Page, RUN_BYTES, WatchError,
+    ChangeBatch, Cursor, ListRequest, MAX_PAGE_KEYS, HistoryEventKind, PAGE_BYTES, Page, BATCH_BYTES, WatchError,
 };
 
 use super::{SLOTS, Slot, Store};
 
 /// One node's replicas for one class of keys: either all shard groups in order, or just the global or local group.
 #[derive(Clone, Debug)]
-pub struct Across<'a>(pub Vec<&'a Store>);
+pub struct CrossShardView<'a>(pub Vec<&'a Store>);
 
-impl Across<'_> {
+impl CrossShardView<'_> {
     /// Returns one page of keys, or `None` if a range is in transit between two replicas and the caller should retry.
     #[must_use]
-    pub fn list(&self, list: &List) -> Option<Page> {
+    pub fn list(&self, list: &ListRequest) -> Option<Page> {
         let mut ranges: Vec<_> = self.0.iter().flat_map(|store| store.served()).collect();
         ranges.sort_unstable_by_key(|range| range.start);
         let covered = ranges.iter().try_fold(Slot(0), |end, range| (range.start <= end).then_some(end.max(range.end)));
@@ -48,7 +48,7 @@ impl Across<'_> {
     ///
     /// # Errors
     /// Returns `Gone` if the cursor predates a group's history, and `Foreign` if it has the wrong number of groups.
-    pub fn changes(&self, prefix: &str, after: &Cursor) -> Result<Changes, WatchError> {
+    pub fn changes(&self, prefix: &str, after: &Cursor) -> Result<ChangeBatch, WatchError> {
         if after.0.len() != self.0.len() {
             return Err(WatchError::Foreign);
         }
@@ -56,31 +56,31 @@ impl Across<'_> {
         if after.0.iter().zip(&oldest.0).any(|(heard, oldest)| heard < oldest) {
             return Err(WatchError::Gone { oldest });
         }
-        let mut run = Changes { changes: Vec::new(), next: after.clone() };
-        for (place, store) in self.0.iter().enumerate() {
-            read(store, place, prefix, &mut run);
+        let mut run = ChangeBatch { changes: Vec::new(), next: after.clone() };
+        for (index, store) in self.0.iter().enumerate() {
+            read(store, index, prefix, &mut run);
         }
         Ok(run)
     }
 }
 
 /// Appends one group's changes to the batch, until the group's byte budget is used or it must wait for another group.
-fn read(store: &Store, place: usize, prefix: &str, Changes { changes, next }: &mut Changes) {
-    let (heard, mut bytes) = (next.0[place], 0);
+fn read(store: &Store, index: usize, prefix: &str, ChangeBatch { changes, next }: &mut ChangeBatch) {
+    let (heard, mut bytes) = (next.0[index], 0);
     for note in store.history().since(heard) {
-        let waits = matches!(note.kind, NoteKind::Arrived { from, through } if !has_heard(next, from, through));
-        if waits || bytes >= RUN_BYTES / next.0.len() {
+        let waits = matches!(note.kind, HistoryEventKind::Arrived { from, through } if !has_heard(next, from, through));
+        if waits || bytes >= BATCH_BYTES / next.0.len() {
             // Advance to just before this note: another group may be waiting for a revision between two notes.
-            next.0[place] = note.revision - 1;
+            next.0[index] = note.revision - 1;
             return;
         }
-        next.0[place] = note.revision;
+        next.0[index] = note.revision;
         changes.extend(note.change(prefix).map(|change| (change, next.clone())));
         bytes += note.cost(prefix);
     }
-    next.0[place] = heard.max(store.revision);
+    next.0[index] = heard.max(store.revision);
 }
 
 fn has_heard(cursor: &Cursor, group: u16, through: u64) -> bool {
-    usize::from(group).checked_sub(1).and_then(|place| cursor.0.get(place)).is_none_or(|heard| *heard >= through)
+    usize::from(group).checked_sub(1).and_then(|index| cursor.0.get(index)).is_none_or(|heard| *heard >= through)
 }

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use quorumscope_core::entry::{Entry, EntryKind};
-use quorumscope_core::executor::Machine as _;
-use quorumscope_core::machine::kv::{self, Action, Change, Condition, Effect, List, Update, WatchError};
+use quorumscope_core::executor::LogApplier as _;
+use quorumscope_core::machine::kv::{self, Action, KeyChange, Condition, ChangeKind, ListRequest, Update, WatchError};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
@@ -16,36 +16,36 @@ use crate::types::{decode, encode};
 const IDS: [GroupId; 4] = [GroupId::Global, GroupId::Shard(1), GroupId::Shard(2), GroupId::Shard(3)];
 
 /// A node's replicas of the global group and of g1 to g3, with the entries that each has applied.
-struct Node {
+struct TestNode {
     groups: [Group; 4],
     logs: [Vec<Entry>; 4],
     time: u64,
     mover: Option<Mover>,
 }
 
-impl Node {
+impl TestNode {
     fn new() -> Self {
         Self { groups: IDS.map(|id| Group::new(id, settings())), logs: Default::default(), time: 0, mover: None }
     }
 
-    fn execute(&mut self, id: GroupId, command: &Command) -> Answer {
+    fn execute(&mut self, id: GroupId, command: &Command) -> ShardResponse {
         let place = IDS.iter().position(|other| *other == id).unwrap();
         let (client, number, class, tags) = Default::default();
         let (index, term, log_time) = (LogIndex(self.logs[place].len() as u64 + 1), Term(1), WallTime(self.time));
         let (kind, payload) = (EntryKind::Command, encode(command));
         let entry = Entry { index, term, log_time, kind, client, number, class, tags, payload };
-        let answer = decode(&self.groups[place].apply(entry.borrowed()).unwrap().result).unwrap();
+        let response = decode(&self.groups[place].apply(entry.borrowed()).unwrap().result).unwrap();
         self.logs[place].push(entry);
-        answer
+        response
     }
 
-    fn update(&mut self, update: Update, request: Option<(Session, RequestNumber)>) -> Answer {
+    fn update(&mut self, update: Update, request: Option<(Session, RequestNumber)>) -> ShardResponse {
         let id = self.groups[0].map().unwrap().group_of(Slot::of(&update.key));
         self.execute(id, &Command::Update(Box::new(update), request))
     }
 
     fn order(&mut self, slot: Slot, to: u16) {
-        if self.mover.is_none() && matches!(self.execute(IDS[0], &Command::Move(slot, to)), Answer::Ordered(_)) {
+        if self.mover.is_none() && matches!(self.execute(IDS[0], &Command::Move(slot, to)), ShardResponse::Ordered(_)) {
             self.mover = Some(Mover::new(self.groups[0].map().unwrap().moves()[0], Rules::default(), MonoTime(0)));
         }
     }
@@ -53,15 +53,15 @@ impl Node {
     /// Runs one step of the current move. Returns false if there is none.
     fn step(&mut self) -> bool {
         let Some(mut mover) = self.mover.take() else { return false };
-        let Some((_, id, question)) = mover.question(MonoTime(0)) else { return false };
-        let answer = match question {
-            Question::Command(command) => self.execute(id, &command),
-            Question::Query(query) => {
+        let Some((_, id, request)) = mover.next_request(MonoTime(0)) else { return false };
+        let response = match request {
+            ShardRequest::Command(command) => self.execute(id, &command),
+            ShardRequest::Query(query) => {
                 let place = IDS.iter().position(|other| *other == id).unwrap();
                 decode(&self.groups[place].read(&encode(&query))).unwrap()
             }
         };
-        mover.on_answer(MonoTime(0), answer);
+        mover.on_response(MonoTime(0), response);
         self.mover = Some(mover);
         true
     }
@@ -83,8 +83,8 @@ impl Node {
         assert_eq!(self.groups[place].digest(), digest);
     }
 
-    fn across(&self) -> Across<'_> {
-        Across(self.groups[1..].iter().map(|group| &group.store).collect())
+    fn across(&self) -> CrossShardView<'_> {
+        CrossShardView(self.groups[1..].iter().map(|group| &group.store).collect())
     }
 
     /// Lists all keys with their revisions, two per page.
@@ -92,7 +92,7 @@ impl Node {
         let mut keys: Vec<(String, u64)> = Vec::new();
         loop {
             let after = keys.last().map(|(key, _)| key.clone());
-            let page = self.across().list(&List { prefix: "k".into(), after, limit: 2 })?;
+            let page = self.across().list(&ListRequest { prefix: "k".into(), after, limit: 2 })?;
             keys.extend(page.items.into_iter().map(|(key, item)| (key, item.revision)));
             if !page.more {
                 return Some(keys);
@@ -109,8 +109,8 @@ fn lease(key: &str, ttl: u64) -> Update {
     Update { action: Action::Set { value: "held".into(), ttl: Some(TimeDelta(ttl)) }, ..Update::delete(key) }
 }
 
-fn revision(answer: Answer) -> u64 {
-    let Answer::Written(Written::Done { revision, .. }) = answer else { panic!("{answer:?}") };
+fn revision(response: ShardResponse) -> u64 {
+    let ShardResponse::Written(WriteResult::Done { revision, .. }) = response else { panic!("{response:?}") };
     revision
 }
 
@@ -118,8 +118,8 @@ fn revision(answer: Answer) -> u64 {
 #[test]
 fn watch_delivers_changes_once_in_order_across_moves() {
     for seed in 0..12 {
-        let (mut rng, mut leader, mut nodes) = (Rng::new(seed, 1), Node::new(), [Node::new(), Node::new()]);
-        let (mut cursor, mut heard) = (leader.across().cursor().unwrap(), Vec::<Change>::new());
+        let (mut rng, mut leader, mut nodes) = (Rng::new(seed, 1), TestNode::new(), [TestNode::new(), TestNode::new()]);
+        let (mut cursor, mut heard) = (leader.across().cursor().unwrap(), Vec::<KeyChange>::new());
         let mut written = Vec::new();
         for round in 0..400 {
             leader.time += 1;
@@ -130,7 +130,7 @@ fn watch_delivers_changes_once_in_order_across_moves() {
                 2 => Update::set(&key, "free").when(Condition::absent()),
                 _ => Update::set(&key, "set"),
             };
-            if let Answer::Written(Written::Done { revision, .. }) = leader.update(update, None) {
+            if let ShardResponse::Written(WriteResult::Done { revision, .. }) = leader.update(update, None) {
                 written.push((key, revision));
             }
             leader.order(Slot(u32::try_from(rng.below(SLOTS.into())).unwrap()), 1 + round % 3);
@@ -152,15 +152,15 @@ fn watch_delivers_changes_once_in_order_across_moves() {
             cursor = run.next;
         }
         let (mut last, mut state) = (BTreeMap::new(), BTreeMap::new());
-        for Change { revision, key, effect } in heard.clone() {
+        for KeyChange { revision, key, kind: effect } in heard.clone() {
             assert!(last.insert(key.clone(), revision) < Some(revision), "seed {seed}: {key} at {revision}");
             match effect {
-                Effect::Set(_) => _ = state.insert(key, revision),
-                Effect::Deleted | Effect::Expired => assert!(state.remove(&key).is_some(), "seed {seed}"),
+                ChangeKind::Set(_) => _ = state.insert(key, revision),
+                ChangeKind::Deleted | ChangeKind::Expired => assert!(state.remove(&key).is_some(), "seed {seed}"),
             }
         }
         assert_eq!(leader.keys(), Some(state.into_iter().collect()), "seed {seed}");
-        let (expired, asked): (Vec<_>, Vec<_>) = heard.into_iter().partition(|change| change.effect == Effect::Expired);
+        let (expired, asked): (Vec<_>, Vec<_>) = heard.into_iter().partition(|change| change.kind == ChangeKind::Expired);
         let mut asked: Vec<_> = asked.into_iter().map(|change| (change.key, change.revision)).collect();
         asked.sort();
         written.sort();
@@ -170,14 +170,14 @@ fn watch_delivers_changes_once_in_order_across_moves() {
 
 #[test]
 fn expiry_and_cached_rejection_move_with_range() {
-    let (mut node, request) = (Node::new(), Some((Session { opened: LogIndex(1), nonce: 0 }, RequestNumber(2))));
+    let (mut node, request) = (TestNode::new(), Some((Session { opened: LogIndex(1), nonce: 0 }, RequestNumber(2))));
     let (key, slot) = ("abc", Slot::of("abc"));
     let token = revision(node.update(lease(key, 10), None));
     let renewal = Update { action: Action::Renew { ttl: TimeDelta(50) }, ..Update::delete(key) };
     assert_eq!(revision(node.update(renewal.when(Condition::revision(token)), None)), token);
     let take = || lease(key, 10).when(Condition::absent());
-    let refused = Answer::Written(Written::Unmet { current: Some(token) });
-    assert_eq!(node.update(take(), request), refused);
+    let rejected = ShardResponse::Written(WriteResult::Unmet { current: Some(token) });
+    assert_eq!(node.update(take(), request), rejected);
     node.order(slot, 1);
     while node.groups[3].store.serves(slot) {
         node.step();
@@ -187,13 +187,13 @@ fn expiry_and_cached_rejection_move_with_range() {
     node.reload(1);
     assert_eq!([1, 3].map(|place| node.groups[place].next_expiry()), [Some(WallTime(50)), None]);
     node.time = 50;
-    assert_eq!(node.update(take(), request), refused, "a retry gets the first answer");
+    assert_eq!(node.update(take(), request), rejected, "a retry gets the first answer");
     assert!(revision(node.update(take(), None)) > token);
 }
 
 #[test]
 fn lagging_source_blocks_watch_and_list_deduplicates() {
-    let (mut leader, mut node) = (Node::new(), Node::new());
+    let (mut leader, mut node) = (TestNode::new(), TestNode::new());
     let key = (0..).map(|number| format!("k{number}")).find(|key| Slot::of(key).0 < SLOTS / 3).unwrap();
     leader.update(Update::set(&key, "1"), None);
     node.follow(&leader, 1, 1);
@@ -209,9 +209,9 @@ fn lagging_source_blocks_watch_and_list_deduplicates() {
 
 #[test]
 fn format_only_rises_and_survives_snapshot() {
-    let mut node = Node::new();
+    let mut node = TestNode::new();
     for level in [5, 4] {
-        assert_eq!(node.execute(IDS[0], &Command::Upgrade(level)), Answer::Done);
+        assert_eq!(node.execute(IDS[0], &Command::Upgrade(level)), ShardResponse::Done);
     }
     node.reload(0);
     assert_eq!(node.groups[0].format(), 5);
@@ -219,9 +219,9 @@ fn format_only_rises_and_survives_snapshot() {
 
 #[test]
 fn restored_revisions_exceed_all_groups_and_clock() {
-    let mut node = Node::new();
+    let mut node = TestNode::new();
     let cursor = node.across().cursor().unwrap();
-    for (highest, floor, above) in [(7, 0, 7 + kv::RESTORED_ABOVE), (0, 1 << 50, 1 << 50)] {
+    for (highest, floor, above) in [(7, 0, 7 + kv::RESTORE_REVISION_GAP), (0, 1 << 50, 1 << 50)] {
         node.groups.iter_mut().for_each(|group| group.store.restart_revisions(highest, floor));
         assert_eq!(revision(node.update(Update::set("abc", "1"), None)), above + 1);
         assert!(matches!(node.across().changes("", &cursor), Err(WatchError::Gone { .. })));

@@ -10,12 +10,12 @@
 
 use quorumscope_core::types::LogIndex;
 
-use super::{Answer, Group, GroupId, Move, Range, Verdict};
+use super::{ShardResponse, Group, GroupId, RangeMove, Range, MoveOutcome};
 
 /// The error returned if the groups' snapshots are inconsistent with each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a range moved while the groups were being backed up")]
-pub struct Torn;
+pub struct InconsistentBackup;
 
 /// Resolves all moves in progress, so that each key is in exactly one of `groups`.
 ///
@@ -23,17 +23,17 @@ pub struct Torn;
 ///
 /// # Errors
 /// Fails if a move began after the global group was copied, or a source dropped its range after the target was copied.
-pub fn join(index: LogIndex, groups: &mut [Group]) -> Result<(), Torn> {
-    let (global, shards) = groups.split_first_mut().ok_or(Torn)?;
-    let map = global.map.as_mut().ok_or(Torn)?;
+pub fn join(index: LogIndex, groups: &mut [Group]) -> Result<(), InconsistentBackup> {
+    let (global, shards) = groups.split_first_mut().ok_or(InconsistentBackup)?;
+    let map = global.map.as_mut().ok_or(InconsistentBackup)?;
     // This check is the only way to detect a range that moved away and back again.
     if shards.iter().any(|shard| shard.store.latest.0 > index.0) {
-        return Err(Torn);
+        return Err(InconsistentBackup);
     }
-    for Move { id, range, from, to, .. } in map.moves().to_vec() {
-        let Answer::Decided(verdict) = numbered(shards, to)?.store.refuse(id) else { return Err(Torn) };
+    for RangeMove { id, range, from, to, .. } in map.moves().to_vec() {
+        let ShardResponse::Decided(verdict) = numbered(shards, to)?.store.reject(id) else { return Err(InconsistentBackup) };
         let source = &mut numbered(shards, from)?.store;
-        if verdict == Verdict::Installed {
+        if verdict == MoveOutcome::Installed {
             source.freeze(id, range);
         }
         source.release(id, verdict);
@@ -42,14 +42,14 @@ pub fn join(index: LogIndex, groups: &mut [Group]) -> Result<(), Torn> {
     }
     for (range, owner) in map.ranges() {
         let covers = |served: Range| served.start <= range.start && range.end <= served.end;
-        let GroupId::Shard(number) = owner else { return Err(Torn) };
+        let GroupId::Shard(number) = owner else { return Err(InconsistentBackup) };
         if !numbered(shards, number)?.store.served().any(covers) {
-            return Err(Torn);
+            return Err(InconsistentBackup);
         }
     }
     Ok(())
 }
 
-fn numbered(shards: &mut [Group], number: u16) -> Result<&mut Group, Torn> {
-    shards.get_mut(usize::from(number).wrapping_sub(1)).ok_or(Torn)
+fn numbered(shards: &mut [Group], number: u16) -> Result<&mut Group, InconsistentBackup> {
+    shards.get_mut(usize::from(number).wrapping_sub(1)).ok_or(InconsistentBackup)
 }

@@ -2,16 +2,16 @@
 
 use bytes::Bytes;
 use quorumscope_core::entry::{EntryKind, EntryRef};
-use quorumscope_core::executor::Machine;
+use quorumscope_core::executor::LogApplier;
 use quorumscope_core::machine::InvalidSnapshot;
 use quorumscope_core::machine::kv::Update;
 use quorumscope_core::machine::stream::{Sink, Stream, collect, put};
-use quorumscope_core::protocol::Applied;
+use quorumscope_core::protocol::ApplyResult;
 use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::types::{Digest, LogIndex, WallTime};
 
 use super::store::Store;
-use super::{Answer, Command, GroupId, Map, MoveId, Query, Range, Settings, Usage, Write};
+use super::{ShardResponse, Command, GroupId, ShardMap, MoveId, Query, Range, Settings, Usage, Write};
 use crate::types::{decode, digest, encode};
 
 /// A replica's state of one group.
@@ -21,7 +21,7 @@ pub struct Group {
     settings: Settings,
     /// The group's keys and sessions.
     pub store: Store,
-    pub(super) map: Option<Map>,
+    pub(super) map: Option<ShardMap>,
     format: u8,
 }
 
@@ -29,7 +29,7 @@ impl Group {
     /// Creates the initial state machine, with no entries applied.
     #[must_use]
     pub fn new(id: GroupId, settings: Settings) -> Self {
-        let map = Map::new(settings.shards);
+        let map = ShardMap::new(settings.shards);
         let store = match id {
             GroupId::Global | GroupId::Local(_) => Store::serving([Range::ALL]),
             GroupId::Shard(_) => Store::serving(map.ranges().filter(|(_, group)| *group == id).map(|(range, _)| range)),
@@ -39,7 +39,7 @@ impl Group {
 
     /// Returns the shard map, or `None` if this is not the global group.
     #[must_use]
-    pub fn map(&self) -> Option<&Map> {
+    pub fn map(&self) -> Option<&ShardMap> {
         self.map.as_ref()
     }
 
@@ -62,7 +62,7 @@ impl Group {
     }
 
     /// Applies the command at this index of the log.
-    pub fn execute(&mut self, index: LogIndex, command: Command) -> Answer {
+    pub fn execute(&mut self, index: LogIndex, command: Command) -> ShardResponse {
         let (store, settings) = (&mut self.store, &self.settings);
         match (command, &mut self.map) {
             (Command::Write(Write { key, value, request }), _) => match value {
@@ -76,58 +76,58 @@ impl Group {
             (Command::Close(session), _) => store.close(session, settings),
             (Command::Upgrade(level), _) => {
                 self.format = self.format.max(level);
-                Answer::Done
+                ShardResponse::Done
             }
             (Command::Expect(id, range), _) => store.expect(id, range),
             (Command::Freeze(id, range), _) => store.freeze(id, range),
             (Command::Install(id, chunk), _) => store.install(id, *chunk, settings),
-            (Command::Refuse(id), _) => store.refuse(id),
+            (Command::Refuse(id), _) => store.reject(id),
             (Command::Release(id, verdict), _) => store.release(id, verdict),
-            (Command::Open, Some(_)) => Answer::Opened(index),
+            (Command::Open, Some(_)) => ShardResponse::Opened(index),
             (Command::Split(at), Some(map)) => {
-                map.split(at).map_or_else(Answer::Refused, |()| Answer::Map(map.clone()))
+                map.split(at).map_or_else(ShardResponse::Refused, |()| ShardResponse::Map(map.clone()))
             }
             (Command::Move(slot, to), Some(map)) => {
-                map.order(MoveId(index.0), slot, to).map_or_else(Answer::Refused, Answer::Ordered)
+                map.start_move(MoveId(index.0), slot, to).map_or_else(ShardResponse::Refused, ShardResponse::Ordered)
             }
             (Command::Record(id, verdict), Some(map)) => map.record(id, verdict),
             (Command::Finish(id), Some(map)) => map.finish(id),
             (
                 Command::Open | Command::Split(_) | Command::Move(..) | Command::Record(..) | Command::Finish(_),
                 None,
-            ) => Answer::Malformed,
+            ) => ShardResponse::Malformed,
         }
     }
 
     /// Executes a read query.
     #[must_use]
-    pub fn query(&self, query: Query) -> Answer {
+    pub fn query(&self, query: Query) -> ShardResponse {
         match query {
             Query::Get(key) => self.store.get(key),
-            Query::Map => self.map.clone().map_or(Answer::Malformed, Answer::Map),
+            Query::Map => self.map.clone().map_or(ShardResponse::Malformed, ShardResponse::Map),
             Query::Export(id, from) => {
                 let number = if let GroupId::Shard(number) = self.id { number } else { 0 };
                 self.store.export(number, id, from, &self.settings)
             }
             Query::Read(key) => self.store.read(key),
-            Query::Barrier => Answer::Done,
+            Query::Barrier => ShardResponse::Done,
         }
     }
 }
 
-impl Machine for Group {
-    fn apply(&mut self, entry: EntryRef<'_>) -> Option<Applied> {
+impl LogApplier for Group {
+    fn apply(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
         self.store.advance(entry.log_time, &self.settings);
         (entry.kind == EntryKind::Command).then(|| {
-            let answer = decode(entry.payload).map_or(Answer::Malformed, |command| self.execute(entry.index, command));
+            let response = decode(entry.payload).map_or(ShardResponse::Malformed, |command| self.execute(entry.index, command));
             // Expire keys again, because a range that the command activated may contain expired keys.
             self.store.advance(entry.log_time, &self.settings);
-            Applied { index: entry.index, client: entry.client, number: entry.number, result: encode(&answer) }
+            ApplyResult { index: entry.index, client: entry.client, number: entry.number, result: encode(&response) }
         })
     }
 
     fn read(&self, query: &[u8]) -> Bytes {
-        encode(&decode(query).map_or(Answer::Malformed, |query| self.query(query)))
+        encode(&decode(query).map_or(ShardResponse::Malformed, |query| self.query(query)))
     }
 
     fn snapshot(&self, _ranges: Option<&[u64]>) -> (Digest, Bytes) {
@@ -154,7 +154,7 @@ impl Machine for Group {
         self.store = Store::default();
         let bytes = snapshot.data.load()?;
         let (mut store, trailer, map, format): (Store, _, _, _) = decode(&bytes).ok_or(InvalidSnapshot)?;
-        store.take_trailer(trailer);
+        store.apply_trailer(trailer);
         (self.store, self.map, self.format) = (store, map, format);
         Ok(())
     }

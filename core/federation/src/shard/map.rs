@@ -6,24 +6,24 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Answer, GroupId, MoveId, Range, SLOTS, Slot, Verdict};
+use super::{ShardResponse, GroupId, MoveId, Range, SLOTS, Slot, MoveOutcome};
 
 /// The maximum number of ranges. Limited because clients read the whole map.
 pub const MAX_RANGES: usize = 1_024;
 
 /// The assignment of ranges to groups, and the moves in progress.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Map {
+pub struct ShardMap {
     shards: u16,
     /// The first slot of each range, with the number of its group.
     starts: BTreeMap<Slot, u16>,
     /// The moves in progress. Each group is involved in at most one.
-    moves: Vec<Move>,
+    moves: Vec<RangeMove>,
 }
 
 /// The migration of a range from one shard group to another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Move {
+pub struct RangeMove {
     /// The move's ID.
     pub id: MoveId,
     /// The range being moved.
@@ -33,12 +33,12 @@ pub struct Move {
     /// The number of the target group.
     pub to: u16,
     /// The target's verdict, once it is recorded in the map.
-    pub verdict: Option<Verdict>,
+    pub verdict: Option<MoveOutcome>,
 }
 
 /// The reason a split or move was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-pub enum Refusal {
+pub enum MapRejection {
     /// The slot is out of range.
     #[error("slot out of range; choose one from 0 to {}", SLOTS - 1)]
     NoSlot,
@@ -56,7 +56,7 @@ pub enum Refusal {
     TooManyRanges,
 }
 
-impl Map {
+impl ShardMap {
     /// Creates a map with one equally sized range for each of `shards` groups.
     #[must_use]
     pub fn new(shards: u16) -> Self {
@@ -78,58 +78,58 @@ impl Map {
 
     /// Returns the moves in progress.
     #[must_use]
-    pub fn moves(&self) -> &[Move] {
+    pub fn moves(&self) -> &[RangeMove] {
         &self.moves
     }
 
     /// Splits a range at `at`. Both parts stay in the same group, which need not be notified. Idempotent.
-    pub(super) fn split(&mut self, at: Slot) -> Result<(), Refusal> {
-        let (range, number) = self.find(at).ok_or(Refusal::NoSlot)?;
+    pub(super) fn split(&mut self, at: Slot) -> Result<(), MapRejection> {
+        let (range, number) = self.find(at).ok_or(MapRejection::NoSlot)?;
         if range.start == at {
             return Ok(());
         }
         if let Some(other) = self.moves.iter().find(|other| other.range == range) {
-            return Err(Refusal::Busy(other.id));
+            return Err(MapRejection::Busy(other.id));
         }
         if self.starts.len() >= MAX_RANGES {
-            return Err(Refusal::TooManyRanges);
+            return Err(MapRejection::TooManyRanges);
         }
         self.starts.insert(at, number);
         Ok(())
     }
 
     /// Starts a move. If the same move is already in progress, returns its ID.
-    pub(super) fn order(&mut self, id: MoveId, slot: Slot, to: u16) -> Result<MoveId, Refusal> {
-        let (range, from) = self.find(slot).ok_or(Refusal::NoSlot)?;
+    pub(super) fn start_move(&mut self, id: MoveId, slot: Slot, to: u16) -> Result<MoveId, MapRejection> {
+        let (range, from) = self.find(slot).ok_or(MapRejection::NoSlot)?;
         if !(1..=self.shards).contains(&to) {
-            return Err(Refusal::NoGroup(self.shards));
+            return Err(MapRejection::NoGroup(self.shards));
         }
         if let Some(same) = self.moves.iter().find(|other| (other.range, other.to) == (range, to)) {
             return Ok(same.id);
         }
         let involved = |number| number == from || number == to;
         if let Some(other) = self.moves.iter().find(|other| involved(other.from) || involved(other.to)) {
-            return Err(Refusal::Busy(other.id));
+            return Err(MapRejection::Busy(other.id));
         }
         if from == to {
-            return Err(Refusal::AlreadyThere);
+            return Err(MapRejection::AlreadyThere);
         }
-        self.moves.push(Move { id, range, from, to, verdict: None });
+        self.moves.push(RangeMove { id, range, from, to, verdict: None });
         Ok(id)
     }
 
-    pub(super) fn record(&mut self, id: MoveId, verdict: Verdict) -> Answer {
-        let Some(found) = self.moves.iter_mut().find(|found| found.id == id) else { return Answer::Over };
+    pub(super) fn record(&mut self, id: MoveId, verdict: MoveOutcome) -> ShardResponse {
+        let Some(found) = self.moves.iter_mut().find(|found| found.id == id) else { return ShardResponse::Over };
         let verdict = *found.verdict.get_or_insert(verdict);
-        if verdict == Verdict::Installed {
+        if verdict == MoveOutcome::Installed {
             self.starts.insert(found.range.start, found.to);
         }
-        Answer::Recorded(verdict)
+        ShardResponse::Recorded(verdict)
     }
 
-    pub(super) fn finish(&mut self, id: MoveId) -> Answer {
+    pub(super) fn finish(&mut self, id: MoveId) -> ShardResponse {
         self.moves.retain(|other| other.id != id);
-        Answer::Over
+        ShardResponse::Over
     }
 
     fn find(&self, slot: Slot) -> Option<(Range, u16)> {

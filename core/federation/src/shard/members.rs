@@ -7,7 +7,7 @@
 //! A new node joins as a learner, and becomes a voter in each group once it has caught up (Ongaro's thesis, §4.2.1).
 
 use quorumscope_core::entry::EntryKind;
-use quorumscope_core::membership::{InvalidChange, Membership, MembershipChange};
+use quorumscope_core::membership::{InvalidMembershipChange, Membership, MembershipChange};
 use quorumscope_core::protocols::raft::Raft;
 use quorumscope_core::quorum::majority;
 use quorumscope_core::types::NodeId;
@@ -19,7 +19,7 @@ const LAST_PREFERRED: u32 = 128;
 
 /// A group's membership, as seen by one replica.
 #[derive(Clone, Copy, Debug)]
-pub struct Seen<'a> {
+pub struct GroupMembership<'a> {
     /// The group.
     pub group: GroupId,
     /// The latest configuration in the replica's log.
@@ -28,7 +28,7 @@ pub struct Seen<'a> {
     pub is_settled: bool,
 }
 
-impl<'a> Seen<'a> {
+impl<'a> GroupMembership<'a> {
     /// Reads the membership from a replica.
     #[must_use]
     pub fn of(group: GroupId, raft: &'a Raft) -> Self {
@@ -44,7 +44,7 @@ impl<'a> Seen<'a> {
 
 /// An operator's membership change request, which is safe to retry. Every added node eventually becomes a voter.
 #[derive(Clone, Debug, Default)]
-pub struct Change {
+pub struct MemberChange {
     /// The nodes to add.
     pub add: Vec<NodeId>,
     /// Nodes that were already added. The request only waits for them to become voters.
@@ -53,9 +53,9 @@ pub struct Change {
     pub remove: Vec<NodeId>,
 }
 
-/// The global leader's next action for a [`Change`].
+/// The global leader's next action for a [`MemberChange`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Step {
+pub enum ChangeStep {
     /// Wait, because a membership change is in progress in the global group.
     Wait,
     /// Propose this change to the global group.
@@ -64,12 +64,12 @@ pub enum Step {
     Pending(Vec<GroupId>),
 }
 
-/// The reason a [`Change`] was rejected.
+/// The reason a [`MemberChange`] was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refused {
+pub enum MemberChangeError {
     /// The change is invalid.
     #[error(transparent)]
-    Invalid(#[from] InvalidChange),
+    Invalid(#[from] InvalidMembershipChange),
     /// The new node is not connected to the leader.
     #[error("{0} is not connected; start it and try again")]
     NotConnected(NodeId),
@@ -81,47 +81,47 @@ pub enum Refused {
     NoMajority(GroupId),
 }
 
-impl Change {
+impl MemberChange {
     /// Returns the next action, given the leader's replicas with the global group first. `last` is the highest node ID
     /// known to the leader. Removal is idempotent, so only the removal of a higher ID can be rejected as unknown.
     ///
     /// # Errors
     /// Returns the reason if the change is invalid or currently unsafe. Nothing is changed in that case.
-    pub fn step(&self, groups: &[Seen<'_>], last: NodeId, is_up: impl Fn(NodeId) -> bool) -> Result<Step, Refused> {
+    pub fn step(&self, groups: &[GroupMembership<'_>], last: NodeId, is_up: impl Fn(NodeId) -> bool) -> Result<ChangeStep, MemberChangeError> {
         // A removed node remains a member until the group leaves the joint configuration.
         let Some(members) = groups.first().filter(|global| global.is_settled).map(|global| global.members) else {
-            return Ok(Step::Wait);
+            return Ok(ChangeStep::Wait);
         };
         let joining = || self.add.iter().chain(&self.promote);
         let last = groups.iter().flat_map(|seen| seen.members.members()).fold(last, NodeId::max);
         if let Some(node) = self.remove.iter().find(|node| **node > last || joining().any(|other| other == *node)) {
-            return Err(InvalidChange::IsNoMember(*node).into());
+            return Err(InvalidMembershipChange::IsNoMember(*node).into());
         } else if let Some(node) = self.promote.iter().find(|node| !members.contains(**node)) {
-            return Err(InvalidChange::IsNoLearner(*node).into());
+            return Err(InvalidMembershipChange::IsNoLearner(*node).into());
         } else if let Some(node) = self.add.iter().find(|node| !is_up(**node)) {
-            return Err(Refused::NotConnected(*node));
+            return Err(MemberChangeError::NotConnected(*node));
         } else if joining().next().is_none() && self.remove.is_empty() {
-            return Err(InvalidChange::Nothing.into());
+            return Err(InvalidMembershipChange::Nothing.into());
         }
         let add: Vec<_> = self.add.iter().copied().filter(|node| !members.contains(*node)).collect();
         let remove: Vec<_> = self.remove.iter().copied().filter(|node| members.contains(*node)).collect();
         if add.is_empty() && remove.is_empty() {
-            let is_done = |Seen { members, is_settled, .. }: &Seen<'_>| {
+            let is_done = |GroupMembership { members, is_settled, .. }: &GroupMembership<'_>| {
                 let have_left = !self.remove.iter().any(|node| members.contains(*node));
                 *is_settled && have_left && joining().all(|node| members.is_voter(*node))
             };
-            return Ok(Step::Pending(groups.iter().filter(|seen| !is_done(seen)).map(|seen| seen.group).collect()));
+            return Ok(ChangeStep::Pending(groups.iter().filter(|seen| !is_done(seen)).map(|seen| seen.group).collect()));
         }
         let change = MembershipChange { add, remove, ..MembershipChange::default() };
         members.after(&change)?;
-        for Seen { group, members, .. } in groups {
+        for GroupMembership { group, members, .. } in groups {
             if let Some(node) = change.add.iter().find(|node| members.contains(**node)) {
-                return Err(Refused::Leaving(*node, *group));
+                return Err(MemberChangeError::Leaving(*node, *group));
             } else if !change.remove.is_empty() && !can_spare(members, &change.remove, &is_up) {
-                return Err(Refused::NoMajority(*group));
+                return Err(MemberChangeError::NoMajority(*group));
             }
         }
-        Ok(Step::Propose(Box::new(change)))
+        Ok(ChangeStep::Propose(Box::new(change)))
     }
 }
 
@@ -194,31 +194,31 @@ mod tests {
     }
 
     /// Returns the next step when the global group has these members, g1 has n1 to n3, and n3 is down.
-    fn step(change: &Change, global: &Membership) -> Result<Step, Refused> {
+    fn step(change: &MemberChange, global: &Membership) -> Result<ChangeStep, MemberChangeError> {
         let shard = Membership::of(nodes(0b111));
-        let seen = |(group, members)| Seen { group, members, is_settled: !Membership::is_joint(members) };
+        let seen = |(group, members)| GroupMembership { group, members, is_settled: !Membership::is_joint(members) };
         change.step(&[(GroupId::Global, global), (GroupId::Shard(1), &shard)].map(seen), NodeId(4), |node| node.0 != 3)
     }
 
     #[test]
     fn removal_is_idempotent_at_each_step() {
-        let (change, before) = (Change { remove: nodes(0b100), ..Change::default() }, Membership::of(nodes(0b111)));
-        let Ok(Step::Propose(proposed)) = step(&change, &before) else { panic!("the removal is not proposed") };
+        let (change, before) = (MemberChange { remove: nodes(0b100), ..MemberChange::default() }, Membership::of(nodes(0b111)));
+        let Ok(ChangeStep::Propose(proposed)) = step(&change, &before) else { panic!("the removal is not proposed") };
         let after = before.after(&proposed).unwrap();
-        assert_eq!(step(&change, &Membership { outgoing: before.voters, ..after.clone() }), Ok(Step::Wait));
-        assert_eq!(step(&change, &after), Ok(Step::Pending(vec![GroupId::Shard(1)])));
+        assert_eq!(step(&change, &Membership { outgoing: before.voters, ..after.clone() }), Ok(ChangeStep::Wait));
+        assert_eq!(step(&change, &after), Ok(ChangeStep::Pending(vec![GroupId::Shard(1)])));
     }
 
     #[test]
     fn change_is_rejected_if_invalid_for_any_group() {
-        let add = |bits| Change { add: nodes(bits), ..Change::default() };
-        let remove = |bits| Change { remove: nodes(bits), ..Change::default() };
+        let add = |bits| MemberChange { add: nodes(bits), ..MemberChange::default() };
+        let remove = |bits| MemberChange { remove: nodes(bits), ..MemberChange::default() };
         let (shard, four) = (GroupId::Shard(1), Membership::of(nodes(0b1111)));
-        assert_eq!(step(&remove(0b1), &four), Err(Refused::NoMajority(shard)), "n4 does not vote there yet");
-        assert_eq!(step(&add(0b10), &Membership::of(nodes(0b1))), Err(Refused::Leaving(NodeId(2), shard)));
-        assert_eq!(step(&add(0b100), &four), Err(Refused::NotConnected(NodeId(3))));
-        assert_eq!(step(&remove(0b10000), &four), Err(InvalidChange::IsNoMember(NodeId(5)).into()));
-        assert_eq!(step(&Change::default(), &four), Err(InvalidChange::Nothing.into()));
+        assert_eq!(step(&remove(0b1), &four), Err(MemberChangeError::NoMajority(shard)), "n4 does not vote there yet");
+        assert_eq!(step(&add(0b10), &Membership::of(nodes(0b1))), Err(MemberChangeError::Leaving(NodeId(2), shard)));
+        assert_eq!(step(&add(0b100), &four), Err(MemberChangeError::NotConnected(NodeId(3))));
+        assert_eq!(step(&remove(0b10000), &four), Err(InvalidMembershipChange::IsNoMember(NodeId(5)).into()));
+        assert_eq!(step(&MemberChange::default(), &four), Err(InvalidMembershipChange::Nothing.into()));
     }
 
     #[test]

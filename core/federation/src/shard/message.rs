@@ -6,12 +6,12 @@
 use core::fmt;
 
 use bytes::Bytes;
-use quorumscope_core::machine::kv::{Action, Item, Update, Written};
+use quorumscope_core::machine::kv::{Action, Item, Update, WriteResult};
 use quorumscope_core::types::{LogIndex, RequestNumber, WallTime};
 use serde::{Deserialize, Serialize};
 
 use super::sessions::{Owned, Receipt};
-use super::{Map, Range, Refusal, Session, Slot};
+use super::{ShardMap, Range, MapRejection, Session, Slot};
 
 /// Identifies a move by the index of the global log entry that started it. Later moves have higher IDs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -25,7 +25,7 @@ impl fmt::Display for MoveId {
 
 /// The outcome of a move, as decided by the target's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Verdict {
+pub enum MoveOutcome {
     /// The target serves the range.
     Installed,
     /// The target has permanently rejected this move.
@@ -104,15 +104,15 @@ pub enum Command {
     /// Makes a move's target reject the range, unless it is already installed.
     Refuse(MoveId),
     /// Records the target's verdict in the map. Sent to the global group.
-    Record(MoveId, Verdict),
+    Record(MoveId, MoveOutcome),
     /// Makes a move's source drop the range if it was installed, or resume serving it otherwise.
-    Release(MoveId, Verdict),
+    Release(MoveId, MoveOutcome),
     /// Removes the move from the map, which frees both groups for another move. Sent to the global group.
     Finish(MoveId),
     /// A write that may have a condition or a TTL. The session and request number are the same as in [`Write`].
     Update(Box<Update>, Option<(Session, RequestNumber)>),
     /// Raises the disk format of all nodes to this level. Sent to the global group.
-    Upgrade(u8),
+    UpgradeRequest(u8),
     /// Closes a session, so that its further requests are rejected. Sent to every group.
     Close(Session),
 }
@@ -127,7 +127,7 @@ impl Command {
 
     /// Returns whether the command is safe to retry. Only a write without a session could be applied twice.
     #[must_use]
-    pub fn may_repeat(&self) -> bool {
+    pub fn is_retryable(&self) -> bool {
         !matches!(self, Self::Write(Write { request: None, .. }) | Self::Update(_, None))
     }
 }
@@ -149,7 +149,7 @@ pub enum Query {
 
 /// A command or a read.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Question {
+pub enum ShardRequest {
     /// A command, which is replicated through the log.
     Command(Command),
     /// A read-only query.
@@ -167,9 +167,9 @@ pub struct Usage {
 
 /// A group's response to a command or query.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Answer {
+pub enum ShardResponse {
     /// The result of a write. Retries get the same result.
-    Written(Written),
+    Written(WriteResult),
     /// The result of a get.
     Value(Option<Value>),
     /// This group does not currently serve the key. Refresh the map and retry with the same request number.
@@ -181,11 +181,11 @@ pub enum Answer {
     /// A session was opened. Contains its [`Session::opened`].
     Opened(LogIndex),
     /// The shard map, in response to a map query or a split.
-    Map(Map),
+    Map(ShardMap),
     /// The move has begun.
     Ordered(MoveId),
     /// The split or move was rejected, and the map is unchanged.
-    Refused(Refusal),
+    Refused(MapRejection),
     /// The target needs the chunk that starts at this cursor.
     Wants(Cursor),
     /// The source has stopped serving the range.
@@ -193,9 +193,9 @@ pub enum Answer {
     /// The result of an export.
     Chunk(Box<Chunk>),
     /// The target has decided the move's outcome.
-    Decided(Verdict),
+    Decided(MoveOutcome),
     /// The verdict is recorded in the map.
-    Recorded(Verdict),
+    Recorded(MoveOutcome),
     /// The source has dropped the range or resumed serving it.
     Released,
     /// This group's part in the move is over.

@@ -1,6 +1,6 @@
 //! A key-value store sharded across multiple Raft groups.
 //!
-//! A key is *global*, *sharded* or *local*. One Raft group holds the global keys and the [`Map`]. The map divides the
+//! A key is *global*, *sharded* or *local*. One Raft group holds the global keys and the [`ShardMap`]. The map divides the
 //! sharded keys among many groups, by the hash of the key. Each node has a group with one voter for its local keys.
 //! Every group runs the same state machine, [`Group`].
 //!
@@ -32,13 +32,13 @@ use quorumscope_core::crypto::Hash256;
 use quorumscope_core::types::NodeId;
 use serde::{Deserialize, Serialize};
 
-pub use across::Across;
-pub use backup::{Torn, join};
+pub use across::CrossShardView;
+pub use backup::{InconsistentBackup, join};
 pub use group::Group;
-pub use map::{MAX_RANGES, Map, Move, Refusal};
-pub use message::{Answer, Chunk, Command, Cursor, MoveId, Query, Question, Usage, Value, Verdict, Write};
+pub use map::{MAX_RANGES, ShardMap, RangeMove, MapRejection};
+pub use message::{ShardResponse, Chunk, Command, Cursor, MoveId, Query, ShardRequest, Usage, Value, MoveOutcome, Write};
 pub use mover::{Mover, Stage};
-pub use quorumscope_core::machine::kv::Written;
+pub use quorumscope_core::machine::kv::WriteResult;
 pub use sessions::Session;
 pub use store::Store;
 

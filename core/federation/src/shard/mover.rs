@@ -6,10 +6,10 @@
 
 use quorumscope_core::types::{MonoTime, TimeDelta};
 
-use super::{Answer, Command, Cursor, GroupId, Move, Query, Question, Rule, Rules, Verdict};
+use super::{ShardResponse, Command, Cursor, GroupId, RangeMove, Query, ShardRequest, Rule, Rules, MoveOutcome};
 
 /// If no response arrives within this timeout, the mover aborts by asking the target to reject the range.
-const PATIENCE: TimeDelta = TimeDelta::from_secs(5);
+const RESPONSE_TIMEOUT: TimeDelta = TimeDelta::from_secs(5);
 
 /// The stages of a successful move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,97 +42,97 @@ impl Stage {
     }
 }
 
-/// Drives one move. The caller retries [`Mover::question`] until it has a response for [`Mover::on_answer`].
+/// Drives one move. The caller retries [`Mover::next_request`] until it has a response for [`Mover::on_response`].
 #[derive(Clone, Debug)]
 pub struct Mover {
-    order: Move,
+    order: RangeMove,
     rules: Rules,
     /// The next request, or `None` once the mover has finished.
-    next: Option<(Stage, Question)>,
+    next: Option<(Stage, ShardRequest)>,
     /// The start of the next chunk that the target needs.
     cursor: Option<Cursor>,
     frozen: bool,
-    answered: MonoTime,
+    last_response: MonoTime,
 }
 
 impl Mover {
     /// Starts or resumes a move listed in the map.
     #[must_use]
-    pub fn new(order: Move, rules: Rules, now: MonoTime) -> Self {
-        let mut mover = Self { order, rules, next: None, cursor: None, frozen: false, answered: now };
+    pub fn new(order: RangeMove, rules: Rules, now: MonoTime) -> Self {
+        let mut mover = Self { order, rules, next: None, cursor: None, frozen: false, last_response: now };
         match order.verdict {
             None => mover.command(Stage::Expect, Command::Expect(order.id, order.range)),
-            Some(verdict) => mover.on_answer(now, Answer::Recorded(verdict)),
+            Some(verdict) => mover.on_response(now, ShardResponse::Recorded(verdict)),
         }
         mover
     }
 
     /// Returns the next request with its stage and destination group, or `None` if the mover has finished.
-    pub fn question(&mut self, now: MonoTime) -> Option<(Stage, GroupId, Question)> {
-        if self.order.verdict.is_none() && self.next.is_some() && now >= self.answered + PATIENCE {
+    pub fn next_request(&mut self, now: MonoTime) -> Option<(Stage, GroupId, ShardRequest)> {
+        if self.order.verdict.is_none() && self.next.is_some() && now >= self.last_response + RESPONSE_TIMEOUT {
             if self.rules.on(Rule::ThawAfterRefuse) {
                 // The last chunk may be in flight, so only the target's log can decide that the move has failed.
                 self.command(Stage::Install, Command::Refuse(self.order.id));
             } else {
-                self.on_answer(now, Answer::Decided(Verdict::Refused));
+                self.on_response(now, ShardResponse::Decided(MoveOutcome::Refused));
             }
         }
-        let (stage, question) = self.next.clone()?;
+        let (stage, request) = self.next.clone()?;
         let group = match stage {
             Stage::Expect | Stage::Install => GroupId::Shard(self.order.to),
             Stage::Freeze | Stage::Export | Stage::Release => GroupId::Shard(self.order.from),
             Stage::Record | Stage::Finish => GroupId::Global,
         };
-        Some((stage, group, question))
+        Some((stage, group, request))
     }
 
     /// Handles the response to any of this mover's requests.
-    pub fn on_answer(&mut self, now: MonoTime, answer: Answer) {
+    pub fn on_response(&mut self, now: MonoTime, response: ShardResponse) {
         let id = self.order.id;
-        self.answered = now;
-        match answer {
-            Answer::Wants(cursor) => {
+        self.last_response = now;
+        match response {
+            ShardResponse::Wants(cursor) => {
                 self.cursor = Some(cursor);
                 self.fetch();
             }
-            Answer::Frozen => {
+            ShardResponse::Frozen => {
                 self.frozen = true;
                 self.fetch();
             }
-            Answer::Chunk(chunk) => self.command(Stage::Install, Command::Install(id, chunk)),
-            Answer::Decided(verdict) => {
+            ShardResponse::Chunk(chunk) => self.command(Stage::Install, Command::Install(id, chunk)),
+            ShardResponse::Decided(verdict) => {
                 self.order.verdict = Some(verdict);
                 self.command(Stage::Record, Command::Record(id, verdict));
             }
-            Answer::Recorded(verdict) => self.command(Stage::Release, Command::Release(id, verdict)),
-            Answer::Released => self.command(Stage::Finish, Command::Finish(id)),
+            ShardResponse::Recorded(verdict) => self.command(Stage::Release, Command::Release(id, verdict)),
+            ShardResponse::Released => self.command(Stage::Finish, Command::Finish(id)),
             // Stop. If the move is still in the map, the global leader starts a new mover.
-            Answer::Over
-            | Answer::Malformed
-            | Answer::Written(_)
-            | Answer::Value(_)
-            | Answer::Item(_)
-            | Answer::Done
-            | Answer::NotHere
-            | Answer::NoSession
-            | Answer::Outdated
-            | Answer::Reused
-            | Answer::Opened(_)
-            | Answer::Map(_)
-            | Answer::Ordered(_)
-            | Answer::Refused(_) => self.next = None,
+            ShardResponse::Over
+            | ShardResponse::Malformed
+            | ShardResponse::Written(_)
+            | ShardResponse::Value(_)
+            | ShardResponse::Item(_)
+            | ShardResponse::Done
+            | ShardResponse::NotHere
+            | ShardResponse::NoSession
+            | ShardResponse::Outdated
+            | ShardResponse::Reused
+            | ShardResponse::Opened(_)
+            | ShardResponse::Map(_)
+            | ShardResponse::Ordered(_)
+            | ShardResponse::Refused(_) => self.next = None,
         }
     }
 
     fn fetch(&mut self) {
-        let Move { id, range, .. } = self.order;
+        let RangeMove { id, range, .. } = self.order;
         match self.cursor.clone().filter(|_| self.frozen) {
-            Some(cursor) => self.next = Some((Stage::Export, Question::Query(Query::Export(id, cursor)))),
+            Some(cursor) => self.next = Some((Stage::Export, ShardRequest::Query(Query::Export(id, cursor)))),
             None => self.command(Stage::Freeze, Command::Freeze(id, range)),
         }
     }
 
     fn command(&mut self, stage: Stage, command: Command) {
-        self.next = Some((stage, Question::Command(command)));
+        self.next = Some((stage, ShardRequest::Command(command)));
     }
 }

@@ -16,10 +16,10 @@ use quorumscope_core::machine::session::Owner;
 use quorumscope_core::types::{Digest, LogIndex, RequestNumber};
 use serde::{Deserialize, Serialize};
 
-use super::{Answer, Written};
+use super::{ShardResponse, WriteResult};
 
 /// The receipt of a closed session. No request has a higher number.
-pub(super) const CLOSED: Receipt = (RequestNumber(u64::MAX), Written::NoKey);
+pub(super) const CLOSED: Receipt = (RequestNumber(u64::MAX), WriteResult::NoKey);
 
 /// A client session, valid in all groups. Sessions are ordered oldest first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -49,7 +49,7 @@ impl Session {
 }
 
 /// The last request of a session, and its result.
-pub(super) type Receipt = (RequestNumber, Written);
+pub(super) type Receipt = (RequestNumber, WriteResult);
 
 #[derive(Clone, Debug, Default, Hash, Serialize, Deserialize)]
 pub(super) struct Sessions {
@@ -91,21 +91,21 @@ impl Owned {
 impl Sessions {
     /// Returns the cached response or rejection if the request must not run. `request` is its fingerprint, which only
     /// a plain [`Write`](super::Write) lacks.
-    pub fn recall(&self, session: Session, number: RequestNumber, request: Option<Digest>) -> Option<Answer> {
+    pub fn cached_response(&self, session: Session, number: RequestNumber, request: Option<Digest>) -> Option<ShardResponse> {
         let is_other = || request.zip(self.owned.request(session)).is_some_and(|(new, old)| new != old);
         let own_bound = || self.owned.0.get(&session.owner())?.forgotten;
         match self.last.get(&session) {
-            Some(&CLOSED) => Some(Answer::NoSession),
-            Some((last, _)) if *last == number && is_other() => Some(Answer::Reused),
-            Some((last, written)) if *last == number => Some(Answer::Written(*written)),
-            Some((last, _)) => (*last > number).then_some(Answer::Outdated),
-            None => (session <= self.forgotten || Some(session) <= own_bound()).then_some(Answer::NoSession),
+            Some(&CLOSED) => Some(ShardResponse::NoSession),
+            Some((last, _)) if *last == number && is_other() => Some(ShardResponse::Reused),
+            Some((last, written)) if *last == number => Some(ShardResponse::Written(*written)),
+            Some((last, _)) => (*last > number).then_some(ShardResponse::Outdated),
+            None => (session <= self.forgotten || Some(session) <= own_bound()).then_some(ShardResponse::NoSession),
         }
     }
 
     /// Stores a receipt unless a later one exists. Evicts the oldest session if there are more than `most`.
-    pub fn remember(&mut self, session: Session, receipt: Receipt, request: Option<Digest>, most: u32) {
-        if self.recall(session, receipt.0, None).is_none() {
+    pub fn store_receipt(&mut self, session: Session, receipt: Receipt, request: Option<Digest>, most: u32) {
+        if self.cached_response(session, receipt.0, None).is_none() {
             self.last.insert(session, receipt);
             match request {
                 Some(request) => self.bind(session, request, most),
@@ -136,7 +136,7 @@ impl Sessions {
             share.is_needed(*forgotten)
         });
         for (session, receipt) in receipts {
-            self.remember(session, receipt, owned.request(session), most);
+            self.store_receipt(session, receipt, owned.request(session), most);
         }
     }
 
@@ -170,7 +170,7 @@ impl Share {
 mod tests {
     use super::*;
 
-    const DONE: Receipt = (RequestNumber(2), Written::Done { revision: 1, existed: false });
+    const DONE: Receipt = (RequestNumber(2), WriteResult::Done { revision: 1, existed: false });
 
     fn session(subject: &str, opened: u64) -> Session {
         Session::of(Owner::named(subject), LogIndex(opened), 7)
@@ -187,21 +187,21 @@ mod tests {
     fn cached_response_matches_request_until_session_closes() {
         let (mut sessions, own) = (Sessions::default(), session("app", 1));
         assert!(own.belongs_to(Owner::named("app")) && !own.belongs_to(Owner::named("admin")));
-        sessions.remember(own, DONE, Some(Digest(1)), 8);
-        let answers = [1, 2].map(|request| moved(&sessions).recall(own, DONE.0, Some(Digest(request))));
-        assert_eq!(answers, [Some(Answer::Written(DONE.1)), Some(Answer::Reused)]);
-        sessions.remember(own, CLOSED, Some(Digest(0)), 8);
-        assert_eq!(moved(&sessions).recall(own, RequestNumber(3), None), Some(Answer::NoSession));
+        sessions.store_receipt(own, DONE, Some(Digest(1)), 8);
+        let responses = [1, 2].map(|request| moved(&sessions).cached_response(own, DONE.0, Some(Digest(request))));
+        assert_eq!(responses, [Some(ShardResponse::Written(DONE.1)), Some(ShardResponse::Reused)]);
+        sessions.store_receipt(own, CLOSED, Some(Digest(0)), 8);
+        assert_eq!(moved(&sessions).cached_response(own, RequestNumber(3), None), Some(ShardResponse::NoSession));
     }
 
     #[test]
     fn owner_evicts_only_own_sessions() {
         let mut sessions = Sessions::default();
-        sessions.remember(session("admin", 1), DONE, Some(Digest(1)), 8);
-        (2..20).for_each(|opened| sessions.remember(session("app", opened), DONE, Some(Digest(1)), 8));
+        sessions.store_receipt(session("admin", 1), DONE, Some(Digest(1)), 8);
+        (2..20).for_each(|opened| sessions.store_receipt(session("app", opened), DONE, Some(Digest(1)), 8));
         let sessions = moved(&sessions);
-        let next = |session| sessions.recall(session, RequestNumber(3), None);
-        assert_eq!([session("admin", 1), session("app", 17)].map(next), [None, Some(Answer::NoSession)]);
+        let next = |session| sessions.cached_response(session, RequestNumber(3), None);
+        assert_eq!([session("admin", 1), session("app", 17)].map(next), [None, Some(ShardResponse::NoSession)]);
         assert_eq!(sessions.last.len(), 3);
     }
 }

@@ -17,17 +17,17 @@ use quorumscope_core::types::{Digest, RequestNumber};
 use serde::{Deserialize, Serialize};
 
 use super::sessions::{CLOSED, Owned, Sessions};
-use super::{Answer, Chunk, Cursor, MoveId, Range, Rule, Session, Settings, Slot, Usage, Value, Verdict};
+use super::{ShardResponse, Chunk, Cursor, MoveId, Range, Rule, Session, Settings, Slot, Usage, Value, MoveOutcome};
 use recent::Recent;
 
 /// The fixed overhead charged per key or session, so that the size limits also bound the number of empty values.
 const ITEM_BYTES: u64 = 64;
 
-type Place = (Slot, String);
+type SlotKey = (Slot, String);
 
 /// The group's state in its latest move.
 #[derive(Clone, Debug, Default, Hash, Serialize, Deserialize)]
-enum Part {
+enum MoveState {
     /// The group is the source and has finished.
     #[default]
     Released,
@@ -36,7 +36,7 @@ enum Part {
     /// The group is the target and has received the range up to the cursor.
     Receiving(Range, Cursor),
     /// The group is the target and has decided the outcome.
-    Decided(Verdict),
+    Decided(MoveOutcome),
 }
 
 /// The keys and sessions of one group.
@@ -45,13 +45,13 @@ pub struct Store {
     /// The sorted boundaries of the served ranges, as consecutive start and end pairs.
     edges: Vec<Slot>,
     /// The served keys, plus those of a range that is frozen or being received.
-    pub keys: PagedMap<Place, Value>,
+    pub keys: PagedMap<SlotKey, Value>,
     bytes: u64,
     /// The revision of the latest write.
     pub revision: u64,
     sessions: Sessions,
     pub(super) latest: MoveId,
-    part: Part,
+    part: MoveState,
     /// Serialized separately, because a snapshot holds only part of the history.
     #[serde(skip)]
     recent: Recent,
@@ -82,17 +82,17 @@ impl Store {
 
     /// Returns the frozen range and the range being received, if any.
     pub fn in_transit(&self) -> (Option<Range>, Option<Range>) {
-        (self.frozen(self.latest), if let Part::Receiving(range, _) = self.part { Some(range) } else { None })
+        (self.frozen(self.latest), if let MoveState::Receiving(range, _) = self.part { Some(range) } else { None })
     }
 
     pub(super) fn usage(&self) -> Usage {
         Usage { keys: self.keys.len() as u64, bytes: self.bytes }
     }
 
-    /// The value of a key, or [`Answer::NotHere`].
-    pub fn get(&self, key: String) -> Answer {
+    /// The value of a key, or [`ShardResponse::NotHere`].
+    pub fn get(&self, key: String) -> ShardResponse {
         let slot = Slot::of(&key);
-        if self.serves(slot) { Answer::Value(self.keys.get(&(slot, key)).cloned()) } else { Answer::NotHere }
+        if self.serves(slot) { ShardResponse::Value(self.keys.get(&(slot, key)).cloned()) } else { ShardResponse::NotHere }
     }
 
     /// Applies a write. Slot ownership is checked at apply time, because the sender's map may be stale and a `Freeze`
@@ -103,39 +103,39 @@ impl Store {
         request: Option<(Session, RequestNumber)>,
         fingerprint: Option<Digest>,
         settings: &Settings,
-    ) -> Answer {
+    ) -> ShardResponse {
         let slot = Slot::of(&update.key);
         if !self.serves(slot) && settings.rules.on(Rule::CheckAtApply) {
-            return Answer::NotHere;
+            return ShardResponse::NotHere;
         }
-        if let Some(answer) = request.and_then(|(session, number)| self.sessions.recall(session, number, fingerprint)) {
-            return answer;
+        if let Some(response) = request.and_then(|(session, number)| self.sessions.cached_response(session, number, fingerprint)) {
+            return response;
         }
         let written = self.change(slot, update, settings);
         if let Some((session, number)) = request {
-            self.sessions.remember(session, (number, written), fingerprint, settings.sessions);
+            self.sessions.store_receipt(session, (number, written), fingerprint, settings.sessions);
         }
-        Answer::Written(written)
+        ShardResponse::Written(written)
     }
 
     /// A closed session counts against its owner's share, like an open one.
-    pub(super) fn close(&mut self, session: Session, settings: &Settings) -> Answer {
-        self.sessions.remember(session, CLOSED, Some(Digest(0)), settings.sessions);
-        Answer::Done
+    pub(super) fn close(&mut self, session: Session, settings: &Settings) -> ShardResponse {
+        self.sessions.store_receipt(session, CLOSED, Some(Digest(0)), settings.sessions);
+        ShardResponse::Done
     }
 
-    pub(super) fn freeze(&mut self, id: MoveId, range: Range) -> Answer {
+    pub(super) fn freeze(&mut self, id: MoveId, range: Range) -> ShardResponse {
         if id > self.latest {
-            (self.latest, self.part) = (id, Part::Frozen(range));
+            (self.latest, self.part) = (id, MoveState::Frozen(range));
             self.toggle(range);
         }
-        if self.frozen(id).is_some() { Answer::Frozen } else { Answer::Over }
+        if self.frozen(id).is_some() { ShardResponse::Frozen } else { ShardResponse::Over }
     }
 
     /// Exports the next chunk. Frozen keys cannot change. Sessions can, but a newer receipt is equally valid for the
     /// target.
-    pub(super) fn export(&self, source: u16, id: MoveId, from: Cursor, settings: &Settings) -> Answer {
-        let Some(range) = self.frozen(id) else { return Answer::Over };
+    pub(super) fn export(&self, source: u16, id: MoveId, from: Cursor, settings: &Settings) -> ShardResponse {
+        let Some(range) = self.frozen(id) else { return ShardResponse::Over };
         let mut chunk = Chunk {
             from,
             keys: Vec::new(),
@@ -150,37 +150,37 @@ impl Store {
         chunk.next = self.fill(&mut chunk, range, settings);
         chunk.deadlines = chunk.keys.iter().map(|(place, _)| self.deadline(place)).collect();
         chunk.owned = self.sessions.owned.part(&chunk.sessions);
-        Answer::Chunk(Box::new(chunk))
+        ShardResponse::Chunk(Box::new(chunk))
     }
 
     /// A move may be rejected before its `Freeze` arrives. Recording its ID here makes the late `Freeze` a no-op.
-    pub(super) fn release(&mut self, id: MoveId, verdict: Verdict) -> Answer {
+    pub(super) fn release(&mut self, id: MoveId, verdict: MoveOutcome) -> ShardResponse {
         match (self.frozen(id), verdict) {
-            (Some(range), Verdict::Installed) => self.delete(range),
-            (Some(range), Verdict::Refused) => self.toggle(range),
+            (Some(range), MoveOutcome::Installed) => self.delete(range),
+            (Some(range), MoveOutcome::Refused) => self.toggle(range),
             (None, _) => {}
         }
         if id >= self.latest {
-            (self.latest, self.part) = (id, Part::Released);
+            (self.latest, self.part) = (id, MoveState::Released);
         }
-        Answer::Released
+        ShardResponse::Released
     }
 
-    pub(super) fn expect(&mut self, id: MoveId, range: Range) -> Answer {
+    pub(super) fn expect(&mut self, id: MoveId, range: Range) -> ShardResponse {
         if id > self.latest {
-            (self.latest, self.part) = (id, Part::Receiving(range, Cursor::Key(range.start, String::new())));
+            (self.latest, self.part) = (id, MoveState::Receiving(range, Cursor::Key(range.start, String::new())));
         }
         self.progress(id)
     }
 
-    pub(super) fn install(&mut self, id: MoveId, chunk: Chunk, settings: &Settings) -> Answer {
+    pub(super) fn install(&mut self, id: MoveId, chunk: Chunk, settings: &Settings) -> ShardResponse {
         let range = match &self.part {
-            Part::Receiving(range, cursor) if id == self.latest && *cursor == chunk.from => *range,
-            Part::Receiving(..) | Part::Decided(_) | Part::Frozen(_) | Part::Released => return self.progress(id),
+            MoveState::Receiving(range, cursor) if id == self.latest && *cursor == chunk.from => *range,
+            MoveState::Receiving(..) | MoveState::Decided(_) | MoveState::Frozen(_) | MoveState::Released => return self.progress(id),
         };
-        let bytes: u64 = chunk.keys.iter().map(|(place, value)| size(place, value)).sum();
+        let bytes: u64 = chunk.keys.iter().map(|(index, value)| size(index, value)).sum();
         if self.bytes + bytes > settings.group_bytes {
-            return self.refuse(id);
+            return self.reject(id);
         }
         self.take_deadlines(&chunk, settings);
         self.keys.extend(chunk.keys);
@@ -192,31 +192,31 @@ impl Store {
         if chunk.next.is_none() {
             self.toggle(range);
         }
-        self.part = chunk.next.map_or(Part::Decided(Verdict::Installed), |next| Part::Receiving(range, next));
+        self.part = chunk.next.map_or(MoveState::Decided(MoveOutcome::Installed), |next| MoveState::Receiving(range, next));
         self.progress(id)
     }
 
-    pub(super) fn refuse(&mut self, id: MoveId) -> Answer {
+    pub(super) fn reject(&mut self, id: MoveId) -> ShardResponse {
         if id > self.latest {
-            (self.latest, self.part) = (id, Part::Decided(Verdict::Refused));
-        } else if let (true, Part::Receiving(range, _)) = (id == self.latest, &self.part) {
+            (self.latest, self.part) = (id, MoveState::Decided(MoveOutcome::Refused));
+        } else if let (true, MoveState::Receiving(range, _)) = (id == self.latest, &self.part) {
             self.delete(*range);
-            self.part = Part::Decided(Verdict::Refused);
+            self.part = MoveState::Decided(MoveOutcome::Refused);
         }
         self.progress(id)
     }
 
     /// Returns the target's current state in move `id`, which is its response to every step.
-    fn progress(&self, id: MoveId) -> Answer {
+    fn progress(&self, id: MoveId) -> ShardResponse {
         match &self.part {
-            Part::Receiving(_, cursor) if id == self.latest => Answer::Wants(cursor.clone()),
-            Part::Decided(verdict) if id == self.latest => Answer::Decided(*verdict),
-            Part::Receiving(..) | Part::Decided(_) | Part::Frozen(_) | Part::Released => Answer::Over,
+            MoveState::Receiving(_, cursor) if id == self.latest => ShardResponse::Wants(cursor.clone()),
+            MoveState::Decided(verdict) if id == self.latest => ShardResponse::Decided(*verdict),
+            MoveState::Receiving(..) | MoveState::Decided(_) | MoveState::Frozen(_) | MoveState::Released => ShardResponse::Over,
         }
     }
 
     fn frozen(&self, id: MoveId) -> Option<Range> {
-        if let (true, Part::Frozen(range)) = (id == self.latest, &self.part) { Some(*range) } else { None }
+        if let (true, MoveState::Frozen(range)) = (id == self.latest, &self.part) { Some(*range) } else { None }
     }
 
     /// Adds keys, then sessions, until the chunk is full. Returns where the next chunk begins.
@@ -226,12 +226,12 @@ impl Store {
             Cursor::Session(session) => *session,
             Cursor::Key(slot, key) => {
                 let keys = self.keys.iter_from(Bound::Included(&(*slot, key.clone())));
-                for (place, value) in keys.take_while(|((slot, _), _)| *slot < range.end) {
+                for (index, value) in keys.take_while(|((slot, _), _)| *slot < range.end) {
                     if bytes >= settings.chunk_bytes {
-                        return Some(Cursor::Key(place.0, place.1.clone()));
+                        return Some(Cursor::Key(index.0, index.1.clone()));
                     }
-                    bytes += size(place, value);
-                    chunk.keys.push((place.clone(), value.clone()));
+                    bytes += size(index, value);
+                    chunk.keys.push((index.clone(), value.clone()));
                 }
                 Session::default()
             }
@@ -250,16 +250,16 @@ impl Store {
     fn toggle(&mut self, range: Range) {
         for edge in [range.start, range.end] {
             match self.edges.binary_search(&edge) {
-                Ok(place) => drop(self.edges.remove(place)),
-                Err(place) => self.edges.insert(place, edge),
+                Ok(index) => drop(self.edges.remove(index)),
+                Err(index) => self.edges.insert(index, edge),
             }
         }
-        self.replan(range);
+        self.reschedule(range);
     }
 
     fn delete(&mut self, range: Range) {
-        for place in within(&self.keys, range).map(|(place, _)| place.clone()).collect::<Vec<_>>() {
-            let freed = self.keys.remove(&place).map_or(0, |value| size(&place, &value));
+        for index in within(&self.keys, range).map(|(index, _)| index.clone()).collect::<Vec<_>>() {
+            let freed = self.keys.remove(&index).map_or(0, |value| size(&index, &value));
             self.bytes = self.bytes.saturating_sub(freed);
         }
         self.forget(range);
@@ -267,10 +267,10 @@ impl Store {
 }
 
 /// Iterates over the entries of `map` whose slots are in `range`.
-fn within<V>(map: &PagedMap<Place, V>, range: Range) -> impl Iterator<Item = (&Place, &V)> {
+fn within<V>(map: &PagedMap<SlotKey, V>, range: Range) -> impl Iterator<Item = (&SlotKey, &V)> {
     map.iter_from(Bound::Included(&(range.start, String::new()))).take_while(move |((slot, _), _)| *slot < range.end)
 }
 
-fn size((_, key): &Place, value: &Value) -> u64 {
+fn size((_, key): &SlotKey, value: &Value) -> u64 {
     ITEM_BYTES + (key.len() + value.bytes.len()) as u64
 }

@@ -26,17 +26,17 @@ impl Groups {
         &mut self.groups[if let GroupId::Shard(number) = id { number.into() } else { 0 }]
     }
 
-    fn execute(&mut self, id: GroupId, command: Command) -> Answer {
+    fn execute(&mut self, id: GroupId, command: Command) -> ShardResponse {
         self.index = self.index.next();
         let index = self.index;
         self.of(id).execute(index, command)
     }
 
-    fn map(&self) -> &Map {
+    fn map(&self) -> &ShardMap {
         self.groups[0].map().unwrap()
     }
 
-    fn write(&mut self, key: &str, bytes: usize, request: Option<(u64, u64)>) -> Answer {
+    fn write(&mut self, key: &str, bytes: usize, request: Option<(u64, u64)>) -> ShardResponse {
         let session = |opened| Session { opened: LogIndex(opened), nonce: 0 };
         let request = request.map(|(opened, number)| (session(opened), RequestNumber(number)));
         let write = Write { key: key.into(), value: Some(Bytes::from(vec![0; bytes])), request };
@@ -45,17 +45,17 @@ impl Groups {
 
     /// Moves the range with this slot, and returns the group that has it afterwards.
     fn shift(&mut self, slot: Slot, to: u16) -> GroupId {
-        assert!(matches!(self.execute(GroupId::Global, Command::Move(slot, to)), Answer::Ordered(_)));
+        assert!(matches!(self.execute(GroupId::Global, Command::Move(slot, to)), ShardResponse::Ordered(_)));
         let mut mover = Mover::new(self.map().moves()[0], Rules::default(), MonoTime(0));
-        while let Some((_, id, question)) = mover.question(MonoTime(0)) {
-            let answer = match question {
-                Question::Query(query) => self.of(id).query(query),
-                Question::Command(command) => {
+        while let Some((_, id, request)) = mover.next_request(MonoTime(0)) {
+            let response = match request {
+                ShardRequest::Query(query) => self.of(id).query(query),
+                ShardRequest::Command(command) => {
                     self.sent.push((id, command.clone()));
                     self.execute(id, command)
                 }
             };
-            mover.on_answer(MonoTime(0), answer);
+            mover.on_response(MonoTime(0), response);
         }
         self.map().group_of(slot)
     }
@@ -106,8 +106,8 @@ fn replayed_move_steps_are_ignored() {
 fn freeze_after_aborted_move_is_ignored() {
     let mut groups = Groups::new(Settings::new(2));
     let (range, source) = groups.map().ranges().next().unwrap();
-    groups.execute(source, Command::Release(MoveId(1), Verdict::Refused));
-    assert_eq!(groups.execute(source, Command::Freeze(MoveId(1), range)), Answer::Over);
+    groups.execute(source, Command::Release(MoveId(1), MoveOutcome::Refused));
+    assert_eq!(groups.execute(source, Command::Freeze(MoveId(1), range)), ShardResponse::Over);
     assert!(groups.groups[1].store.serves(range.start));
 }
 
@@ -115,7 +115,7 @@ fn freeze_after_aborted_move_is_ignored() {
 fn full_group_rejects_write_and_move_atomically() {
     let mut groups = Groups::new(Settings { group_bytes: 1_000, chunk_bytes: 1, ..Settings::new(2) });
     keys().take(2).for_each(|key| drop(groups.write(&key, 300, None)));
-    assert_eq!(groups.write(&keys().nth(2).unwrap(), 300, None), Answer::Written(Written::Full));
+    assert_eq!(groups.write(&keys().nth(2).unwrap(), 300, None), ShardResponse::Written(WriteResult::Full));
     groups.write("abc", 300, None);
     assert_eq!(groups.shift(Slot(0), 2), GroupId::Shard(1));
     assert_eq!(groups.groups.each_ref().map(|group| group.usage().keys), [0, 2, 1]);
@@ -130,28 +130,28 @@ fn move_target_does_not_rerun_source_requests() {
     [(2, 2), (3, 1), (3, 2)].into_iter().for_each(|request| drop(groups.write(&key, 1, Some(request))));
     let last = groups.write(&key, 1, Some((4, 1)));
     groups.shift(Slot(0), 2);
-    let answers = [(2, 2), (3, 1), (4, 1)].map(|request| groups.write(&key, 1, Some(request)));
-    assert_eq!(answers, [Answer::NoSession, Answer::Outdated, last]);
+    let responses = [(2, 2), (3, 1), (4, 1)].map(|request| groups.write(&key, 1, Some(request)));
+    assert_eq!(responses, [ShardResponse::NoSession, ShardResponse::Outdated, last]);
 }
 
 #[test]
 fn merge_drops_session_evicted_by_source() {
     let mut target = sessions::Sessions::default();
     let session = Session { opened: LogIndex(1), nonce: 0 };
-    target.remember(session, (RequestNumber(1), Written::Full), None, 8);
+    target.store_receipt(session, (RequestNumber(1), WriteResult::Full), None, 8);
     target.merge(session, Vec::new(), &sessions::Owned::default(), 8);
-    assert_eq!(target.recall(session, RequestNumber(2), None), Some(Answer::NoSession));
+    assert_eq!(target.cached_response(session, RequestNumber(2), None), Some(ShardResponse::NoSession));
 }
 
 #[test]
 fn map_rejects_invalid_moves_and_splits() {
-    let (mut map, first) = (Map::new(3), MoveId(1));
-    assert_eq!(map.split(Slot(SLOTS)), Err(Refusal::NoSlot));
-    assert_eq!(map.order(first, Slot(0), 4), Err(Refusal::NoGroup(3)));
-    assert_eq!(map.order(first, Slot(0), 1), Err(Refusal::AlreadyThere));
-    assert_eq!([map.order(first, Slot(0), 2), map.order(MoveId(2), Slot(1), 2)], [Ok(first); 2]);
-    assert_eq!(map.order(MoveId(3), Slot(SLOTS - 1), 2), Err(Refusal::Busy(first)));
-    assert_eq!(map.split(Slot(1)), Err(Refusal::Busy(first)));
-    let refused = (SLOTS / 2..SLOTS).find_map(|at| map.split(Slot(at)).err());
-    assert_eq!((refused, map.ranges().count()), (Some(Refusal::TooManyRanges), MAX_RANGES));
+    let (mut map, first) = (ShardMap::new(3), MoveId(1));
+    assert_eq!(map.split(Slot(SLOTS)), Err(MapRejection::NoSlot));
+    assert_eq!(map.start_move(first, Slot(0), 4), Err(MapRejection::NoGroup(3)));
+    assert_eq!(map.start_move(first, Slot(0), 1), Err(MapRejection::AlreadyThere));
+    assert_eq!([map.start_move(first, Slot(0), 2), map.start_move(MoveId(2), Slot(1), 2)], [Ok(first); 2]);
+    assert_eq!(map.start_move(MoveId(3), Slot(SLOTS - 1), 2), Err(MapRejection::Busy(first)));
+    assert_eq!(map.split(Slot(1)), Err(MapRejection::Busy(first)));
+    let rejected = (SLOTS / 2..SLOTS).find_map(|at| map.split(Slot(at)).err());
+    assert_eq!((rejected, map.ranges().count()), (Some(MapRejection::TooManyRanges), MAX_RANGES));
 }

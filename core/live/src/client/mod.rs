@@ -1,14 +1,14 @@
 //! The key-value client used by the host and by each tab.
 //!
 //! The client opens a session and numbers its requests. Retries reuse the number, so the cluster executes each request
-//! at most once. The client does no I/O: it takes the time and incoming responses, and returns an [`Act`].
+//! at most once. The client does no I/O: it takes the time and incoming responses, and returns an [`ClientAction`].
 
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use quorumscope_core::entry::{Class, Proposal, Tags};
-use quorumscope_core::machine::kv::{Answer, Operation};
-use quorumscope_core::machine::session::{Payload, SessionAnswer};
+use quorumscope_core::entry::{DurabilityClass, Proposal, Tags};
+use quorumscope_core::machine::kv::{CommandResult, Operation};
+use quorumscope_core::machine::session::{Payload, SessionResponse};
 use quorumscope_core::protocol::{Outcome, ReadConsistency, ReadRequest};
 use quorumscope_core::record::Verdict;
 use quorumscope_core::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumber, TimeDelta};
@@ -17,7 +17,7 @@ use quorumscope_core::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumbe
 const TIMEOUT: TimeDelta = TimeDelta::from_millis(500);
 
 /// The backoff after a rejection, which is roughly the duration of an election.
-const PAUSE: TimeDelta = TimeDelta::from_millis(100);
+const BACKOFF: TimeDelta = TimeDelta::from_millis(100);
 
 /// The number of attempts after which the client gives up.
 const MAX_ATTEMPTS: u32 = 40;
@@ -27,9 +27,9 @@ const MAX_WAITING: usize = 64;
 
 /// An action that the client's caller must perform.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Act {
+pub enum ClientAction {
     /// Send a request.
-    Ask {
+    Send {
         /// The destination node.
         to: NodeId,
         /// A human-readable description of the request.
@@ -40,13 +40,13 @@ pub enum Act {
         request: RequestKind,
     },
     /// Report the final outcome of a request.
-    Tell {
+    Complete {
         /// The request number.
         number: RequestNumber,
         /// The caller's tag for the operation. `None` for the request that opens the session.
         tag: Option<u64>,
         /// The key-value store's response, if any.
-        answer: Option<Answer>,
+        answer: Option<CommandResult>,
         /// Whether the request succeeded, failed, or has an unknown outcome.
         verdict: Verdict,
         /// A human-readable description of the result.
@@ -68,11 +68,11 @@ pub enum RequestKind {
 pub struct Client {
     id: ClientId,
     nodes: Vec<NodeId>,
-    believed: NodeId,
+    leader_hint: NodeId,
     session: Session,
     last: RequestNumber,
-    wishes: VecDeque<(Option<NodeId>, Operation, u64)>,
-    open: BTreeMap<RequestNumber, Open>,
+    queued: VecDeque<(Option<NodeId>, Operation, u64)>,
+    open: BTreeMap<RequestNumber, PendingRequest>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,19 +85,19 @@ enum Session {
 
 /// A pending request.
 #[derive(Clone, Debug)]
-struct Open {
+struct PendingRequest {
     /// `None` for the request that opens the session.
     tag: Option<u64>,
     /// The consistency mode of a read, or `None` for a command that goes through the log.
-    how: Option<ReadConsistency>,
+    consistency: Option<ReadConsistency>,
     payload: Bytes,
     text: String,
     to: NodeId,
     attempt: u32,
     /// Whether the request is in flight, as opposed to backing off.
-    asked: bool,
+    in_flight: bool,
     /// Whether every attempt so far was rejected, in which case the request definitely had no effect.
-    refused: bool,
+    all_rejected: bool,
     due: MonoTime,
 }
 
@@ -106,7 +106,7 @@ impl Client {
     pub fn new(id: ClientId, nodes: Vec<NodeId>) -> Self {
         let believed = nodes.first().copied().unwrap_or_default();
         let session = Session::Closed;
-        Self { id, nodes, believed, session, last: RequestNumber(0), wishes: VecDeque::new(), open: BTreeMap::new() }
+        Self { id, nodes, leader_hint: believed, session, last: RequestNumber(0), queued: VecDeque::new(), open: BTreeMap::new() }
     }
 
     /// Returns the client's ID.
@@ -123,41 +123,41 @@ impl Client {
     /// Returns the tags of the pending operations.
     #[must_use]
     pub fn tags(&self) -> Vec<u64> {
-        self.open.values().filter_map(|open| open.tag).chain(self.wishes.iter().map(|(.., tag)| *tag)).collect()
+        self.open.values().filter_map(|open| open.tag).chain(self.queued.iter().map(|(.., tag)| *tag)).collect()
     }
 
     /// Returns whether the client can accept another operation.
-    pub fn has_room(&self) -> bool {
-        self.wishes.len() + self.open.len() < MAX_WAITING
+    pub fn has_capacity(&self) -> bool {
+        self.queued.len() + self.open.len() < MAX_WAITING
     }
 
     /// Submits an operation to `to`, or to the presumed leader if `None`. The outcome is reported with `tag`.
-    pub fn wish(&mut self, now: MonoTime, to: Option<NodeId>, operation: Operation, tag: u64) -> Vec<Act> {
+    pub fn submit(&mut self, now: MonoTime, to: Option<NodeId>, operation: Operation, tag: u64) -> Vec<ClientAction> {
         match self.session {
             Session::Open(session) => vec![self.propose(now, to, session, &operation, tag)],
             Session::Opening => {
-                self.wishes.push_back((to, operation, tag));
+                self.queued.push_back((to, operation, tag));
                 Vec::new()
             }
             Session::Closed => {
                 self.session = Session::Opening;
-                self.wishes.push_back((to, operation, tag));
-                let (payload, to) = (Payload::Open.encode(), to.unwrap_or(self.believed));
+                self.queued.push_back((to, operation, tag));
+                let (payload, to) = (Payload::Open.encode(), to.unwrap_or(self.leader_hint));
                 vec![self.begin(now, to, payload, "open a session".into(), None, None)]
             }
         }
     }
 
     /// Reads a key from `to`, or from the presumed leader if `None`. The read bypasses the log and needs no session.
-    pub fn read(&mut self, now: MonoTime, to: Option<NodeId>, key: &str, how: ReadConsistency, tag: u64) -> Act {
+    pub fn read(&mut self, now: MonoTime, to: Option<NodeId>, key: &str, consistency: ReadConsistency, tag: u64) -> ClientAction {
         let operation = Operation::Get { key: key.into() };
-        let way = match how {
+        let way = match consistency {
             ReadConsistency::Index => "read index",
             ReadConsistency::Lease => "lease",
             ReadConsistency::Stale => "stale",
         };
         let text = format!("{operation} ({way})");
-        self.begin(now, to.unwrap_or(self.believed), operation.encode(), text, Some(tag), Some(how))
+        self.begin(now, to.unwrap_or(self.leader_hint), operation.encode(), text, Some(tag), Some(consistency))
     }
 
     /// Returns when `on_wake` must next be called, if any request is pending.
@@ -166,14 +166,14 @@ impl Client {
     }
 
     /// Retries or fails the requests whose timeout or backoff has expired.
-    pub fn on_wake(&mut self, now: MonoTime) -> Vec<Act> {
+    pub fn on_wake(&mut self, now: MonoTime) -> Vec<ClientAction> {
         let due: Vec<RequestNumber> =
             self.open.iter().filter(|(_, open)| open.due <= now).map(|(number, _)| *number).collect();
-        due.into_iter().flat_map(|number| self.again(now, number)).collect()
+        due.into_iter().flat_map(|number| self.retry(now, number)).collect()
     }
 
     /// Handles a response. Responses to requests that have already completed are ignored.
-    pub fn on_answer(&mut self, now: MonoTime, number: RequestNumber, outcome: Outcome) -> Vec<Act> {
+    pub fn on_response(&mut self, now: MonoTime, number: RequestNumber, outcome: Outcome) -> Vec<ClientAction> {
         match outcome {
             Outcome::Applied { result, .. } => self.on_result(now, number, &result, ""),
             Outcome::Read { how: ReadConsistency::Index, result, .. } => self.on_result(now, number, &result, ""),
@@ -184,15 +184,15 @@ impl Client {
                 self.on_result(now, number, &result, " (stale)")
             }
             Outcome::NotLeader { leader } => {
-                self.rest(now, number, leader, true);
+                self.back_off(now, number, leader, true);
                 Vec::new()
             }
             Outcome::Overloaded => {
-                self.rest(now, number, None, true);
+                self.back_off(now, number, None, true);
                 Vec::new()
             }
             Outcome::Unknown => {
-                self.rest(now, number, None, false);
+                self.back_off(now, number, None, false);
                 Vec::new()
             }
             // This client never uses relaxed commits, so wait for the final response.
@@ -202,7 +202,7 @@ impl Client {
             // Every node would reject the request, so do not retry.
             Outcome::TooLarge { bytes, limit } => {
                 let Some(open) = self.open.remove(&number) else { return Vec::new() };
-                let verdict = if open.refused { Verdict::Failed } else { Verdict::Unknown };
+                let verdict = if open.all_rejected { Verdict::Failed } else { Verdict::Unknown };
                 let result = format!("too large: {bytes} bytes, but the entry size limit is {limit}");
                 self.fail(number, &open, verdict, result)
             }
@@ -210,48 +210,48 @@ impl Client {
     }
 
     /// Completes a request. `remark` is appended to a read's result to show its consistency mode.
-    fn on_result(&mut self, now: MonoTime, number: RequestNumber, result: &[u8], remark: &str) -> Vec<Act> {
+    fn on_result(&mut self, now: MonoTime, number: RequestNumber, result: &[u8], remark: &str) -> Vec<ClientAction> {
         let Some(open) = self.open.remove(&number) else { return Vec::new() };
         // Any node can serve these reads, so they do not identify the leader.
-        if !matches!(open.how, Some(ReadConsistency::Index | ReadConsistency::Stale)) {
-            self.believed = open.to;
+        if !matches!(open.consistency, Some(ReadConsistency::Index | ReadConsistency::Stale)) {
+            self.leader_hint = open.to;
         }
-        let said = SessionAnswer::decode(result);
-        let opened = if let Some(SessionAnswer::Opened(entry)) = said { Some(entry) } else { None };
+        let said = SessionResponse::decode(result);
+        let opened = if let Some(SessionResponse::Opened(entry)) = said { Some(entry) } else { None };
         let answer = match &said {
-            Some(SessionAnswer::Result(bytes) | SessionAnswer::Bound { result: bytes, .. }) => Answer::decode(bytes),
+            Some(SessionResponse::Result(bytes) | SessionResponse::Bound { result: bytes, .. }) => CommandResult::decode(bytes),
             Some(_) | None => None,
         };
         let (verdict, result) = match said {
-            Some(SessionAnswer::Opened(_) | SessionAnswer::Closed) => (Verdict::Ok, "done".into()),
-            Some(SessionAnswer::Result(_) | SessionAnswer::Bound { .. }) => match answer.clone() {
-                Some(Answer::Value(value)) => (Verdict::Ok, value.unwrap_or_else(|| "nothing".into()) + remark),
-                Some(Answer::Refused(refusal)) => (Verdict::Ok, format!("refused: {refusal}")),
-                Some(Answer::Written { written, .. }) => (Verdict::Ok, written.to_string()),
-                Some(Answer::Item(item)) => {
+            Some(SessionResponse::Opened(_) | SessionResponse::Closed) => (Verdict::Ok, "done".into()),
+            Some(SessionResponse::Result(_) | SessionResponse::Bound { .. }) => match answer.clone() {
+                Some(CommandResult::Value(value)) => (Verdict::Ok, value.unwrap_or_else(|| "nothing".into()) + remark),
+                Some(CommandResult::Refused(rejection)) => (Verdict::Ok, format!("refused: {rejection}")),
+                Some(CommandResult::Written { written, .. }) => (Verdict::Ok, written.to_string()),
+                Some(CommandResult::Item(item)) => {
                     (Verdict::Ok, item.map_or("nothing".into(), |item| item.to_string()) + remark)
                 }
-                Some(Answer::Malformed) | None => (Verdict::Unknown, "malformed response".into()),
+                Some(CommandResult::Malformed) | None => (Verdict::Unknown, "malformed response".into()),
             },
-            Some(SessionAnswer::NoSession) => {
+            Some(SessionResponse::NoSession) => {
                 self.session = Session::Closed; // Evicted; the next operation opens a new session.
                 (Verdict::Unknown, "failed to open a session".into())
             }
-            Some(SessionAnswer::Forgotten) => (Verdict::Unknown, "already executed, result discarded".into()),
-            Some(SessionAnswer::TooManyOutstanding) => (Verdict::Unknown, "too many outstanding requests".into()),
-            Some(SessionAnswer::NotHere) => (Verdict::Failed, "key not stored on that node".into()),
-            Some(SessionAnswer::Malformed) | None => (Verdict::Unknown, "malformed response".into()),
+            Some(SessionResponse::Forgotten) => (Verdict::Unknown, "already executed, result discarded".into()),
+            Some(SessionResponse::TooManyOutstanding) => (Verdict::Unknown, "too many outstanding requests".into()),
+            Some(SessionResponse::NotHere) => (Verdict::Failed, "key not stored on that node".into()),
+            Some(SessionResponse::Malformed) | None => (Verdict::Unknown, "malformed response".into()),
         };
         if open.tag.is_none() && opened.is_none() {
             return self.fail(number, &open, verdict, result);
         }
-        let mut acts = vec![Act::Tell { number, tag: open.tag, answer, verdict, result }];
+        let mut actions = vec![ClientAction::Complete { number, tag: open.tag, answer, verdict, result }];
         if let (None, Some(session)) = (open.tag, opened) {
             self.session = Session::Open(session);
-            let wishes = std::mem::take(&mut self.wishes);
-            acts.extend(wishes.into_iter().map(|(to, operation, tag)| self.propose(now, to, session, &operation, tag)));
+            let wishes = std::mem::take(&mut self.queued);
+            actions.extend(wishes.into_iter().map(|(to, operation, tag)| self.propose(now, to, session, &operation, tag)));
         }
-        acts
+        actions
     }
 
     fn propose(
@@ -261,12 +261,12 @@ impl Client {
         session: LogIndex,
         operation: &Operation,
         tag: u64,
-    ) -> Act {
+    ) -> ClientAction {
         // All requests below the oldest pending one have completed.
         let oldest = self.open.keys().next().map_or(self.last.0 + 1, |number| number.0);
         let acknowledged = RequestNumber(oldest.saturating_sub(1));
         let payload = Payload::Command { session, acknowledged, command: operation.encode() }.encode();
-        self.begin(now, to.unwrap_or(self.believed), payload, operation.to_string(), Some(tag), None)
+        self.begin(now, to.unwrap_or(self.leader_hint), payload, operation.to_string(), Some(tag), None)
     }
 
     fn begin(
@@ -276,72 +276,72 @@ impl Client {
         payload: Bytes,
         text: String,
         tag: Option<u64>,
-        how: Option<ReadConsistency>,
-    ) -> Act {
+        consistency: Option<ReadConsistency>,
+    ) -> ClientAction {
         self.last = RequestNumber(self.last.0 + 1);
         let due = now + TIMEOUT;
-        let open = Open { tag, how, payload, text, to, attempt: 1, asked: true, refused: true, due };
-        let act = self.ask(self.last, &open);
+        let open = PendingRequest { tag, consistency, payload, text, to, attempt: 1, in_flight: true, all_rejected: true, due };
+        let action = self.send(self.last, &open);
         self.open.insert(self.last, open);
-        act
+        action
     }
 
-    fn ask(&self, number: RequestNumber, open: &Open) -> Act {
+    fn send(&self, number: RequestNumber, open: &PendingRequest) -> ClientAction {
         let (client, payload) = (self.id, open.payload.clone());
-        let request = match open.how {
-            Some(how) => RequestKind::Read(ReadRequest { client, number, how, query: payload }),
+        let request = match open.consistency {
+            Some(consistency) => RequestKind::Read(ReadRequest { client, number, how: consistency, query: payload }),
             None => {
-                RequestKind::Propose(Proposal { client, number, class: Class::Critical, tags: Tags::new(), payload })
+                RequestKind::Propose(Proposal { client, number, class: DurabilityClass::Critical, tags: Tags::new(), payload })
             }
         };
-        Act::Ask { to: open.to, text: open.text.clone(), attempt: open.attempt, request }
+        ClientAction::Send { to: open.to, text: open.text.clone(), attempt: open.attempt, request }
     }
 
     /// Backs off after an unsuccessful response, and redirects the request to `leader` or else to the next node.
-    fn rest(&mut self, now: MonoTime, number: RequestNumber, leader: Option<NodeId>, refused: bool) {
-        let next = self.open.get(&number).map_or(self.believed, |open| self.node_after(open.to));
+    fn back_off(&mut self, now: MonoTime, number: RequestNumber, leader: Option<NodeId>, rejected: bool) {
+        let next = self.open.get(&number).map_or(self.leader_hint, |open| self.node_after(open.to));
         let to = leader.filter(|leader| self.nodes.contains(leader)).unwrap_or(next);
-        if let Some(open) = self.open.get_mut(&number).filter(|open| open.asked) {
-            open.refused &= refused;
-            open.asked = false;
-            open.due = now + PAUSE;
+        if let Some(open) = self.open.get_mut(&number).filter(|open| open.in_flight) {
+            open.all_rejected &= rejected;
+            open.in_flight = false;
+            open.due = now + BACKOFF;
             open.to = to;
-            self.believed = to;
+            self.leader_hint = to;
         }
     }
 
     /// Tries again, or gives up.
-    fn again(&mut self, now: MonoTime, number: RequestNumber) -> Vec<Act> {
+    fn retry(&mut self, now: MonoTime, number: RequestNumber) -> Vec<ClientAction> {
         let Some(mut open) = self.open.remove(&number) else { return Vec::new() };
-        if open.asked {
-            open.refused = false; // After a timeout, the outcome is unknown.
+        if open.in_flight {
+            open.all_rejected = false; // After a timeout, the outcome is unknown.
             open.to = self.node_after(open.to);
-            self.believed = open.to;
+            self.leader_hint = open.to;
         }
         if open.attempt >= MAX_ATTEMPTS {
-            let verdict = if open.refused { Verdict::Failed } else { Verdict::Unknown };
+            let verdict = if open.all_rejected { Verdict::Failed } else { Verdict::Unknown };
             return self.fail(number, &open, verdict, "gave up".into());
         }
         open.attempt += 1;
-        open.asked = true;
+        open.in_flight = true;
         open.due = now + TIMEOUT;
-        let act = self.ask(number, &open);
+        let action = self.send(number, &open);
         self.open.insert(number, open);
-        vec![act]
+        vec![action]
     }
 
-    fn fail(&mut self, number: RequestNumber, open: &Open, verdict: Verdict, result: String) -> Vec<Act> {
-        let mut acts = vec![Act::Tell { number, tag: open.tag, answer: None, verdict, result }];
+    fn fail(&mut self, number: RequestNumber, open: &PendingRequest, verdict: Verdict, result: String) -> Vec<ClientAction> {
+        let mut actions = vec![ClientAction::Complete { number, tag: open.tag, answer: None, verdict, result }];
         if open.tag.is_none() {
             // The queued operations were never sent, so they fail together with the session.
             self.session = Session::Closed;
-            for (.., tag) in std::mem::take(&mut self.wishes) {
+            for (.., tag) in std::mem::take(&mut self.queued) {
                 self.last = RequestNumber(self.last.0 + 1);
                 let (verdict, result) = (Verdict::Failed, "failed to open a session".into());
-                acts.push(Act::Tell { number: self.last, tag: Some(tag), answer: None, verdict, result });
+                actions.push(ClientAction::Complete { number: self.last, tag: Some(tag), answer: None, verdict, result });
             }
         }
-        acts
+        actions
     }
 
     fn node_after(&self, node: NodeId) -> NodeId {

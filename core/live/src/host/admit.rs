@@ -5,17 +5,17 @@ use quorumscope_core::types::{NodeId, TimeDelta};
 use serde::{Deserialize, Serialize};
 use subtle::ConstantTimeEq as _;
 
-use super::{Host, Known};
+use super::{Host, NodeInfo};
 use crate::message::{Admission, Message, Rejection};
 use crate::trust::{self, Address, Credential, Grant, Key, Rights};
 
 /// An applicant is removed if it has not persisted its grant within this time.
-pub(super) const STORE_WITHIN: TimeDelta = TimeDelta::from_secs(30);
+pub(super) const PERSIST_TIMEOUT: TimeDelta = TimeDelta::from_secs(30);
 
 /// The host's persistent state. Contains its secret key, but no display names.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Kept {
+pub struct HostState {
     pub(super) secret: [u8; 32],
     pub(super) cluster: u64,
     pub(super) next_id: NodeId,
@@ -23,7 +23,7 @@ pub struct Kept {
     pub(super) tabs: Vec<(NodeId, PublicKey, bool)>,
 }
 
-impl Kept {
+impl HostState {
     /// Creates the state of a new host with this secret key.
     #[must_use]
     pub fn new(secret: [u8; 32]) -> Self {
@@ -44,16 +44,16 @@ impl Kept {
 }
 
 /// Redacts all fields, to keep the secret key out of logs.
-impl core::fmt::Debug for Kept {
+impl core::fmt::Debug for HostState {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         f.write_str("Kept(…)")
     }
 }
 
 impl Host {
-    pub(super) fn kept(&self) -> Kept {
+    pub(super) fn persistent_state(&self) -> HostState {
         let tabs = self.nodes.iter().filter(|(node, _)| self.is_tab(**node));
-        Kept {
+        HostState {
             secret: self.endpoint.key.secret(),
             cluster: self.settings.terms.cluster,
             next_id: self.next_id,
@@ -80,14 +80,14 @@ impl Host {
     /// only in memory.
     fn admit(&mut self, key: PublicKey, secret: &[u8; 16]) -> Result<NodeId, Rejection> {
         let is_known =
-            |(node, known): &(&NodeId, &Known)| known.key == key && (known.is_applicant || !self.is_tab(**node));
+            |(node, known): &(&NodeId, &NodeInfo)| known.key == key && (known.is_applicant || !self.is_tab(**node));
         if let Some((node, _)) = self.nodes.iter().find(is_known) {
             return Ok(*node);
         }
-        if !self.is_invited(secret) || self.now.wall >= self.desk.expires {
+        if !self.is_invited(secret) || self.now.wall >= self.presenter.expires {
             return Err(Rejection::Expired);
         }
-        if self.nodes.keys().filter(|node| self.is_tab(**node)).count() >= self.settings.places {
+        if self.nodes.keys().filter(|node| self.is_tab(**node)).count() >= self.settings.max_tabs {
             return Err(Rejection::Full { is_class: self.settings.terms.is_class });
         }
         if self.members.is_none() {
@@ -95,13 +95,13 @@ impl Host {
         }
         let node = self.next_id;
         self.next_id = NodeId(node.0.checked_add(1).ok_or(Rejection::Expired)?);
-        self.nodes.insert(node, Known { is_applicant: true, ..Known::new(key, self.now) });
+        self.nodes.insert(node, NodeInfo { is_applicant: true, ..NodeInfo::new(key, self.now) });
         self.has_changed = true;
         Ok(node)
     }
 
     fn is_invited(&self, secret: &[u8; 16]) -> bool {
-        secret.ct_eq(&self.desk.secret).into()
+        secret.ct_eq(&self.presenter.secret).into()
     }
 
     pub(super) fn grant(&mut self, to: Address, node: NodeId, may_vote: bool) {

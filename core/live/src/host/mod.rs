@@ -1,11 +1,11 @@
 //! The host of a room, which admits tabs, keeps the roster, and requests the membership changes chosen by the policy.
 //!
 //! The roster is kept outside the cluster's log, because the cluster may be unable to commit. The caller passes in
-//! frames and the time, and then collects an [`Output`]. `admit` handles applications, `desk` the presenter, and
+//! frames and the time, and then collects an [`Output`]. `admit` handles applications, `presenter` the presenter, and
 //! `records` the live view.
 
 mod admit;
-mod desk;
+mod presenter;
 mod records;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,43 +16,43 @@ use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::Role;
 use quorumscope_core::record::{Body, NodeState, Record};
 use quorumscope_core::types::{LogIndex, MonoTime, NodeId, Now, RecordId, Time, TimeDelta};
-use quorumscope_core::wire::Answer;
+use quorumscope_core::wire::ClientResponse;
 
-pub use admit::Kept;
-pub use desk::{Overview, Place, PresenterCommand};
+pub use admit::HostState;
+pub use presenter::{Overview, TabOverview, PresenterCommand};
 
 use crate::client::RequestKind;
 use crate::endpoint::{Endpoint, Event};
-use crate::frame::Refusal;
-use crate::message::{Message, Notice, Order, Rejection, Report, Terms, tidy};
-use crate::policy::{self, Mode, REMOVE_AFTER, Seen, Step};
+use crate::frame::RelayRejection;
+use crate::message::{Message, Notice, HostCommand, Rejection, Report, ClusterParams, sanitize_name};
+use crate::policy::{self, Mode, REMOVE_AFTER, NodeHealth, PolicyAction};
 use crate::trust::{Address, Credential, Entropy, Key, Rights, Room};
 
 /// The interval between notices to each node.
-const NOTICE_EVERY: TimeDelta = TimeDelta::from_secs(1);
+const NOTICE_INTERVAL: TimeDelta = TimeDelta::from_secs(1);
 
 /// A node counts as responsive for this long after its last report.
-const AWAKE_FOR: TimeDelta = TimeDelta::from_millis(3_500);
+const RESPONSIVE_FOR: TimeDelta = TimeDelta::from_millis(3_500);
 
 /// The interval at which a policy step is retried while it still applies.
-const REPEAT_AFTER: TimeDelta = TimeDelta::from_millis(500);
+const RETRY_INTERVAL: TimeDelta = TimeDelta::from_millis(500);
 
 /// A learner counts as caught up if it lags by at most this many committed entries. The leader checks again.
-const NEAR_ENTRIES: u64 = 256;
+const MAX_LAG_ENTRIES: u64 = 256;
 
 /// The configuration of a host.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// The cluster parameters.
-    pub terms: Terms,
+    pub terms: ClusterParams,
     /// Determines which nodes are the voters.
     pub mode: Mode,
     /// The native nodes and their keys.
     pub natives: Vec<(NodeId, PublicKey)>,
     /// The maximum number of tabs.
-    pub places: usize,
+    pub max_tabs: usize,
     /// The validity period of an invitation.
-    pub invitation_lasts: TimeDelta,
+    pub invitation_ttl: TimeDelta,
     /// Whether the native nodes are daemons. Their clients cannot reach a tab, so a tab that becomes leader transfers
     /// leadership back. Learners are then read-only, because they have no token for the daemons' API.
     pub has_daemons: bool,
@@ -62,7 +62,7 @@ pub struct Settings {
 #[derive(Debug, Default)]
 pub struct Output {
     /// State to persist before sending any frame. Otherwise a restarted host could assign an ID twice.
-    pub kept: Option<Kept>,
+    pub state: Option<HostState>,
     /// Frames to send to the relay.
     pub frames: Vec<Bytes>,
     /// The records of tabs, for the live view.
@@ -70,9 +70,9 @@ pub struct Output {
     /// Records that the host creates on behalf of a tab.
     pub notes: Vec<(NodeId, Body)>,
     /// Responses from tabs to the host's client.
-    pub answers: Vec<Answer>,
+    pub responses: Vec<ClientResponse>,
     /// The reason the relay closed the connection, if it did.
-    pub refusal: Option<Refusal>,
+    pub rejection: Option<RelayRejection>,
 }
 
 /// A room's host.
@@ -81,7 +81,7 @@ pub struct Host {
     endpoint: Endpoint,
     now: Now,
     at: Time,
-    nodes: BTreeMap<NodeId, Known>,
+    nodes: BTreeMap<NodeId, NodeInfo>,
     next_id: NodeId,
     /// The newest configuration that a leader has reported.
     members: Option<Membership>,
@@ -89,21 +89,21 @@ pub struct Host {
     shown: Vec<NodeId>,
     cut: BTreeSet<(NodeId, NodeId)>,
     /// The last policy step, and when it may be retried.
-    step: Option<(Step, MonoTime)>,
+    step: Option<(PolicyAction, MonoTime)>,
     next_notices: MonoTime,
     has_changed: bool,
-    desk: desk::Desk,
+    presenter: presenter::PresenterState,
     output: Output,
 }
 
 /// The host's state for a native node or an admitted tab.
 #[derive(Debug)]
-struct Known {
+struct NodeInfo {
     key: PublicKey,
     name: String,
     /// The node's last report since the host started. A tab first reports after it has persisted its grant.
     report: Option<Report>,
-    heard: MonoTime,
+    last_contact: MonoTime,
     /// Whether the node is disconnected. Cleared by its next report.
     is_gone: bool,
     /// Whether the node has yet to send its first report under its ID.
@@ -119,13 +119,13 @@ struct Known {
     stored: Option<Box<NodeState>>,
 }
 
-impl Known {
+impl NodeInfo {
     fn new(key: PublicKey, now: Now) -> Self {
         Self {
             key,
             name: String::new(),
             report: None,
-            heard: now.mono,
+            last_contact: now.mono,
             is_gone: true,
             is_applicant: false,
             may_vote: false,
@@ -139,25 +139,25 @@ impl Known {
         }
     }
 
-    fn is_awake(&self, now: MonoTime) -> bool {
-        !self.is_gone && now - self.heard < AWAKE_FOR
+    fn is_responsive(&self, now: MonoTime) -> bool {
+        !self.is_gone && now - self.last_contact < RESPONSIVE_FOR
     }
 }
 
 impl Host {
-    /// Starts a host from its persisted state `kept`, for relays that use `token`.
+    /// Starts a host from its persisted state `state`, for relays that use `token`.
     #[must_use]
-    pub fn new(settings: Settings, kept: &Kept, token: &str, mut entropy: Entropy, now: Now) -> Self {
-        let key = Key::new(kept.secret);
+    pub fn new(settings: Settings, state: &HostState, token: &str, mut entropy: Entropy, now: Now) -> Self {
+        let key = Key::new(state.secret);
         let (room, credential) = (Room::new(token, &key.public()), Credential::Host(key.public()));
-        let natives = settings.natives.iter().map(|(node, key)| (*node, Known::new(*key, now)));
-        let is_same = kept.cluster == settings.terms.cluster;
-        let tabs = kept.tabs.iter().filter(|_| is_same);
-        let tabs = tabs.map(|&(node, key, is_wanted)| (node, Known { is_wanted, ..Known::new(key, now) }));
+        let natives = settings.natives.iter().map(|(node, key)| (*node, NodeInfo::new(*key, now)));
+        let is_same = state.cluster == settings.terms.cluster;
+        let tabs = state.tabs.iter().filter(|_| is_same);
+        let tabs = tabs.map(|&(node, key, is_wanted)| (node, NodeInfo { is_wanted, ..NodeInfo::new(key, now) }));
         Self {
             nodes: natives.chain(tabs).collect(),
-            next_id: kept.next_id.max(settings.terms.first_tab),
-            desk: desk::Desk::new(entropy.bytes(), now.wall + settings.invitation_lasts),
+            next_id: state.next_id.max(settings.terms.first_tab),
+            presenter: presenter::PresenterState::new(entropy.bytes(), now.wall + settings.invitation_ttl),
             endpoint: Endpoint::new(room, key, credential, now.wall.0, entropy),
             settings,
             now,
@@ -207,30 +207,30 @@ impl Host {
     }
 
     /// Sends a command to a node. Returns `false` if the node is unresponsive or the message was dropped.
-    pub fn order(&mut self, node: NodeId, order: Order) -> bool {
-        self.is_awake(node) && self.send(node, &Message::Order(order))
+    pub fn send_command(&mut self, node: NodeId, order: HostCommand) -> bool {
+        self.is_responsive(node) && self.send(node, &Message::Order(order))
     }
 
     /// Sends a request from the host's client to a tab. Returns `false` if the tab is unresponsive or it was dropped.
-    pub fn ask(&mut self, tab: NodeId, id: RecordId, request: RequestKind) -> bool {
+    pub fn send_request(&mut self, tab: NodeId, id: RecordId, request: RequestKind) -> bool {
         let message = match request {
             RequestKind::Propose(proposal) => Message::Propose(Some(id), proposal),
             RequestKind::Read(read) => Message::Read(Some(id), read),
         };
-        self.is_awake(tab) && self.send(tab, &message)
+        self.is_responsive(tab) && self.send(tab, &message)
     }
 
     /// Handles a frame from the relay. `None` means that the connection was closed.
     pub fn on_frame(&mut self, frame: Option<&[u8]>) {
         let Some(frame) = frame else { return self.endpoint.on_closed() };
         match self.endpoint.on_frame(self.now.mono, frame, |_| true) {
-            Some(Event::Entered) => self.next_notices = self.now.mono,
+            Some(Event::Registered) => self.next_notices = self.now.mono,
             Some(Event::Message(from @ Credential::Guest(_), message)) => self.on_guest(&from, message),
             Some(Event::Message(Credential::Node(grant), message)) => self.on_node(&grant.rights, message),
             Some(Event::Gone(Address::Node(node))) => {
                 self.nodes.entry(node).and_modify(|known| known.is_gone = true);
             }
-            Some(Event::Refused(refusal)) => self.output.refusal = Some(refusal),
+            Some(Event::Rejected(rejection)) => self.output.rejection = Some(rejection),
             Some(Event::Message(Credential::Host(_), _) | Event::Gone(_) | Event::Seen(..) | Event::Broadcast(_))
             | None => {}
         }
@@ -240,26 +240,26 @@ impl Host {
     pub fn flush(&mut self) -> Output {
         let now = self.now.mono;
         self.endpoint.on_wake(now);
-        self.forget_the_silent();
+        self.remove_timed_out();
         self.apply_policy();
         self.choose_shown();
         self.note_crashes();
         if now >= self.next_notices {
-            self.next_notices = now + NOTICE_EVERY;
+            self.next_notices = now + NOTICE_INTERVAL;
             self.nodes.keys().copied().collect::<Vec<_>>().into_iter().for_each(|node| self.notify(node));
             self.broadcast();
         }
-        let kept = core::mem::take(&mut self.has_changed).then(|| self.kept());
-        Output { kept, frames: core::mem::take(&mut self.endpoint.frames), ..core::mem::take(&mut self.output) }
+        let state = core::mem::take(&mut self.has_changed).then(|| self.persistent_state());
+        Output { state, frames: core::mem::take(&mut self.endpoint.frames), ..core::mem::take(&mut self.output) }
     }
 
     fn on_node(&mut self, rights: &Rights, message: Message) {
         let (node, now) = (rights.node, self.now.mono);
         let is_ours = rights.cluster == self.settings.terms.cluster;
         let Some(known) = self.nodes.get_mut(&node).filter(|known| is_ours && known.key == rights.key) else {
-            let rejection = match self.desk.former.iter().find(|(former, _)| *former == node) {
-                Some((_, desk::Former::Removed)) => Rejection::Removed,
-                Some((_, desk::Former::OfLastRound)) => Rejection::NewRound { secret: self.desk.secret },
+            let rejection = match self.presenter.former.iter().find(|(former, _)| *former == node) {
+                Some((_, presenter::DepartureReason::Removed)) => Rejection::Removed,
+                Some((_, presenter::DepartureReason::OfLastRound)) => Rejection::NewRound { secret: self.presenter.secret },
                 None => Rejection::Unknown,
             };
             self.send(node, &Message::Refused(rejection));
@@ -267,46 +267,46 @@ impl Host {
         };
         match message {
             Message::Report(report) => {
-                let was_awake = known.is_awake(now);
-                (known.heard, known.is_gone, known.is_applicant) = (now, false, false);
+                let was_awake = known.is_responsive(now);
+                (known.last_contact, known.is_gone, known.is_applicant) = (now, false, false);
                 (known.may_vote, known.report) = (rights.may_vote, Some(*report));
                 if !was_awake {
                     self.notify(node);
                 }
             }
             Message::Name(name) => {
-                known.name = tidy(&name);
+                known.name = sanitize_name(&name);
                 self.notify(node);
             }
-            Message::Leave if self.is_tab(node) => self.forget(node),
+            Message::Leave if self.is_tab(node) => self.remove_tab(node),
             Message::Records { number, is_whole, records } => self.on_records(node, number, is_whole, &records),
             Message::Predict { ballot, question, choice, .. } => {
                 self.on_prediction(Address::Node(node), ballot, question, choice)
             }
-            Message::Answer(answer) if answer.from == node && rights.may_vote => self.output.answers.push(answer),
+            Message::Answer(response) if response.from == node && rights.may_vote => self.output.responses.push(response),
             // Nodes send the host nothing else.
             _ => {}
         }
     }
 
     /// Removes tabs that have timed out. Voters are never removed, because the cluster may need their logs.
-    fn forget_the_silent(&mut self) {
+    fn remove_timed_out(&mut self) {
         let Some(members) = &self.members else { return };
-        let is_overdue = |(node, known): &(&NodeId, &Known)| {
-            let limit = if known.is_applicant { admit::STORE_WITHIN } else { REMOVE_AFTER };
-            self.is_tab(**node) && !members.is_voter(**node) && self.now.mono - known.heard >= limit
+        let is_overdue = |(node, known): &(&NodeId, &NodeInfo)| {
+            let limit = if known.is_applicant { admit::PERSIST_TIMEOUT } else { REMOVE_AFTER };
+            self.is_tab(**node) && !members.is_voter(**node) && self.now.mono - known.last_contact >= limit
         };
         let overdue: Vec<NodeId> = self.nodes.iter().filter(is_overdue).map(|(node, _)| *node).collect();
-        overdue.into_iter().for_each(|node| self.forget(node));
+        overdue.into_iter().for_each(|node| self.remove_tab(node));
     }
 
-    fn forget(&mut self, tab: NodeId) {
+    fn remove_tab(&mut self, tab: NodeId) {
         self.has_changed |= self.nodes.remove(&tab).is_some();
     }
 
     /// Returns the responsive leader of the highest term. Reports from nodes that may not vote are ignored.
     fn leader(&self) -> Option<(NodeId, &Report)> {
-        let trusted = self.nodes.iter().filter(|(_, known)| known.may_vote && known.is_awake(self.now.mono));
+        let trusted = self.nodes.iter().filter(|(_, known)| known.may_vote && known.is_responsive(self.now.mono));
         let reports = trusted.filter_map(|(node, known)| Some((*node, known.report.as_ref()?)));
         reports
             .max_by_key(|(_, report)| (report.term, report.role == Role::Leader))
@@ -320,24 +320,24 @@ impl Host {
             self.on_members(&members);
         }
         // Keep the voters unchanged during a partition: a node that reaches the host may not reach the leader.
-        let seen = self.seen(commit);
-        let step = policy::next(self.settings.mode, &members, &seen, self.desk.starts_early);
+        let seen = self.node_health(commit);
+        let step = policy::next(self.settings.mode, &members, &seen, self.presenter.starts_early);
         let changes_voters =
-            |step: &Step| !matches!(step, Step::Change(it) if it.promote.is_empty() && it.demote.is_empty());
+            |step: &PolicyAction| !matches!(step, PolicyAction::Change(it) if it.promote.is_empty() && it.demote.is_empty());
         let step = step.filter(|step| is_applied && (self.cut.is_empty() || !changes_voters(step)));
         if self.settings.has_daemons && self.is_tab(leader) && self.now.mono >= self.next_notices {
-            let heir =
-                seen.iter().find(|it| it.is_native && it.is_awake && it.is_caught_up && members.is_voter(it.node));
-            heir.into_iter().for_each(|heir| _ = self.order(leader, Order::Transfer(heir.node)));
+            let successor =
+                seen.iter().find(|it| it.is_native && it.is_responsive && it.is_caught_up && members.is_voter(it.node));
+            successor.into_iter().for_each(|successor| _ = self.send_command(leader, HostCommand::Transfer(successor.node)));
         }
         let is_recent =
-            |step: &Step| self.step.as_ref().is_some_and(|(last, until)| last == step && self.now.mono < *until);
+            |step: &PolicyAction| self.step.as_ref().is_some_and(|(last, until)| last == step && self.now.mono < *until);
         let Some(step) = step.filter(|step| !is_recent(step)) else { return };
         match &step {
-            Step::Trust(tabs) => tabs.iter().for_each(|tab| self.grant(Address::Node(*tab), *tab, true)),
-            Step::Change(change) => _ = self.order(leader, Order::Change(Box::new((members, change.clone())))),
+            PolicyAction::Trust(tabs) => tabs.iter().for_each(|tab| self.grant(Address::Node(*tab), *tab, true)),
+            PolicyAction::Change(change) => _ = self.send_command(leader, HostCommand::Change(Box::new((members, change.clone())))),
         }
-        self.step = Some((step, self.now.mono + REPEAT_AFTER));
+        self.step = Some((step, self.now.mono + RETRY_INTERVAL));
     }
 
     fn on_members(&mut self, members: &Membership) {
@@ -357,16 +357,16 @@ impl Host {
         self.members = Some(members.clone());
     }
 
-    fn seen(&self, commit: LogIndex) -> Vec<Seen> {
-        let seen = |(node, known): (&NodeId, &Known)| Seen {
+    fn node_health(&self, commit: LogIndex) -> Vec<NodeHealth> {
+        let seen = |(node, known): (&NodeId, &NodeInfo)| NodeHealth {
             node: *node,
             is_native: !self.is_tab(*node),
-            is_awake: known.is_awake(self.now.mono),
-            silent_for: self.now.mono - known.heard,
+            is_responsive: known.is_responsive(self.now.mono),
+            silent_for: self.now.mono - known.last_contact,
             is_caught_up: known
                 .report
                 .as_ref()
-                .is_some_and(|it| it.commit.0 > 0 && it.commit.0.saturating_add(NEAR_ENTRIES) >= commit.0),
+                .is_some_and(|it| it.commit.0 > 0 && it.commit.0.saturating_add(MAX_LAG_ENTRIES) >= commit.0),
             may_vote: known.may_vote,
             is_wanted: known.is_wanted,
             is_dismissed: known.is_dismissed,
@@ -375,7 +375,7 @@ impl Host {
         // The operator may have added a daemon that the host does not know. Do not mistake it for a departed tab.
         let members = self.members.iter().flat_map(Membership::members);
         let others = members.filter(|node| !self.is_tab(*node) && !self.nodes.contains_key(node));
-        let others = others.map(|node| Seen { node, is_native: true, ..Seen::default() });
+        let others = others.map(|node| NodeHealth { node, is_native: true, ..NodeHealth::default() });
         self.nodes.iter().map(seen).chain(others).collect()
     }
 
@@ -405,7 +405,7 @@ impl Host {
         node >= self.settings.terms.first_tab
     }
 
-    fn is_awake(&self, node: NodeId) -> bool {
-        self.nodes.get(&node).is_some_and(|known| known.is_awake(self.now.mono))
+    fn is_responsive(&self, node: NodeId) -> bool {
+        self.nodes.get(&node).is_some_and(|known| known.is_responsive(self.now.mono))
     }
 }

@@ -35,7 +35,7 @@ impl Host {
                 members.members().filter(|node| self.is_tab(*node) && members.is_voter(*node)).collect()
             }
             (Mode::Class { seats }, _) => {
-                tabs.filter(|(_, known)| known.is_awake(self.now.mono)).map(|(node, _)| *node).take(seats).collect()
+                tabs.filter(|(_, known)| known.is_responsive(self.now.mono)).map(|(node, _)| *node).take(seats).collect()
             }
         };
         if shown != self.shown {
@@ -49,7 +49,7 @@ impl Host {
 
     pub(super) fn note_crashes(&mut self) {
         for (node, known) in &mut self.nodes {
-            let is_awake = known.is_awake(self.now.mono);
+            let is_awake = known.is_responsive(self.now.mono);
             if let Some(stored) = known.stored.as_mut().filter(|stored| stored.up && !is_awake) {
                 (stored.up, stored.status, known.batch) = (false, NodeStatus::default(), None);
                 self.output.notes.push((*node, Body::Crashed { survived: None }));
@@ -62,11 +62,11 @@ impl Host {
 
     pub(super) fn on_records(&mut self, tab: NodeId, number: u64, is_whole: bool, records: &[u8]) {
         let Some(known) = self.nodes.get_mut(&tab).filter(|_| self.shown.contains(&tab)) else { return };
-        let follows = (is_whole && known.is_awake(self.now.mono)) || known.batch == Some(number);
+        let follows = (is_whole && known.is_responsive(self.now.mono)) || known.batch == Some(number);
         let records = frame::read::<Vec<Record>>(records).filter(|_| follows);
         known.batch = records.as_ref().and(number.checked_add(1));
         for mut record in records.into_iter().flatten().filter(|record| is_own(record, tab)) {
-            keep(&mut known.stored, &record.body);
+            update_stored(&mut known.stored, &record.body);
             record.at = record.at.min(self.at);
             self.output.records.push(record);
         }
@@ -91,7 +91,7 @@ fn is_own(record: &Record, tab: NodeId) -> bool {
 }
 
 /// Updates the host's copy of a tab's persistent state. A tab publishes a write only once it is durable.
-fn keep(stored: &mut Option<Box<NodeState>>, body: &Body) {
+fn update_stored(stored: &mut Option<Box<NodeState>>, body: &Body) {
     if let Body::NodeState(state) = body {
         *stored = Some(state.clone());
     }

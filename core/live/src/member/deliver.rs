@@ -3,7 +3,7 @@
 //! Raft processes requests from any sender (thesis §4.2.2), so a single AppendEntries from a malicious learner could
 //! overwrite a log. The checks here prevent that.
 
-use quorumscope_core::entry::{Class, Proposal};
+use quorumscope_core::entry::{DurabilityClass, Proposal};
 use quorumscope_core::executor::Clock;
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::machine::session::Payload;
@@ -11,10 +11,10 @@ use quorumscope_core::protocol::{Outcome, ReadConsistency, ReadRequest};
 use quorumscope_core::protocols::raft::{self, AppendOutcome};
 use quorumscope_core::record::DropReason;
 use quorumscope_core::types::{NodeId, RecordId};
-use quorumscope_core::wire::{Answer, MAX_OPERATION_BYTES};
+use quorumscope_core::wire::{ClientResponse, MAX_OPERATION_BYTES};
 
-use super::{Member, Node, tab_of};
-use crate::message::{Admission, Message, Notice, Order};
+use super::{Member, RaftNode, tab_of};
+use crate::message::{Admission, Message, Notice, HostCommand};
 use crate::trust::{Credential, Rights};
 
 /// The maximum size of a command, including its session envelope.
@@ -27,10 +27,10 @@ impl Member {
     /// Passes a message to the node if its sender is authorized. Returns a response meant for the tab's own client.
     pub(crate) fn deliver<C: Clock>(
         &mut self,
-        node: &mut Node<C>,
+        node: &mut RaftNode<C>,
         from: &Credential,
         message: Message,
-    ) -> Option<Answer> {
+    ) -> Option<ClientResponse> {
         match from {
             Credential::Host(_) => self.on_host(node, message),
             Credential::Node(grant) if self.is_peer(&grant.rights) => {
@@ -43,40 +43,40 @@ impl Member {
 
     /// Returns whether to trust `party`'s claim that our store was rolled back. Otherwise any learner could make every
     /// voter retire.
-    pub(crate) fn believes(&self, party: &Credential) -> bool {
+    pub(crate) fn trusts_rollback_claim(&self, party: &Credential) -> bool {
         party.is_trusted() && !matches!(party, Credential::Node(grant) if !self.is_peer(&grant.rights))
     }
 
     /// Returns whether the grant belongs to another node of this cluster and has not been revoked.
     fn is_peer(&self, peer: &Rights) -> bool {
-        has_place(peer.node, self.admission.as_ref(), self.notice.as_ref())
+        is_admitted(peer.node, self.admission.as_ref(), self.notice.as_ref())
             && self.rights().is_some_and(|own| own.cluster == peer.cluster && own.node != peer.node)
     }
 
-    fn on_host<C: Clock>(&mut self, node: &mut Node<C>, message: Message) {
+    fn on_host<C: Clock>(&mut self, node: &mut RaftNode<C>, message: Message) {
         match message {
             Message::Notice(notice) => (self.notice, self.reported) = (Some(*notice), None),
-            Message::Order(Order::Change(order)) if order.0 == *node.protocol().membership() => {
-                node.on_change_asked(order.1);
+            Message::Order(HostCommand::Change(order)) if order.0 == *node.protocol().membership() => {
+                node.on_change_request(order.1);
             }
-            Message::Order(Order::Transfer(to)) => drop(node.on_transfer_asked(to)),
-            Message::Order(Order::Timeout) => node.on_timeout_asked(),
-            Message::Order(Order::Snapshot) => node.on_snapshot_asked(),
+            Message::Order(HostCommand::Transfer(to)) => drop(node.on_transfer_request(to)),
+            Message::Order(HostCommand::Timeout) => node.on_timeout_request(),
+            Message::Order(HostCommand::Snapshot) => node.on_snapshot_request(),
             Message::Propose(Some(id), proposal) => node.on_request(id, proposal),
-            Message::Read(Some(id), request) => node.on_question(id, without_lease(request)),
+            Message::Read(Some(id), request) => node.on_client_read(id, without_lease(request)),
             // A change for a different configuration is stale. The caller handles admission; other messages are for the
             // host.
             _ => {}
         }
     }
 
-    fn on_peer<C: Clock>(&self, node: &mut Node<C>, peer: &Rights, message: Message) -> Option<Answer> {
+    fn on_peer<C: Clock>(&self, node: &mut RaftNode<C>, peer: &Rights, message: Message) -> Option<ClientResponse> {
         let is_cut = self.notice.as_ref().is_some_and(|notice| notice.cut_from.contains(&peer.node));
         match message {
             Message::Raft(sequence, message) => {
                 let id = RecordId { origin: peer.node, sequence };
                 if is_cut {
-                    node.on_returned(id, DropReason::Cut);
+                    node.on_undelivered(id, DropReason::Cut);
                 } else if peer.may_vote || may_come_from_learner(node, &message) {
                     node.on_message(peer.node, id, message);
                 }
@@ -85,9 +85,9 @@ impl Member {
             Message::Propose(_, proposal) if peer.may_write && tab_of(proposal.client) == Some(peer.node) => {
                 if !may_propose(node, &proposal) {
                     let (from, client, number) = (node.protocol().id(), proposal.client, proposal.number);
-                    let refusal =
-                        Answer { from, client, number, id: RecordId::default(), outcome: Outcome::Overloaded };
-                    node.outbox().answers.push(refusal);
+                    let rejection =
+                        ClientResponse { from, client, number, id: RecordId::default(), outcome: Outcome::Overloaded };
+                    node.outbox().responses.push(rejection);
                 } else {
                     node.on_proposals(vec![proposal]);
                 }
@@ -97,7 +97,7 @@ impl Member {
             {
                 node.on_reads(vec![without_lease(request)]);
             }
-            Message::Answer(answer) if peer.may_vote => return Some(answer),
+            Message::Answer(response) if peer.may_vote => return Some(response),
             // Nodes send each other nothing else.
             _ => {}
         }
@@ -106,14 +106,14 @@ impl Member {
 }
 
 /// Returns whether a node's grant is still valid. After startup, no tab is accepted until the first notice arrives.
-pub(super) fn has_place(node: NodeId, admission: Option<&Admission>, notice: Option<&Notice>) -> bool {
+pub(super) fn is_admitted(node: NodeId, admission: Option<&Admission>, notice: Option<&Notice>) -> bool {
     admission.is_some_and(|admission| node < admission.terms.first_tab)
         || notice.is_some_and(|notice| node >= notice.next_id || notice.tabs.contains(&node))
 }
 
 /// Returns whether a tab's proposal is untagged, of the default class, small enough, and an allowed operation.
-fn may_propose<C>(node: &Node<C>, proposal: &Proposal) -> bool {
-    let is_plain = proposal.tags.is_empty() && proposal.class == Class::Critical;
+fn may_propose<C>(node: &RaftNode<C>, proposal: &Proposal) -> bool {
+    let is_plain = proposal.tags.is_empty() && proposal.class == DurabilityClass::Critical;
     is_plain
         && proposal.payload.len() <= MAX_PAYLOAD_BYTES
         && match Payload::decode(&proposal.payload) {
@@ -126,13 +126,13 @@ fn may_propose<C>(node: &Node<C>, proposal: &Proposal) -> bool {
 }
 
 /// Returns whether a tab may run `operation`. Keys that start with NUL are reserved for the native nodes.
-pub(crate) fn may_execute<C>(node: &Node<C>, operation: &Operation) -> bool {
+pub(crate) fn may_execute<C>(node: &RaftNode<C>, operation: &Operation) -> bool {
     let is_full = node.snapshot().is_some_and(|snapshot| snapshot.data.len() > MAX_STATE_BYTES);
     !(operation.key().starts_with('\0') || is_full && operation.adds_data())
 }
 
 /// A learner may only send ReadIndex requests and replies to its leader. A higher term would depose the leader.
-fn may_come_from_learner<C>(node: &Node<C>, message: &raft::Message) -> bool {
+fn may_come_from_learner<C>(node: &RaftNode<C>, message: &raft::Message) -> bool {
     let is_passive = match message {
         raft::Message::AppendEntriesReply(reply) => {
             !matches!(reply.outcome, AppendOutcome::Matched(index) if index > node.log().last_index())
@@ -156,6 +156,6 @@ fn may_come_from_learner<C>(node: &Node<C>, message: &raft::Message) -> bool {
 /// Turns a lease read into ReadIndex. A tab's clock may stop during device sleep, so its lease could outlast its
 /// leadership.
 fn without_lease(request: ReadRequest) -> ReadRequest {
-    let how = if request.how == ReadConsistency::Lease { ReadConsistency::Index } else { request.how };
-    ReadRequest { how, ..request }
+    let consistency = if request.how == ReadConsistency::Lease { ReadConsistency::Index } else { request.how };
+    ReadRequest { how: consistency, ..request }
 }

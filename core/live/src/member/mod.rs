@@ -12,25 +12,25 @@ use quorumscope_core::protocol::Role;
 use quorumscope_core::protocols::raft::{self, Raft};
 use quorumscope_core::record::DropReason;
 use quorumscope_core::types::{ClientId, MonoTime, NodeId, TimeDelta};
-use quorumscope_core::wire::Answer;
+use quorumscope_core::wire::ClientResponse;
 
 use crate::endpoint::{Endpoint, Event};
-use crate::frame::Refusal;
+use crate::frame::RelayRejection;
 use crate::message::{Admission, Message, Notice, Report};
 use crate::trust::{Address, Credential, Entropy, Key, Rights, Room};
 
 /// The retry interval for applying to the host.
-const APPLY_EVERY: TimeDelta = TimeDelta::from_millis(500);
+const APPLY_INTERVAL: TimeDelta = TimeDelta::from_millis(500);
 
 /// The maximum interval between reports. A host that has forgotten the node sends no notices, so only a report reveals
 /// that.
-const REPORT_EVERY: TimeDelta = TimeDelta::from_secs(2);
+const REPORT_INTERVAL: TimeDelta = TimeDelta::from_secs(2);
 
 /// A tab's client ID is its node ID times this, plus its incarnation, so that responses never cross a restart.
 const CLIENTS_PER_TAB: u64 = 1_000_000;
 
 /// A Raft node that emits records.
-pub type Node<C> = RecordingExecutor<Raft, C>;
+pub type RaftNode<C> = RecordingExecutor<Raft, C>;
 
 /// A node's connection to a room.
 pub struct Member {
@@ -78,13 +78,13 @@ impl Member {
 
     /// Handles a relay frame for a native node; `None` means that the connection was closed. Returns the relay's
     /// rejection, if the frame is one.
-    pub fn on_frame<C: Clock>(&mut self, now: MonoTime, frame: Option<&[u8]>, node: &mut Node<C>) -> Option<Refusal> {
+    pub fn on_frame<C: Clock>(&mut self, now: MonoTime, frame: Option<&[u8]>, node: &mut RaftNode<C>) -> Option<RelayRejection> {
         let Some(frame) = frame else {
             self.endpoint.on_closed();
             return None;
         };
         match self.receive(now, frame)? {
-            Event::Entered => self.on_entered(now),
+            Event::Registered => self.on_registered(now),
             Event::Message(Credential::Host(_), Message::Granted(admission)) => {
                 let (Rights { cluster, node: id, .. }, image) = (admission.grant.rights, node.image());
                 if image.belongs_to(cluster, id).is_ok() {
@@ -92,14 +92,14 @@ impl Member {
                 }
             }
             Event::Message(from, message) => drop(self.deliver(node, &from, message)),
-            Event::Refused(refusal) => return Some(refusal),
+            Event::Rejected(rejection) => return Some(rejection),
             Event::Seen(..) | Event::Broadcast(_) | Event::Gone(_) => {}
         }
         None
     }
 
     /// Drains the room's messages and responses from the node's outbox, and returns the frames to send to the relay.
-    pub fn flush<C: Clock>(&mut self, now: MonoTime, node: &mut Node<C>) -> Vec<Bytes> {
+    pub fn flush<C: Clock>(&mut self, now: MonoTime, node: &mut RaftNode<C>) -> Vec<Bytes> {
         self.on_wake(now);
         self.send_all(now, node);
         core::mem::take(&mut self.endpoint.frames)
@@ -109,7 +109,7 @@ impl Member {
         let (admission, notice) = (self.admission.as_ref(), self.notice.as_ref());
         self.endpoint.on_frame(now, frame, |from| match from {
             Address::Host => true,
-            Address::Node(node) => deliver::has_place(node, admission, notice),
+            Address::Node(node) => deliver::is_admitted(node, admission, notice),
             Address::Guest(_) => false,
         })
     }
@@ -127,7 +127,7 @@ impl Member {
         (self.applies, self.admission) = (admission.is_none().then_some(MonoTime(0)), admission);
     }
 
-    pub(crate) fn on_entered(&mut self, now: MonoTime) {
+    pub(crate) fn on_registered(&mut self, now: MonoTime) {
         self.reported = None;
         self.applies = self.applies.map(|_| now);
     }
@@ -135,38 +135,38 @@ impl Member {
     pub(crate) fn on_wake(&mut self, now: MonoTime) {
         self.endpoint.on_wake(now);
         if self.applies.is_some_and(|due| now >= due) {
-            self.applies = Some(now + APPLY_EVERY);
+            self.applies = Some(now + APPLY_INTERVAL);
             self.endpoint.send(now, Address::Host, &Message::Apply { secret: self.secret });
         }
     }
 
-    pub(crate) fn send_all<C: Clock>(&mut self, now: MonoTime, node: &mut Node<C>) {
+    pub(crate) fn send_all<C: Clock>(&mut self, now: MonoTime, node: &mut RaftNode<C>) {
         let Some(own) = self.rights().map(|rights| rights.node) else { return };
         let is_tab = self.is_tab(own);
         let is_ours = |outgoing: &mut Outgoing<raft::Message>| is_tab || self.is_tab(outgoing.to);
         for Outgoing { to, id, message, .. } in node.outbox().messages.extract_if(.., is_ours).collect::<Vec<_>>() {
             if self.notice.as_ref().is_some_and(|notice| notice.cut_to.contains(&to)) {
-                node.on_returned(id, DropReason::Cut);
+                node.on_undelivered(id, DropReason::Cut);
             } else if !self.endpoint.send(now, Address::Node(to), &Message::Raft(id.sequence, message)) {
-                node.on_returned(id, DropReason::ReceiverDown);
+                node.on_undelivered(id, DropReason::ReceiverDown);
             }
         }
-        let is_ours = |answer: &mut Answer| tab_of(answer.client).map_or(is_tab, |tab| tab != own);
-        for answer in node.outbox().answers.extract_if(.., is_ours).collect::<Vec<_>>() {
+        let is_ours = |response: &mut ClientResponse| tab_of(response.client).map_or(is_tab, |tab| tab != own);
+        for response in node.outbox().responses.extract_if(.., is_ours).collect::<Vec<_>>() {
             // The live view shows only the host's client, not the tabs' clients.
-            let to = tab_of(answer.client).map_or(Address::Host, Address::Node);
+            let to = tab_of(response.client).map_or(Address::Host, Address::Node);
             if to == Address::Host {
-                node.on_answer_sent(answer.id)
+                node.on_response_sent(response.id)
             } else {
-                node.on_answer_taken(answer.id)
+                node.on_response_delivered(response.id)
             }
-            self.endpoint.send(now, to, &Message::Answer(answer));
+            self.endpoint.send(now, to, &Message::Answer(response));
         }
         self.report(now, node);
     }
 
     /// Reports changes of role, term or membership immediately. A new commit index waits for the next regular report.
-    fn report<C: Clock>(&mut self, now: MonoTime, node: &Node<C>) {
+    fn report<C: Clock>(&mut self, now: MonoTime, node: &RaftNode<C>) {
         let raft = node.protocol();
         let members = raft.membership();
         let report = Report {
@@ -177,9 +177,9 @@ impl Member {
         };
         let is_known =
             |known: &Report| (known.role, known.term, &known.members) == (report.role, report.term, &report.members);
-        if (now >= self.next_report || !self.reported.as_ref().is_some_and(is_known)) && node.broken().is_none() {
+        if (now >= self.next_report || !self.reported.as_ref().is_some_and(is_known)) && node.fatal_error().is_none() {
             self.endpoint.send(now, Address::Host, &Message::Report(Box::new(report.clone())));
-            (self.reported, self.next_report) = (Some(report), now + REPORT_EVERY);
+            (self.reported, self.next_report) = (Some(report), now + REPORT_INTERVAL);
         }
     }
 

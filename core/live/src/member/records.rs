@@ -9,7 +9,7 @@ use quorumscope_core::executor::Clock;
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{MonoTime, NodeId, RecordId};
 
-use super::{Member, Node};
+use super::{Member, RaftNode};
 use crate::frame;
 use crate::message::Message;
 use crate::trust::Address;
@@ -48,24 +48,24 @@ impl Member {
     }
 
     /// Sends a tab's records to the host. `started` is the record of the current startup.
-    pub(crate) fn publish<C: Clock>(&mut self, now: MonoTime, node: &mut Node<C>, started: Body) {
+    pub(crate) fn publish<C: Clock>(&mut self, now: MonoTime, node: &mut RaftNode<C>, started: Body) {
         let own = node.protocol().id();
         let wanted = self.notice.as_ref().filter(|notice| notice.shown.contains(&own)).map(|notice| notice.resync);
         self.send_records(now, node, false);
         if core::mem::replace(&mut self.records.resync, wanted) == wanted {
             return;
         }
-        node.set_watched(wanted.is_some());
+        node.set_recording(wanted.is_some());
         if wanted.is_some() {
             if self.records.batches == 0 {
-                node.tell(started);
+                node.record(started);
             }
             node.record_state(false, false);
             self.send_records(now, node, true);
         }
     }
 
-    fn send_records<C: Clock>(&mut self, now: MonoTime, node: &mut Node<C>, is_whole: bool) {
+    fn send_records<C: Clock>(&mut self, now: MonoTime, node: &mut RaftNode<C>, is_whole: bool) {
         let mut records = core::mem::take(&mut node.recorder().records);
         self.hide_learners(&mut records);
         if !records.is_empty() {

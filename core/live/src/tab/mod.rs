@@ -7,9 +7,9 @@
 //! 3. [`Tab::end_turn`] returns the outgoing messages and the results of operations.
 //!
 //! Even a turn without writes persists an empty frame. Otherwise a frozen tab could resume after a second tab has taken
-//! over its store, and confirm a deposed leader's read. `place` manages the tab's identity, and `screen` its UI state.
+//! over its store, and confirm a deposed leader's read. `admission` manages the tab's identity, and `screen` its UI state.
 
-mod place;
+mod admission;
 mod screen;
 
 use std::collections::VecDeque;
@@ -24,16 +24,16 @@ use quorumscope_core::record::{Body, Verdict};
 use quorumscope_core::sim::TRUE_RATE_PPM;
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{Incarnation, MonoTime, Now, Time, TimeDelta, WallTime, WriteId};
-use quorumscope_core::wire::{Answer, MAX_OPERATION_BYTES};
+use quorumscope_core::wire::{ClientResponse, MAX_OPERATION_BYTES};
 
-pub use crate::journal::Store;
+pub use crate::journal::JournalWrite;
 pub use screen::{Line, Problem, Screen, Traffic};
 
-use crate::client::{Act, Client, RequestKind};
+use crate::client::{ClientAction, Client, RequestKind};
 use crate::endpoint::Event;
-use crate::journal::{Frame, Journal, Saved};
+use crate::journal::{Frame, Journal, SavedState};
 use crate::member::deliver::may_execute;
-use crate::member::{Member, Node, client_of, tab_of};
+use crate::member::{Member, RaftNode, client_of, tab_of};
 use crate::message::Message;
 use crate::trust::{Address, Credential, Entropy, Invitation, Key};
 
@@ -41,7 +41,7 @@ use crate::trust::{Address, Credential, Entropy, Invitation, Key};
 const MAX_QUEUED: usize = 4_096;
 
 /// The maximum interval between turns, which drive the pings and the application to the host.
-const TURN_EVERY: TimeDelta = TimeDelta::from_millis(500);
+const TURN_INTERVAL: TimeDelta = TimeDelta::from_millis(500);
 
 /// An input to a tab.
 #[derive(Clone, Debug)]
@@ -123,7 +123,7 @@ pub struct Tab {
     /// The last write contained in the frame that is being persisted.
     writing: Option<WriteId>,
     outcomes: Vec<(u64, Result<Option<String>, Failure>)>,
-    place: place::Place,
+    admission: admission::AdmissionState,
     traffic: VecDeque<Traffic>,
 }
 
@@ -134,7 +134,7 @@ enum Due {
 }
 
 struct Running {
-    node: Node<Clock>,
+    node: RaftNode<Clock>,
     client: Client,
 }
 
@@ -148,11 +148,11 @@ impl Tab {
         frames: impl IntoIterator<Item = (u64, Vec<u8>)>,
         seed: [u8; 32],
         now: MonoTime,
-    ) -> (Self, Store) {
+    ) -> (Self, JournalWrite) {
         let (mut entropy, (mut journal, saved)) = (Entropy::new(seed), Journal::recover(frames));
         let store = journal.append(&Frame::Start(entropy.number()));
         let (secret, admission, image) = match saved.map(|saved| *saved) {
-            Some(Saved { secret, admission, image }) => (secret, Some(admission), Some(image)),
+            Some(SavedState { secret, admission, image }) => (secret, Some(admission), Some(image)),
             None => (entropy.bytes(), None, None),
         };
         let member = Member::new(invitation.room, Key::new(secret), invitation.secret, admission, store.key, entropy);
@@ -165,7 +165,7 @@ impl Tab {
             due: None,
             writing: None,
             outcomes: Vec::new(),
-            place: place::Place::new(now),
+            admission: admission::AdmissionState::new(now),
             traffic: VecDeque::new(),
         };
         image.into_iter().for_each(|image| tab.run(image));
@@ -181,12 +181,12 @@ impl Tab {
 
     /// When the next turn is due.
     pub fn next_turn(&mut self) -> MonoTime {
-        let latest = self.clock.mono + TURN_EVERY;
+        let latest = self.clock.mono + TURN_INTERVAL;
         let Some(Running { node, client }) = &mut self.running else {
             return if self.queue.is_empty() { latest } else { MonoTime(0) };
         };
         let outbox = node.outbox();
-        let has_work = !outbox.writes.is_empty() || !outbox.snapshots.is_empty() || !outbox.answers.is_empty();
+        let has_work = !outbox.writes.is_empty() || !outbox.snapshots.is_empty() || !outbox.responses.is_empty();
         if has_work || !self.queue.is_empty() {
             return MonoTime(0);
         }
@@ -194,11 +194,11 @@ impl Tab {
     }
 
     /// Handles the queued inputs, then the timers. Returns the frame to persist, or `None` if the tab is not a node.
-    pub fn begin_turn(&mut self, now: MonoTime) -> Option<Store> {
+    pub fn begin_turn(&mut self, now: MonoTime) -> Option<JournalWrite> {
         self.clock.mono = now.max(self.clock.mono);
         self.set_clock();
         self.member.endpoint.mark =
-            crate::channel::Mark { frame: self.journal.last().frame + 1, ..self.journal.last() };
+            crate::channel::JournalMark { frame: self.journal.last().frame + 1, ..self.journal.last() };
         // Handle inputs before timers, so that a busy tab sees queued heartbeats before its election timeout fires. A
         // change of identity ends the turn.
         while self.due.is_none()
@@ -214,7 +214,7 @@ impl Tab {
             (None, Some(writes)) if !self.journal.wants_checkpoint() => Frame::Turn(writes),
             (Some(Due::Checkpoint) | None, _) => {
                 let (image, admission) = (self.running.as_ref()?.node.image(), self.member.admission.clone()?);
-                Frame::Checkpoint(Box::new(Saved { secret: self.member.endpoint.key.secret(), admission, image }))
+                Frame::Checkpoint(Box::new(SavedState { secret: self.member.endpoint.key.secret(), admission, image }))
             }
         };
         Some(self.journal.append(&frame))
@@ -223,8 +223,8 @@ impl Tab {
     /// Ends the turn. Call this only after its frame is durable.
     pub fn end_turn(&mut self) -> Output {
         if let Some(Running { node, .. }) = &mut self.running {
-            self.writing.take().into_iter().for_each(|ticket| node.on_written(ticket));
-            self.answer_own_client();
+            self.writing.take().into_iter().for_each(|write_id| node.on_written(write_id));
+            self.respond_to_own_client();
         }
         if let Some(Running { node, .. }) = &mut self.running {
             let (now, incarnation) = (self.clock.mono, Incarnation(self.journal.starts()));
@@ -283,7 +283,7 @@ impl Tab {
     }
 
     fn on_event(&mut self, event: Event) {
-        let Some((from, message)) = self.on_place(event) else { return };
+        let Some((from, message)) = self.on_admission_event(event) else { return };
         match (&from, &message) {
             // Notices can only be delayed, so the largest offset is the most accurate, even after the local clock was
             // paused.
@@ -300,19 +300,19 @@ impl Tab {
             _ => {}
         }
         let Some(Running { node, .. }) = &mut self.running else { return };
-        self.member.deliver(node, &from, message).into_iter().for_each(|answer| self.on_answer(answer));
+        self.member.deliver(node, &from, message).into_iter().for_each(|response| self.on_response(response));
     }
 
     fn on_wake(&mut self) {
         let now = self.clock.mono;
         self.member.on_wake(now);
-        self.repeat_wishes();
+        self.resend_pending();
         let Some(Running { node, client }) = &mut self.running else { return };
         node.on_wake();
         client.set_nodes(node.protocol().membership().voters.clone());
         let acts = client.on_wake(now);
         self.act(acts);
-        self.answer_own_client();
+        self.respond_to_own_client();
         let Some(Running { node, .. }) = &mut self.running else { return };
         for state in core::mem::take(&mut node.outbox().snapshots) {
             match state.make(Sessions::default()) {
@@ -329,36 +329,36 @@ impl Tab {
         let now = self.clock.mono;
         let acts = match operation {
             _ if operation.encode().len() > MAX_OPERATION_BYTES => return Err(Failure::TooLarge),
-            _ if !client.has_room() => return Err(Failure::Refused),
+            _ if !client.has_capacity() => return Err(Failure::Refused),
             Operation::Get { key } => vec![client.read(now, Some(rights.node), &key, ReadConsistency::Index, number)],
             _ if !rights.may_write => return Err(Failure::ReadOnly),
             _ if !may_execute(node, &operation) => return Err(Failure::NotAllowed),
-            operation => client.wish(now, node.protocol().leader(), operation, number),
+            operation => client.submit(now, node.protocol().leader(), operation, number),
         };
         self.act(acts);
         Ok(())
     }
 
-    fn answer_own_client(&mut self) {
+    fn respond_to_own_client(&mut self) {
         let Some(Running { node, .. }) = &mut self.running else { return };
         let own = Some(node.protocol().id());
-        let answers: Vec<Answer> = node.outbox().answers.extract_if(.., |it| tab_of(it.client) == own).collect();
-        answers.iter().for_each(|answer| node.on_answer_taken(answer.id));
-        answers.into_iter().for_each(|answer| self.on_answer(answer));
+        let responses: Vec<ClientResponse> = node.outbox().responses.extract_if(.., |it| tab_of(it.client) == own).collect();
+        responses.iter().for_each(|response| node.on_response_delivered(response.id));
+        responses.into_iter().for_each(|response| self.on_response(response));
     }
 
-    fn on_answer(&mut self, answer: Answer) {
-        if let Some(Running { client, .. }) = self.running.as_mut().filter(|it| it.client.id() == answer.client) {
-            let acts = client.on_answer(self.clock.mono, answer.number, answer.outcome);
+    fn on_response(&mut self, response: ClientResponse) {
+        if let Some(Running { client, .. }) = self.running.as_mut().filter(|it| it.client.id() == response.client) {
+            let acts = client.on_response(self.clock.mono, response.number, response.outcome);
             self.act(acts);
         }
     }
 
-    fn act(&mut self, acts: Vec<Act>) {
+    fn act(&mut self, acts: Vec<ClientAction>) {
         let Some(Running { node, .. }) = &mut self.running else { return };
         for act in acts {
             match act {
-                Act::Ask { to, request, .. } => match (request, to == node.protocol().id()) {
+                ClientAction::Send { to, request, .. } => match (request, to == node.protocol().id()) {
                     (RequestKind::Propose(proposal), true) => node.on_proposals(vec![proposal]),
                     (RequestKind::Read(read), true) => node.on_reads(vec![read]),
                     (RequestKind::Propose(proposal), false) => {
@@ -372,9 +372,9 @@ impl Tab {
                         self.member.endpoint.send(self.clock.mono, Address::Node(to), &Message::Read(None, read));
                     }
                 },
-                Act::Tell { tag, verdict, answer, .. } => {
-                    let outcome = match (verdict, answer) {
-                        (Verdict::Ok, Some(kv::Answer::Value(value))) => Ok(value),
+                ClientAction::Complete { tag, verdict, answer: response, .. } => {
+                    let outcome = match (verdict, response) {
+                        (Verdict::Ok, Some(kv::CommandResult::Value(value))) => Ok(value),
                         (Verdict::Ok | Verdict::Failed, _) => Err(Failure::Refused),
                         (Verdict::Unknown | Verdict::Early, _) => Err(Failure::Unknown),
                     };

@@ -59,7 +59,7 @@ pub enum Problem {
 
 impl Problem {
     /// Returns whether the problem is resolved once the relay admits the tab.
-    pub(super) fn is_of_relay(self) -> bool {
+    pub(super) fn is_relay_problem(self) -> bool {
         matches!(self, Self::NoRoom | Self::RelayFull | Self::OtherVersion | Self::Copy)
     }
 }
@@ -138,16 +138,16 @@ impl Tab {
     /// Returns the tab's UI state. Call this only between turns, when the state is durable.
     #[must_use]
     pub fn screen(&self) -> Screen {
-        let slide = self.place.bulletin.as_ref().and_then(|(_, bulletin)| bulletin.slide.as_ref());
+        let slide = self.admission.bulletin.as_ref().and_then(|(_, bulletin)| bulletin.slide.as_ref());
         let is_current = |(question, ..): &(u64, u8, bool)| slide.is_some_and(|(asked, _)| asked == question);
         let screen = Screen {
             role: "joining",
-            was_rolled_back: self.place.was_rolled_back,
+            was_rolled_back: self.admission.was_rolled_back,
             start_frame: self.journal.start().frame,
             frame: self.journal.last().frame,
             problem: self.problem().map(|problem| (problem, problem.to_string())),
             slide: slide.map(|(_, slide)| slide.clone()),
-            prediction: self.place.prediction.filter(is_current).map(|(_, choice, counted)| (choice, counted)),
+            prediction: self.admission.prediction.filter(is_current).map(|(_, choice, counted)| (choice, counted)),
             ..Screen::default()
         };
         let (Some(running), Some(admission)) = (&self.running, &self.member.admission) else { return screen };
@@ -185,16 +185,16 @@ impl Tab {
     }
 
     fn problem(&self) -> Option<Problem> {
-        let is_silent = self.clock.mono - self.place.heard >= GONE_AFTER;
-        match self.place.refusal {
-            _ if self.running.as_ref().is_some_and(|it| it.node.broken().is_some()) => Some(Problem::Broken),
+        let is_silent = self.clock.mono - self.admission.last_contact >= GONE_AFTER;
+        match self.admission.rejection {
+            _ if self.running.as_ref().is_some_and(|it| it.node.fatal_error().is_some()) => Some(Problem::Broken),
             Some(Problem::Full | Problem::ClassFull | Problem::NoLeader) | None
-                if is_silent && !self.member.endpoint.is_entered() =>
+                if is_silent && !self.member.endpoint.is_registered() =>
             {
                 Some(Problem::NoRelay)
             }
             Some(Problem::NoLeader) | None if is_silent => Some(Problem::NoHost),
-            refusal => refusal,
+            rejection => rejection,
         }
     }
 }

@@ -21,7 +21,7 @@ fn problem(world: &World, phone: usize) -> Option<Problem> {
 fn natives_keep_majority_and_returning_tab_regains_vote() {
     let mut world = World::beside(2);
     let (first, second) = (world.voter(), world.learner());
-    assert!(world.host.wish(PresenterCommand::Seat(world.id(second))).unwrap_err().contains("majority"));
+    assert!(world.host.on_command(PresenterCommand::Seat(world.id(second))).unwrap_err().contains("majority"));
     world.phones[first].runs = false;
     world.pass(8);
     assert_eq!(world.voters().len(), 3);
@@ -37,7 +37,7 @@ fn tab_keeps_vote_while_natives_lack_majority() {
     let leader = world.host.overview().leader.unwrap();
     world.natives[2 - leader.0 as usize].runs = false;
     world.pass(5);
-    world.host.wish(PresenterCommand::Unseat(world.id(phone))).unwrap();
+    world.host.on_command(PresenterCommand::Unseat(world.id(phone))).unwrap();
     world.pass(3);
     assert_eq!(world.set(phone, "1"), Ok(None));
 }
@@ -49,7 +49,7 @@ fn silent_voter_is_replaced_before_responsive_one() {
     assert!(world.host.shown().len() == 3 && !world.host.shown().contains(&learner));
     world.phones[0].runs = false;
     world.pass(10);
-    assert!(world.host.wish(PresenterCommand::Unseat(awake)).unwrap_err().contains(&format!("Swap {sleeper} first")));
+    assert!(world.host.on_command(PresenterCommand::Unseat(awake)).unwrap_err().contains(&format!("Swap {sleeper} first")));
     assert!(world.voters().contains(&sleeper));
     world.until("the swap", |world| world.voters().contains(&learner));
     assert!(!world.voters().contains(&sleeper) && world.voters().len() == 3);
@@ -60,7 +60,7 @@ fn silent_learner_is_not_promoted_and_departed_voter_counts() {
     let mut world = class(4);
     world.phones[3].runs = false;
     world.pass(5);
-    assert!(world.host.wish(PresenterCommand::Seat(world.id(3))).unwrap_err().contains("Wake it first"));
+    assert!(world.host.on_command(PresenterCommand::Seat(world.id(3))).unwrap_err().contains("Wake it first"));
     world.phones[0].tab.push(Input::Leave);
     world.pass(1);
     assert_eq!((world.host.overview().voters, world.host.overview().tabs.len()), (3, 3));
@@ -72,7 +72,7 @@ fn new_round_resets_ids_and_log_but_keeps_names() {
     world.phones[0].tab.push(Input::Name("Ada".into()));
     world.set(0, "1").unwrap();
     let highest = world.voters().into_iter().max().unwrap();
-    world.host.wish(PresenterCommand::Invite).unwrap();
+    world.host.on_command(PresenterCommand::Invite).unwrap();
     world.host.begin_round(8, vec![(NodeId(1), key_of(8, NodeId(1)).public())]);
     world.start_native(8, NodeId(1), &[NodeId(1)]);
     world.until("new seats", |world| world.voters().len() == 3);
@@ -98,7 +98,7 @@ fn unadmitted_phone_follows_and_predictions_count_once() {
     let mut world = class(4);
     let follower = world.open();
     let slide = Slide { link: "#learn=votes".into(), choices: vec!["yes".into(), "no".into()], asks: true };
-    world.host.wish(PresenterCommand::Show(Some(slide.clone()))).unwrap();
+    world.host.on_command(PresenterCommand::Show(Some(slide.clone()))).unwrap();
     world.pass(2);
     assert_eq!(
         (problem(&world, follower), world.screen(follower).slide),
@@ -116,11 +116,11 @@ fn unadmitted_phone_follows_and_predictions_count_once() {
     world.pass(1);
     assert_eq!((world.host.overview().tally, world.screen(follower).prediction), (vec![1, 1], Some((1, true))));
 
-    world.host.wish(PresenterCommand::Show(Some(Slide { asks: false, ..slide.clone() }))).unwrap();
+    world.host.on_command(PresenterCommand::Show(Some(Slide { asks: false, ..slide.clone() }))).unwrap();
     world.phones[2].tab.push(Input::Predict(0));
     world.pass(1);
     assert_eq!(world.host.overview().tally, [1, 1], "a prediction after the run has begun does not count");
-    world.host.wish(PresenterCommand::Show(Some(slide))).unwrap();
+    world.host.on_command(PresenterCommand::Show(Some(slide))).unwrap();
     assert_eq!(world.host.overview().tally, [0, 0]);
 }
 
@@ -128,7 +128,7 @@ fn unadmitted_phone_follows_and_predictions_count_once() {
 fn expired_invitation_rejects_new_tabs_only() {
     let mut world = World::beside(1);
     let (member, old) = (world.learner(), world.host.invitation());
-    world.host.wish(PresenterCommand::Invite).unwrap();
+    world.host.on_command(PresenterCommand::Invite).unwrap();
     world.disks.push(Disk::new());
     let replaced = world.open_on(1, old);
     world.pass(1);

@@ -15,12 +15,12 @@ use quorumscope_core::protocols::raft::{AllOn, Config};
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{MonoTime, NodeId, Now, Time, TimeDelta, WallTime};
 
-use crate::frame::{self, Down, Up};
-use crate::host::{Host, Kept, PresenterCommand, Settings};
-use crate::member::{Member, Node};
-use crate::message::Terms;
+use crate::frame::{self, DownFrame, UpFrame};
+use crate::host::{Host, HostState, PresenterCommand, Settings};
+use crate::member::{Member, RaftNode};
+use crate::message::ClusterParams;
 use crate::policy::Mode;
-use crate::tab::{Failure, Input, Screen, Store, Tab};
+use crate::tab::{Failure, Input, Screen, JournalWrite, Tab};
 use crate::trust::{Address, Entropy, Invitation, Key};
 
 const TOKEN: &str = "the relay's token";
@@ -57,7 +57,7 @@ enum Party {
 }
 
 struct Native {
-    node: Node<Clock>,
+    node: RaftNode<Clock>,
     member: Member,
     runs: bool,
 }
@@ -94,7 +94,7 @@ impl World {
     fn new(natives: u32, mode: Mode, places: usize, has_daemons: bool) -> Self {
         let (mut entropy, voters) = (Entropy::new([1; 32]), (1..=natives).map(NodeId).collect::<Vec<_>>());
         let Config { election_timeout, heartbeat, .. } = Config::wan(voters.clone(), AllOn);
-        let terms = Terms {
+        let terms = ClusterParams {
             cluster: CLUSTER,
             first_voters: voters.clone(),
             first_tab: NodeId(natives + 1),
@@ -104,9 +104,9 @@ impl World {
         };
         let natives = voters.iter().map(|node| (*node, key_of(CLUSTER, *node).public())).collect();
         let settings =
-            Settings { terms, mode, natives, places, invitation_lasts: TimeDelta::from_secs(3_600), has_daemons };
+            Settings { terms, mode, natives, max_tabs: places, invitation_ttl: TimeDelta::from_secs(3_600), has_daemons };
         let now = executor::Clock::now(&Clock(MonoTime(0)));
-        let host = Host::new(settings, &Kept::new(entropy.bytes()), TOKEN, Entropy::new(entropy.bytes()), now);
+        let host = Host::new(settings, &HostState::new(entropy.bytes()), TOKEN, Entropy::new(entropy.bytes()), now);
         let mut world = Self {
             now: now.mono,
             entropy,
@@ -115,7 +115,7 @@ impl World {
             phones: Vec::new(),
             disks: Vec::new(),
             addresses: BTreeMap::new(),
-            frames: VecDeque::from([(Party::Host, frame::encode(&Down::Challenge(CHALLENGE)))]),
+            frames: VecDeque::from([(Party::Host, frame::encode(&DownFrame::Challenge(CHALLENGE)))]),
             answers: 0,
             carry: Box::new(|from, to, packet| vec![(from, to, packet)]),
         };
@@ -129,7 +129,7 @@ impl World {
         let config = Config::wan(voters.to_vec(), AllOn);
         let node = RecordingExecutor::start(&config, id, &image, self.entropy.number(), Clock(self.now), None, false);
         let member = Member::native(self.host.room(), key_of(cluster, id), 1, Entropy::new(self.entropy.bytes()));
-        self.down(Party::Native(self.natives.len()), &Down::Challenge(CHALLENGE));
+        self.down(Party::Native(self.natives.len()), &DownFrame::Challenge(CHALLENGE));
         self.natives.push(Native { node, member, runs: true });
     }
 
@@ -143,7 +143,7 @@ impl World {
         let (tab, start) = Tab::start(invitation, self.disks[disk].clone(), self.entropy.bytes(), self.now);
         assert!(store(&mut self.disks[disk], &start));
         self.phones.push(Phone { tab, disk, runs: true, is_fenced: false, sent: 0, outcomes: BTreeMap::new() });
-        self.down(Party::Tab(self.phones.len() - 1), &Down::Challenge(CHALLENGE));
+        self.down(Party::Tab(self.phones.len() - 1), &DownFrame::Challenge(CHALLENGE));
         self.phones.len() - 1
     }
 
@@ -161,7 +161,7 @@ impl World {
 
     fn voter(&mut self) -> usize {
         let phone = self.learner();
-        self.host.wish(PresenterCommand::Seat(self.id(phone))).unwrap();
+        self.host.on_command(PresenterCommand::Seat(self.id(phone))).unwrap();
         self.until("a voter", |world| world.voters().contains(&world.id(phone)));
         phone
     }
@@ -225,7 +225,7 @@ impl World {
             }
         }
         let output = self.host.flush();
-        self.answers += output.answers.len();
+        self.answers += output.responses.len();
         output.frames.iter().for_each(|bytes| self.up(Party::Host, bytes));
         (0..self.natives.len()).for_each(|at| self.step_native(at));
         (0..self.phones.len()).for_each(|at| self.step_phone(at));
@@ -266,28 +266,28 @@ impl World {
         assert!(bytes.len() <= frame::MAX_FRAME_BYTES);
         let own = self.addresses.iter().find(|(_, holder)| **holder == party).map(|(address, _)| *address);
         match (frame::decode(bytes).unwrap(), own) {
-            (Up::Enter(entrance), _) => {
-                assert!(entrance.holds(&CHALLENGE, TOKEN));
+            (UpFrame::Enter(entrance), _) => {
+                assert!(entrance.is_valid(&CHALLENGE, TOKEN));
                 self.addresses.retain(|_, holder| *holder != party);
                 self.addresses.insert(entrance.credential.address(), party);
-                self.down(party, &Down::Entered(entrance.credential.address()));
+                self.down(party, &DownFrame::Entered(entrance.credential.address()));
             }
-            (Up::Send { to, packet, .. }, Some(from)) => {
+            (UpFrame::Send { to, packet, .. }, Some(from)) => {
                 for (from, to, packet) in (self.carry)(from, to, packet) {
                     if let Some(receiver) = self.addresses.get(&to) {
-                        self.down(*receiver, &Down::Deliver { from, packet });
+                        self.down(*receiver, &DownFrame::Deliver { from, packet });
                     }
                 }
             }
-            (Up::Broadcast(bytes), _) => {
-                let bytes = frame::encode(&Down::Broadcast(bytes));
+            (UpFrame::Broadcast(bytes), _) => {
+                let bytes = frame::encode(&DownFrame::Broadcast(bytes));
                 self.frames.extend(self.addresses.values().map(|party| (*party, bytes.clone())));
             }
-            (Up::Send { .. } | Up::Ping, _) => {}
+            (UpFrame::Send { .. } | UpFrame::Ping, _) => {}
         }
     }
 
-    fn down(&mut self, party: Party, frame: &Down) {
+    fn down(&mut self, party: Party, frame: &DownFrame) {
         self.frames.push_back((party, frame::encode(frame)));
     }
 }
@@ -297,7 +297,7 @@ fn key_of(cluster: u64, node: NodeId) -> Key {
 }
 
 /// Adds a frame with the semantics of IndexedDB. Returns `false` if its key already exists.
-fn store(disk: &mut Disk, Store { key, bytes, prune }: &Store) -> bool {
+fn store(disk: &mut Disk, JournalWrite { key, bytes, prune }: &JournalWrite) -> bool {
     if disk.contains_key(key) {
         return false;
     }

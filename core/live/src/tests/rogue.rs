@@ -4,10 +4,10 @@ use quorumscope_core::entry::Proposal;
 use quorumscope_core::machine::session::Payload;
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::types::{ClientId, LogIndex, RecordId, RequestNumber};
-use quorumscope_core::wire::Answer;
+use quorumscope_core::wire::ClientResponse;
 
 use super::*;
-use crate::channel::{Opening, Packet};
+use crate::channel::{Handshake, Packet};
 use crate::endpoint::Endpoint;
 use crate::frame::Lane;
 use crate::journal::Journal;
@@ -24,7 +24,7 @@ impl Rogue {
         let saved = Journal::recover(world.disks[world.phones[phone].disk].clone()).1.unwrap();
         let (key, credential) = (Key::new(saved.secret), Credential::Node(saved.admission.grant));
         let mut rogue = Self(Endpoint::new(world.host.room(), key, credential, 99, Entropy::new([8; 32])), phone);
-        world.down(Party::Tab(phone), &Down::Challenge(CHALLENGE));
+        world.down(Party::Tab(phone), &DownFrame::Challenge(CHALLENGE));
         rogue.pass(world);
         rogue
     }
@@ -43,7 +43,7 @@ impl Rogue {
         received
     }
 
-    fn say(&mut self, world: &mut World, to: Address, message: &Message) {
+    fn send(&mut self, world: &mut World, to: Address, message: &Message) {
         self.0.send(world.now, to, message);
         self.pass(world);
     }
@@ -57,13 +57,13 @@ fn non_voter_cannot_make_tab_discard_store() {
         let (id, own, mut rogue) = (world.id(victim), world.id(phone), Rogue::of(&mut world, phone));
         if was_voter {
             world.until("the demotion", |world| world.voters().len() == 2);
-            world.host.wish(PresenterCommand::Remove(own)).unwrap();
+            world.host.on_command(PresenterCommand::Remove(own)).unwrap();
         }
         // After the restart, the rogue's hello reaches the victim before the first notice does.
         let victim = world.reload(victim);
         rogue.0.pretend_to_have_seen(Address::Node(id), 1_000_000);
         for _ in 0..3 {
-            rogue.say(&mut world, Address::Node(id), &Message::Leave);
+            rogue.send(&mut world, Address::Node(id), &Message::Leave);
         }
         assert_eq!((world.screen(victim).node, world.screen(victim).was_rolled_back), (Some(id), false));
     }
@@ -75,12 +75,12 @@ fn learner_cannot_overflow_host_or_forge_response() {
     let phone = world.learner();
     let (from, mut rogue) = (world.id(phone), Rogue::of(&mut world, phone));
     let report = Report { commit: LogIndex(u64::MAX), ..Report::default() };
-    rogue.say(&mut world, Address::Host, &Message::Report(Box::new(report)));
+    rogue.send(&mut world, Address::Host, &Message::Report(Box::new(report)));
     let (client, number, id) = (ClientId(1), RequestNumber(1), RecordId::default());
-    rogue.say(
+    rogue.send(
         &mut world,
         Address::Host,
-        &Message::Answer(Answer { from, client, number, id, outcome: Outcome::Unknown }),
+        &Message::Answer(ClientResponse { from, client, number, id, outcome: Outcome::Unknown }),
     );
     assert_eq!(world.answers, 0);
 }
@@ -102,7 +102,7 @@ fn tab_cannot_propose_tags_or_reserved_keys() {
     ];
     let appended = proposals.map(|proposal| {
         let before = world.natives[0].node.log().last_index();
-        rogue.say(&mut world, Address::Node(NodeId(1)), &Message::Propose(None, proposal));
+        rogue.send(&mut world, Address::Node(NodeId(1)), &Message::Propose(None, proposal));
         world.natives[0].node.log().last_index() > before
     });
     assert_eq!(appended, [false, false, false, true]);
@@ -113,8 +113,8 @@ fn handshakes_are_rate_limited() {
     let mut world = World::beside(1);
     let phone = world.learner();
     let mut rogue = Rogue::of(&mut world, phone);
-    let packet = frame::write(&Packet::Open(Opening::new([1; 32]).unwrap().message));
-    let open = frame::encode(&Up::Send { to: Address::Node(NodeId(1)), lane: Lane::Control, packet });
+    let packet = frame::write(&Packet::Open(Handshake::new([1; 32]).unwrap().message));
+    let open = frame::encode(&UpFrame::Send { to: Address::Node(NodeId(1)), lane: Lane::Control, packet });
     rogue.0.frames = vec![open; 1_000];
     assert!(rogue.pass(&mut world) < 100);
 }

@@ -1,7 +1,7 @@
 //! Tests that a tab either keeps its persistent state across page reloads and failures, or gives up its ID.
 
 use super::*;
-use crate::channel::Mark;
+use crate::channel::JournalMark;
 use crate::journal::{Frame, Journal};
 
 #[test]
@@ -77,7 +77,7 @@ fn journal_detects_lost_frames_of_earlier_start() {
     let mut journal = Journal::default();
     let frames = [Frame::Start(50), Frame::Turn(Vec::new()), Frame::Start(60), Frame::Turn(Vec::new())];
     frames.iter().for_each(|frame| drop(journal.append(frame)));
-    let held = |start, frame| journal.has_held(Mark { frame, start });
+    let held = |start, frame| journal.was_written(JournalMark { frame, start });
     assert_eq!([held(50, 2), held(60, 4)], [true; 2]);
     assert_eq!([held(50, 3), held(60, 5), held(61, 4)], [false; 3]);
 }
@@ -92,10 +92,10 @@ fn late_tab_receives_chunked_snapshot() {
     world.set(writer, "last").unwrap();
     world.pass(1);
     for Native { node, .. } in &mut world.natives {
-        node.on_snapshot_asked();
+        node.on_snapshot_request();
         let state = node.outbox().snapshots.pop().unwrap();
         node.on_snapshot_made(state.make(Default::default()).unwrap());
-        assert!(node.snapshot().unwrap().data.len() > 2 * frame::PART_BYTES);
+        assert!(node.snapshot().unwrap().data.len() > 2 * frame::FRAGMENT_BYTES);
     }
     let late = world.learner();
     assert!(world.screen(late).messages.iter().any(|traffic| traffic.kind == "snapshot"));

@@ -6,9 +6,9 @@ use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, LogIndex, RecordId, RequestNumber, Term};
 
 use super::*;
-use crate::channel::{Mark, Opening, Session};
-use crate::frame::{Entrance, Lane};
-use crate::message::{Message, tidy};
+use crate::channel::{JournalMark, Handshake, Session};
+use crate::frame::{Registration, Lane};
+use crate::message::{Message, sanitize_name};
 use crate::tab::Problem;
 use crate::trust::{Credential, Grant, Rights, Room};
 
@@ -92,7 +92,7 @@ fn removed_tab_grant_is_revoked() {
     let mut world = World::beside(1);
     let phone = world.learner();
     let id = world.id(phone);
-    world.host.wish(PresenterCommand::Remove(id)).unwrap();
+    world.host.on_command(PresenterCommand::Remove(id)).unwrap();
     world.pass(2);
     assert_eq!(world.screen(phone).problem.map(|(problem, _)| problem), Some(Problem::Removed));
     assert!(!world.host.members().unwrap().contains(id));
@@ -110,10 +110,10 @@ fn relayed_lease_read_uses_read_index() {
     let request = ReadRequest { client: ClientId(1), number: RequestNumber(1), how: ReadConsistency::Lease, query };
     member.deliver(
         node,
-        &Credential::Host(Kept::new([0; 32]).key()),
+        &Credential::Host(HostState::new([0; 32]).key()),
         Message::Read(Some(RecordId::default()), request),
     );
-    assert!(matches!(node.outbox().answers[0].outcome, Outcome::Read { how: ReadConsistency::Index, .. }));
+    assert!(matches!(node.outbox().responses[0].outcome, Outcome::Read { how: ReadConsistency::Index, .. }));
 }
 
 #[test]
@@ -124,7 +124,7 @@ fn daemon_mode_has_read_only_learners_and_reclaims_leadership() {
     let voter = world.voter();
     assert_eq!(world.set(voter, "1"), Ok(None));
     let (tab, leader) = (world.id(voter), world.host.overview().leader.unwrap());
-    world.host.order(leader, crate::message::Order::Transfer(tab));
+    world.host.send_command(leader, crate::message::HostCommand::Transfer(tab));
     world.until("the tab leads", |world| world.screen(voter).role == "leader");
     world.until("a daemon leads", |world| world.host.overview().leader.is_some_and(|leader| leader != tab));
 }
@@ -135,10 +135,10 @@ fn relay_requires_signed_challenge_and_host_grant() {
     let room = Room::new(TOKEN, &host.public());
     let rights = Rights { cluster: 1, node: NodeId(4), key: tab.public(), may_vote: false, may_write: true };
     let grant = Grant::new(&host, rights);
-    let holds = |credential, key| Entrance::new(&CHALLENGE, room, credential, 1, key).holds(&CHALLENGE, TOKEN);
+    let holds = |credential, key| Registration::new(&CHALLENGE, room, credential, 1, key).is_valid(&CHALLENGE, TOKEN);
     assert!(holds(Credential::Node(grant), &tab));
-    let entrance = Entrance::new(&CHALLENGE, room, Credential::Node(grant), 1, &tab);
-    assert!(!entrance.holds(&[0; 32], TOKEN) && !entrance.holds(&CHALLENGE, "another token"));
+    let entrance = Registration::new(&CHALLENGE, room, Credential::Node(grant), 1, &tab);
+    assert!(!entrance.is_valid(&[0; 32], TOKEN) && !entrance.is_valid(&CHALLENGE, "another token"));
     let mut as_first = grant;
     as_first.rights.node = NodeId(1);
     assert!(!holds(Credential::Node(as_first), &tab));
@@ -148,15 +148,15 @@ fn relay_requires_signed_challenge_and_host_grant() {
 }
 
 fn handshake(seed: u8) -> (Session, Session) {
-    let mut opening = Opening::new([seed; 32]).unwrap();
-    let (responder, answer) = Session::accept(&opening.message, [seed + 1; 32]).unwrap();
-    (opening.finish(&answer).unwrap(), responder)
+    let mut opening = Handshake::new([seed; 32]).unwrap();
+    let (responder, response) = Session::accept(&opening.message, [seed + 1; 32]).unwrap();
+    (opening.finish(&response).unwrap(), responder)
 }
 
 #[test]
 fn channel_drops_duplicates_and_incomplete_messages() {
     let (mut sender, mut receiver) = handshake(1);
-    let mut send = |lane, bytes: usize| sender.send(lane, Mark::default(), &vec![7; bytes].into());
+    let mut send = |lane, bytes: usize| sender.send(lane, JournalMark::default(), &vec![7; bytes].into());
     let (bulk, torn, whole) = (send(Lane::Bulk, 1), send(Lane::Control, 70_000), send(Lane::Control, 70_000));
     let long = send(Lane::Control, 100_001);
     let mut lengths = |parts: &[&_]| -> Vec<usize> {
@@ -175,7 +175,7 @@ fn hello_is_bound_to_sender_and_receiver() {
     let (n1, n2) = (Address::Node(NodeId(1)), Address::Node(NodeId(2)));
     let holds = |key: &Key, from, own| {
         let (mut sender, mut receiver) = handshake(1);
-        receiver.check(&sender.hello(key, credential, n1, Mark::default()), &room, from, own).is_some()
+        receiver.check(&sender.hello(key, credential, n1, JournalMark::default()), &room, from, own).is_some()
     };
     assert!(holds(&host, Address::Host, n1));
     assert!(!holds(&host, n2, n1) && !holds(&host, Address::Host, n2) && !holds(&Key::new([2; 32]), Address::Host, n1));
@@ -192,6 +192,6 @@ fn invitation_link_is_short_and_rejects_truncation() {
 
 #[test]
 fn name_is_sanitized_and_truncated() {
-    assert_eq!(tidy("  Ada \n\t Love\u{202e}lace\u{0}, Countess"), "Ada Lovelace, Co");
-    assert_eq!(tidy("<b>Zoë</b>"), "<b>Zoë</b>");
+    assert_eq!(sanitize_name("  Ada \n\t Love\u{202e}lace\u{0}, Countess"), "Ada Lovelace, Co");
+    assert_eq!(sanitize_name("<b>Zoë</b>"), "<b>Zoë</b>");
 }

@@ -11,12 +11,12 @@ use core::fmt;
 use ed25519_dalek::{Signer as _, SigningKey};
 use litemap::LiteMap;
 
-use super::{Forged, Identity, PublicKey, Signature, SignatureCheck, Signer, Statement, Verifier};
-use predicate::{Key, Signed};
+use super::{InvalidSignature, Identity, PublicKey, Signature, SignatureCheck, Signer, Statement, Verifier};
+use predicate::{Key, SignedMessage};
 
 /// The minimum number of claims for batch verification. Compared with individual verification, a batch of 2 takes 80 %
 /// of the time and a batch of 64 takes 50 % (see the `crypto` benchmark).
-pub const BATCH_FROM: usize = 2;
+pub const MIN_BATCH_SIZE: usize = 2;
 
 /// Signs for one identity (RFC 8032). Signing needs no entropy, so a statement has one signature.
 pub struct Ed25519Signer {
@@ -106,24 +106,24 @@ impl Ed25519Ring {
         Ok(())
     }
 
-    fn signed<'a>(&'a self, claim: &'a SignatureCheck) -> Option<Signed<'a>> {
+    fn signed<'a>(&'a self, claim: &'a SignatureCheck) -> Option<SignedMessage<'a>> {
         let key = self.keys.get(&claim.by)?;
-        Some(Signed { key, message: claim.statement.bytes(), signature: &claim.signature })
+        Some(SignedMessage { key, message: claim.statement.bytes(), signature: &claim.signature })
     }
 }
 
 impl Verifier for Ed25519Ring {
-    fn verify(&self, claims: &[SignatureCheck]) -> Result<(), Forged> {
-        if claims.len() >= BATCH_FROM {
+    fn verify(&self, claims: &[SignatureCheck]) -> Result<(), InvalidSignature> {
+        if claims.len() >= MIN_BATCH_SIZE {
             let batch: Option<Vec<_>> = claims.iter().map(|claim| self.signed(claim)).collect();
-            if batch.is_some_and(|batch| predicate::all_hold(&batch)) {
+            if batch.is_some_and(|batch| predicate::verify_batch(&batch)) {
                 return Ok(());
             }
         }
         // A failed batch does not name the invalid claim, so verify each claim in order. A forged claim thus costs one
         // batch more than single verification would.
-        match claims.iter().find(|claim| !self.signed(claim).is_some_and(|signed| signed.holds())) {
-            Some(claim) => Err(Forged { by: claim.by }),
+        match claims.iter().find(|claim| !self.signed(claim).is_some_and(|signed| signed.verify())) {
+            Some(claim) => Err(InvalidSignature { by: claim.by }),
             None => Ok(()),
         }
     }

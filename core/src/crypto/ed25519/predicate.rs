@@ -49,32 +49,32 @@ impl Key {
 
 /// A signature with its key and message.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Signed<'a> {
+pub(super) struct SignedMessage<'a> {
     pub(super) key: &'a Key,
     pub(super) message: &'a [u8],
     pub(super) signature: &'a Signature,
 }
 
 /// The decoded terms of one verification equation.
-struct Parts {
+struct Equation {
     r: EdwardsPoint,
     s: Scalar,
     k: Scalar,
 }
 
-impl Signed<'_> {
+impl SignedMessage<'_> {
     /// Verifies this signature alone.
-    pub(super) fn holds(&self) -> bool {
-        self.parts().is_some_and(|Parts { r, s, k }| {
+    pub(super) fn verify(&self) -> bool {
+        self.equation().is_some_and(|Equation { r, s, k }| {
             let expected = EdwardsPoint::vartime_double_scalar_mul_basepoint(&k, &self.key.minus, &s);
             (expected - r).mul_by_cofactor().is_identity()
         })
     }
 
-    fn parts(&self) -> Option<Parts> {
+    fn equation(&self) -> Option<Equation> {
         let [r, s] = self.signature.0.as_chunks::<32>().0 else { return None };
         let k = Sha512::new().chain_update(r).chain_update(self.key.bytes.0).chain_update(self.message);
-        Some(Parts {
+        Some(Equation {
             r: CompressedEdwardsY(*r).decompress()?,
             s: Option::from(Scalar::from_canonical_bytes(*s))?,
             k: Scalar::from_bytes_mod_order_wide(&k.finalize().into()),
@@ -83,8 +83,8 @@ impl Signed<'_> {
 }
 
 /// Verifies a batch. The result is the same as that of verifying each signature alone.
-pub(super) fn all_hold(batch: &[Signed<'_>]) -> bool {
-    let Some(parts) = batch.iter().map(Signed::parts).collect::<Option<Vec<_>>>() else { return false };
+pub(super) fn verify_batch(batch: &[SignedMessage<'_>]) -> bool {
+    let Some(parts) = batch.iter().map(SignedMessage::equation).collect::<Option<Vec<_>>>() else { return false };
     let seed = seed(batch, &parts);
     let mut base = Scalar::ZERO;
     // A key that signed several times is multiplied once.
@@ -106,7 +106,7 @@ pub(super) fn all_hold(batch: &[Signed<'_>]) -> bool {
 }
 
 /// Derives the seed of the coefficients from the keys, the signatures and (through `k`) the messages.
-fn seed(batch: &[Signed<'_>], parts: &[Parts]) -> Hash256 {
+fn seed(batch: &[SignedMessage<'_>], parts: &[Equation]) -> Hash256 {
     let mut hasher = Hasher256::new();
     hasher.update(b"quorumscope batch 1");
     for (signed, parts) in batch.iter().zip(parts) {

@@ -60,8 +60,8 @@ fn signatures_match_rfc_8032_vectors() {
         let signed = signer.sign_bytes(message);
         assert_eq!(signed, Signature(bytes(signature)));
         let key = Key::new(signer.public_key()).unwrap();
-        let signed = Signed { key: &key, message, signature: &signed };
-        assert!(signed.holds() && predicate::all_hold(&[signed, signed]));
+        let signed = SignedMessage { key: &key, message, signature: &signed };
+        assert!(signed.verify() && predicate::verify_batch(&[signed, signed]));
     }
 }
 
@@ -84,9 +84,9 @@ fn signature_is_bound_to_domain_and_kind() {
     ];
     for statement in elsewhere {
         let moved = SignatureCheck { statement, ..claim.clone() };
-        let forged = Err(Forged { by: node(1) });
+        let forged = Err(InvalidSignature { by: node(1) });
         assert_eq!(ring.verify(core::slice::from_ref(&moved)), forged, "{moved:?}");
-        assert_eq!(ring.verify(&vec![moved; BATCH_FROM]), forged);
+        assert_eq!(ring.verify(&vec![moved; MIN_BATCH_SIZE]), forged);
     }
 }
 
@@ -128,10 +128,10 @@ fn verify_rejects_wrong_or_unknown_signer() {
     let claim = SignatureCheck::new(&signer(node(1)), Statement::new(&DOMAIN, 1));
     for by in [node(2), node(3), Identity::Client(ClientId(1))] {
         let stolen = SignatureCheck { by, ..claim.clone() };
-        assert_eq!(ring.verify(core::slice::from_ref(&stolen)), Err(Forged { by }));
-        assert_eq!(ring.verify(&[claim.clone(), stolen, claim.clone()]), Err(Forged { by }));
+        assert_eq!(ring.verify(core::slice::from_ref(&stolen)), Err(InvalidSignature { by }));
+        assert_eq!(ring.verify(&[claim.clone(), stolen, claim.clone()]), Err(InvalidSignature { by }));
     }
-    let forged = Forged { by: node(3) };
+    let forged = InvalidSignature { by: node(3) };
     assert_eq!(forged.to_string(), "invalid signature for n3");
 }
 
@@ -143,7 +143,7 @@ fn mixed_order_key_registers_and_forgery_fails() {
     assert_eq!(ring.register(node(2), PublicKey(key.compress().0)), Ok(()));
     let claim = SignatureCheck::new(&signer(node(1)), Statement::new(&DOMAIN, 1));
     let stolen = SignatureCheck { by: node(2), ..claim.clone() };
-    assert_eq!(ring.verify(&[claim, stolen]), Err(Forged { by: node(2) }));
+    assert_eq!(ring.verify(&[claim, stolen]), Err(InvalidSignature { by: node(2) }));
 }
 
 #[test]
@@ -156,19 +156,19 @@ fn debug_output_omits_secret_key() {
 
 /// A mutation of a valid claim.
 #[derive(Clone, Copy, Debug)]
-enum Change {
+enum Mutation {
     Nothing,
     Flip(u16),
     By(u32),
     Says(u64),
 }
 
-fn change() -> impl Strategy<Value = Change> {
+fn change() -> impl Strategy<Value = Mutation> {
     prop_oneof![
-        12 => Just(Change::Nothing),
-        1 => (0..512u16).prop_map(Change::Flip),
-        1 => (1..7u32).prop_map(Change::By),
-        1 => (0..3u64).prop_map(Change::Says),
+        12 => Just(Mutation::Nothing),
+        1 => (0..512u16).prop_map(Mutation::Flip),
+        1 => (1..7u32).prop_map(Mutation::By),
+        1 => (0..3u64).prop_map(Mutation::Says),
     ]
 }
 
@@ -184,10 +184,10 @@ proptest! {
         let claims: Vec<_> = made.iter().map(|(number, says, change)| {
             let mut claim = SignatureCheck::new(&signer(node(*number)), statement(*says));
             match change {
-                Change::Nothing => {}
-                Change::Flip(bit) => claim.signature.0[usize::from(bit / 8)] ^= 1 << (bit % 8),
-                Change::By(other) => claim.by = node(*other),
-                Change::Says(other) => claim.statement = statement(*other),
+                Mutation::Nothing => {}
+                Mutation::Flip(bit) => claim.signature.0[usize::from(bit / 8)] ^= 1 << (bit % 8),
+                Mutation::By(other) => claim.by = node(*other),
+                Mutation::Says(other) => claim.statement = statement(*other),
             }
             claim
         }).collect();

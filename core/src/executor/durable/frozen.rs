@@ -3,8 +3,8 @@
 //! By default the node serializes the live state between two entries, and waits for that. For a large state this would
 //! take longer than an election timeout, so a machine can opt into one of two alternatives:
 //!
-//! - [`Machine::freeze`] gives the other thread a cheap copy.
-//! - [`Machine::allows_replay`] lets the other thread rebuild the state from the last snapshot and the entries after it.
+//! - [`LogApplier::freeze`] gives the other thread a cheap copy.
+//! - [`LogApplier::allows_replay`] lets the other thread rebuild the state from the last snapshot and the entries after it.
 //!
 //! Replay is not the default, because a second instance may share state with the live one, for example through an
 //! `Arc<Mutex<_>>`. Each replayed entry would then take effect twice.
@@ -15,16 +15,16 @@ use bytes::Bytes;
 
 use super::DurableExecutor;
 use crate::entry::{Entries, EntryRef};
-use crate::executor::Machine;
+use crate::executor::LogApplier;
 use crate::machine::InvalidSnapshot;
 use crate::machine::stream::Stream;
 use crate::protocol::Protocol;
-use crate::snapshot::{Snapshot, SnapshotMeta, Taken};
+use crate::snapshot::{Snapshot, SnapshotMeta, TakenSnapshot};
 use crate::types::{Digest, LogIndex};
 
 /// The applied state at one index, captured so that another thread can snapshot it.
 #[derive(Debug)]
-pub struct Frozen<M> {
+pub struct FrozenState<M> {
     index: LogIndex,
     source: Source<M>,
 }
@@ -33,27 +33,27 @@ pub struct Frozen<M> {
 enum Source<M> {
     Serialized(Digest, Bytes),
     Copy(M),
-    /// The last snapshot and the entries after it. Only for a machine that [allows replay](Machine::allows_replay).
+    /// The last snapshot and the entries after it. Only for a machine that [allows replay](LogApplier::allows_replay).
     Replay(Option<Arc<Snapshot>>, Entries),
 }
 
-impl<M: Machine> Frozen<M> {
+impl<M: LogApplier> FrozenState<M> {
     /// Makes the snapshot in memory, in time proportional to the state.
     ///
     /// `blank` is the state before the first entry. It is used only if the machine allows replay.
     ///
     /// # Errors
     /// Fails if the state machine cannot decode the previous snapshot.
-    pub fn make(self, blank: M) -> Result<Taken, InvalidSnapshot> {
+    pub fn make(self, blank: M) -> Result<TakenSnapshot, InvalidSnapshot> {
         let (digest, data) = match self.source {
             Source::Serialized(digest, data) => (digest, data),
             Source::Copy(machine) => machine.snapshot(None),
             Source::Replay(snapshot, entries) => replay(blank, snapshot, &entries)?.snapshot(None),
         };
-        Ok(Taken { index: self.index, digest, data: data.into(), hash: None })
+        Ok(TakenSnapshot { index: self.index, digest, data: data.into(), hash: None })
     }
 
-    /// Calls `write` with the snapshot's index, digest and [stream](Machine::stream). `blank` is as for [`Self::make`].
+    /// Calls `write` with the snapshot's index, digest and [stream](LogApplier::stream). `blank` is as for [`Self::make`].
     ///
     /// # Errors
     /// The machine cannot read the last snapshot.
@@ -72,7 +72,7 @@ impl<M: Machine> Frozen<M> {
     }
 }
 
-fn replay<M: Machine>(
+fn replay<M: LogApplier>(
     mut machine: M,
     snapshot: Option<Arc<Snapshot>>,
     entries: &Entries,
@@ -86,25 +86,25 @@ fn replay<M: Machine>(
     Ok(machine)
 }
 
-impl<P: Protocol, M: Machine, H> DurableExecutor<P, M, H> {
+impl<P: Protocol, M: LogApplier, H> DurableExecutor<P, M, H> {
     /// The applied state, for another thread.
-    pub fn freeze(&self) -> Frozen<M> {
+    pub fn freeze(&self) -> FrozenState<M> {
         let source = self.machine.freeze().map(Source::Copy).or_else(|| self.replay_to(self.applied));
         let source = source.unwrap_or_else(|| {
             let (digest, data) = self.machine.snapshot(None);
             Source::Serialized(digest, data)
         });
-        Frozen { index: self.applied, source }
+        FrozenState { index: self.applied, source }
     }
 
     /// The state at an applied index, and its description without the digest.
     ///
     /// `None` if a snapshot has replaced that state, or if `index` is before the last applied entry and the machine does
-    /// not [allow replay](Machine::allows_replay).
-    pub fn freeze_at(&self, index: LogIndex) -> Option<(SnapshotMeta, Frozen<M>)> {
+    /// not [allow replay](LogApplier::allows_replay).
+    pub fn freeze_at(&self, index: LogIndex) -> Option<(SnapshotMeta, FrozenState<M>)> {
         let meta = self.meta_at(index)?;
         match self.replay_to(index) {
-            Some(source) => Some((meta, Frozen { index, source })),
+            Some(source) => Some((meta, FrozenState { index, source })),
             None => (index == self.applied).then(|| (meta, self.freeze())),
         }
     }

@@ -1,14 +1,14 @@
 //! Callbacks for observing a durable executor.
 
 use crate::entry::EntryRef;
-use crate::executor::Machine;
+use crate::executor::LogApplier;
 use crate::protocol::{EffectOf, Protocol};
 use crate::snapshot::Snapshot;
 use crate::types::{LogIndex, RecordId};
 
 /// Callbacks that a [`DurableExecutor`](super::DurableExecutor) invokes in execution order. Every method has a default, and `()`
 /// implements the trait with only the defaults.
-pub trait Hook<P: Protocol, M: Machine> {
+pub trait Hook<P: Protocol, M: LogApplier> {
     /// Called before each effect is executed. Returns the record id to assign to a message or a client response.
     fn on_effect(&mut self, _effect: &EffectOf<P>) -> RecordId {
         RecordId::default()
@@ -20,10 +20,10 @@ pub trait Hook<P: Protocol, M: Machine> {
     }
 
     /// Called when a message is added to the outbox.
-    fn on_departed(&mut self, _message: RecordId) {}
+    fn on_sent(&mut self, _message: RecordId) {}
 
     /// Called when a message is dropped because too many messages are waiting for a write.
-    fn on_lost(&mut self, _message: RecordId) {}
+    fn on_dropped(&mut self, _message: RecordId) {}
 
     /// Called after the state machine has applied all entries up to `through`.
     fn on_applied(&mut self, _through: LogIndex, _machine: &M) {}
@@ -46,4 +46,4 @@ pub trait Hook<P: Protocol, M: Machine> {
     }
 }
 
-impl<P: Protocol, M: Machine> Hook<P, M> for () {}
+impl<P: Protocol, M: LogApplier> Hook<P, M> for () {}

@@ -20,19 +20,19 @@ mod tests;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-pub use frozen::Frozen;
+pub use frozen::FrozenState;
 pub use hook::Hook;
 pub use outbox::{Outbox, Outgoing};
 
-use super::Machine;
+use super::LogApplier;
 use crate::entry::EntryKind;
 use crate::log::Log;
 use crate::membership::Membership;
-use crate::protocol::{Applied, Effect, EffectOf, Effects, EffectsOf, Input, Outcome, Protocol};
+use crate::protocol::{ApplyResult, Effect, EffectOf, Effects, EffectsOf, Input, Outcome, Protocol};
 use crate::snapshot::Snapshot;
-use crate::storage::{DiskImage, Format, Hard as _, Write};
+use crate::storage::{DiskImage, StoreIdentity, Hard as _, Write};
 use crate::types::{Incarnation, LogIndex, MonoTime, NodeId, Now, WallTime, WriteId};
-use crate::wire::Answer;
+use crate::wire::ClientResponse;
 
 /// The maximum number of messages waiting for a write. On overflow the oldest is dropped, which is safe because every
 /// protocol tolerates message loss.
@@ -52,17 +52,17 @@ pub struct DurableExecutor<P: Protocol, M, H = ()> {
     protocol: P,
     effects: EffectsOf<P>,
     /// The violated invariant, if the node has stopped.
-    broken: Option<String>,
+    fatal: Option<String>,
 
     // The store's content once all writes are durable.
-    format: Option<Arc<Format>>,
+    format: Option<Arc<StoreIdentity>>,
     incarnation: Incarnation,
     hard: P::Hard,
     log: Log,
     snapshot: Option<Arc<Snapshot>>,
 
     /// The last write that was issued, and the last that is durable.
-    begun: Option<WriteId>,
+    issued: Option<WriteId>,
     durable: Option<WriteId>,
     /// Messages that are held back, each with the write that it waits for.
     held: VecDeque<(WriteId, Outgoing<P::Message>)>,
@@ -73,7 +73,7 @@ pub struct DurableExecutor<P: Protocol, M, H = ()> {
     members: Membership,
 
     /// The apply results and the projection that have not yet been reported to the protocol.
-    unreported: Option<(LogIndex, Vec<Applied>)>,
+    unreported: Option<(LogIndex, Vec<ApplyResult>)>,
     projected: Option<Input<P::Message>>,
     /// Whether the state machine's next expiry or convictions may have changed since they were last reported.
     changed: bool,
@@ -81,7 +81,7 @@ pub struct DurableExecutor<P: Protocol, M, H = ()> {
     convictions: usize,
 }
 
-impl<P: Protocol, M: Machine, H: Hook<P, M>> DurableExecutor<P, M, H> {
+impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
     /// Starts a node as [`Protocol::recover`] does, and restores `machine` from the store's snapshot. The node is broken
     /// if that fails.
     pub fn recover(
@@ -99,18 +99,18 @@ impl<P: Protocol, M: Machine, H: Hook<P, M>> DurableExecutor<P, M, H> {
             id,
             protocol: P::recover(config, id, image, seed, now),
             effects: Effects::new(),
-            broken: None,
+            fatal: None,
             format: image.format.clone(),
             incarnation: image.incarnation,
             hard: image.hard.clone(),
             log: Log::after(image.base, &image.log),
             snapshot: image.snapshot.clone(),
-            begun: None,
+            issued: None,
             durable: None,
             held: VecDeque::new(),
             machine,
             applied: LogIndex::ZERO,
-            members: image.first_members().cloned().unwrap_or_else(|| Membership::of(Vec::new())),
+            members: image.initial_members().cloned().unwrap_or_else(|| Membership::of(Vec::new())),
             unreported: None,
             projected: None,
             changed: false,
@@ -139,8 +139,8 @@ impl<P: Protocol, M: Machine, H: Hook<P, M>> DurableExecutor<P, M, H> {
     /// may delay them.
     #[inline]
     pub fn step_once(&mut self, now: Now, input: Input<P::Message>) {
-        if let Input::Written(ticket) = input {
-            self.release(ticket);
+        if let Input::Written(write_id) = input {
+            self.release(write_id);
         }
         self.act(|protocol, effects| protocol.step(now, input, effects));
     }
@@ -148,7 +148,7 @@ impl<P: Protocol, M: Machine, H: Hook<P, M>> DurableExecutor<P, M, H> {
     /// Calls `action` in place of [`Protocol::step`], and executes its effects in order.
     #[inline]
     pub fn act(&mut self, action: impl FnOnce(&mut P, &mut EffectsOf<P>)) {
-        if self.broken.is_none() {
+        if self.fatal.is_none() {
             action(&mut self.protocol, &mut self.effects);
             let mut effects = std::mem::take(&mut self.effects);
             let executed = effects.drain().try_for_each(|effect| self.execute(effect));
@@ -180,8 +180,8 @@ impl<P: Protocol, M: Machine, H: Hook<P, M>> DurableExecutor<P, M, H> {
 
     /// Stops the node because the invariant `fact` is violated. Later calls have no effect.
     pub fn halt(&mut self, fact: &str) {
-        if self.broken.is_none() {
-            self.broken = Some(fact.into());
+        if self.fatal.is_none() {
+            self.fatal = Some(fact.into());
             self.hook.on_halted(fact);
         }
     }
@@ -210,14 +210,14 @@ impl<P: Protocol, M: Machine, H: Hook<P, M>> DurableExecutor<P, M, H> {
             Effect::Read { index, .. } if index > self.applied => {
                 return Err("a read is served only after its index is applied");
             }
-            Effect::Read { request, how, .. } => {
-                let outcome = Outcome::Read { index: self.applied, how, result: self.machine.read(&request.query) };
-                self.execute(Effect::Answer { client: request.client, number: request.number, outcome })?;
+            Effect::Read { request, consistency, .. } => {
+                let outcome = Outcome::Read { index: self.applied, how: consistency, result: self.machine.read(&request.query) };
+                self.execute(Effect::Respond { client: request.client, number: request.number, outcome })?;
             }
-            Effect::Answer { client, number, outcome } => {
-                self.outbox.answers.push(Answer { from: self.id, client, number, id, outcome });
+            Effect::Respond { client, number, outcome } => {
+                self.outbox.responses.push(ClientResponse { from: self.id, client, number, id, outcome });
             }
-            Effect::AnswerOperator(answer) => self.outbox.operator.push(answer),
+            Effect::RespondToOperator(response) => self.outbox.operator.push(response),
             Effect::Note(_) => {}
             Effect::Fatal(fact) => return Err(fact),
         }
@@ -227,12 +227,12 @@ impl<P: Protocol, M: Machine, H: Hook<P, M>> DurableExecutor<P, M, H> {
     /// Holds a message until the write `after` is durable. Otherwise a node could vote, crash, and vote again in the
     /// same term.
     fn send_or_hold(&mut self, message: Outgoing<P::Message>, after: Option<WriteId>) {
-        let Some(ticket) = after.filter(|_| after > self.durable) else { return self.depart(message) };
-        self.held.push_back((ticket, message));
+        let Some(write_id) = after.filter(|_| after > self.durable) else { return self.send_now(message) };
+        self.held.push_back((write_id, message));
         if self.held.len() > MAX_HELD
             && let Some((_, lost)) = self.held.pop_front()
         {
-            self.hook.on_lost(lost.id);
+            self.hook.on_dropped(lost.id);
         }
     }
 
@@ -240,18 +240,18 @@ impl<P: Protocol, M: Machine, H: Hook<P, M>> DurableExecutor<P, M, H> {
     fn release(&mut self, written: WriteId) {
         self.durable = self.durable.max(Some(written));
         while let Some((_, message)) = self.held.pop_front_if(|(after, _)| *after <= written) {
-            self.depart(message);
+            self.send_now(message);
         }
     }
 
-    fn depart(&mut self, message: Outgoing<P::Message>) {
-        self.hook.on_departed(message.id);
+    fn send_now(&mut self, message: Outgoing<P::Message>) {
+        self.hook.on_sent(message.id);
         self.outbox.messages.push(message);
     }
 
     fn write(&mut self, write: Write<P::Hard>) -> Result<(), &'static str> {
         if let Some(hard) = &write.hard {
-            self.hard.absorb(hard.clone());
+            self.hard.merge(hard.clone());
         }
         if write.snapshot.is_some() {
             self.snapshot.clone_from(&write.snapshot);
@@ -265,13 +265,13 @@ impl<P: Protocol, M: Machine, H: Hook<P, M>> DurableExecutor<P, M, H> {
         if !self.log.extend(&write.append) {
             return Err("writes leave no gap in the log");
         }
-        self.begun = Some(write.ticket);
+        self.issued = Some(write.ticket);
         self.outbox.writes.push(write);
         Ok(())
     }
 
     fn apply(&mut self, from: LogIndex, through: LogIndex) -> Result<(), &'static str> {
-        if from != self.applied.next() || !self.log.holds(from, through) {
+        if from != self.applied.next() || !self.log.contains_range(from, through) {
             return Err("only logged entries are applied, in order");
         }
         let (last, results) = self.unreported.get_or_insert_default();
@@ -305,12 +305,12 @@ impl<P: Protocol, M, H> DurableExecutor<P, M, H> {
 
     /// The time at which to deliver [`Input::DeadlineReached`]. A halted node has no deadline.
     pub fn next_deadline(&self) -> Option<MonoTime> {
-        self.protocol.next_deadline().filter(|_| self.broken.is_none())
+        self.protocol.next_deadline().filter(|_| self.fatal.is_none())
     }
 
     /// The violated invariant, if the node has stopped.
-    pub fn broken(&self) -> Option<&str> {
-        self.broken.as_deref()
+    pub fn fatal_error(&self) -> Option<&str> {
+        self.fatal.as_deref()
     }
 
     /// The protocol.
@@ -351,7 +351,7 @@ impl<P: Protocol, M, H> DurableExecutor<P, M, H> {
 
     /// The last write, if it is not durable yet.
     pub fn writing(&self) -> Option<WriteId> {
-        self.begun.filter(|_| self.begun > self.durable)
+        self.issued.filter(|_| self.issued > self.durable)
     }
 
     /// The store's content once all writes are durable.

@@ -1,10 +1,10 @@
 //! The I/O that a durable executor hands to its caller.
 
-use super::Frozen;
-use crate::protocol::{OperatorAnswer, Protocol};
+use super::FrozenState;
+use crate::protocol::{OperatorResponse, Protocol};
 use crate::storage::Write;
 use crate::types::{NodeId, RecordId};
-use crate::wire::Answer;
+use crate::wire::ClientResponse;
 
 /// The pending work from earlier steps. Drain the vectors rather than replacing them, so that they keep their capacity.
 #[derive(Debug)]
@@ -14,16 +14,16 @@ pub struct Outbox<P: Protocol, M> {
     /// Messages to send. The writes that they depend on are already durable.
     pub messages: Vec<Outgoing<P::Message>>,
     /// Responses to clients.
-    pub answers: Vec<Answer>,
+    pub responses: Vec<ClientResponse>,
     /// Responses to membership changes and leadership transfers.
-    pub operator: Vec<OperatorAnswer>,
+    pub operator: Vec<OperatorResponse>,
     /// Snapshots to build. Report each one with [`Input::SnapshotTaken`](crate::protocol::Input::SnapshotTaken).
-    pub snapshots: Vec<Frozen<M>>,
+    pub snapshots: Vec<FrozenState<M>>,
 }
 
 impl<P: Protocol, M> Default for Outbox<P, M> {
     fn default() -> Self {
-        Self { writes: vec![], messages: vec![], answers: vec![], operator: vec![], snapshots: vec![] }
+        Self { writes: vec![], messages: vec![], responses: vec![], operator: vec![], snapshots: vec![] }
     }
 }
 

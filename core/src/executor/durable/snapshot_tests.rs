@@ -8,10 +8,10 @@ use bytes::Bytes;
 
 use super::DurableExecutor;
 use crate::entry::{EntryKind, EntryRef, Proposal};
-use crate::executor::Machine;
+use crate::executor::LogApplier;
 use crate::machine::InvalidSnapshot;
 use crate::membership::Membership;
-use crate::protocol::{Applied, Input};
+use crate::protocol::{ApplyResult, Input};
 use crate::protocols::raft::{AllOn, Config, Raft};
 use crate::snapshot::Snapshot;
 use crate::storage::DiskImage;
@@ -29,8 +29,8 @@ impl SharedBank {
     }
 }
 
-impl Machine for SharedBank {
-    fn apply(&mut self, entry: EntryRef<'_>) -> Option<Applied> {
+impl LogApplier for SharedBank {
+    fn apply(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
         *self.0.lock().unwrap() += u8::from(entry.kind == EntryKind::Command);
         None
     }
@@ -71,8 +71,8 @@ impl Fixture {
 
     fn step(&mut self, input: Input<crate::protocols::raft::Message>) {
         self.node.step(self.now, input);
-        while let Some(ticket) = self.node.writing() {
-            self.node.step(self.now, Input::Written(ticket));
+        while let Some(write_id) = self.node.writing() {
+            self.node.step(self.now, Input::Written(write_id));
         }
     }
 

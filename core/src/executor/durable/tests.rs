@@ -18,13 +18,13 @@ fn start() -> Node {
     Node::recover(&Config::new(vec![N1], AllOn), N1, &image, Sessions::default(), (), 7, Now::default())
 }
 
-fn ticket(sequence: u64) -> WriteId {
+fn write_id(sequence: u64) -> WriteId {
     WriteId { incarnation: Incarnation(0), sequence }
 }
 
 fn send(node: &mut Node, to: u32, after: Option<u64>) {
     let vote = Message::RequestVoteReply(RequestVoteReply { term: Term(1), vote_granted: true });
-    node.act(|_, effects| effects.send(NodeId(to), vote, after.map(ticket)));
+    node.act(|_, effects| effects.send(NodeId(to), vote, after.map(write_id)));
 }
 
 fn receivers(node: &mut Node) -> Vec<u32> {
@@ -33,7 +33,7 @@ fn receivers(node: &mut Node) -> Vec<u32> {
 
 fn appending(entry: Entry) -> Write<HardState> {
     let append = [Arc::new(entry)].into_iter().collect();
-    Write { ticket: ticket(1), hard: None, truncate: None, append, snapshot: None, compact: None }
+    Write { ticket: write_id(1), hard: None, truncate: None, append, snapshot: None, compact: None }
 }
 
 #[test]
@@ -43,7 +43,7 @@ fn message_is_held_until_write_is_durable() {
         .into_iter()
         .for_each(|(to, after)| send(&mut node, to, after));
     assert_eq!(receivers(&mut node), [3]);
-    node.release(ticket(2));
+    node.release(write_id(2));
     assert_eq!(receivers(&mut node), [2, 4], "one report stands for both writes");
     send(&mut node, 6, Some(2));
     assert_eq!(receivers(&mut node), [6], "its write is durable already");
@@ -53,7 +53,7 @@ fn message_is_held_until_write_is_durable() {
 fn held_message_overflow_drops_oldest() {
     let mut node = start();
     (0..=MAX_HELD as u32).for_each(|to| send(&mut node, to, Some(1)));
-    node.release(ticket(1));
+    node.release(write_id(1));
     assert_eq!(receivers(&mut node), Vec::from_iter(1..=MAX_HELD as u32));
 }
 
@@ -63,10 +63,10 @@ fn invalid_effect_halts_node_immediately() {
         let mut node = start();
         node.act(|_, effects| {
             effect(effects);
-            effects.answer(ClientId(1), RequestNumber(1), Outcome::Unknown);
+            effects.respond(ClientId(1), RequestNumber(1), Outcome::Unknown);
         });
-        assert!(node.broken().is_some_and(|fact| fact.contains(word)), "{:?}", node.broken());
-        assert!(node.outbox.answers.is_empty() && node.outbox.writes.is_empty() && node.next_deadline().is_none());
+        assert!(node.fatal_error().is_some_and(|fact| fact.contains(word)), "{:?}", node.fatal_error());
+        assert!(node.outbox.responses.is_empty() && node.outbox.writes.is_empty() && node.next_deadline().is_none());
     };
     let (first, read) = (LogIndex(1), ReadRequest::linearizable(ClientId(1), RequestNumber(1), ""));
     stops(&|effects| effects.write(|| appending(entry(2, 1))), "gap");
@@ -80,15 +80,15 @@ fn client_response_follows_applied_report() {
     let mut node = start();
     let now = Now { mono: node.next_deadline().unwrap(), ..Now::default() };
     node.step(now, Input::DeadlineReached);
-    while let Some(ticket) = node.writing() {
-        node.step(now, Input::Written(ticket));
+    while let Some(write_id) = node.writing() {
+        node.step(now, Input::Written(write_id));
     }
     node.step(now, Input::Propose(vec![Proposal::open_session(ClientId(1), RequestNumber(1))]));
     node.step_once(now, Input::Written(node.writing().unwrap()));
-    assert_eq!((node.applied(), node.outbox.answers.len()), (LogIndex(2), 0));
+    assert_eq!((node.applied(), node.outbox.responses.len()), (LogIndex(2), 0));
     let report = node.next_report().unwrap();
     assert!(matches!(node.next_report(), Some(Input::ExpiryAt(Some(_)))), "the session may expire");
     assert_eq!(node.next_report(), None);
     node.step_once(now, report);
-    assert!(matches!(node.outbox.answers[..], [Answer { outcome: Outcome::Applied { .. }, .. }]));
+    assert!(matches!(node.outbox.responses[..], [ClientResponse { outcome: Outcome::Applied { .. }, .. }]));
 }

@@ -80,7 +80,7 @@ const FORMS: [(Verb, &str, &str, bool, bool); 10] = [
      \"quarantine node n1 reason\", \"release node n1\", \"slash node n1 evidence 5\" or \"get node/n1\", optionally \
      prefixed with \"epoch 2\""
 )]
-pub struct NotACommand;
+pub struct ParseCommandError;
 
 impl Verb {
     fn form(self) -> (&'static str, &'static str, bool, bool) {
@@ -136,12 +136,12 @@ impl fmt::Display for Command {
 }
 
 impl FromStr for Command {
-    type Err = NotACommand;
+    type Err = ParseCommandError;
 
-    fn from_str(text: &str) -> Result<Self, NotACommand> {
+    fn from_str(text: &str) -> Result<Self, ParseCommandError> {
         let mut words = text.split_whitespace();
-        let mut next = || words.next().ok_or(NotACommand);
-        let number = |word: &str| word.parse::<u64>().map_err(|_| NotACommand);
+        let mut next = || words.next().ok_or(ParseCommandError);
+        let number = |word: &str| word.parse::<u64>().map_err(|_| ParseCommandError);
         let mut verb = next()?;
         let mut epoch = 0;
         if verb == "epoch" {
@@ -149,17 +149,17 @@ impl FromStr for Command {
             verb = next()?;
         }
         let kind = next()?;
-        let form = FORMS.iter().find(|form| form.1 == verb && form.2 == kind).ok_or(NotACommand)?;
+        let form = FORMS.iter().find(|form| form.1 == verb && form.2 == kind).ok_or(ParseCommandError)?;
         let name = next()?.into();
         let word = if form.3 { next()?.into() } else { String::new() };
         let amount = if form.4 { number(next()?)? } else { 0 };
         let ttl = match next() {
-            Ok("for") if form.0 == Verb::Allocate => TimeDelta(number(next()?)?.checked_mul(1_000).ok_or(NotACommand)?),
-            Ok(_) => return Err(NotACommand),
+            Ok("for") if form.0 == Verb::Allocate => TimeDelta(number(next()?)?.checked_mul(1_000).ok_or(ParseCommandError)?),
+            Ok(_) => return Err(ParseCommandError),
             Err(_) => TimeDelta(0),
         };
         if next().is_ok() {
-            return Err(NotACommand);
+            return Err(ParseCommandError);
         }
         Ok(Self { epoch, verb: form.0, name, word, number: amount, ttl })
     }
@@ -174,7 +174,7 @@ mod tests {
         for text in
             ["", "epoch", "epoch x join node n1 z 1", "join agent n1 z 1", "join node n1 z", "free resource r1 x"]
         {
-            assert_eq!(text.parse::<Command>(), Err(NotACommand), "{text}");
+            assert_eq!(text.parse::<Command>(), Err(ParseCommandError), "{text}");
         }
     }
 }

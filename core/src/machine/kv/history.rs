@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{Change, Effect};
+use super::{KeyChange, ChangeKind};
 
 /// The size of the history that a running store retains, in bytes.
 pub const HISTORY_BYTES: usize = 16 << 20;
@@ -33,7 +33,7 @@ pub struct History {
 struct Block {
     /// The revision that precedes the block's first event.
     after: u64,
-    notes: Vec<u8>,
+    events: Vec<u8>,
 }
 
 /// The part of a [`History`] that a snapshot holds.
@@ -45,20 +45,20 @@ pub struct SavedHistory {
 
 /// One event of a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Note<'a> {
+pub struct HistoryEvent<'a> {
     /// The event's revision. Revisions never decrease along the history.
     pub revision: u64,
     /// The kind of event.
-    pub kind: NoteKind,
+    pub kind: HistoryEventKind,
     /// The key that changed.
     pub key: &'a str,
-    /// The new value for `NoteKind::Set`.
+    /// The new value for `HistoryEventKind::Set`.
     pub value: &'a [u8],
 }
 
-/// The kind of a [`Note`].
+/// The kind of a [`HistoryEvent`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum NoteKind {
+pub enum HistoryEventKind {
     /// A client set the key.
     Set,
     /// A client deleted the key.
@@ -94,9 +94,9 @@ impl History {
     }
 
     /// Appends an event, and discards the oldest blocks while the history exceeds `limit` bytes.
-    pub fn push(&mut self, Note { revision, kind, key, value }: Note<'_>, limit: usize) {
-        let open = self.blocks.pop_back_if(|block| block.notes.len() < BLOCK_BYTES);
-        let Block { after, notes } = open.unwrap_or(Block { after: self.last, notes: Vec::new() });
+    pub fn push(&mut self, HistoryEvent { revision, kind, key, value }: HistoryEvent<'_>, limit: usize) {
+        let open = self.blocks.pop_back_if(|block| block.events.len() < BLOCK_BYTES);
+        let Block { after, events: notes } = open.unwrap_or(Block { after: self.last, events: Vec::new() });
         let (before, head) = (notes.len(), (revision.saturating_sub(after), kind, key, value.len() as u64));
         let mut notes = postcard::to_extend(&head, notes).expect("numbers and strings always encode");
         notes.extend_from_slice(value);
@@ -107,14 +107,14 @@ impl History {
         while self.bytes > limit
             && let Some(oldest) = self.blocks.pop_front()
         {
-            self.bytes -= oldest.notes.len();
+            self.bytes -= oldest.events.len();
         }
-        self.blocks.push_back(Block { after, notes });
+        self.blocks.push_back(Block { after, events: notes });
     }
 
     /// Iterates over the retained events after `revision`. Some may be missing if `revision` precedes
     /// [`History::oldest`].
-    pub fn since(&self, revision: u64) -> impl Iterator<Item = Note<'_>> {
+    pub fn since(&self, revision: u64) -> impl Iterator<Item = HistoryEvent<'_>> {
         let first = self.blocks.partition_point(|block| block.after <= revision).saturating_sub(1);
         self.blocks.range(first..).flat_map(Block::read).skip_while(move |note| note.revision <= revision)
     }
@@ -124,11 +124,11 @@ impl History {
     pub fn save(&self, limit: usize) -> SavedHistory {
         let (mut blocks, mut bytes) = (Vec::new(), 0);
         for block in self.blocks.iter().rev() {
-            bytes += block.notes.len();
+            bytes += block.events.len();
             if bytes > limit && !blocks.is_empty() {
                 break;
             }
-            blocks.push((block.after, Bytes::copy_from_slice(&block.notes)));
+            blocks.push((block.after, Bytes::copy_from_slice(&block.events)));
         }
         blocks.reverse();
         SavedHistory { blocks, last: self.last }
@@ -138,39 +138,39 @@ impl History {
 impl From<SavedHistory> for History {
     fn from(SavedHistory { blocks, last }: SavedHistory) -> Self {
         let bytes = blocks.iter().map(|(_, notes)| notes.len()).sum();
-        let blocks: Vec<_> = blocks.into_iter().map(|(after, notes)| Block { after, notes: notes.into() }).collect();
+        let blocks: Vec<_> = blocks.into_iter().map(|(after, notes)| Block { after, events: notes.into() }).collect();
         Self { blocks: blocks.into(), bytes, last }
     }
 }
 
 impl Block {
-    fn read(&self) -> impl Iterator<Item = Note<'_>> {
-        let mut rest = self.notes.as_slice();
+    fn read(&self) -> impl Iterator<Item = HistoryEvent<'_>> {
+        let mut rest = self.events.as_slice();
         core::iter::from_fn(move || {
             let (step, kind, key, value);
             ((step, kind, key, value), rest) = postcard::take_from_bytes(rest).ok()?;
-            Some(Note { revision: self.after.saturating_add(step), kind, key, value })
+            Some(HistoryEvent { revision: self.after.saturating_add(step), kind, key, value })
         })
     }
 }
 
-impl Note<'_> {
+impl HistoryEvent<'_> {
     /// Returns the change to deliver to a watcher of `prefix`, if any.
     #[must_use]
-    pub fn change(&self, prefix: &str) -> Option<Change> {
+    pub fn change(&self, prefix: &str) -> Option<KeyChange> {
         if !self.key.starts_with(prefix) {
             return None;
         }
         let effect = match self.kind {
-            NoteKind::Set => Effect::Set(Bytes::copy_from_slice(self.value)),
-            NoteKind::Deleted => Effect::Deleted,
-            NoteKind::Expired => Effect::Expired,
-            NoteKind::Arrived { .. } => return None,
+            HistoryEventKind::Set => ChangeKind::Set(Bytes::copy_from_slice(self.value)),
+            HistoryEventKind::Deleted => ChangeKind::Deleted,
+            HistoryEventKind::Expired => ChangeKind::Expired,
+            HistoryEventKind::Arrived { .. } => return None,
         };
-        Some(Change { revision: self.revision, key: self.key.into(), effect })
+        Some(KeyChange { revision: self.revision, key: self.key.into(), kind: effect })
     }
 
-    /// The number of bytes that this event counts against [`RUN_BYTES`](super::RUN_BYTES).
+    /// The number of bytes that this event counts against [`BATCH_BYTES`](super::BATCH_BYTES).
     #[must_use]
     pub fn cost(&self, prefix: &str) -> usize {
         128 + if self.key.starts_with(prefix) { self.key.len() + self.value.len() } else { 0 }

@@ -17,7 +17,7 @@ pub const PAGE_BYTES: usize = 1 << 20;
 
 /// A request for one page of keys.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct List {
+pub struct ListRequest {
     /// Only keys with this prefix are listed.
     pub prefix: String,
     /// The last key of the previous page.
@@ -35,7 +35,7 @@ pub struct Page {
     pub more: bool,
 }
 
-impl List {
+impl ListRequest {
     /// The lower bound of the page's keys.
     #[must_use]
     pub fn start(&self) -> Bound<&str> {
@@ -45,7 +45,7 @@ impl List {
         }
     }
 
-    /// Fills a page of about `bytes` from the keys that follow [`List::start`], in order.
+    /// Fills a page of about `bytes` from the keys that follow [`ListRequest::start`], in order.
     pub fn fill<'a>(&self, sorted: impl Iterator<Item = (&'a str, Item)>, bytes: usize) -> Page {
         let (limit, mut page, mut used) = (self.limit.clamp(1, MAX_PAGE_KEYS) as usize, Page::default(), 0);
         for (key, item) in sorted.take_while(|(key, _)| key.starts_with(&self.prefix)) {

@@ -16,19 +16,19 @@ struct Replica {
 }
 
 impl Replica {
-    fn apply(&mut self, operation: impl Into<Operation>) -> Answer {
+    fn apply(&mut self, operation: impl Into<Operation>) -> CommandResult {
         self.index += 1;
-        Answer::decode(&self.store.apply(LogIndex(self.index), WallTime(self.time), &operation.into().encode()))
+        CommandResult::decode(&self.store.apply(LogIndex(self.index), WallTime(self.time), &operation.into().encode()))
             .unwrap()
     }
 
-    fn write(&mut self, update: Update) -> Written {
-        let Answer::Written { written, .. } = self.apply(update) else { panic!("an update answers its result") };
+    fn write(&mut self, update: Update) -> WriteResult {
+        let CommandResult::Written { written, .. } = self.apply(update) else { panic!("an update answers its result") };
         written
     }
 
     fn done(&mut self, update: Update) -> u64 {
-        let Written::Done { revision, .. } = self.write(update) else { panic!("the update happens") };
+        let WriteResult::Done { revision, .. } = self.write(update) else { panic!("the update happens") };
         revision
     }
 
@@ -38,13 +38,13 @@ impl Replica {
         Self { store, ..*self }
     }
 
-    fn changes(&self, prefix: &str, after: &Cursor) -> Result<Changes, WatchError> {
+    fn changes(&self, prefix: &str, after: &Cursor) -> Result<ChangeBatch, WatchError> {
         self.store.changes(prefix, after, self.store.revision_at(LogIndex(self.index)))
     }
 
-    fn effects(&self, prefix: &str) -> Vec<(u64, Effect)> {
+    fn effects(&self, prefix: &str) -> Vec<(u64, ChangeKind)> {
         let changes = self.changes(prefix, &Cursor::after(0)).unwrap().changes;
-        changes.into_iter().map(|(change, _)| (change.revision, change.effect)).collect()
+        changes.into_iter().map(|(change, _)| (change.revision, change.kind)).collect()
     }
 
     /// Restores a new cluster at `index` from a backup of this replica.
@@ -99,32 +99,32 @@ fn conditions_follow_rfc_9110() {
 fn stale_revision_is_rejected_even_after_delete() {
     let mut replica = Replica::default();
     let first = replica.done(Update::set("x", "1").when(Condition::absent()));
-    assert_eq!(replica.write(Update::set("x", "2").when(Condition::absent())), Written::Unmet { current: Some(first) });
+    assert_eq!(replica.write(Update::set("x", "2").when(Condition::absent())), WriteResult::Unmet { current: Some(first) });
     let deleted = replica.done(Update::delete("x").when(Condition::revision(first)));
     let again = replica.done(Update::set("x", "1"));
     assert_eq!(
         replica.write(Update::delete("x").when(Condition::revision(first))),
-        Written::Unmet { current: Some(again) }
+        WriteResult::Unmet { current: Some(again) }
     );
     replica.done(Update::delete("absent"));
-    let set = || Effect::Set("1".into());
-    assert_eq!(replica.effects(""), [(first, set()), (deleted, Effect::Deleted), (again, set())]);
+    let set = || ChangeKind::Set("1".into());
+    assert_eq!(replica.effects(""), [(first, set()), (deleted, ChangeKind::Deleted), (again, set())]);
 }
 
 #[test]
 fn renewal_keeps_revision_and_expiry_precedes_write() {
     let mut replica = Replica::default();
-    assert_eq!(replica.write(renew("lock", 9)), Written::NoKey);
+    assert_eq!(replica.write(renew("lock", 9)), WriteResult::NoKey);
     let token = replica.done(lease("lock", 10));
     replica.time = 9;
     assert_eq!(replica.done(renew("lock", 10).when(Condition::revision(token))), token);
     assert_eq!(replica.store.item("lock").unwrap().remaining(WallTime(12)), Some(TimeDelta(7)));
     replica.time = 18;
-    assert_eq!(replica.write(lease("lock", 10).when(Condition::absent())), Written::Unmet { current: Some(token) });
+    assert_eq!(replica.write(lease("lock", 10).when(Condition::absent())), WriteResult::Unmet { current: Some(token) });
     replica.time = 19;
     let next = replica.done(lease("lock", 10).when(Condition::absent()));
-    let held = || Effect::Set("held".into());
-    assert_eq!(replica.effects("lock"), [(token, held()), (next - 1, Effect::Expired), (next, held())]);
+    let held = || ChangeKind::Set("held".into());
+    assert_eq!(replica.effects("lock"), [(token, held()), (next - 1, ChangeKind::Expired), (next, held())]);
 }
 
 #[test]
@@ -136,7 +136,7 @@ fn expiry_on_tick_takes_revision_from_entry() {
     let (index, term, log_time, kind) = (LogIndex(7), Term(1), WallTime(10), EntryKind::Tick);
     state.apply_entry(Entry { index, term, log_time, kind, client, number, class, tags, payload }.borrowed());
     let replica = Replica { store: state.machine().clone(), index: 7, time: 10 };
-    assert_eq!(replica.effects("x").last(), Some(&(13, Effect::Expired)));
+    assert_eq!(replica.effects("x").last(), Some(&(13, ChangeKind::Expired)));
 }
 
 #[test]
@@ -186,7 +186,7 @@ fn pages_respect_limits_and_hide_reserved_keys() {
         replica.done(Update::set(key, vec![0; bytes]));
     }
     let page = |prefix: &str, after: Option<&str>, limit| {
-        let page = replica.store.list(&List { prefix: prefix.into(), after: after.map(Into::into), limit });
+        let page = replica.store.list(&ListRequest { prefix: prefix.into(), after: after.map(Into::into), limit });
         page.items.iter().map(|(key, _)| key.as_str()).chain(page.more.then_some("…")).collect::<Vec<_>>().join(" ")
     };
     assert_eq!(page("", None, 0), "a …");
@@ -203,7 +203,7 @@ fn plain_sets_get_revisions_that_survive_snapshots() {
         replica = replica.reloaded();
     }
     assert_eq!(["x", "y"].map(|key| replica.store.item(key).unwrap().revision), [6, 4]);
-    assert_eq!(replica.effects("y"), [(4, Effect::Set("1".into()))]);
+    assert_eq!(replica.effects("y"), [(4, ChangeKind::Set("1".into()))]);
 }
 
 #[test]

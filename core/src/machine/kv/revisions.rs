@@ -8,18 +8,18 @@
 use bytes::Bytes;
 
 use super::{
-    Action, Answer, HISTORY_BYTES, History, Item, KeyValue, List, Note, NoteKind, PAGE_BYTES, Page,
-    SAVED_HISTORY_BYTES, Stored, Update, Written,
+    Action, CommandResult, HISTORY_BYTES, History, Item, KeyValue, ListRequest, HistoryEvent, HistoryEventKind, PAGE_BYTES, Page,
+    SAVED_HISTORY_BYTES, StoredValue, Update, WriteResult,
 };
 use crate::machine::InvalidSnapshot;
-use crate::machine::expiry::Due;
+use crate::machine::expiry::ExpiryTime;
 use crate::machine::session::Sessions;
 use crate::machine::stream::{Sink, put};
 use crate::snapshot::Snapshot;
 use crate::types::{Digest, LogIndex, TimeDelta, WallTime};
 
 /// The minimum gap between a backup's revision and the revisions of the restored store, regardless of the clock.
-pub const RESTORED_ABOVE: u64 = 1 << 33;
+pub const RESTORE_REVISION_GAP: u64 = 1 << 33;
 
 /// Returns the digest and snapshot data for a new cluster that starts from `backup` at log index `index`.
 ///
@@ -33,9 +33,9 @@ pub const RESTORED_ABOVE: u64 = 1 << 33;
 pub fn restored(backup: &Snapshot, index: LogIndex, floor: u64) -> Result<(Digest, Bytes), InvalidSnapshot> {
     let mut state = Sessions::<KeyValue>::default();
     state.restore(&backup.data.load()?)?;
-    state.forget_convictions();
+    state.clear_convictions();
     let store = state.machine_mut();
-    let first = store.revision_at(backup.meta.index).saturating_add(RESTORED_ABOVE).max(floor);
+    let first = store.revision_at(backup.meta.index).saturating_add(RESTORE_REVISION_GAP).max(floor);
     store.origin = first.saturating_sub(index.0.saturating_mul(2));
     store.history = Some(History::after(store.revision_at(index)));
     Ok((state.snapshot_digest(), state.snapshot()))
@@ -51,43 +51,43 @@ impl KeyValue {
     /// The value under `key`, with its revision.
     #[must_use]
     pub fn item(&self, key: &str) -> Option<Item> {
-        self.entries.get(key).map(Stored::item)
+        self.entries.get(key).map(StoredValue::item)
     }
 
     /// One page of the clients' keys. Keys that start with NUL are reserved and never listed.
     #[must_use]
-    pub fn list(&self, list: &List) -> Page {
+    pub fn list(&self, list: &ListRequest) -> Page {
         let keys = self.entries.iter_from::<str>(list.start()).filter(|(key, _)| !key.starts_with('\0'));
         list.fill(keys.map(|(key, stored)| (key.as_str(), stored.item())), PAGE_BYTES)
     }
 
     /// Evaluates the condition and applies the change atomically.
-    pub(super) fn update(&mut self, update: Update, log_time: WallTime) -> Answer {
+    pub(super) fn update(&mut self, update: Update, log_time: WallTime) -> CommandResult {
         let current = self.entries.get(&update.key).map(|stored| stored.revision);
-        if let Some(written) = update.action.refusal(&update.condition, current) {
-            return Answer::Written { written, previous: None };
+        if let Some(written) = update.action.rejection(&update.condition, current) {
+            return CommandResult::Written { written, previous: None };
         }
         let (Update { key, action, .. }, by) = (update, self.index);
-        let (due, mut revision) = (|ttl| Due { at: log_time + ttl, by }, self.revision_at(by));
+        let (due, mut revision) = (|ttl| ExpiryTime { at: log_time + ttl, by }, self.revision_at(by));
         let previous = match action {
-            Action::Delete => self.remove(&key, NoteKind::Deleted),
+            Action::Delete => self.remove(&key, HistoryEventKind::Deleted),
             Action::Set { ttl: Some(TimeDelta(0)), .. } | Action::Renew { ttl: TimeDelta(0) } => {
-                self.remove(&key, NoteKind::Expired)
+                self.remove(&key, HistoryEventKind::Expired)
             }
-            Action::Set { value, ttl } => self.put(key, Stored { value, expires: ttl.map(due), revision }),
+            Action::Set { value, ttl } => self.put(key, StoredValue { value, expires: ttl.map(due), revision }),
             Action::Renew { ttl } => {
                 if let Some(stored) = self.entries.get_mut(&key) {
                     self.expiry.cancel(stored.expires.replace(due(ttl)));
-                    self.expiry.plan(stored.expires, &key);
+                    self.expiry.schedule(stored.expires, &key);
                 }
                 revision = current.unwrap_or_default();
                 None
             }
         };
-        Answer::Written { written: Written::Done { revision, existed: current.is_some() }, previous }
+        CommandResult::Written { written: WriteResult::Done { revision, existed: current.is_some() }, previous }
     }
 
-    pub(super) fn note(&mut self, note: Note<'_>) {
+    pub(super) fn record_event(&mut self, note: HistoryEvent<'_>) {
         if let Some(history) = &mut self.history {
             history.push(note, HISTORY_BYTES);
         }
@@ -100,7 +100,7 @@ impl KeyValue {
     }
 }
 
-impl Stored {
+impl StoredValue {
     fn item(&self) -> Item {
         Item { value: self.value.clone(), revision: self.revision, expires: self.expires.map(|due| due.at) }
     }

@@ -63,7 +63,7 @@ pub enum Revisions {
 
 /// The result of a write. It has a fixed size, because each session of a shard keeps one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Written {
+pub enum WriteResult {
     /// The write succeeded.
     Done {
         /// The write's revision, which exceeds those of all earlier writes to the key. A renewal returns the key's
@@ -120,11 +120,11 @@ impl Action {
     /// Returns the rejection if this action must not be applied. `current` is the key's revision, or `None` if the key
     /// does not exist.
     #[must_use]
-    pub fn refusal(&self, condition: &Condition, current: Option<u64>) -> Option<Written> {
+    pub fn rejection(&self, condition: &Condition, current: Option<u64>) -> Option<WriteResult> {
         if !condition.holds(current) {
-            return Some(Written::Unmet { current });
+            return Some(WriteResult::Unmet { current });
         }
-        (current.is_none() && matches!(self, Self::Renew { .. })).then_some(Written::NoKey)
+        (current.is_none() && matches!(self, Self::Renew { .. })).then_some(WriteResult::NoKey)
     }
 }
 
@@ -166,7 +166,7 @@ impl Item {
     }
 }
 
-impl fmt::Display for Written {
+impl fmt::Display for WriteResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Done { revision, .. } => write!(f, "revision {revision}"),

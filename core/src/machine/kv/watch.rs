@@ -12,25 +12,25 @@ use bytes::Bytes;
 use super::KeyValue;
 
 /// The approximate size limit of a batch of changes, in bytes. It also bounds the work of one call.
-pub const RUN_BYTES: usize = 1 << 20;
+pub const BATCH_BYTES: usize = 1 << 20;
 
 /// A cursor has at most one component per shard.
 const MAX_CURSOR_PARTS: usize = 64;
 
 /// A change of one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Change {
+pub struct KeyChange {
     /// The change's revision, which exceeds those of all earlier changes to the key.
     pub revision: u64,
     /// The key.
     pub key: String,
     /// The kind of change.
-    pub effect: Effect,
+    pub kind: ChangeKind,
 }
 
 /// The kind of change to a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Effect {
+pub enum ChangeKind {
     /// The key was set to this value.
     Set(Bytes),
     /// A client deleted the key.
@@ -48,9 +48,9 @@ pub struct Cursor(pub Vec<u64>);
 
 /// A batch of changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Changes {
+pub struct ChangeBatch {
     /// Each change with the cursor that resumes after it.
-    pub changes: Vec<(Change, Cursor)>,
+    pub changes: Vec<(KeyChange, Cursor)>,
     /// The cursor after the batch. It also skips changes to keys outside the watched prefix.
     pub next: Cursor,
 }
@@ -99,13 +99,13 @@ impl KeyValue {
     ///
     /// # Errors
     /// Fails if the cursor precedes the retained history or is not valid for this store.
-    pub fn changes(&self, prefix: &str, after: &Cursor, now: u64) -> Result<Changes, WatchError> {
+    pub fn changes(&self, prefix: &str, after: &Cursor, now: u64) -> Result<ChangeBatch, WatchError> {
         let (whole, heard) = match after.0[..] {
             [revision] => (revision, 0),
             [revision @ 1..=u64::MAX, heard] => (revision - 1, heard),
             _ => return Err(WatchError::Foreign),
         };
-        let mut run = Changes { changes: Vec::new(), next: after.clone() };
+        let mut run = ChangeBatch { changes: Vec::new(), next: after.clone() };
         let Some(history) = &self.history else { return Ok(run) };
         if whole < history.oldest() {
             return Err(WatchError::Gone { oldest: Cursor::after(history.oldest()) });
@@ -121,10 +121,10 @@ impl KeyValue {
             let cursor = || Cursor(if is_last { vec![note.revision] } else { vec![note.revision, number] });
             run.changes.extend(note.change(prefix).map(|change| (change, cursor())));
             bytes += note.cost(prefix);
-            if bytes >= RUN_BYTES {
-                return Ok(Changes { next: cursor(), ..run });
+            if bytes >= BATCH_BYTES {
+                return Ok(ChangeBatch { next: cursor(), ..run });
             }
         }
-        Ok(if now > whole { Changes { next: Cursor::after(now), ..run } } else { run })
+        Ok(if now > whole { ChangeBatch { next: Cursor::after(now), ..run } } else { run })
     }
 }

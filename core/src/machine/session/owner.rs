@@ -46,11 +46,11 @@ impl Fingerprint {
     }
 
     /// Prepends the fingerprint to `result`, which is the stored form in an owned session.
-    pub(super) fn before(self, result: &[u8]) -> Bytes {
+    pub(super) fn prepend_to(self, result: &[u8]) -> Bytes {
         [&self.0, result].concat().into()
     }
 
-    /// Splits the output of [`Self::before`] into fingerprint and result.
+    /// Splits the output of [`Self::prepend_to`] into fingerprint and result.
     pub(super) fn split(stored: &Bytes) -> Option<(Self, Bytes)> {
         let request = *stored.first_chunk()?;
         Some((Self(request), stored.slice(size_of::<Self>()..)))
@@ -91,7 +91,7 @@ pub(super) fn to_evict(
 mod tests {
     use super::*;
     use crate::machine::kv::{KeyValue, Operation};
-    use crate::machine::session::{Payload, SessionAnswer, Sessions};
+    use crate::machine::session::{Payload, SessionResponse, Sessions};
     use crate::types::{LogIndex, RequestNumber, TimeDelta, WallTime};
 
     /// Opens a session for client `number` at log index `number`.
@@ -100,7 +100,7 @@ mod tests {
         sessions.apply(LogIndex(number), WallTime(0), ClientId(number), RequestNumber(1), &payload);
     }
 
-    fn set(sessions: &mut Sessions<KeyValue>, key: &str) -> (Fingerprint, SessionAnswer) {
+    fn set(sessions: &mut Sessions<KeyValue>, key: &str) -> (Fingerprint, SessionResponse) {
         let command = Operation::Set { key: key.into(), value: "v".into() }.encode();
         let request = Fingerprint::of(&command);
         let payload = Payload::Command { session: LogIndex(1), acknowledged: RequestNumber(0), command }.encode();
@@ -111,13 +111,13 @@ mod tests {
     fn cached_response_stays_bound_to_request_after_snapshot() {
         let mut sessions = Sessions::default();
         open(&mut sessions, 1, 7);
-        let (first, answer) = set(&mut sessions, "x");
-        assert!(matches!(&answer, SessionAnswer::Bound { request, .. } if *request == first));
+        let (first, response) = set(&mut sessions, "x");
+        assert!(matches!(&response, SessionResponse::Bound { request, .. } if *request == first));
         let mut restored = Sessions::default();
         restored.restore(&sessions.snapshot()).expect("its own snapshot");
         assert_eq!(restored.digest(), sessions.digest());
         let (second, replayed) = set(&mut restored, "y");
-        assert!(second != first && replayed == answer);
+        assert!(second != first && replayed == response);
         assert_eq!(restored.machine().get("y"), None);
     }
 

@@ -19,14 +19,14 @@ pub enum Payload {
     Close,
     /// A command of an open session.
     Command {
-        /// The session id from [`SessionAnswer::Opened`]: the index of the entry that opened the session.
+        /// The session id from [`SessionResponse::Opened`]: the index of the entry that opened the session.
         session: LogIndex,
         /// The client has received the responses up to this request number, so their cached results may be discarded.
         acknowledged: RequestNumber,
         /// The command for the state machine.
         command: Bytes,
     },
-    /// Opens a session that counts against its owner's limit, and whose results are [`SessionAnswer::Bound`].
+    /// Opens a session that counts against its owner's limit, and whose results are [`SessionResponse::Bound`].
     OpenFor {
         /// The subject that the session belongs to.
         owner: Owner,
@@ -40,7 +40,7 @@ pub enum Payload {
 
 /// The session layer's response to a client request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum SessionAnswer {
+pub enum SessionResponse {
     /// The session is open. Holds the session id, which is the index of the entry that opened it.
     Opened(LogIndex),
     /// The session was closed.
@@ -70,7 +70,7 @@ pub enum SessionAnswer {
 
 /// A borrowed `Payload`, which decodes without copying the command.
 #[derive(Serialize, Deserialize)]
-pub(super) enum Head<'a> {
+pub(super) enum PayloadRef<'a> {
     Open,
     Close,
     Command { session: LogIndex, acknowledged: RequestNumber, command: &'a [u8] },
@@ -78,7 +78,7 @@ pub(super) enum Head<'a> {
     RaiseFormat { level: u8 },
 }
 
-impl<'a> Head<'a> {
+impl<'a> PayloadRef<'a> {
     pub(super) fn read(payload: &'a [u8]) -> Option<Self> {
         postcard::from_bytes(payload).ok()
     }
@@ -87,18 +87,18 @@ impl<'a> Head<'a> {
 /// Returns a command's session id and acknowledged request number, or `None` if the payload is not a command.
 #[must_use]
 pub fn session_of(payload: &[u8]) -> Option<(LogIndex, RequestNumber)> {
-    match Head::read(payload)? {
-        Head::Command { session, acknowledged, .. } => Some((session, acknowledged)),
-        Head::Open | Head::OpenFor { .. } | Head::Close | Head::RaiseFormat { .. } => None,
+    match PayloadRef::read(payload)? {
+        PayloadRef::Command { session, acknowledged, .. } => Some((session, acknowledged)),
+        PayloadRef::Open | PayloadRef::OpenFor { .. } | PayloadRef::Close | PayloadRef::RaiseFormat { .. } => None,
     }
 }
 
 /// The ranges of a machine's state that a payload touches. Empty if every node needs the payload.
 #[must_use]
 pub fn ranges<S: StateMachine>(payload: &[u8]) -> Tags {
-    match Head::read(payload) {
-        Some(Head::Command { command, .. }) => S::ranges(command),
-        Some(Head::Open | Head::OpenFor { .. } | Head::Close | Head::RaiseFormat { .. }) | None => Tags::new(),
+    match PayloadRef::read(payload) {
+        Some(PayloadRef::Command { command, .. }) => S::ranges(command),
+        Some(PayloadRef::Open | PayloadRef::OpenFor { .. } | PayloadRef::Close | PayloadRef::RaiseFormat { .. }) | None => Tags::new(),
     }
 }
 
@@ -117,14 +117,14 @@ impl Payload {
 }
 
 impl Proposal {
-    /// Creates a proposal that opens a session. The response, [`SessionAnswer::Opened`], holds the session id for later
+    /// Creates a proposal that opens a session. The response, [`SessionResponse::Opened`], holds the session id for later
     /// operations.
     #[must_use]
     pub fn open_session(client: ClientId, number: RequestNumber) -> Self {
         Self::new(client, number, Payload::Open.encode())
     }
 
-    /// Creates a proposal that executes `operation` in an open session. The response is a [`SessionAnswer`].
+    /// Creates a proposal that executes `operation` in an open session. The response is a [`SessionResponse`].
     ///
     /// `acknowledged` is the request number up to which the client has received all responses. The session discards
     /// their cached results.
@@ -141,7 +141,7 @@ impl Proposal {
     }
 }
 
-impl SessionAnswer {
+impl SessionResponse {
     /// Encodes the response.
     #[must_use]
     pub fn encode(&self) -> Bytes {

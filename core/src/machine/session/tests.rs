@@ -1,7 +1,7 @@
 //! Unit tests for sessions. The model-based tests are in `machine/session_tests`.
 
 use super::*;
-use crate::machine::kv::{Answer, KeyValue, Operation};
+use crate::machine::kv::{CommandResult, KeyValue, Operation};
 
 const CLIENT: ClientId = ClientId(7);
 
@@ -19,14 +19,14 @@ fn opened() -> Sessions<KeyValue> {
     let mut sessions = Sessions::default();
     assert_eq!(
         sessions.apply(LogIndex(1), WallTime(0), CLIENT, RequestNumber(1), &Payload::Open.encode()),
-        SessionAnswer::Opened(LogIndex(1))
+        SessionResponse::Opened(LogIndex(1))
     );
     sessions
 }
 
-fn before(answer: SessionAnswer) -> Option<String> {
-    let SessionAnswer::Result(bytes) = answer else { panic!("no result: {answer:?}") };
-    let Some(Answer::Value(value)) = Answer::decode(&bytes) else { panic!("unreadable") };
+fn before(response: SessionResponse) -> Option<String> {
+    let SessionResponse::Result(bytes) = response else { panic!("no result: {response:?}") };
+    let Some(CommandResult::Value(value)) = CommandResult::decode(&bytes) else { panic!("unreadable") };
     value
 }
 
@@ -44,7 +44,7 @@ fn retry_returns_cached_response() {
 #[test]
 fn pipelined_commands_execute_out_of_order() {
     for rule_on in [true, false] {
-        let mut sessions = if rule_on { opened() } else { opened().swallowing_late_numbers() };
+        let mut sessions = if rule_on { opened() } else { opened().dropping_late_requests() };
         assert_eq!(before(sessions.apply(LogIndex(2), WallTime(0), CLIENT, RequestNumber(3), &set("3", 0))), None);
         let late = before(sessions.apply(LogIndex(3), WallTime(0), CLIENT, RequestNumber(2), &set("2", 0)));
         assert_eq!(late == Some("3".into()), rule_on, "the rule is what executes it");
@@ -58,7 +58,7 @@ fn acknowledged_request_is_never_executed_again() {
     sessions.apply(LogIndex(2), WallTime(0), CLIENT, RequestNumber(2), &set("1", 0));
     sessions.apply(LogIndex(3), WallTime(0), CLIENT, RequestNumber(3), &set("2", 2));
     let late = sessions.apply(LogIndex(4), WallTime(0), CLIENT, RequestNumber(2), &set("1", 0));
-    assert_eq!(late, SessionAnswer::Forgotten);
+    assert_eq!(late, SessionResponse::Forgotten);
     assert_eq!(sessions.machine().get("x"), Some("2"));
 }
 
@@ -105,8 +105,8 @@ fn restore_rejects_truncated_snapshot() {
 #[test]
 fn command_without_session_is_rejected() {
     let mut sessions = Sessions::<KeyValue>::default();
-    let answer = sessions.apply(LogIndex(1), WallTime(0), CLIENT, RequestNumber(1), &set("1", 0));
-    assert_eq!(answer, SessionAnswer::NoSession);
+    let response = sessions.apply(LogIndex(1), WallTime(0), CLIENT, RequestNumber(1), &set("1", 0));
+    assert_eq!(response, SessionResponse::NoSession);
     assert_eq!(sessions.machine().get("x"), None);
 }
 
@@ -117,12 +117,12 @@ fn idle_session_expires_and_rejects_commands() {
     let other = ClientId(8);
     sessions.apply(LogIndex(2), WallTime(60), other, RequestNumber(1), &Payload::Open.encode());
     let used = sessions.apply(LogIndex(3), WallTime(99), CLIENT, RequestNumber(2), &set("1", 0));
-    assert!(matches!(used, SessionAnswer::Result(_)));
+    assert!(matches!(used, SessionResponse::Result(_)));
     sessions.advance(WallTime(160));
     let gone = sessions.apply(LogIndex(5), WallTime(161), other, RequestNumber(2), &set_in(LogIndex(2), "2", 0));
-    assert_eq!(gone, SessionAnswer::NoSession);
+    assert_eq!(gone, SessionResponse::NoSession);
     let late = sessions.apply(LogIndex(6), WallTime(199), CLIENT, RequestNumber(3), &set("3", 0));
-    assert_eq!(late, SessionAnswer::NoSession);
+    assert_eq!(late, SessionResponse::NoSession);
     assert_eq!(sessions.machine().get("x"), Some("1"));
 }
 
@@ -134,12 +134,12 @@ fn new_session_rejects_commands_of_expired_one() {
     sessions.apply(LogIndex(3), WallTime(0), CLIENT, RequestNumber(3), &set("2", 0));
     assert_eq!(
         sessions.apply(LogIndex(4), WallTime(200), CLIENT, RequestNumber(4), &set("3", 0)),
-        SessionAnswer::NoSession
+        SessionResponse::NoSession
     );
     sessions.apply(LogIndex(5), WallTime(200), CLIENT, RequestNumber(5), &Payload::Open.encode());
     for (number, late) in [(2, "1"), (4, "3")] {
-        let answer = sessions.apply(LogIndex(6), WallTime(200), CLIENT, RequestNumber(number), &set(late, 0));
-        assert_eq!(answer, SessionAnswer::NoSession);
+        let response = sessions.apply(LogIndex(6), WallTime(200), CLIENT, RequestNumber(number), &set(late, 0));
+        assert_eq!(response, SessionResponse::NoSession);
     }
     assert_eq!(sessions.machine().get("x"), Some("2"));
     let next = sessions.apply(LogIndex(7), WallTime(200), CLIENT, RequestNumber(6), &set_in(LogIndex(5), "4", 0));
@@ -151,15 +151,15 @@ fn new_session_rejects_commands_of_expired_one() {
 fn duplicate_open_does_not_revive_old_commands() {
     for rule_on in [true, false] {
         let mut sessions =
-            if rule_on { opened() } else { opened().taking_any_session() }.with_idle_limit(TimeDelta(100));
+            if rule_on { opened() } else { opened().accepting_any_session() }.with_idle_limit(TimeDelta(100));
         sessions.apply(LogIndex(2), WallTime(0), CLIENT, RequestNumber(2), &set("1", 0));
         let again = sessions.apply(LogIndex(3), WallTime(50), CLIENT, RequestNumber(1), &Payload::Open.encode());
-        assert_eq!(again, SessionAnswer::Opened(LogIndex(1)), "the session goes on");
+        assert_eq!(again, SessionResponse::Opened(LogIndex(1)), "the session goes on");
         let copy = sessions.apply(LogIndex(4), WallTime(200), CLIENT, RequestNumber(1), &Payload::Open.encode());
-        assert_eq!(copy, SessionAnswer::Opened(LogIndex(4)));
+        assert_eq!(copy, SessionResponse::Opened(LogIndex(4)));
         sessions.apply(LogIndex(5), WallTime(200), CLIENT, RequestNumber(9), &set_in(LogIndex(4), "2", 0));
         let late = sessions.apply(LogIndex(6), WallTime(200), CLIENT, RequestNumber(2), &set("1", 0));
-        assert_eq!(late == SessionAnswer::NoSession, rule_on, "the rule is what refuses it: {late:?}");
+        assert_eq!(late == SessionResponse::NoSession, rule_on, "the rule is what refuses it: {late:?}");
         assert_eq!(sessions.machine().get("x"), Some(if rule_on { "2" } else { "1" }));
     }
 }
@@ -186,10 +186,10 @@ fn full_table_evicts_least_recently_used_session() {
         sessions.apply(LogIndex(2 + client), WallTime(0), id, RequestNumber(1), &Payload::Open.encode());
     }
     let evicted = sessions.apply(LogIndex(9_000), WallTime(0), CLIENT, RequestNumber(2), &set("1", 0));
-    assert_eq!(evicted, SessionAnswer::NoSession);
+    assert_eq!(evicted, SessionResponse::NoSession);
     let named = set_in(LogIndex(2), "1", 0);
     let kept = sessions.apply(LogIndex(9_001), WallTime(0), ClientId(100), RequestNumber(2), &named);
-    assert!(matches!(kept, SessionAnswer::Result(_)));
+    assert!(matches!(kept, SessionResponse::Result(_)));
 }
 
 #[test]
@@ -201,10 +201,10 @@ fn session_bounds_unacknowledged_results() {
     let next = RequestNumber(2 + MAX_RESULTS as u64);
     assert_eq!(
         sessions.apply(LogIndex(5_000), WallTime(0), CLIENT, next, &set("2", 0)),
-        SessionAnswer::TooManyOutstanding
+        SessionResponse::TooManyOutstanding
     );
     assert!(matches!(
         sessions.apply(LogIndex(5_001), WallTime(0), CLIENT, next, &set("2", 10)),
-        SessionAnswer::Result(_)
+        SessionResponse::Result(_)
     ));
 }

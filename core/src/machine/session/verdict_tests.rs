@@ -2,10 +2,10 @@
 
 use super::*;
 use crate::crypto::{Domain, Family, Hash256, Identity, Signer as _};
-use crate::machine::cluster::{Cluster, Command, SLASHED};
+use crate::machine::cluster::{ClusterMachine, Command, SLASHED};
 use crate::machine::kv::KeyValue;
 use crate::protocols::pbft::VoteTarget;
-use crate::replica::evidence::{Attestation, Offence, Signed};
+use crate::replica::evidence::{Attestation, Offence, SignedAttestation};
 use crate::replica::request::client_of;
 use crate::replica::testing::TestSigner;
 use crate::types::{NodeId, Sequence, Term};
@@ -17,12 +17,12 @@ fn two_commits(culprit: u32, bytes: [u8; 2]) -> Evidence {
         let attestation =
             Attestation::Commit(VoteTarget { view: Term(1), sequence: Sequence(2), hash: Hash256([byte; 32]) });
         let signature = TestSigner(Identity::Node(NodeId(culprit))).sign(&attestation.statement(&domain));
-        Signed { attestation, signature }
+        SignedAttestation { attestation, signature }
     });
     Evidence::of(NodeId(culprit), &domain, one, Some(other)).expect("a contradiction")
 }
 
-fn decide<S: StateMachine>(sessions: &mut Sessions<S>, index: u64, client: ClientId, payload: &[u8]) -> SessionAnswer {
+fn decide<S: StateMachine>(sessions: &mut Sessions<S>, index: u64, client: ClientId, payload: &[u8]) -> SessionResponse {
     sessions.apply(LogIndex(index), WallTime(index), client, RequestNumber(index), payload)
 }
 
@@ -34,13 +34,13 @@ fn of_a_node(node: u32) -> ClientId {
 fn first_evidence_convicts_and_second_is_ignored() {
     let mut sessions = Sessions::<KeyValue>::default();
     let first = two_commits(1, [1, 2]);
-    decide(&mut sessions, 1, of_a_node(2), &decided::payload(&first));
+    decide(&mut sessions, 1, of_a_node(2), &submission::payload(&first));
     let verdict = Conviction { culprit: NodeId(1), offence: Offence::TwoValues, evidence: first.hash(), instance: 4 };
     assert_eq!(sessions.convicted(), [verdict]);
     let before = sessions.digest();
-    decide(&mut sessions, 1, of_a_node(3), &decided::payload(&two_commits(1, [3, 4])));
+    decide(&mut sessions, 1, of_a_node(3), &submission::payload(&two_commits(1, [3, 4])));
     assert_eq!((sessions.convicted().len(), sessions.digest()), (1, before));
-    decide(&mut sessions, 1, of_a_node(3), &decided::payload(&two_commits(2, [3, 4])));
+    decide(&mut sessions, 1, of_a_node(3), &submission::payload(&two_commits(2, [3, 4])));
     assert_eq!(sessions.convicted().len(), 2, "another one is news");
     assert_ne!(sessions.digest(), before, "a state with another list is another state");
 }
@@ -49,7 +49,7 @@ fn first_evidence_convicts_and_second_is_ignored() {
 fn restored_cluster_drops_convictions() {
     use crate::snapshot::{Snapshot, SnapshotMeta};
     let mut sessions = Sessions::<KeyValue>::default();
-    decide(&mut sessions, 1, of_a_node(2), &decided::payload(&two_commits(1, [1, 2])));
+    decide(&mut sessions, 1, of_a_node(2), &submission::payload(&two_commits(1, [1, 2])));
     assert_eq!(sessions.convicted().len(), 1);
     let (index, membership) = (LogIndex(1), crate::membership::Membership::of(vec![NodeId(1)]));
     let (term, log_time, digest) = (Term(1), WallTime(1), sessions.snapshot_digest());
@@ -64,19 +64,19 @@ fn restored_cluster_drops_convictions() {
 fn invalid_evidence_leaves_state_unchanged() {
     let mut sessions = Sessions::<KeyValue>::default();
     let before = sessions.digest();
-    let sound = decided::payload(&two_commits(1, [1, 2]));
+    let sound = submission::payload(&two_commits(1, [1, 2]));
     // The request comes from a client instead of a node.
-    assert_eq!(decide(&mut sessions, 1, ClientId(7), &sound), SessionAnswer::Malformed);
+    assert_eq!(decide(&mut sessions, 1, ClientId(7), &sound), SessionResponse::Malformed);
     // The payload is not evidence, or has trailing bytes.
-    assert_eq!(decide(&mut sessions, 1, of_a_node(2), b"evidence"), SessionAnswer::Malformed);
-    assert_eq!(decide(&mut sessions, 1, of_a_node(2), &[&sound[..], b"!"].concat()), SessionAnswer::Malformed);
+    assert_eq!(decide(&mut sessions, 1, of_a_node(2), b"evidence"), SessionResponse::Malformed);
+    assert_eq!(decide(&mut sessions, 1, of_a_node(2), &[&sound[..], b"!"].concat()), SessionResponse::Malformed);
     // The attestations are in non-canonical order.
     let bytes = two_commits(1, [1, 2]).encode();
     let mut turned = bytes.to_vec();
     let at = turned.windows(32).position(|window| window == [1; 32]).expect("the first value");
     turned[at..at + 32].fill(3);
     let turned = [b"evidence", &turned[..]].concat();
-    assert_eq!(decide(&mut sessions, 1, of_a_node(2), &turned), SessionAnswer::Malformed);
+    assert_eq!(decide(&mut sessions, 1, of_a_node(2), &turned), SessionResponse::Malformed);
     assert_eq!((sessions.convicted(), sessions.digest()), (&[][..], before));
 }
 
@@ -84,7 +84,7 @@ fn invalid_evidence_leaves_state_unchanged() {
 fn snapshot_round_trips_with_and_without_convictions() {
     let mut sessions = Sessions::<KeyValue>::default();
     let none = sessions.snapshot();
-    decide(&mut sessions, 1, of_a_node(2), &decided::payload(&two_commits(1, [1, 2])));
+    decide(&mut sessions, 1, of_a_node(2), &submission::payload(&two_commits(1, [1, 2])));
     for whole in [sessions.clone(), sessions.project(&[5, 9])] {
         let mut restored = Sessions::<KeyValue>::default();
         restored.restore(&whole.snapshot()).expect("a state");
@@ -99,16 +99,16 @@ fn snapshot_round_trips_with_and_without_convictions() {
 
 #[test]
 fn conviction_quarantines_and_slashes_node() {
-    let mut sessions = Sessions::<Cluster>::default();
+    let mut sessions = Sessions::<ClusterMachine>::default();
     let join: Command = "join node n1 zone-a 8".parse().expect("a command");
     sessions.machine.apply(LogIndex(1), WallTime(0), &join.encode());
     let evidence = two_commits(1, [1, 2]);
-    decide(&mut sessions, 1, of_a_node(2), &decided::payload(&evidence));
-    decide(&mut sessions, 1, of_a_node(3), &decided::payload(&two_commits(1, [3, 4])));
-    decide(&mut sessions, 1, of_a_node(2), &decided::payload(&two_commits(2, [1, 2])));
-    let node = sessions.machine().look("node/n1");
+    decide(&mut sessions, 1, of_a_node(2), &submission::payload(&evidence));
+    decide(&mut sessions, 1, of_a_node(3), &submission::payload(&two_commits(1, [3, 4])));
+    decide(&mut sessions, 1, of_a_node(2), &submission::payload(&two_commits(2, [1, 2])));
+    let node = sessions.machine().lookup("node/n1");
     assert_eq!(node, Some(format!("zone-a 0/8 slashed {SLASHED} quarantined two-values")));
     let name = evidence.verified().expect("a verdict").name();
-    assert_eq!(sessions.machine().look(&format!("evidence/{name}")), Some(format!("n1 {SLASHED}")));
-    assert_eq!((sessions.machine().look("node/n2"), sessions.convicted().len()), (None, 2), "nobody knows that one");
+    assert_eq!(sessions.machine().lookup(&format!("evidence/{name}")), Some(format!("n1 {SLASHED}")));
+    assert_eq!((sessions.machine().lookup("node/n2"), sessions.convicted().len()), (None, 2), "nobody knows that one");
 }

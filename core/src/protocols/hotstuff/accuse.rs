@@ -5,7 +5,7 @@
 //! because membership is fixed within an instance.
 
 use super::{BlockId, Config, Effects, HotStuff, Message, QuorumCertificate, Timeout, TimeoutCertificate, Vote};
-use crate::replica::evidence::{Accuser, Attestation, Signed};
+use crate::replica::evidence::{Accuser, Attestation, SignedAttestation};
 use crate::rules::Rules;
 use crate::types::{NodeId, Now};
 
@@ -18,7 +18,7 @@ pub(super) fn accuser<R: Rules>(config: &Config<R>, me: NodeId) -> Accuser {
 impl<R: Rules> HotStuff<R> {
     /// Checks the attestations in a message for conflicts. Skips redundant votes and certificates, because their
     /// signatures were not verified.
-    pub(super) fn listen(&mut self, from: NodeId, message: &Message) {
+    pub(super) fn scan_for_evidence(&mut self, from: NodeId, message: &Message) {
         if !self.accuser.is_on() {
             return;
         }
@@ -28,11 +28,11 @@ impl<R: Rules> HotStuff<R> {
             Message::TimeoutCertificate(proof) => proof.view >= self.view,
             Message::Timeout(timeout) if timeout.vote.as_ref().is_some_and(|vote| !self.wants_vote(vote)) => {
                 let rest = Message::Timeout(Box::new(Timeout { vote: None, ..(**timeout).clone() }));
-                return self.accuser.listen(0, |mut take| attestations_in_hotstuff(&rest, from, &mut take));
+                return self.accuser.scan(0, |mut take| attestations_in_hotstuff(&rest, from, &mut take));
             }
             Message::Timeout(_) => true,
             Message::Proposal(proposal) => {
-                self.accuser.show(0, proposal.block.hash(), proposal.block.header());
+                self.accuser.record_header(0, proposal.block.hash(), proposal.block.header());
                 true
             }
             Message::Blocks(_)
@@ -46,31 +46,31 @@ impl<R: Rules> HotStuff<R> {
             | Message::Epoch(_) => false,
         };
         if is_verified {
-            self.accuser.listen(0, |mut take| attestations_in_hotstuff(message, from, &mut take));
+            self.accuser.scan(0, |mut take| attestations_in_hotstuff(message, from, &mut take));
         }
     }
 
     /// Broadcasts the evidence that is due, and submits it for ordering.
     pub(super) fn accuse(&mut self, now: Now, out: &mut Effects) {
-        let said = self.accuser.due(now.mono, self.kernel.signer.as_deref(), out);
-        for (evidence, request) in said {
+        let due = self.accuser.due(now.mono, self.kernel.signer.as_deref(), out);
+        for (evidence, request) in due {
             self.broadcast(&Message::Evidence(evidence), None, out);
-            self.kernel.pool.take_in(now.mono, vec![request], out);
+            self.kernel.pool.admit_requests(now.mono, vec![request], out);
         }
     }
 }
 
 /// Passes each attestation in a verified message to `take`, with its signer. Must not be called for a redundant message
 /// whose signature verification was skipped.
-pub(crate) fn attestations_in_hotstuff(message: &Message, from: NodeId, take: &mut impl FnMut(NodeId, Signed)) {
-    let voted = |vote: &Vote| Signed {
+pub(crate) fn attestations_in_hotstuff(message: &Message, from: NodeId, take: &mut impl FnMut(NodeId, SignedAttestation)) {
+    let voted = |vote: &Vote| SignedAttestation {
         attestation: Attestation::Vote(BlockId { view: vote.view, block: vote.block }),
         signature: vote.signature,
     };
     match message {
         Message::Proposal(proposal) => {
             let block = BlockId { view: proposal.block.view(), block: proposal.block.hash() };
-            take(from, Signed { attestation: Attestation::Proposal(block), signature: proposal.signature });
+            take(from, SignedAttestation { attestation: Attestation::Proposal(block), signature: proposal.signature });
             attestations_in_certificate(proposal.block.justify(), take);
             proposal.entered_by.iter().for_each(|proof| attestations_in_timeouts(proof, take));
         }
@@ -78,7 +78,7 @@ pub(crate) fn attestations_in_hotstuff(message: &Message, from: NodeId, take: &m
         Message::Certificate(certificate) => attestations_in_certificate(certificate, take),
         Message::Timeout(timeout) => {
             let attestation = Attestation::Timeout { view: timeout.view, high: timeout.high.view };
-            take(from, Signed { attestation, signature: timeout.signature });
+            take(from, SignedAttestation { attestation, signature: timeout.signature });
             attestations_in_certificate(&timeout.high, take);
             timeout.entered_by.iter().for_each(|proof| attestations_in_timeouts(proof, take));
             timeout.vote.iter().for_each(|vote| take(from, voted(vote)));
@@ -97,19 +97,19 @@ pub(crate) fn attestations_in_hotstuff(message: &Message, from: NodeId, take: &m
     }
 }
 
-fn attestations_in_certificate(certificate: &QuorumCertificate, take: &mut impl FnMut(NodeId, Signed)) {
+fn attestations_in_certificate(certificate: &QuorumCertificate, take: &mut impl FnMut(NodeId, SignedAttestation)) {
     let QuorumCertificate { view, block, certificate } = certificate;
     for (voter, signature) in certificate.signatures() {
         let attestation = Attestation::Vote(BlockId { view: *view, block: *block });
-        take(*voter, Signed { attestation, signature: *signature });
+        take(*voter, SignedAttestation { attestation, signature: *signature });
     }
 }
 
-fn attestations_in_timeouts(proof: &TimeoutCertificate, take: &mut impl FnMut(NodeId, Signed)) {
+fn attestations_in_timeouts(proof: &TimeoutCertificate, take: &mut impl FnMut(NodeId, SignedAttestation)) {
     for ((voter, signature), high) in proof.certificate.signatures().iter().zip(&proof.highs) {
         take(
             *voter,
-            Signed { attestation: Attestation::Timeout { view: proof.view, high: *high }, signature: *signature },
+            SignedAttestation { attestation: Attestation::Timeout { view: proof.view, high: *high }, signature: *signature },
         );
     }
 }

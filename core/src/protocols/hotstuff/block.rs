@@ -19,7 +19,7 @@ use crate::types::Term;
 /// A batch of requests, together with the QC for the parent block. The hash is not transmitted; the receiver recomputes
 /// it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(from = "Parts", into = "Parts")]
+#[serde(from = "BlockWire", into = "BlockWire")]
 pub struct Block {
     view: Term,
     justify: Arc<QuorumCertificate>,
@@ -29,19 +29,19 @@ pub struct Block {
 
 /// The serialized form of a block, without the hash.
 #[derive(Clone, Serialize, Deserialize)]
-struct Parts {
+struct BlockWire {
     view: Term,
     justify: Arc<QuorumCertificate>,
     batch: Batch,
 }
 
-impl From<Parts> for Block {
-    fn from(Parts { view, justify, batch }: Parts) -> Self {
+impl From<BlockWire> for Block {
+    fn from(BlockWire { view, justify, batch }: BlockWire) -> Self {
         Self::new(view, justify, batch)
     }
 }
 
-impl From<Block> for Parts {
+impl From<Block> for BlockWire {
     fn from(Block { view, justify, batch, .. }: Block) -> Self {
         Self { view, justify, batch }
     }

@@ -24,9 +24,9 @@ pub(super) struct BlockTree {
     root: Root,
     blocks: LiteMap<Hash256, Arc<Block>>,
     /// The highest view whose commit a proposal has announced to all replicas.
-    told: Term,
-    /// The views above `told` whose blocks contain requests.
-    untold: Vec<Term>,
+    announced: Term,
+    /// The views above `announced` whose blocks contain requests.
+    unannounced: Vec<Term>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,23 +38,23 @@ pub(super) struct Root {
 
 impl BlockTree {
     pub(super) fn new(root: Root) -> Self {
-        Self { root, blocks: LiteMap::new(), told: root.view, untold: Vec::new() }
+        Self { root, blocks: LiteMap::new(), announced: root.view, unannounced: Vec::new() }
     }
 
     /// Records that a proposal has announced all commits up to view `committed`.
-    pub(super) fn tell(&mut self, committed: Term) {
-        self.told = self.told.max(committed);
-        self.untold.retain(|view| *view > committed);
+    pub(super) fn mark_announced(&mut self, committed: Term) {
+        self.announced = self.announced.max(committed);
+        self.unannounced.retain(|view| *view > committed);
     }
 
     /// The highest view whose commit a proposal has announced.
-    pub(super) fn told(&self) -> Term {
-        self.told
+    pub(super) fn announced(&self) -> Term {
+        self.announced
     }
 
     /// Whether a block with requests still waits for a proposal to announce its commit.
-    pub(super) fn has_untold(&self) -> bool {
-        !self.untold.is_empty()
+    pub(super) fn has_unannounced(&self) -> bool {
+        !self.unannounced.is_empty()
     }
 
     pub(super) fn root(&self) -> Root {
@@ -62,7 +62,7 @@ impl BlockTree {
     }
 
     /// Sets the root's hash to `block` if it is still unknown. Returns whether the root's hash equals `block`.
-    pub(super) fn name_root(&mut self, block: Hash256) -> bool {
+    pub(super) fn set_root_hash(&mut self, block: Hash256) -> bool {
         *self.root.block.get_or_insert(block) == block
     }
 
@@ -71,7 +71,7 @@ impl BlockTree {
     }
 
     /// Whether this block is in the tree, or is the root.
-    pub(super) fn knows(&self, hash: &Hash256) -> bool {
+    pub(super) fn contains(&self, hash: &Hash256) -> bool {
         self.root.block == Some(*hash) || self.blocks.contains_key(hash)
     }
 
@@ -81,17 +81,17 @@ impl BlockTree {
 
     /// Whether a block's parent is in the tree, or is the root.
     pub(super) fn connects(&self, block: &Block) -> bool {
-        self.knows(&block.parent()) || (self.root.block.is_none() && block.justify().view == self.root.view)
+        self.contains(&block.parent()) || (self.root.block.is_none() && block.justify().view == self.root.view)
     }
 
     /// Inserts a block if its parent is known. Returns whether the block was newly inserted.
     pub(super) fn insert(&mut self, block: &Arc<Block>) -> bool {
         if block.justify().view == self.root.view {
-            self.name_root(block.parent());
+            self.set_root_hash(block.parent());
         }
         let is_new = self.connects(block) && self.blocks.insert(block.hash(), Arc::clone(block)).is_none();
-        if is_new && block.view() > self.told && !block.batch().is_null() {
-            self.untold.push(block.view());
+        if is_new && block.view() > self.announced && !block.batch().is_null() {
+            self.unannounced.push(block.view());
         }
         is_new
     }

@@ -5,24 +5,24 @@
 //! stable. A single write then replaces the log and the blocks up to the checkpoint with the snapshot.
 //!
 //! Memory bounds: one snapshot in progress, two snapshots that are not yet stable, and peers' votes for the next
-//! [`AHEAD`] checkpoints.
+//! [`MAX_CHECKPOINTS_AHEAD`] checkpoints.
 
 use std::sync::Arc;
 
 use super::message::{Message, SignedCheckpoint};
-use super::{Committed, Effects, Event, HotStuff, Root};
+use super::{CommitPoint, Effects, Event, HotStuff, Root};
 use crate::replica::kernel::Execution;
 use crate::replica::{Checkpoint, StableCheckpoint};
 use crate::rules::Rules;
-use crate::snapshot::Taken;
+use crate::snapshot::TakenSnapshot;
 use crate::types::{NodeId, Sequence};
 
 /// A replica keeps votes for this many checkpoints beyond the latest stable one. If it lags further, it catches up from
 /// a checkpoint certificate.
-const AHEAD: u64 = 4;
+const MAX_CHECKPOINTS_AHEAD: u64 = 4;
 
 /// The maximum number of snapshots kept while their checkpoints are not yet stable.
-const TAKEN: usize = 2;
+const MAX_PENDING_SNAPSHOTS: usize = 2;
 
 impl<R: Rules> HotStuff<R> {
     /// The sequence number of the stored snapshot.
@@ -39,7 +39,7 @@ impl<R: Rules> HotStuff<R> {
     }
 
     /// Signs and broadcasts the checkpoint of a finished snapshot.
-    pub(super) fn on_snapshot_taken(&mut self, taken: Taken, out: &mut Effects) {
+    pub(super) fn on_snapshot_taken(&mut self, taken: TakenSnapshot, out: &mut Effects) {
         let (next, end) = (self.low().next(), self.end.as_ref().map(|end| (end.at.sequence, &end.members)));
         let Some(taken) = self.snapshots.taken(&self.kernel, next, end, taken) else { return };
         let checkpoint = taken.checkpoint;
@@ -47,7 +47,7 @@ impl<R: Rules> HotStuff<R> {
             self.snapshots.end = Some(taken);
             return;
         }
-        if self.snapshots.pending.len() >= TAKEN {
+        if self.snapshots.pending.len() >= MAX_PENDING_SNAPSHOTS {
             self.snapshots.pending.remove(0);
         }
         self.snapshots.pending.push(taken);
@@ -72,14 +72,14 @@ impl<R: Rules> HotStuff<R> {
             }
             return;
         }
-        if self.snapshots.is_checkpoint(sequence) && sequence.0 <= proven.0 + AHEAD * interval {
+        if self.snapshots.is_checkpoint(sequence) && sequence.0 <= proven.0 + MAX_CHECKPOINTS_AHEAD * interval {
             self.count_checkpoint(from, signed, out);
         }
     }
 
     fn count_checkpoint(&mut self, from: NodeId, signed: &SignedCheckpoint, out: &mut Effects) {
         let SignedCheckpoint { checkpoint, signature } = *signed;
-        if let Some(proof) = self.snapshots.votes.take(from, checkpoint, signature, &self.quorum) {
+        if let Some(proof) = self.snapshots.votes.add(from, checkpoint, signature, &self.quorum) {
             self.learn_stable(proof, out);
         }
     }
@@ -108,12 +108,12 @@ impl<R: Rules> HotStuff<R> {
         }
         out.note(|| Event::CheckpointStable { index, signers: proof.certificate.voters().collect() }.into());
         let (view, block) = (self.view_of(term), Some(own.chain));
-        self.kernel.persist.forget_after(self.kernel.log.last_index());
+        self.kernel.persist.invalidate_after(self.kernel.log.last_index());
         self.snapshots.store(&mut self.kernel, own);
         self.kernel.persist.stable(&proof);
         self.stable = Some(proof);
         if view > self.root.view {
-            self.root = Committed { view, block, sequence, index, log_time: Some(log_time) };
+            self.root = CommitPoint { view, block, sequence, index, log_time: Some(log_time) };
             self.tree.move_root(Root { view, block });
         }
     }

@@ -10,7 +10,7 @@
 use std::sync::Arc;
 
 use super::message::QuorumCertificate;
-use super::{Block, Committed, Effects, Event, HotStuff, Root};
+use super::{Block, CommitPoint, Effects, Event, HotStuff, Root};
 use crate::replica::kernel::Execution;
 use crate::rules::{Rule, Rules};
 use crate::types::{LogIndex, Term};
@@ -27,7 +27,7 @@ impl<R: Rules> HotStuff<R> {
     }
 
     /// Applies the commit rule to `third`, a certified block below the highest QC. This may commit its grandparent.
-    pub(super) fn commit_beside(&mut self, third: &Block, certificate: &Arc<QuorumCertificate>, out: &mut Effects) {
+    pub(super) fn commit_on_fork(&mut self, third: &Block, certificate: &Arc<QuorumCertificate>, out: &mut Effects) {
         let Some((first, views)) = self.three_chain(third) else { return };
         // Always true while all rules are enabled. This check must not compensate for a disabled rule.
         let follows = self.committed.block.is_none_or(|committed| self.tree.extends(first.hash(), committed));
@@ -61,22 +61,22 @@ impl<R: Rules> HotStuff<R> {
 
     /// The highest view whose commit `block` proves to its receivers. This replica may know of later commits from a QC
     /// on an abandoned branch, which its peers do not have.
-    fn told_by(&self, block: &Block) -> Term {
-        let thirds = self.tree.chain(block.parent()).take_while(|third| third.view() > self.tree.told());
+    fn announced_by(&self, block: &Block) -> Term {
+        let thirds = self.tree.chain(block.parent()).take_while(|third| third.view() > self.tree.announced());
         let mut chains = thirds.filter_map(|third| self.three_chain(third));
         chains.find(|(_, views)| self.commits(*views)).map_or(Term(0), |(first, _)| first.view())
     }
 
     /// Records the commits that this block announces to all replicas.
-    pub(super) fn tell(&mut self, block: &Block) {
-        let told = self.told_by(block);
-        self.tree.tell(told);
+    pub(super) fn mark_announced(&mut self, block: &Block) {
+        let announced = self.announced_by(block);
+        self.tree.mark_announced(announced);
     }
 
     /// After a restart, treats the stored blocks as received by all replicas.
-    pub(super) fn recover_told(&mut self) {
-        let told = self.tree.iter().map(|block| self.told_by(block)).max();
-        self.tree.tell(told.unwrap_or_default());
+    pub(super) fn recover_announced(&mut self) {
+        let announced = self.tree.iter().map(|block| self.announced_by(block)).max();
+        self.tree.mark_announced(announced.unwrap_or_default());
     }
 
     fn commit(&mut self, last: &Arc<Block>, out: &mut Effects) {
@@ -119,9 +119,9 @@ impl<R: Rules> HotStuff<R> {
     }
 
     /// Queues the client replies, and the snapshot if one is due, for a block whose entries start after index `after`.
-    fn await_application(&mut self, after: LogIndex, at: Committed, block: &Block) {
+    fn await_application(&mut self, after: LogIndex, at: CommitPoint, block: &Block) {
         let execution = Execution { sequence: at.sequence, last: at.index, hash: block.hash() };
-        self.kernel.unanswered.push_back((after, execution));
+        self.kernel.awaiting_reply.push_back((after, execution));
         if self.snapshots.is_checkpoint(at.sequence) || self.is_end(at.sequence) {
             self.due.push_back(execution);
         }
@@ -186,11 +186,11 @@ impl<R: Rules> HotStuff<R> {
     pub(super) fn recover_executing(&mut self) {
         let Some(last) = self.committed.block else { return };
         let chain: Vec<_> = self.tree.chain(last).cloned().collect();
-        let mut at: Committed = self.root;
+        let mut at: CommitPoint = self.root;
         for block in chain.iter().rev() {
             let after = at.index;
             at = at.with(block);
-            self.look_for_end(at, block, |_| ());
+            self.check_end(at, block, |_| ());
             if at.index > self.kernel.applied && !block.batch().is_null() {
                 self.await_application(after, at, block);
             }

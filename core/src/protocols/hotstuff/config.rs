@@ -8,7 +8,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::crypto::{Domain, Family};
-use crate::few;
+use crate::small_sort;
 use crate::replica::epoch::Root;
 use crate::replica::{Signers, Tolerance, pool};
 use crate::rules::AllOn;
@@ -91,7 +91,7 @@ impl<R> Config<R> {
     /// Creates a configuration with default settings for the given voters.
     #[must_use]
     pub fn new(cluster: u64, voters: Vec<NodeId>, signers: Arc<dyn Signers>, rules: R) -> Self {
-        let voters = few::distinct(voters);
+        let voters = small_sort::distinct(voters);
         let settings = Settings::default();
         Self { cluster, configuration: 0, instance: 0, voters, root: None, settings, signers, rules }
     }

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use super::{Config, HardState, HotStuff, Message};
 use crate::crypto::Hash256;
-use crate::few;
+use crate::small_sort;
 use crate::membership::Membership;
-use crate::replica::epoch::{Instance, Root, Setting, in_epochs};
+use crate::replica::epoch::{Instance, Root, EpochSettings, in_epochs};
 use crate::replica::{Bundle, Checkpoint, Chunk, FetchChunk};
 use crate::rules::{Rule, Rules};
 use crate::snapshot::Snapshot;
@@ -16,8 +16,8 @@ use crate::types::{LogIndex, NodeId, Sequence, WriteId};
 in_epochs!(Message::Later, HardState);
 
 impl<R: Rules> Instance for HotStuff<R> {
-    fn setting(config: &Config<R>) -> Setting {
-        Setting {
+    fn epoch_settings(config: &Config<R>) -> EpochSettings {
+        EpochSettings {
             domain: config.domain(),
             signers: Arc::clone(&config.signers),
             pause: config.settings.view_timeout,
@@ -30,12 +30,12 @@ impl<R: Rules> Instance for HotStuff<R> {
         config.rules.on(rule)
     }
 
-    fn first_voters(config: &Config<R>) -> &[NodeId] {
+    fn initial_voters(config: &Config<R>) -> &[NodeId] {
         &config.voters
     }
 
     fn in_epoch(config: &Config<R>, epoch: u64, voters: &[NodeId], root: Option<Arc<Root>>) -> Config<R> {
-        let voters = few::distinct(voters.iter().copied());
+        let voters = small_sort::distinct(voters.iter().copied());
         Config { configuration: epoch, instance: epoch, voters, root, ..config.clone() }
     }
 
@@ -55,9 +55,9 @@ impl<R: Rules> Instance for HotStuff<R> {
     fn succeed(&mut self, before: &Self) {
         self.kernel.persist = before.kernel.persist.clone();
         // The log may have shrunk if `Rule::EpochEndsAtChange`, which discards blocks after the final one, is disabled.
-        self.kernel.persist.forget_after(self.kernel.log.last_index());
+        self.kernel.persist.invalidate_after(self.kernel.log.last_index());
         self.kernel.applied = self.kernel.applied.max(before.kernel.applied);
-        self.kernel.apply_asked = self.kernel.apply_asked.max(before.kernel.apply_asked);
+        self.kernel.apply_requested = self.kernel.apply_requested.max(before.kernel.apply_requested);
         self.accuser.succeed(&before.accuser);
         self.kernel.expiry = before.kernel.expiry;
     }

@@ -49,7 +49,7 @@ pub enum Event {
         /// The block's hash.
         block: Hash256,
         /// Why the proposal was rejected.
-        reason: VoteRefusal,
+        reason: VoteRejection,
     },
     /// The replica counted a vote.
     VoteCounted {
@@ -204,7 +204,7 @@ pub enum ViewReason {
 
 /// Why a replica did not vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum VoteRefusal {
+pub enum VoteRejection {
     /// The replica has already voted or timed out in that view.
     Voted {
         /// The highest view in which the replica has voted or timed out.

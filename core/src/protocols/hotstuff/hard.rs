@@ -2,7 +2,7 @@
 //!
 //! A replica persists its voting state, its highest QC, its commit point, and the blocks since the last stable
 //! checkpoint. A quorum therefore has a durable copy of each certified block. A write carries only the changes, and
-//! [`Hard::absorb`] merges them.
+//! [`Hard::merge`] merges them.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::block::Block;
 use super::message::{QuorumCertificate, TimeoutCertificate};
-use super::safety::Promises;
+use super::safety::VotingState;
 use crate::crypto::{Domain, Hash256};
 use crate::replica::{Checkpoint, StableCheckpoint, epoch};
 use crate::storage::Hard;
@@ -18,7 +18,7 @@ use crate::types::{LogIndex, Sequence, Term, WallTime};
 
 /// A commit point: a committed block and the log position after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Committed {
+pub struct CommitPoint {
     /// The block's view.
     pub view: Term,
     /// The block's hash. `None` immediately after a snapshot was installed.
@@ -31,7 +31,7 @@ pub struct Committed {
     pub log_time: Option<WallTime>,
 }
 
-impl Default for Committed {
+impl Default for CommitPoint {
     /// Returns the commit point of the genesis block.
     fn default() -> Self {
         let (view, block) = (Term(0), Some(Hash256::ZERO));
@@ -39,7 +39,7 @@ impl Default for Committed {
     }
 }
 
-impl Committed {
+impl CommitPoint {
     /// Returns the genesis block of an instance that starts from `root`. The hash covers the state and the instance, so
     /// a block can never extend a block of another instance.
     #[must_use]
@@ -68,11 +68,11 @@ impl Committed {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct HardState {
     /// The voting state: the last vote, proposal and timeout, and the locked block.
-    pub promises: Promises,
+    pub promises: VotingState,
     /// The last committed block.
-    pub committed: Committed,
+    pub committed: CommitPoint,
     /// The committed ancestor of all blocks in `blocks`.
-    pub root: Committed,
+    pub root: CommitPoint,
     /// The highest QC (§4.2, "prepareQC"; §5, "genericQC").
     pub high: Option<Arc<QuorumCertificate>>,
     /// The timeout certificate that ended the previous view.
@@ -88,12 +88,12 @@ pub struct HardState {
 }
 
 impl Hard for HardState {
-    fn absorb(&mut self, later: Self) {
+    fn merge(&mut self, later: Self) {
         if self.epoch.ends_with(&later.epoch) {
             *self = Self { epoch: std::mem::take(&mut self.epoch), ..Self::default() };
         }
         let Self { promises, committed, root, high, entered_by, blocks, dropped, stable, epoch } = later;
-        self.epoch.absorb(epoch);
+        self.epoch.merge(epoch);
         (self.promises, self.committed, self.root) = (promises, committed, root);
         self.high = high.or(self.high.take());
         self.entered_by = entered_by.or(self.entered_by.take());

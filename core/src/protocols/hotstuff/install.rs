@@ -8,20 +8,20 @@
 use std::sync::Arc;
 
 use super::message::Message;
-use super::{BlockTree, Committed, Effects, Event, HotStuff, IgnoreReason, Root};
+use super::{BlockTree, CommitPoint, Effects, Event, HotStuff, IgnoreReason, Root};
 use crate::crypto::Hash256;
 use crate::log::Log;
 use crate::replica::kernel::{Checkpointed, Snapshots};
-use crate::replica::transfer::Arrival;
-use crate::replica::{Chunk, FetchChunk, StableCheckpoint, Transfer};
+use crate::replica::transfer::ChunkOutcome;
+use crate::replica::{Chunk, FetchChunk, StableCheckpoint, SnapshotTransfer};
 use crate::rules::Rules;
 use crate::snapshot::Snapshot;
 use crate::types::{MonoTime, NodeId, Now};
 
 /// A snapshot transfer in progress.
 #[derive(Clone, Debug)]
-pub(super) struct Incoming {
-    transfer: Transfer,
+pub(super) struct IncomingSnapshot {
+    transfer: SnapshotTransfer,
     pub(super) deadline: MonoTime,
 }
 
@@ -39,7 +39,7 @@ impl<R: Rules> HotStuff<R> {
             .incoming
             .as_ref()
             .is_none_or(|incoming| incoming.transfer.proof().checkpoint.sequence < proof.checkpoint.sequence);
-        if is_ahead && is_later && self.sync.has_asked(from) && self.sync.installing.is_none() {
+        if is_ahead && is_later && self.sync.has_requested(from) && self.sync.installing.is_none() {
             self.begin_transfer(now, from, proof, out);
         }
     }
@@ -47,13 +47,13 @@ impl<R: Rules> HotStuff<R> {
     pub(super) fn begin_transfer(&mut self, now: Now, from: NodeId, proof: StableCheckpoint, out: &mut Effects) {
         let (index, bytes) = (proof.checkpoint.index, proof.checkpoint.bytes);
         let limit = self.config.settings.max_snapshot_bytes;
-        let Some(transfer) = Transfer::new(proof, self.kernel.members.clone(), from, limit) else { return };
+        let Some(transfer) = SnapshotTransfer::new(proof, self.kernel.members.clone(), from, limit) else { return };
         out.note(|| Event::TransferBegan { index, from, bytes }.into());
-        self.sync.incoming = Some(Incoming { transfer, deadline: now.mono });
-        self.ask_for_chunk(now, out);
+        self.sync.incoming = Some(IncomingSnapshot { transfer, deadline: now.mono });
+        self.request_chunk(now, out);
     }
 
-    fn ask_for_chunk(&mut self, now: Now, out: &mut Effects) {
+    fn request_chunk(&mut self, now: Now, out: &mut Effects) {
         let retry = self.config.settings.fetch_retry;
         let Some(incoming) = &mut self.sync.incoming else { return };
         incoming.deadline = now.mono + retry;
@@ -75,9 +75,9 @@ impl<R: Rules> HotStuff<R> {
         if let Some(next) = self.next_source(proof, source)
             && let Some(incoming) = &mut self.sync.incoming
         {
-            incoming.transfer.ask(next);
+            incoming.transfer.switch_source(next);
         }
-        self.ask_for_chunk(now, out);
+        self.request_chunk(now, out);
     }
 
     /// Responds with a chunk of the stable snapshot, or with its checkpoint certificate if another snapshot was
@@ -85,7 +85,7 @@ impl<R: Rules> HotStuff<R> {
     pub(super) fn on_fetch_chunk(&mut self, from: NodeId, fetch: &FetchChunk, out: &mut Effects) {
         let (Some(stable), Some((_, snapshot))) = (&self.stable, self.snapshots.newest()) else { return };
         let bytes = self.config.settings.chunk_bytes;
-        match fetch.answer(stable.checkpoint.snapshot, &snapshot.data, bytes) {
+        match fetch.respond(stable.checkpoint.snapshot, &snapshot.data, bytes) {
             Some(chunk) => out.send(from, Message::Chunk(chunk), None),
             None if fetch.snapshot != stable.checkpoint.snapshot => {
                 out.send(from, Message::Stable(Box::new((**stable).clone())), None);
@@ -96,15 +96,15 @@ impl<R: Rules> HotStuff<R> {
 
     pub(super) fn on_chunk(&mut self, now: Now, from: NodeId, chunk: &Chunk, out: &mut Effects) {
         let Some(incoming) = &mut self.sync.incoming else { return Self::ignore(from, IgnoreReason::NotAsked, out) };
-        match incoming.transfer.take(from, chunk) {
-            Arrival::Ignored => Self::ignore(from, IgnoreReason::NotAsked, out),
-            Arrival::More(_) => self.ask_for_chunk(now, out),
-            Arrival::Forged { by } => {
+        match incoming.transfer.on_chunk(from, chunk) {
+            ChunkOutcome::Ignored => Self::ignore(from, IgnoreReason::NotAsked, out),
+            ChunkOutcome::More(_) => self.request_chunk(now, out),
+            ChunkOutcome::Forged { by } => {
                 out.note(|| Event::TransferSpoilt { by }.into());
                 incoming.deadline = now.mono;
                 self.retry_transfer(now, out);
             }
-            Arrival::Complete(snapshot) => {
+            ChunkOutcome::Complete(snapshot) => {
                 let proof = Arc::new(incoming.transfer.proof().clone());
                 self.sync.incoming = None;
                 if proof.checkpoint.sequence > self.committed.sequence || self.held {
@@ -127,22 +127,22 @@ impl<R: Rules> HotStuff<R> {
         self.held = false;
         if !self.config.is_root(proof) {
             let view = self.view_of(base.term);
-            self.committed = Committed { view, block: None, sequence, index, log_time };
+            self.committed = CommitPoint { view, block: None, sequence, index, log_time };
             self.root = self.committed;
             self.tree = BlockTree::new(Root { view, block: None });
             self.kernel.pool.clear();
         }
-        self.kernel.unanswered.clear();
+        self.kernel.awaiting_reply.clear();
         self.due.clear();
         // Reset the snapshot state, keeping only the votes for later checkpoints.
         let fresh = Snapshots::new(self.config.settings.checkpoint_interval, None);
         self.snapshots.votes = std::mem::replace(&mut self.snapshots, fresh).votes;
         self.snapshots.stabilize(sequence);
         let state = Checkpointed { checkpoint: proof.checkpoint, chain: Hash256::ZERO, snapshot };
-        let ticket = self.snapshots.store(&mut self.kernel, state);
+        let write_id = self.snapshots.store(&mut self.kernel, state);
         self.kernel.persist.stable(proof);
         (self.stable, self.proven) = (Some(Arc::clone(proof)), Some(Arc::clone(proof)));
-        self.sync.installing = Some((ticket, index));
+        self.sync.installing = Some((write_id, index));
         self.progress_made();
         out.note(|| Event::StateInstalled { index }.into());
         self.commit_certified(out);
@@ -150,11 +150,11 @@ impl<R: Rules> HotStuff<R> {
 
     /// Restores the state from a fetched snapshot once it is durable, then fetches the later blocks.
     pub(super) fn restore_if_durable(&mut self, now: Now, out: &mut Effects) {
-        if let Some((ticket, index)) = self.sync.installing
-            && self.kernel.persist.is_complete(ticket)
+        if let Some((write_id, index)) = self.sync.installing
+            && self.kernel.persist.is_complete(write_id)
         {
             self.sync.installing = None;
-            self.kernel.apply_asked = index;
+            self.kernel.apply_requested = index;
             out.restore(index);
             self.resume_fetch(now, out);
         }

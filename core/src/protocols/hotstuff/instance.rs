@@ -20,8 +20,8 @@ use std::sync::Arc;
 
 use super::block::Block;
 use super::message::Message;
-use super::{Committed, Config, Effects, HotStuff, IgnoreReason};
-use crate::few;
+use super::{CommitPoint, Config, Effects, HotStuff, IgnoreReason};
+use crate::small_sort;
 use crate::membership::Membership;
 use crate::replica::StableCheckpoint;
 use crate::replica::epoch;
@@ -31,21 +31,21 @@ use crate::types::{MonoTime, NodeId, Now, Sequence, Term, TimeDelta};
 
 /// The state of an instance that has committed its final block.
 #[derive(Clone, Debug)]
-pub(super) struct End {
+pub(super) struct InstanceEnd {
     /// The last block that is executed.
-    pub(super) at: Committed,
+    pub(super) at: CommitPoint,
     /// The members of the next instance.
     pub(super) members: Membership,
-    /// When the final QC is next broadcast. `said` counts the broadcasts so far, for the backoff.
-    say_at: MonoTime,
-    said: u32,
+    /// When the final QC is next broadcast. `broadcasts` counts the broadcasts so far, for the backoff.
+    broadcast_at: MonoTime,
+    broadcasts: u32,
 }
 
 impl<R> Config<R> {
     /// The commit point of the instance's genesis block.
-    pub(super) fn beginning(&self) -> Committed {
+    pub(super) fn genesis_point(&self) -> CommitPoint {
         let root = self.root.as_ref();
-        root.map_or_else(Committed::default, |root| Committed::before(&root.stable.checkpoint, &self.domain()))
+        root.map_or_else(CommitPoint::default, |root| CommitPoint::before(&root.stable.checkpoint, &self.domain()))
     }
 
     /// Whether this checkpoint is the instance's initial state.
@@ -73,19 +73,19 @@ impl<R: Rules> HotStuff<R> {
     /// Checks whether an executed block ends the instance, and emits the corresponding events.
     pub(super) fn execute_changes(&mut self, block: &Block, out: &mut Effects) {
         let has_ended = self.end.is_some();
-        self.look_for_end(self.committed, block, |reason| out.note(|| epoch::Event::ChangeVoid { reason }.into()));
-        if let Some(End { at, members, .. }) = self.end.as_ref().filter(|_| !has_ended) {
+        self.check_end(self.committed, block, |reason| out.note(|| epoch::Event::ChangeVoid { reason }.into()));
+        if let Some(InstanceEnd { at, members, .. }) = self.end.as_ref().filter(|_| !has_ended) {
             let (epoch, sequence) = (self.config.configuration, at.sequence);
             out.note(|| epoch::Event::Ended { epoch, sequence, voters: members.voters.clone() }.into());
         }
     }
 
     /// Records the end of the instance if this committed block contains a valid membership change.
-    pub(super) fn look_for_end(&mut self, at: Committed, block: &Block, void: impl FnMut(InvalidChange)) {
+    pub(super) fn check_end(&mut self, at: CommitPoint, block: &Block, void: impl FnMut(InvalidChange)) {
         if self.end.is_none()
             && let Some(members) = self.changed_by(block, void)
         {
-            self.end = Some(End { at, members, say_at: self.started, said: 0 });
+            self.end = Some(InstanceEnd { at, members, broadcast_at: self.started, broadcasts: 0 });
             self.sync.end();
         }
     }
@@ -102,25 +102,25 @@ impl<R: Rules> HotStuff<R> {
 
     /// When the final QC is next broadcast.
     pub(super) fn end_deadline(&self) -> Option<MonoTime> {
-        self.end.as_ref().filter(|_| self.is_over()).map(|end| end.say_at)
+        self.end.as_ref().filter(|_| self.is_over()).map(|end| end.broadcast_at)
     }
 
     /// Broadcasts the final QC if the backoff has elapsed.
-    pub(super) fn say_end(&mut self, now: Now, out: &mut Effects) {
+    pub(super) fn broadcast_end(&mut self, now: Now, out: &mut Effects) {
         let settings = &self.config.settings;
         let is_over = self.is_over();
-        let Some(end) = self.end.as_mut().filter(|end| is_over && end.say_at <= now.mono) else { return };
-        let pause = settings.view_timeout.0.saturating_mul(1 << end.said.min(40));
-        end.say_at = now.mono + TimeDelta(pause.min(settings.max_view_timeout.0));
-        end.said = end.said.saturating_add(1);
+        let Some(end) = self.end.as_mut().filter(|end| is_over && end.broadcast_at <= now.mono) else { return };
+        let pause = settings.view_timeout.0.saturating_mul(1 << end.broadcasts.min(40));
+        end.broadcast_at = now.mono + TimeDelta(pause.min(settings.max_view_timeout.0));
+        end.broadcasts = end.broadcasts.saturating_add(1);
         self.broadcast(&Message::Certificate(Arc::clone(&self.high)), None, out);
     }
 
     /// Ignores a message that arrives after the instance has ended. Sends the final QC to a peer that still proposes,
     /// votes or times out.
-    pub(super) fn show_end(&mut self, now: Now, to: NodeId, message: &Message, out: &mut Effects) {
+    pub(super) fn reply_with_end(&mut self, now: Now, to: NodeId, message: &Message, out: &mut Effects) {
         let goes_on = matches!(message, Message::Proposal(_) | Message::Vote(_) | Message::Timeout(_));
-        if goes_on && self.may_answer(now, to) {
+        if goes_on && self.may_respond(now, to) {
             out.send(to, Message::Certificate(Arc::clone(&self.high)), None);
         }
         Self::ignore(to, IgnoreReason::Outdated, out);
@@ -128,12 +128,12 @@ impl<R: Rules> HotStuff<R> {
 
     /// Whether the replica lacks the instance's initial state, and can request it.
     pub(super) fn lacks_root(&self) -> bool {
-        let is_idle = self.sync.incoming.is_none() && self.sync.installing.is_none() && !self.sync.is_hopeless;
+        let is_idle = self.sync.incoming.is_none() && self.sync.installing.is_none() && !self.sync.root_unavailable;
         self.held && self.quorum.is_voter(self.kernel.id) && is_idle
     }
 
     /// Whether this replica lacks the initial state and `node` has signed it.
-    pub(super) fn gives_root(&self, node: NodeId) -> bool {
+    pub(super) fn can_supply_root(&self, node: NodeId) -> bool {
         self.held && self.sources().contains(&node)
     }
 
@@ -143,7 +143,7 @@ impl<R: Rules> HotStuff<R> {
     }
 
     /// Requests the instance's initial state if it is missing, first from its signers.
-    pub(super) fn ask_for_root(&mut self, now: Now, out: &mut Effects) {
+    pub(super) fn request_root(&mut self, now: Now, out: &mut Effects) {
         if !self.lacks_root() {
             return;
         }
@@ -151,14 +151,14 @@ impl<R: Rules> HotStuff<R> {
         if let Some((root, from)) = self.config.root.clone().zip(from) {
             self.begin_transfer(now, from, (*root.stable).clone(), out);
         }
-        self.sync.is_hopeless = self.sync.incoming.is_none();
+        self.sync.root_unavailable = self.sync.incoming.is_none();
     }
 
     /// The next peer from which to fetch this checkpoint's snapshot: a voter or, for the initial state, one of its
     /// signers.
     pub(super) fn next_source(&self, proof: &StableCheckpoint, after: NodeId) -> Option<NodeId> {
         let signers = if self.config.is_root(proof) { self.sources() } else { &[] };
-        let sources = few::distinct(self.peers().chain(signers.iter().copied()).filter(|node| *node != self.kernel.id));
+        let sources = small_sort::distinct(self.peers().chain(signers.iter().copied()).filter(|node| *node != self.kernel.id));
         sources.iter().copied().find(|node| *node > after).or_else(|| sources.first().copied())
     }
 

@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use super::block::Block;
 use crate::crypto::{Hash256, Signature};
-use crate::quorum::Byzantine;
+use crate::quorum::ByzantineQuorum;
 use crate::replica::evidence::Evidence;
 pub use crate::replica::signed::hotstuff::{QuorumCertificate, proposal_statement, timeout_statement, vote_statement};
 use crate::replica::{Certificate, Checkpoint, Chunk, FetchChunk, StableCheckpoint, epoch};
@@ -59,7 +59,7 @@ pub enum Message {
 /// A message inside an epoch wrapper. Wrappers cannot nest, which bounds the decoder's depth.
 #[derive(Deserialize)]
 #[serde(remote = "Message")]
-enum Flat {
+enum InnerMessage {
     Proposal(Arc<Proposal>),
     Vote(Vote),
     Certificate(Arc<QuorumCertificate>),
@@ -75,12 +75,12 @@ enum Flat {
 }
 
 fn flat<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<Message>, D::Error> {
-    Flat::deserialize(deserializer).map(Box::new)
+    InnerMessage::deserialize(deserializer).map(Box::new)
 }
 
 impl Message {
     /// Whether this is a consensus message, i.e. one that takes part in ordering blocks.
-    pub(super) fn is_of_views(&self) -> bool {
+    pub(super) fn is_consensus(&self) -> bool {
         match self {
             Self::Proposal(_)
             | Self::Vote(_)
@@ -181,9 +181,9 @@ impl QuorumCertificate {
 
     /// Whether a quorum has signed, or this is the QC for the genesis block `first`. `distinct` is the value of the
     /// rule `hotstuff.distinct-signers`.
-    pub(super) fn is_well_formed(&self, first: Hash256, quorum: &Byzantine, distinct: bool) -> bool {
+    pub(super) fn is_well_formed(&self, first: Hash256, quorum: &ByzantineQuorum, distinct: bool) -> bool {
         let is_first = *self == Self::before(first);
-        is_first || (is_possible(self.view) && is_enough(&self.certificate, quorum, distinct))
+        is_first || (is_possible(self.view) && is_quorum(&self.certificate, quorum, distinct))
     }
 }
 
@@ -201,11 +201,11 @@ impl TimeoutCertificate {
     }
 
     /// Whether a quorum has signed, and every signer reports a QC from an earlier view.
-    pub(super) fn is_well_formed(&self, quorum: &Byzantine, distinct: bool) -> bool {
+    pub(super) fn is_well_formed(&self, quorum: &ByzantineQuorum, distinct: bool) -> bool {
         is_possible(self.view)
             && self.highs.len() == self.certificate.signatures().len()
             && self.highest() < self.view
-            && is_enough(&self.certificate, quorum, distinct)
+            && is_quorum(&self.certificate, quorum, distinct)
     }
 }
 
@@ -214,9 +214,9 @@ pub(super) fn is_possible(view: Term) -> bool {
     view > Term(0) && view < Term::MAX
 }
 
-fn is_enough(certificate: &Certificate, quorum: &Byzantine, distinct: bool) -> bool {
+fn is_quorum(certificate: &Certificate, quorum: &ByzantineQuorum, distinct: bool) -> bool {
     if distinct {
-        return certificate.is_enough(quorum);
+        return certificate.is_quorum(quorum);
     }
     certificate.signatures().len() >= quorum.needed() as usize && certificate.voters().all(|node| quorum.is_voter(node))
 }

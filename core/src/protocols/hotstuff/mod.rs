@@ -21,7 +21,7 @@
 //!   advances a replica, and one message is enough to catch up.
 //! * Empty blocks produce no log entry. Leaders propose them only while a block with requests is not known to be
 //!   committed, so an idle cluster sends no messages.
-//! * A replica persists its voting state (`Promises`) before it sends a vote, proposal or timeout.
+//! * A replica persists its voting state (`VotingState`) before it sends a vote, proposal or timeout.
 //!
 //! The voter set changes only between instances ([`epoch`](crate::replica::epoch)). Read `message` and `block` next,
 //! then `safety`, `proposals`, `votes`, `pacemaker` and `commit`; then `sync`, `instance` and `accuse`.
@@ -55,52 +55,52 @@ use std::sync::Arc;
 
 pub use block::Block;
 pub use config::{Config, ConfigError, Settings};
-pub use event::{Event, IgnoreReason, ViewReason, VoteRefusal};
-pub use hard::{Committed, HardState};
+pub use event::{Event, IgnoreReason, ViewReason, VoteRejection};
+pub use hard::{CommitPoint, HardState};
 pub use message::{
     Fetch, Message, Proposal, QuorumCertificate, SignedCheckpoint, Timeout, TimeoutCertificate, Vote,
     proposal_statement, timeout_statement, vote_statement,
 };
-pub use safety::Promises;
-pub use status::{BlockStatus, Replica};
+pub use safety::VotingState;
+pub use status::{BlockStatus, ReplicaStatus};
 
 use block_tree::{BlockTree, Root};
-use instance::End;
+use instance::InstanceEnd;
 use litemap::LiteMap;
 use pacemaker::Pacemaker;
-use sync::Sync;
+use sync::SyncState;
 
 use crate::crypto::{Hash256, SignatureCheck};
-use crate::few;
+use crate::small_sort;
 use crate::log::Log;
 use crate::membership::Membership;
 use crate::protocol::{self, Input, Outcome, Protocol, ReadConsistency};
-use crate::quorum::Byzantine;
+use crate::quorum::ByzantineQuorum;
 use crate::replica::evidence::Accuser;
-use crate::replica::kernel::{Checkpointed, Execution, Kernel, Snapshots, refuse_unsigned};
+use crate::replica::kernel::{Checkpointed, Execution, Kernel, Snapshots, reject_unsigned};
 pub use crate::replica::signed::hotstuff::{BlockId, Header};
-use crate::replica::{Bundle, Note, StableCheckpoint};
+use crate::replica::{Bundle, ReplicaEvent, StableCheckpoint};
 use crate::rules::{AllOn, Rule, Rules};
-use crate::snapshot::Base;
+use crate::snapshot::LogBase;
 use crate::storage::DiskImage;
 use crate::types::{MonoTime, NodeId, Now, Term, WriteId};
 
-type Effects = protocol::Effects<Message, HardState, Note<Event>>;
+type Effects = protocol::Effects<Message, HardState, ReplicaEvent<Event>>;
 
 /// One HotStuff replica.
 #[derive(Clone, Debug)]
 pub struct HotStuff<R: Rules = AllOn> {
     kernel: Kernel<HardState>,
     config: Arc<Config<R>>,
-    quorum: Byzantine,
+    quorum: ByzantineQuorum,
     /// The hash of the genesis block.
-    first: Hash256,
+    genesis_hash: Hash256,
     /// The current view: one above the view of the highest known QC or TC.
     view: Term,
-    promises: Promises,
-    committed: Committed,
+    voting: VotingState,
+    committed: CommitPoint,
     /// The committed block at the root of the block tree.
-    root: Committed,
+    root: CommitPoint,
     /// The highest QC whose block is in the tree.
     high: Arc<QuorumCertificate>,
     /// The highest known QC, even if its block is missing.
@@ -110,10 +110,10 @@ pub struct HotStuff<R: Rules = AllOn> {
     /// The latest vote from each voter.
     votes: LiteMap<NodeId, Vote>,
     pacemaker: Pacemaker,
-    sync: Sync,
+    sync: SyncState,
     /// Whether the instance's initial state is still missing. Execution is suspended until the state has been fetched.
     held: bool,
-    end: Option<End>,
+    end: Option<InstanceEnd>,
     snapshots: Snapshots,
     /// Committed blocks that need a snapshot once they are applied.
     due: VecDeque<Execution>,
@@ -124,7 +124,7 @@ pub struct HotStuff<R: Rules = AllOn> {
     /// The views of the QC and the TC that were last written to storage.
     written: (Term, Term),
     /// This replica's own votes and timeouts. Each is counted once its write is durable.
-    own: VecDeque<(WriteId, Own)>,
+    own: VecDeque<(WriteId, OwnMessage)>,
     store_lost: bool,
     started: MonoTime,
     accuser: Accuser,
@@ -132,7 +132,7 @@ pub struct HotStuff<R: Rules = AllOn> {
 
 /// An outgoing vote or timeout that the sender also counts towards its own quorum.
 #[derive(Clone, Debug)]
-enum Own {
+enum OwnMessage {
     Vote(Vote),
     Timeout(Box<Timeout>),
 }
@@ -140,33 +140,33 @@ enum Own {
 impl<R: Rules> Protocol for HotStuff<R> {
     type Message = Message;
     type Hard = HardState;
-    type Event = Note<Event>;
-    type Detail = Replica;
+    type Event = ReplicaEvent<Event>;
+    type Detail = ReplicaStatus;
     type Config = Config<R>;
 
     fn recover(config: &Config<R>, node: NodeId, image: &DiskImage<HardState>, _seed: u64, now: Now) -> Self {
         let HardState { mut promises, mut committed, mut root, high, entered_by, .. } = image.hard.clone();
         let snapshot = image.snapshot.as_ref().map(|snapshot| &snapshot.meta);
-        let restored = snapshot.map_or(Base::NONE, |meta| meta.base());
-        let members = match (&config.root, snapshot, image.first_members()) {
+        let restored = snapshot.map_or(LogBase::NONE, |meta| meta.base());
+        let members = match (&config.root, snapshot, image.initial_members()) {
             (Some(_), ..) | (None, None, None) => Membership::of(config.voters.clone()),
             (None, Some(meta), _) => meta.membership.clone(),
             (None, None, Some(members)) => members.clone(),
         };
-        let beginning = config.beginning();
+        let beginning = config.genesis_point();
         let held = config.root.is_some() && restored.index < beginning.index;
-        if committed == Committed::default() {
+        if committed == CommitPoint::default() {
             (committed, root) = (beginning, beginning);
         }
         let first = beginning.block.unwrap_or_default();
         if promises.lock == BlockId::default() {
             promises.lock.block = first;
         }
-        let quorum = Byzantine::of(&members.voters, !config.rules.on(Rule::HotStuffQuorum));
+        let quorum = ByzantineQuorum::of(&members.voters, !config.rules.on(Rule::HotStuffQuorum));
         let signer = config.signers.signer(node).filter(|_| quorum.is_voter(node));
         let mut tree = BlockTree::new(Root { view: root.view, block: root.block });
         let mut blocks: Vec<_> = image.hard.blocks.iter().collect();
-        few::sort(&mut blocks, |a, b| a.view() < b.view());
+        small_sort::sort(&mut blocks, |a, b| a.view() < b.view());
         for block in blocks {
             tree.insert(block);
         }
@@ -176,9 +176,9 @@ impl<R: Rules> Protocol for HotStuff<R> {
         let mut replica = Self {
             kernel: Kernel::recover(node, config.domain(), members, signer, config.settings.pool, image),
             quorum,
-            first,
+            genesis_hash: first,
             view,
-            promises,
+            voting: promises,
             committed,
             root,
             newest: Arc::clone(&high),
@@ -187,7 +187,7 @@ impl<R: Rules> Protocol for HotStuff<R> {
             tree,
             votes: LiteMap::new(),
             pacemaker: Pacemaker::default(),
-            sync: Sync::default(),
+            sync: SyncState::default(),
             held,
             end: None,
             snapshots: Snapshots::new(config.settings.checkpoint_interval, image.snapshot.as_deref()),
@@ -202,12 +202,12 @@ impl<R: Rules> Protocol for HotStuff<R> {
             config: Arc::new(config.clone()),
         };
         // A snapshot does not include the root block's hash, but a stored child block may supply it.
-        replica.name_root();
+        replica.set_root_hash();
         if let (Some(stable), Some(snapshot)) = (&replica.stable, image.snapshot.clone()) {
             replica.snapshots.serve(Checkpointed { checkpoint: stable.checkpoint, chain: Hash256::ZERO, snapshot });
         }
         replica.recover_executing();
-        replica.recover_told();
+        replica.recover_announced();
         replica
     }
 
@@ -220,24 +220,24 @@ impl<R: Rules> Protocol for HotStuff<R> {
             Input::DeadlineReached => self.on_deadline(now, out),
             // Non-voters do not order requests.
             Input::Requests(_) if !self.quorum.is_voter(self.kernel.id) => {}
-            Input::Requests(bundles) => self.kernel.pool.take_in(now.mono, bundles, out),
-            Input::Written(ticket) => self.kernel.persist.complete(ticket),
+            Input::Requests(bundles) => self.kernel.pool.admit_requests(now.mono, bundles, out),
+            Input::Written(write_id) => self.kernel.persist.complete(write_id),
             Input::Applied { through, results } => self.kernel.on_applied(self.view, through, results, out),
             Input::SnapshotTaken(taken) => self.on_snapshot_taken(*taken, out),
             // All replicas snapshot at the same checkpoints, and always the whole state.
             Input::TakeSnapshot | Input::Projected { .. } => {}
             Input::ExpiryAt(at) => self.kernel.expiry = at,
-            Input::Convicted(convictions) => drop(self.accuser.decided(&convictions, out)),
+            Input::Convicted(convictions) => drop(self.accuser.on_convicted(&convictions, out)),
             Input::Forged { from } => out.note(|| Event::Forged { from }.into()),
             // Only signed requests are ordered.
-            Input::Propose(_) => refuse_unsigned(&input, out),
+            Input::Propose(_) => reject_unsigned(&input, out),
             // A single replica cannot prove that its state is current, so linearizable reads go through the log.
             Input::Read(requests) => {
                 for request in requests {
                     if request.how == ReadConsistency::Stale {
                         out.read(request, self.kernel.applied, ReadConsistency::Stale);
                     } else {
-                        out.answer(request.client, request.number, Outcome::NotLeader { leader: None });
+                        out.respond(request.client, request.number, Outcome::NotLeader { leader: None });
                     }
                 }
             }
@@ -252,13 +252,13 @@ impl<R: Rules> Protocol for HotStuff<R> {
             return None;
         }
         let in_log = self.kernel.persist.durable().min(self.kernel.log.last_index());
-        let owes = self.kernel.apply_asked < in_log && self.sync.installing.is_none() && !self.held;
+        let owes = self.kernel.apply_requested < in_log && self.sync.installing.is_none() && !self.held;
         let start = (owes || self.lacks_root()).then_some(self.started);
         let own = [start, self.pacemaker.deadline(), self.sync.deadline(), self.end_deadline()];
         own.into_iter().chain([self.accuser.deadline()]).flatten().min()
     }
 
-    fn status(&self) -> protocol::Status<Replica> {
+    fn status(&self) -> protocol::Status<ReplicaStatus> {
         self.node_status()
     }
 
@@ -286,7 +286,7 @@ impl<R: Rules> HotStuff<R> {
 
     /// Returns the latest block that this replica knows to be committed.
     #[must_use]
-    pub fn committed(&self) -> &Committed {
+    pub fn committed(&self) -> &CommitPoint {
         &self.committed
     }
 
@@ -307,7 +307,7 @@ impl<R: Rules> HotStuff<R> {
     }
 
     fn leader(&self, view: Term) -> Option<NodeId> {
-        self.quorum.in_turn(view)
+        self.quorum.primary_of(view)
     }
 
     fn leads(&self, view: Term) -> bool {
@@ -334,21 +334,21 @@ impl<R: Rules> HotStuff<R> {
     fn follow_up(&mut self, now: Now, out: &mut Effects) {
         self.accuse(now, out);
         loop {
-            self.say_end(now, out);
+            self.broadcast_end(now, out);
             self.restore_if_durable(now, out);
             self.count_own(now, out);
             self.propose_if_due(now, out);
-            self.tend_timer(now);
+            self.update_timer(now);
             let written = self.flush(out);
             if !out.is_immediate() {
                 return self.apply_ready(out);
             }
-            if let Some(ticket) = written {
-                self.kernel.persist.complete(ticket);
+            if let Some(write_id) = written {
+                self.kernel.persist.complete(write_id);
             }
             self.apply_ready(out);
             if self.sync.installing.is_none() {
-                self.kernel.applied = self.kernel.applied.max(self.kernel.apply_asked);
+                self.kernel.applied = self.kernel.applied.max(self.kernel.apply_requested);
             }
             if written.is_none() {
                 return;
@@ -357,7 +357,7 @@ impl<R: Rules> HotStuff<R> {
     }
 }
 
-impl From<Event> for Note<Event> {
+impl From<Event> for ReplicaEvent<Event> {
     fn from(event: Event) -> Self {
         Self::Own(event)
     }

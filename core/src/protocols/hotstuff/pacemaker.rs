@@ -19,7 +19,7 @@ use std::sync::Arc;
 use litemap::LiteMap;
 
 use super::message::{self, Message, QuorumCertificate, Timeout, TimeoutCertificate, Vote};
-use super::{Effects, Event, HotStuff, IgnoreReason, Own, ViewReason};
+use super::{Effects, Event, HotStuff, IgnoreReason, OwnMessage, ViewReason};
 use crate::crypto::Signature;
 use crate::protocol::{Timer, TimerKind};
 use crate::replica::Certificate;
@@ -38,7 +38,7 @@ pub(super) struct Pacemaker {
     /// The latest timeout from each voter.
     timeouts: LiteMap<NodeId, Timeout>,
     /// When this replica last responded to each voter's retransmitted timeout.
-    answered: LiteMap<NodeId, MonoTime>,
+    responded_at: LiteMap<NodeId, MonoTime>,
     /// This replica's last signed timeout: its view, the view of the highest QC, and the signature.
     signed: Option<(Term, Term, Signature)>,
     pub(super) last_vote: Option<Vote>,
@@ -51,7 +51,7 @@ impl Pacemaker {
         [self.timer.map(|timer| timer.deadline), self.expiry].into_iter().flatten().min()
     }
 
-    fn has_given_up(&self, view: Term) -> bool {
+    fn has_timed_out(&self, view: Term) -> bool {
         self.signed.is_some_and(|(given_up, ..)| given_up == view)
     }
 
@@ -81,7 +81,7 @@ impl<R: Rules> HotStuff<R> {
     }
 
     /// Starts the view timer if work is pending, and stops it otherwise.
-    pub(super) fn tend_timer(&mut self, now: Now) {
+    pub(super) fn update_timer(&mut self, now: Now) {
         self.pacemaker.expiry = self.next_expiry(now);
         let wanted = self.wants_progress(now) && self.quorum.is_voter(self.kernel.id);
         if !wanted {
@@ -102,23 +102,23 @@ impl<R: Rules> HotStuff<R> {
     pub(super) fn on_deadline(&mut self, now: Now, out: &mut Effects) {
         self.retry_fetch(now, out);
         self.retry_transfer(now, out);
-        self.ask_for_root(now, out);
+        self.request_root(now, out);
         if self.pacemaker.timer.is_some_and(|timer| now.mono >= timer.deadline) {
             self.pacemaker.timer = None;
             if self.wants_progress(now) {
-                self.give_up(now, out);
+                self.broadcast_timeout(now, out);
             }
         }
     }
 
     /// Broadcasts or retransmits a timeout for the current view. The message is sent only after the promise not to vote
     /// in this view is durable.
-    fn give_up(&mut self, now: Now, out: &mut Effects) {
+    fn broadcast_timeout(&mut self, now: Now, out: &mut Effects) {
         let view = self.view;
         if view >= Term::MAX {
             return;
         }
-        let first = !self.pacemaker.has_given_up(view);
+        let first = !self.pacemaker.has_timed_out(view);
         if first {
             let waited = self.view_timeout();
             let others = self.quorum.distinct(self.pacemaker.voters(view));
@@ -126,18 +126,18 @@ impl<R: Rules> HotStuff<R> {
         } else {
             self.pacemaker.repeats = self.pacemaker.repeats.saturating_add(1);
         }
-        if self.promises.voted < view {
-            self.promises.voted = view;
+        if self.voting.voted < view {
+            self.voting.voted = view;
             self.kernel.persist.changed();
         }
         let Some(timeout) = self.timeout() else { return };
-        let after = self.kernel.persist.promise();
+        let after = self.kernel.persist.barrier();
         self.broadcast(&Message::Timeout(Box::new(timeout.clone())), after, out);
         if !self.on(Rule::HotStuffTimeoutCertificates) {
             self.pacemaker.failures = self.pacemaker.failures.saturating_add(1);
             self.enter_view(now, view.next(), ViewReason::Alone, out);
-        } else if let Some(ticket) = after {
-            self.own.push_back((ticket, Own::Timeout(Box::new(timeout))));
+        } else if let Some(write_id) = after {
+            self.own.push_back((write_id, OwnMessage::Timeout(Box::new(timeout))));
         } else {
             self.count_timeout(now, self.kernel.id, timeout, out);
         }
@@ -172,16 +172,16 @@ impl<R: Rules> HotStuff<R> {
         if timeout.view < self.view {
             // A timeout that was in flight when its view ended needs no response: the certificate is in flight too.
             if again || timeout.view.next() < self.view {
-                self.help(from, &timeout.high, out);
+                self.send_certificates(from, &timeout.high, out);
             }
             if !again {
                 self.pacemaker.timeouts.insert(from, timeout);
             }
             return Self::ignore(from, IgnoreReason::Outdated, out);
         }
-        if again && self.pacemaker.has_given_up(self.view) && self.may_answer(now, from) {
+        if again && self.pacemaker.has_timed_out(self.view) && self.may_respond(now, from) {
             // The sender may have missed this replica's timeout.
-            let after = self.kernel.persist.promise();
+            let after = self.kernel.persist.barrier();
             if let Some(own) = self.timeout() {
                 out.send(from, Message::Timeout(Box::new(own)), after);
             }
@@ -191,17 +191,17 @@ impl<R: Rules> HotStuff<R> {
 
     /// Rate-limits responses to retransmitted timeouts. The receiver treats such a response as a retransmission and
     /// responds in turn, so a Byzantine node or duplicated messages could otherwise cause a message storm.
-    pub(super) fn may_answer(&mut self, now: Now, voter: NodeId) -> bool {
+    pub(super) fn may_respond(&mut self, now: Now, voter: NodeId) -> bool {
         let pause = self.config.settings.view_timeout;
-        let may = self.pacemaker.answered.get(&voter).is_none_or(|last| now.mono >= *last + pause);
+        let may = self.pacemaker.responded_at.get(&voter).is_none_or(|last| now.mono >= *last + pause);
         if may {
-            self.pacemaker.answered.insert(voter, now.mono);
+            self.pacemaker.responded_at.insert(voter, now.mono);
         }
         may
     }
 
     /// Sends a lagging replica the QC and TC that it needs to enter the current view.
-    fn help(&self, lagging: NodeId, high: &QuorumCertificate, out: &mut Effects) {
+    fn send_certificates(&self, lagging: NodeId, high: &QuorumCertificate, out: &mut Effects) {
         if high.view < self.newest.view {
             out.send(lagging, Message::Certificate(Arc::clone(&self.newest)), None);
         }
@@ -228,8 +228,8 @@ impl<R: Rules> HotStuff<R> {
             let highest = proof.highest();
             out.note(|| Event::TimeoutCertificateFormed { view, highest }.into());
             self.learn_timeout_certificate(now, &proof, out);
-        } else if have >= self.quorum.one_honest() && !self.pacemaker.has_given_up(view) {
-            self.give_up(now, out);
+        } else if have >= self.quorum.one_honest() && !self.pacemaker.has_timed_out(view) {
+            self.broadcast_timeout(now, out);
         }
     }
 
@@ -261,7 +261,7 @@ impl<R: Rules> HotStuff<R> {
         self.view = view;
         self.pacemaker.repeats = 0;
         self.pacemaker.timer = None;
-        self.tend_timer(now);
+        self.update_timer(now);
         if let Some(leader) = self.leader(view) {
             out.note(|| Event::ViewEntered { view, leader, reason }.into());
         }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::block::Block;
 use super::hard::HardState;
-use super::{Effects, HotStuff, Own};
+use super::{Effects, HotStuff, OwnMessage};
 use crate::crypto::Hash256;
 use crate::replica::{StableCheckpoint, persist};
 use crate::rules::{Rule, Rules};
@@ -39,7 +39,7 @@ impl<R: Rules> HotStuff<R> {
     /// The fields included in every write of the hard state.
     pub(super) fn hard_state(&self) -> HardState {
         HardState {
-            promises: self.promises,
+            promises: self.voting,
             committed: self.committed,
             root: self.root,
             high: Some(Arc::clone(&self.high)),
@@ -68,13 +68,13 @@ impl<R: Rules> HotStuff<R> {
 
     /// Counts this replica's own votes and timeouts once they are durable.
     pub(super) fn count_own(&mut self, now: Now, out: &mut Effects) {
-        while let Some((ticket, _)) = self.own.front()
-            && (self.kernel.persist.is_complete(*ticket) || !self.on(Rule::HotStuffPersistBeforeVote))
+        while let Some((write_id, _)) = self.own.front()
+            && (self.kernel.persist.is_complete(*write_id) || !self.on(Rule::HotStuffPersistBeforeVote))
             && let Some((_, own)) = self.own.pop_front()
         {
             match own {
-                Own::Vote(vote) => self.count_vote(now, self.kernel.id, vote, false, out),
-                Own::Timeout(timeout) => self.count_timeout(now, self.kernel.id, *timeout, out),
+                OwnMessage::Vote(vote) => self.count_vote(now, self.kernel.id, vote, false, out),
+                OwnMessage::Timeout(timeout) => self.count_timeout(now, self.kernel.id, *timeout, out),
             }
         }
     }

@@ -7,8 +7,8 @@
 use std::sync::Arc;
 
 use super::message::{self, Message, Proposal};
-use super::safety::Guards;
-use super::{Block, Effects, Event, HotStuff, IgnoreReason, VoteRefusal};
+use super::safety::VotingRules;
+use super::{Block, Effects, Event, HotStuff, IgnoreReason, VoteRejection};
 use crate::replica::Batch;
 use crate::rules::{Rule, Rules};
 use crate::types::{MonoTime, NodeId, Now, Term, WallTime};
@@ -20,7 +20,7 @@ impl<R: Rules> HotStuff<R> {
     }
 
     fn wants_more(&self, now: Now) -> bool {
-        !self.kernel.pool.is_empty() || self.tree.has_untold() || self.tick_is_due(now)
+        !self.kernel.pool.is_empty() || self.tree.has_unannounced() || self.tick_is_due(now)
     }
 
     /// Whether an expiry is due by the wall clock but not yet in log time, so that a tick entry must advance log time.
@@ -39,8 +39,8 @@ impl<R: Rules> HotStuff<R> {
     /// replica cannot propose a second block after a restart.
     pub(super) fn propose_if_due(&mut self, now: Now, out: &mut Effects) {
         let view = self.view;
-        let may = self.leads(view) && self.promises.proposed < view && self.promises.voted < view;
-        if !may || view >= Term::MAX || !self.wants_progress(now) || !self.tree.knows(&self.high.block) {
+        let may = self.leads(view) && self.voting.proposed < view && self.voting.voted < view;
+        if !may || view >= Term::MAX || !self.wants_progress(now) || !self.tree.contains(&self.high.block) {
             return;
         }
         let entered_by = match &self.entered_by {
@@ -58,25 +58,25 @@ impl<R: Rules> HotStuff<R> {
             let (block, justify, requests) = (block.hash(), self.high.view, block.requests());
             Event::Proposed { view, block, justify, requests }.into()
         });
-        self.promises.proposed = view;
-        self.keep(&block);
-        self.tell(&block);
-        let ticket = self.kernel.persist.changed();
+        self.voting.proposed = view;
+        self.store_block(&block);
+        self.mark_announced(&block);
+        let write_id = self.kernel.persist.changed();
         let proposal = Arc::new(Proposal { block: Arc::clone(&block), entered_by, signature });
-        self.broadcast(&Message::Proposal(proposal), Some(ticket), out);
+        self.broadcast(&Message::Proposal(proposal), Some(write_id), out);
         self.vote(&block, out);
     }
 
     /// Builds a batch from the pending requests that are not already in an ancestor of the next block.
     fn next_batch(&mut self, now: Now) -> Batch {
-        self.kernel.pool.undo_all();
+        self.kernel.pool.unmark_all();
         let (mut previous, mut length, mut ends) = (None, 0, false);
         for block in self.tree.chain(self.high.block).take_while(|block| block.view() > self.committed.view) {
             previous = previous.or(block.batch().log_time());
             length += 1;
             ends |= self.changed_by(block, |_| ()).is_some();
             for bundle in block.batch().bundles() {
-                self.kernel.pool.mark(&bundle.hash());
+                self.kernel.pool.mark_proposed(&bundle.hash());
             }
         }
         let settings = &self.config.settings;
@@ -97,13 +97,13 @@ impl<R: Rules> HotStuff<R> {
     }
 
     /// Stores a block whose parent is in the tree.
-    pub(super) fn keep(&mut self, block: &Arc<Block>) {
+    pub(super) fn store_block(&mut self, block: &Arc<Block>) {
         if self.is_full() {
             return;
         }
         if self.tree.insert(block) {
             self.kernel.persist.block(block);
-            self.name_root();
+            self.set_root_hash();
             if self.tree.len() > self.config.settings.max_blocks as usize {
                 self.drop_forks();
             }
@@ -122,7 +122,7 @@ impl<R: Rules> HotStuff<R> {
         if let Some(proof) = &proposal.entered_by {
             self.learn_timeout_certificate(now, proof, out);
         }
-        if block.view() < self.view && self.sync.misses(block) {
+        if block.view() < self.view && self.sync.is_next_missing(block) {
             // This proposal arrived after its successor, and its block is the one being fetched.
             return self.on_blocks(now, from, core::slice::from_ref(block), out);
         }
@@ -130,52 +130,52 @@ impl<R: Rules> HotStuff<R> {
             return Self::ignore(from, IgnoreReason::Outdated, out);
         }
         if !is_here && !self.tree.connects(block) {
-            self.sync.wait_with(from, proposal);
+            self.sync.buffer_proposal(from, proposal);
             return;
         }
         if block.view() > self.view {
             // The view is unproven, which is only possible if `hotstuff.timeout-certificates` is disabled.
             return Self::ignore(from, IgnoreReason::Malformed, out);
         }
-        self.consider(now, block, out);
+        self.maybe_vote(now, block, out);
     }
 
     /// Votes for a block of the current view whose parent is in the tree, or emits an event with the reason for
     /// rejecting it.
-    fn consider(&mut self, now: Now, block: &Arc<Block>, out: &mut Effects) {
+    fn maybe_vote(&mut self, now: Now, block: &Arc<Block>, out: &mut Effects) {
         let is_other = |known: &Arc<Block>| known.view() == block.view() && known.hash() != block.hash();
-        let refusal = if self.tree.iter().any(is_other) && self.on(Rule::HotStuffVoteOncePerView) {
-            Some(VoteRefusal::Equivocation)
+        let rejection = if self.tree.iter().any(is_other) && self.on(Rule::HotStuffVoteOncePerView) {
+            Some(VoteRejection::Equivocation)
         } else {
-            self.keep(block);
-            self.tell(block);
+            self.store_block(block);
+            self.mark_announced(block);
             let once = self.on(Rule::HotStuffVoteOncePerView);
-            let guards = Guards { once, safe_node: self.on(Rule::HotStuffSafeNode) };
-            self.promises
-                .refuses(block, &self.tree, guards)
-                .or_else(|| self.disbelieves(now.wall, block))
-                .or_else(|| self.piles_up(block))
+            let guards = VotingRules { once, safe_node: self.on(Rule::HotStuffSafeNode) };
+            self.voting
+                .rejection(block, &self.tree, guards)
+                .or_else(|| self.check_timestamp(now.wall, block))
+                .or_else(|| self.check_backlog(block))
         };
-        match refusal {
+        match rejection {
             None => self.vote(block, out),
             Some(reason) => out.note(|| Event::VoteRefused { view: block.view(), block: block.hash(), reason }.into()),
         }
     }
 
     /// Rejects a block with requests if it has more uncommitted ancestors than an honest leader would allow.
-    fn piles_up(&self, block: &Block) -> Option<VoteRefusal> {
+    fn check_backlog(&self, block: &Block) -> Option<VoteRejection> {
         let committed = self.committed.view;
         let before = self.tree.chain(block.parent()).take_while(|block| block.view() > committed).count();
         let too_long = (!block.batch().is_null() || self.held) && before > self.config.settings.max_blocks as usize;
-        too_long.then_some(VoteRefusal::TooLong)
+        too_long.then_some(VoteRejection::TooLong)
     }
 
     /// Rejects a timestamp outside the tolerance. The first timestamp in the log is checked only against the clock.
-    fn disbelieves(&self, clock: WallTime, block: &Block) -> Option<VoteRefusal> {
+    fn check_timestamp(&self, clock: WallTime, block: &Block) -> Option<VoteRejection> {
         let stamp = block.batch().log_time()?;
         let stamped = |block: &Arc<Block>| block.batch().log_time().filter(|_| block.view() > self.committed.view);
         let previous = self.tree.chain(block.parent()).find_map(stamped).or(self.committed.log_time);
-        let believed = self.config.settings.tolerance.believes(clock, self.view_timeout(), previous, stamp);
-        (!believed && self.on(Rule::HotStuffLogTime)).then_some(VoteRefusal::LogTime { stamp, clock })
+        let believed = self.config.settings.tolerance.accepts(clock, self.view_timeout(), previous, stamp);
+        (!believed && self.on(Rule::HotStuffLogTime)).then_some(VoteRejection::LogTime { stamp, clock })
     }
 }

@@ -13,13 +13,13 @@ use serde::{Deserialize, Serialize};
 use super::BlockId;
 use super::block::Block;
 use super::block_tree::BlockTree;
-use super::event::VoteRefusal;
+use super::event::VoteRejection;
 use super::message::QuorumCertificate;
 use crate::types::Term;
 
 /// A replica's voting state. Persisted before the vote, proposal or timeout that changed it is sent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Promises {
+pub struct VotingState {
     /// The replica no longer votes in views up to this one.
     pub voted: Term,
     /// The replica no longer proposes in views up to this one.
@@ -32,23 +32,23 @@ pub struct Promises {
 
 /// The enabled voting rules.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Guards {
+pub(super) struct VotingRules {
     /// `hotstuff.vote-once-per-view`.
     pub(super) once: bool,
     /// `hotstuff.safe-node`.
     pub(super) safe_node: bool,
 }
 
-impl Promises {
+impl VotingState {
     /// The reason not to vote for this block, if any.
-    pub(super) fn refuses(&self, block: &Block, tree: &BlockTree, guards: Guards) -> Option<VoteRefusal> {
+    pub(super) fn rejection(&self, block: &Block, tree: &BlockTree, guards: VotingRules) -> Option<VoteRejection> {
         if guards.once && block.view() <= self.voted {
-            return Some(VoteRefusal::Voted { voted: self.voted });
+            return Some(VoteRejection::Voted { voted: self.voted });
         }
         let justify = block.justify().view;
         // Algorithm 1, "safeNode": the block extends the locked block, or its QC is from a later view than the lock.
         let is_safe = justify > self.lock.view || tree.extends(block.parent(), self.lock.block);
-        (guards.safe_node && !is_safe).then_some(VoteRefusal::Unsafe { justify, lock: self.lock.view })
+        (guards.safe_node && !is_safe).then_some(VoteRejection::Unsafe { justify, lock: self.lock.view })
     }
 
     /// Locks the parent of `certified`, because both blocks have a QC (§5, "commit phase on b*'s grandparent"). Returns

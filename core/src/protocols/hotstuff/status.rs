@@ -4,18 +4,18 @@ use serde::{Deserialize, Serialize};
 
 use super::{Block, BlockId, HotStuff};
 use crate::crypto::Hash256;
-use crate::few;
+use crate::small_sort;
 use crate::protocol::{Role, Status};
 use crate::replica::evidence::Conviction;
 use crate::rules::Rules;
 use crate::types::Term;
 
 /// The number of recent views whose blocks the status lists.
-const RECENT: u64 = 16;
+const RECENT_VIEWS: u64 = 16;
 
 /// The HotStuff-specific part of a replica's status.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Replica {
+pub struct ReplicaStatus {
     /// The current view.
     pub view: Term,
     /// The locked block.
@@ -64,7 +64,7 @@ impl<R: Rules> HotStuff<R> {
         self.term_of(self.view)
     }
 
-    pub(super) fn node_status(&self) -> Status<Replica> {
+    pub(super) fn node_status(&self) -> Status<ReplicaStatus> {
         Status {
             role: self.role(),
             term: self.term(),
@@ -80,10 +80,10 @@ impl<R: Rules> HotStuff<R> {
         }
     }
 
-    fn replica_status(&self) -> Replica {
-        let recent = self.tree.iter().filter(|block| block.view().0 + RECENT > self.view.0);
+    fn replica_status(&self) -> ReplicaStatus {
+        let recent = self.tree.iter().filter(|block| block.view().0 + RECENT_VIEWS > self.view.0);
         let mut recent: Vec<&Block> = recent.map(|block| &**block).collect();
-        few::sort(&mut recent, |a, b| (a.view(), a.hash()) < (b.view(), b.hash()));
+        small_sort::sort(&mut recent, |a, b| (a.view(), a.hash()) < (b.view(), b.hash()));
         let certified = |block: &Block| {
             self.high.block == block.hash() || recent.iter().any(|child| child.parent() == block.hash())
         };
@@ -97,11 +97,11 @@ impl<R: Rules> HotStuff<R> {
             committed: decided.contains(&block.hash()),
             requests: block.requests(),
         };
-        Replica {
+        ReplicaStatus {
             view: self.view,
-            lock: self.promises.lock,
+            lock: self.voting.lock,
             high: BlockId { view: self.high.view, block: self.high.block },
-            voted: self.promises.voted,
+            voted: self.voting.voted,
             blocks: recent.iter().map(|block| status(block)).collect(),
             convictions: self.accuser.convictions().to_vec(),
         }

@@ -9,7 +9,7 @@
 
 use std::sync::Arc;
 
-use super::install::Incoming;
+use super::install::IncomingSnapshot;
 use super::message::{Fetch, Message, Proposal, QuorumCertificate};
 use super::{Block, Effects, Event, HotStuff, IgnoreReason};
 use crate::crypto::Hash256;
@@ -18,23 +18,23 @@ use crate::types::{LogIndex, MonoTime, NodeId, Now, WriteId};
 
 /// The state of fetches in progress.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Sync {
-    fetching: Option<Fetching>,
+pub(super) struct SyncState {
+    fetching: Option<ChainFetch>,
     /// A later QC whose block is also missing and will be fetched next.
     next: Option<(Arc<QuorumCertificate>, NodeId)>,
     /// A proposal whose parent is missing.
     waiting: Option<(NodeId, Arc<Proposal>)>,
     /// An incoming snapshot.
-    pub(super) incoming: Option<Incoming>,
+    pub(super) incoming: Option<IncomingSnapshot>,
     /// The write ticket and last log index of a fetched snapshot that is not durable yet.
     pub(super) installing: Option<(WriteId, LogIndex)>,
     /// Whether the instance's initial state cannot be fetched, because it exceeds the size limit.
-    pub(super) is_hopeless: bool,
+    pub(super) root_unavailable: bool,
 }
 
 /// A chain of blocks that is being fetched.
 #[derive(Clone, Debug)]
-struct Fetching {
+struct ChainFetch {
     /// The QC for the newest block of the chain.
     target: Arc<QuorumCertificate>,
     /// The blocks fetched so far, newest first. Each block is followed by its parent.
@@ -42,11 +42,11 @@ struct Fetching {
     /// The hash of the next missing block.
     missing: Hash256,
     /// The peer to which the last request was sent.
-    asked: NodeId,
+    peer: NodeId,
     deadline: MonoTime,
 }
 
-impl Sync {
+impl SyncState {
     pub(super) fn deadline(&self) -> Option<MonoTime> {
         let blocks = self.fetching.as_ref().map(|fetching| fetching.deadline);
         let state = self.incoming.as_ref().map(|incoming| incoming.deadline);
@@ -54,17 +54,17 @@ impl Sync {
     }
 
     /// Whether a snapshot is being fetched, or a block request to `node` is outstanding.
-    pub(super) fn has_asked(&self, node: NodeId) -> bool {
-        self.incoming.is_some() || self.fetching.as_ref().is_some_and(|fetching| fetching.asked == node)
+    pub(super) fn has_requested(&self, node: NodeId) -> bool {
+        self.incoming.is_some() || self.fetching.as_ref().is_some_and(|fetching| fetching.peer == node)
     }
 
     /// Whether this is the next missing block.
-    pub(super) fn misses(&self, block: &Block) -> bool {
+    pub(super) fn is_next_missing(&self, block: &Block) -> bool {
         self.fetching.as_ref().is_some_and(|fetching| fetching.missing == block.hash())
     }
 
     /// Buffers a proposal until its parent arrives. Keeps only the proposal with the highest view.
-    pub(super) fn wait_with(&mut self, from: NodeId, proposal: &Arc<Proposal>) {
+    pub(super) fn buffer_proposal(&mut self, from: NodeId, proposal: &Arc<Proposal>) {
         let later = |(_, known): &(NodeId, Arc<Proposal>)| known.block.view() < proposal.block.view();
         if self.waiting.as_ref().is_none_or(later) {
             self.waiting = Some((from, Arc::clone(proposal)));
@@ -85,7 +85,7 @@ impl Sync {
 
 impl<R: Rules> HotStuff<R> {
     /// Requests the missing block that `certificate` certifies.
-    pub(super) fn want(
+    pub(super) fn fetch_block(
         &mut self,
         now: Now,
         certificate: &Arc<QuorumCertificate>,
@@ -106,37 +106,37 @@ impl<R: Rules> HotStuff<R> {
         }
         let (block, view) = (certificate.block, certificate.view);
         out.note(|| Event::FetchBegan { block, view, from: peer }.into());
-        self.sync.fetching = Some(Fetching {
+        self.sync.fetching = Some(ChainFetch {
             target: Arc::clone(certificate),
             chain: Vec::new(),
             missing: block,
-            asked: peer,
+            peer,
             deadline: now.mono,
         });
-        self.ask_for_blocks(now, out);
+        self.request_blocks(now, out);
     }
 
-    fn ask_for_blocks(&mut self, now: Now, out: &mut Effects) {
+    fn request_blocks(&mut self, now: Now, out: &mut Effects) {
         let (above, retry) = (self.committed.view, self.config.settings.fetch_retry);
         let Some(fetching) = &mut self.sync.fetching else { return };
         fetching.deadline = now.mono + retry;
-        out.send(fetching.asked, Message::Fetch(Fetch { block: fetching.missing, above }), None);
+        out.send(fetching.peer, Message::Fetch(Fetch { block: fetching.missing, above }), None);
     }
 
     /// Retries the block request with the next peer if it has timed out.
     pub(super) fn retry_fetch(&mut self, now: Now, out: &mut Effects) {
-        let late = |fetching: &&Fetching| now.mono >= fetching.deadline;
+        let late = |fetching: &&ChainFetch| now.mono >= fetching.deadline;
         let Some(fetching) = self.sync.fetching.as_ref().filter(late) else { return };
-        let asked = self.next_peer(fetching.asked);
+        let peer = self.next_peer(fetching.peer);
         // Prefer a later target: all peers may have dropped a block of an abandoned branch.
         if self.sync.next.is_some() || fetching.target.view <= self.high.view {
             self.sync.fetching = None;
-            return self.fetch_next(now, asked, out);
+            return self.fetch_next(now, peer, out);
         }
         if let Some(fetching) = &mut self.sync.fetching {
-            fetching.asked = asked.unwrap_or(fetching.asked);
+            fetching.peer = peer.unwrap_or(fetching.peer);
         }
-        self.ask_for_blocks(now, out);
+        self.request_blocks(now, out);
     }
 
     /// The peer after `node` in round-robin order.
@@ -188,8 +188,8 @@ impl<R: Rules> HotStuff<R> {
             return Self::ignore(from, IgnoreReason::Malformed, out);
         }
         if news {
-            fetching.asked = from;
-            self.ask_for_blocks(now, out);
+            fetching.peer = from;
+            self.request_blocks(now, out);
         } else {
             Self::ignore(from, IgnoreReason::NotAsked, out);
         }
@@ -210,27 +210,27 @@ impl<R: Rules> HotStuff<R> {
             self.sync.fetching = None;
             self.fetch_next(now, None, out);
         } else {
-            self.ask_for_blocks(now, out);
+            self.request_blocks(now, out);
         }
     }
 
     /// Starts fetching the block of the queued QC, if that QC is still above the highest QC.
-    fn fetch_next(&mut self, now: Now, asked: Option<NodeId>, out: &mut Effects) {
+    fn fetch_next(&mut self, now: Now, peer: Option<NodeId>, out: &mut Effects) {
         if let Some((next, from)) = self.sync.next.take().filter(|(next, _)| next.view > self.high.view) {
-            self.want(now, &next, asked.or(Some(from)), out);
+            self.fetch_block(now, &next, peer.or(Some(from)), out);
         }
     }
 
     /// Processes the complete fetched chain, oldest block first, then the queued QC and the buffered proposal.
     fn connect(&mut self, now: Now, out: &mut Effects) {
-        let Some(Fetching { target, chain, asked, .. }) = self.sync.fetching.take() else { return };
+        let Some(ChainFetch { target, chain, peer, .. }) = self.sync.fetching.take() else { return };
         let (blocks, view) = (chain.len() as u64, target.view);
         out.note(|| Event::Fetched { blocks, view }.into());
         for block in chain.iter().rev() {
             self.learn_certificate(now, block.justify(), None, out);
-            self.keep(block);
+            self.store_block(block);
         }
-        self.on_certificate(now, &target, asked, out);
+        self.on_certificate(now, &target, peer, out);
         if let Some((next, from)) = self.sync.next.take() {
             self.learn_certificate(now, &next, Some(from), out);
         }

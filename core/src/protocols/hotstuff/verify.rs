@@ -16,7 +16,7 @@ impl<R: Rules> HotStuff<R> {
     /// Lists the signatures to verify. Lists none for a message that will be ignored, so that a Byzantine node cannot
     /// waste verification time with it.
     pub(super) fn list_claims(&self, from: NodeId, message: &Message, claims: &mut Vec<SignatureCheck>) {
-        if self.refuses(from, message).is_some() || (self.is_over() && message.is_of_views()) {
+        if self.ignore_reason(from, message).is_some() || (self.is_over() && message.is_consensus()) {
             return;
         }
         let domain = self.config.domain();
@@ -32,7 +32,7 @@ impl<R: Rules> HotStuff<R> {
             }
             Message::Vote(vote) => self.claim_vote(&domain, from, vote, claims),
             // A stale certificate can no longer have any effect, so skip its verification.
-            Message::Certificate(certificate) if self.is_settled(certificate) => {}
+            Message::Certificate(certificate) if self.is_obsolete(certificate) => {}
             Message::TimeoutCertificate(proof) if proof.view < self.view => {}
             Message::Certificate(certificate) => self.claim_certificate(&domain, certificate, claims),
             Message::Timeout(timeout) => {
@@ -50,7 +50,7 @@ impl<R: Rules> HotStuff<R> {
             // The proof of the initial state has already been verified.
             Message::Stable(proof) if self.config.is_root(proof) => {}
             Message::Stable(proof) => proof.claims(&domain, claims),
-            Message::Evidence(evidence) if self.accuser.is_moot(evidence) => {}
+            Message::Evidence(evidence) if self.accuser.is_obsolete(evidence) => {}
             Message::Evidence(evidence) => claims.extend(evidence.claims(self.config.cluster)),
             // These messages are either authenticated by hash or plain requests.
             Message::Fetch(_) | Message::Blocks(_) | Message::FetchChunk(_) | Message::Chunk(_) => {}
@@ -87,7 +87,7 @@ impl<R: Rules> HotStuff<R> {
     }
 
     /// Whether a standalone QC is too old to have any effect, now or later.
-    fn is_settled(&self, certificate: &QuorumCertificate) -> bool {
+    fn is_obsolete(&self, certificate: &QuorumCertificate) -> bool {
         certificate.view <= self.committed.view.min(self.high.view)
     }
 
@@ -96,20 +96,20 @@ impl<R: Rules> HotStuff<R> {
         vote.view > self.high.view
     }
 
-    /// Handles a peer's verified message, unless `refuses` rejects it.
+    /// Handles a peer's verified message, unless `ignore_reason` rejects it.
     pub(super) fn receive(&mut self, now: Now, from: NodeId, message: Message, out: &mut Effects) {
-        if let Some(reason) = self.refuses(from, &message) {
+        if let Some(reason) = self.ignore_reason(from, &message) {
             return Self::ignore(from, reason, out);
         }
-        if self.is_over() && message.is_of_views() {
-            return self.show_end(now, from, &message, out);
+        if self.is_over() && message.is_consensus() {
+            return self.reply_with_end(now, from, &message, out);
         }
-        self.listen(from, &message);
+        self.scan_for_evidence(from, &message);
         match message {
             Message::Proposal(proposal) => self.on_proposal(now, from, &proposal, out),
             Message::Vote(vote) => self.on_vote(now, from, vote, out),
             // The signatures of a stale QC were not verified, so it must not be used.
-            Message::Certificate(certificate) if self.is_settled(&certificate) => {}
+            Message::Certificate(certificate) if self.is_obsolete(&certificate) => {}
             Message::Certificate(certificate) => self.on_certificate(now, &certificate, from, out),
             Message::Timeout(timeout) => self.on_timeout(now, from, *timeout, out),
             Message::TimeoutCertificate(proof) => self.learn_timeout_certificate(now, &proof, out),
@@ -119,15 +119,15 @@ impl<R: Rules> HotStuff<R> {
             Message::Stable(proof) => self.on_stable(now, from, *proof, out),
             Message::FetchChunk(fetch) => self.on_fetch_chunk(from, &fetch, out),
             Message::Chunk(chunk) => self.on_chunk(now, from, &chunk, out),
-            Message::Evidence(evidence) => drop(self.accuser.take(from, evidence, out)),
-            // Already rejected by `fits`.
+            Message::Evidence(evidence) => drop(self.accuser.on_evidence(from, evidence, out)),
+            // Already rejected by `is_well_formed`.
             Message::Later { .. } | Message::Epoch(_) => {}
         }
     }
 
     /// The reason to ignore this message regardless of its signatures, if any. A rejection is permanent.
-    fn refuses(&self, from: NodeId, message: &Message) -> Option<IgnoreReason> {
-        let gives_state = matches!(message, Message::Chunk(_)) && self.gives_root(from);
+    fn ignore_reason(&self, from: NodeId, message: &Message) -> Option<IgnoreReason> {
+        let gives_state = matches!(message, Message::Chunk(_)) && self.can_supply_root(from);
         if from == self.kernel.id || !(self.quorum.is_voter(from) || gives_state) {
             return Some(IgnoreReason::NotAVoter);
         }
@@ -135,12 +135,12 @@ impl<R: Rules> HotStuff<R> {
             Message::Proposal(proposal) if self.leader(proposal.block.view()) != Some(from) => {
                 Some(IgnoreReason::NotTheLeader)
             }
-            message => (!self.fits(message)).then_some(IgnoreReason::Malformed),
+            message => (!self.is_well_formed(message)).then_some(IgnoreReason::Malformed),
         }
     }
 
     /// Whether the message is well formed, i.e. an honest replica could have sent it.
-    fn fits(&self, message: &Message) -> bool {
+    fn is_well_formed(&self, message: &Message) -> bool {
         match message {
             Message::Proposal(proposal) => {
                 let block = &proposal.block;
@@ -176,7 +176,7 @@ impl<R: Rules> HotStuff<R> {
     }
 
     fn is_certificate(&self, certificate: &QuorumCertificate) -> bool {
-        certificate.is_well_formed(self.first, &self.quorum, self.on(Rule::HotStuffDistinctSigners))
+        certificate.is_well_formed(self.genesis_hash, &self.quorum, self.on(Rule::HotStuffDistinctSigners))
     }
 
     fn is_timeout_certificate(&self, proof: &TimeoutCertificate) -> bool {

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use super::message::{self, Message, QuorumCertificate, Vote};
-use super::{Block, BlockId, Effects, Event, HotStuff, IgnoreReason, Own, ViewReason};
+use super::{Block, BlockId, Effects, Event, HotStuff, IgnoreReason, OwnMessage, ViewReason};
 use crate::crypto::Hash256;
 use crate::replica::Certificate;
 use crate::rules::{Rule, Rules};
@@ -18,26 +18,26 @@ impl<R: Rules> HotStuff<R> {
     /// durable; otherwise the replica could vote again in the same view after a crash.
     pub(super) fn vote(&mut self, block: &Block, out: &mut Effects) {
         let (view, hash) = (block.view(), block.hash());
-        self.promises.voted = self.promises.voted.max(view);
-        self.promises.vote = Some(BlockId { view, block: hash });
-        let ticket = self.kernel.persist.changed();
+        self.voting.voted = self.voting.voted.max(view);
+        self.voting.vote = Some(BlockId { view, block: hash });
+        let write_id = self.kernel.persist.changed();
         out.note(|| {
-            let (justify, lock) = (block.justify().view, self.promises.lock.view);
+            let (justify, lock) = (block.justify().view, self.voting.lock.view);
             Event::Voted { view, block: hash, justify, lock }.into()
         });
         let Some(vote) = self.signed_vote() else { return };
         let Some(leader) = self.leader(view) else { return };
         // Count the vote locally too, because the other votes may arrive in timeout messages.
-        self.own.push_back((ticket, Own::Vote(vote)));
+        self.own.push_back((write_id, OwnMessage::Vote(vote)));
         if leader != self.kernel.id {
-            let after = self.on(Rule::HotStuffPersistBeforeVote).then_some(ticket);
+            let after = self.on(Rule::HotStuffPersistBeforeVote).then_some(write_id);
             out.send(leader, Message::Vote(vote), after);
         }
     }
 
     /// The last vote, signed. Signing is deterministic, so the same vote always has the same signature.
     pub(super) fn signed_vote(&mut self) -> Option<Vote> {
-        let BlockId { view, block } = self.promises.vote?;
+        let BlockId { view, block } = self.voting.vote?;
         if let Some(vote) = self.pacemaker.last_vote.filter(|vote| (vote.view, vote.block) == (view, block)) {
             return Some(vote);
         }
@@ -107,7 +107,7 @@ impl<R: Rules> HotStuff<R> {
     ) -> bool {
         let QuorumCertificate { view, block: hash, .. } = **certificate;
         if view <= self.high.view {
-            return self.tree.knows(&hash);
+            return self.tree.contains(&hash);
         }
         let is_of_view = |block: &Arc<Block>| block.view() == view;
         if !self.tree.get(&hash).is_none_or(is_of_view) && self.on(Rule::HotStuffCertificateNamesView) {
@@ -121,15 +121,15 @@ impl<R: Rules> HotStuff<R> {
             if view <= self.root.view {
                 return self.learn_root(now, certificate, out);
             }
-            self.want(now, certificate, from, out);
+            self.fetch_block(now, certificate, from, out);
             self.enter_view(now, view.next(), ViewReason::Certificate, out);
             return false;
         };
         self.high = Arc::clone(certificate);
         self.kernel.persist.changed();
         out.note(|| Event::HighCertificate { view, block: hash }.into());
-        if self.promises.lock_parent_of(&block) {
-            let BlockId { view, block } = self.promises.lock;
+        if self.voting.lock_parent_of(&block) {
+            let BlockId { view, block } = self.voting.lock;
             out.note(|| Event::Locked { view, block }.into());
         }
         self.commit_by(&block, out);
@@ -154,20 +154,20 @@ impl<R: Rules> HotStuff<R> {
             self.learn_certificate(now, certificate, Some(from), out);
         } else if let Some(block) = self.tree.get(&hash).cloned() {
             if block.view() == view {
-                self.commit_beside(&block, certificate, out);
+                self.commit_on_fork(&block, certificate, out);
             }
         } else if self.committed.view < view && view < self.high.view {
-            self.want(now, certificate, Some(from), out);
+            self.fetch_block(now, certificate, Some(from), out);
         }
     }
 
     /// Handles a QC for the tree's root block, whose hash is not included in a snapshot.
     fn learn_root(&mut self, now: Now, certificate: &Arc<QuorumCertificate>, out: &mut Effects) -> bool {
         let QuorumCertificate { view, block, .. } = **certificate;
-        if view < self.root.view || !self.tree.name_root(block) {
+        if view < self.root.view || !self.tree.set_root_hash(block) {
             return false;
         }
-        self.name_root();
+        self.set_root_hash();
         self.high = Arc::clone(certificate);
         self.kernel.persist.changed();
         out.note(|| Event::HighCertificate { view, block }.into());
@@ -176,7 +176,7 @@ impl<R: Rules> HotStuff<R> {
     }
 
     /// Copies the root block's hash from the tree, if it was unknown.
-    pub(super) fn name_root(&mut self) {
+    pub(super) fn set_root_hash(&mut self) {
         if self.root.block.is_none() {
             self.root.block = self.tree.root().block;
             if self.committed.view == self.root.view {

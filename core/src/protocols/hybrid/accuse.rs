@@ -21,7 +21,7 @@ use super::{Config, Effects, Hybrid, config};
 use crate::crypto::{Domain, Family};
 use crate::protocol::Input;
 use crate::protocols::pbft::attestations_in_pbft;
-use crate::replica::evidence::{Accuser, Attestation, Conviction, Evidence, Signed};
+use crate::replica::evidence::{Accuser, Attestation, Conviction, Evidence, SignedAttestation};
 use crate::rules::Rules;
 use crate::types::{NodeId, Now};
 
@@ -48,18 +48,18 @@ impl<R: Rules> Hybrid<R> {
     }
 
     /// Checks the attestations in a verified message from the current era for conflicts.
-    pub(super) fn listen(&mut self, from: NodeId, message: &Message) {
+    pub(super) fn scan_for_evidence(&mut self, from: NodeId, message: &Message) {
         let (accuser, quorum) = (&mut self.accuser, &self.quorum);
         match message {
             Message::Rounds(message) => {
-                accuser.listen(ROUNDS, |mut take| attestations_in_rounds(message, from, &mut take))
+                accuser.scan(ROUNDS, |mut take| attestations_in_rounds(message, from, &mut take))
             }
-            Message::Stop(stop) => accuser.listen(ROUNDS, |mut take| attestations_in_stop(stop, &mut take)),
+            Message::Stop(stop) => accuser.scan(ROUNDS, |mut take| attestations_in_stop(stop, &mut take)),
             Message::Opening(message) => {
-                accuser.listen(OPENING, |mut take| attestations_in_pbft(message, from, quorum, &mut take));
+                accuser.scan(OPENING, |mut take| attestations_in_pbft(message, from, quorum, &mut take));
             }
             Message::Bft(message) => {
-                accuser.listen(BFT, |mut take| attestations_in_pbft(message, from, quorum, &mut take))
+                accuser.scan(BFT, |mut take| attestations_in_pbft(message, from, quorum, &mut take))
             }
             Message::Alarms(_)
             | Message::Opened(_)
@@ -74,21 +74,21 @@ impl<R: Rules> Hybrid<R> {
     }
 
     pub(super) fn on_evidence(&mut self, now: Now, from: NodeId, evidence: Arc<Evidence>, out: &mut Effects) {
-        if !self.accuser.take(from, evidence, out) {
+        if !self.accuser.on_evidence(from, evidence, out) {
             self.suspect(from, now);
         }
     }
 
     /// Broadcasts the evidence that is due, and requests a conviction if the current phase can commit one.
     pub(super) fn accuse(&mut self, now: Now, out: &mut Effects) {
-        let said = self.accuser.due(now.mono, self.signer.as_deref(), out);
-        if said.is_empty() {
+        let due = self.accuser.due(now.mono, self.signer.as_deref(), out);
+        if due.is_empty() {
             return;
         }
         if self.has_cause() {
             self.monitor.convict(now.mono);
         }
-        for (evidence, request) in said {
+        for (evidence, request) in due {
             self.broadcast(&Message::Evidence(evidence), None, out);
             match self.phase() {
                 Phase::Bft => self.step_bft(now, Input::Requests(vec![request]), out),
@@ -110,7 +110,7 @@ impl<R: Rules> Hybrid<R> {
 
     /// Handles the state machine's list of convictions. An offence in an older era does not raise the threat level.
     pub(super) fn on_convicted(&mut self, now: Now, convictions: &[Conviction], out: &mut Effects) {
-        for Conviction { culprit, instance, .. } in self.accuser.decided(convictions, out) {
+        for Conviction { culprit, instance, .. } in self.accuser.on_convicted(convictions, out) {
             let era = config::era_of(instance);
             if era >= self.era {
                 self.convict(now, culprit, out);
@@ -126,7 +126,7 @@ impl<R: Rules> Hybrid<R> {
     /// later eras. Has no effect if `node` was already convicted in an older era.
     pub fn convict(&mut self, now: Now, node: NodeId, out: &mut Effects) {
         let known = self.convicted.iter().find(|(_, known)| *known == node).map(|(era, _)| *era);
-        if self.place_of(node).is_none() || known.is_some_and(|era| era < self.era) {
+        if self.index_of(node).is_none() || known.is_some_and(|era| era < self.era) {
             return;
         }
         if known.is_none() {
@@ -139,7 +139,7 @@ impl<R: Rules> Hybrid<R> {
 }
 
 /// Passes each attestation in a verified message to `take`, with its signer.
-pub(crate) fn attestations_in_rounds(message: &rounds::Message, from: NodeId, take: &mut impl FnMut(NodeId, Signed)) {
+pub(crate) fn attestations_in_rounds(message: &rounds::Message, from: NodeId, take: &mut impl FnMut(NodeId, SignedAttestation)) {
     match message {
         rounds::Message::Append(append) => {
             attestations_in_ack(from, &append.ack, take);
@@ -163,33 +163,33 @@ pub(crate) fn attestations_in_rounds(message: &rounds::Message, from: NodeId, ta
 }
 
 /// Like `attestations_in_rounds`, for a stop statement.
-pub(crate) fn attestations_in_stop(stop: &Stop, take: &mut impl FnMut(NodeId, Signed)) {
+pub(crate) fn attestations_in_stop(stop: &Stop, take: &mut impl FnMut(NodeId, SignedAttestation)) {
     let stable = stop.stable_mark();
     let prepared = stop.prepared.as_ref().map(|prepared| prepared.mark);
     let attestation = Attestation::Stopped { replica: stop.replica, stable, prepared };
-    take(stop.replica, Signed { attestation, signature: stop.signature });
+    take(stop.replica, SignedAttestation { attestation, signature: stop.signature });
     stop.prepared.iter().for_each(|prepared| attestations_in_acks(&prepared.acks, take));
 }
 
-fn attestations_in_ack(by: NodeId, ack: &Ack, take: &mut impl FnMut(NodeId, Signed)) {
+fn attestations_in_ack(by: NodeId, ack: &Ack, take: &mut impl FnMut(NodeId, SignedAttestation)) {
     take(
         by,
-        Signed {
+        SignedAttestation {
             attestation: Attestation::Acknowledged { mark: ack.mark, named: ack.named },
             signature: ack.signature,
         },
     );
 }
 
-fn attestations_in_acks(acks: &[(NodeId, Ack)], take: &mut impl FnMut(NodeId, Signed)) {
+fn attestations_in_acks(acks: &[(NodeId, Ack)], take: &mut impl FnMut(NodeId, SignedAttestation)) {
     acks.iter().for_each(|(voter, ack)| attestations_in_ack(*voter, ack, take));
 }
 
-fn attestations_in_vote(vote: &rounds::Vote, take: &mut impl FnMut(NodeId, Signed)) {
+fn attestations_in_vote(vote: &rounds::Vote, take: &mut impl FnMut(NodeId, SignedAttestation)) {
     let prepared = vote.prepared.as_ref().map(|prepared| prepared.mark);
     take(
         vote.by,
-        Signed { attestation: Attestation::VotedIn { term: vote.term, prepared }, signature: vote.signature },
+        SignedAttestation { attestation: Attestation::VotedIn { term: vote.term, prepared }, signature: vote.signature },
     );
     vote.prepared.iter().for_each(|prepared| attestations_in_acks(&prepared.acks, take));
 }

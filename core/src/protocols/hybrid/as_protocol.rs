@@ -2,10 +2,10 @@
 //!
 //! Each method delegates to an inherent method of `Hybrid`. The hybrid protocol uses no randomness.
 
-use super::{Config, Effects, HardState, Hybrid, Message, PartEvent, Replica};
+use super::{Config, Effects, HardState, Hybrid, Message, PartEvent, ReplicaStatus};
 use crate::crypto::SignatureCheck;
 use crate::protocol::{self, Input, Protocol};
-use crate::replica::{Bundle, Note};
+use crate::replica::{Bundle, ReplicaEvent};
 use crate::rules::Rules;
 use crate::storage::DiskImage;
 use crate::types::{MonoTime, NodeId, Now};
@@ -13,8 +13,8 @@ use crate::types::{MonoTime, NodeId, Now};
 impl<R: Rules> Protocol for Hybrid<R> {
     type Message = Message;
     type Hard = HardState;
-    type Event = Note<PartEvent>;
-    type Detail = Replica;
+    type Event = ReplicaEvent<PartEvent>;
+    type Detail = ReplicaStatus;
     type Config = Config<R>;
 
     fn recover(config: &Config<R>, node: NodeId, image: &DiskImage<HardState>, _seed: u64, now: Now) -> Self {
@@ -29,7 +29,7 @@ impl<R: Rules> Protocol for Hybrid<R> {
         self.next_deadline()
     }
 
-    fn status(&self) -> protocol::Status<Replica> {
+    fn status(&self) -> protocol::Status<ReplicaStatus> {
         self.node_status()
     }
 

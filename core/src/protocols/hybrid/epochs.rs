@@ -18,7 +18,7 @@ use crate::crypto::{Domain, Family, Hash256};
 use crate::membership::Membership;
 use crate::protocol::Input;
 use crate::protocols::pbft;
-use crate::replica::epoch::{Instance, Root, Setting, change};
+use crate::replica::epoch::{Instance, Root, EpochSettings, change};
 use crate::replica::{Bundle, Checkpoint, Chunk, FetchChunk};
 use crate::rules::{Rule, Rules};
 use crate::snapshot::Snapshot;
@@ -26,10 +26,10 @@ use crate::storage::DiskImage;
 use crate::types::{LogIndex, NodeId, Now, Sequence, WriteId};
 
 /// The maximum number of deferred membership changes. Only one takes effect; the others then refer to an ended epoch.
-const KEPT: usize = 8;
+const MAX_DEFERRED_CHANGES: usize = 8;
 
 impl<R: Rules> Instance for Hybrid<R> {
-    fn setting(config: &Config<R>) -> Setting {
+    fn epoch_settings(config: &Config<R>) -> EpochSettings {
         let bft = &config.settings.bft;
         bft.for_epochs(Domain { family: Family::Hybrid, ..bft.domain() }, &config.signers)
     }
@@ -38,7 +38,7 @@ impl<R: Rules> Instance for Hybrid<R> {
         config.rules.on(rule)
     }
 
-    fn first_voters(config: &Config<R>) -> &[NodeId] {
+    fn initial_voters(config: &Config<R>) -> &[NodeId] {
         &config.settings.bft.voters
     }
 
@@ -71,20 +71,20 @@ impl<R: Rules> Instance for Hybrid<R> {
     }
 
     fn succeed(&mut self, before: &Self) {
-        self.tickets = before.tickets.clone();
-        self.tickets.forget();
+        self.writes = before.writes.clone();
+        self.writes.forget();
         self.rounds.resume();
         self.expiry = before.expiry;
-        self.rounds.expires_at(before.expiry);
+        self.rounds.set_expiry(before.expiry);
         self.accuser.succeed(&before.accuser);
     }
 
     fn issue(&mut self, is_done: bool) -> WriteId {
-        let ticket = self.tickets.issue();
+        let write_id = self.writes.issue();
         if is_done {
-            self.tickets.complete(ticket);
+            self.writes.complete(write_id);
         }
-        ticket
+        write_id
     }
 
     fn ended(&self) -> Option<(Sequence, &Membership)> {
@@ -96,7 +96,7 @@ impl<R: Rules> Instance for Hybrid<R> {
     }
 
     fn waiting(&self) -> Vec<Arc<Bundle>> {
-        super::era::of_clients(match &self.bft {
+        super::era::client_requests(match &self.bft {
             Some(bft) => bft.waiting().cloned().collect(),
             None => self.rounds.waiting().cloned().collect(),
         })
@@ -148,15 +148,15 @@ impl<R: Rules> Hybrid<R> {
     }
 
     /// Tells the two-round protocol whether to defer membership changes, based on the threat level.
-    pub(super) fn hold_changes(&mut self, now: Now) {
-        self.rounds.hold_changes(self.monitor.level(now.mono) >= Level::Medium);
+    pub(super) fn defer_changes(&mut self, now: Now) {
+        self.rounds.defer_changes(self.monitor.level(now.mono) >= Level::Medium);
     }
 
     /// Defers the membership changes in `bundles` while PBFT is running. Returns the remaining bundles.
     pub(super) fn without_changes(&mut self, bundles: Vec<Arc<Bundle>>) -> Vec<Arc<Bundle>> {
-        let (changes, others): (Vec<_>, Vec<_>) = bundles.into_iter().partition(|bundle| change::asks(bundle));
+        let (changes, others): (Vec<_>, Vec<_>) = bundles.into_iter().partition(|bundle| change::has_change(bundle));
         for change in changes {
-            if self.changes.iter().all(|known| known.hash() != change.hash()) && self.changes.len() < KEPT {
+            if self.changes.iter().all(|known| known.hash() != change.hash()) && self.changes.len() < MAX_DEFERRED_CHANGES {
                 self.changes.push(change);
             }
         }
@@ -167,10 +167,10 @@ impl<R: Rules> Hybrid<R> {
     /// voter later.
     pub(super) fn step_silently(&mut self, input: Input<Message>, out: &mut Effects) {
         match input {
-            Input::Written(ticket) => drop(self.tickets.complete(ticket)),
+            Input::Written(write_id) => drop(self.writes.complete(write_id)),
             Input::ExpiryAt(at) => self.expiry = at,
             Input::Convicted(convictions) => {
-                for conviction in self.accuser.decided(&convictions, out) {
+                for conviction in self.accuser.on_convicted(&convictions, out) {
                     self.convicted.push((era_of(conviction.instance), conviction.culprit));
                 }
             }

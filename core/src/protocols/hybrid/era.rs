@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use super::message::Message;
 use super::rounds::{self, Rounds, Stable};
-use super::threat::Monitor;
+use super::threat::ThreatMonitor;
 use super::{Effects, Hybrid, leave};
 use crate::crypto::{Family, Hash256};
 use crate::protocol::Input;
@@ -30,14 +30,14 @@ use crate::types::{LogIndex, NodeId, Now, Sequence, TimeDelta};
 
 /// Proof that an era has started: a stable checkpoint of its two-round instance.
 #[derive(Clone, Debug)]
-pub(super) struct Ahead {
+pub(super) struct EraProof {
     pub(super) era: u64,
     /// A peer that may have the state.
     pub(super) from: NodeId,
     pub(super) stable: Arc<Stable>,
 }
 
-impl Ahead {
+impl EraProof {
     fn rank(&self) -> (u64, Sequence) {
         (self.era, self.stable.proof.checkpoint.sequence)
     }
@@ -45,12 +45,12 @@ impl Ahead {
 
 impl<R: Rules> Hybrid<R> {
     /// Handles a message from an era that this replica has not reached.
-    pub(super) fn on_later(&mut self, now: Now, from: NodeId, era: u64, message: Message, out: &mut Effects) {
+    pub(super) fn on_later_era(&mut self, now: Now, from: NodeId, era: u64, message: Message, out: &mut Effects) {
         match message {
             // A quorum proof is required. Only an epoch's first era starts from a state that its voters have not
             // signed, and it cannot be a later era.
             Message::Rounds(rounds::Message::Stable(stable)) if stable.proof.is_proven(&self.quorum) => {
-                self.look_ahead(now, Ahead { era, from, stable: Arc::new(*stable) });
+                self.record_era_proof(now, EraProof { era, from, stable: Arc::new(*stable) });
             }
             Message::Bft(pbft::Message::Stable(stable)) if stable.proof.is_proven(&self.quorum) => {
                 self.enter(now, era, None, None, out);
@@ -71,23 +71,23 @@ impl<R: Rules> Hybrid<R> {
             | Message::Later { .. }
             | Message::InEpoch { .. }
             | Message::Epoch(_) => {
-                let soon = self.asked_at + self.config.settings.bft.retransmit;
-                self.ask_at = self.ask_at.min(soon.max(now.mono));
+                let soon = self.polled_at + self.config.settings.bft.retransmit;
+                self.poll_at = self.poll_at.min(soon.max(now.mono));
             }
         }
     }
 
     /// Records the proof of a later era. The replica waits briefly, in case it reaches that era by itself.
-    pub(super) fn look_ahead(&mut self, now: Now, ahead: Ahead) {
+    pub(super) fn record_era_proof(&mut self, now: Now, ahead: EraProof) {
         if self.next.as_ref().is_none_or(|known| known.rank() < ahead.rank()) {
-            self.ask_at = self.ask_at.min(now.mono + self.config.settings.bft.retransmit);
+            self.poll_at = self.poll_at.min(now.mono + self.config.settings.bft.retransmit);
             self.next = Some(ahead);
         }
     }
 
     /// Skips ahead to a later era for which this replica has a proof but not the state.
-    pub(super) fn go_ahead(&mut self, now: Now, out: &mut Effects) {
-        let Some(Ahead { era, from, stable }) = self.next.take().filter(|next| next.era > self.era) else { return };
+    pub(super) fn skip_to_era(&mut self, now: Now, out: &mut Effects) {
+        let Some(EraProof { era, from, stable }) = self.next.take().filter(|next| next.era > self.era) else { return };
         self.enter(now, era, Some(&stable), None, out);
         let message = rounds::Message::Stable(Box::new((*stable).clone()));
         self.step_rounds(now, Input::Receive { from, message }, out);
@@ -134,39 +134,39 @@ impl<R: Rules> Hybrid<R> {
         self.rounds = Rounds::recover(&self.config.rounds(era), self.id, &image, now);
         self.rounds.resume();
         self.rounds.exclude(&self.excluded());
-        self.start_over(now);
+        self.reset_era(now);
         self.write_era(hard, state, end, out);
         self.step_rounds(now, Input::ExpiryAt(self.expiry), out);
-        let waiting = of_clients(waiting);
+        let waiting = client_requests(waiting);
         if !waiting.is_empty() {
             self.step_rounds(now, Input::Requests(waiting), out);
         }
     }
 
     /// Discards the state of the previous era.
-    fn start_over(&mut self, now: Now) {
+    fn reset_era(&mut self, now: Now) {
         let voters = self.quorum.voters().len();
         self.rounds_domain = self.config.domain(self.era, 0, Family::Hybrid);
         (self.opening, self.opened, self.bft) = (None, None, None);
-        (self.held, self.rescue, self.next) = (false, None, None);
-        self.monitor = Monitor::new(self.config.settings.threat);
+        (self.held, self.fallback, self.next) = (false, None, None);
+        self.monitor = ThreatMonitor::new(self.config.settings.threat);
         (self.alarms, self.stops) = (vec![None; voters], vec![None; voters]);
         (self.calm, self.roots) = (vec![None; voters], vec![None; voters]);
-        (self.has_asked, self.has_asked_to_leave) = (false, false);
-        (self.calm_since, self.ask_at) = (now.mono, now.mono);
-        self.tickets.forget();
-        self.accuser.listen_in(&self.domains());
+        (self.has_proposed_stops, self.has_requested_leave) = (false, false);
+        (self.calm_since, self.poll_at) = (now.mono, now.mono);
+        self.writes.forget();
+        self.accuser.watch_domains(&self.domains());
     }
 
     /// Starts the new era atomically: one write stores the checkpoint and the snapshot that replaces the log. The last
     /// log index `end` is beyond the snapshot only if `Rule::HybridLeaveEndsInstance` is disabled.
     fn write_era(&mut self, hard: rounds::HardState, state: Option<Arc<Snapshot>>, end: LogIndex, out: &mut Effects) {
-        let ticket = self.issue(out);
+        let write_id = self.issue(out);
         let hard = Some(super::HardState { rounds: Some(Box::new(hard)), ..self.numbers() });
         let compact = state.as_ref().map(|state| state.meta.base());
         let truncate = compact.filter(|base| base.index < end).map(|base| base.index.next());
         let append = Default::default();
-        out.write(|| Write { ticket, hard, truncate, append, snapshot: state, compact });
+        out.write(|| Write { ticket: write_id, hard, truncate, append, snapshot: state, compact });
     }
 
     /// The nodes excluded from leading: those convicted before the current era, so that the leader rotation is fixed
@@ -176,23 +176,23 @@ impl<R: Rules> Hybrid<R> {
     }
 
     /// Sends the proof of the current era to a peer that is in an older one.
-    pub(super) fn show_era(&mut self, now: Now, to: NodeId, out: &mut Effects) {
+    pub(super) fn send_era_proof(&mut self, now: Now, to: NodeId, out: &mut Effects) {
         let pause = TimeDelta(self.config.settings.bft.retransmit.0 / 2);
-        let (place, voters) = (self.place_of(to), self.quorum.voters().len());
-        if !place.is_some_and(|place| self.helped.may(place, voters, now, pause)) {
+        let (index, voters) = (self.index_of(to), self.quorum.voters().len());
+        if !index.is_some_and(|index| self.catch_up_limiter.allow(index, voters, now, pause)) {
             return;
         }
         if let Some(proof) = self.bft.as_ref().and_then(|bft| bft.stable_checkpoint()) {
             let stable = pbft::Stable { proof: Arc::clone(proof), gone: true };
-            self.tell(to, Message::Bft(pbft::Message::Stable(Box::new(stable))), None, out);
+            self.send(to, Message::Bft(pbft::Message::Stable(Box::new(stable))), None, out);
         } else if let Some(stable) = self.rounds.stable() {
             let stable = Box::new((**stable).clone());
-            self.tell(to, Message::Rounds(rounds::Message::Stable(stable)), None, out);
+            self.send(to, Message::Rounds(rounds::Message::Stable(stable)), None, out);
         }
     }
 }
 
 /// Keeps only client requests. A request made by a replica is valid only in the instance in which it was made.
-pub(super) fn of_clients(waiting: Vec<Arc<Bundle>>) -> Vec<Arc<Bundle>> {
-    waiting.into_iter().filter(|bundle| !leave::is_of_a_node(bundle)).collect()
+pub(super) fn client_requests(waiting: Vec<Arc<Bundle>>) -> Vec<Arc<Bundle>> {
+    waiting.into_iter().filter(|bundle| !leave::is_from_replica(bundle)).collect()
 }

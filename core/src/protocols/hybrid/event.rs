@@ -9,7 +9,7 @@ use super::message::Phase;
 use super::threat::Level;
 use super::{Effects, Hybrid, rounds};
 use crate::protocols::pbft;
-use crate::replica::Note;
+use crate::replica::ReplicaEvent;
 use crate::rules::Rules;
 use crate::types::{LogIndex, NodeId, Now, Sequence, Term};
 
@@ -82,7 +82,7 @@ pub enum Event {
     /// A requested membership change was deferred.
     ChangeWaits {
         /// The condition that the change waits for.
-        until: Until,
+        until: WaitCondition,
     },
     /// The membership change is no longer deferred, and the two-round protocol may order it.
     ChangeFree,
@@ -95,7 +95,7 @@ pub enum Event {
 
 /// The condition that a membership change waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Until {
+pub enum WaitCondition {
     /// The change waits until the leader's threat level is below *medium*, or the leader changes.
     Calm,
     /// The change waits until PBFT ends and the two-round protocol resumes.
@@ -120,19 +120,19 @@ pub(super) struct LastReport {
     phase: Phase,
     pub(super) level: Level,
     /// The number of suspicious messages per peer, for display only.
-    pub(super) signs: Vec<(NodeId, u64)>,
+    pub(super) suspicions: Vec<(NodeId, u64)>,
     alarms: Vec<NodeId>,
     stops: Vec<NodeId>,
-    waits: Option<Until>,
+    waits: Option<WaitCondition>,
     has_ended: bool,
 }
 
 impl<R: Rules> Hybrid<R> {
     /// Marks the current state as already reported. Called on startup.
-    pub(super) fn note_from_here(&mut self) {
-        let (phase, alarms, stops) = (self.phase(), self.alarmed(), self.heard_stops());
+    pub(super) fn mark_reported(&mut self) {
+        let (phase, alarms, stops) = (self.phase(), self.alarmed(), self.received_stops());
         let has_ended = self.rounds.ended().is_some();
-        self.told = LastReport { era: self.era, phase, alarms, stops, has_ended, ..LastReport::default() };
+        self.last_report = LastReport { era: self.era, phase, alarms, stops, has_ended, ..LastReport::default() };
     }
 
     /// The replicas that raised an alarm.
@@ -142,25 +142,25 @@ impl<R: Rules> Hybrid<R> {
     }
 
     /// The replicas whose stop statements have arrived.
-    pub(super) fn heard_stops(&self) -> Vec<NodeId> {
+    pub(super) fn received_stops(&self) -> Vec<NodeId> {
         self.stops.iter().flatten().map(|stop| stop.replica).collect()
     }
 
     /// Emits events for the changes since the last step.
     pub(super) fn note_changes(&mut self, now: Now, out: &mut Effects) {
         self.note_threat(now, out);
-        if self.era > self.told.era {
+        if self.era > self.last_report.era {
             let (era, last) = (self.era, self.log().last_index());
             out.note(|| Event::Returned { era, last }.into());
-            let signs = core::mem::take(&mut self.told.signs);
-            self.told =
-                LastReport { era, level: self.told.level, signs, waits: self.told.waits, ..LastReport::default() };
+            let signs = core::mem::take(&mut self.last_report.suspicions);
+            self.last_report =
+                LastReport { era, level: self.last_report.level, suspicions: signs, waits: self.last_report.waits, ..LastReport::default() };
         }
-        let (alarms, stops, phase) = (self.alarmed(), self.heard_stops(), self.phase());
+        let (alarms, stops, phase) = (self.alarmed(), self.received_stops(), self.phase());
         let count = |list: &[NodeId]| u32::try_from(list.len()).unwrap_or(u32::MAX);
-        if alarms.len() > self.told.alarms.len() {
+        if alarms.len() > self.last_report.alarms.len() {
             let (count, needed) = (count(&alarms), self.quorum.one_honest());
-            for from in alarms.iter().copied().filter(|from| !self.told.alarms.contains(from)) {
+            for from in alarms.iter().copied().filter(|from| !self.last_report.alarms.contains(from)) {
                 let own = from == self.id;
                 out.note(|| match own {
                     true => Event::Alarmed { count, needed }.into(),
@@ -168,60 +168,60 @@ impl<R: Rules> Hybrid<R> {
                 });
             }
         }
-        if phase > Phase::Rounds && self.told.phase == Phase::Rounds {
+        if phase > Phase::Rounds && self.last_report.phase == Phase::Rounds {
             let reason = self.stop_reason(&alarms, &stops);
             out.note(|| Event::Stopped { reason }.into());
         }
-        if stops.len() > self.told.stops.len() {
+        if stops.len() > self.last_report.stops.len() {
             let (count, needed) = (count(&stops), self.quorum.needed());
-            for stop in self.stops.iter().flatten().filter(|stop| !self.told.stops.contains(&stop.replica)) {
+            for stop in self.stops.iter().flatten().filter(|stop| !self.last_report.stops.contains(&stop.replica)) {
                 let shows = stop.prepared.as_ref().map(|prepared| prepared.mark.rank());
                 out.note(|| Event::StopHeard { from: stop.replica, shows, count, needed }.into());
             }
         }
-        if phase >= Phase::Opened && self.told.phase < Phase::Opened {
+        if phase >= Phase::Opened && self.last_report.phase < Phase::Opened {
             self.note_opening(out);
         }
-        if phase == Phase::Bft && self.told.phase < Phase::Bft {
+        if phase == Phase::Bft && self.last_report.phase < Phase::Bft {
             let (last, held) = (self.log().last_index(), self.held);
             out.note(|| Event::Switched { last, held }.into());
         }
-        (self.told.alarms, self.told.stops, self.told.phase) = (alarms, stops, phase);
+        (self.last_report.alarms, self.last_report.stops, self.last_report.phase) = (alarms, stops, phase);
         self.note_change(phase, out);
     }
 
     /// Emits events for membership changes that were deferred, released or executed in the start history.
     fn note_change(&mut self, phase: Phase, out: &mut Effects) {
         let waits = match phase {
-            Phase::Rounds if self.rounds.keeps_change() => Some(Until::Calm),
-            Phase::Bft if !self.changes.is_empty() => Some(Until::Rounds),
+            Phase::Rounds if self.rounds.is_deferring_change() => Some(WaitCondition::Calm),
+            Phase::Bft if !self.changes.is_empty() => Some(WaitCondition::Rounds),
             Phase::Rounds | Phase::Bft => None,
             // A deferred change either carries over to PBFT or is in the start history.
-            Phase::Stopped | Phase::Opened => self.told.waits,
+            Phase::Stopped | Phase::Opened => self.last_report.waits,
         };
-        if waits != self.told.waits {
+        if waits != self.last_report.waits {
             out.note(|| waits.map_or(Event::ChangeFree, |until| Event::ChangeWaits { until }).into());
-            self.told.waits = waits;
+            self.last_report.waits = waits;
         }
-        if let Some((sequence, _)) = self.rounds.ended().filter(|_| !self.told.has_ended) {
+        if let Some((sequence, _)) = self.rounds.ended().filter(|_| !self.last_report.has_ended) {
             if phase == Phase::Opened {
                 out.note(|| Event::EndedByConclusion { sequence }.into());
             }
-            self.told.has_ended = true;
+            self.last_report.has_ended = true;
         }
     }
 
     fn note_threat(&mut self, now: Now, out: &mut Effects) {
-        let (from, to) = (self.told.level, self.monitor.level(now.mono));
-        self.told.signs.clear();
-        self.told.signs.extend(self.monitor.signs(now.mono));
+        let (from, to) = (self.last_report.level, self.monitor.level(now.mono));
+        self.last_report.suspicions.clear();
+        self.last_report.suspicions.extend(self.monitor.suspicions(now.mono));
         if from == to {
             return;
         }
         let of_peers = self.quorum.voters().iter().map(|peer| (self.monitor.level_of(*peer, now.mono), *peer));
         let worst = of_peers.filter(|(level, _)| *level == to && to > Level::None).map(|(_, peer)| peer).next();
         out.note(|| Event::ThreatChanged { from, to, worst }.into());
-        self.told.level = to;
+        self.last_report.level = to;
     }
 
     fn stop_reason(&self, alarms: &[NodeId], stops: &[NodeId]) -> StopReason {
@@ -259,7 +259,7 @@ pub enum PartEvent {
     Bft(pbft::Event),
 }
 
-impl From<Event> for Note<PartEvent> {
+impl From<Event> for ReplicaEvent<PartEvent> {
     fn from(event: Event) -> Self {
         Self::Own(PartEvent::Switch(event))
     }

@@ -38,23 +38,23 @@ pub struct HardState {
     pub epoch: epoch::HardState,
 }
 
-fn absorb<H: Hard>(known: &mut Option<Box<H>>, later: Option<Box<H>>) {
+fn merge<H: Hard>(known: &mut Option<Box<H>>, later: Option<Box<H>>) {
     if let Some(later) = later {
-        known.get_or_insert_default().absorb(*later);
+        known.get_or_insert_default().merge(*later);
     }
 }
 
 impl Hard for HardState {
-    fn absorb(&mut self, later: Self) {
+    fn merge(&mut self, later: Self) {
         if later.era > self.era || self.epoch.ends_with(&later.epoch) {
             *self = Self { epoch: std::mem::take(&mut self.epoch), ..Self::default() };
         }
         let Self { era, rounds, opening, opened, begun, held, bft, ended, convicted, epoch } = later;
-        self.epoch.absorb(epoch);
+        self.epoch.merge(epoch);
         (self.era, self.ended, self.convicted) = (era, ended, convicted);
-        absorb(&mut self.rounds, rounds);
-        absorb(&mut self.opening, opening);
-        absorb(&mut self.bft, bft);
+        merge(&mut self.rounds, rounds);
+        merge(&mut self.opening, opening);
+        merge(&mut self.bft, bft);
         self.opened = opened.or(self.opened.take());
         (self.begun, self.held) = (begun, held);
     }
@@ -69,17 +69,17 @@ mod tests {
         let old = HardState { begun: true, held: true, bft: Some(Box::default()), ..HardState::default() };
         let new = HardState { era: 1, rounds: Some(Box::default()), ..HardState::default() };
         let mut hard = old.clone();
-        hard.absorb(new.clone());
+        hard.merge(new.clone());
         assert_eq!(hard, new);
         let epoch = epoch::HardState { number: 1, ..epoch::HardState::default() };
         let begun = HardState { epoch, ..new };
-        hard.absorb(HardState { opening: Some(Box::default()), ..HardState { era: 1, ..HardState::default() } });
-        hard.absorb(begun.clone());
+        hard.merge(HardState { opening: Some(Box::default()), ..HardState { era: 1, ..HardState::default() } });
+        hard.merge(begun.clone());
         assert_eq!(hard, begun, "nor does one of a later epoch");
-        hard.absorb(HardState { era: 2, ..HardState::default() });
+        hard.merge(HardState { era: 2, ..HardState::default() });
         assert_eq!(hard, HardState { era: 2, epoch: begun.epoch, ..HardState::default() }, "eras do not end an epoch");
         let mut same = old;
-        same.absorb(HardState { ended: Some(Sequence(3)), begun: true, ..HardState::default() });
+        same.merge(HardState { ended: Some(Sequence(3)), begun: true, ..HardState::default() });
         assert_eq!((same.bft, same.ended, same.held), (Some(Box::default()), Some(Sequence(3)), false));
     }
 }

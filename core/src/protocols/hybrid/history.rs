@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::rounds::{Prepared, Stable};
 use crate::crypto::{Domain, Hash256, Identity, Signature, SignatureCheck, Statement};
-use crate::quorum::Byzantine;
+use crate::quorum::ByzantineQuorum;
 pub use crate::replica::signed::hybrid::stop_statement;
 use crate::types::{NodeId, Sequence};
 
@@ -61,7 +61,7 @@ impl Stop {
     /// Whether an honest replica could have sent this statement. Does not verify signatures. `root` is the epoch's
     /// initial state during the epoch's first era, and `None` otherwise.
     #[must_use]
-    pub fn is_well_formed(&self, quorum: &Byzantine, root: Option<&Stable>) -> bool {
+    pub fn is_well_formed(&self, quorum: &ByzantineQuorum, root: Option<&Stable>) -> bool {
         quorum.is_voter(self.replica)
             && self.stable.as_ref().is_none_or(|stable| stable.is_proven_after(root, quorum))
             && self.prepared.as_ref().is_none_or(|prepared| prepared.is_enough(quorum))
@@ -70,7 +70,7 @@ impl Stop {
 
 /// The start history computed from a set of stop statements.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Beginning {
+pub struct StartHistory {
     /// The highest stable checkpoint. A node that lacks the links before it fetches this state.
     pub stable: Option<Arc<Stable>>,
     /// The highest prepare certificate, or `None` if nothing was prepared. The next protocol continues from the history
@@ -78,7 +78,7 @@ pub struct Beginning {
     pub prepared: Option<Arc<Prepared>>,
 }
 
-impl Beginning {
+impl StartHistory {
     /// The history's last sequence number and chain hash; `None` if it is empty.
     #[must_use]
     pub fn end(&self) -> Option<(Sequence, Hash256)> {
@@ -89,7 +89,7 @@ impl Beginning {
 /// Whether the statements are well formed, sorted by replica, and come from a quorum of distinct replicas. Does not
 /// verify signatures.
 #[must_use]
-pub fn is_enough(stops: &[Arc<Stop>], quorum: &Byzantine, root: Option<&Stable>) -> bool {
+pub fn is_quorum(stops: &[Arc<Stop>], quorum: &ByzantineQuorum, root: Option<&Stable>) -> bool {
     stops.len() <= quorum.voters().len()
         && stops.is_sorted_by(|a, b| a.replica < b.replica)
         && quorum.is_quorum(stops.iter().map(|stop| stop.replica))
@@ -99,10 +99,10 @@ pub fn is_enough(stops: &[Arc<Stop>], quorum: &Byzantine, root: Option<&Stable>)
 /// Computes the start history from a quorum of stop statements. Their order does not matter, because two certificates
 /// of equal rank certify the same history.
 #[must_use]
-pub fn begin(stops: &[Arc<Stop>]) -> Beginning {
-    let place = |stable: &&Arc<Stable>| stable.proof.checkpoint.sequence;
-    let stable = stops.iter().filter_map(|stop| stop.stable.as_ref()).max_by_key(place).cloned();
+pub fn begin(stops: &[Arc<Stop>]) -> StartHistory {
+    let sequence_of = |stable: &&Arc<Stable>| stable.proof.checkpoint.sequence;
+    let stable = stops.iter().filter_map(|stop| stop.stable.as_ref()).max_by_key(sequence_of).cloned();
     let rank = |prepared: &&Arc<Prepared>| prepared.mark.rank();
     let prepared = stops.iter().filter_map(|stop| stop.prepared.as_ref()).max_by_key(rank).cloned();
-    Beginning { stable, prepared }
+    StartHistory { stable, prepared }
 }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use super::HardState;
 use super::history::Stop;
-use super::rounds::{self, Sealed};
+use super::rounds::{self, ChainCheckpoint};
 use crate::crypto::{Domain, Signature, Statement};
 use crate::protocols::pbft;
 use crate::replica::epoch::{self, in_epochs};
@@ -74,7 +74,7 @@ pub enum Message {
     Calm(Vec<(NodeId, Signature)>),
     /// The sender's final PBFT state, signed as a checkpoint of the next two-round instance. That instance starts from
     /// the state that a quorum signs.
-    Root(Box<(Sealed, Signature)>),
+    Root(Box<(ChainCheckpoint, Signature)>),
     /// Evidence that a node is Byzantine.
     Evidence(Arc<Evidence>),
     /// Wraps a message from any era but the first.
@@ -102,7 +102,7 @@ in_epochs!(Message::InEpoch, HardState);
 /// A message inside an era wrapper. Wrappers cannot nest, which bounds the decoder's depth.
 #[derive(Deserialize)]
 #[serde(remote = "Message")]
-enum Flat {
+enum InnerMessage {
     Rounds(rounds::Message),
     Opening(pbft::Message),
     Bft(pbft::Message),
@@ -112,12 +112,12 @@ enum Flat {
     #[serde(rename = "Where")]
     InPhase(Phase),
     Calm(Vec<(NodeId, Signature)>),
-    Root(Box<(Sealed, Signature)>),
+    Root(Box<(ChainCheckpoint, Signature)>),
     Evidence(Arc<Evidence>),
 }
 
 fn flat<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<Message>, D::Error> {
-    Flat::deserialize(deserializer).map(Box::new)
+    InnerMessage::deserialize(deserializer).map(Box::new)
 }
 
 /// Serializes the payload of `Message::InEpoch` as an `(era, message)` pair.

@@ -41,42 +41,42 @@ mod verify;
 use std::sync::Arc;
 
 pub use config::{Config, Settings};
-pub use event::{Event, PartEvent, StopReason, Until};
+pub use event::{Event, PartEvent, StopReason, WaitCondition};
 pub use hard::HardState;
 pub use leave::root;
 pub use message::{Message, Phase, alarm};
-pub use status::Replica;
+pub use status::ReplicaStatus;
 
 use crate::crypto::{Domain, Signature, Signer};
 use crate::log::Log;
 use crate::membership::Membership;
 use crate::protocol::{self, Input, Protocol as _};
 use crate::protocols::pbft::{self, Pbft};
-use crate::quorum::Byzantine;
+use crate::quorum::ByzantineQuorum;
 use crate::replica::epoch::change;
 use crate::replica::evidence::Accuser;
-use crate::replica::kernel::Pace;
-use crate::replica::{Bundle, Note};
+use crate::replica::kernel::RateLimiter;
+use crate::replica::{Bundle, ReplicaEvent};
 use crate::rules::{AllOn, Rule, Rules};
-use crate::snapshot::{Base, Snapshot};
-use crate::storage::{DiskImage, Format};
+use crate::snapshot::{LogBase, Snapshot};
+use crate::storage::{DiskImage, StoreIdentity};
 use crate::types::{Incarnation, MonoTime, NodeId, Now, WallTime, WriteId};
-use era::Ahead;
+use era::EraProof;
 use history::Stop;
-use relay::{Part, Tickets};
-use rounds::{Rounds, Sealed};
-use threat::Monitor;
+use relay::{Part, WriteMap};
+use rounds::{Rounds, ChainCheckpoint};
+use threat::ThreatMonitor;
 
-type Effects = protocol::Effects<Message, HardState, Note<PartEvent>>;
+type Effects = protocol::Effects<Message, HardState, ReplicaEvent<PartEvent>>;
 
 /// A replica of the hybrid protocol.
 #[derive(Clone, Debug)]
 pub struct Hybrid<R: Rules = AllOn> {
     id: NodeId,
     config: Arc<Config<R>>,
-    format: Option<Arc<Format>>,
+    format: Option<Arc<StoreIdentity>>,
     incarnation: Incarnation,
-    quorum: Byzantine,
+    quorum: ByzantineQuorum,
     signer: Option<Arc<dyn Signer>>,
     rounds_domain: Domain,
     /// The era number, which increases with each return to the two-round protocol.
@@ -90,34 +90,34 @@ pub struct Hybrid<R: Rules = AllOn> {
     /// Whether PBFT is waiting for a snapshot and cannot execute yet.
     held: bool,
     /// A PBFT checkpoint to start from if the start history has been pruned, and the peer that sent it.
-    rescue: Option<(NodeId, Box<pbft::Stable>)>,
+    fallback: Option<(NodeId, Box<pbft::Stable>)>,
 
-    monitor: Monitor,
+    monitor: ThreatMonitor,
     /// The alarm signature of each voter, by voter index.
     alarms: Vec<Option<Signature>>,
     stops: Vec<Option<Arc<Stop>>>,
-    has_asked: bool,
+    has_proposed_stops: bool,
 
     /// The `Calm` signature of each voter, by voter index. `calm_since` is the start of this replica's dwell time.
     calm: Vec<Option<Signature>>,
     calm_since: MonoTime,
-    has_asked_to_leave: bool,
+    has_requested_leave: bool,
     /// Each voter's signature on PBFT's final state, by voter index.
-    roots: Vec<Option<(Sealed, Signature)>>,
+    roots: Vec<Option<(ChainCheckpoint, Signature)>>,
     /// Proof that a later era has started.
-    next: Option<Ahead>,
+    next: Option<EraProof>,
     /// The convicted nodes, each with the era of its conviction.
     convicted: Vec<(u64, NodeId)>,
     /// Membership changes that are deferred until PBFT ends and the two-round protocol resumes.
     changes: Vec<Arc<Bundle>>,
     accuser: Accuser,
 
-    tickets: Tickets,
-    ask_at: MonoTime,
-    asked_at: MonoTime,
-    helped: Pace,
+    writes: WriteMap,
+    poll_at: MonoTime,
+    polled_at: MonoTime,
+    catch_up_limiter: RateLimiter,
     expiry: Option<WallTime>,
-    told: event::LastReport,
+    last_report: event::LastReport,
 }
 
 impl<R: Rules> Hybrid<R> {
@@ -125,8 +125,8 @@ impl<R: Rules> Hybrid<R> {
     #[must_use]
     pub fn recover(config: &Config<R>, node: NodeId, image: &DiskImage<HardState>, now: Now) -> Self {
         let settings = &config.settings.bft;
-        let members = image.first_members().cloned().unwrap_or_else(|| Membership::of(settings.voters.clone()));
-        let quorum = Byzantine::of(&members.voters, !config.rules.on(Rule::HybridQuorum));
+        let members = image.initial_members().cloned().unwrap_or_else(|| Membership::of(settings.voters.clone()));
+        let quorum = ByzantineQuorum::of(&members.voters, !config.rules.on(Rule::HybridQuorum));
         let speaks = image.format.is_some() && quorum.is_voter(node);
         let HardState { era, rounds, opening, opened, begun, held, bft, ended, convicted, epoch: _ } =
             image.hard.clone();
@@ -157,25 +157,25 @@ impl<R: Rules> Hybrid<R> {
             opened,
             bft: None,
             held,
-            rescue: None,
-            monitor: Monitor::new(config.settings.threat),
+            fallback: None,
+            monitor: ThreatMonitor::new(config.settings.threat),
             alarms: vec![None; voters],
             stops: vec![None; voters],
-            has_asked: false,
+            has_proposed_stops: false,
             calm: vec![None; voters],
             calm_since: now.mono,
-            has_asked_to_leave: false,
+            has_requested_leave: false,
             roots: vec![None; voters],
             next: None,
             convicted,
             changes: Vec::new(),
             accuser: accuse::accuser(config, node, era),
-            tickets: Tickets::new(image.incarnation),
-            ask_at: now.mono + settings.idle_status,
-            asked_at: now.mono,
-            helped: Pace::default(),
+            writes: WriteMap::new(image.incarnation),
+            poll_at: now.mono + settings.idle_status,
+            polled_at: now.mono,
+            catch_up_limiter: RateLimiter::default(),
             expiry: None,
-            told: event::LastReport::default(),
+            last_report: event::LastReport::default(),
             config: Arc::new(config.clone()),
             quorum,
         };
@@ -186,7 +186,7 @@ impl<R: Rules> Hybrid<R> {
             let image = DiskImage { hard, log, base, snapshot, ..replica.empty_image() };
             let mut bft = Pbft::recover(&replica.config.bft(era), node, &image, 0, now);
             if held {
-                bft.hold();
+                bft.suspend();
             }
             bft.ends_with(replica.ending(), ended);
             replica.bft = Some(bft);
@@ -199,16 +199,16 @@ impl<R: Rules> Hybrid<R> {
             }
         }
         if replica.phase() != Phase::Rounds || era > 0 {
-            replica.ask_at = now.mono;
+            replica.poll_at = now.mono;
         }
-        replica.note_from_here();
+        replica.mark_reported();
         replica
     }
 
     /// An empty disk image with this replica's format and incarnation.
     fn empty_image<H: Default>(&self) -> DiskImage<H> {
         let (format, incarnation) = (self.format.clone(), self.incarnation);
-        DiskImage { format, incarnation, hard: H::default(), log: Vec::new(), base: Base::NONE, snapshot: None }
+        DiskImage { format, incarnation, hard: H::default(), log: Vec::new(), base: LogBase::NONE, snapshot: None }
     }
 
     /// Handles one input and records its effects. See [`Protocol::step`](protocol::Protocol::step).
@@ -218,12 +218,12 @@ impl<R: Rules> Hybrid<R> {
         }
         match input {
             Input::Receive { from, message } => self.receive(now, from, message, out),
-            Input::Written(ticket) => {
-                for (part, ticket) in self.tickets.complete(ticket) {
+            Input::Written(write_id) => {
+                for (part, write_id) in self.writes.complete(write_id) {
                     match part {
-                        Part::Rounds => self.step_rounds(now, Input::Written(ticket), out),
-                        Part::Opening => self.step_opening(now, Input::Written(ticket), out),
-                        Part::Bft => self.step_bft(now, Input::Written(ticket), out),
+                        Part::Rounds => self.step_rounds(now, Input::Written(write_id), out),
+                        Part::Opening => self.step_opening(now, Input::Written(write_id), out),
+                        Part::Bft => self.step_bft(now, Input::Written(write_id), out),
                     }
                 }
             }
@@ -236,7 +236,7 @@ impl<R: Rules> Hybrid<R> {
                 self.expiry = at;
                 self.step_current(now, Input::ExpiryAt(at), out);
             }
-            Input::Requests(bundles) if self.bft.is_some() && bundles.iter().any(|bundle| change::asks(bundle)) => {
+            Input::Requests(bundles) if self.bft.is_some() && bundles.iter().any(|bundle| change::has_change(bundle)) => {
                 let others = self.without_changes(bundles);
                 if !others.is_empty() {
                     self.step_current(now, Input::Requests(others), out);
@@ -260,8 +260,8 @@ impl<R: Rules> Hybrid<R> {
         if due(self.bft.as_ref().and_then(|bft| bft.next_deadline())) {
             self.step_bft(now, Input::DeadlineReached, out);
         }
-        if self.ask_at <= now.mono {
-            self.ask_around(now, out);
+        if self.poll_at <= now.mono {
+            self.poll_peers(now, out);
         }
     }
 
@@ -278,8 +278,8 @@ impl<R: Rules> Hybrid<R> {
     }
 
     fn step_rounds(&mut self, now: Now, input: Input<rounds::Message>, out: &mut Effects) {
-        self.hold_changes(now);
-        let mut inner = out.alike();
+        self.defer_changes(now);
+        let mut inner = out.empty_like();
         self.rounds.step(now, input, &mut inner);
         self.relay_rounds(inner, out);
     }
@@ -297,13 +297,13 @@ impl<R: Rules> Hybrid<R> {
         let others = [&self.opening, &self.bft].into_iter().flatten().filter_map(Pbft::next_deadline);
         let calm = if self.phase() == Phase::Bft { self.calm_at() } else { None };
         let accuser = self.accuser.deadline();
-        Some(rounds.into_iter().chain(others).chain(calm).chain(accuser).fold(self.ask_at, MonoTime::min))
+        Some(rounds.into_iter().chain(others).chain(calm).chain(accuser).fold(self.poll_at, MonoTime::min))
     }
 
     /// Counts a suspicious message from `from`. Ignores convicted nodes and non-voters, which could otherwise keep the
     /// cluster in PBFT forever.
     fn suspect(&mut self, from: NodeId, now: Now) {
-        if self.place_of(from).is_some() && !self.convicted.iter().any(|(_, node)| *node == from) {
+        if self.index_of(from).is_some() && !self.convicted.iter().any(|(_, node)| *node == from) {
             self.monitor.suspect(from, now.mono);
         }
     }
@@ -346,18 +346,18 @@ impl<R: Rules> Hybrid<R> {
         self.config.rules.on(rule)
     }
 
-    fn place_of(&self, voter: NodeId) -> Option<usize> {
+    fn index_of(&self, voter: NodeId) -> Option<usize> {
         self.quorum.voters().binary_search(&voter).ok()
     }
 
     fn broadcast(&self, message: &Message, after: Option<WriteId>, out: &mut Effects) {
         for to in self.quorum.voters().iter().filter(|voter| **voter != self.id) {
-            self.tell(*to, message.clone(), after, out);
+            self.send(*to, message.clone(), after, out);
         }
     }
 
     /// Sends a message, tagged with the current era.
-    fn tell(&self, to: NodeId, message: Message, after: Option<WriteId>, out: &mut Effects) {
+    fn send(&self, to: NodeId, message: Message, after: Option<WriteId>, out: &mut Effects) {
         out.send(to, self.in_era(message), after);
     }
 

@@ -13,7 +13,7 @@ use crate::types::{NodeId, Now};
 
 impl<R: Rules> Hybrid<R> {
     pub(super) fn receive(&mut self, now: Now, from: NodeId, message: Message, out: &mut Effects) {
-        if (self.place_of(from).is_none() && !self.is_part_of_root(from, &message)) || from == self.id {
+        if (self.index_of(from).is_none() && !self.is_part_of_root(from, &message)) || from == self.id {
             return;
         }
         let (era, message) = match message {
@@ -21,16 +21,16 @@ impl<R: Rules> Hybrid<R> {
             message => (0, message),
         };
         match era.cmp(&self.era) {
-            Ordering::Less => self.show_era(now, from, out),
+            Ordering::Less => self.send_era_proof(now, from, out),
             Ordering::Equal => self.receive_now(now, from, message, out),
-            Ordering::Greater if era <= MAX_ERA => self.on_later(now, from, era, message, out),
+            Ordering::Greater if era <= MAX_ERA => self.on_later_era(now, from, era, message, out),
             Ordering::Greater => self.suspect(from, now),
         }
     }
 
     /// Handles a message from the current era.
     fn receive_now(&mut self, now: Now, from: NodeId, message: Message, out: &mut Effects) {
-        self.listen(from, &message);
+        self.scan_for_evidence(from, &message);
         match message {
             Message::Rounds(message) => {
                 let asks = matches!(
@@ -48,13 +48,13 @@ impl<R: Rules> Hybrid<R> {
             }
             // An invalid message is suspicious, but the use of a second sequence number is not: the primary may propose
             // the next request before it learns that the first one ended the instance.
-            Message::Opening(message) if self.is_of_statements(&message) => {}
+            Message::Opening(message) if self.has_valid_stops(&message) => {}
             Message::Opening(_) | Message::Later { .. } => self.suspect(from, now),
             // `Epochs` handles these.
             Message::InEpoch { .. } | Message::Epoch(_) => {}
             Message::Bft(pbft::Message::Stable(stable)) if self.bft.is_none() => {
                 if stable.proof.is_proven(&self.quorum) {
-                    self.rescue = Some((from, stable));
+                    self.fallback = Some((from, stable));
                 }
             }
             Message::Bft(message) => self.step_bft(now, Input::Receive { from, message }, out),

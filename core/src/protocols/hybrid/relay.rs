@@ -9,7 +9,7 @@ use super::hard::HardState;
 use super::message::Message;
 use super::{Effects, Hybrid, PartEvent};
 use crate::protocol::{self, Effect};
-use crate::replica::Note;
+use crate::replica::ReplicaEvent;
 use crate::rules::Rules;
 use crate::storage::Write;
 use crate::types::{Incarnation, WriteId};
@@ -24,7 +24,7 @@ pub(super) enum Part {
 
 /// Maps a replica's writes to the inner protocols that issued them.
 #[derive(Clone, Debug)]
-pub(super) struct Tickets {
+pub(super) struct WriteMap {
     incarnation: Incarnation,
     issued: u64,
     completed: u64,
@@ -33,18 +33,18 @@ pub(super) struct Tickets {
     outstanding: VecDeque<(u64, Part, u64)>,
 }
 
-impl Tickets {
+impl WriteMap {
     pub(super) fn new(incarnation: Incarnation) -> Self {
         Self { incarnation, issued: 0, completed: 0, outstanding: VecDeque::new() }
     }
 
-    fn ticket(&self, sequence: u64) -> WriteId {
+    fn write_id(&self, sequence: u64) -> WriteId {
         WriteId { incarnation: self.incarnation, sequence }
     }
 
     pub(super) fn issue(&mut self) -> WriteId {
         self.issued += 1;
-        self.ticket(self.issued)
+        self.write_id(self.issued)
     }
 
     /// Discards the pending writes of inner protocols that have ended.
@@ -53,28 +53,28 @@ impl Tickets {
     }
 
     /// The ticket whose completion makes all writes so far durable. `None` if they already are.
-    pub(super) fn promise(&self) -> Option<WriteId> {
-        (self.issued > self.completed).then(|| self.ticket(self.issued))
+    pub(super) fn barrier(&self) -> Option<WriteId> {
+        (self.issued > self.completed).then(|| self.write_id(self.issued))
     }
 
     /// The outer ticket for an inner protocol's write, or `None` if the write is already durable.
-    fn of(&self, part: Part, ticket: WriteId) -> Option<WriteId> {
-        let same = |(_, whose, sequence): &&(u64, Part, u64)| *whose == part && *sequence == ticket.sequence;
-        self.outstanding.iter().find(same).map(|(outer, ..)| self.ticket(*outer))
+    fn of(&self, part: Part, write_id: WriteId) -> Option<WriteId> {
+        let same = |(_, whose, sequence): &&(u64, Part, u64)| *whose == part && *sequence == write_id.sequence;
+        self.outstanding.iter().find(same).map(|(outer, ..)| self.write_id(*outer))
     }
 
-    /// Marks all writes up to `ticket` as durable. Returns the inner protocol and inner ticket of each, in order.
-    pub(super) fn complete(&mut self, ticket: WriteId) -> Vec<(Part, WriteId)> {
+    /// Marks all writes up to `write_id` as durable. Returns the inner protocol and inner ticket of each, in order.
+    pub(super) fn complete(&mut self, write_id: WriteId) -> Vec<(Part, WriteId)> {
         let mut done = Vec::new();
-        if ticket.incarnation != self.incarnation {
+        if write_id.incarnation != self.incarnation {
             return done;
         }
-        self.completed = self.completed.max(ticket.sequence);
+        self.completed = self.completed.max(write_id.sequence);
         while let Some((outer, part, inner)) = self.outstanding.front().copied()
-            && outer <= ticket.sequence
+            && outer <= write_id.sequence
         {
             self.outstanding.pop_front();
-            done.push((part, self.ticket(inner)));
+            done.push((part, self.write_id(inner)));
         }
         done
     }
@@ -89,7 +89,7 @@ impl<R: Rules> Hybrid<R> {
     pub(super) fn relay<M, H, E>(
         &mut self,
         part: Part,
-        mut inner: protocol::Effects<M, H, Note<E>>,
+        mut inner: protocol::Effects<M, H, ReplicaEvent<E>>,
         applies: bool,
         (wrap, wrap_event): Wrappers<M, E>,
         store: impl Fn(&mut HardState, H),
@@ -97,68 +97,68 @@ impl<R: Rules> Hybrid<R> {
     ) {
         for effect in inner.as_slice() {
             if let Effect::Write(write) = effect {
-                let outer = self.tickets.issue().sequence;
-                self.tickets.outstanding.push_back((outer, part, write.ticket.sequence));
+                let outer = self.writes.issue().sequence;
+                self.writes.outstanding.push_back((outer, part, write.ticket.sequence));
             }
         }
         for effect in inner.drain() {
             match effect {
                 Effect::Send { to, message, after } => {
-                    let after = after.and_then(|ticket| self.tickets.of(part, ticket));
-                    self.tell(to, wrap(message), after, out);
+                    let after = after.and_then(|write_id| self.writes.of(part, write_id));
+                    self.send(to, wrap(message), after, out);
                 }
                 Effect::Write(write) => {
-                    let Some(ticket) = self.tickets.of(part, write.ticket) else { continue };
+                    let Some(write_id) = self.writes.of(part, write.ticket) else { continue };
                     let mut hard = self.numbers();
                     if let Some(inner) = write.hard {
                         store(&mut hard, inner);
                     }
                     let Write { truncate, append, snapshot, compact, .. } = write;
                     let (append, hard) = (if applies { append } else { Default::default() }, Some(hard));
-                    out.write(|| Write { ticket, hard, truncate, append, snapshot, compact });
+                    out.write(|| Write { ticket: write_id, hard, truncate, append, snapshot, compact });
                 }
                 Effect::Apply { from, through } if applies => out.apply(from, through),
                 Effect::Snapshot { index } if applies => out.snapshot(index),
                 Effect::Restore { index } if applies => out.restore(index),
                 Effect::Project { index, edge } if applies => out.project(index, edge),
-                Effect::Answer { client, number, outcome } if applies => {
-                    out.answer(client, number, outcome);
+                Effect::Respond { client, number, outcome } if applies => {
+                    out.respond(client, number, outcome);
                 }
-                Effect::Read { request, index, how } if applies => out.read(request, index, how),
-                Effect::AnswerOperator(answer) => out.answer_operator(answer),
+                Effect::Read { request, index, consistency } if applies => out.read(request, index, consistency),
+                Effect::RespondToOperator(response) => out.respond_to_operator(response),
                 Effect::Fatal(fact) => drop(out.check(false, fact)),
-                Effect::Note(Note::Own(event)) => out.note(|| Note::Own(wrap_event(event))),
-                Effect::Note(Note::Evidence(event)) => out.note(|| event.into()),
-                Effect::Note(Note::Epoch(event)) => out.note(|| event.into()),
+                Effect::Note(ReplicaEvent::Own(event)) => out.note(|| ReplicaEvent::Own(wrap_event(event))),
+                Effect::Note(ReplicaEvent::Evidence(event)) => out.note(|| event.into()),
+                Effect::Note(ReplicaEvent::Epoch(event)) => out.note(|| event.into()),
                 Effect::Apply { .. }
                 | Effect::Snapshot { .. }
                 | Effect::Restore { .. }
                 | Effect::Project { .. }
-                | Effect::Answer { .. }
+                | Effect::Respond { .. }
                 | Effect::Read { .. } => {}
             }
         }
         if out.is_immediate() {
-            let all = self.tickets.ticket(self.tickets.issued);
-            self.tickets.complete(all);
+            let all = self.writes.write_id(self.writes.issued);
+            self.writes.complete(all);
         }
     }
 
     /// Issues a ticket for a write that belongs to no inner protocol.
     pub(super) fn issue(&mut self, out: &Effects) -> WriteId {
-        let ticket = self.tickets.issue();
+        let write_id = self.writes.issue();
         if out.is_immediate() {
-            self.tickets.complete(ticket);
+            self.writes.complete(write_id);
         }
-        ticket
+        write_id
     }
 
     /// Persists the era, the phase and the convictions.
     pub(super) fn write_numbers(&mut self, out: &mut Effects) {
-        let ticket = self.issue(out);
+        let write_id = self.issue(out);
         let hard = HardState { opened: self.opened.clone(), ..self.numbers() };
         let append = Default::default();
-        out.write(|| Write { ticket, hard: Some(hard), truncate: None, append, snapshot: None, compact: None });
+        out.write(|| Write { ticket: write_id, hard: Some(hard), truncate: None, append, snapshot: None, compact: None });
     }
 
     /// The hard-state fields included in every write.

@@ -18,7 +18,7 @@ use crate::types::{NodeId, Term};
 
 /// The hybrid-specific part of a replica's status.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Replica {
+pub struct ReplicaStatus {
     /// The current phase.
     pub phase: Phase,
     /// The current threat level.
@@ -30,9 +30,9 @@ pub struct Replica {
     /// The replicas whose stop statements have been received.
     pub stops: Vec<NodeId>,
     /// The status of the two-round protocol; `None` once PBFT has started.
-    pub rounds: Option<rounds::Replica>,
+    pub rounds: Option<rounds::ReplicaStatus>,
     /// The status of PBFT; `None` until PBFT has started.
-    pub bft: Option<pbft::Replica>,
+    pub bft: Option<pbft::ReplicaStatus>,
     /// The convictions that the replica has applied.
     pub convictions: Vec<Conviction>,
 }
@@ -58,7 +58,7 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    pub(super) fn node_status(&self) -> Status<Replica> {
+    pub(super) fn node_status(&self) -> Status<ReplicaStatus> {
         if let Some(bft) = &self.bft {
             return Status { term: self.term(), ..bft.status().map(|_| self.replica()) };
         }
@@ -77,13 +77,13 @@ impl<R: Rules> Hybrid<R> {
 
     /// The replica's observable status.
     #[must_use]
-    pub fn replica(&self) -> Replica {
-        Replica {
+    pub fn replica(&self) -> ReplicaStatus {
+        ReplicaStatus {
             phase: self.phase(),
-            threat: self.told.level,
-            signs: self.told.signs.clone(),
+            threat: self.last_report.level,
+            signs: self.last_report.suspicions.clone(),
             alarms: self.alarmed(),
-            stops: self.heard_stops(),
+            stops: self.received_stops(),
             rounds: if self.bft.is_none() { Some(self.rounds.replica()) } else { None },
             bft: self.bft.as_ref().map(|bft| bft.replica()),
             convictions: self.accuser.convictions().to_vec(),

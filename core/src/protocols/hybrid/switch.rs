@@ -10,78 +10,78 @@
 
 use std::sync::Arc;
 
-use super::era::of_clients;
-use super::history::{Beginning, Stop, begin, is_enough};
+use super::era::client_requests;
+use super::history::{StartHistory, Stop, begin, is_quorum};
 use super::message::{Message, Phase, alarm};
 use super::relay::Part;
 use super::rounds::Stable;
 use super::threat::Level;
 use super::{Effects, Hybrid, PartEvent};
 use crate::crypto::Signature;
-use crate::entry::{Class, Proposal, Tags};
+use crate::entry::{DurabilityClass, Proposal, Tags};
 use crate::protocol::{Input, Protocol as _};
 use crate::protocols::pbft::{self, Pbft};
-use crate::quorum::Byzantine;
-use crate::replica::evidence::decided;
+use crate::quorum::ByzantineQuorum;
+use crate::replica::evidence::submission;
 use crate::replica::{Bundle, request};
 use crate::rules::{Rule, Rules};
 use crate::storage::DiskImage;
 use crate::types::{NodeId, Now, RequestNumber, Sequence, TimeDelta, WriteId};
 
 /// The stop statements in a value proposed to the opening instance, if they form a valid quorum.
-pub(super) fn statements(value: &pbft::Value, quorum: &Byzantine, root: Option<&Stable>) -> Option<Vec<Arc<Stop>>> {
+pub(super) fn statements(value: &pbft::Value, quorum: &ByzantineQuorum, root: Option<&Stable>) -> Option<Vec<Arc<Stop>>> {
     let [bundle] = value.batch().bundles() else { return None };
     let stops = decode(bundle)?;
-    is_enough(&stops, quorum, root).then_some(stops)
+    is_quorum(&stops, quorum, root).then_some(stops)
 }
 
 /// Decodes the stop statements in a bundle, without validating them.
 pub(super) fn decode(bundle: &Bundle) -> Option<Vec<Arc<Stop>>> {
     let [proposal] = bundle.proposals() else { return None };
-    (request::is_node(proposal.client) && !decided::is_marked(&proposal.payload))
+    (request::is_node(proposal.client) && !submission::is_marked(&proposal.payload))
         .then(|| postcard::from_bytes(&proposal.payload).ok())?
 }
 
 impl<R: Rules> Hybrid<R> {
     /// Performs all phase transitions that are currently possible.
     pub(super) fn advance(&mut self, now: Now, out: &mut Effects) {
-        self.watch(now, out);
+        self.check_threat(now, out);
         let phase = self.phase();
         if phase == Phase::Rounds && self.should_stop() {
             self.stop(now, out);
         }
         if self.phase() == Phase::Stopped {
-            self.ask_for_decision(now, out);
+            self.propose_stops(now, out);
             self.take_decision(out);
         }
         if self.phase() == Phase::Opened {
             self.conclude(now, out);
         }
         if self.phase() == Phase::Bft {
-            self.look_for_return(now, out);
+            self.advance_return(now, out);
         }
         if self.phase() != phase {
-            self.ask_at = now.mono;
-            self.accuser.hurry(now.mono);
+            self.poll_at = now.mono;
+            self.accuser.expedite(now.mono);
         }
         self.note_changes(now, out);
     }
 
     /// Checks the threat level, and raises an alarm at *high* or above.
-    fn watch(&mut self, now: Now, out: &mut Effects) {
+    fn check_threat(&mut self, now: Now, out: &mut Effects) {
         if self.phase() != Phase::Rounds {
             return;
         }
-        self.monitor.terms_without_result(self.rounds.fruitless_terms(), now.mono);
-        let (Some(signer), Some(place)) = (self.signer.clone(), self.place_of(self.id)) else { return };
-        let is_new = self.alarms.get(place).is_some_and(Option::is_none);
+        self.monitor.on_stalled_terms(self.rounds.stalled_terms(), now.mono);
+        let (Some(signer), Some(index)) = (self.signer.clone(), self.index_of(self.id)) else { return };
+        let is_new = self.alarms.get(index).is_some_and(Option::is_none);
         if is_new && self.monitor.level(now.mono) >= Level::High {
-            self.alarms[place] = Some(signer.sign(&alarm(&self.rounds_domain)));
-            self.say_alarms(out);
+            self.alarms[index] = Some(signer.sign(&alarm(&self.rounds_domain)));
+            self.broadcast_alarms(out);
         }
     }
 
-    fn say_alarms(&self, out: &mut Effects) {
+    fn broadcast_alarms(&self, out: &mut Effects) {
         let known = self.quorum.voters().iter().zip(&self.alarms);
         let list: Vec<(NodeId, Signature)> = known.filter_map(|(voter, said)| Some((*voter, (*said)?))).collect();
         if !list.is_empty() {
@@ -91,17 +91,17 @@ impl<R: Rules> Hybrid<R> {
 
     pub(super) fn on_alarms(&mut self, alarms: &[(NodeId, Signature)]) {
         for (by, signature) in alarms {
-            if let Some(place) = self.place_of(*by) {
-                self.alarms[place] = Some(*signature);
+            if let Some(index) = self.index_of(*by) {
+                self.alarms[index] = Some(*signature);
             }
         }
     }
 
     pub(super) fn on_stop(&mut self, stop: &Arc<Stop>) {
-        if let Some(place) =
-            self.place_of(stop.replica).filter(|_| stop.is_well_formed(&self.quorum, self.rounds.epoch_root()))
+        if let Some(index) =
+            self.index_of(stop.replica).filter(|_| stop.is_well_formed(&self.quorum, self.rounds.epoch_root()))
         {
-            self.stops[place].get_or_insert_with(|| Arc::clone(stop));
+            self.stops[index].get_or_insert_with(|| Arc::clone(stop));
         }
     }
 
@@ -118,8 +118,8 @@ impl<R: Rules> Hybrid<R> {
 
     /// Permanently stops this two-round instance. The stop statement is durable before it is sent.
     fn stop(&mut self, now: Now, out: &mut Effects) {
-        self.say_alarms(out);
-        let mut inner = out.alike();
+        self.broadcast_alarms(out);
+        let mut inner = out.empty_like();
         self.rounds.stop(now, &mut inner);
         self.relay_rounds(inner, out);
         self.begin_opening(now, out);
@@ -129,7 +129,7 @@ impl<R: Rules> Hybrid<R> {
     pub(super) fn begin_opening(&mut self, now: Now, out: &mut Effects) {
         let Some(own) = self.rounds.statement() else { return };
         self.on_stop(&own);
-        self.broadcast(&Message::Stop(own), self.promise_of_stop(), out);
+        self.broadcast(&Message::Stop(own), self.stop_barrier(), out);
         if self.opened.is_none() && self.opening.is_none() {
             let image = self.empty_image();
             self.opening = Some(Pbft::recover(&self.config.opening(self.era), self.id, &image, 0, now));
@@ -137,19 +137,19 @@ impl<R: Rules> Hybrid<R> {
     }
 
     /// Proposes a quorum of stop statements to the opening, once this replica has one.
-    fn ask_for_decision(&mut self, now: Now, out: &mut Effects) {
-        let Some(signer) = self.signer.clone().filter(|_| !self.has_asked) else { return };
+    fn propose_stops(&mut self, now: Now, out: &mut Effects) {
+        let Some(signer) = self.signer.clone().filter(|_| !self.has_proposed_stops) else { return };
         let mut stops: Vec<Arc<Stop>> = self.stops.iter().flatten().cloned().collect();
         stops.truncate(self.quorum.needed() as usize);
-        if !is_enough(&stops, &self.quorum, self.rounds.epoch_root()) {
+        if !is_quorum(&stops, &self.quorum, self.rounds.epoch_root()) {
             return;
         }
         let Ok(payload) = postcard::to_allocvec(&stops) else { return };
         let (client, number) = (request::client_of(self.id), RequestNumber(1));
-        let proposal = Proposal { client, number, class: Class::Critical, tags: Tags::new(), payload: payload.into() };
+        let proposal = Proposal { client, number, class: DurabilityClass::Critical, tags: Tags::new(), payload: payload.into() };
         let cluster = self.config.settings.bft.cluster;
         let bundle = Bundle::signed(cluster, core::iter::once(proposal).collect(), &*signer);
-        self.has_asked = true;
+        self.has_proposed_stops = true;
         self.step_opening(now, Input::Requests(vec![Arc::new(bundle)]), out);
     }
 
@@ -171,7 +171,7 @@ impl<R: Rules> Hybrid<R> {
         let subject = decided.decided.subject;
         let proven = subject.sequence == Sequence(1)
             && subject.hash == decided.value.hash()
-            && decided.decided.certificate.is_enough(&self.quorum)
+            && decided.decided.certificate.is_quorum(&self.quorum)
             && self.statements_in(&decided.value).is_some();
         if self.opened.is_some() || !proven {
             return;
@@ -187,15 +187,15 @@ impl<R: Rules> Hybrid<R> {
         statements(value, &self.quorum, self.rounds.epoch_root())
     }
 
-    fn beginning(&self) -> Option<Beginning> {
+    fn start_history(&self) -> Option<StartHistory> {
         Some(begin(&self.statements_in(&self.opened.as_ref()?.value)?))
     }
 
     /// Executes the available part of the start history. Starts PBFT once all of it is applied.
     fn conclude(&mut self, now: Now, out: &mut Effects) {
-        let Some(beginning) = self.beginning() else { return };
+        let Some(beginning) = self.start_history() else { return };
         let end = beginning.prepared.as_ref().map(|prepared| prepared.mark);
-        let mut inner = out.alike();
+        let mut inner = out.empty_like();
         self.rounds.conclude(now, end, &mut inner);
         self.relay_rounds(inner, out);
         if !self.rounds.is_idle() || self.rounds.ended().is_some() {
@@ -204,7 +204,7 @@ impl<R: Rules> Hybrid<R> {
         }
         if self.rounds.has_concluded(end) {
             self.begin_bft(now, out);
-        } else if let Some((from, stable)) = self.rescue.take() {
+        } else if let Some((from, stable)) = self.fallback.take() {
             // All peers have pruned the missing links. Start from a later snapshot, and execute nothing until it
             // arrives.
             self.held = true;
@@ -227,7 +227,7 @@ impl<R: Rules> Hybrid<R> {
         bft.ends_with(self.ending(), None);
         self.bft = Some(bft);
         self.calm_since = now.mono;
-        let waiting = of_clients(self.rounds.retire());
+        let waiting = client_requests(self.rounds.retire());
         let waiting = self.without_changes(waiting);
         self.write_numbers(out);
         self.step_bft(now, Input::ExpiryAt(self.expiry), out);
@@ -237,71 +237,71 @@ impl<R: Rules> Hybrid<R> {
     }
 
     /// Broadcasts this replica's phase, and retransmits the statements that its peers may have missed.
-    pub(super) fn ask_around(&mut self, now: Now, out: &mut Effects) {
-        self.go_ahead(now, out);
+    pub(super) fn poll_peers(&mut self, now: Now, out: &mut Effects) {
+        self.skip_to_era(now, out);
         let (phase, settings) = (self.phase(), &self.config.settings.bft);
         let waits = matches!(phase, Phase::Stopped | Phase::Opened) || self.is_leaving();
-        self.asked_at = now.mono;
-        self.ask_at = now.mono + if waits { settings.retransmit } else { settings.idle_status };
+        self.polled_at = now.mono;
+        self.poll_at = now.mono + if waits { settings.retransmit } else { settings.idle_status };
         self.broadcast(&Message::InPhase(phase), None, out);
         let is_alarmed = self.alarms.iter().any(Option::is_some);
         if phase == Phase::Stopped || (phase == Phase::Rounds && is_alarmed) {
-            self.say_alarms(out);
+            self.broadcast_alarms(out);
         }
         if let Some(own) = self.rounds.statement().filter(|_| phase == Phase::Stopped) {
-            self.broadcast(&Message::Stop(own), self.promise_of_stop(), out);
+            self.broadcast(&Message::Stop(own), self.stop_barrier(), out);
         }
         if phase == Phase::Bft {
-            self.say_calm(out);
-            self.ask_to_leave(now, out);
-            self.say_root_again(out);
+            self.broadcast_calm(out);
+            self.request_leave(now, out);
+            self.resend_root(out);
         }
     }
 
     /// The write that must be durable before the stop statement is sent. The statement must cover all commits that the
     /// replica took part in, even after a restart.
-    fn promise_of_stop(&self) -> Option<WriteId> {
-        if self.on(Rule::HybridPersistBeforeStop) { self.tickets.promise() } else { None }
+    fn stop_barrier(&self) -> Option<WriteId> {
+        if self.on(Rule::HybridPersistBeforeStop) { self.writes.barrier() } else { None }
     }
 
     /// Helps a peer in an earlier phase to catch up.
     pub(super) fn on_in_phase(&mut self, now: Now, from: NodeId, phase: Phase, out: &mut Effects) {
         let (own, voters) = (self.phase(), self.quorum.voters().len());
         let pause = TimeDelta(self.config.settings.bft.retransmit.0 / 2);
-        let Some(place) = self.place_of(from) else { return };
-        if phase >= own || !self.helped.may(place, voters, now, pause) {
+        let Some(index) = self.index_of(from) else { return };
+        if phase >= own || !self.catch_up_limiter.allow(index, voters, now, pause) {
             return;
         }
         match (self.opened.clone(), &self.bft) {
             (Some(opened), _) if phase < Phase::Opened => {
                 let opened = Message::Opened(Box::new((*opened).clone()));
-                self.tell(from, opened, self.tickets.promise(), out);
+                self.send(from, opened, self.writes.barrier(), out);
             }
             (_, Some(bft)) => {
                 if let Some(proof) = bft.stable_checkpoint() {
                     let stable = pbft::Stable { proof: Arc::clone(proof), gone: true };
-                    self.tell(from, Message::Bft(pbft::Message::Stable(Box::new(stable))), None, out);
+                    self.send(from, Message::Bft(pbft::Message::Stable(Box::new(stable))), None, out);
                 }
             }
-            _ => self.say_alarms(out),
+            _ => self.broadcast_alarms(out),
         }
     }
 
     /// Whether a message may be delivered to the opening instance, which prepares only a quorum of stop statements and
     /// only at sequence number 1.
     pub(super) fn is_admissible(&self, message: &pbft::Message) -> bool {
-        let place = message.value().map_or(Sequence(1), |(sequence, _)| sequence);
-        !self.on(Rule::HybridOpeningHoldsStatements) || (place == Sequence(1) && self.is_of_statements(message))
+        let index = message.value().map_or(Sequence(1), |(sequence, _)| sequence);
+        !self.on(Rule::HybridOpeningHoldsStatements) || (index == Sequence(1) && self.has_valid_stops(message))
     }
 
     /// Whether every value in this opening message is a quorum of stop statements. Ignores the sequence number.
-    pub(super) fn is_of_statements(&self, message: &pbft::Message) -> bool {
+    pub(super) fn has_valid_stops(&self, message: &pbft::Message) -> bool {
         let (quorum, root) = (&self.quorum, self.rounds.epoch_root());
         if let pbft::Message::Requests(relayed) = message {
             return relayed
                 .bundles
                 .iter()
-                .all(|bundle| decode(bundle).is_some_and(|stops| is_enough(&stops, quorum, root)));
+                .all(|bundle| decode(bundle).is_some_and(|stops| is_quorum(&stops, quorum, root)));
         }
         // Membership is fixed within an instance, so no honest replica sends epoch messages to the opening.
         !matches!(message, pbft::Message::Later { .. } | pbft::Message::Epoch(_))
@@ -310,7 +310,7 @@ impl<R: Rules> Hybrid<R> {
 
     pub(super) fn step_opening(&mut self, now: Now, input: Input<pbft::Message>, out: &mut Effects) {
         let Some(opening) = &mut self.opening else { return };
-        let mut inner = out.alike();
+        let mut inner = out.empty_like();
         opening.step(now, input, &mut inner);
         let store = |hard: &mut super::HardState, inner| hard.opening = Some(Box::new(inner));
         self.relay(Part::Opening, inner, false, (Message::Opening, PartEvent::Opening), store, out);
@@ -318,7 +318,7 @@ impl<R: Rules> Hybrid<R> {
 
     pub(super) fn step_bft(&mut self, now: Now, input: Input<pbft::Message>, out: &mut Effects) {
         let Some(bft) = &mut self.bft else { return };
-        let mut inner = out.alike();
+        let mut inner = out.empty_like();
         bft.step(now, input, &mut inner);
         self.held = self.held && bft.executed() == Sequence(0);
         let store = |hard: &mut super::HardState, inner| hard.bft = Some(Box::new(inner));

@@ -1,6 +1,6 @@
 //! Threat levels.
 //!
-//! A replica counts suspicious messages (`signs`), i.e. forged or malformed ones, for each authenticated peer, so no
+//! A replica counts suspicious messages (`suspicions`), i.e. forged or malformed ones, for each authenticated peer, so no
 //! peer can raise another's count. Counts decay over the window, so occasional corruption does not accumulate. The
 //! highest count determines the level. A conviction makes the level *critical*. Consecutive terms without progress make
 //! it *high*.
@@ -38,25 +38,25 @@ pub enum Level {
 }
 
 /// The number of suspicious messages from one peer at which each level starts.
-const LOW_FROM: u64 = 1;
-const MEDIUM_FROM: u64 = 3;
-const HIGH_FROM: u64 = 6;
+const LOW_THRESHOLD: u64 = 1;
+const MEDIUM_THRESHOLD: u64 = 3;
+const HIGH_THRESHOLD: u64 = 6;
 
 /// The cap on a peer's count, so that even a flood of messages decays within one window.
-const MOST: u64 = 10;
+const MAX_COUNT: u64 = 10;
 
 /// This many consecutive terms that fail to execute a pending request make the level *high*.
-const FRUITLESS_TERMS: u32 = 2;
+const STALLED_TERMS: u32 = 2;
 
 impl Level {
-    /// Returns the level for `signs` suspicious messages from one peer.
+    /// Returns the level for `suspicions` suspicious messages from one peer.
     #[must_use]
-    pub fn of(signs: u64) -> Self {
-        match signs {
+    pub fn of(suspicions: u64) -> Self {
+        match suspicions {
             0 => Self::None,
-            LOW_FROM..MEDIUM_FROM => Self::Low,
-            MEDIUM_FROM..HIGH_FROM => Self::Medium,
-            HIGH_FROM.. => Self::High,
+            LOW_THRESHOLD..MEDIUM_THRESHOLD => Self::Low,
+            MEDIUM_THRESHOLD..HIGH_THRESHOLD => Self::Medium,
+            HIGH_THRESHOLD.. => Self::High,
         }
     }
 }
@@ -95,45 +95,45 @@ impl Settings {
     }
 
     fn leak(&self) -> u64 {
-        (self.window.0 / MOST).max(1)
+        (self.window.0 / MAX_COUNT).max(1)
     }
 }
 
 /// One peer's count of suspicious messages at a point in time.
 #[derive(Clone, Copy, Debug)]
-struct Count {
+struct PeerCount {
     peer: NodeId,
-    signs: u64,
+    suspicions: u64,
     /// The time up to which the decay is applied.
     since: MonoTime,
 }
 
-impl Count {
+impl PeerCount {
     /// The count after applying the decay up to `now`.
     fn at(self, now: MonoTime, settings: &Settings) -> Self {
         let leaked = (now - self.since).0 / settings.leak();
-        if leaked >= self.signs {
-            return Self { signs: 0, since: now, ..self };
+        if leaked >= self.suspicions {
+            return Self { suspicions: 0, since: now, ..self };
         }
-        Self { signs: self.signs - leaked, since: self.since + TimeDelta(leaked * settings.leak()), ..self }
+        Self { suspicions: self.suspicions - leaked, since: self.since + TimeDelta(leaked * settings.leak()), ..self }
     }
 }
 
 /// Tracks suspicious messages, convictions and stalled terms to compute one replica's threat level.
 #[derive(Clone, Debug)]
-pub struct Monitor {
+pub struct ThreatMonitor {
     settings: Settings,
-    counts: Vec<Count>,
-    /// The time of the last conviction. `fruitless` is the last time that consecutive terms made no progress.
+    counts: Vec<PeerCount>,
+    /// The time of the last conviction. `stalled` is the last time that consecutive terms made no progress.
     convicted: Option<MonoTime>,
-    fruitless: Option<MonoTime>,
+    stalled: Option<MonoTime>,
 }
 
-impl Monitor {
+impl ThreatMonitor {
     /// Creates a monitor at threat level `None`.
     #[must_use]
     pub fn new(settings: Settings) -> Self {
-        Self { settings, counts: Vec::new(), convicted: None, fruitless: None }
+        Self { settings, counts: Vec::new(), convicted: None, stalled: None }
     }
 
     /// Counts a forged signature or a malformed message from this authenticated peer.
@@ -142,9 +142,9 @@ impl Monitor {
         match self.counts.iter_mut().find(|count| count.peer == peer) {
             Some(count) => {
                 *count = count.at(now, &settings);
-                count.signs = (count.signs + 1).min(MOST);
+                count.suspicions = (count.suspicions + 1).min(MAX_COUNT);
             }
-            None => self.counts.push(Count { peer, signs: 1, since: now }),
+            None => self.counts.push(PeerCount { peer, suspicions: 1, since: now }),
         }
     }
 
@@ -154,23 +154,23 @@ impl Monitor {
     }
 
     /// Records that `terms` consecutive terms have failed to execute the oldest pending request.
-    pub fn terms_without_result(&mut self, terms: u32, now: MonoTime) {
-        if terms >= FRUITLESS_TERMS {
-            self.fruitless = Some(now);
+    pub fn on_stalled_terms(&mut self, terms: u32, now: MonoTime) {
+        if terms >= STALLED_TERMS {
+            self.stalled = Some(now);
         }
     }
 
     /// Returns each peer's current count of suspicious messages, omitting counts of zero.
-    pub fn signs(&self, now: MonoTime) -> impl Iterator<Item = (NodeId, u64)> {
-        let counts = self.counts.iter().map(move |count| (count.peer, count.at(now, &self.settings).signs));
-        counts.filter(|(_, signs)| *signs > 0)
+    pub fn suspicions(&self, now: MonoTime) -> impl Iterator<Item = (NodeId, u64)> {
+        let counts = self.counts.iter().map(move |count| (count.peer, count.at(now, &self.settings).suspicions));
+        counts.filter(|(_, suspicions)| *suspicions > 0)
     }
 
     /// Returns the level based only on the suspicious messages from `peer`.
     #[must_use]
     pub fn level_of(&self, peer: NodeId, now: MonoTime) -> Level {
         let count = self.counts.iter().find(|count| count.peer == peer);
-        count.map_or(Level::None, |count| Level::of(count.at(now, &self.settings).signs))
+        count.map_or(Level::None, |count| Level::of(count.at(now, &self.settings).suspicions))
     }
 
     /// Returns when the level falls below *high* if nothing else is recorded, or `None` if the monitor has no record of
@@ -178,9 +178,9 @@ impl Monitor {
     #[must_use]
     pub fn calm_from(&self) -> Option<MonoTime> {
         let (window, leak) = (self.settings.window, self.settings.leak());
-        let lasts = [self.convicted, self.fruitless].into_iter().flatten().map(|since| since + window);
-        let high = self.counts.iter().filter(|count| count.signs >= HIGH_FROM);
-        lasts.chain(high.map(|count| count.since + TimeDelta((count.signs + 1 - HIGH_FROM) * leak))).max()
+        let lasts = [self.convicted, self.stalled].into_iter().flatten().map(|since| since + window);
+        let high = self.counts.iter().filter(|count| count.suspicions >= HIGH_THRESHOLD);
+        lasts.chain(high.map(|count| count.since + TimeDelta((count.suspicions + 1 - HIGH_THRESHOLD) * leak))).max()
     }
 
     /// Returns the replica's overall threat level.
@@ -190,8 +190,8 @@ impl Monitor {
         if lasts(self.convicted) {
             return Level::Critical;
         }
-        let worst = self.counts.iter().map(|count| Level::of(count.at(now, &self.settings).signs)).max();
-        let fruitless = if lasts(self.fruitless) { Level::High } else { Level::None };
+        let worst = self.counts.iter().map(|count| Level::of(count.at(now, &self.settings).suspicions)).max();
+        let fruitless = if lasts(self.stalled) { Level::High } else { Level::None };
         worst.unwrap_or_default().max(fruitless)
     }
 }
@@ -203,16 +203,16 @@ mod tests {
     const WINDOW: Settings =
         Settings { window: TimeDelta(1_000), dwell: TimeDelta(300), longest_dwell: TimeDelta(1_000) };
 
-    fn after(signs: u64) -> Monitor {
-        let mut monitor = Monitor::new(WINDOW);
-        (0..signs).for_each(|_| monitor.suspect(NodeId(2), MonoTime(0)));
+    fn after(suspicions: u64) -> ThreatMonitor {
+        let mut monitor = ThreatMonitor::new(WINDOW);
+        (0..suspicions).for_each(|_| monitor.suspect(NodeId(2), MonoTime(0)));
         monitor
     }
 
     /// Threat levels: low (1–2 signature failures), medium (3–5), high (6–10), critical (tampering or equivocation).
     #[test]
     fn threat_level_follows_suspicion_thresholds() {
-        let levels: Vec<Level> = (0..=12).map(|signs| after(signs).level(MonoTime(0))).collect();
+        let levels: Vec<Level> = (0..=12).map(|suspicions| after(suspicions).level(MonoTime(0))).collect();
         let mut expected = vec![Level::None, Level::Low, Level::Low, Level::Medium, Level::Medium, Level::Medium];
         expected.resize(13, Level::High);
         assert_eq!(levels, expected);
@@ -228,7 +228,7 @@ mod tests {
         use Level::{High, Low, Medium, None};
         assert_eq!(levels, [High, Medium, Medium, Low, Low, None]);
         assert_eq!(after(1_000_000).level(MonoTime(1_000)), None);
-        let mut slow = Monitor::new(WINDOW);
+        let mut slow = ThreatMonitor::new(WINDOW);
         (0..1_000).for_each(|at| slow.suspect(NodeId(2), MonoTime(at * 100)));
         assert_eq!(slow.level(MonoTime(99_900)), Low, "one in a tenth of the window is forgotten as fast as it comes");
     }
@@ -240,23 +240,23 @@ mod tests {
         assert_eq!(monitor.level(MonoTime(0)), Level::Low);
         let of = [2, 3, 4].map(|peer| monitor.level_of(NodeId(peer), MonoTime(0)));
         assert_eq!(of, [Level::Low, Level::Low, Level::None]);
-        assert_eq!(monitor.signs(MonoTime(0)).collect::<Vec<_>>(), [(NodeId(2), 2), (NodeId(3), 2)]);
-        assert_eq!(monitor.signs(MonoTime(1_000)).next(), None, "what is forgotten is not shown");
+        assert_eq!(monitor.suspicions(MonoTime(0)).collect::<Vec<_>>(), [(NodeId(2), 2), (NodeId(3), 2)]);
+        assert_eq!(monitor.suspicions(MonoTime(1_000)).next(), None, "what is forgotten is not shown");
     }
 
     /// docs/reference/hybrid.md, section 2: two consecutive terms without progress make the threat level *high*.
     #[test]
     fn two_consecutive_failed_terms_raise_high_threat() {
-        let mut monitor = Monitor::new(WINDOW);
-        monitor.terms_without_result(1, MonoTime(0));
+        let mut monitor = ThreatMonitor::new(WINDOW);
+        monitor.on_stalled_terms(1, MonoTime(0));
         assert_eq!(monitor.level(MonoTime(0)), Level::None);
-        monitor.terms_without_result(2, MonoTime(0));
+        monitor.on_stalled_terms(2, MonoTime(0));
         assert_eq!((monitor.level(MonoTime(0)), monitor.level(MonoTime(1_000))), (Level::High, Level::None));
     }
 
     #[test]
     fn calm_starts_when_level_drops_below_high() {
-        let mut monitor = Monitor::new(WINDOW);
+        let mut monitor = ThreatMonitor::new(WINDOW);
         assert_eq!(monitor.calm_from(), None);
         (0..8).for_each(|_| monitor.suspect(NodeId(2), MonoTime(50)));
         let calm = monitor.calm_from().expect("it was high");

@@ -30,7 +30,7 @@ impl<R: Rules> Hybrid<R> {
             Message::Opening(message) => self.opening_claims(era, from, message, claims),
             Message::Bft(message) => {
                 message.claims(&self.config.domain(era, 2, Family::Pbft), &self.quorum, from, claims);
-                bundles(message).iter().for_each(|bundle| self.words(era, bundle, claims));
+                bundles(message).iter().for_each(|bundle| self.calm_claims(era, bundle, claims));
             }
             Message::Alarms(alarms) => claims.extend(alarms.iter().map(|(by, signature)| SignatureCheck {
                 by: Identity::Node(*by),
@@ -46,7 +46,7 @@ impl<R: Rules> Hybrid<R> {
                 let statement = said.0.statement(&self.config.domain(era.saturating_add(1), 0, Family::Hybrid));
                 claims.push(SignatureCheck { by: Identity::Node(from), statement, signature: said.1 });
             }
-            Message::Evidence(evidence) if self.accuser.is_moot(evidence) => {}
+            Message::Evidence(evidence) if self.accuser.is_obsolete(evidence) => {}
             Message::Evidence(evidence) => claims.extend(evidence.claims(rounds.cluster)),
             // A nested wrapper never reaches an inner protocol; it is counted as a suspicious message.
             Message::InPhase(_) | Message::Later { .. } | Message::InEpoch { .. } | Message::Epoch(_) => {}
@@ -63,7 +63,7 @@ impl<R: Rules> Hybrid<R> {
     }
 
     /// Lists the signatures of the `Calm` statements in a request to end PBFT.
-    fn words(&self, era: u64, bundle: &Bundle, claims: &mut Vec<SignatureCheck>) {
+    fn calm_claims(&self, era: u64, bundle: &Bundle, claims: &mut Vec<SignatureCheck>) {
         if let Some(words) = leave::decode(bundle) {
             leave::claims(&words, &self.config.domain(era, 2, Family::Hybrid), claims);
         }
@@ -72,7 +72,7 @@ impl<R: Rules> Hybrid<R> {
     /// Lists the signatures to verify in a bundle of requests.
     pub fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<SignatureCheck>) {
         bundle.claims(self.config.settings.bft.cluster, claims);
-        self.words(self.era, bundle, claims);
+        self.calm_claims(self.era, bundle, claims);
     }
 }
 

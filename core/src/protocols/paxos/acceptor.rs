@@ -22,7 +22,7 @@ impl<R: Rules> Paxos<R> {
         self.promise(ballot);
         let votes: Vec<Vote> = self.hard.accepted.iter().filter(|vote| vote.value.index > chosen).cloned().collect();
         out.note(|| Event::Promised(ballot, votes.len() as u64));
-        self.send(from, ballot, Body::Promise(votes), self.durable_first(Rule::PaxosPersistPromise), out);
+        self.send(from, ballot, Body::Promise(votes), self.write_barrier(Rule::PaxosPersistPromise), out);
     }
 
     /// Phase 2b. The vote is persisted before the response is sent, because later proposers must find a chosen value in
@@ -39,7 +39,7 @@ impl<R: Rules> Paxos<R> {
             self.hard.accept(vote);
             out.note(|| Event::Accepted(ballot, instance));
         }
-        self.send(from, ballot, Body::Accepted(instance), self.durable_first(Rule::PaxosPersistAccepted), out);
+        self.send(from, ballot, Body::Accepted(instance), self.write_barrier(Rule::PaxosPersistAccepted), out);
     }
 
     /// Confirms that this acceptor has not promised a higher ballot. A crash cannot invalidate that, so the response
@@ -89,7 +89,7 @@ impl<R: Rules> Paxos<R> {
             out.note(|| Event::Rejected(ballot, promised));
             // Wait until the promise is durable: a node with a stalled disk cannot use its own ballot, and must not
             // depose a leader with it.
-            self.send(from, promised, Body::Rejected, self.persist.promise(), out);
+            self.send(from, promised, Body::Rejected, self.persist.barrier(), out);
             return false;
         }
         if !self.leads() {

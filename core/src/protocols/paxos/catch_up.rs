@@ -7,10 +7,10 @@
 use std::sync::Arc;
 
 use super::members::Members;
-use super::{Body, Effects, Event, Paxos, StepDown};
+use super::{Body, Effects, Event, Paxos, StepDownReason};
 use crate::entry::Entries;
 use crate::rules::Rules;
-use crate::snapshot::{Assembly, Base, Snapshot, SnapshotMeta, Taken};
+use crate::snapshot::{SnapshotAssembler, LogBase, Snapshot, SnapshotMeta, TakenSnapshot};
 use crate::types::{LogIndex, MonoTime, NodeId};
 
 /// Maximum number of values in one fetch response, regardless of their size.
@@ -27,7 +27,7 @@ pub(super) struct CatchUp {
     /// An operator asked for a snapshot.
     pub snapshot_wanted: bool,
     taking: bool,
-    incoming: Option<Assembly>,
+    incoming: Option<SnapshotAssembler>,
     /// The timeout of the outstanding fetch. No new fetch is sent before then.
     fetching_until: MonoTime,
     /// The time until which a peer is assumed to be still fetching this node's snapshot.
@@ -110,7 +110,7 @@ impl<R: Rules> Paxos<R> {
             return;
         }
         let known = self.catch_up.incoming.take().filter(|parts| parts.is_of(&meta, total));
-        let Some(mut parts) = known.or_else(|| Assembly::new(meta, total, self.settings.max_snapshot_bytes)) else {
+        let Some(mut parts) = known.or_else(|| SnapshotAssembler::new(meta, total, self.settings.max_snapshot_bytes)) else {
             return;
         };
         // Only a new chunk triggers the next request. Otherwise each duplicate would double the traffic.
@@ -124,7 +124,7 @@ impl<R: Rules> Paxos<R> {
             let base = snapshot.meta.base();
             // A leader cannot tell from a snapshot whether its own proposals were chosen.
             if self.leads() {
-                self.become_follower(StepDown::Overtaken, out);
+                self.become_follower(StepDownReason::Overtaken, out);
             }
             out.note(|| Event::SnapshotInstalled(base.index, from));
             self.members = Members::new(base.index, snapshot.meta.membership.clone());
@@ -149,20 +149,20 @@ impl<R: Rules> Paxos<R> {
         index > self.catch_up.snapshot_index() && !self.members.is_changing(index, self.window())
     }
 
-    pub(super) fn on_snapshot_taken(&mut self, Taken { index, digest, data, .. }: Taken, out: &mut Effects) {
+    pub(super) fn on_snapshot_taken(&mut self, TakenSnapshot { index, digest, data, .. }: TakenSnapshot, out: &mut Effects) {
         self.catch_up.taking = false;
         let Some(last) = self.log.get(index).filter(|_| self.can_snapshot(index)) else { return };
         let membership = self.members.at(index.next()).clone();
         let meta =
             SnapshotMeta { index, term: last.term, log_time: last.log_time, membership, digest, subscription: None };
         let dropped = self.log.get(LogIndex(index.0.saturating_sub(self.settings.retained_entries.into())));
-        let base = dropped.map_or(self.log.base(), |entry| Base { index: entry.index, term: entry.term });
+        let base = dropped.map_or(self.log.base(), |entry| LogBase { index: entry.index, term: entry.term });
         out.note(|| Event::Compacted(index));
-        self.members.forget_before(index.next());
+        self.members.prune_before(index.next());
         self.store_snapshot(Snapshot { meta, data }, base);
     }
 
-    fn store_snapshot(&mut self, snapshot: Snapshot, base: Base) {
+    fn store_snapshot(&mut self, snapshot: Snapshot, base: LogBase) {
         let snapshot = Arc::new(snapshot);
         self.log.compact(base);
         self.persist.snapshot(Arc::clone(&snapshot), base);

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Ballot;
 use crate::membership::Membership;
-use crate::protocol::ChangeRefusal;
+use crate::protocol::ChangeRejection;
 use crate::types::{LogIndex, NodeId};
 
 /// An action of a Multi-Paxos node. Variant order defines the wire tags, so add new variants at the end.
@@ -21,7 +21,7 @@ pub enum Event {
     /// The proposer became leader after this quorum of acceptors promised its ballot.
     BecameLeader(Ballot, Vec<NodeId>),
     /// The leader proposed a value for an instance.
-    Proposed(Ballot, LogIndex, Origin),
+    Proposed(Ballot, LogIndex, ValueOrigin),
     /// The acceptor accepted a value for an instance.
     Accepted(Ballot, LogIndex),
     /// The leader's value for an instance was chosen, because this quorum of acceptors accepted it.
@@ -31,11 +31,11 @@ pub enum Event {
     /// The replica now follows the leader of this ballot.
     Followed(Ballot),
     /// The proposer gave up its ballot.
-    SteppedDown(Ballot, StepDown),
+    SteppedDown(Ballot, StepDownReason),
     /// A quorum confirmed leadership for a pending read, which will see the state at this instance or later.
     ReadConfirmed(LogIndex),
     /// A membership change made progress.
-    Change(Change),
+    Change(ChangeStage),
     /// The replica took a snapshot at this instance and compacted its log.
     Compacted(LogIndex),
     /// The replica received a snapshot up to this instance from another node.
@@ -44,9 +44,9 @@ pub enum Event {
 
 /// A stage of a membership change.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Change {
+pub enum ChangeStage {
     /// The node rejected the change.
-    Refused(ChangeRefusal),
+    Refused(ChangeRejection),
     /// The leader proposed the change for this instance.
     Proposed(LogIndex),
     /// The replica learned that this membership takes effect at this instance.
@@ -59,7 +59,7 @@ pub enum Change {
 
 /// The source of a proposed value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Origin {
+pub enum ValueOrigin {
     /// No promise reported a value, so the leader proposes its own.
     Free,
     /// The value was adopted from a promise, which reported it as accepted in this ballot.
@@ -70,7 +70,7 @@ pub enum Origin {
 
 /// The reason that a proposer abandoned its ballot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum StepDown {
+pub enum StepDownReason {
     /// The proposer saw this higher ballot.
     Preempted(Ballot),
     /// Another ballot decided an instance in which this proposer had proposed a value.
@@ -85,7 +85,7 @@ pub enum StepDown {
 
 /// The Paxos-specific part of a node's status.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Replica {
+pub struct ReplicaStatus {
     /// The membership of the first instance after the chosen prefix.
     pub members: Membership,
     /// Instances beyond a gap that the node knows to be chosen.

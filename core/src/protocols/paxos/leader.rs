@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 
-use super::{Ballot, Body, Effects, Event, Origin, Paxos, StepDown};
+use super::{Ballot, Body, Effects, Event, ValueOrigin, Paxos, StepDownReason};
 use crate::entry::{EntryKind, TICK_INTERVAL};
 use crate::protocol::{Outcome, ReadConsistency, ReadRequest, TimerKind};
 use crate::rules::{Rule, Rules};
@@ -13,7 +13,7 @@ use crate::types::{LogIndex, MonoTime, NodeId};
 
 /// A pending read at the leader.
 #[derive(Clone, Debug)]
-pub(super) struct Read {
+pub(super) struct PendingRead {
     pub request: ReadRequest,
     /// The number of the first heartbeat sent after the read arrived.
     beat: u64,
@@ -23,7 +23,7 @@ pub(super) struct Read {
 
 /// The progress that a leader must make within one election timeout to remain leader.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Check {
+pub(super) struct ProgressCheck {
     due: MonoTime,
     /// A quorum must acknowledge a heartbeat later than this one.
     beat: u64,
@@ -37,39 +37,39 @@ impl<R: Rules> Paxos<R> {
             return self.become_follower(reason, out);
         }
         self.arm(TimerKind::Heartbeat, self.settings.heartbeat);
-        self.repeat_prepares(out);
-        self.repeat_accepts(out);
+        self.resend_prepares(out);
+        self.resend_accepts(out);
         self.send_heartbeats(out);
         self.tick_if_due(out);
     }
 
-    fn reason_to_step_down(&mut self) -> Option<StepDown> {
+    fn reason_to_step_down(&mut self) -> Option<StepDownReason> {
         let (check, next) = (self.proposer.as_ref()?.check, self.chosen().next());
         // A removed leader steps down only once a quorum of the new members can proceed without the old ones.
         let handed_over = self.quorum_of(next, &|peer| peer.durable >= self.members.newest_from().previous());
         if handed_over && !self.membership().is_voter(self.id) {
-            return Some(StepDown::Removed);
+            return Some(StepDownReason::Removed);
         }
         if self.now.mono < check.due {
             return None;
         }
         self.begin_check();
         if !self.quorum_of(next, &|peer| peer.beat > check.beat) {
-            return Some(StepDown::NoQuorum);
+            return Some(StepDownReason::NoQuorum);
         }
         let others_have_it = self.quorum_of(next, &|peer| peer.durable >= check.chosen);
-        (others_have_it && self.persist.durable() < check.chosen).then_some(StepDown::DiskHangs)
+        (others_have_it && self.persist.durable() < check.chosen).then_some(StepDownReason::DiskHangs)
     }
 
     pub(super) fn begin_check(&mut self) {
         let (due, chosen) = (self.now.mono + self.settings.election_timeout.1, self.chosen());
         if let Some(proposer) = &mut self.proposer {
-            proposer.check = Check { due, beat: proposer.beat, chosen };
+            proposer.check = ProgressCheck { due, beat: proposer.beat, chosen };
         }
     }
 
     /// Extends phase 1 to the members of the next instance, if the promises do not cover them.
-    fn repeat_prepares(&mut self, out: &mut Effects) {
+    fn resend_prepares(&mut self, out: &mut Effects) {
         let next = self.next_instance();
         if !self.is_prepared(next) {
             for to in self.members.at(next).voters.clone() {
@@ -80,7 +80,7 @@ impl<R: Rules> Paxos<R> {
 
     /// Retransmits unacknowledged Accepts. The value must stay the same, because it may have been chosen even though no
     /// response arrived.
-    fn repeat_accepts(&mut self, out: &mut Effects) {
+    fn resend_accepts(&mut self, out: &mut Effects) {
         let Some(mut proposer) = self.proposer.take() else { return };
         for slot in proposer.slots.iter_mut().filter(|slot| !slot.chosen) {
             if !std::mem::replace(&mut slot.overdue, true) {
@@ -115,7 +115,7 @@ impl<R: Rules> Paxos<R> {
         let (Some(last), Some(instance)) = (self.log_time(), self.open_instance()) else { return };
         let expired = self.expiry.is_some_and(|at| last < at && at <= self.now.wall);
         if instance == self.chosen().next() && (expired || self.now.wall - last >= TICK_INTERVAL) {
-            self.propose(self.own_value(instance, EntryKind::Tick, Bytes::new()), Origin::Free, out);
+            self.propose(self.own_value(instance, EntryKind::Tick, Bytes::new()), ValueOrigin::Free, out);
         }
     }
 
@@ -124,12 +124,12 @@ impl<R: Rules> Paxos<R> {
         if request.how == ReadConsistency::Stale {
             return out.read(request, self.applied, ReadConsistency::Stale);
         }
-        let refusal = match &mut self.proposer {
+        let rejection = match &mut self.proposer {
             None => Outcome::NotLeader { leader: self.leader },
             Some(proposer) if proposer.reads.len() >= self.settings.max_queued as usize => Outcome::Overloaded,
-            Some(proposer) => return proposer.reads.push(Read { request, beat: proposer.beat + 1, index: None }),
+            Some(proposer) => return proposer.reads.push(PendingRead { request, beat: proposer.beat + 1, index: None }),
         };
-        out.answer(request.client, request.number, refusal);
+        out.respond(request.client, request.number, rejection);
     }
 
     /// Serves the reads that are confirmed and applied.

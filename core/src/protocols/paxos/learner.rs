@@ -6,10 +6,10 @@
 use std::sync::Arc;
 
 use super::members::is_quorum;
-use super::{Ballot, Body, Change, Effects, Event, Paxos, StepDown, log_time_after};
+use super::{Ballot, Body, ChangeStage, Effects, Event, Paxos, StepDownReason, log_time_after};
 use crate::entry::Entry;
-use crate::few;
-use crate::protocol::{Applied, ChangeFate, OperatorAnswer, Outcome};
+use crate::small_sort;
+use crate::protocol::{ApplyResult, ChangeOutcome, OperatorResponse, Outcome};
 use crate::rules::{Rule, Rules};
 use crate::types::{LogIndex, NodeId, WallTime};
 
@@ -21,7 +21,7 @@ impl<R: Rules> Paxos<R> {
         if slot.chosen {
             return;
         }
-        slot.accepted_by = few::distinct(slot.accepted_by.iter().copied().chain([from]));
+        slot.accepted_by = small_sort::distinct(slot.accepted_by.iter().copied().chain([from]));
         slot.chosen = is_quorum(self.members.at(instance), &|node| slot.accepted_by.contains(&node));
         if slot.chosen {
             out.note(|| Event::Chosen(ballot, instance, slot.accepted_by.clone()));
@@ -68,10 +68,10 @@ impl<R: Rules> Paxos<R> {
         // confirmation of their votes for its losing value.
         let own = self.proposer.as_ref().and_then(|proposer| proposer.slot(entry.index));
         if own.is_some_and(|slot| self.next_entry(&slot.value) != entry) {
-            self.become_follower(StepDown::Overtaken, out);
+            self.become_follower(StepDownReason::Overtaken, out);
         }
         if let Some((from, members)) = self.members.learn(entry.borrowed(), self.settings.window) {
-            out.note(|| Event::Change(Change::Learned(*from, Box::new(members.clone()))));
+            out.note(|| Event::Change(ChangeStage::Learned(*from, Box::new(members.clone()))));
         }
         self.hard.trim(entry.index);
         self.log.append(Arc::clone(&entry));
@@ -99,30 +99,30 @@ impl<R: Rules> Paxos<R> {
         if durable < snapshot {
             return;
         }
-        if self.apply_asked < snapshot {
+        if self.apply_requested < snapshot {
             out.restore(snapshot);
-            self.apply_asked = snapshot;
+            self.apply_requested = snapshot;
         }
-        if self.apply_asked < durable {
-            out.apply(self.apply_asked.next(), durable);
-            self.apply_asked = durable;
+        if self.apply_requested < durable {
+            out.apply(self.apply_requested.next(), durable);
+            self.apply_requested = durable;
         }
     }
 
     /// Advances the applied index and, on the leader, responds to the clients whose commands it proposed.
-    pub(super) fn on_applied(&mut self, through: LogIndex, results: Vec<Applied>, out: &mut Effects) {
+    pub(super) fn on_applied(&mut self, through: LogIndex, results: Vec<ApplyResult>, out: &mut Effects) {
         self.applied = self.applied.max(through);
         let Some(proposer) = &mut self.proposer else { return };
-        for Applied { index, client, number, result } in results {
+        for ApplyResult { index, client, number, result } in results {
             // An immediate executor reports results after their slots are gone.
             if proposer.slot(index).is_some() || out.is_immediate() {
-                out.answer(client, number, Outcome::Applied { index, result });
+                out.respond(client, number, Outcome::Applied { index, result });
             }
         }
         proposer.slots.retain(|slot| slot.value.index > through);
         if let Some(index) = proposer.change.take_if(|index| *index <= through) {
-            out.note(|| Event::Change(Change::Executed));
-            out.answer_operator(OperatorAnswer::ChangeOver { index, fate: ChangeFate::Committed });
+            out.note(|| Event::Change(ChangeStage::Executed));
+            out.respond_to_operator(OperatorResponse::ChangeOver { index, fate: ChangeOutcome::Committed });
         }
     }
 }

@@ -3,11 +3,11 @@
 //! A configuration chosen in instance i takes effect at instance i + α (§3). Each instance therefore has exactly one
 //! set of acceptors, and consecutive sets need not overlap. The leader fills the instances in between with no-ops.
 
-use super::{Change, Effects, Event, Origin, Paxos};
+use super::{ChangeStage, Effects, Event, ValueOrigin, Paxos};
 use crate::entry::{EntryKind, EntryRef};
-use crate::few;
+use crate::small_sort;
 use crate::membership::{Membership, MembershipChange};
-use crate::protocol::{ChangeRefusal, OperatorAnswer};
+use crate::protocol::{ChangeRejection, OperatorResponse};
 use crate::quorum::{Majority, QuorumSystem};
 use crate::rules::Rules;
 use crate::types::{LogIndex, NodeId};
@@ -46,7 +46,7 @@ impl Members {
 
     /// The members of this instance and of all later ones.
     pub(super) fn nodes_from(&self, instance: LogIndex) -> Vec<NodeId> {
-        few::distinct(self.from(instance).flat_map(Membership::members))
+        small_sort::distinct(self.from(instance).flat_map(Membership::members))
     }
 
     /// The first instance of the newest configuration.
@@ -59,7 +59,7 @@ impl Members {
         self.0.iter().any(|(from, _)| index.next() < *from && from.0 <= index.0 + window)
     }
 
-    pub(super) fn forget_before(&mut self, instance: LogIndex) {
+    pub(super) fn prune_before(&mut self, instance: LogIndex) {
         self.0.drain(..self.position(instance));
     }
 }
@@ -68,9 +68,9 @@ pub(super) fn is_quorum(members: &Membership, has: &dyn Fn(NodeId) -> bool) -> b
     Majority::of(members, false).is_quorum(has)
 }
 
-pub(super) fn refuse_change(refusal: ChangeRefusal, out: &mut Effects) {
-    out.note(|| Event::Change(Change::Refused(refusal)));
-    out.answer_operator(OperatorAnswer::ChangeRefused(refusal));
+pub(super) fn reject_change(rejection: ChangeRejection, out: &mut Effects) {
+    out.note(|| Event::Change(ChangeStage::Refused(rejection)));
+    out.respond_to_operator(OperatorResponse::ChangeRefused(rejection));
 }
 
 impl<R: Rules> Paxos<R> {
@@ -101,31 +101,31 @@ impl<R: Rules> Paxos<R> {
         }
         match self.check_change(change) {
             Ok((index, members)) => {
-                self.propose(self.own_value(index, EntryKind::Configuration, members.encode()), Origin::Free, out);
+                self.propose(self.own_value(index, EntryKind::Configuration, members.encode()), ValueOrigin::Free, out);
                 if let Some(proposer) = &mut self.proposer {
                     proposer.change = Some(index);
                 }
-                out.note(|| Event::Change(Change::Proposed(index)));
-                out.answer_operator(OperatorAnswer::ChangeAccepted { index, term: self.hard.promised.round });
+                out.note(|| Event::Change(ChangeStage::Proposed(index)));
+                out.respond_to_operator(OperatorResponse::ChangeAccepted { index, term: self.hard.promised.round });
             }
-            Err(refusal) => refuse_change(refusal, out),
+            Err(rejection) => reject_change(rejection, out),
         }
     }
 
     /// Validates a change and returns its instance and the resulting membership. An open instance is always free,
     /// because every step ends by re-proposing all reported values that fit in the window.
-    fn check_change(&self, change: &MembershipChange) -> Result<(LogIndex, Membership), ChangeRefusal> {
+    fn check_change(&self, change: &MembershipChange) -> Result<(LogIndex, Membership), ChangeRejection> {
         let leader = self.leader;
-        let proposer = self.proposer.as_ref().filter(|_| self.leads()).ok_or(ChangeRefusal::NotLeader { leader })?;
+        let proposer = self.proposer.as_ref().filter(|_| self.leads()).ok_or(ChangeRejection::NotLeader { leader })?;
         let (next, newest) = (self.chosen().next(), self.members.newest_from());
         let pending = next < newest || proposer.slots.iter().any(|slot| slot.value.kind == EntryKind::Configuration);
-        let instance = self.open_instance().filter(|_| !pending).ok_or(ChangeRefusal::Pending { index: next })?;
-        let members = self.membership().after(change).map_err(ChangeRefusal::Invalid)?;
+        let instance = self.open_instance().filter(|_| !pending).ok_or(ChangeRejection::Pending { index: next })?;
+        let members = self.membership().after(change).map_err(ChangeRejection::Invalid)?;
         // A learner within one window of the leader has persisted its own membership, so it will poll the voters if the
         // leader fails.
         let needed = LogIndex(next.0.saturating_sub(self.window()));
         match change.promote.iter().find(|node| !proposer.has(**node, &|peer| peer.durable >= needed)) {
-            Some(node) => Err(ChangeRefusal::NotCaughtUp(*node)),
+            Some(node) => Err(ChangeRejection::NotCaughtUp(*node)),
             None => Ok((instance, members)),
         }
     }

@@ -126,7 +126,7 @@ impl HardState {
 }
 
 impl Hard for HardState {
-    fn absorb(&mut self, later: Self) {
+    fn merge(&mut self, later: Self) {
         self.promised = later.promised;
         self.trim(later.chosen);
         later.accepted.into_iter().for_each(|vote| self.accept(vote));

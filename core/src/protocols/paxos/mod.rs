@@ -34,7 +34,7 @@ pub(crate) mod rules;
 mod tests;
 
 pub use config::{Config, ConfigError, Settings};
-pub use event::{Change, Event, Origin, Replica, StepDown};
+pub use event::{ChangeStage, Event, ValueOrigin, ReplicaStatus, StepDownReason};
 pub use leap::log_time_after;
 pub use message::{Ballot, Body, HardState, Message, Vote};
 
@@ -73,7 +73,7 @@ pub struct Paxos<R: Rules = AllOn> {
     /// The highest round seen in any message.
     highest_round: Term,
     /// The highest index passed to the executor to apply.
-    apply_asked: LogIndex,
+    apply_requested: LogIndex,
     applied: LogIndex,
     catch_up: CatchUp,
     persist: Persist<HardState>,
@@ -91,13 +91,13 @@ impl<R: Rules> Protocol for Paxos<R> {
     type Message = Message;
     type Hard = HardState;
     type Event = Event;
-    type Detail = Replica;
+    type Detail = ReplicaStatus;
     type Config = Config<R>;
 
     fn recover(config: &Config<R>, node: NodeId, image: &DiskImage<HardState>, seed: u64, now: Now) -> Self {
         let (applied, first) = match &image.snapshot {
             Some(snapshot) => (snapshot.meta.index, Some(&snapshot.meta.membership)),
-            None => (LogIndex::ZERO, image.first_members()),
+            None => (LogIndex::ZERO, image.initial_members()),
         };
         let first = first.cloned().unwrap_or_else(|| Membership::of(config.voters.clone()));
         let mut members = Members::new(applied, first);
@@ -115,7 +115,7 @@ impl<R: Rules> Protocol for Paxos<R> {
             proposer: None,
             leader: None,
             highest_round: image.hard.promised.round,
-            apply_asked: applied,
+            apply_requested: applied,
             applied,
             catch_up: CatchUp::new(image.snapshot.clone()),
             persist: Persist::new(image.incarnation, image.last_index()),
@@ -142,7 +142,7 @@ impl<R: Rules> Protocol for Paxos<R> {
             Input::DeadlineReached => self.on_election_timer(out),
             Input::Propose(proposals) => proposals.into_iter().for_each(|proposal| self.on_propose(proposal, out)),
             Input::Read(requests) => requests.into_iter().for_each(|request| self.on_read(request, out)),
-            Input::Written(ticket) => self.on_written(ticket),
+            Input::Written(write_id) => self.on_written(write_id),
             Input::Applied { through, results } => self.on_applied(through, results, out),
             Input::Reconfigure(change) => self.on_reconfigure(&change, out),
             Input::TakeSnapshot => self.catch_up.snapshot_wanted = true,
@@ -155,11 +155,11 @@ impl<R: Rules> Protocol for Paxos<R> {
             | Input::TransferLeadership { .. } => {}
         }
         self.settle(out);
-        while out.is_immediate() && (self.persist.promise().is_some() || self.applied < self.apply_asked) {
-            if let Some(ticket) = self.persist.promise() {
-                self.on_written(ticket);
+        while out.is_immediate() && (self.persist.barrier().is_some() || self.applied < self.apply_requested) {
+            if let Some(write_id) = self.persist.barrier() {
+                self.on_written(write_id);
             }
-            self.on_applied(self.apply_asked, Vec::new(), out);
+            self.on_applied(self.apply_requested, Vec::new(), out);
             self.settle(out);
         }
     }
@@ -169,7 +169,7 @@ impl<R: Rules> Protocol for Paxos<R> {
         (takes_part && !self.store_lost).then_some(self.timer.deadline)
     }
 
-    fn status(&self) -> Status<Replica> {
+    fn status(&self) -> Status<ReplicaStatus> {
         let proposer = self.proposer.as_deref();
         let ahead = proposer.map(|proposer| proposer.chosen_after(self.chosen())).unwrap_or_default();
         let promisers = proposer.filter(|_| !self.leads()).map(Proposer::promisers).unwrap_or_default();
@@ -184,7 +184,7 @@ impl<R: Rules> Protocol for Paxos<R> {
             timer: self.next_deadline().map(|_| self.timer),
             votes: promisers.into_iter().map(|node| (node, true)).collect(),
             progress: Vec::new(),
-            detail: Some(Box::new(Replica { members: self.membership().clone(), ahead })),
+            detail: Some(Box::new(ReplicaStatus { members: self.membership().clone(), ahead })),
         }
     }
 }
@@ -242,7 +242,7 @@ impl<R: Rules> Paxos<R> {
         if ballot.round >= Term::MAX || self.backlog >= MAX_BACKLOG {
             return;
         }
-        self.backlog += u32::from(self.persist.promise().is_some());
+        self.backlog += u32::from(self.persist.barrier().is_some());
         self.highest_round = self.highest_round.max(ballot.round);
         match body {
             Body::Prepare => self.on_prepare(from, ballot, chosen, out),
@@ -262,8 +262,8 @@ impl<R: Rules> Paxos<R> {
         }
     }
 
-    fn on_written(&mut self, ticket: WriteId) {
-        self.persist.complete(ticket);
+    fn on_written(&mut self, write_id: WriteId) {
+        self.persist.complete(write_id);
         self.backlog = 0;
     }
 
@@ -271,7 +271,7 @@ impl<R: Rules> Paxos<R> {
     fn settle(&mut self, out: &mut Effects) {
         loop {
             self.lead(out);
-            let is_due = |after: Option<WriteId>| after.is_none_or(|ticket| self.persist.is_complete(ticket));
+            let is_due = |after: Option<WriteId>| after.is_none_or(|write_id| self.persist.is_complete(write_id));
             let Some(due) = self.loopback.iter().position(|(after, _)| is_due(*after)) else { break };
             let (_, message) = self.loopback.remove(due);
             self.receive(self.id, message, out);
@@ -293,8 +293,8 @@ impl<R: Rules> Paxos<R> {
 
     /// Returns the write that must complete before a message is sent, or `None` if none is pending or `rule` is
     /// disabled.
-    fn durable_first(&self, rule: Rule) -> Option<WriteId> {
-        self.persist.promise().filter(|_| self.rules.on(rule))
+    fn write_barrier(&self, rule: Rule) -> Option<WriteId> {
+        self.persist.barrier().filter(|_| self.rules.on(rule))
     }
 
     fn arm(&mut self, kind: TimerKind, after: TimeDelta) {
@@ -303,7 +303,7 @@ impl<R: Rules> Paxos<R> {
 
     /// Resets the election timer with a random timeout, giving other proposers time to finish (§2.4).
     fn back_off(&mut self) {
-        let timeout = self.rng.span(self.settings.election_timeout);
+        let timeout = self.rng.duration(self.settings.election_timeout);
         self.arm(TimerKind::Election, timeout);
     }
 }

@@ -7,13 +7,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::leader::{Check, Read};
-use super::members::{is_quorum, refuse_change};
-use super::{Ballot, Body, Change, Effects, Event, Origin, Paxos, StepDown, Vote};
+use super::leader::{ProgressCheck, PendingRead};
+use super::members::{is_quorum, reject_change};
+use super::{Ballot, Body, ChangeStage, Effects, Event, ValueOrigin, Paxos, StepDownReason, Vote};
 use crate::entry::{Entry, EntryKind, Proposal};
-use crate::few;
+use crate::small_sort;
 use crate::membership::MembershipChange;
-use crate::protocol::{ChangeFate, ChangeRefusal, OperatorAnswer, Outcome, TimerKind};
+use crate::protocol::{ChangeOutcome, ChangeRejection, OperatorResponse, Outcome, TimerKind};
 use crate::rules::{Rule, Rules};
 use crate::types::{ClientId, LogIndex, NodeId, RequestNumber};
 
@@ -30,10 +30,10 @@ pub(super) struct Proposer {
     pub queue: Vec<Proposal>,
     /// A membership change waiting for a free instance.
     pub queued_change: Option<MembershipChange>,
-    pub reads: Vec<Read>,
+    pub reads: Vec<PendingRead>,
     /// The number of the last heartbeat.
     pub beat: u64,
-    pub check: Check,
+    pub check: ProgressCheck,
     /// The instance of the membership change whose outcome an operator is waiting for.
     pub change: Option<LogIndex>,
 }
@@ -78,7 +78,7 @@ impl Proposer {
     }
 
     pub(super) fn promisers(&self) -> Vec<NodeId> {
-        few::distinct(self.peers.iter().filter(|peer| peer.promised_after.is_some()).map(|peer| peer.node))
+        small_sort::distinct(self.peers.iter().filter(|peer| peer.promised_after.is_some()).map(|peer| peer.node))
     }
 
     pub(super) fn chosen_after(&self, prefix: LogIndex) -> Vec<LogIndex> {
@@ -92,12 +92,12 @@ impl<R: Rules> Paxos<R> {
         self.leader = None;
         self.back_off();
         if !self.membership().is_voter(self.id) {
-            self.become_follower(StepDown::Removed, out);
+            self.become_follower(StepDownReason::Removed, out);
             self.poll(out);
-        } else if self.persist.promise().is_some() {
+        } else if self.persist.barrier().is_some() {
             // A sole voter does not step down, because no other node could take over.
             if self.membership().voters.len() > 1 {
-                self.become_follower(StepDown::DiskHangs, out);
+                self.become_follower(StepDownReason::DiskHangs, out);
             }
         } else {
             self.become_candidate(out);
@@ -109,12 +109,12 @@ impl<R: Rules> Paxos<R> {
     fn become_candidate(&mut self, out: &mut Effects) {
         self.highest_round = self.highest_round.next();
         let ballot = Ballot { round: self.highest_round, node: self.id };
-        self.refuse_waiting(out);
+        self.reject_waiting(out);
         self.proposer = Some(Box::new(Proposer { ballot, ..Proposer::default() }));
         self.promise(ballot);
         out.note(|| Event::BallotStarted(ballot));
         for to in self.membership().voters.clone() {
-            self.send(to, ballot, Body::Prepare, self.durable_first(Rule::PaxosPersistBeforePrepare), out);
+            self.send(to, ballot, Body::Prepare, self.write_barrier(Rule::PaxosPersistBeforePrepare), out);
         }
     }
 
@@ -184,22 +184,22 @@ impl<R: Rules> Paxos<R> {
 
     /// Selects the value to propose. By P2c, the reported value with the highest ballot takes precedence, because it
     /// may already be chosen.
-    fn pick_value(&mut self, instance: LogIndex) -> Option<(Arc<Entry>, Origin)> {
+    fn pick_value(&mut self, instance: LogIndex) -> Option<(Arc<Entry>, ValueOrigin)> {
         let proposer = self.proposer.as_mut()?;
         let highest_wins = self.rules.on(Rule::PaxosHighestBallotWins);
         let votes = proposer.peers.iter().flat_map(|peer| &peer.votes).filter(|vote| vote.value.index == instance);
         if let Some(vote) = votes.reduce(|a, b| if (b.ballot > a.ballot) == highest_wins { b } else { a }) {
-            return Some((Arc::clone(&vote.value), Origin::Adopted(vote.ballot)));
+            return Some((Arc::clone(&vote.value), ValueOrigin::Adopted(vote.ballot)));
         }
         if instance <= proposer.reported || instance < self.members.newest_from() {
-            return Some((self.own_value(instance, EntryKind::NoOp, Bytes::new()), Origin::Filler));
+            return Some((self.own_value(instance, EntryKind::NoOp, Bytes::new()), ValueOrigin::Filler));
         }
         if let Some(leap) = self.leap_if_due(instance) {
-            return Some((leap, Origin::Free));
+            return Some((leap, ValueOrigin::Free));
         }
         let proposer = self.proposer.as_mut()?;
         let proposal = (!proposer.queue.is_empty()).then(|| proposer.queue.remove(0))?;
-        Some((self.value(instance, EntryKind::Command, proposal), Origin::Free))
+        Some((self.value(instance, EntryKind::Command, proposal), ValueOrigin::Free))
     }
 
     fn value(&self, index: LogIndex, kind: EntryKind, proposal: Proposal) -> Arc<Entry> {
@@ -215,7 +215,7 @@ impl<R: Rules> Paxos<R> {
 
     /// Phase 2a. Votes for the same value in earlier ballots do not count, because an intermediate ballot's value could
     /// still be chosen.
-    pub(super) fn propose(&mut self, value: Arc<Entry>, origin: Origin, out: &mut Effects) {
+    pub(super) fn propose(&mut self, value: Arc<Entry>, origin: ValueOrigin, out: &mut Effects) {
         let Some(proposer) = &mut self.proposer else { return };
         let ballot = proposer.ballot;
         let mut accepted_by = Vec::new();
@@ -239,13 +239,13 @@ impl<R: Rules> Paxos<R> {
     /// Queues a client's command. Commands are also queued during phase 1.
     pub(super) fn on_propose(&mut self, proposal: Proposal, out: &mut Effects) {
         let (bytes, limit) = (proposal.payload.len() as u64, self.settings.max_entry_bytes);
-        let refusal = match &mut self.proposer {
+        let rejection = match &mut self.proposer {
             None => Outcome::NotLeader { leader: self.leader },
             Some(_) if bytes > u64::from(limit) => Outcome::TooLarge { bytes, limit },
             Some(proposer) if proposer.queue.len() >= self.settings.max_queued as usize => Outcome::Overloaded,
             Some(proposer) => return proposer.queue.push(proposal),
         };
-        out.answer(proposal.client, proposal.number, refusal);
+        out.respond(proposal.client, proposal.number, rejection);
     }
 
     pub(super) fn proposer_of(&mut self, ballot: Ballot) -> Option<&mut Proposer> {
@@ -255,15 +255,15 @@ impl<R: Rules> Paxos<R> {
     /// Steps down if `ballot` is higher. Retrying immediately could livelock two duelling proposers (§2.4).
     pub(super) fn yield_to(&mut self, ballot: Ballot, out: &mut Effects) {
         if self.proposer.as_ref().is_some_and(|proposer| proposer.ballot < ballot) {
-            self.become_follower(StepDown::Preempted(ballot), out);
+            self.become_follower(StepDownReason::Preempted(ballot), out);
             if !self.rules.on(Rule::PaxosRandomBackOff) {
                 self.become_candidate(out);
             }
         }
     }
 
-    pub(super) fn become_follower(&mut self, reason: StepDown, out: &mut Effects) {
-        self.refuse_waiting(out);
+    pub(super) fn become_follower(&mut self, reason: StepDownReason, out: &mut Effects) {
+        self.reject_waiting(out);
         if let Some(proposer) = self.proposer.take() {
             out.note(|| Event::SteppedDown(proposer.ballot, reason));
             self.leader = None;
@@ -273,22 +273,22 @@ impl<R: Rules> Paxos<R> {
 
     /// Responds to all pending requests when a ballot ends. A value that was already proposed may still be chosen by a
     /// later ballot.
-    fn refuse_waiting(&self, out: &mut Effects) {
+    fn reject_waiting(&self, out: &mut Effects) {
         let Some(proposer) = &self.proposer else { return };
         if proposer.queued_change.is_some() {
-            refuse_change(ChangeRefusal::NotLeader { leader: None }, out);
+            reject_change(ChangeRejection::NotLeader { leader: None }, out);
         }
         for slot in proposer.slots.iter().filter(|slot| slot.value.kind == EntryKind::Command) {
-            out.answer(slot.value.client, slot.value.number, Outcome::Unknown);
+            out.respond(slot.value.client, slot.value.number, Outcome::Unknown);
         }
         let commands = proposer.queue.iter().map(|proposal| (proposal.client, proposal.number));
         let reads = proposer.reads.iter().map(|read| (read.request.client, read.request.number));
         for (client, number) in commands.chain(reads) {
-            out.answer(client, number, Outcome::NotLeader { leader: None });
+            out.respond(client, number, Outcome::NotLeader { leader: None });
         }
         if let Some(index) = proposer.change {
-            out.note(|| Event::Change(Change::Abandoned));
-            out.answer_operator(OperatorAnswer::ChangeOver { index, fate: ChangeFate::Unknown });
+            out.note(|| Event::Change(ChangeStage::Abandoned));
+            out.respond_to_operator(OperatorResponse::ChangeOver { index, fate: ChangeOutcome::Unknown });
         }
     }
 }

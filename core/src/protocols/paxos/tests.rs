@@ -8,9 +8,9 @@ use bytes::Bytes;
 
 use super::{Ballot, Body, Config, Effects, Message, Paxos, Settings};
 use crate::entry::{EntryKind, Proposal};
-use crate::executor::testing::{Journal, TestNode};
+use crate::executor::testing::{RecordingMachine, TestNode};
 use crate::membership::{Membership, MembershipChange};
-use crate::protocol::{Applied, Effect, Input, Outcome, Protocol, ReadRequest, Role};
+use crate::protocol::{ApplyResult, Effect, Input, Outcome, Protocol, ReadRequest, Role};
 use crate::rules::AllOn;
 use crate::storage::DiskImage;
 use crate::types::{ClientId, LogIndex, NodeId, Now, RequestNumber, Term, TimeDelta};
@@ -21,7 +21,7 @@ const ALL: &[u32] = &[1, 2, 3, 4, 5];
 /// Five nodes whose writes complete immediately. The lowest IDs are the voters.
 struct Cluster {
     config: Config,
-    nodes: Vec<TestNode<Paxos, Journal>>,
+    nodes: Vec<TestNode<Paxos, RecordingMachine>>,
     now: Now,
     mail: VecDeque<(NodeId, NodeId, Message)>,
     answers: Vec<Outcome>,
@@ -36,7 +36,7 @@ impl Cluster {
         let now = Now::default();
         let start = |id: &u32| {
             let disk = DiskImage::formatted(1, NodeId(*id), Membership::of(config.voters.clone()));
-            TestNode::start(&config, NodeId(*id), disk, Journal::default(), 1, now)
+            TestNode::start(&config, NodeId(*id), disk, RecordingMachine::default(), 1, now)
         };
         let nodes = ALL.iter().map(start).collect();
         let mut cluster = Self { config, nodes, now, mail: VecDeque::new(), answers: vec![] };
@@ -64,10 +64,10 @@ impl Cluster {
         let mut next = Some(input);
         while let Some(input) = next {
             node.step(self.now, input);
-            assert_eq!(node.broken(), None);
-            self.answers.extend(node.outbox.answers.drain(..).map(|answer| answer.outcome));
+            assert_eq!(node.fatal_error(), None);
+            self.answers.extend(node.outbox.responses.drain(..).map(|response| response.outcome));
             self.mail.extend(node.outbox.messages.drain(..).map(|sent| (NodeId(id), sent.to, sent.message)));
-            let taken = node.outbox.snapshots.pop().map(|frozen| frozen.make(Journal::default()).unwrap());
+            let taken = node.outbox.snapshots.pop().map(|frozen| frozen.make(RecordingMachine::default()).unwrap());
             next = taken.map(|taken| Input::SnapshotTaken(taken.into())).or_else(|| node.sync().map(Input::Written));
         }
         self
@@ -91,7 +91,7 @@ impl Cluster {
 
     fn restart(&mut self, id: u32) -> &mut Self {
         let node = &mut self.nodes[id as usize - 1];
-        *node = TestNode::start(&self.config, NodeId(id), node.disk().clone(), Journal::default(), 2, self.now);
+        *node = TestNode::start(&self.config, NodeId(id), node.disk().clone(), RecordingMachine::default(), 2, self.now);
         self
     }
 
@@ -248,9 +248,9 @@ fn immediate_executor_reports_only_results() {
     let (client, number, index) = (ClientId(1), RequestNumber(1), LogIndex(5));
     node.step(node.now, Input::Propose(vec![Proposal::new(client, number, "x"); 5]), &mut out);
     assert_eq!(node.applied, index);
-    let results = vec![Applied { index, client, number, result: Bytes::new() }];
+    let results = vec![ApplyResult { index, client, number, result: Bytes::new() }];
     node.step(node.now, Input::Applied { through: index, results }, &mut out);
-    assert!(matches!(out.as_slice().last(), Some(Effect::Answer { outcome: Outcome::Applied { .. }, .. })));
+    assert!(matches!(out.as_slice().last(), Some(Effect::Respond { outcome: Outcome::Applied { .. }, .. })));
 }
 
 #[test]

@@ -11,7 +11,7 @@
 
 use std::sync::Arc;
 
-use super::event::{Event, Ignored};
+use super::event::{Event, IgnoreReason};
 use super::message::{Committed, Message, PrePrepare, Relayed, Stable, Stage, StatusReport, Vote};
 use super::{Effects, Pbft, Prepared};
 use crate::crypto::Hash256;
@@ -20,28 +20,28 @@ use crate::rules::Rules;
 use crate::types::{NodeId, Now, Sequence, TimeDelta};
 
 /// Maximum number of sequence numbers covered by one status report or response.
-const PER_ANSWER: usize = 32;
+const MAX_SLOTS_PER_RESPONSE: usize = 32;
 
 /// Maximum number of bundles that one poll forwards to the primary again.
-const RELAYED_AGAIN: usize = 16;
+const MAX_RELAYED_BUNDLES: usize = 16;
 
 /// After this many polls without progress, a replica asks the primary to order its pending requests again.
-const ANEW_AFTER: u64 = 3;
+const STALLED_POLLS: u64 = 3;
 
 /// In clusters up to this size, every peer responds to a status report. In larger clusters, peers take turns.
-const ALL_ANSWER: usize = 7;
+const ALL_RESPOND_MAX: usize = 7;
 
 impl<R: Rules> Pbft<R> {
     /// Whether this replica needs messages from its peers to make progress.
-    pub(super) fn waits(&self) -> bool {
+    pub(super) fn is_waiting(&self) -> bool {
         let behind = self.executed < self.low() || self.snapshots.fetching().is_some();
         let unfinished = || self.slots.following(self.executed).any(|(_, slot)| !slot.is_blank());
         self.changing || behind || !self.kernel.pool.is_empty() || unfinished()
     }
 
     /// Broadcasts a status report and requests missing data.
-    pub(super) fn ask_around(&mut self, out: &mut Effects) {
-        if self.waits() {
+    pub(super) fn poll_peers(&mut self, out: &mut Effects) {
+        if self.is_waiting() {
             out.note(|| Event::AskedForMissing { executed: self.executed }.into());
         }
         let stage = |(_, slot): (Sequence, &super::slots::Slot)| Stage {
@@ -55,36 +55,36 @@ impl<R: Rules> Pbft<R> {
             stable: self.low(),
             executed: self.executed,
             round: self.timers.rounds,
-            stages: self.slots.following(self.executed).take(PER_ANSWER).map(stage).collect(),
+            stages: self.slots.following(self.executed).take(MAX_SLOTS_PER_RESPONSE).map(stage).collect(),
         };
         self.broadcast(&Message::StatusReport(Box::new(report)), None, out);
         if self.changing {
             if let Some(change) = self.view_changes.by(self.kernel.id, self.view).cloned() {
-                self.broadcast(&Message::ViewChange(change), self.kernel.persist.promise(), out);
+                self.broadcast(&Message::ViewChange(change), self.kernel.persist.barrier(), out);
             }
         } else {
-            self.ask_for_bodies(out);
+            self.request_bodies(out);
         }
         self.relay_again(out);
-        self.go_on_with_transfer(out);
+        self.continue_transfer(out);
     }
 
     /// Requests the missing bodies of the new view's pre-prepares from all peers.
-    fn ask_for_bodies(&self, out: &mut Effects) {
+    fn request_bodies(&self, out: &mut Effects) {
         let lacks = |slot: &super::slots::Slot| {
             let hash = slot.accepted_in(self.view)?.hash;
             slot.hard.value(hash).is_none().then_some(hash)
         };
         let missing = self.slots.following(self.low()).filter_map(|(at, slot)| Some((at, lacks(slot)?))).collect();
-        self.ask_for_values(missing, None, out);
+        self.request_values(missing, None, out);
     }
 
-    /// Forwards the oldest pending requests to the primary again (§4.1). After `ANEW_AFTER` polls without progress,
+    /// Forwards the oldest pending requests to the primary again (§4.1). After `STALLED_POLLS` polls without progress,
     /// also asks the primary to order them again: they may have been executed earlier than this replica's reply cache
     /// goes back.
     fn relay_again(&self, out: &mut Effects) {
-        let anew = self.timers.rounds >= ANEW_AFTER;
-        self.relay(self.kernel.pool.waiting().take(RELAYED_AGAIN).cloned().collect(), anew, out);
+        let anew = self.timers.rounds >= STALLED_POLLS;
+        self.relay(self.kernel.pool.waiting().take(MAX_RELAYED_BUNDLES).cloned().collect(), anew, out);
     }
 
     /// Relays requests to the primary, unless this replica is the primary or is changing views (§4.1).
@@ -100,7 +100,7 @@ impl<R: Rules> Pbft<R> {
 
     /// Requests missing bodies from f+1 signers of `prepared`, so that at least one is honest and has them. If
     /// `prepared` is `None`, sends the request to all peers.
-    pub(super) fn ask_for_values(
+    pub(super) fn request_values(
         &self,
         mut missing: Vec<(Sequence, Hash256)>,
         prepared: Option<Arc<Prepared>>,
@@ -109,7 +109,7 @@ impl<R: Rules> Pbft<R> {
         if missing.is_empty() {
             return;
         }
-        missing.truncate(PER_ANSWER);
+        missing.truncate(MAX_SLOTS_PER_RESPONSE);
         let others = |voter: &NodeId| *voter != self.kernel.id;
         let whom: Vec<NodeId> = match prepared {
             Some(prepared) => {
@@ -123,12 +123,12 @@ impl<R: Rules> Pbft<R> {
     }
 
     /// Whether this replica should respond to `from` now, given the rotation of responders and the rate limit.
-    fn answers(&mut self, now: Now, from: NodeId, round: u64) -> bool {
-        let (Some(own), Some(place)) = (self.place_of(self.kernel.id), self.place_of(from)) else { return false };
+    fn should_respond(&mut self, now: Now, from: NodeId, round: u64) -> bool {
+        let (Some(own), Some(index)) = (self.index_of(self.kernel.id), self.index_of(from)) else { return false };
         let voters = self.quorum.voters().len();
-        let turn = ((own + voters - place) as u64 + round % voters.max(1) as u64) % voters.max(1) as u64;
-        let mine = voters <= ALL_ANSWER || turn < u64::from(self.quorum.one_honest()) + 1;
-        mine && self.answered.may(place, voters, now, self.pause())
+        let turn = ((own + voters - index) as u64 + round % voters.max(1) as u64) % voters.max(1) as u64;
+        let mine = voters <= ALL_RESPOND_MAX || turn < u64::from(self.quorum.one_honest()) + 1;
+        mine && self.response_limiter.allow(index, voters, now, self.pause())
     }
 
     fn pause(&self) -> TimeDelta {
@@ -138,20 +138,20 @@ impl<R: Rules> Pbft<R> {
     pub(super) fn on_status_report(&mut self, now: Now, from: NodeId, report: &StatusReport, out: &mut Effects) {
         let StatusReport { view, changing, stable, executed, .. } = *report;
         if executed >= Sequence::MAX {
-            return self.ignore(from, Ignored::Malformed, out);
+            return self.ignore(from, IgnoreReason::Malformed, out);
         }
         if executed > self.executed || view > self.view || stable > self.low() {
-            self.timers.hurry(now);
+            self.timers.poll_soon(now);
         }
-        if !self.answers(now, from, report.round) {
-            return self.ignore(from, Ignored::NotNeeded, out);
+        if !self.should_respond(now, from, report.round) {
+            return self.ignore(from, IgnoreReason::NotNeeded, out);
         }
         if view < self.view || (view == self.view && changing) {
             let own = self.view_changes.by(self.kernel.id, self.view).cloned().map(Message::ViewChange);
             let began = self.new_view.clone().filter(|began| began.view == self.view).map(Message::NewView);
             let news = if self.changing { own } else { began };
             if let Some(message) = news {
-                out.send(from, message, self.kernel.persist.promise());
+                out.send(from, message, self.kernel.persist.barrier());
             }
         }
         let next = executed.next();
@@ -166,11 +166,11 @@ impl<R: Rules> Pbft<R> {
 
     /// Sends the messages that a peer lacks after its last executed sequence number.
     fn send_missing(&self, to: NodeId, report: &StatusReport, active: bool, out: &mut Effects) {
-        let Some(place) = self.place_of(self.kernel.id) else { return };
-        let after = self.kernel.persist.promise();
+        let Some(index) = self.index_of(self.kernel.id) else { return };
+        let after = self.kernel.persist.barrier();
         let mut bytes = 0;
         let first = report.executed;
-        let row = self.slots.following(first).take(PER_ANSWER);
+        let row = self.slots.following(first).take(MAX_SLOTS_PER_RESPONSE);
         for (sequence, slot) in row {
             let at = usize::try_from(sequence.0 - first.0 - 1).unwrap_or(usize::MAX);
             let stage = report.stages.get(at).copied().unwrap_or_default();
@@ -193,8 +193,8 @@ impl<R: Rules> Pbft<R> {
                 out.send(to, Message::PrePrepare(PrePrepare { view, sequence, value, signature }), after);
             }
             let own = |votes: &super::slots::Votes| {
-                let said = votes.of(place).filter(|said| said.view == subject.view && said.hash == subject.hash)?;
-                Some(Vote { subject, signature: said.signature })
+                let signed = votes.of(index).filter(|signed| signed.view == subject.view && signed.hash == subject.hash)?;
+                Some(Vote { subject, signature: signed.signature })
             };
             if let Some(vote) = own(&slot.prepares).filter(|_| !stage.prepared) {
                 out.send(to, Message::Prepare(vote), after);
@@ -210,22 +210,22 @@ impl<R: Rules> Pbft<R> {
         let Committed { value, decided } = committed;
         let (sequence, high) = (decided.subject.sequence, self.low().0.saturating_add(self.window()));
         if sequence <= self.executed || sequence.0 > high {
-            return self.ignore(from, Ignored::NotNeeded, out);
+            return self.ignore(from, IgnoreReason::NotNeeded, out);
         }
-        if !decided.certificate.is_enough(&self.quorum) || decided.subject.hash != value.hash() {
-            return self.ignore(from, Ignored::Malformed, out);
+        if !decided.certificate.is_quorum(&self.quorum) || decided.subject.hash != value.hash() {
+            return self.ignore(from, IgnoreReason::Malformed, out);
         }
         let Some(slot) = self.slots.at(sequence) else { return };
         if slot.decided().is_some() {
-            return self.ignore(from, Ignored::NotNeeded, out);
+            return self.ignore(from, IgnoreReason::NotNeeded, out);
         }
         let awaited = slot.hard.accepted.is_some_and(|(subject, _)| subject.hash == value.hash())
             && slot.hard.value(value.hash()).is_none();
-        slot.hard.keep(Arc::clone(value));
+        slot.hard.add_body(Arc::clone(value));
         slot.hard.decided = Some(Arc::clone(decided));
         slot.hard.drop_unused();
         if awaited && sequence > self.low() {
-            self.kernel.persist.slot(sequence).keep(Arc::clone(value));
+            self.kernel.persist.slot(sequence).add_body(Arc::clone(value));
         }
         out.note(|| Event::CaughtUp { sequence, from }.into());
     }
@@ -237,11 +237,11 @@ impl<R: Rules> Pbft<R> {
         wanted: &[(Sequence, Hash256)],
         out: &mut Effects,
     ) {
-        let (place, voters, pause) = (self.place_of(from), self.quorum.voters().len(), self.pause());
-        if !place.is_some_and(|place| self.bodies.may(place, voters, now, pause)) {
-            return self.ignore(from, Ignored::NotNeeded, out);
+        let (index, voters, pause) = (self.index_of(from), self.quorum.voters().len(), self.pause());
+        if !index.is_some_and(|index| self.bodies.allow(index, voters, now, pause)) {
+            return self.ignore(from, IgnoreReason::NotNeeded, out);
         }
-        for (sequence, hash) in wanted.iter().take(PER_ANSWER) {
+        for (sequence, hash) in wanted.iter().take(MAX_SLOTS_PER_RESPONSE) {
             if let Some(value) = self.slots.get(*sequence).and_then(|slot| slot.hard.value(*hash)) {
                 out.send(from, Message::Body(*sequence, Arc::clone(value)), None);
             }
@@ -255,7 +255,7 @@ impl<R: Rules> Pbft<R> {
         });
         match wanted {
             Some(subject) if !self.changing => self.accept_body(subject, Arc::clone(value), out),
-            Some(_) | None => self.ignore(from, Ignored::NotNeeded, out),
+            Some(_) | None => self.ignore(from, IgnoreReason::NotNeeded, out),
         }
     }
 }

@@ -11,13 +11,13 @@
 
 use std::sync::Arc;
 
-use super::event::{Event, Ignored};
+use super::event::{Event, IgnoreReason};
 use super::message::Message;
 use super::{Effects, Pbft};
 use crate::crypto::Signature;
 use crate::replica::{Checkpoint, StableCheckpoint};
 use crate::rules::Rules;
-use crate::snapshot::{Snapshot, Taken};
+use crate::snapshot::{Snapshot, TakenSnapshot};
 use crate::types::{NodeId, Now};
 
 impl<R: Rules> Pbft<R> {
@@ -27,14 +27,14 @@ impl<R: Rules> Pbft<R> {
         self.snapshots.newest().map(|(_, snapshot)| snapshot)
     }
 
-    pub(super) fn on_snapshot_taken(&mut self, now: Now, taken: Taken, out: &mut Effects) {
+    pub(super) fn on_snapshot_taken(&mut self, now: Now, taken: TakenSnapshot, out: &mut Effects) {
         let (low, end) = (self.low(), self.ended.zip(self.successors.as_ref()));
         let Some(made) = self.snapshots.taken(&self.kernel, low, end, taken) else { return };
         let checkpoint @ Checkpoint { sequence, index, .. } = made.checkpoint;
         out.note(|| Event::CheckpointTaken { sequence, index, snapshot: checkpoint.snapshot }.into());
         if sequence == self.low() {
             let proven = self.stable.as_ref().map(|stable| stable.checkpoint);
-            return self.snapshots.keep(&mut self.kernel, made, proven, out);
+            return self.snapshots.store_own(&mut self.kernel, made, proven, out);
         }
         self.snapshots.pending.push(made);
         // Do not sign a checkpoint at the last sequence number of the instance. A node that fetched this state without
@@ -59,15 +59,15 @@ impl<R: Rules> Pbft<R> {
     ) {
         let sequence = checkpoint.sequence;
         if sequence <= self.low() {
-            return self.ignore(from, Ignored::NotNeeded, out);
+            return self.ignore(from, IgnoreReason::NotNeeded, out);
         }
         if !self.is_in_window(sequence) {
             // The sender is either far ahead or Byzantine. Poll the peers to find out.
-            self.timers.hurry(now);
-            return self.ignore(from, Ignored::OutsideWindow, out);
+            self.timers.poll_soon(now);
+            return self.ignore(from, IgnoreReason::OutsideWindow, out);
         }
         if !self.snapshots.is_checkpoint(sequence) {
-            return self.ignore(from, Ignored::Malformed, out);
+            return self.ignore(from, IgnoreReason::Malformed, out);
         }
         self.count_checkpoint(now, from, checkpoint, signature, out);
     }
@@ -80,7 +80,7 @@ impl<R: Rules> Pbft<R> {
         signature: Signature,
         out: &mut Effects,
     ) {
-        if let Some(proof) = self.snapshots.votes.take(by, checkpoint, signature, &self.quorum) {
+        if let Some(proof) = self.snapshots.votes.add(by, checkpoint, signature, &self.quorum) {
             self.adopt_stable(now, &Arc::new(proof), out);
         }
     }
@@ -97,11 +97,11 @@ impl<R: Rules> Pbft<R> {
         let by = || proof.certificate.voters().collect();
         out.note(|| Event::CheckpointStable { sequence, by: by(), held: made.is_some() }.into());
         if let Some(made) = made {
-            self.snapshots.keep(&mut self.kernel, made, Some(proof.checkpoint), out);
+            self.snapshots.store_own(&mut self.kernel, made, Some(proof.checkpoint), out);
         }
         self.slots.drop_through(self.snapshots.retained_after(self.executed.min(sequence)));
         if self.executed < sequence {
-            self.timers.hurry(now);
+            self.timers.poll_soon(now);
         }
     }
 }

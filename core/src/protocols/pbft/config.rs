@@ -61,7 +61,7 @@ impl Settings {
             cluster,
             configuration: 0,
             instance: 0,
-            voters: crate::few::distinct(voters),
+            voters: crate::small_sort::distinct(voters),
             max_batch_requests: 64,
             max_batch_bytes: 1 << 20,
             pipeline: 8,

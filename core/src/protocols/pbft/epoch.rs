@@ -13,10 +13,10 @@ use super::{Effects, Pbft, Value};
 use crate::crypto::{Domain, Hash256};
 use crate::membership::Membership;
 use crate::protocol::Input;
-use crate::replica::epoch::{Event, Instance, Root, Setting, in_epochs};
+use crate::replica::epoch::{Event, Instance, Root, EpochSettings, in_epochs};
 use crate::replica::{Bundle, Checkpoint, Chunk, FetchChunk, Signers};
 use crate::rules::{Rule, Rules};
-use crate::snapshot::{Base, Snapshot};
+use crate::snapshot::{LogBase, Snapshot};
 use crate::storage::DiskImage;
 use crate::types::{Incarnation, LogIndex, NodeId, Sequence, WriteId};
 
@@ -24,14 +24,14 @@ in_epochs!(Message::Later, HardState);
 
 impl Settings {
     /// Extracts the settings for the epoch layer, with the given signature domain.
-    pub(crate) fn for_epochs(&self, domain: Domain, signers: &Arc<dyn Signers>) -> Setting {
+    pub(crate) fn for_epochs(&self, domain: Domain, signers: &Arc<dyn Signers>) -> EpochSettings {
         let Self { retransmit, idle_status, chunk_bytes, .. } = *self;
-        Setting { domain, signers: Arc::clone(signers), pause: retransmit, idle: idle_status, chunk_bytes }
+        EpochSettings { domain, signers: Arc::clone(signers), pause: retransmit, idle: idle_status, chunk_bytes }
     }
 }
 
 impl<R: Rules> Instance for Pbft<R> {
-    fn setting(config: &Config<R>) -> Setting {
+    fn epoch_settings(config: &Config<R>) -> EpochSettings {
         config.settings.for_epochs(config.settings.domain(), &config.signers)
     }
 
@@ -39,7 +39,7 @@ impl<R: Rules> Instance for Pbft<R> {
         config.rules.on(rule)
     }
 
-    fn first_voters(config: &Config<R>) -> &[NodeId] {
+    fn initial_voters(config: &Config<R>) -> &[NodeId] {
         &config.settings.voters
     }
 
@@ -60,7 +60,7 @@ impl<R: Rules> Instance for Pbft<R> {
             }
             None => {
                 let hard = HardState { executed: before.executed, ..hard };
-                let (log, base): (_, Base) = (before.kernel.log.shared(), before.kernel.log.base());
+                let (log, base): (_, LogBase) = (before.kernel.log.shared(), before.kernel.log.base());
                 DiskImage { format, incarnation, hard, log, base, snapshot: before.snapshot().cloned() }
             }
         }
@@ -68,7 +68,7 @@ impl<R: Rules> Instance for Pbft<R> {
 
     fn succeed(&mut self, before: &Self) {
         self.kernel.persist = before.kernel.persist.clone();
-        (self.kernel.apply_asked, self.kernel.applied) = (before.kernel.apply_asked, before.kernel.applied);
+        (self.kernel.apply_requested, self.kernel.applied) = (before.kernel.apply_requested, before.kernel.applied);
         self.snapshots.installing = before.snapshots.installing;
         self.kernel.expiry = before.kernel.expiry;
         self.accuser.succeed(&before.accuser);
@@ -109,7 +109,7 @@ impl<R: Rules> Instance for Pbft<R> {
 
 impl<R: Rules> Pbft<R> {
     /// Ends the epoch with this batch if it holds a valid membership change.
-    pub(super) fn look_for_change(&mut self, sequence: Sequence, value: &Value, out: &mut Effects) {
+    pub(super) fn check_for_change(&mut self, sequence: Sequence, value: &Value, out: &mut Effects) {
         let (epoch, by_anybody) = (self.kernel.domain.configuration, !self.on(Rule::EpochChangeByOperatorOnly));
         let void = |reason| out.note(|| Event::ChangeVoid { reason }.into());
         let Some(members) = self.kernel.successors(value.batch(), by_anybody, void) else { return };
@@ -126,10 +126,10 @@ impl<R: Rules> Pbft<R> {
     /// and applied entries, because it may become a voter later.
     pub(super) fn step_silently(&mut self, input: Input<Message>, out: &mut Effects) {
         match input {
-            Input::Written(ticket) => self.kernel.persist.complete(ticket),
+            Input::Written(write_id) => self.kernel.persist.complete(write_id),
             Input::Applied { through, results } => self.on_applied(through, results, out),
             Input::ExpiryAt(at) => self.kernel.expiry = at,
-            Input::Convicted(convictions) => drop(self.accuser.decided(&convictions, out)),
+            Input::Convicted(convictions) => drop(self.accuser.on_convicted(&convictions, out)),
             Input::Receive { .. }
             | Input::DeadlineReached
             | Input::Propose(_)

@@ -56,7 +56,7 @@ pub enum Event {
         /// The sequence number.
         sequence: Sequence,
         /// The reason for the rejection.
-        reason: Refusal,
+        reason: PrePrepareRejection,
     },
     /// The replica collected a prepare certificate: a pre-prepare and enough matching prepares (`prepared` in §4.2).
     Prepared {
@@ -159,7 +159,7 @@ pub enum Event {
         /// The view of the rejected message.
         view: Term,
         /// The reason for the rejection.
-        reason: NewViewRefusal,
+        reason: NewViewRejection,
     },
     /// The replica entered a new view (§4.4).
     ViewEntered {
@@ -210,13 +210,13 @@ pub enum Event {
         /// The sender.
         from: NodeId,
         /// The reason for ignoring the message.
-        reason: Ignored,
+        reason: IgnoreReason,
     },
 }
 
 /// The reason for rejecting a pre-prepare.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Refusal {
+pub enum PrePrepareRejection {
     /// The replica has already accepted a different value for this view and sequence number.
     OtherDigest {
         /// The hash of the value accepted earlier.
@@ -246,7 +246,7 @@ pub enum ViewChangeReason {
 
 /// The reason for rejecting a new-view message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum NewViewRefusal {
+pub enum NewViewRejection {
     /// The included view-change messages do not form a quorum, are for another view, or are malformed.
     ViewChanges,
     /// The pre-prepares differ from those computed from the included view-change messages.
@@ -255,7 +255,7 @@ pub enum NewViewRefusal {
 
 /// The reason for ignoring a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Ignored {
+pub enum IgnoreReason {
     /// The sender is not one of the other voters.
     NotAVoter,
     /// The message is malformed. An honest replica would not have sent it.

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use super::event::Event;
 use super::{Effects, Pbft};
 use crate::crypto::Hash256;
-use crate::protocol::Applied;
+use crate::protocol::ApplyResult;
 use crate::replica::kernel::Execution;
 use crate::rules::Rules;
 use crate::types::{LogIndex, Sequence};
@@ -21,7 +21,7 @@ use crate::types::{LogIndex, Sequence};
 impl<R: Rules> Pbft<R> {
     /// Executes committed batches in order, up to the first gap.
     pub(super) fn execute_ready(&mut self, out: &mut Effects) {
-        while !self.held
+        while !self.suspended
             && !self.is_over()
             && let Some(value) = self.slots.get(self.executed.next()).and_then(|slot| slot.decided()).cloned()
         {
@@ -29,16 +29,16 @@ impl<R: Rules> Pbft<R> {
             let count = self.kernel.append(value.batch(), value.origin(), self.kernel.log_time);
             let last = self.kernel.log.last_index();
             self.executed = sequence;
-            self.look_for_end(sequence, &value, out);
+            self.check_end(sequence, &value, out);
             let execution = Execution { sequence, last, hash: value.hash() };
             self.snapshots.executed(&mut self.kernel, execution, (!value.batch().is_empty()).then_some(before));
-            self.remember_executed(sequence, last, &value);
+            self.persist_executed(sequence, last, &value);
             out.note(|| Event::Executed { sequence, entries: count, last }.into());
         }
     }
 
     /// Persists the commit certificate and the new last log index in the same write as the entries.
-    fn remember_executed(&mut self, sequence: Sequence, last: LogIndex, value: &Arc<super::Value>) {
+    fn persist_executed(&mut self, sequence: Sequence, last: LogIndex, value: &Arc<super::Value>) {
         let low = self.low();
         let Some(slot) = self.slots.get_mut(sequence) else { return };
         slot.hard.last = Some(last);
@@ -50,18 +50,18 @@ impl<R: Rules> Pbft<R> {
         let hard = self.kernel.persist.slot(sequence);
         (hard.decided, hard.last) = (slot.hard.decided.clone(), Some(last));
         if !known {
-            hard.keep(Arc::clone(value));
+            hard.add_body(Arc::clone(value));
         }
     }
 
     /// Whether this bundle is executed and its replies are still pending.
-    pub(super) fn is_being_answered(&self, bundle: &Hash256) -> bool {
+    pub(super) fn has_pending_replies(&self, bundle: &Hash256) -> bool {
         let value = |(_, execution): &(LogIndex, Execution)| self.slots.get(execution.sequence)?.decided();
-        let values = self.kernel.unanswered.iter().filter_map(value);
+        let values = self.kernel.awaiting_reply.iter().filter_map(value);
         values.flat_map(|value| value.batch().bundles()).any(|known| known.hash() == *bundle)
     }
 
-    pub(super) fn on_applied(&mut self, through: LogIndex, results: Vec<Applied>, out: &mut Effects) {
+    pub(super) fn on_applied(&mut self, through: LogIndex, results: Vec<ApplyResult>, out: &mut Effects) {
         self.snapshots.restored(through);
         self.kernel.on_applied(self.view, through, results, out);
     }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
-use super::message::Decided;
+use super::message::CommitCertificate;
 use super::{NewView, Prepared, Value, VoteTarget};
 use crate::crypto::{Hash256, Signature};
 use crate::replica::{StableCheckpoint, epoch};
@@ -24,7 +24,7 @@ pub struct HardSlot {
     /// The prepare certificate of the highest view.
     pub prepared: Option<Arc<Prepared>>,
     /// The commit certificate.
-    pub decided: Option<Arc<Decided>>,
+    pub decided: Option<Arc<CommitCertificate>>,
     /// The last log index after this batch, or `None` if the batch has not been executed.
     pub last: Option<LogIndex>,
     /// The bodies of the accepted, prepared and committed values, as far as the replica has received them.
@@ -39,20 +39,20 @@ impl HardSlot {
     }
 
     /// Merges a later write.
-    fn absorb(&mut self, later: Self) {
+    fn merge(&mut self, later: Self) {
         let Self { accepted, prepared, decided, last, values } = later;
         self.accepted = accepted.or(self.accepted);
         self.prepared = prepared.or(self.prepared.take());
         self.decided = decided.or(self.decided.take());
         self.last = last.or(self.last);
         for value in values {
-            self.keep(value);
+            self.add_body(value);
         }
         self.drop_unused();
     }
 
     /// Adds a body.
-    pub fn keep(&mut self, value: Arc<Value>) {
+    pub fn add_body(&mut self, value: Arc<Value>) {
         if self.value(value.hash()).is_none() {
             self.values.push(value);
         }
@@ -96,17 +96,17 @@ impl HardState {
 }
 
 impl Hard for HardState {
-    fn absorb(&mut self, later: Self) {
+    fn merge(&mut self, later: Self) {
         if self.epoch.ends_with(&later.epoch) {
             *self = Self { epoch: std::mem::take(&mut self.epoch), ..Self::default() };
         }
         let Self { view, changing, executed, stable, new_view, slots, epoch } = later;
-        self.epoch.absorb(epoch);
+        self.epoch.merge(epoch);
         (self.view, self.changing, self.executed) = (view, changing, executed);
         self.new_view = new_view.or(self.new_view.take());
         for (sequence, slot) in slots {
             match self.slots.binary_search_by_key(&sequence, |(known, _)| *known) {
-                Ok(at) => self.slots[at].1.absorb(slot),
+                Ok(at) => self.slots[at].1.merge(slot),
                 Err(at) => self.slots.insert(at, (sequence, slot)),
             }
         }
@@ -143,9 +143,9 @@ mod tests {
         let mut hard = accepts(3, 2, &value(1));
         let begun = epoch::HardState { number: 1, ..epoch::HardState::default() };
         let later = HardState { executed: Sequence(2), epoch: begun, ..HardState::default() };
-        hard.absorb(later.clone());
+        hard.merge(later.clone());
         assert_eq!(hard, later);
-        hard.absorb(accepts(1, 3, &value(2)));
+        hard.merge(accepts(1, 3, &value(2)));
         assert_eq!((hard.epoch, hard.slots.len(), hard.view), (later.epoch, 1, Term(1)));
     }
 
@@ -153,14 +153,14 @@ mod tests {
     fn absorb_merges_only_written_slots() {
         let (first, second) = (value(1), value(2));
         let mut hard = accepts(0, 2, &first);
-        hard.absorb(accepts(0, 1, &first));
+        hard.merge(accepts(0, 1, &first));
         let prepared = Prepared { subject: hard.slots[0].1.accepted.unwrap().0, certificate: Default::default() };
         let proof = HardSlot { prepared: Some(Arc::new(prepared)), ..HardSlot::default() };
-        hard.absorb(HardState { slots: vec![(Sequence(1), proof)], ..HardState::default() });
-        hard.absorb(accepts(3, 1, &second));
+        hard.merge(HardState { slots: vec![(Sequence(1), proof)], ..HardState::default() });
+        hard.merge(accepts(3, 1, &second));
         assert_eq!(hard.slots.iter().map(|(sequence, _)| sequence.0).collect::<Vec<_>>(), [1, 2]);
         assert_eq!(hard.slots[0].1.values.as_slice(), [Arc::clone(&first), Arc::clone(&second)], "one is prepared");
-        hard.absorb(accepts(4, 2, &second));
+        hard.merge(accepts(4, 2, &second));
         assert_eq!((hard.slots[1].1.values.as_slice(), hard.view), ([second].as_slice(), Term(4)));
     }
 }

@@ -8,26 +8,26 @@ use std::sync::Arc;
 
 use super::message::Committed;
 use super::{Effects, Pbft, Value};
-use crate::quorum::Byzantine;
+use crate::quorum::ByzantineQuorum;
 use crate::replica::{Bundle, Checkpoint, StableCheckpoint};
 use crate::rules::{Rule, Rules};
 use crate::snapshot::Snapshot;
 use crate::types::{LogIndex, Sequence};
 
 /// Decides whether a value ends the instance. All honest replicas must reach the same result.
-pub type Ending = fn(&Value, &Byzantine) -> bool;
+pub type EndPredicate = fn(&Value, &ByzantineQuorum) -> bool;
 
 impl<R: Rules> Pbft<R> {
     /// Resumes with a state machine that has applied the log through `applied`. If `held` is true, part of the log is
     /// missing, and execution is suspended until a snapshot is installed.
     pub fn resume(&mut self, applied: LogIndex, held: bool) {
-        (self.kernel.apply_asked, self.kernel.applied) = (applied, applied);
-        self.held = held;
+        (self.kernel.apply_requested, self.kernel.applied) = (applied, applied);
+        self.suspended = held;
     }
 
     /// Suspends execution until a snapshot is installed.
-    pub fn hold(&mut self) {
-        self.held = true;
+    pub fn suspend(&mut self) {
+        self.suspended = true;
     }
 
     /// Returns the committed value at `sequence` with its commit certificate, if the replica has both.
@@ -52,7 +52,7 @@ impl<R: Rules> Pbft<R> {
 
     /// Sets the predicate for values that end the instance. If the instance had already ended before a restart, `ended`
     /// is its last sequence number.
-    pub fn ends_with(&mut self, ending: Ending, ended: Option<Sequence>) {
+    pub fn ends_with(&mut self, ending: EndPredicate, ended: Option<Sequence>) {
         (self.ending, self.ended) = (Some(ending), ended);
     }
 
@@ -72,12 +72,12 @@ impl<R: Rules> Pbft<R> {
     }
 
     /// Checks whether an executed value ends the instance.
-    pub(super) fn look_for_end(&mut self, sequence: Sequence, value: &Value, out: &mut Effects) {
+    pub(super) fn check_end(&mut self, sequence: Sequence, value: &Value, out: &mut Effects) {
         if self.ended.is_none() && self.ending.is_some_and(|ends| ends(value, &self.quorum)) {
             self.ended = Some(sequence);
         }
         if self.ended.is_none() && self.config.epoch.is_some() {
-            self.look_for_change(sequence, value, out);
+            self.check_for_change(sequence, value, out);
         }
     }
 

@@ -12,7 +12,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use super::{NewView, Value, ViewChange, VoteTarget};
 use crate::crypto::{Domain, Hash256, Identity, Signature, SignatureCheck, Statement};
-use crate::quorum::Byzantine;
+use crate::quorum::ByzantineQuorum;
 use crate::replica::epoch::{self};
 use crate::replica::evidence::Evidence;
 use crate::replica::{Bundle, Certificate, Checkpoint, Chunk, FetchChunk, StableCheckpoint};
@@ -34,7 +34,7 @@ pub struct PrePrepare {
 impl PrePrepare {
     /// The subject that the primary signs.
     #[must_use]
-    pub fn subject(&self) -> VoteTarget {
+    pub fn target(&self) -> VoteTarget {
         VoteTarget { view: self.view, sequence: self.sequence, hash: self.value.hash() }
     }
 }
@@ -50,7 +50,7 @@ pub struct Vote {
 
 /// A commit certificate: matching commits from a quorum (§4.2).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Decided {
+pub struct CommitCertificate {
     /// The view, sequence number and hash of the committed value.
     pub subject: VoteTarget,
     /// The commit signatures.
@@ -63,7 +63,7 @@ pub struct Committed {
     /// The committed value.
     pub value: Arc<Value>,
     /// The commit certificate.
-    pub decided: Arc<Decided>,
+    pub decided: Arc<CommitCertificate>,
 }
 
 /// A replica's progress at one sequence number.
@@ -164,7 +164,7 @@ pub enum Message {
 /// A message inside an epoch wrapper. Wrappers cannot nest, which bounds the decoder's depth.
 #[derive(Deserialize)]
 #[serde(remote = "Message")]
-enum Flat {
+enum InnerMessage {
     Requests(Relayed),
     PrePrepare(PrePrepare),
     Prepare(Vote),
@@ -184,14 +184,14 @@ enum Flat {
 }
 
 fn flat<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<Message>, D::Error> {
-    Flat::deserialize(deserializer).map(Box::new)
+    InnerMessage::deserialize(deserializer).map(Box::new)
 }
 
 impl Message {
     /// The value that the message carries, with its sequence number.
     pub(crate) fn value(&self) -> Option<(Sequence, &Value)> {
         match self {
-            Self::PrePrepare(said) => Some((said.sequence, &said.value)),
+            Self::PrePrepare(signed) => Some((signed.sequence, &signed.value)),
             Self::Committed(committed) => Some((committed.decided.subject.sequence, &committed.value)),
             Self::Body(sequence, value) => Some((*sequence, value)),
             Self::Requests(_)
@@ -212,21 +212,21 @@ impl Message {
     }
 
     /// Appends the signatures that must be verified for this message to `claims`.
-    pub fn claims(&self, domain: &Domain, quorum: &Byzantine, from: NodeId, claims: &mut Vec<SignatureCheck>) {
-        let mut said = |by: NodeId, statement: Statement, signature: Signature| {
+    pub fn claims(&self, domain: &Domain, quorum: &ByzantineQuorum, from: NodeId, claims: &mut Vec<SignatureCheck>) {
+        let mut signed = |by: NodeId, statement: Statement, signature: Signature| {
             claims.push(SignatureCheck { by: Identity::Node(by), statement, signature });
         };
         match self {
             Self::Requests(relayed) => relayed.bundles.iter().for_each(|bundle| bundle.claims(domain.cluster, claims)),
             Self::PrePrepare(pre_prepare) => {
-                if let Some(primary) = quorum.in_turn(pre_prepare.view) {
-                    said(primary, pre_prepare.subject().pre_prepare(domain), pre_prepare.signature);
+                if let Some(primary) = quorum.primary_of(pre_prepare.view) {
+                    signed(primary, pre_prepare.target().pre_prepare(domain), pre_prepare.signature);
                 }
                 pre_prepare.value.batch().claims(domain.cluster, claims);
             }
-            Self::Prepare(vote) => said(from, vote.subject.prepare(domain), vote.signature),
-            Self::Commit(vote) => said(from, vote.subject.commit(domain), vote.signature),
-            Self::Checkpoint(said) => claims.push(said.0.claim(domain, from, said.1)),
+            Self::Prepare(vote) => signed(from, vote.subject.prepare(domain), vote.signature),
+            Self::Commit(vote) => signed(from, vote.subject.commit(domain), vote.signature),
+            Self::Checkpoint(signed) => claims.push(signed.0.claim(domain, from, signed.1)),
             Self::ViewChange(change) => change.claims(domain, quorum, claims),
             Self::NewView(new_view) => new_view.claims(domain, quorum, claims),
             Self::Committed(committed) => {

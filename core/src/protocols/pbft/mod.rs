@@ -24,7 +24,7 @@
 //! [`epoch`](crate::replica::epoch) starts a new instance.
 //!
 //! Start with `message` and `normal_case`, then read `execute`, `checkpoint`, `view_change`, `timers`, `catch_up` and
-//! `state_transfer`. `receive` dispatches messages, `recall` recovers after a restart, and `accuse` detects Byzantine
+//! `state_transfer`. `receive` dispatches messages, `restore_hard_state` recovers after a restart, and `accuse` detects Byzantine
 //! replicas.
 
 mod accuse;
@@ -39,7 +39,7 @@ mod inner;
 mod message;
 mod normal_case;
 mod persist;
-mod recall;
+mod recovery;
 mod receive;
 pub(crate) mod rules;
 mod slots;
@@ -55,11 +55,11 @@ use std::sync::Arc;
 
 pub(crate) use accuse::attestations_in_pbft;
 pub use config::{Config, ConfigError, Epoch, Settings};
-pub use event::{Event, Ignored, NewViewRefusal, Refusal, ViewChangeReason};
+pub use event::{Event, IgnoreReason, NewViewRejection, PrePrepareRejection, ViewChangeReason};
 pub use hard::{HardSlot, HardState};
-pub use inner::Ending;
-pub use message::{Committed, Decided, Message, PrePrepare, Relayed, Stable, Stage, StatusReport, Vote};
-pub use status::{Phase, Replica, SlotStatus};
+pub use inner::EndPredicate;
+pub use message::{Committed, CommitCertificate, Message, PrePrepare, Relayed, Stable, Stage, StatusReport, Vote};
+pub use status::{Phase, ReplicaStatus, SlotStatus};
 
 pub use crate::replica::signed::pbft::{
     Assigned, NewView, NewViewPlan, Prepared, Value, ViewChange, VoteTarget, follows,
@@ -69,25 +69,25 @@ use crate::crypto::SignatureCheck;
 use crate::log::Log;
 use crate::membership::Membership;
 use crate::protocol::{self, Input, Protocol};
-use crate::quorum::Byzantine;
+use crate::quorum::ByzantineQuorum;
 use crate::replica::evidence::Accuser;
-use crate::replica::kernel::{Kernel, Pace, Snapshots, Timers, refuse_unsigned};
-use crate::replica::{Bundle, Note, StableCheckpoint};
+use crate::replica::kernel::{Kernel, RateLimiter, Snapshots, Timers, reject_unsigned};
+use crate::replica::{Bundle, ReplicaEvent, StableCheckpoint};
 use crate::rules::{AllOn, Rule, Rules};
 use crate::storage::DiskImage;
 use crate::types::{MonoTime, NodeId, Now, Sequence, Term, WriteId};
-use normal_case::Order;
+use normal_case::AcceptedPrefix;
 use slots::Slots;
 use view_change::ViewChanges;
 
-type Effects = protocol::Effects<Message, HardState, Note<Event>>;
+type Effects = protocol::Effects<Message, HardState, ReplicaEvent<Event>>;
 
 /// One PBFT replica.
 #[derive(Clone, Debug)]
 pub struct Pbft<R: Rules = AllOn> {
     kernel: Kernel<HardState>,
     config: Arc<Config<R>>,
-    quorum: Byzantine,
+    quorum: ByzantineQuorum,
     null: Arc<Value>,
 
     view: Term,
@@ -99,23 +99,23 @@ pub struct Pbft<R: Rules = AllOn> {
     snapshots: Snapshots,
 
     slots: Slots,
-    order: Order,
+    order: AcceptedPrefix,
     executed: Sequence,
 
     /// This replica's commit votes whose prepare certificates are not durable yet, each with the write it waits for.
     own_commits: VecDeque<(WriteId, Vote)>,
     timers: Timers,
     progress: timers::Progress,
-    /// Per-peer rate limits for responses to status reports (`answered`) and to `FetchValues` (`bodies`).
-    answered: Pace,
-    bodies: Pace,
+    /// Per-peer rate limits for responses to status reports (`response_limiter`) and to `FetchValues` (`bodies`).
+    response_limiter: RateLimiter,
+    bodies: RateLimiter,
     accuser: Accuser,
     /// Whether the first step has run and emitted `Event::Recovered`.
-    has_begun: bool,
+    has_started: bool,
     /// Whether execution is suspended until a snapshot is installed.
-    held: bool,
+    suspended: bool,
     /// The predicate for values that end the instance. `ended` is the sequence number of the first such value.
-    ending: Option<Ending>,
+    ending: Option<EndPredicate>,
     ended: Option<Sequence>,
     /// The members of the next epoch, if a membership change has ended this one.
     successors: Option<Membership>,
@@ -124,15 +124,15 @@ pub struct Pbft<R: Rules = AllOn> {
 impl<R: Rules> Protocol for Pbft<R> {
     type Message = Message;
     type Hard = HardState;
-    type Event = Note<Event>;
-    type Detail = Replica;
+    type Event = ReplicaEvent<Event>;
+    type Detail = ReplicaStatus;
     type Config = Config<R>;
 
     fn recover(config: &Config<R>, node: NodeId, image: &DiskImage<HardState>, _seed: u64, now: Now) -> Self {
         let settings = &config.settings;
         // The stored membership takes precedence over the settings.
-        let members = image.first_members().cloned().unwrap_or_else(|| Membership::of(settings.voters.clone()));
-        let quorum = Byzantine::of(&members.voters, !config.rules.on(Rule::PbftQuorum));
+        let members = image.initial_members().cloned().unwrap_or_else(|| Membership::of(settings.voters.clone()));
+        let quorum = ByzantineQuorum::of(&members.voters, !config.rules.on(Rule::PbftQuorum));
         let speaks = image.format.is_some() && quorum.is_voter(node);
         let signer = if speaks { config.signers.signer(node) } else { None };
         let polling = (settings.retransmit, settings.idle_status);
@@ -148,23 +148,23 @@ impl<R: Rules> Protocol for Pbft<R> {
             snapshots: Snapshots::new(settings.checkpoint_interval, image.snapshot.as_deref()),
             // An instance with a root orders nothing before that root.
             slots: Slots::after(if config.root().is_some() { hard.low() } else { hard.low().min(hard.executed) }),
-            order: Order::default(),
+            order: AcceptedPrefix::default(),
             executed: hard.executed,
             own_commits: VecDeque::new(),
             timers: Timers::new(now, settings.request_timeout, polling, *hard == HardState::default()),
             progress: Default::default(),
-            answered: Pace::default(),
-            bodies: Pace::default(),
+            response_limiter: RateLimiter::default(),
+            bodies: RateLimiter::default(),
             accuser: accuse::accuser(config, node),
-            has_begun: false,
-            held: config.root().is_some_and(|root| hard.executed < root.stable.checkpoint.sequence),
+            has_started: false,
+            suspended: config.root().is_some_and(|root| hard.executed < root.stable.checkpoint.sequence),
             ending: None,
             ended: hard.epoch.ended.as_ref().map(|ended| ended.0),
             successors: hard.epoch.ended.as_ref().map(|ended| ended.1.clone()),
             config: Arc::new(config.clone()),
             quorum,
         };
-        replica.recall(image);
+        replica.restore_hard_state(image);
         replica
     }
 
@@ -172,7 +172,7 @@ impl<R: Rules> Protocol for Pbft<R> {
         if self.kernel.signer.is_none() {
             return self.step_silently(input, out);
         }
-        if !std::mem::replace(&mut self.has_begun, true) {
+        if !std::mem::replace(&mut self.has_started, true) {
             let (view, changing, stable, executed) = (self.view, self.changing, self.low(), self.executed);
             out.note(|| Event::Recovered { view, changing, stable, executed }.into());
         }
@@ -180,13 +180,13 @@ impl<R: Rules> Protocol for Pbft<R> {
             Input::Receive { from, message } => self.receive(now, from, message, out),
             Input::DeadlineReached => self.on_deadline(now, out),
             Input::Requests(bundles) => self.on_requests(now, bundles, out),
-            Input::Written(ticket) => self.kernel.persist.complete(ticket),
+            Input::Written(write_id) => self.kernel.persist.complete(write_id),
             Input::Applied { through, results } => self.on_applied(through, results, out),
             Input::SnapshotTaken(taken) => self.on_snapshot_taken(now, *taken, out),
             Input::ExpiryAt(at) => self.kernel.expiry = at,
-            Input::Convicted(convictions) => drop(self.accuser.decided(&convictions, out)),
+            Input::Convicted(convictions) => drop(self.accuser.on_convicted(&convictions, out)),
             Input::Forged { from } => out.note(|| Event::Forged { from }.into()),
-            Input::Propose(_) | Input::Read(_) => refuse_unsigned(&input, out),
+            Input::Propose(_) | Input::Read(_) => reject_unsigned(&input, out),
             // PBFT takes snapshots only at checkpoints, has a fixed membership, and replaces its primary only by a view
             // change.
             Input::TakeSnapshot
@@ -204,12 +204,12 @@ impl<R: Rules> Protocol for Pbft<R> {
             .then(|| self.accuser.deadline().into_iter().fold(self.timers.next(), MonoTime::min))
     }
 
-    fn status(&self) -> protocol::Status<Replica> {
+    fn status(&self) -> protocol::Status<ReplicaStatus> {
         self.node_status()
     }
 
     fn claims(&self, from: NodeId, message: &Message, claims: &mut Vec<SignatureCheck>) {
-        if !self.is_moot(message) {
+        if !self.is_obsolete(message) {
             message.claims(&self.kernel.domain, &self.quorum, from, claims);
         }
     }
@@ -253,7 +253,7 @@ impl<R: Rules> Pbft<R> {
     /// Returns the primary of the current view (§4.1).
     #[must_use]
     pub fn primary(&self) -> Option<NodeId> {
-        self.quorum.in_turn(self.view)
+        self.quorum.primary_of(self.view)
     }
 
     /// Returns the numbers of slots, view changes and checkpoint votes in memory.
@@ -294,12 +294,12 @@ impl<R: Rules> Pbft<R> {
 
     /// Whether messages for `sequence` are retained. The range extends one checkpoint interval beyond the window,
     /// because peers may already consider the next checkpoint stable.
-    fn keeps(&self, sequence: Sequence) -> bool {
+    fn retains(&self, sequence: Sequence) -> bool {
         let interval = u64::from(self.config.settings.checkpoint_interval);
         self.low() < sequence && sequence.0 - self.low().0 <= self.window() + interval && sequence < Sequence::MAX
     }
 
-    fn place_of(&self, voter: NodeId) -> Option<usize> {
+    fn index_of(&self, voter: NodeId) -> Option<usize> {
         self.quorum.voters().binary_search(&voter).ok()
     }
 
@@ -310,7 +310,7 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    fn ignore(&self, from: NodeId, reason: Ignored, out: &mut Effects) {
+    fn ignore(&self, from: NodeId, reason: IgnoreReason, out: &mut Effects) {
         out.note(|| Event::Ignored { from, reason }.into());
     }
 
@@ -336,15 +336,15 @@ impl<R: Rules> Pbft<R> {
                 hard.epoch.ended = ended;
             };
             let written = self.kernel.persist.flush(hard, self.kernel.log.last_index(), out);
-            if !out.is_immediate() || !self.snapshots.count_as_done(&mut self.kernel, written) {
+            if !out.is_immediate() || !self.snapshots.mark_complete(&mut self.kernel, written) {
                 break;
             }
         }
-        self.tend_timers(now, out);
+        self.update_timers(now, out);
     }
 }
 
-impl From<Event> for Note<Event> {
+impl From<Event> for ReplicaEvent<Event> {
     fn from(event: Event) -> Self {
         Self::Own(event)
     }

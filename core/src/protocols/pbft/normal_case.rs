@@ -16,8 +16,8 @@
 
 use std::sync::Arc;
 
-use super::event::{Event, Ignored, Refusal};
-use super::message::{Decided, Message, PrePrepare, Vote};
+use super::event::{Event, IgnoreReason, PrePrepareRejection};
+use super::message::{CommitCertificate, Message, PrePrepare, Vote};
 use super::{Effects, Pbft, Prepared, Value, VoteTarget};
 use crate::crypto::Signature;
 use crate::replica::{Batch, Bundle, Certificate};
@@ -26,16 +26,16 @@ use crate::types::{NodeId, Now, Sequence, Term, WallTime};
 
 /// The gapless prefix of accepted pre-prepares in the current view.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Order {
+pub(super) struct AcceptedPrefix {
     /// The last sequence number of the prefix.
     pub(super) through: Sequence,
     /// The log time at the end of the prefix, or `None` before the first batch.
     pub(super) time: Option<WallTime>,
 }
 
-impl Order {
+impl AcceptedPrefix {
     /// Resets the prefix for a new view, in which earlier pre-prepares no longer count.
-    pub(super) fn start_over(&mut self) {
+    pub(super) fn reset(&mut self) {
         *self = Self::default();
     }
 }
@@ -44,7 +44,7 @@ impl<R: Rules> Pbft<R> {
     /// Accepts buffered pre-prepares in order, then proposes pending requests.
     pub(super) fn order_ready(&mut self, now: Now, out: &mut Effects) {
         if self.order.through < self.executed {
-            self.order = Order { through: self.executed, time: self.kernel.log_time };
+            self.order = AcceptedPrefix { through: self.executed, time: self.kernel.log_time };
         }
         loop {
             let next = self.order.through.next();
@@ -59,7 +59,7 @@ impl<R: Rules> Pbft<R> {
                 break;
             }
             let Some(early) = slot.early.take_if(|early| early.view == self.view) else { break };
-            if !self.consider(now, &early, out) {
+            if !self.try_accept(now, &early, out) {
                 break;
             }
         }
@@ -99,59 +99,59 @@ impl<R: Rules> Pbft<R> {
         let signature = signer.sign(&subject.pre_prepare(&self.kernel.domain));
         let requests = value.batch().len() as u64;
         out.note(|| Event::Proposed { view, sequence, hash: subject.hash, requests }.into());
-        self.order = Order { through: sequence, time: Some(stamp) };
+        self.order = AcceptedPrefix { through: sequence, time: Some(stamp) };
         let pre_prepare = PrePrepare { view, sequence, value, signature };
         self.accept(&pre_prepare, out);
-        let after = if self.on(Rule::PbftPersistBeforePrepare) { self.kernel.persist.promise() } else { None };
+        let after = if self.on(Rule::PbftPersistBeforePrepare) { self.kernel.persist.barrier() } else { None };
         self.broadcast(&Message::PrePrepare(pre_prepare), after, out);
     }
 
     pub(super) fn on_pre_prepare(&mut self, now: Now, from: NodeId, pre_prepare: PrePrepare, out: &mut Effects) {
-        let subject = pre_prepare.subject();
+        let subject = pre_prepare.target();
         let VoteTarget { view, sequence, hash } = subject;
         if view < self.view {
-            return self.ignore(from, Ignored::OldView, out);
+            return self.ignore(from, IgnoreReason::OldView, out);
         }
         if view > self.view || !self.is_in_window(sequence) {
             // The sender is either ahead or Byzantine. Poll the peers to find out.
-            self.timers.hurry(now);
+            self.timers.poll_soon(now);
         }
-        if !self.keeps(sequence) || view > Term::MAX {
-            return self.ignore(from, Ignored::OutsideWindow, out);
+        if !self.retains(sequence) || view > Term::MAX {
+            return self.ignore(from, IgnoreReason::OutsideWindow, out);
         }
-        if self.quorum.in_turn(view) == Some(self.kernel.id) {
-            return self.ignore(from, Ignored::NotNeeded, out);
+        if self.quorum.primary_of(view) == Some(self.kernel.id) {
+            return self.ignore(from, IgnoreReason::NotNeeded, out);
         }
         if !self.may_be_proposed(&pre_prepare) {
-            return out.note(|| Event::PrePrepareRefused { view, sequence, reason: Refusal::Malformed }.into());
+            return out.note(|| Event::PrePrepareRefused { view, sequence, reason: PrePrepareRejection::Malformed }.into());
         }
         if view > self.view || !self.is_in_window(sequence) {
             let Some(slot) = self.slots.at(sequence) else { return };
-            return slot.keep_early(pre_prepare, self.view);
+            return slot.buffer_early(pre_prepare, self.view);
         }
         let changing = self.changing;
         let one_digest = self.on(Rule::PbftOneDigestPerSlot);
         let Some(slot) = self.slots.at(sequence) else { return };
         let decided = slot.hard.decided.as_ref().map(|decided| decided.subject.hash);
-        let refused = |reason| Event::PrePrepareRefused { view, sequence, reason }.into();
+        let rejected = |reason| Event::PrePrepareRefused { view, sequence, reason }.into();
         if decided.is_some_and(|decided| decided != hash) {
-            return out.note(|| refused(Refusal::Decided));
+            return out.note(|| rejected(PrePrepareRejection::Decided));
         }
         match slot.accepted_in(view) {
             Some(accepted) if accepted.hash != hash && one_digest => {
                 // §4.2: "it has not accepted a pre-prepare for view v and sequence number n containing a different
                 // digest". Otherwise a primary could get two batches prepared at the same sequence number.
-                out.note(|| refused(Refusal::OtherDigest { accepted: accepted.hash }));
+                out.note(|| rejected(PrePrepareRejection::OtherDigest { accepted: accepted.hash }));
             }
             Some(accepted) if accepted.hash != hash => {
-                slot.forget();
+                slot.clear_votes();
                 self.accept(&pre_prepare, out);
             }
             Some(_) if slot.hard.value(hash).is_none() => self.accept_body(subject, pre_prepare.value, out),
-            Some(_) => self.ignore(from, Ignored::NotNeeded, out),
+            Some(_) => self.ignore(from, IgnoreReason::NotNeeded, out),
             None if decided.is_some() && !changing => self.accept(&pre_prepare, out),
             None => {
-                slot.keep_early(pre_prepare, view);
+                slot.buffer_early(pre_prepare, view);
                 self.order_ready(now, out);
             }
         }
@@ -168,15 +168,15 @@ impl<R: Rules> Pbft<R> {
     }
 
     /// Validates the next pre-prepare in order. Returns whether it was accepted.
-    fn consider(&mut self, now: Now, pre_prepare: &PrePrepare, out: &mut Effects) -> bool {
+    fn try_accept(&mut self, now: Now, pre_prepare: &PrePrepare, out: &mut Effects) -> bool {
         let PrePrepare { view, sequence, value, .. } = pre_prepare;
-        let refusal = match value.batch().log_time() {
-            Some(_) if value.origin() != *view => Some(Refusal::Malformed),
-            Some(stamp) if !self.believes(now.wall, stamp) => Some(Refusal::LogTime),
+        let rejection = match value.batch().log_time() {
+            Some(_) if value.origin() != *view => Some(PrePrepareRejection::Malformed),
+            Some(stamp) if !self.accepts_timestamp(now.wall, stamp) => Some(PrePrepareRejection::LogTime),
             Some(_) => None,
-            None => Some(Refusal::Malformed),
+            None => Some(PrePrepareRejection::Malformed),
         };
-        match refusal {
+        match rejection {
             Some(reason) => {
                 out.note(|| Event::PrePrepareRefused { view: *view, sequence: *sequence, reason }.into());
                 false
@@ -190,14 +190,14 @@ impl<R: Rules> Pbft<R> {
 
     /// Whether `stamp` is a valid log time after the accepted batches. The first timestamp is only checked against the
     /// local clock.
-    fn believes(&self, clock: WallTime, stamp: WallTime) -> bool {
+    fn accepts_timestamp(&self, clock: WallTime, stamp: WallTime) -> bool {
         let timeout = self.timers.request_timeout(self.on(Rule::PbftTimerGrows));
-        self.config.settings.tolerance.believes(clock, timeout, self.order.time, stamp)
+        self.config.settings.tolerance.accepts(clock, timeout, self.order.time, stamp)
     }
 
     /// Accepts a pre-prepare (§4.2).
     fn accept(&mut self, pre_prepare: &PrePrepare, out: &mut Effects) {
-        let subject = pre_prepare.subject();
+        let subject = pre_prepare.target();
         let Some(slot) = self.slots.at(subject.sequence) else { return };
         slot.hard.accepted = Some((subject, pre_prepare.signature));
         self.kernel.persist.slot(subject.sequence).accepted = slot.hard.accepted;
@@ -211,16 +211,16 @@ impl<R: Rules> Pbft<R> {
         let Some(signer) = self.kernel.signer.clone() else { return };
         let Some(slot) = self.slots.at(sequence) else { return };
         for bundle in value.batch().bundles() {
-            self.kernel.pool.mark(&bundle.hash());
+            self.kernel.pool.mark_proposed(&bundle.hash());
         }
-        slot.hard.keep(Arc::clone(&value));
+        slot.hard.add_body(Arc::clone(&value));
         slot.hard.drop_unused();
-        self.kernel.persist.slot(sequence).keep(value);
+        self.kernel.persist.slot(sequence).add_body(value);
         if self.primary() != Some(self.kernel.id) {
             out.note(|| Event::PrePrepareAccepted { view, sequence, hash }.into());
             let vote = Vote { subject, signature: signer.sign(&subject.prepare(&self.kernel.domain)) };
-            self.keep_own_prepare(&vote);
-            let after = if self.on(Rule::PbftPersistBeforePrepare) { self.kernel.persist.promise() } else { None };
+            self.record_own_prepare(&vote);
+            let after = if self.on(Rule::PbftPersistBeforePrepare) { self.kernel.persist.barrier() } else { None };
             self.broadcast(&Message::Prepare(vote), after, out);
         }
         if !self.on(Rule::PbftCommitAfterPrepared) {
@@ -230,36 +230,36 @@ impl<R: Rules> Pbft<R> {
     }
 
     /// Restores this replica's votes after a restart by signing them again. Signatures are deterministic.
-    pub(super) fn recall_votes(&mut self, sequence: Sequence) {
-        let (Some(signer), Some(place)) = (self.kernel.signer.clone(), self.place_of(self.kernel.id)) else { return };
+    pub(super) fn recover_votes(&mut self, sequence: Sequence) {
+        let (Some(signer), Some(index)) = (self.kernel.signer.clone(), self.index_of(self.kernel.id)) else { return };
         let (voters, backs) = (self.quorum.voters().len(), self.primary() != Some(self.kernel.id));
         let Some(slot) = self.slots.get_mut(sequence) else { return };
         let accepted = slot.accepted_in(self.view).filter(|subject| slot.hard.value(subject.hash).is_some());
         if let Some(subject) = accepted.filter(|_| backs) {
-            slot.prepares.take(place, voters, &subject, signer.sign(&subject.prepare(&self.kernel.domain)));
+            slot.prepares.add(index, voters, &subject, signer.sign(&subject.prepare(&self.kernel.domain)));
         }
         if let Some(subject) = slot.hard.prepared.as_ref().map(|prepared| prepared.subject) {
-            slot.commits.take(place, voters, &subject, signer.sign(&subject.commit(&self.kernel.domain)));
+            slot.commits.add(index, voters, &subject, signer.sign(&subject.commit(&self.kernel.domain)));
         }
     }
 
-    fn keep_own_prepare(&mut self, vote: &Vote) {
-        let (Some(place), voters) = (self.place_of(self.kernel.id), self.quorum.voters().len()) else { return };
+    fn record_own_prepare(&mut self, vote: &Vote) {
+        let (Some(index), voters) = (self.index_of(self.kernel.id), self.quorum.voters().len()) else { return };
         if let Some(slot) = self.slots.at(vote.subject.sequence) {
-            slot.prepares.take(place, voters, &vote.subject, vote.signature);
+            slot.prepares.add(index, voters, &vote.subject, vote.signature);
         }
     }
 
     /// Broadcasts this replica's commit for a prepared value.
     fn commit(&mut self, subject: VoteTarget, out: &mut Effects) {
-        let (Some(place), voters) = (self.place_of(self.kernel.id), self.quorum.voters().len()) else { return };
+        let (Some(index), voters) = (self.index_of(self.kernel.id), self.quorum.voters().len()) else { return };
         let Some(signer) = &self.kernel.signer else { return };
         let vote = Vote { subject, signature: signer.sign(&subject.commit(&self.kernel.domain)) };
-        let after = if self.on(Rule::PbftPersistBeforeCommit) { self.kernel.persist.promise() } else { None };
+        let after = if self.on(Rule::PbftPersistBeforeCommit) { self.kernel.persist.barrier() } else { None };
         match (after, self.slots.at(subject.sequence)) {
-            (Some(ticket), _) => self.own_commits.push_back((ticket, vote)),
+            (Some(write_id), _) => self.own_commits.push_back((write_id, vote)),
             (None, Some(slot)) => {
-                slot.commits.take(place, voters, &subject, vote.signature);
+                slot.commits.add(index, voters, &subject, vote.signature);
             }
             (None, None) => {}
         }
@@ -270,13 +270,13 @@ impl<R: Rules> Pbft<R> {
     /// them. Otherwise the replica could execute the batch, lose the certificate in a crash, and help a new view commit
     /// a different value at the same sequence number.
     pub(super) fn count_own_commits(&mut self, out: &mut Effects) {
-        let (Some(place), voters) = (self.place_of(self.kernel.id), self.quorum.voters().len()) else { return };
+        let (Some(index), voters) = (self.index_of(self.kernel.id), self.quorum.voters().len()) else { return };
         while let Some((_, vote)) =
-            self.own_commits.pop_front_if(|(ticket, _)| self.kernel.persist.is_complete(*ticket))
+            self.own_commits.pop_front_if(|(write_id, _)| self.kernel.persist.is_complete(*write_id))
         {
             let sequence = vote.subject.sequence;
             let Some(slot) = self.slots.get_mut(sequence) else { continue };
-            if slot.commits.take(place, voters, &vote.subject, vote.signature) {
+            if slot.commits.add(index, voters, &vote.subject, vote.signature) {
                 self.advance(sequence, out);
             }
         }
@@ -284,35 +284,35 @@ impl<R: Rules> Pbft<R> {
 
     pub(super) fn on_prepare(&mut self, from: NodeId, vote: &Vote, out: &mut Effects) {
         let VoteTarget { view, sequence, .. } = vote.subject;
-        let Some(place) = self.place_of(from) else { return };
+        let Some(index) = self.index_of(from) else { return };
         if view < self.view || view > Term::MAX {
-            return self.ignore(from, Ignored::OldView, out);
+            return self.ignore(from, IgnoreReason::OldView, out);
         }
-        if !self.keeps(sequence) {
-            return self.ignore(from, Ignored::OutsideWindow, out);
+        if !self.retains(sequence) {
+            return self.ignore(from, IgnoreReason::OutsideWindow, out);
         }
         let voters = self.quorum.voters().len();
         let Some(slot) = self.slots.at(sequence) else { return };
-        if slot.prepares.take(place, voters, &vote.subject, vote.signature) && view == self.view {
+        if slot.prepares.add(index, voters, &vote.subject, vote.signature) && view == self.view {
             self.advance(sequence, out);
         }
     }
 
     pub(super) fn on_commit(&mut self, from: NodeId, vote: &Vote, out: &mut Effects) {
         let VoteTarget { view, sequence, .. } = vote.subject;
-        let Some(place) = self.place_of(from) else { return };
+        let Some(index) = self.index_of(from) else { return };
         if view > Term::MAX {
-            return self.ignore(from, Ignored::Malformed, out);
+            return self.ignore(from, IgnoreReason::Malformed, out);
         }
-        if !self.keeps(sequence) {
-            return self.ignore(from, Ignored::OutsideWindow, out);
+        if !self.retains(sequence) {
+            return self.ignore(from, IgnoreReason::OutsideWindow, out);
         }
         let voters = self.quorum.voters().len();
         let Some(slot) = self.slots.at(sequence) else { return };
         if slot.hard.decided.is_some() {
-            return self.ignore(from, Ignored::NotNeeded, out);
+            return self.ignore(from, IgnoreReason::NotNeeded, out);
         }
-        if slot.commits.take(place, voters, &vote.subject, vote.signature) {
+        if slot.commits.add(index, voters, &vote.subject, vote.signature) {
             self.advance(sequence, out);
         }
     }
@@ -360,8 +360,8 @@ impl<R: Rules> Pbft<R> {
         let any_digest = !self.on(Rule::PbftVotesMatchDigest);
         let voters = self.quorum.voters();
         let matching = || {
-            let said = slot.prepares.in_view(self.view).filter(|(_, said)| said.hash == subject.hash || any_digest);
-            said.filter_map(|(place, said)| Some((*voters.get(place)?, said.signature)))
+            let signed = slot.prepares.in_view(self.view).filter(|(_, signed)| signed.hash == subject.hash || any_digest);
+            signed.filter_map(|(index, signed)| Some((*voters.get(index)?, signed.signature)))
                 .filter(|(voter, _)| *voter != primary)
         };
         let all = || [(primary, ordered)].into_iter().chain(matching());
@@ -372,7 +372,7 @@ impl<R: Rules> Pbft<R> {
     }
 
     /// `committed-local(m, v, n, i)` (§4.2): the value is prepared locally and has a quorum of matching commits.
-    fn newly_committed(&self, sequence: Sequence) -> Option<Decided> {
+    fn newly_committed(&self, sequence: Sequence) -> Option<CommitCertificate> {
         let slot = self.slots.get(sequence).filter(|slot| slot.hard.decided.is_none())?;
         let subject = match &slot.hard.prepared {
             Some(prepared) => prepared.subject,
@@ -383,12 +383,12 @@ impl<R: Rules> Pbft<R> {
         let any_digest = !self.on(Rule::PbftVotesMatchDigest);
         let voters = self.quorum.voters();
         let matching = || {
-            let said = slot.commits.in_view(subject.view);
-            let said = said.filter(|(_, said)| said.hash == subject.hash || any_digest);
-            said.filter_map(|(place, said)| Some::<(NodeId, Signature)>((*voters.get(place)?, said.signature)))
+            let signed = slot.commits.in_view(subject.view);
+            let signed = signed.filter(|(_, signed)| signed.hash == subject.hash || any_digest);
+            signed.filter_map(|(index, signed)| Some::<(NodeId, Signature)>((*voters.get(index)?, signed.signature)))
         };
         self.quorum
             .is_quorum(matching().map(|(voter, _)| voter))
-            .then(|| Decided { subject, certificate: Certificate::of(matching(), self.quorum.needed()) })
+            .then(|| CommitCertificate { subject, certificate: Certificate::of(matching(), self.quorum.needed()) })
     }
 }

@@ -33,13 +33,13 @@ impl Persist {
     /// This step's changes to the slot at a sequence number.
     pub(super) fn slot(&mut self, at: Sequence) -> &mut HardSlot {
         let slots = &mut self.hard().slots;
-        let place = match slots.binary_search_by_key(&at, |(sequence, _)| *sequence) {
-            Ok(place) => place,
-            Err(place) => {
-                slots.insert(place, (at, HardSlot::default()));
-                place
+        let index = match slots.binary_search_by_key(&at, |(sequence, _)| *sequence) {
+            Ok(index) => index,
+            Err(index) => {
+                slots.insert(index, (at, HardSlot::default()));
+                index
             }
         };
-        &mut slots[place].1
+        &mut slots[index].1
     }
 }

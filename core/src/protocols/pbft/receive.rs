@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use super::event::Ignored;
+use super::event::IgnoreReason;
 use super::message::{Message, Relayed, Vote};
 use super::{Effects, Pbft};
 use crate::replica::Bundle;
@@ -18,14 +18,14 @@ impl<R: Rules> Pbft<R> {
     /// time out and depose an honest primary.
     pub(super) fn on_requests(&mut self, now: Now, mut bundles: Vec<Arc<Bundle>>, out: &mut Effects) {
         if !self.leads() {
-            bundles.retain(|bundle| !self.is_being_answered(&bundle.hash()));
+            bundles.retain(|bundle| !self.has_pending_replies(&bundle.hash()));
         }
         if self.leads() || self.changing {
-            return self.kernel.pool.take_in(now.mono, bundles, out);
+            return self.kernel.pool.admit_requests(now.mono, bundles, out);
         }
         let is_new = |bundle: &&Arc<Bundle>| self.kernel.pool.get(&bundle.hash()).is_none();
         let new: Vec<Arc<Bundle>> = bundles.iter().filter(is_new).cloned().collect();
-        self.kernel.pool.take_in(now.mono, bundles, out);
+        self.kernel.pool.admit_requests(now.mono, bundles, out);
         let waits = |bundle: &Arc<Bundle>| self.kernel.pool.get(&bundle.hash()).is_some();
         self.relay(new.into_iter().filter(waits).collect(), false, out);
     }
@@ -43,19 +43,19 @@ impl<R: Rules> Pbft<R> {
 
     pub(super) fn receive(&mut self, now: Now, from: NodeId, message: Message, out: &mut Effects) {
         let serves = matches!(message, Message::Chunk(_)) && self.is_source(from);
-        if (self.place_of(from).is_none() && !serves) || from == self.kernel.id {
-            return self.ignore(from, Ignored::NotAVoter, out);
+        if (self.index_of(from).is_none() && !serves) || from == self.kernel.id {
+            return self.ignore(from, IgnoreReason::NotAVoter, out);
         }
-        if self.is_moot(&message) {
-            return self.ignore(from, Ignored::NotNeeded, out);
+        if self.is_obsolete(&message) {
+            return self.ignore(from, IgnoreReason::NotNeeded, out);
         }
-        self.listen(from, &message);
+        self.scan_for_evidence(from, &message);
         match message {
             Message::Requests(relayed) => self.on_relayed(now, relayed),
             Message::PrePrepare(pre_prepare) => self.on_pre_prepare(now, from, pre_prepare, out),
             Message::Prepare(vote) => self.on_prepare(from, &vote, out),
             Message::Commit(vote) => self.on_commit(from, &vote, out),
-            Message::Checkpoint(said) => self.on_checkpoint(now, from, said.0, said.1, out),
+            Message::Checkpoint(signed) => self.on_checkpoint(now, from, signed.0, signed.1, out),
             Message::ViewChange(change) => self.on_view_change(now, from, &change, out),
             Message::NewView(new_view) => self.on_new_view(now, from, &new_view, out),
             Message::StatusReport(report) => self.on_status_report(now, from, &report, out),
@@ -65,19 +65,19 @@ impl<R: Rules> Pbft<R> {
             Message::Body(sequence, value) => self.on_body(from, sequence, &value, out),
             Message::FetchChunk(fetch) => self.on_fetch_chunk(from, &fetch, out),
             Message::Chunk(chunk) => self.on_chunk(from, &chunk, out),
-            Message::Evidence(evidence) => drop(self.accuser.take(from, evidence, out)),
-            Message::Later { .. } | Message::Epoch(_) => self.ignore(from, Ignored::NotNeeded, out),
+            Message::Evidence(evidence) => drop(self.accuser.on_evidence(from, evidence, out)),
+            Message::Later { .. } | Message::Epoch(_) => self.ignore(from, IgnoreReason::NotNeeded, out),
         }
     }
 
     /// Whether a message is obsolete, so that its signatures need not be verified. An obsolete message is still
     /// obsolete on delivery, because the view, the stable checkpoint and execution only advance. An executor never
     /// delivers a message that it checked before a restart.
-    pub(super) fn is_moot(&self, message: &Message) -> bool {
+    pub(super) fn is_obsolete(&self, message: &Message) -> bool {
         let is_over = |sequence: Sequence| !(self.low() < sequence && sequence < Sequence::MAX);
         let left = |view: Term| view < self.view || (view == self.view && !self.changing);
         match message {
-            Message::PrePrepare(said) => said.view < self.view || is_over(said.sequence),
+            Message::PrePrepare(signed) => signed.view < self.view || is_over(signed.sequence),
             Message::Prepare(Vote { subject, .. }) => {
                 let known = || self.slots.get(subject.sequence).is_some_and(|slot| slot.is_prepared_in(subject.view));
                 subject.view < self.view || is_over(subject.sequence) || known()
@@ -86,7 +86,7 @@ impl<R: Rules> Pbft<R> {
                 let known = || self.slots.get(subject.sequence).is_some_and(|slot| slot.hard.decided.is_some());
                 is_over(subject.sequence) || known()
             }
-            Message::Checkpoint(said) => is_over(said.0.sequence),
+            Message::Checkpoint(signed) => is_over(signed.0.sequence),
             Message::ViewChange(change) => {
                 left(change.view) || change.prepared.len() as u64 > self.window() || change.view > Term::MAX
             }
@@ -103,7 +103,7 @@ impl<R: Rules> Pbft<R> {
                 let sequence = stable.proof.checkpoint.sequence;
                 sequence < self.low() || sequence <= self.executed && sequence == self.low()
             }
-            Message::Evidence(evidence) => self.accuser.is_moot(evidence),
+            Message::Evidence(evidence) => self.accuser.is_obsolete(evidence),
             Message::Requests(_)
             | Message::StatusReport(_)
             | Message::FetchValues(_)

@@ -26,11 +26,11 @@ pub(super) struct SlotVote {
 
 impl Votes {
     /// Adds a vote and returns whether it is new. Only a voter's first vote in a view counts.
-    pub(super) fn take(&mut self, place: usize, voters: usize, subject: &VoteTarget, signature: Signature) -> bool {
+    pub(super) fn add(&mut self, index: usize, voters: usize, subject: &VoteTarget, signature: Signature) -> bool {
         if self.0.is_empty() {
             self.0.resize(voters, None);
         }
-        let Some(known) = self.0.get_mut(place) else { return false };
+        let Some(known) = self.0.get_mut(index) else { return false };
         if known.is_some_and(|known| known.view >= subject.view) {
             return false;
         }
@@ -40,8 +40,8 @@ impl Votes {
 
     /// The votes in this view, each with its voter's index.
     pub(super) fn in_view(&self, view: Term) -> impl Iterator<Item = (usize, &SlotVote)> {
-        let said = self.0.iter().enumerate().filter_map(|(place, said)| Some((place, said.as_ref()?)));
-        said.filter(move |(_, said)| said.view == view)
+        let signed = self.0.iter().enumerate().filter_map(|(index, signed)| Some((index, signed.as_ref()?)));
+        signed.filter(move |(_, signed)| signed.view == view)
     }
 
     /// Whether no vote has arrived.
@@ -50,8 +50,8 @@ impl Votes {
     }
 
     /// The vote of the voter at this index.
-    pub(super) fn of(&self, place: usize) -> Option<&SlotVote> {
-        self.0.get(place)?.as_ref()
+    pub(super) fn of(&self, index: usize) -> Option<&SlotVote> {
+        self.0.get(index)?.as_ref()
     }
 }
 
@@ -91,7 +91,7 @@ impl Slot {
 
     /// Buffers a pre-prepare that cannot be accepted yet. The one with the lowest view at or above `present` is kept,
     /// so the primary of a later view cannot evict it.
-    pub(super) fn keep_early(&mut self, pre_prepare: PrePrepare, present: Term) {
+    pub(super) fn buffer_early(&mut self, pre_prepare: PrePrepare, present: Term) {
         let counts_less = |early: &PrePrepare| early.view < present || early.view > pre_prepare.view;
         if self.early.as_deref().is_none_or(counts_less) {
             self.early = Some(Box::new(pre_prepare));
@@ -100,7 +100,7 @@ impl Slot {
 
     /// Clears the votes, so that the replica can vote for another value in this view. Only used if the rule
     /// `PbftOneDigestPerSlot` is disabled.
-    pub(super) fn forget(&mut self) {
+    pub(super) fn clear_votes(&mut self) {
         (self.prepares, self.commits, self.hard.prepared) = (Votes::default(), Votes::default(), None);
     }
 
@@ -126,27 +126,27 @@ impl Slots {
         Self { first: low.next(), row: VecDeque::new() }
     }
 
-    fn place(&self, sequence: Sequence) -> Option<usize> {
+    fn position(&self, sequence: Sequence) -> Option<usize> {
         usize::try_from(sequence.0.checked_sub(self.first.0)?).ok()
     }
 
     pub(super) fn get(&self, sequence: Sequence) -> Option<&Slot> {
-        self.row.get(self.place(sequence)?)
+        self.row.get(self.position(sequence)?)
     }
 
     pub(super) fn get_mut(&mut self, sequence: Sequence) -> Option<&mut Slot> {
-        let place = self.place(sequence)?;
-        self.row.get_mut(place)
+        let index = self.position(sequence)?;
+        self.row.get_mut(index)
     }
 
     /// Returns the slot, creating it if necessary, or `None` if `sequence` precedes the first slot. The caller must
     /// bound `sequence` by the window.
     pub(super) fn at(&mut self, sequence: Sequence) -> Option<&mut Slot> {
-        let place = self.place(sequence)?;
-        if place >= self.row.len() {
-            self.row.resize_with(place + 1, Slot::default);
+        let index = self.position(sequence)?;
+        if index >= self.row.len() {
+            self.row.resize_with(index + 1, Slot::default);
         }
-        self.row.get_mut(place)
+        self.row.get_mut(index)
     }
 
     /// Drops the slots up to and including `sequence`.

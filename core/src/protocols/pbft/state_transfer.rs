@@ -6,12 +6,12 @@
 
 use std::sync::Arc;
 
-use super::event::{Event, Ignored};
+use super::event::{Event, IgnoreReason};
 use super::message::{Message, Stable};
 use super::{Effects, Pbft};
 use crate::crypto::Hash256;
-use crate::replica::transfer::Arrival;
-use crate::replica::{Checkpoint, Chunk, FetchChunk, StableCheckpoint, Transfer};
+use crate::replica::transfer::ChunkOutcome;
+use crate::replica::{Checkpoint, Chunk, FetchChunk, StableCheckpoint, SnapshotTransfer};
 use crate::rules::{Rule, Rules};
 use crate::types::{NodeId, Now};
 
@@ -19,7 +19,7 @@ impl<R: Rules> Pbft<R> {
     pub(super) fn on_stable(&mut self, now: Now, from: NodeId, stable: &Stable, out: &mut Effects) {
         let root = self.config.root().map(|root| &**root);
         if !stable.proof.is_proven_after(root, &self.quorum) {
-            return self.ignore(from, Ignored::Malformed, out);
+            return self.ignore(from, IgnoreReason::Malformed, out);
         }
         self.adopt_stable(now, &stable.proof, out);
         let proof = &stable.proof;
@@ -29,7 +29,7 @@ impl<R: Rules> Pbft<R> {
     }
 
     /// Retries the chunk request, switching to the next peer if the current one has not responded.
-    pub(super) fn go_on_with_transfer(&mut self, out: &mut Effects) {
+    pub(super) fn continue_transfer(&mut self, out: &mut Effects) {
         self.fetch_root(out);
         self.request_chunk(self.timers.rounds > 0, out);
     }
@@ -44,7 +44,7 @@ impl<R: Rules> Pbft<R> {
     /// Fetches the epoch's root from a signer of the epoch proof, if this replica lacks that state.
     fn fetch_root(&mut self, out: &mut Effects) {
         let Some(root) = self.config.root().cloned() else { return };
-        let lacks = self.held && self.stable.as_ref() == Some(&root.stable);
+        let lacks = self.suspended && self.stable.as_ref() == Some(&root.stable);
         if let Some(source) = self.snapshots.root_source(&root, self.kernel.id).filter(|_| lacks) {
             self.begin_transfer(source, &root.stable, out);
         }
@@ -62,8 +62,8 @@ impl<R: Rules> Pbft<R> {
             return;
         }
         let limit = self.config.settings.max_snapshot_bytes;
-        let Some(transfer) = Transfer::new((**proof).clone(), self.kernel.members.clone(), from, limit) else { return };
-        let transfer = if self.on(Rule::PbftSnapshotMatchesProof) { transfer } else { transfer.credulous() };
+        let Some(transfer) = SnapshotTransfer::new((**proof).clone(), self.kernel.members.clone(), from, limit) else { return };
+        let transfer = if self.on(Rule::PbftSnapshotMatchesProof) { transfer } else { transfer.without_hash_check() };
         out.note(|| Event::TransferBegan { sequence, from, bytes }.into());
         out.send(from, Message::FetchChunk(transfer.request()), None);
         self.snapshots.fetch(transfer, Hash256::ZERO);
@@ -77,14 +77,14 @@ impl<R: Rules> Pbft<R> {
 
     pub(super) fn on_chunk(&mut self, from: NodeId, chunk: &Chunk, out: &mut Effects) {
         match self.snapshots.on_chunk(from, chunk) {
-            Arrival::Ignored => self.ignore(from, Ignored::NotNeeded, out),
-            Arrival::More(_) => self.request_chunk(false, out),
-            Arrival::Forged { by } => {
+            ChunkOutcome::Ignored => self.ignore(from, IgnoreReason::NotNeeded, out),
+            ChunkOutcome::More(_) => self.request_chunk(false, out),
+            ChunkOutcome::Forged { by } => {
                 let sequence = self.snapshots.fetching().unwrap_or_default();
                 out.note(|| Event::TransferSpoilt { sequence, by }.into());
                 self.request_chunk(true, out);
             }
-            Arrival::Complete(_) => {}
+            ChunkOutcome::Complete(_) => {}
         }
     }
 
@@ -93,7 +93,7 @@ impl<R: Rules> Pbft<R> {
         let installed = self.snapshots.install_ready(&mut self.kernel, self.executed);
         let Some((Checkpoint { sequence, index, .. }, _)) = installed else { return };
         out.note(|| Event::Transferred { sequence, index }.into());
-        (self.executed, self.held) = (sequence, false);
+        (self.executed, self.suspended) = (sequence, false);
         self.slots.drop_through(self.snapshots.retained_after(sequence));
     }
 }

@@ -1,6 +1,6 @@
 //! The externally visible status of a replica.
 //!
-//! [`Replica`] extends [`Status`](crate::protocol::Status) with PBFT details for the UI, such as which replicas have
+//! [`ReplicaStatus`] extends [`Status`](crate::protocol::Status) with PBFT details for the UI, such as which replicas have
 //! voted at each sequence number.
 
 use serde::{Deserialize, Serialize};
@@ -47,7 +47,7 @@ pub struct SlotStatus {
 
 /// The PBFT-specific status of a replica.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Replica {
+pub struct ReplicaStatus {
     /// The current view.
     pub view: Term,
     /// The replica's current activity.
@@ -89,7 +89,7 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    pub(super) fn node_status(&self) -> Status<Replica> {
+    pub(super) fn node_status(&self) -> Status<ReplicaStatus> {
         Status {
             role: self.role(),
             term: self.term(),
@@ -105,9 +105,9 @@ impl<R: Rules> Pbft<R> {
 
     /// Returns the PBFT-specific status, as shown in the UI.
     #[must_use]
-    pub fn replica(&self) -> Replica {
+    pub fn replica(&self) -> ReplicaStatus {
         let changes = self.view_changes.of(self.view).map(|change| change.replica);
-        Replica {
+        ReplicaStatus {
             view: self.view,
             phase: self.phase(),
             primary: self.primary(),
@@ -124,18 +124,18 @@ impl<R: Rules> Pbft<R> {
         let accepted = slot.accepted_in(self.view).map(|subject| subject.hash);
         let hash = accepted.or_else(|| slot.hard.decided.as_ref().map(|decided| decided.subject.hash));
         let voters = self.quorum.voters();
-        let said = |votes: &super::slots::Votes| {
-            let same = votes.in_view(self.view).filter(|(_, said)| hash.is_none_or(|hash| said.hash == hash));
-            same.filter_map(|(place, _)| voters.get(place).copied()).collect::<Vec<NodeId>>()
+        let voters_of = |votes: &super::slots::Votes| {
+            let same = votes.in_view(self.view).filter(|(_, voters_of)| hash.is_none_or(|hash| voters_of.hash == hash));
+            same.filter_map(|(index, _)| voters.get(index).copied()).collect::<Vec<NodeId>>()
         };
         let ordered = self.primary().filter(|_| accepted.is_some());
-        let prepares = said(&slot.prepares).into_iter().chain(ordered);
+        let prepares = voters_of(&slot.prepares).into_iter().chain(ordered);
         SlotStatus {
             sequence,
             hash,
             requests: hash.and_then(|hash| slot.hard.value(hash)).map(|value| value.batch().len() as u64),
-            prepares: crate::few::distinct(prepares),
-            commits: said(&slot.commits),
+            prepares: crate::small_sort::distinct(prepares),
+            commits: voters_of(&slot.commits),
             prepared: slot.is_prepared_in(self.view),
             decided: slot.hard.decided.is_some(),
             executed: sequence <= self.executed,

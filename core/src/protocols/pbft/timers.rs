@@ -31,8 +31,8 @@ impl<R: Rules> Pbft<R> {
             self.begin_view_change(now, Term(self.view.0 + 1), reason, out);
         }
         if self.timers.poll_at <= now.mono {
-            self.ask_around(out);
-            self.timers.polled(now, self.waits());
+            self.poll_peers(out);
+            self.timers.polled(now, self.is_waiting());
         }
     }
 
@@ -49,26 +49,26 @@ impl<R: Rules> Pbft<R> {
     }
 
     /// Updates the timers at the end of a step.
-    pub(super) fn tend_timers(&mut self, now: Now, out: &mut Effects) {
+    pub(super) fn update_timers(&mut self, now: Now, out: &mut Effects) {
         let received = self.snapshots.received();
         let progress = (self.view, self.changing, self.executed, received);
         let has_executed = progress.2 > self.progress.2;
         let awaited = self.awaited();
         if !self.changing {
-            self.tend_request_timer(now, has_executed, out);
+            self.update_request_timer(now, has_executed, out);
         }
         // Executing other requests does not count as progress: the awaited one may have to be ordered again.
         let still_waits = awaited.is_some() && self.awaited() == awaited;
         let executed = if still_waits { self.progress.2 } else { progress.2 };
         let has_moved = (progress.0, progress.1, executed, progress.3) != self.progress;
-        if let Some(at) = self.timers.reset_polling(now, has_moved, self.waits()) {
+        if let Some(at) = self.timers.reset_polling(now, has_moved, self.is_waiting()) {
             self.timers.poll_at = at;
         }
         self.progress = progress;
-        self.timers.plan_tick(now, self.tick_due_at().filter(|_| self.leads()));
+        self.timers.schedule_tick(now, self.tick_due_at().filter(|_| self.leads()));
     }
 
-    fn tend_request_timer(&mut self, now: Now, has_executed: bool, out: &mut Effects) {
+    fn update_request_timer(&mut self, now: Now, has_executed: bool, out: &mut Effects) {
         let oldest = self.kernel.pool.waiting().next().filter(|_| !self.is_over()).map(|bundle| bundle.hash());
         let running = self.awaited();
         // If any execution reset the timer, a primary could starve one client forever.
@@ -93,8 +93,8 @@ impl<R: Rules> Pbft<R> {
     /// On an idle primary, proposes an empty batch to advance log time if an expiry is due or log time lags the clock
     /// by `tolerance.jump`.
     pub(super) fn tick_if_due(&mut self, now: Now, out: &mut Effects) {
-        let calm = self.order.through == self.executed && self.kernel.pool.is_empty() && self.may_propose();
-        if calm && self.leads() && self.tick_due_at().is_some_and(|due| due <= now.wall) {
+        let idle = self.order.through == self.executed && self.kernel.pool.is_empty() && self.may_propose();
+        if idle && self.leads() && self.tick_due_at().is_some_and(|due| due <= now.wall) {
             self.propose(now, Vec::new(), out);
         }
     }

@@ -11,7 +11,7 @@
 
 use std::sync::Arc;
 
-use super::event::{Event, NewViewRefusal, ViewChangeReason};
+use super::event::{Event, NewViewRejection, ViewChangeReason};
 use super::message::Message;
 use super::{Assigned, Effects, NewView, NewViewPlan, Pbft, Prepared, ViewChange, VoteTarget, follows};
 use crate::crypto::{Hash256, Signature};
@@ -23,11 +23,11 @@ use crate::types::{NodeId, Now, Sequence, Term};
 pub(super) struct ViewChanges(Vec<Option<Arc<ViewChange>>>);
 
 impl ViewChanges {
-    fn take(&mut self, place: usize, voters: usize, change: Arc<ViewChange>) -> bool {
+    fn add(&mut self, index: usize, voters: usize, change: Arc<ViewChange>) -> bool {
         if self.0.is_empty() {
             self.0.resize(voters, None);
         }
-        let Some(known) = self.0.get_mut(place) else { return false };
+        let Some(known) = self.0.get_mut(index) else { return false };
         if known.as_ref().is_some_and(|known| known.view >= change.view) {
             return false;
         }
@@ -36,9 +36,9 @@ impl ViewChanges {
     }
 
     /// Restores this replica's own view change after a restart.
-    pub(super) fn put(&mut self, place: Option<usize>, voters: usize, change: Arc<ViewChange>) {
-        if let Some(place) = place {
-            self.take(place, voters, change);
+    pub(super) fn put(&mut self, index: Option<usize>, voters: usize, change: Arc<ViewChange>) {
+        if let Some(index) = index {
+            self.add(index, voters, change);
         }
     }
 
@@ -74,13 +74,13 @@ impl<R: Rules> Pbft<R> {
         self.changing = true;
         self.timers.left_view();
         self.kernel.persist.view_changed();
-        self.kernel.pool.undo_all();
+        self.kernel.pool.unmark_all();
         for (_, slot) in self.slots.after_mut(Sequence(0)) {
             slot.early.take_if(|early| early.view < to);
         }
         out.note(|| Event::ViewChangeBegan { from, to, reason }.into());
         let Some(change) = self.own_view_change() else { return };
-        let after = if self.on(Rule::PbftPersistBeforeViewChange) { self.kernel.persist.promise() } else { None };
+        let after = if self.on(Rule::PbftPersistBeforeViewChange) { self.kernel.persist.barrier() } else { None };
         self.broadcast(&Message::ViewChange(Arc::clone(&change)), after, out);
         self.count_view_change(now, change, out);
     }
@@ -103,20 +103,20 @@ impl<R: Rules> Pbft<R> {
 
     pub(super) fn on_view_change(&mut self, now: Now, from: NodeId, change: &Arc<ViewChange>, out: &mut Effects) {
         if change.replica != from || !self.is_well_formed(change) {
-            return self.ignore(from, super::event::Ignored::Malformed, out);
+            return self.ignore(from, super::event::IgnoreReason::Malformed, out);
         }
         if change.view < self.view || (change.view == self.view && !self.changing) {
-            return self.ignore(from, super::event::Ignored::OldView, out);
+            return self.ignore(from, super::event::IgnoreReason::OldView, out);
         }
         self.count_view_change(now, Arc::clone(change), out);
-        self.join_others(now, out);
+        self.join_view_change(now, out);
     }
 
     /// Counts a view change. A quorum starts the new view's timer (§4.5.2), and lets its primary start the view.
     fn count_view_change(&mut self, now: Now, change: Arc<ViewChange>, out: &mut Effects) {
         let (from, view) = (change.replica, change.view);
-        let Some(place) = self.place_of(from) else { return };
-        if !self.view_changes.take(place, self.quorum.voters().len(), change) {
+        let Some(index) = self.index_of(from) else { return };
+        if !self.view_changes.add(index, self.quorum.voters().len(), change) {
             return;
         }
         let count = self.quorum.distinct(self.view_changes.of(self.view).map(|change| change.replica));
@@ -136,7 +136,7 @@ impl<R: Rules> Pbft<R> {
 
     /// Joins a view change before the local timer expires if f+1 replicas have moved to higher views, because at least
     /// one of them is honest. The target is the lowest of those views (§4.5.2).
-    fn join_others(&mut self, now: Now, out: &mut Effects) {
+    fn join_view_change(&mut self, now: Now, out: &mut Effects) {
         if !self.on(Rule::PbftJoinViewChange) {
             return;
         }
@@ -156,7 +156,7 @@ impl<R: Rules> Pbft<R> {
         let others = self.view_changes.of(self.view).filter(|change| change.replica != self.kernel.id).cloned();
         let needed = self.quorum.needed() as usize;
         let mut view_changes: Vec<Arc<ViewChange>> = own.into_iter().chain(others).take(needed).collect();
-        crate::few::sort(&mut view_changes, |a, b| a.replica < b.replica);
+        crate::small_sort::sort(&mut view_changes, |a, b| a.replica < b.replica);
         let NewViewPlan { values, stable } = self.follows(&view_changes);
         let view = self.view;
         let assign = |(sequence, hash, _): &(Sequence, Hash256, Option<Arc<Prepared>>)| {
@@ -178,7 +178,7 @@ impl<R: Rules> Pbft<R> {
         });
         let new_view = Arc::new(new_view);
         self.enter_view(now, &new_view, &NewViewPlan { values, stable }, out);
-        self.broadcast(&Message::NewView(new_view), self.kernel.persist.promise(), out);
+        self.broadcast(&Message::NewView(new_view), self.kernel.persist.barrier(), out);
     }
 
     fn follows(&self, view_changes: &[Arc<ViewChange>]) -> NewViewPlan {
@@ -190,23 +190,23 @@ impl<R: Rules> Pbft<R> {
     pub(super) fn on_new_view(&mut self, now: Now, from: NodeId, new_view: &Arc<NewView>, out: &mut Effects) {
         let view = new_view.view;
         if view < self.view || (view == self.view && !self.changing) {
-            return self.ignore(from, super::event::Ignored::OldView, out);
+            return self.ignore(from, super::event::IgnoreReason::OldView, out);
         }
-        let refused = |reason| Event::NewViewRefused { view, reason }.into();
+        let rejected = |reason| Event::NewViewRefused { view, reason }.into();
         if !self.rests_on_view_changes(new_view) {
-            return out.note(|| refused(NewViewRefusal::ViewChanges));
+            return out.note(|| rejected(NewViewRejection::ViewChanges));
         }
         let mut follows = self.follows(&new_view.view_changes);
         let same = {
-            let said = new_view.pre_prepares.iter().map(|assigned| (assigned.sequence, assigned.hash));
-            follows.values.iter().map(|(sequence, hash, _)| (*sequence, *hash)).eq(said)
+            let signed = new_view.pre_prepares.iter().map(|assigned| (assigned.sequence, assigned.hash));
+            follows.values.iter().map(|(sequence, hash, _)| (*sequence, *hash)).eq(signed)
         };
         if !same && self.on(Rule::PbftNewViewFollows) {
-            return out.note(|| refused(NewViewRefusal::DoesNotFollow));
+            return out.note(|| rejected(NewViewRejection::DoesNotFollow));
         }
         if !same {
-            let said = new_view.pre_prepares.iter().map(|assigned| (assigned.sequence, assigned.hash, None));
-            follows.values = said.collect();
+            let signed = new_view.pre_prepares.iter().map(|assigned| (assigned.sequence, assigned.hash, None));
+            follows.values = signed.collect();
         }
         self.enter_view(now, new_view, &follows, out);
     }
@@ -227,16 +227,16 @@ impl<R: Rules> Pbft<R> {
 
     /// Enters a view and accepts the values that it proposes again.
     fn enter_view(&mut self, now: Now, new_view: &Arc<NewView>, follows: &NewViewPlan, out: &mut Effects) {
-        let Some(primary) = self.quorum.in_turn(new_view.view) else { return };
+        let Some(primary) = self.quorum.primary_of(new_view.view) else { return };
         (self.view, self.changing) = (new_view.view, false);
         self.new_view = Some(Arc::clone(new_view));
         self.kernel.persist.began(Arc::clone(new_view));
-        self.kernel.pool.undo_all();
+        self.kernel.pool.unmark_all();
         if let Some(stable) = &follows.stable {
             self.adopt_stable(now, stable, out);
         }
         self.timers.entered_view();
-        self.order.start_over();
+        self.order.reset();
         let mut missing: Vec<(Sequence, Hash256)> = Vec::new();
         let mut holders: Option<Arc<Prepared>> = None;
         for (assigned, (_, _, proof)) in new_view.pre_prepares.iter().zip(&follows.values) {
@@ -249,7 +249,7 @@ impl<R: Rules> Pbft<R> {
         }
         let (reordered, lacking) = (new_view.pre_prepares.len() as u64, missing.len() as u64);
         out.note(|| Event::ViewEntered { view: self.view, primary, reordered, missing: lacking }.into());
-        self.ask_for_values(missing, holders, out);
+        self.request_values(missing, holders, out);
     }
 
     /// Accepts a pre-prepare of a new view. Returns false if the body is missing; the replica does not vote until it
@@ -262,7 +262,7 @@ impl<R: Rules> Pbft<R> {
         let null = Arc::clone(&self.null);
         let Some(slot) = self.slots.at(sequence) else { return true };
         if slot.hard.decided.as_ref().is_some_and(|decided| decided.subject.hash != hash) {
-            let (view, reason) = (subject.view, super::event::Refusal::Decided);
+            let (view, reason) = (subject.view, super::event::PrePrepareRejection::Decided);
             out.note(|| Event::PrePrepareRefused { view, sequence, reason }.into());
             return true;
         }

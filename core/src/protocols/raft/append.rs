@@ -5,9 +5,9 @@
 //! entries are durable. Read `replication` for the leader's part.
 
 use super::message::{AppendEntries, AppendEntriesReply, AppendOutcome, Message};
-use super::role::{Heard, Role};
+use super::role::{LeaderContact, Role};
 use super::{CommitReason, Effects, Event, FollowerReason, IgnoreReason, Raft, TimerReason};
-use crate::edge::LeftOut;
+use crate::edge::ElidedPayload;
 use crate::entry::{Entries, EntryKind, EntryRef};
 use crate::membership::Membership;
 use crate::quorum::QuorumSystem;
@@ -29,13 +29,13 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             out.note(|| Event::MessageIgnored { from: leader, reason: IgnoreReason::PartialStore });
             return;
         }
-        self.take_append(now, leader, append, out);
+        self.accept_append(now, leader, append, out);
     }
 
-    pub(super) fn take_append(&mut self, now: Now, leader: NodeId, append: &mut AppendEntries, out: &mut Effects) {
+    pub(super) fn accept_append(&mut self, now: Now, leader: NodeId, append: &mut AppendEntries, out: &mut Effects) {
         if append.term < self.hard.current_term {
             out.note(|| Event::MessageIgnored { from: leader, reason: IgnoreReason::StaleTerm });
-            let after = self.persist.promise(LogIndex::ZERO);
+            let after = self.persist.barrier(LogIndex::ZERO);
             self.reply(leader, AppendOutcome::StaleTerm, append.round, after, out);
             return;
         }
@@ -48,18 +48,18 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
         self.skip_compacted(append);
         if let Some(conflict) = self.conflict_before(leader, append, out) {
-            let after = self.persist.promise(LogIndex::ZERO);
+            let after = self.persist.barrier(LogIndex::ZERO);
             self.reply(leader, conflict, append.round, after, out);
             return;
         }
         let matched = LogIndex(append.prev_log_index.0 + append.entries.len() as u64);
         let (leader_commit, round) = (append.leader_commit, append.round);
         let entries = std::mem::take(&mut append.entries);
-        let Some(new) = self.take_over(leader, matched, entries, out) else { return };
+        let Some(new) = self.merge_entries(leader, matched, entries, out) else { return };
         if new > 0 {
             out.note(|| Event::AppendAccepted { leader, matched, new });
         }
-        let after = if self.on(Rule::PersistAppendBeforeReply) { self.persist.promise(matched) } else { None };
+        let after = if self.on(Rule::PersistAppendBeforeReply) { self.persist.barrier(matched) } else { None };
         self.reply(leader, AppendOutcome::Matched(matched), round, after, out);
         // The log is only known to match the leader's up to `matched`. Later entries may still be overwritten, so they
         // must not be committed (Figure 2, "index of last new entry").
@@ -96,16 +96,16 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             Role::Follower { leader: Some(heard) } if heard.leader == leader => heard.at = now.mono,
             Role::Follower { leader: None } | Role::PreCandidate { .. } | Role::Candidate { .. } => {
                 self.become_follower(now, Some(leader), FollowerReason::LeaderOfThisTerm, out);
-                self.follow_transfer(leader, out);
+                self.report_transfer(leader, out);
             }
             Role::Follower { leader: Some(heard) } => {
                 let fact = "a term has at most one leader";
-                let known = Heard { leader: heard.leader, at: heard.at };
+                let known = LeaderContact { leader: heard.leader, at: heard.at };
                 return out.check(known.leader == leader, fact);
             }
             Role::Leader(_) => return out.check(false, "a term has at most one leader"),
         }
-        self.promise_silence(now, Some(leader));
+        self.start_vote_lease(now, Some(leader));
         self.restart_election_timer(now, TimerReason::HeardLeader, out);
         true
     }
@@ -133,7 +133,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     /// Removes conflicting entries and appends new ones (Figure 2, steps 3 and 4). Matching entries are kept, so that a
     /// delayed, shorter request cannot remove entries that have since been acknowledged. Returns the number of new
     /// entries, or `None` if an invariant failed and the node must halt.
-    fn take_over(&mut self, leader: NodeId, end: LogIndex, mut entries: Entries, out: &mut Effects) -> Option<u32> {
+    fn merge_entries(&mut self, leader: NodeId, end: LogIndex, mut entries: Entries, out: &mut Effects) -> Option<u32> {
         if !self.on(Rule::KeepMatchingSuffix) && self.log.last_index() > end {
             self.remove_from(leader, end.next(), out);
         }
@@ -162,7 +162,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             return None;
         }
         if others {
-            self.act_on_members(out);
+            self.on_members_changed(out);
         }
         Some(new)
     }
@@ -173,7 +173,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.persist.truncated(from);
         out.note(|| Event::LogTruncated { from, through, leader });
         if self.on(Rule::ConfigurationFollowsLog) && self.members.truncated(from) {
-            self.act_on_members(out);
+            self.on_members_changed(out);
         }
     }
 }
@@ -191,7 +191,7 @@ fn is_well_formed(append: &AppendEntries, may_have_holes: bool) -> bool {
             let is_sound = match entry.kind {
                 EntryKind::Command | EntryKind::NoOp | EntryKind::Tick => true,
                 EntryKind::Configuration => Membership::decode(entry.payload).is_some(),
-                EntryKind::Elided => may_have_holes && LeftOut::decode(entry.payload).is_some(),
+                EntryKind::Elided => may_have_holes && ElidedPayload::decode(entry.payload).is_some(),
             };
             index.0 += run.count() as u64;
             term = entry.term;

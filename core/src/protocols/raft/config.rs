@@ -39,7 +39,7 @@ pub struct Config<R = AllOn> {
     /// The safety and liveness rules that are enabled.
     pub rules: R,
     /// Snapshot triggers and transfer limits.
-    pub snapshots: Snapshots,
+    pub snapshots: SnapshotConfig,
     /// A leader that hears from no quorum for an election timeout steps down (thesis §6.2), and a node that hears from
     /// a leader grants no votes (§4.2.3). Leases depend on both.
     pub check_quorum: bool,
@@ -57,7 +57,7 @@ pub struct Config<R = AllOn> {
 /// Snapshot triggers and transfer limits (Raft paper §7; thesis §5.1). Zero disables a trigger. If all triggers are
 /// disabled, a node takes snapshots only on request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Snapshots {
+pub struct SnapshotConfig {
     /// Take a snapshot once this many entries have been applied since the last one.
     pub threshold: u32,
     /// Take a snapshot once the log has grown by this many payload bytes since the last compaction.
@@ -74,7 +74,7 @@ pub struct Snapshots {
     pub max_bytes: u32,
 }
 
-impl Default for Snapshots {
+impl Default for SnapshotConfig {
     fn default() -> Self {
         Self {
             threshold: 0,
@@ -92,7 +92,7 @@ impl<R: Rules> Config<R> {
     #[must_use]
     pub fn new(voters: Vec<NodeId>, rules: R) -> Self {
         Self {
-            voters: crate::few::distinct(voters),
+            voters: crate::small_sort::distinct(voters),
             election_timeout: (TimeDelta::from_millis(150), TimeDelta::from_millis(300)),
             heartbeat: TimeDelta::from_millis(50),
             pre_vote: true,
@@ -104,7 +104,7 @@ impl<R: Rules> Config<R> {
             max_uncommitted_bytes: 32 << 20,
             max_entry_bytes: 1 << 20,
             rules,
-            snapshots: Snapshots::default(),
+            snapshots: SnapshotConfig::default(),
             check_quorum: true,
             drift_bound_ppm: 20_000,
             leader_zones: Vec::new(),
@@ -170,7 +170,7 @@ impl<R: Rules> Config<R> {
             }
         }
         let mut placed: Vec<NodeId> = self.leader_zones.iter().flatten().copied().collect();
-        crate::few::sort(&mut placed, |a, b| a < b);
+        crate::small_sort::sort(&mut placed, |a, b| a < b);
         if let Some(pair) = placed.windows(2).find(|pair| pair[0] == pair[1]) {
             return Err(ConfigError::ZoneTwice { node: pair[0] });
         }

@@ -30,8 +30,8 @@ use crate::types::{NodeId, Now, TimeDelta};
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     /// Whether pending writes have made no progress for the minimum election timeout.
-    pub(super) fn disk_hangs(&self, now: Now) -> bool {
-        self.persist.waits(now.mono) >= self.config.election_timeout.0 && self.on(Rule::LeaderDiskWorks)
+    pub(super) fn is_disk_stalled(&self, now: Now) -> bool {
+        self.persist.stall_time(now.mono) >= self.config.election_timeout.0 && self.on(Rule::LeaderDiskWorks)
     }
 
     /// Gives up leadership if only this leader's disk is blocking clients. Called on every heartbeat. Returns whether
@@ -65,17 +65,17 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     fn most_durable(&self, now: Now) -> Option<NodeId> {
         let Role::Leader(leader) = &self.role else { return None };
         let followers = leader.progress.iter().take(leader.followers());
-        let answers = followers.filter(|progress| {
-            let heard = now.mono - leader.rounds.heard(progress.node) < self.config.election_timeout.0;
+        let responses = followers.filter(|progress| {
+            let heard = now.mono - leader.rounds.last_contact(progress.node) < self.config.election_timeout.0;
             heard && self.membership().is_voter(progress.node)
         });
         let zone = |node| self.zone_of(node).unwrap_or(u32::MAX);
-        let best = answers.max_by_key(|progress| (progress.matched, Reverse((zone(progress.node), progress.node))));
+        let best = responses.max_by_key(|progress| (progress.matched, Reverse((zone(progress.node), progress.node))));
         best.map(|progress| progress.node)
     }
 
     /// Excludes a clock jump of `time` from the measured disk stall.
-    pub(super) fn disk_did_not_wait(&mut self, time: TimeDelta) {
+    pub(super) fn discount_clock_jump(&mut self, time: TimeDelta) {
         self.persist.clock_skipped(time);
         if let Role::Leader(leader) = &mut self.role {
             leader.disk.1 = leader.disk.1 + time;
@@ -84,8 +84,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
 
     /// Handles an election timeout while the disk is stalled: resets the timer instead of campaigning. A candidate
     /// keeps its role, because its own vote may still become durable.
-    pub(super) fn leave_to_others(&mut self, now: Now, out: &mut Effects) {
-        let waited = self.persist.waits(now.mono);
+    pub(super) fn skip_campaign(&mut self, now: Now, out: &mut Effects) {
+        let waited = self.persist.stall_time(now.mono);
         out.note(|| Event::DiskHangs { waited });
         if let Role::Follower { leader: Some(_) } = self.role {
             self.become_follower(now, None, FollowerReason::DiskHangs, out);

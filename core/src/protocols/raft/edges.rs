@@ -37,13 +37,13 @@ use crate::types::{Digest, LogIndex, NodeId, Now};
 
 /// A projection that the executor is creating for an edge.
 #[derive(Clone, Debug)]
-pub(super) struct Projecting {
+pub(super) struct PendingProjection {
     edge: Arc<Edge>,
     /// Metadata at the requested index. The digest is filled in when the data arrives.
     meta: SnapshotMeta,
 }
 
-impl Projecting {
+impl PendingProjection {
     pub(super) fn index(&self) -> LogIndex {
         self.meta.index
     }
@@ -78,10 +78,10 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
 
     /// Handles a filtered AppendEntries request. The store must have been created for the same subscription.
     pub(super) fn on_feed_edge(&mut self, now: Now, leader: NodeId, feed: &mut FeedEdge, out: &mut Effects) {
-        self.take_fed(now, leader, feed.subscription, &mut feed.append, out);
+        self.accept_feed(now, leader, feed.subscription, &mut feed.append, out);
     }
 
-    pub(super) fn take_fed(
+    pub(super) fn accept_feed(
         &mut self,
         now: Now,
         leader: NodeId,
@@ -94,23 +94,23 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             None => false,
         };
         if made_for_it || append.term < self.hard.current_term {
-            return self.take_append(now, leader, append, out);
+            return self.accept_append(now, leader, append, out);
         }
         if self.follow(now, leader, out) {
-            let after = self.persist.promise(LogIndex::ZERO);
+            let after = self.persist.barrier(LogIndex::ZERO);
             self.reply(leader, AppendOutcome::OtherSubscription, append.round, after, out);
         }
     }
 
     /// Whether the store may be reset to this snapshot. The snapshot must be a projection whose last entry is beyond
     /// the commit index and not already in the log.
-    pub(super) fn may_start_anew(&self, meta: &SnapshotMeta) -> bool {
+    pub(super) fn may_reset_store(&self, meta: &SnapshotMeta) -> bool {
         let later = meta.index > self.commit_index && self.log.term_at(meta.index) != Some(meta.term);
         meta.subscription.is_some() && later
     }
 
     /// Handles an edge's report of a subscription mismatch by requesting a new projection for it.
-    pub(super) fn on_other_subscription(&mut self, follower: NodeId, out: &mut Effects) {
+    pub(super) fn on_subscription_mismatch(&mut self, follower: NodeId, out: &mut Effects) {
         let Some((position, progress)) = self.progress_of(follower) else {
             out.note(|| Event::MessageIgnored { from: follower, reason: IgnoreReason::WrongRole });
             return;
@@ -138,7 +138,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let Some((term, log_time)) = entry.or(held.map(|meta| (meta.term, meta.log_time))) else { return };
         let (membership, subscription) = (membership.clone(), Some(edge.subscription()));
         let meta = SnapshotMeta { index, term, log_time, membership, digest: Digest(0), subscription };
-        self.snapshots.projecting = Some(Projecting { edge: Arc::clone(&edge), meta });
+        self.snapshots.projecting = Some(PendingProjection { edge: Arc::clone(&edge), meta });
         out.project(index, edge);
     }
 
@@ -146,9 +146,9 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     /// index than requested. If the edge has left or changed its subscription in the meantime, nothing is sent, and its
     /// next reply triggers a retry.
     pub(super) fn on_projected(&mut self, index: LogIndex, digest: Digest, data: Bytes, out: &mut Effects) {
-        let Some(Projecting { edge, meta }) = self.snapshots.projecting.take() else { return };
+        let Some(PendingProjection { edge, meta }) = self.snapshots.projecting.take() else { return };
         if !out.check(
-            index <= self.apply_asked,
+            index <= self.apply_requested,
             "a projection's index does not exceed the last index sent to the state machine",
         ) {
             return;

@@ -5,14 +5,14 @@
 //!
 //! Only the `become_…` functions in this module change the role.
 
-use super::lease::Rounds;
+use super::lease::HeartbeatRounds;
 use super::message::{Message, RequestVote, RequestVoteReply};
 use super::observers::Observers;
 use super::pending_bytes::PendingBytes;
 use super::reads::LeaderReads;
-use super::role::{Heard, Leader, Role, Votes};
-use super::{Effects, Event, FollowerReason, IgnoreReason, Raft, Refusal, TimerReason};
-use crate::entry::{Class, EntryKind, Proposal, Tags};
+use super::role::{LeaderContact, Leader, Role, Votes};
+use super::{Effects, Event, FollowerReason, IgnoreReason, Raft, VoteRejection, TimerReason};
+use crate::entry::{DurabilityClass, EntryKind, Proposal, Tags};
 use crate::protocol::{Outcome, TimerKind};
 use crate::quorum::QuorumSystem;
 use crate::rules::{Rule, Rules};
@@ -21,8 +21,8 @@ use crate::types::{ClientId, LogIndex, NodeId, Now, RequestNumber, Term};
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     /// Starts a pre-vote or an election after an election timeout (§5.2).
     pub(super) fn campaign(&mut self, now: Now, out: &mut Effects) {
-        if self.disk_hangs(now) {
-            return self.leave_to_others(now, out);
+        if self.is_disk_stalled(now) {
+            return self.skip_campaign(now, out);
         }
         if self.config.pre_vote { self.become_pre_candidate(now, out) } else { self.become_candidate(now, false, out) }
     }
@@ -45,12 +45,12 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         out: &mut Effects,
     ) {
         let was_leader = matches!(self.role, Role::Leader(_));
-        let heard = leader.map(|leader| Heard { leader, at: now.mono });
+        let heard = leader.map(|leader| LeaderContact { leader, at: now.mono });
         let before = std::mem::replace(&mut self.role, Role::Follower { leader: heard });
         if let Role::Leader(leader) = before {
             let Leader { waiting, reads, .. } = *leader;
             for waiting in waiting {
-                out.answer(waiting.client, waiting.number, Outcome::Unknown);
+                out.respond(waiting.client, waiting.number, Outcome::Unknown);
             }
             self.abandon_leader_reads(reads, out);
         }
@@ -110,7 +110,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     /// Becomes the leader and appends a no-op entry, so that entries from earlier terms can be committed (§5.4.2, §8).
     fn become_leader(&mut self, now: Now, out: &mut Effects) {
         let next = self.log.last_index().next();
-        let progress = self.first_progress(next);
+        let progress = self.initial_progress(next);
         out.note(|| Event::BecameLeader {
             term: self.hard.current_term,
             votes: self
@@ -132,26 +132,26 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             waiting: std::collections::VecDeque::new(),
             early: std::collections::VecDeque::new(),
             uncommitted,
-            rounds: Rounds::new(now.mono),
+            rounds: HeartbeatRounds::new(now.mono),
             reads: LeaderReads::default(),
             disk: (LogIndex::ZERO, now.mono),
             transfer: None,
-            calm_since: now.mono,
+            stable_since: now.mono,
             behind: self.membership().learners.clone(),
         }));
-        self.follow_transfer(self.id, out);
+        self.report_transfer(self.id, out);
         self.arm(TimerKind::Heartbeat, now.mono, self.config.heartbeat);
         let no_op = Proposal {
             client: ClientId(0),
             number: RequestNumber(0),
-            class: Class::Critical,
+            class: DurabilityClass::Critical,
             tags: Tags::new(),
             payload: bytes::Bytes::new(),
         };
         self.append_as_leader(now, EntryKind::NoOp, [no_op], out);
         self.start_round(now);
         self.replicate_to_all(out);
-        self.remind_observers(out);
+        self.heartbeat_observers(out);
     }
 
     fn vote_request(&self, term: Term, transfer: bool) -> RequestVote {
@@ -165,14 +165,14 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     }
 
     /// Returns the reason to reject a vote or pre-vote in `request.term`, or `None` if it may be granted.
-    fn refusal(&self, candidate: NodeId, request: &RequestVote) -> Option<Refusal> {
+    fn vote_rejection(&self, candidate: NodeId, request: &RequestVote) -> Option<VoteRejection> {
         let same_term = request.term == self.hard.current_term;
         match self.hard.voted_for {
-            _ if request.term < self.hard.current_term => Some(Refusal::StaleTerm),
+            _ if request.term < self.hard.current_term => Some(VoteRejection::StaleTerm),
             Some(other) if same_term && other != candidate && self.on(Rule::OneVotePerTerm) => {
-                Some(Refusal::AlreadyVotedFor(other))
+                Some(VoteRejection::AlreadyVotedFor(other))
             }
-            _ if !self.is_up_to_date(request) && self.on(Rule::UpToDateCheck) => Some(Refusal::LogBehind),
+            _ if !self.is_up_to_date(request) && self.on(Rule::UpToDateCheck) => Some(VoteRejection::LogBehind),
             _ => None,
         }
     }
@@ -193,7 +193,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         pre_vote: bool,
         candidate: NodeId,
         request: &RequestVote,
-        refusal: Option<Refusal>,
+        rejection: Option<VoteRejection>,
         out: &mut Effects,
     ) {
         out.note(|| Event::VoteDecided {
@@ -202,7 +202,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             candidate,
             candidate_last: (request.last_log_index, request.last_log_term),
             own_last: (self.log.last_index(), self.log.last_term()),
-            refusal,
+            refusal: rejection,
         });
     }
 
@@ -210,20 +210,20 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     /// can catch up instead of being rejected forever. Granting a pre-vote is not binding and does not reset the
     /// election timer.
     pub(super) fn on_pre_vote(&mut self, now: Now, candidate: NodeId, request: &RequestVote, out: &mut Effects) {
-        let refusal = match self.live_leader(now) {
-            Some(leader) if request.term >= self.hard.current_term => Some(Refusal::LeaderAlive(leader)),
+        let rejection = match self.live_leader(now) {
+            Some(leader) if request.term >= self.hard.current_term => Some(VoteRejection::LeaderAlive(leader)),
             // A real vote could not be persisted, so it would never be sent.
-            Some(_) | None if self.disk_hangs(now) => Some(Refusal::DiskHangs),
+            Some(_) | None if self.is_disk_stalled(now) => Some(VoteRejection::DiskHangs),
             Some(_) | None => {
                 let lease = self.vote_lease(now).filter(|_| request.term >= self.hard.current_term);
-                lease.or_else(|| self.refusal(candidate, request))
+                lease.or_else(|| self.vote_rejection(candidate, request))
             }
         };
-        self.note_vote(true, candidate, request, refusal, out);
-        let vote_granted = refusal.is_none();
+        self.note_vote(true, candidate, request, rejection, out);
+        let vote_granted = rejection.is_none();
         let term = if vote_granted { request.term } else { self.hard.current_term };
         // A rejection reveals our current term, so that term must be durable first.
-        let after = if vote_granted { None } else { self.persist.promise(LogIndex::ZERO) };
+        let after = if vote_granted { None } else { self.persist.barrier(LogIndex::ZERO) };
         out.send(candidate, Message::PreVoteReply(RequestVoteReply { term, vote_granted }), after);
     }
 
@@ -258,7 +258,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let Role::PreCandidate { votes } = &self.role else { return };
         if self.quorum.is_quorum(|voter| votes.granted(voter)) {
             self.become_candidate(now, false, out);
-        } else if !self.quorum.is_quorum(|voter| !votes.refused(voter)) {
+        } else if !self.quorum.is_quorum(|voter| !votes.rejected(voter)) {
             self.become_follower(now, None, FollowerReason::PreVoteLost, out);
         }
     }
@@ -273,26 +273,26 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             // The vote lease does not block a repeat of an existing vote. Higher terms are checked in `receive`.
             request.term == self.hard.current_term && !request.transfer && !same_vote
         });
-        let refusal = match &self.role {
+        let rejection = match &self.role {
             // A leader or candidate has voted for itself in its term.
             Role::Leader(_) | Role::Candidate { .. } if request.term == self.hard.current_term => {
-                self.refusal(candidate, request).or(Some(Refusal::AlreadyVotedFor(self.id)))
+                self.vote_rejection(candidate, request).or(Some(VoteRejection::AlreadyVotedFor(self.id)))
             }
             Role::Leader(_) | Role::Candidate { .. } | Role::Follower { .. } | Role::PreCandidate { .. } => {
-                self.refusal(candidate, request).or(lease)
+                self.vote_rejection(candidate, request).or(lease)
             }
         };
-        if refusal.is_none() {
+        if rejection.is_none() {
             if self.hard.voted_for != Some(candidate) {
                 self.hard.voted_for = Some(candidate);
                 self.persist.hard_changed();
             }
             self.restart_election_timer(now, TimerReason::GrantedVote, out);
         }
-        let after = if self.on(Rule::PersistVoteBeforeReply) { self.persist.promise(LogIndex::ZERO) } else { None };
-        let reply = RequestVoteReply { term: self.hard.current_term, vote_granted: refusal.is_none() };
+        let after = if self.on(Rule::PersistVoteBeforeReply) { self.persist.barrier(LogIndex::ZERO) } else { None };
+        let reply = RequestVoteReply { term: self.hard.current_term, vote_granted: rejection.is_none() };
         out.send(candidate, Message::RequestVoteReply(reply), after);
-        self.note_vote(false, candidate, request, refusal, out);
+        self.note_vote(false, candidate, request, rejection, out);
     }
 
     pub(super) fn on_request_vote_reply(

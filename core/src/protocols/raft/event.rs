@@ -5,9 +5,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::reason::{CommitReason, FollowerReason, IgnoreReason, Limit, Refusal, SnapshotReason, TimerReason};
+use super::reason::{CommitReason, FollowerReason, IgnoreReason, Limit, VoteRejection, SnapshotReason, TimerReason};
 use crate::membership::Membership;
-use crate::protocol::{ChangeFate, ChangeRefusal, ReadConsistency, TransferRefusal};
+use crate::protocol::{ChangeOutcome, ChangeRejection, ReadConsistency, TransferRejection};
 use crate::types::{LogIndex, NodeId, Term, TimeDelta};
 
 /// An action or observation of a Raft node. Variant order defines the wire tags, so add new variants at the end.
@@ -77,7 +77,7 @@ pub enum Event {
         /// The voter's own last entry: index and term.
         own_last: (LogIndex, Term),
         /// The reason for the rejection, or `None` if the vote was granted.
-        refusal: Option<Refusal>,
+        refusal: Option<VoteRejection>,
     },
     /// A candidate counted a vote or pre-vote.
     VoteCounted {
@@ -184,7 +184,7 @@ pub enum Event {
     /// A membership change was rejected. Nothing was appended.
     ChangeRefused {
         /// The reason for the rejection.
-        reason: ChangeRefusal,
+        reason: ChangeRejection,
     },
     /// The node requested a snapshot of its state machine (§7).
     SnapshotStarted {
@@ -366,7 +366,7 @@ pub enum Event {
         /// The requested target.
         to: NodeId,
         /// The reason for the rejection.
-        reason: TransferRefusal,
+        reason: TransferRejection,
     },
     /// Proposals were rejected because a leadership transfer is in progress (thesis §3.10).
     ProposalRefusedInTransfer {
@@ -431,7 +431,7 @@ pub enum Event {
         /// The log index at which the change was appended.
         index: LogIndex,
         /// The outcome.
-        fate: ChangeFate,
+        fate: ChangeOutcome,
     },
     /// A leadership transfer that this node started has ended, and the leader is known.
     TransferOver {

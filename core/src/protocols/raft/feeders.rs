@@ -24,7 +24,7 @@ use super::{CommitReason, Effects, Event, IgnoreReason, Raft};
 use crate::entry::Entries;
 use crate::quorum::QuorumSystem;
 use crate::rules::{Rule, Rules};
-use crate::snapshot::Base;
+use crate::snapshot::LogBase;
 use crate::types::{NodeId, Now};
 
 /// Sends `append` to a node that has a feeder, either as a `Relay` to the feeder or directly. Only entries already sent
@@ -32,7 +32,7 @@ use crate::types::{NodeId, Now};
 #[inline(never)]
 pub(super) fn send(leader: &Leader, position: usize, feeder: NodeId, append: AppendEntries, out: &mut Effects) {
     let Some(progress) = leader.progress.get(position) else { return };
-    let last = append.entries.last().map(|entry| Base { index: entry.index, term: entry.term });
+    let last = append.entries.last().map(|entry| LogBase { index: entry.index, term: entry.term });
     let near = leader.progress_of(feeder).filter(|near| near.mode == Mode::Replicate);
     match (last, near) {
         (Some(last), Some(near))
@@ -55,7 +55,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let Role::Leader(leader) = &self.role else { return };
         let own = self.config.zone_of(self.id);
         let elsewhere = |node| self.config.zone_of(node).filter(|zone| Some(*zone) != own);
-        let is_heard = |node| now.mono - leader.rounds.heard(node) <= self.config.election_timeout.1;
+        let is_heard = |node| now.mono - leader.rounds.last_contact(node) <= self.config.election_timeout.1;
         let fit = |near: &&Progress| {
             near.mode == Mode::Replicate && self.membership().is_voter(near.node) && is_heard(near.node)
         };
@@ -126,7 +126,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
         match subscription {
             None => self.on_append_entries(now, *leader, append, out),
-            Some(subscription) => self.take_fed(now, *leader, *subscription, append, out),
+            Some(subscription) => self.accept_feed(now, *leader, *subscription, append, out),
         }
     }
 }

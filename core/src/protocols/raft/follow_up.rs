@@ -8,7 +8,7 @@
 
 use super::role::Role;
 use super::{Effects, Raft};
-use crate::protocol::{Applied, Outcome};
+use crate::protocol::{ApplyResult, Outcome};
 use crate::quorum::QuorumSystem;
 use crate::rules::{Rule, Rules};
 use crate::types::{LogIndex, Now, WriteId};
@@ -19,7 +19,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     pub(super) fn follow_up(&mut self, now: Now, out: &mut Effects) {
         loop {
             if self.unsettled {
-                self.tend_members(now, out);
+                self.advance_membership(now, out);
             }
             self.feed_observers(out);
             self.snapshot_ready(now, out);
@@ -30,7 +30,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             if !out.is_immediate() {
                 return self.apply_ready(out);
             }
-            if !self.count_as_done(now, is_durable, out) {
+            if !self.mark_complete(now, is_durable, out) {
                 return;
             }
         }
@@ -38,9 +38,9 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
 
     /// Handles a completed write, after which the node's own vote or its copy of the entries may count towards a
     /// quorum.
-    pub(super) fn on_written(&mut self, now: Now, ticket: WriteId, out: &mut Effects) {
+    pub(super) fn on_written(&mut self, now: Now, write_id: WriteId, out: &mut Effects) {
         let names_entry = self.on(Rule::WrittenNamesEntry);
-        self.persist.complete(now.mono, ticket, self.hard.current_term, &self.log, names_entry);
+        self.persist.complete(now.mono, write_id, self.hard.current_term, &self.log, names_entry);
         self.on_durable(now, out);
     }
 
@@ -52,7 +52,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             Role::Candidate { own_vote, .. } if self.persist.is_complete(*own_vote) => self.count_own_vote(now, out),
             Role::Leader(_) => {
                 self.advance_commit(out);
-                self.answer_early(out);
+                self.ack_early(out);
             }
             Role::Follower { .. } | Role::PreCandidate { .. } | Role::Candidate { .. } => {}
         }
@@ -61,15 +61,15 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     /// Marks this step's write and apply requests as complete, for an immediate executor. Returns whether `follow_up`
     /// needs another iteration.
     #[inline]
-    fn count_as_done(&mut self, now: Now, is_durable: bool, out: &mut Effects) -> bool {
+    fn mark_complete(&mut self, now: Now, is_durable: bool, out: &mut Effects) -> bool {
         let commit_index = self.commit_index;
         if is_durable {
             self.on_durable(now, out);
         }
         self.apply_ready(out);
-        let applied = self.last_applied < self.apply_asked && !self.snapshots.is_installing();
+        let applied = self.last_applied < self.apply_requested && !self.snapshots.is_installing();
         if applied {
-            self.last_applied = self.apply_asked;
+            self.last_applied = self.apply_requested;
             self.snapshot_ready(now, out);
         }
         self.commit_index > commit_index || self.persist.is_open() || applied && self.has_reads()
@@ -82,20 +82,20 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             return; // The log continues from a snapshot that has not been restored yet.
         }
         let through = self.commit_index.min(self.persist.durable());
-        if through > self.apply_asked {
-            out.apply(self.apply_asked.next(), through);
-            self.apply_asked = through;
+        if through > self.apply_requested {
+            out.apply(self.apply_requested.next(), through);
+            self.apply_requested = through;
         }
     }
 
     /// Advances `last_applied` and responds to the clients that were waiting for the applied entries.
-    pub(super) fn on_applied(&mut self, through: LogIndex, results: Vec<Applied>, out: &mut Effects) {
+    pub(super) fn on_applied(&mut self, through: LogIndex, results: Vec<ApplyResult>, out: &mut Effects) {
         self.last_applied = self.last_applied.max(through);
         let Role::Leader(leader) = &mut self.role else { return };
-        for Applied { index, result, .. } in results {
+        for ApplyResult { index, result, .. } in results {
             while leader.waiting.pop_front_if(|waiting| waiting.index < index).is_some() {}
             if let Some(waiting) = leader.waiting.pop_front_if(|waiting| waiting.index == index) {
-                out.answer(waiting.client, waiting.number, Outcome::Applied { index, result });
+                out.respond(waiting.client, waiting.number, Outcome::Applied { index, result });
             }
         }
     }

@@ -21,7 +21,7 @@ use smallvec::SmallVec;
 
 use super::message::RequestVote;
 use super::role::Role;
-use super::{Effects, Event, FollowerReason, Raft, Refusal};
+use super::{Effects, Event, FollowerReason, Raft, VoteRejection};
 use crate::quorum::QuorumSystem;
 use crate::rules::{Rule, Rules};
 use crate::types::{LogIndex, MonoTime, NodeId, Now, TimeDelta};
@@ -31,7 +31,7 @@ const MAX_OUTSTANDING: usize = 64;
 
 /// The leader's heartbeat rounds in its current term.
 #[derive(Clone, Debug)]
-pub(super) struct Rounds {
+pub(super) struct HeartbeatRounds {
     /// The time at which this node became leader.
     since: MonoTime,
     /// The latest round; 0 before the first.
@@ -51,12 +51,12 @@ pub(super) struct Rounds {
 struct Contact {
     node: NodeId,
     /// The time of the peer's last reply.
-    heard: MonoTime,
+    last_contact: MonoTime,
     /// The latest round that the peer acknowledged.
     round: u64,
 }
 
-impl Rounds {
+impl HeartbeatRounds {
     pub(super) fn new(since: MonoTime) -> Self {
         Self {
             since,
@@ -92,19 +92,19 @@ impl Rounds {
     /// Records a peer's reply to an append of this term. `likely` is the peer's position once all peers have replied,
     /// and is tried first. Returns whether this is the peer's first reply to the round.
     #[inline]
-    fn answered(&mut self, node: NodeId, likely: usize, round: u64, now: MonoTime) -> bool {
+    fn record_reply(&mut self, node: NodeId, likely: usize, round: u64, now: MonoTime) -> bool {
         let round = if round <= self.started { round } else { 0 };
         let is_there = self.contacts.get(likely).is_some_and(|contact| contact.node == node);
         match if is_there { Ok(likely) } else { self.position_of(node) } {
             Ok(position) => {
                 let Some(contact) = self.contacts.get_mut(position) else { return false };
-                contact.heard = now;
+                contact.last_contact = now;
                 let news = round > contact.round;
                 contact.round = contact.round.max(round);
                 news
             }
             Err(position) => {
-                self.contacts.insert(position, Contact { node, heard: now, round });
+                self.contacts.insert(position, Contact { node, last_contact: now, round });
                 round > 0
             }
         }
@@ -119,8 +119,8 @@ impl Rounds {
     }
 
     /// The time of `node`'s last reply, or the start of this leadership if it has not replied.
-    pub(super) fn heard(&self, node: NodeId) -> MonoTime {
-        self.contact(node).map_or(self.since, |contact| contact.heard)
+    pub(super) fn last_contact(&self, node: NodeId) -> MonoTime {
+        self.contact(node).map_or(self.since, |contact| contact.last_contact)
     }
 
     fn round_of(&self, node: NodeId) -> u64 {
@@ -144,7 +144,7 @@ impl Rounds {
     }
 
     /// Returns the time remaining on the lease, or `None` if there is no valid lease.
-    fn lease_left(&self, now: MonoTime, lease: TimeDelta) -> Option<TimeDelta> {
+    fn lease_remaining(&self, now: MonoTime, lease: TimeDelta) -> Option<TimeDelta> {
         let left = self.lease_from.filter(|_| !self.lease_given_up).map(|from| (from + lease) - now)?;
         (left > TimeDelta(0)).then_some(left)
     }
@@ -152,33 +152,33 @@ impl Rounds {
 
 /// The end of a node's vote lease, and the leader that it heard from (`None` after a restart).
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Silence {
+pub(super) struct VoteLeaseState {
     pub(super) until: MonoTime,
     pub(super) leader: Option<NodeId>,
 }
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     /// Starts the vote lease: the node grants no vote for the shortest election timeout (thesis §4.2.3).
-    pub(super) fn promise_silence(&mut self, now: Now, leader: Option<NodeId>) {
-        self.silence = Silence { until: now.mono + self.config.election_timeout.0, leader };
+    pub(super) fn start_vote_lease(&mut self, now: Now, leader: Option<NodeId>) {
+        self.vote_lease = VoteLeaseState { until: now.mono + self.config.election_timeout.0, leader };
     }
 
     /// Returns a rejection reason if the vote lease forbids voting now. Without the vote lease, the leader's lease is
     /// unsafe, and a previously partitioned node can depose a healthy leader.
-    pub(super) fn vote_lease(&self, now: Now) -> Option<Refusal> {
+    pub(super) fn vote_lease(&self, now: Now) -> Option<VoteRejection> {
         if !self.config.check_quorum || !self.on(Rule::VoteLease) {
             return None;
         }
         if let Role::Leader(_) = self.role {
-            return Some(Refusal::LeaderAlive(self.id));
+            return Some(VoteRejection::LeaderAlive(self.id));
         }
-        let refusal = self.silence.leader.map_or(Refusal::JustRestarted, Refusal::LeaderAlive);
-        (now.mono < self.silence.until).then_some(refusal)
+        let rejection = self.vote_lease.leader.map_or(VoteRejection::JustRestarted, VoteRejection::LeaderAlive);
+        (now.mono < self.vote_lease.until).then_some(rejection)
     }
 
     /// Returns the reason to ignore a RequestVote entirely, if any (thesis §4.2.3: "it does not update its term or
     /// grant its vote").
-    pub(super) fn ignores_candidate(&self, now: Now, request: &RequestVote) -> Option<Refusal> {
+    pub(super) fn ignores_candidate(&self, now: Now, request: &RequestVote) -> Option<VoteRejection> {
         self.vote_lease(now).filter(|_| !request.transfer && request.term > self.hard.current_term)
     }
 
@@ -197,7 +197,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         if !anybody && position >= leader.followers() {
             return Some(position);
         }
-        if leader.rounds.answered(from, position, round, now.mono) && round > leader.rounds.confirmed {
+        if leader.rounds.record_reply(from, position, round, now.mono) && round > leader.rounds.confirmed {
             self.confirm_rounds(now);
         }
         Some(position)
@@ -208,7 +208,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     pub(super) fn confirm_rounds(&mut self, now: Now) {
         let from_send = self.on(Rule::LeaseFromSend);
         let own = self.id;
-        let anybody = self.anybody_confirms();
+        let anybody = self.all_members_quorum();
         let Role::Leader(leader) = &mut self.role else { return };
         let rounds = &mut leader.rounds;
         let quorum = anybody.as_ref().unwrap_or(&self.quorum);
@@ -218,19 +218,19 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             return;
         }
         let confirmed =
-            quorum.held_by_quorum(|voter| LogIndex(if voter == own { rounds.started } else { rounds.round_of(voter) }));
+            quorum.quorum_index(|voter| LogIndex(if voter == own { rounds.started } else { rounds.round_of(voter) }));
         if confirmed.0 > rounds.confirmed {
             rounds.confirm(confirmed.0, now.mono, from_send);
         }
     }
 
     /// Returns the time remaining on this leader's lease, or `None` if it has no valid lease.
-    pub(super) fn lease_left(&self, now: Now) -> Option<TimeDelta> {
+    pub(super) fn lease_remaining(&self, now: Now) -> Option<TimeDelta> {
         let Role::Leader(leader) = &self.role else { return None };
         if !self.config.check_quorum {
             return None;
         }
-        leader.rounds.lease_left(now.mono, self.config.lease())
+        leader.rounds.lease_remaining(now.mono, self.config.lease())
     }
 
     /// Steps down if no quorum has responded within the maximum election timeout (thesis §6.2). Otherwise clients would
@@ -242,8 +242,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
         let within = self.config.election_timeout.1;
         let own = self.id;
-        let is_heard = |voter: NodeId| voter == own || now.mono - leader.rounds.heard(voter) <= within;
-        if self.anybody_confirms().as_ref().unwrap_or(&self.quorum).is_quorum(is_heard) {
+        let is_heard = |voter: NodeId| voter == own || now.mono - leader.rounds.last_contact(voter) <= within;
+        if self.all_members_quorum().as_ref().unwrap_or(&self.quorum).is_quorum(is_heard) {
             return true;
         }
         out.note(|| Event::QuorumUnheard {
@@ -267,42 +267,42 @@ mod tests {
 
     #[test]
     fn lease_starts_when_confirmed_round_was_sent() {
-        let mut rounds = Rounds::new(MonoTime(0));
+        let mut rounds = HeartbeatRounds::new(MonoTime(0));
         rounds.start(MonoTime(10));
         rounds.start(MonoTime(60));
         rounds.confirm(1, MonoTime(90), true);
-        assert_eq!(rounds.lease_left(MonoTime(90), LEASE), Some(TimeDelta(20)));
-        assert_eq!(rounds.lease_left(MonoTime(110), LEASE), None);
+        assert_eq!(rounds.lease_remaining(MonoTime(90), LEASE), Some(TimeDelta(20)));
+        assert_eq!(rounds.lease_remaining(MonoTime(110), LEASE), None);
         rounds.confirm(2, MonoTime(95), true);
-        assert_eq!(rounds.lease_left(MonoTime(110), LEASE), Some(TimeDelta(50)));
+        assert_eq!(rounds.lease_remaining(MonoTime(110), LEASE), Some(TimeDelta(50)));
         // With `raft.lease-from-send` disabled, the lease starts when the reply arrives.
         rounds.start(MonoTime(120));
         rounds.confirm(3, MonoTime(150), false);
-        assert_eq!(rounds.lease_left(MonoTime(240), LEASE), Some(TimeDelta(10)));
+        assert_eq!(rounds.lease_remaining(MonoTime(240), LEASE), Some(TimeDelta(10)));
     }
 
     #[test]
     fn relinquished_lease_is_not_renewed() {
-        let mut rounds = Rounds::new(MonoTime(0));
+        let mut rounds = HeartbeatRounds::new(MonoTime(0));
         rounds.give_up_lease();
         rounds.start(MonoTime(10));
         rounds.confirm(1, MonoTime(20), true);
-        assert_eq!(rounds.lease_left(MonoTime(20), LEASE), None);
+        assert_eq!(rounds.lease_remaining(MonoTime(20), LEASE), None);
     }
 
     #[test]
     fn ack_of_unknown_round_is_ignored() {
-        let mut rounds = Rounds::new(MonoTime(0));
+        let mut rounds = HeartbeatRounds::new(MonoTime(0));
         rounds.start(MonoTime(1));
-        assert!(!rounds.answered(NodeId(2), 0, 7, MonoTime(2)));
+        assert!(!rounds.record_reply(NodeId(2), 0, 7, MonoTime(2)));
         assert_eq!(rounds.round_of(NodeId(2)), 0);
-        assert!(rounds.answered(NodeId(2), 0, 1, MonoTime(3)) && !rounds.answered(NodeId(2), 5, 1, MonoTime(4)));
-        assert_eq!((rounds.heard(NodeId(2)), rounds.heard(NodeId(3))), (MonoTime(4), MonoTime(0)));
+        assert!(rounds.record_reply(NodeId(2), 0, 1, MonoTime(3)) && !rounds.record_reply(NodeId(2), 5, 1, MonoTime(4)));
+        assert_eq!((rounds.last_contact(NodeId(2)), rounds.last_contact(NodeId(3))), (MonoTime(4), MonoTime(0)));
     }
 
     #[test]
     fn outstanding_rounds_are_bounded() {
-        let mut rounds = Rounds::new(MonoTime(0));
+        let mut rounds = HeartbeatRounds::new(MonoTime(0));
         for at in 0..1_000 {
             rounds.start(MonoTime(at));
         }

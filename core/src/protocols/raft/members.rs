@@ -18,21 +18,21 @@ use super::{Effects, Event, FollowerReason, Log, Raft};
 use crate::edge::Edge;
 use crate::entry::{EntryKind, EntryRef, Proposal};
 use crate::membership::{Membership, MembershipChange};
-use crate::protocol::{ChangeRefusal, OperatorAnswer};
+use crate::protocol::{ChangeRejection, OperatorResponse};
 use crate::quorum::QuorumSystem;
 use crate::rules::{Rule, Rules};
 use crate::types::{ClientId, LogIndex, NodeId, Now, RequestNumber};
 
 /// The recent configurations in the log, including all that truncation could revert to.
 #[derive(Clone, Debug)]
-pub(super) struct Members {
+pub(super) struct ConfigHistory {
     /// Oldest first, starting with the latest configuration known to be committed.
     history: Vec<(LogIndex, Membership)>,
     /// Earlier configurations that a snapshot may still need, oldest first.
     settled: Vec<(LogIndex, Membership)>,
 }
 
-impl Members {
+impl ConfigHistory {
     /// Builds the history from `members` at `index` and the configuration entries after `index` in `log`.
     pub(super) fn starting_with(index: LogIndex, members: Membership, log: &Log) -> Self {
         let mut all = Self { history: vec![(index, members)], settled: Vec::new() };
@@ -43,7 +43,7 @@ impl Members {
     }
 
     /// Returns the configuration at `index`, which must be committed and not before the `needed` index passed to
-    /// [`Members::committed`].
+    /// [`ConfigHistory::committed`].
     pub(super) fn at(&self, index: LogIndex) -> &Membership {
         let before = self.settled.iter().chain(&self.history).take_while(|(at, _)| *at <= index);
         before.last().map_or(&self.history[0].1, |(_, members)| members)
@@ -94,9 +94,9 @@ impl Members {
     }
 
     /// The nodes that receive entries: all members, and leaving nodes until their removal commits. Observers come last.
-    fn fed(&self) -> impl Iterator<Item = (NodeId, Feed)> + use<> {
+    fn replication_targets(&self) -> impl Iterator<Item = (NodeId, Feed)> + use<> {
         let acting = || self.history.iter().rev().take(2).map(|(_, members)| members);
-        let all = crate::few::distinct(acting().flat_map(Membership::members));
+        let all = crate::small_sort::distinct(acting().flat_map(Membership::members));
         let follows = |node: NodeId| acting().any(|members| members.is_full_member(node));
         let (followers, observers): (Vec<_>, Vec<_>) = all.into_iter().partition(|node| follows(*node));
         let fed_by = |feed| move |node| (node, feed);
@@ -104,7 +104,7 @@ impl Members {
     }
 }
 
-impl Members {
+impl ConfigHistory {
     /// Returns `node`'s subscription from the latest configuration, or else from the previous one if that may still be
     /// in use.
     fn edge(&self, node: NodeId) -> Option<&Edge> {
@@ -136,12 +136,12 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     pub(super) fn other_voters(&self) -> impl Iterator<Item = NodeId> + use<R, Q> {
         let own = self.id;
         let Membership { voters, outgoing, .. } = self.membership();
-        crate::few::distinct(voters.iter().chain(outgoing).copied()).into_iter().filter(move |node| *node != own)
+        crate::small_sort::distinct(voters.iter().chain(outgoing).copied()).into_iter().filter(move |node| *node != own)
     }
 
     /// A new leader's initial progress for each node that it replicates to.
-    pub(super) fn first_progress(&self, next: LogIndex) -> smallvec::SmallVec<[Progress; 4]> {
-        let others = self.members.fed().filter(|(node, _)| *node != self.id);
+    pub(super) fn initial_progress(&self, next: LogIndex) -> smallvec::SmallVec<[Progress; 4]> {
+        let others = self.members.replication_targets().filter(|(node, _)| *node != self.id);
         let edge = |node| self.members.edge(node).cloned().map(Arc::new);
         let fresh = |(node, feed)| {
             let mut progress = Progress::new(node, next).with(feed);
@@ -152,10 +152,10 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     }
 
     /// Updates the quorum and the replication targets after the current configuration has changed.
-    pub(super) fn act_on_members(&mut self, out: &mut Effects) {
+    pub(super) fn on_members_changed(&mut self, out: &mut Effects) {
         let (index, members) = self.members.current().clone();
         self.quorum = Q::of(&members, !self.on(Rule::MajorityQuorum));
-        self.votes = self.may_campaign();
+        self.is_promotable = self.may_campaign();
         self.unsettled = true;
         self.adjust_progress();
         out.note(|| Event::MembershipActs { index, members: Box::new(members) });
@@ -163,7 +163,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
 
     fn adjust_progress(&mut self) {
         let next = self.log.last_index().next();
-        let fresh = self.first_progress(next);
+        let fresh = self.initial_progress(next);
         let Role::Leader(leader) = &mut self.role else { return };
         let known = |new: Progress| match leader.progress_of(new.node) {
             Some(known) if known.edge == new.edge => known.clone().with(new.feed).without_feeder(),
@@ -186,28 +186,28 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             }
             Err(reason) => {
                 out.note(|| Event::ChangeRefused { reason });
-                out.answer_operator(OperatorAnswer::ChangeRefused(reason));
+                out.respond_to_operator(OperatorResponse::ChangeRefused(reason));
             }
         }
     }
 
-    fn next_members(&self, change: &MembershipChange) -> Result<Membership, ChangeRefusal> {
+    fn next_members(&self, change: &MembershipChange) -> Result<Membership, ChangeRejection> {
         let Role::Leader(leader) = &self.role else {
-            return Err(ChangeRefusal::NotLeader { leader: self.leader() });
+            return Err(ChangeRejection::NotLeader { leader: self.leader() });
         };
         let (index, current) = self.members.current();
         let pending = current.is_joint() || *index > self.commit_index;
         if pending && self.on(Rule::OneChangeAtATime) {
-            return Err(ChangeRefusal::Pending { index: *index });
+            return Err(ChangeRejection::Pending { index: *index });
         }
         // Until the leader commits in its own term, an earlier leader's change that it has not seen could still commit.
         if self.log.term_at(self.commit_index) != Some(self.hard.current_term) && self.on(Rule::ChangeAfterOwnCommit) {
-            return Err(ChangeRefusal::NothingCommittedInTerm);
+            return Err(ChangeRejection::NothingCommittedInTerm);
         }
-        let next = current.after(change).map_err(ChangeRefusal::Invalid)?;
-        let far = |node: &&NodeId| !leader.progress.iter().any(|other| other.node == **node && self.is_near(other));
+        let next = current.after(change).map_err(ChangeRejection::Invalid)?;
+        let far = |node: &&NodeId| !leader.progress.iter().any(|other| other.node == **node && self.is_nearly_caught_up(other));
         if let Some(behind) = change.promote.iter().find(far).filter(|_| self.on(Rule::PromoteCaughtUp)) {
-            return Err(ChangeRefusal::NotCaughtUp(*behind));
+            return Err(ChangeRejection::NotCaughtUp(*behind));
         }
         let same_voters = next.voters == current.voters;
         let outgoing = if same_voters || !self.on(Rule::JointConsensus) { Vec::new() } else { current.voters.clone() };
@@ -215,7 +215,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     }
 
     /// Whether a follower is within one AppendEntries batch of the leader's log.
-    pub(super) fn is_near(&self, progress: &Progress) -> bool {
+    pub(super) fn is_nearly_caught_up(&self, progress: &Progress) -> bool {
         let close = LogIndex(self.log.last_index().0.saturating_sub(u64::from(self.config.max_entries_per_append)));
         progress.mode == Mode::Replicate && progress.matched >= close
     }
@@ -225,14 +225,14 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     pub(super) fn note_caught_up(&mut self, position: usize, out: &mut Effects) {
         let Role::Leader(leader) = &self.role else { return };
         if !leader.behind.is_empty() {
-            self.look_for_learner(position, out);
+            self.check_learner(position, out);
         }
     }
 
     #[inline(never)]
-    fn look_for_learner(&mut self, position: usize, out: &mut Effects) {
+    fn check_learner(&mut self, position: usize, out: &mut Effects) {
         let Role::Leader(leader) = &self.role else { return };
-        let near = leader.progress.get(position).filter(|progress| self.is_near(progress));
+        let near = leader.progress.get(position).filter(|progress| self.is_nearly_caught_up(progress));
         let Some((learner, index)) = near.map(|progress| (progress.node, progress.matched)) else { return };
         let Role::Leader(leader) = &mut self.role else { return };
         if let Some(at) = leader.behind.iter().position(|behind| *behind == learner) {
@@ -244,30 +244,30 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     fn append_members(&mut self, now: Now, members: &Membership, out: &mut Effects) {
         let proposal = Proposal::new(ClientId(0), RequestNumber(0), members.encode());
         self.append_as_leader(now, EntryKind::Configuration, [proposal], out);
-        self.act_on_members(out);
+        self.on_members_changed(out);
         self.replicate_to_all(out);
-        self.remind_observers(out); // Probe the logs of newly added observers.
+        self.heartbeat_observers(out); // Probe the logs of newly added observers.
     }
 
     /// Completes a membership change once it commits: leaves a joint configuration, stops replicating to removed nodes,
     /// and steps down if this leader was removed.
     #[inline(never)]
-    pub(super) fn tend_members(&mut self, now: Now, out: &mut Effects) {
-        self.follow_change(out);
+    pub(super) fn advance_membership(&mut self, now: Now, out: &mut Effects) {
+        self.report_change(out);
         if self.members.current().0 > self.commit_index {
             return;
         }
         self.members.committed(self.commit_index, self.snapshots.needs_members_from(self.last_applied));
-        self.votes = self.may_campaign();
+        self.is_promotable = self.may_campaign();
         let Role::Leader(_) = self.role else {
             self.unsettled = false;
             return;
         };
-        self.part_with_observers(out);
+        self.notify_removed_observers(out);
         // This also completes a joint configuration that a previous leader started (thesis §4.3).
         if self.membership().is_joint() {
             if self.on(Rule::AutoLeave) {
-                let left = self.membership().left();
+                let left = self.membership().leave_joint();
                 self.append_members(now, &left, out);
             }
             return;
@@ -284,7 +284,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
 
     /// Whether to accept a message from `from`. Any node may send requests, because a leader or candidate may be in a
     /// configuration that this node lacks (thesis §4.2.2). Only members' replies count.
-    pub(super) fn may_say(&self, from: NodeId, message: &Message) -> bool {
+    pub(super) fn accepts_from(&self, from: NodeId, message: &Message) -> bool {
         match message {
             Message::PreVote(_)
             | Message::RequestVote(_)

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::entry::Entries;
-use crate::snapshot::{Base, SnapshotMeta};
+use crate::snapshot::{LogBase, SnapshotMeta};
 use crate::storage::Hard;
 use crate::types::{Digest, Incarnation, LogIndex, NodeId, Term};
 
@@ -139,7 +139,7 @@ pub struct Relay {
     pub append: AppendEntries,
     /// Index and term of the last entry to send. By Log Matching, a log that contains this entry matches the leader's
     /// up to that index.
-    pub last: Base,
+    pub last: LogBase,
 }
 
 /// An AppendEntries request that a feeder forwards for the leader.

@@ -59,7 +59,7 @@ mod transfer;
 use std::convert::Infallible;
 use std::sync::Arc;
 
-pub use config::{Config, ConfigError, Snapshots};
+pub use config::{Config, ConfigError, SnapshotConfig};
 pub use event::Event;
 pub use message::{
     AppendEntries, AppendEntriesReply, AppendOutcome, FeedEdge, HardState, InstallOutcome, InstallSnapshot,
@@ -67,7 +67,7 @@ pub use message::{
     TimeoutNow,
 };
 pub use profile::Profile;
-pub use reason::{CommitReason, FollowerReason, IgnoreReason, Limit, Refusal, SnapshotReason, TimerReason};
+pub use reason::{CommitReason, FollowerReason, IgnoreReason, Limit, VoteRejection, SnapshotReason, TimerReason};
 
 pub use crate::log::Log;
 pub use crate::rules::{AllOn, Rule, RuleKind, Rules, Switches};
@@ -76,12 +76,12 @@ use crate::membership::Membership;
 use crate::protocol::{self, Input, Protocol, Timer, TimerKind};
 use crate::quorum::{Majority, QuorumSystem};
 use crate::rng::Rng;
-use crate::snapshot::Base;
+use crate::snapshot::LogBase;
 use crate::storage::DiskImage;
 use crate::types::{Digest, Incarnation, LogIndex, MonoTime, NodeId, Now, Term, TimeDelta, WallTime};
-use lease::Silence;
-use members::Members;
-use operator::Accepted;
+use lease::VoteLeaseState;
+use members::ConfigHistory;
+use operator::OperatorRequests;
 use persist::Persist;
 use reads::Reads;
 use role::Role;
@@ -94,16 +94,16 @@ pub struct Raft<R: Rules = AllOn, Q: QuorumSystem = Majority> {
     id: NodeId,
     config: Arc<Config<R>>,
     quorum: Q,
-    members: Members,
+    members: ConfigHistory,
     /// Whether this node may campaign. Caches `may_campaign`.
-    votes: bool,
-    /// Whether the latest configuration may still need follow-up work in `tend_members`.
+    is_promotable: bool,
+    /// Whether the latest configuration may still need follow-up work in `advance_membership`.
     unsettled: bool,
     hard: HardState,
     log: Log,
     commit_index: LogIndex,
     /// The highest index passed to the executor to apply.
-    apply_asked: LogIndex,
+    apply_requested: LogIndex,
     last_applied: LogIndex,
     role: Role,
     timer: Timer,
@@ -112,14 +112,14 @@ pub struct Raft<R: Rules = AllOn, Q: QuorumSystem = Majority> {
     /// The earliest log time at which anything in the state machine can expire.
     expiry: Option<WallTime>,
     rng: Rng,
-    snapshots: snapshot::Snapshots,
+    snapshots: snapshot::SnapshotState,
     /// The digest of the subscription that the store was created for. `None` if the store holds the full state.
     subscription: Option<Digest>,
     /// The vote lease: the period after contact with a leader in which this node grants no votes.
-    silence: Silence,
+    vote_lease: VoteLeaseState,
     reads: Reads,
     /// Operator requests that are still in progress.
-    accepted: Accepted,
+    operator_requests: OperatorRequests,
 }
 
 impl<R: Rules, Q: QuorumSystem> Protocol for Raft<R, Q> {
@@ -132,28 +132,28 @@ impl<R: Rules, Q: QuorumSystem> Protocol for Raft<R, Q> {
     fn recover(config: &Config<R>, node: NodeId, image: &DiskImage<HardState>, seed: u64, now: Now) -> Self {
         let mut log = Log::after(image.base, &image.log);
         let latest = image.snapshot.clone();
-        let held = latest.as_ref().map_or(Base::NONE, |snapshot| snapshot.meta.base());
+        let held = latest.as_ref().map_or(LogBase::NONE, |snapshot| snapshot.meta.base());
         // Entries after a snapshot are only valid if the log contains the snapshot's last entry (§7).
         let superseded = log.term_at(held.index) != Some(held.term) && log.base().index < held.index;
         if superseded {
             log.compact(held);
         }
         // The stored membership takes precedence over `config.voters`, which is the fallback if the store was lost.
-        let first = match (&latest, image.first_members()) {
+        let first = match (&latest, image.initial_members()) {
             (Some(snapshot), _) => snapshot.meta.membership.clone(),
             (None, Some(members)) => members.clone(),
             (None, None) => Membership::of(config.voters.clone()),
         };
-        let members = Members::starting_with(held.index, first, &log);
+        let members = ConfigHistory::starting_with(held.index, first, &log);
         let mut raft = Self {
             id: node,
             quorum: Q::of(&members.current().1, !config.rules.on(Rule::MajorityQuorum)),
-            votes: false,
+            is_promotable: false,
             unsettled: true,
             members,
             hard: image.hard.clone(),
             commit_index: held.index,
-            apply_asked: held.index,
+            apply_requested: held.index,
             last_applied: held.index,
             role: Role::Follower { leader: None },
             timer: Timer { kind: TimerKind::Election, armed: now.mono, deadline: now.mono },
@@ -164,23 +164,23 @@ impl<R: Rules, Q: QuorumSystem> Protocol for Raft<R, Q> {
             expiry: None,
             rng: Rng::new(seed, u64::from(node.0)),
             subscription: latest.as_ref().and_then(|snapshot| snapshot.meta.subscription),
-            snapshots: snapshot::Snapshots::new(latest, now.mono, log.bytes()),
-            silence: Silence { until: now.mono, leader: None },
+            snapshots: snapshot::SnapshotState::new(latest, now.mono, log.bytes()),
+            vote_lease: VoteLeaseState { until: now.mono, leader: None },
             reads: Reads::new(image.incarnation),
-            accepted: Accepted::default(),
+            operator_requests: OperatorRequests::default(),
             config: Arc::new(config.clone()),
             log,
         };
-        raft.votes = raft.may_campaign();
-        raft.snapshots.count_from(&config.snapshots);
+        raft.is_promotable = raft.may_campaign();
+        raft.snapshots.reset_thresholds(&config.snapshots);
         if superseded {
-            raft.persist.owe(held);
+            raft.persist.defer_compaction(held);
         }
         // A restarted node may have heard from a leader just before it stopped, so it must honour the vote lease.
         if raft.hard.current_term > Term(0) && image.incarnation > Incarnation(1) {
-            raft.promise_silence(now, None);
+            raft.start_vote_lease(now, None);
         }
-        let timeout = raft.draw_election_timeout();
+        let timeout = raft.random_election_timeout();
         raft.arm(TimerKind::Election, now.mono, timeout);
         raft
     }
@@ -194,7 +194,7 @@ impl<R: Rules, Q: QuorumSystem> Protocol for Raft<R, Q> {
             Input::Receive { from, message } => self.receive(now, *from, message, out),
             Input::DeadlineReached => self.on_deadline(now, out),
             Input::Propose(proposals) => self.on_propose(now, proposals, out),
-            Input::Written(ticket) => self.on_written(now, *ticket, out),
+            Input::Written(write_id) => self.on_written(now, *write_id, out),
             Input::Applied { through, results } => self.on_applied(*through, std::mem::take(results), out),
             Input::Reconfigure(change) => self.on_reconfigure(now, change, out),
             Input::SnapshotTaken(taken) => {
@@ -203,7 +203,7 @@ impl<R: Rules, Q: QuorumSystem> Protocol for Raft<R, Q> {
             Input::Projected { index, digest, data } => {
                 self.on_projected(*index, *digest, std::mem::take(data), out);
             }
-            Input::TakeSnapshot => self.ask_for_snapshot(SnapshotReason::ByHand, out),
+            Input::TakeSnapshot => self.request_snapshot(SnapshotReason::ByHand, out),
             Input::ExpiryAt(at) => self.expiry = *at,
             // Raft does not handle Byzantine nodes.
             Input::Convicted(_) => {}
@@ -216,7 +216,7 @@ impl<R: Rules, Q: QuorumSystem> Protocol for Raft<R, Q> {
     }
 
     fn next_deadline(&self) -> Option<MonoTime> {
-        self.waits().then_some(self.timer.deadline)
+        self.is_timer_active().then_some(self.timer.deadline)
     }
 
     #[inline]
@@ -225,7 +225,7 @@ impl<R: Rules, Q: QuorumSystem> Protocol for Raft<R, Q> {
     }
 
     fn clock_skipped(&mut self, time: TimeDelta) {
-        self.disk_did_not_wait(time);
+        self.discount_clock_jump(time);
     }
 
     fn status(&self) -> protocol::Status<Infallible> {
@@ -237,7 +237,7 @@ impl<R: Rules, Q: QuorumSystem> Protocol for Raft<R, Q> {
             commit: self.commit_index,
             applied: self.last_applied,
             durable: self.persist.durable(),
-            timer: self.waits().then_some(self.timer),
+            timer: self.is_timer_active().then_some(self.timer),
             votes: self.role.votes().map(|votes| votes.iter().collect()).unwrap_or_default(),
             progress: self.progress_status(),
             detail: None,
@@ -280,9 +280,9 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     #[must_use]
     pub fn role(&self) -> protocol::Role {
         match self.role {
-            Role::Follower { .. } if !self.votes && self.membership().is_observer(self.id) => protocol::Role::Observer,
-            Role::Follower { .. } if !self.votes && self.membership().edge(self.id).is_some() => protocol::Role::Edge,
-            Role::Follower { .. } if !self.votes => protocol::Role::Learner,
+            Role::Follower { .. } if !self.is_promotable && self.membership().is_observer(self.id) => protocol::Role::Observer,
+            Role::Follower { .. } if !self.is_promotable && self.membership().edge(self.id).is_some() => protocol::Role::Edge,
+            Role::Follower { .. } if !self.is_promotable => protocol::Role::Learner,
             Role::Follower { .. } | Role::PreCandidate { .. } | Role::Candidate { .. } | Role::Leader(_) => {
                 self.role.kind()
             }
@@ -291,8 +291,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
 
     /// Whether the timer is active. A non-voter never campaigns and uses the timer only to forget an unresponsive
     /// leader. Otherwise a removed node would redirect clients to its last leader forever.
-    fn waits(&self) -> bool {
-        !self.store_lost && (self.votes || self.leader().is_some())
+    fn is_timer_active(&self) -> bool {
+        !self.store_lost && (self.is_promotable || self.leader().is_some())
     }
 
     /// Returns the in-memory log, including entries that are not yet durable.
@@ -338,7 +338,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         {
             return self.on_append_entries_reply(now, from, reply, out);
         }
-        if !self.may_say(from, message) {
+        if !self.accepts_from(from, message) {
             out.note(|| Event::MessageIgnored { from, reason: IgnoreReason::NotAMember });
             return;
         }
@@ -363,9 +363,9 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             | Message::Relayed(_) => false,
         };
         if let Message::RequestVote(request) = message
-            && let Some(refusal) = self.ignores_candidate(now, request)
+            && let Some(rejection) = self.ignores_candidate(now, request)
         {
-            self.note_vote(false, from, request, Some(refusal), out);
+            self.note_vote(false, from, request, Some(rejection), out);
             return;
         }
         if !prospective && message.term() > self.hard.current_term {
@@ -397,7 +397,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             return;
         }
         match &self.role {
-            Role::Follower { .. } | Role::PreCandidate { .. } | Role::Candidate { .. } if !self.votes => {
+            Role::Follower { .. } | Role::PreCandidate { .. } | Role::Candidate { .. } if !self.is_promotable => {
                 self.become_follower(now, None, FollowerReason::LeaderSilent, out);
             }
             Role::Follower { .. } | Role::PreCandidate { .. } | Role::Candidate { .. } => self.campaign(now, out),
@@ -405,9 +405,9 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    fn draw_election_timeout(&mut self) -> TimeDelta {
+    fn random_election_timeout(&mut self) -> TimeDelta {
         let (low, high) = self.config.election_timeout;
-        if self.config.rules.on(Rule::RandomizedTimeout) { self.rng.span((low, high)) } else { low }
+        if self.config.rules.on(Rule::RandomizedTimeout) { self.rng.duration((low, high)) } else { low }
     }
 
     fn arm(&mut self, kind: TimerKind, now: MonoTime, after: TimeDelta) {
@@ -416,7 +416,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
 
     /// Resets the election timer with a new random timeout (§5.2).
     fn restart_election_timer(&mut self, now: Now, reason: TimerReason, out: &mut Effects) {
-        let timeout = self.draw_election_timeout();
+        let timeout = self.random_election_timeout();
         self.arm(TimerKind::Election, now.mono, timeout);
         out.note(|| Event::ElectionTimerSet { timeout, reason });
     }

@@ -79,12 +79,12 @@ impl Leader {
 }
 
 impl Progress {
-    /// Returns how many entries may be sent to an observer, up to `room`. `full` is the maximum batch size.
-    pub(super) fn committed_room(&self, room: u32, full: u32, commit: LogIndex) -> u32 {
+    /// Returns how many entries may be sent to an observer, up to `window_left`. `full` is the maximum batch size.
+    pub(super) fn committed_window(&self, window_left: u32, full: u32, commit: LogIndex) -> u32 {
         let lacks = u32::try_from(commit.next().0.saturating_sub(self.next.0)).unwrap_or(u32::MAX);
         let unanswered = self.mode == Mode::Replicate && self.next > self.matched.next();
         let waits = self.feed == Feed::Committed && unanswered && lacks < full;
-        if waits { 0 } else { room.min(lacks) }
+        if waits { 0 } else { window_left.min(lacks) }
     }
 }
 
@@ -111,7 +111,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     }
 
     /// Sends a heartbeat to each observer. The replies also reveal lost AppendEntries requests.
-    pub(super) fn remind_observers(&mut self, out: &mut Effects) {
+    pub(super) fn heartbeat_observers(&mut self, out: &mut Effects) {
         let Role::Leader(leader) = &self.role else { return };
         for position in leader.positions_of_observers() {
             self.send_heartbeat(position, out);
@@ -119,7 +119,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     }
 
     /// Sends removed observers their removal entry before the leader stops replicating to them.
-    pub(super) fn part_with_observers(&mut self, out: &mut Effects) {
+    pub(super) fn notify_removed_observers(&mut self, out: &mut Effects) {
         let members = &self.members.current().1;
         let Role::Leader(leader) = &mut self.role else { return };
         for progress in leader.progress.iter_mut().skip(leader.observers.first) {
@@ -132,7 +132,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
 
     /// Returns a quorum over all members if `raft.voters-confirm` is disabled, otherwise `None`. This variant is
     /// deliberately unsafe: a leader that has lost its voter quorum keeps leading and serving reads.
-    pub(super) fn anybody_confirms(&self) -> Option<Q> {
+    pub(super) fn all_members_quorum(&self) -> Option<Q> {
         if self.on(Rule::VotersConfirm) {
             return None;
         }
@@ -155,18 +155,18 @@ mod tests {
     #[test]
     fn observer_window_ends_at_commit_index() {
         let progress = observer(4, 5, Mode::Replicate);
-        assert_eq!(progress.committed_room(64, 64, LogIndex(7)), 3);
-        assert_eq!(progress.committed_room(64, 64, LogIndex(4)), 0);
-        assert_eq!(progress.committed_room(2, 64, LogIndex(7)), 2);
-        assert_eq!(observer(0, 9, Mode::Probe { sent: false }).committed_room(64, 64, LogIndex(4)), 0);
+        assert_eq!(progress.committed_window(64, 64, LogIndex(7)), 3);
+        assert_eq!(progress.committed_window(64, 64, LogIndex(4)), 0);
+        assert_eq!(progress.committed_window(2, 64, LogIndex(7)), 2);
+        assert_eq!(observer(0, 9, Mode::Probe { sent: false }).committed_window(64, 64, LogIndex(4)), 0);
     }
 
     #[test]
     fn partial_append_waits_for_previous_ack() {
         let unanswered = observer(4, 6, Mode::Replicate);
-        assert_eq!(unanswered.committed_room(64, 8, LogIndex(12)), 0);
-        assert_eq!(unanswered.committed_room(64, 8, LogIndex(13)), 8);
+        assert_eq!(unanswered.committed_window(64, 8, LogIndex(12)), 0);
+        assert_eq!(unanswered.committed_window(64, 8, LogIndex(13)), 8);
         let leaves = unanswered.with(Feed::Farewell);
-        assert_eq!(leaves.committed_room(64, 8, LogIndex(12)), 7);
+        assert_eq!(leaves.committed_window(64, 8, LogIndex(12)), 7);
     }
 }

@@ -5,14 +5,14 @@
 //! outcome.
 
 use super::{Effects, Event, Raft};
-use crate::protocol::{ChangeFate, OperatorAnswer};
+use crate::protocol::{ChangeOutcome, OperatorResponse};
 use crate::quorum::QuorumSystem;
 use crate::rules::Rules;
 use crate::types::{LogIndex, NodeId, Term};
 
 /// Operator requests that this node has accepted and whose outcome is not yet known.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Accepted {
+pub(super) struct OperatorRequests {
     /// The index and term of a pending membership change.
     change: Option<(LogIndex, Term)>,
     /// The target of a pending leadership transfer.
@@ -25,35 +25,35 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let ((index, members), term) = (self.members.current(), self.hard.current_term);
         let index = *index;
         out.note(|| Event::ChangeAccepted { index, members: Box::new(members.clone()) });
-        self.accepted.change = Some((index, term));
-        out.answer_operator(OperatorAnswer::ChangeAccepted { index, term });
+        self.operator_requests.change = Some((index, term));
+        out.respond_to_operator(OperatorResponse::ChangeAccepted { index, term });
     }
 
     /// Reports the outcome of the pending membership change, once it is known.
-    pub(super) fn follow_change(&mut self, out: &mut Effects) {
-        let Some((index, term)) = self.accepted.change else { return };
+    pub(super) fn report_change(&mut self, out: &mut Effects) {
+        let Some((index, term)) = self.operator_requests.change else { return };
         let fate = match self.log.term_at(index) {
             Some(found) if found == term && index > self.commit_index => return,
-            Some(found) if found == term => ChangeFate::Committed,
-            None if index < self.log.base().index => ChangeFate::Unknown,
-            Some(_) | None => ChangeFate::RolledBack,
+            Some(found) if found == term => ChangeOutcome::Committed,
+            None if index < self.log.base().index => ChangeOutcome::Unknown,
+            Some(_) | None => ChangeOutcome::RolledBack,
         };
-        self.accepted.change = None;
+        self.operator_requests.change = None;
         out.note(|| Event::ChangeOver { index, fate });
-        out.answer_operator(OperatorAnswer::ChangeOver { index, fate });
+        out.respond_to_operator(OperatorResponse::ChangeOver { index, fate });
     }
 
     /// Reports that the requested leadership transfer has started, and starts tracking it.
     pub(super) fn accept_transfer(&mut self, to: NodeId, out: &mut Effects) {
-        self.accepted.transfer = Some(to);
-        out.answer_operator(OperatorAnswer::TransferBegan { to });
+        self.operator_requests.transfer = Some(to);
+        out.respond_to_operator(OperatorResponse::TransferBegan { to });
     }
 
     /// Reports the outcome of the pending transfer now that the leader is known. `leader` may differ from the target.
-    pub(super) fn follow_transfer(&mut self, leader: NodeId, out: &mut Effects) {
-        if let Some(to) = self.accepted.transfer.take() {
+    pub(super) fn report_transfer(&mut self, leader: NodeId, out: &mut Effects) {
+        if let Some(to) = self.operator_requests.transfer.take() {
             out.note(|| Event::TransferOver { to, leader });
-            out.answer_operator(OperatorAnswer::TransferOver { to, leader });
+            out.respond_to_operator(OperatorResponse::TransferOver { to, leader });
         }
     }
 }

@@ -11,7 +11,7 @@ use super::Effects;
 use super::message::HardState;
 use crate::entry::Entries;
 use crate::log::Log;
-use crate::snapshot::{Base, Snapshot};
+use crate::snapshot::{LogBase, Snapshot};
 use crate::storage::Write;
 use crate::types::{Incarnation, LogIndex, MonoTime, Term, TimeDelta, WriteId};
 
@@ -23,7 +23,7 @@ pub(super) struct Persist {
     completed: u64,
     /// Sequence number of the write that contains the latest hard state.
     hard: u64,
-    outstanding: VecDeque<Outstanding>,
+    outstanding: VecDeque<PendingWrite>,
     /// The time of the last write completion, or the time that the queue became non-empty if that is later.
     since: MonoTime,
     /// Whether the current step has anything to write.
@@ -35,12 +35,12 @@ pub(super) struct Persist {
     /// The highest index up to which the current log is durable.
     durable: LogIndex,
     /// A compaction that has been applied in memory but not on disk. It is included in the next write.
-    owed: Option<Base>,
+    deferred_compaction: Option<LogBase>,
 }
 
 /// A pending write: the node's term and last entry when the write began.
 #[derive(Clone, Copy, Debug)]
-struct Outstanding {
+struct PendingWrite {
     sequence: u64,
     node_term: Term,
     last_index: LogIndex,
@@ -50,7 +50,7 @@ struct Outstanding {
 impl Persist {
     pub(super) fn new(incarnation: Incarnation, durable: LogIndex) -> Self {
         let outstanding = VecDeque::new();
-        let open = nothing(incarnation);
+        let open = empty_write(incarnation);
         let (is_open, with_hard) = (false, false);
         Self {
             incarnation,
@@ -63,14 +63,14 @@ impl Persist {
             with_hard,
             open,
             durable,
-            owed: None,
+            deferred_compaction: None,
         }
     }
 
     /// Schedules a compaction to `base` for the next write, so that the on-disk log starts at the same index as the
     /// in-memory log.
-    pub(super) fn owe(&mut self, base: Base) {
-        self.owed = Some(base);
+    pub(super) fn defer_compaction(&mut self, base: LogBase) {
+        self.deferred_compaction = Some(base);
     }
 
     pub(super) fn durable(&self) -> LogIndex {
@@ -82,19 +82,19 @@ impl Persist {
             self.is_open = true;
             self.issued += 1;
             self.open.ticket.sequence = self.issued;
-            self.open.compact = self.owed.take();
+            self.open.compact = self.deferred_compaction.take();
         }
         &mut self.open
     }
 
     /// Adds `snapshot` and a compaction to `base` to this step's write. Entries after `known` no longer count as
     /// durable.
-    pub(super) fn compacted(&mut self, snapshot: Arc<Snapshot>, base: Base, known: LogIndex) -> WriteId {
+    pub(super) fn compacted(&mut self, snapshot: Arc<Snapshot>, base: LogBase, known: LogIndex) -> WriteId {
         let open = self.open();
         open.snapshot = Some(snapshot);
         open.compact = Some(base);
         self.durable = self.durable.min(known);
-        self.ticket(self.issued)
+        self.write_id(self.issued)
     }
 
     /// Adds the hard state to this step's write.
@@ -102,7 +102,7 @@ impl Persist {
         self.open();
         self.with_hard = true;
         self.hard = self.issued;
-        self.ticket(self.issued)
+        self.write_id(self.issued)
     }
 
     /// Adds a truncation to this step's write. Entries at or after `from` no longer count as durable.
@@ -120,22 +120,22 @@ impl Persist {
     }
 
     /// The ticket whose completion makes the hard state and the log up to `index` durable. `None` if they already are.
-    pub(super) fn promise(&self, index: LogIndex) -> Option<WriteId> {
+    pub(super) fn barrier(&self, index: LogIndex) -> Option<WriteId> {
         let needed = if index > self.durable { self.issued } else { self.hard };
-        (needed > self.completed).then(|| self.ticket(needed))
+        (needed > self.completed).then(|| self.write_id(needed))
     }
 
-    fn ticket(&self, sequence: u64) -> WriteId {
+    fn write_id(&self, sequence: u64) -> WriteId {
         WriteId { incarnation: self.incarnation, sequence }
     }
 
     /// Whether the write with this ticket is durable.
-    pub(super) fn is_complete(&self, ticket: WriteId) -> bool {
-        ticket.incarnation == self.incarnation && ticket.sequence <= self.completed
+    pub(super) fn is_complete(&self, write_id: WriteId) -> bool {
+        write_id.incarnation == self.incarnation && write_id.sequence <= self.completed
     }
 
     /// Returns how long pending writes have gone without any completion, or zero if none is pending.
-    pub(super) fn waits(&self, now: MonoTime) -> TimeDelta {
+    pub(super) fn stall_time(&self, now: MonoTime) -> TimeDelta {
         if self.outstanding.is_empty() { TimeDelta(0) } else { now - self.since }
     }
 
@@ -170,7 +170,7 @@ impl Persist {
         if out.is_immediate() {
             (self.completed, self.durable) = (self.issued, log.last_index());
         } else {
-            self.outstanding.push_back(Outstanding {
+            self.outstanding.push_back(PendingWrite {
                 sequence: self.issued,
                 node_term: hard.current_term,
                 last_index: log.last_index(),
@@ -178,10 +178,10 @@ impl Persist {
             });
         }
         // Take the fields one by one: building a replacement `Write` to swap in costs more than moving them.
-        let Write { ticket, hard, truncate, append, snapshot, compact } = &mut self.open;
-        let ticket = *ticket;
+        let Write { ticket: write_id, hard, truncate, append, snapshot, compact } = &mut self.open;
+        let write_id = *write_id;
         out.write(|| Write {
-            ticket,
+            ticket: write_id,
             hard: hard.take(),
             truncate: truncate.take(),
             append: std::mem::take(append),
@@ -190,20 +190,20 @@ impl Persist {
         });
     }
 
-    /// Marks all writes up to `ticket` as durable. `names_entry` is whether `raft.written-names-entry` is enabled.
+    /// Marks all writes up to `write_id` as durable. `names_entry` is whether `raft.written-names-entry` is enabled.
     pub(super) fn complete(
         &mut self,
         now: MonoTime,
-        ticket: WriteId,
+        write_id: WriteId,
         current_term: Term,
         log: &Log,
         names_entry: bool,
     ) {
-        if ticket.incarnation != self.incarnation {
+        if write_id.incarnation != self.incarnation {
             return;
         }
         while let Some(write) = self.outstanding.front().copied()
-            && write.sequence <= ticket.sequence
+            && write.sequence <= write_id.sequence
         {
             self.outstanding.pop_front();
             (self.completed, self.since) = (write.sequence, now);
@@ -216,9 +216,9 @@ impl Persist {
 }
 
 /// An empty write with no sequence number assigned.
-fn nothing(incarnation: Incarnation) -> Write<HardState> {
-    let ticket = WriteId { incarnation, sequence: 0 };
-    Write { ticket, hard: None, truncate: None, append: Entries::new(), snapshot: None, compact: None }
+fn empty_write(incarnation: Incarnation) -> Write<HardState> {
+    let write_id = WriteId { incarnation, sequence: 0 };
+    Write { ticket: write_id, hard: None, truncate: None, append: Entries::new(), snapshot: None, compact: None }
 }
 
 #[cfg(test)]
@@ -266,20 +266,20 @@ mod tests {
     #[test]
     fn write_id_of_older_incarnation_is_ignored() {
         let (mut persist, mut log) = (Persist::new(Incarnation(2), LogIndex::ZERO), Log::default());
-        let ticket = append(&mut persist, &mut log, 1, 1);
-        persist.complete(MonoTime(0), WriteId { incarnation: Incarnation(1), ..ticket }, Term(1), &log, true);
+        let write_id = append(&mut persist, &mut log, 1, 1);
+        persist.complete(MonoTime(0), WriteId { incarnation: Incarnation(1), ..write_id }, Term(1), &log, true);
         assert_eq!(persist.durable(), LogIndex::ZERO);
     }
 
     #[test]
     fn promise_waits_for_hard_state_despite_durable_log() {
         let (mut persist, log) = (Persist::new(Incarnation(1), LogIndex::ZERO), Log::default());
-        assert_eq!(persist.promise(LogIndex::ZERO), None);
-        let ticket = persist.hard_changed();
-        assert_eq!(flush(&mut persist, &term(1), &log), ticket);
-        assert_eq!(persist.promise(LogIndex::ZERO), Some(ticket));
-        persist.complete(MonoTime(0), ticket, Term(1), &log, true);
-        assert_eq!(persist.promise(LogIndex::ZERO), None);
+        assert_eq!(persist.barrier(LogIndex::ZERO), None);
+        let write_id = persist.hard_changed();
+        assert_eq!(flush(&mut persist, &term(1), &log), write_id);
+        assert_eq!(persist.barrier(LogIndex::ZERO), Some(write_id));
+        persist.complete(MonoTime(0), write_id, Term(1), &log, true);
+        assert_eq!(persist.barrier(LogIndex::ZERO), None);
     }
 
     #[test]
@@ -287,10 +287,10 @@ mod tests {
         let (mut persist, mut log) = (Persist::new(Incarnation(1), LogIndex::ZERO), Log::default());
         let first = append(&mut persist, &mut log, 1, 1);
         let last = append(&mut persist, &mut log, 2, 1);
-        assert_eq!(persist.waits(MonoTime(70)), TimeDelta(70));
+        assert_eq!(persist.stall_time(MonoTime(70)), TimeDelta(70));
         persist.complete(MonoTime(80), first, Term(1), &log, true);
-        assert_eq!(persist.waits(MonoTime(100)), TimeDelta(20), "it works, if slowly");
+        assert_eq!(persist.stall_time(MonoTime(100)), TimeDelta(20), "it works, if slowly");
         persist.complete(MonoTime(110), last, Term(1), &log, true);
-        assert_eq!(persist.waits(MonoTime(900)), TimeDelta(0), "nothing waits");
+        assert_eq!(persist.stall_time(MonoTime(900)), TimeDelta(0), "nothing waits");
     }
 }

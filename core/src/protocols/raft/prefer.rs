@@ -20,7 +20,7 @@ use crate::rules::{Rule, Rules};
 use crate::types::{NodeId, Now, TimeDelta};
 
 /// Length of the stable period required before a transfer, in maximum election timeouts.
-const CALM_TIMEOUTS: u64 = 4;
+const STABLE_TIMEOUTS: u64 = 4;
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     /// Replaces this node's `leader_zones` at runtime, for example to keep leadership away from certain nodes
@@ -35,37 +35,37 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     ///
     /// Without the wait, the leader would repeatedly try to transfer to a node that is down, rejecting proposals
     /// throughout.
-    pub(super) fn prefer(&mut self, now: Now, out: &mut Effects) {
+    pub(super) fn transfer_to_preferred(&mut self, now: Now, out: &mut Effects) {
         if self.config.leader_zones.is_empty() {
             return;
         }
-        let better = self.better_placed(now);
+        let better = self.preferred_voter(now);
         let waits = self.on(Rule::HandOverInCalm);
-        let patience = TimeDelta(self.config.election_timeout.1.0.saturating_mul(CALM_TIMEOUTS));
+        let required = TimeDelta(self.config.election_timeout.1.0.saturating_mul(STABLE_TIMEOUTS));
         let Role::Leader(leader) = &mut self.role else { return };
         let Some((zone, to)) = better.filter(|_| leader.transfer.is_none()) else {
-            leader.calm_since = now.mono;
+            leader.stable_since = now.mono;
             return;
         };
-        let calm = now.mono - leader.calm_since;
-        if calm < patience && waits {
+        let stable_for = now.mono - leader.stable_since;
+        if stable_for < required && waits {
             return;
         }
-        leader.calm_since = now.mono;
+        leader.stable_since = now.mono;
         let own = self.zone_of(self.id);
-        out.note(|| Event::LeadershipPreferred { to, zone, own, calm });
+        out.note(|| Event::LeadershipPreferred { to, zone, own, calm: stable_for });
         // No caller waits for the result. A rejection is reported as an event.
         let _ = self.begin_transfer(now, to, out);
     }
 
     /// Returns the index of `node`'s zone in `leader_zones`, or `None` if it is not listed.
     pub(super) fn zone_of(&self, node: NodeId) -> Option<u32> {
-        (0..).zip(&self.config.leader_zones).find(|(_, zone)| zone.contains(&node)).map(|(place, _)| place)
+        (0..).zip(&self.config.leader_zones).find(|(_, zone)| zone.contains(&node)).map(|(index, _)| index)
     }
 
     /// Returns the zone and ID of the most preferred voter that is ready to take over, if its zone ranks above this
     /// node's.
-    fn better_placed(&self, now: Now) -> Option<(u32, NodeId)> {
+    fn preferred_voter(&self, now: Now) -> Option<(u32, NodeId)> {
         let Role::Leader(leader) = &self.role else { return None };
         let members = self.membership();
         let looks = self.on(Rule::HandOverInCalm);
@@ -77,8 +77,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let own = self.zone_of(self.id).unwrap_or(u32::MAX);
         let followers = leader.progress.iter().take(leader.followers());
         let ready = followers.filter(|progress| {
-            let heard = now.mono - leader.rounds.heard(progress.node) < self.config.election_timeout.0;
-            members.is_voter(progress.node) && (!looks || heard && self.is_near(progress))
+            let heard = now.mono - leader.rounds.last_contact(progress.node) < self.config.election_timeout.0;
+            members.is_voter(progress.node) && (!looks || heard && self.is_nearly_caught_up(progress))
         });
         let ranked = ready.filter_map(|progress| Some((self.zone_of(progress.node)?, progress.node)));
         ranked.filter(|(zone, _)| *zone < own).min()

@@ -30,20 +30,20 @@ pub(super) struct Progress {
     /// Unacknowledged bytes in flight. Only valid in `Mode::Replicate`.
     in_flight: PendingBytes,
     /// Whether `WindowFull` has been emitted. Reset once all entries have been sent to the follower.
-    told_full: bool,
+    full_reported: bool,
 }
 
 /// Finds `node` in a list sorted by node ID. Uses linear search for short lists, where it is faster, and binary search
 /// otherwise.
 pub(super) fn position_of(sorted: &[Progress], node: NodeId) -> Option<usize> {
-    if sorted.len() <= FEW {
+    if sorted.len() <= LINEAR_SEARCH_MAX {
         return sorted.iter().position(|progress| progress.node == node);
     }
     sorted.binary_search_by_key(&node, |progress| progress.node).ok()
 }
 
 /// Lists up to this length use linear search.
-const FEW: usize = 8;
+const LINEAR_SEARCH_MAX: usize = 8;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Mode {
@@ -52,18 +52,18 @@ pub(super) enum Mode {
     /// Pipelining entries without waiting for replies.
     Replicate,
     /// Sending a snapshot. Log replication is paused.
-    Snapshot(Box<Sending>),
+    Snapshot(Box<OutgoingSnapshot>),
 }
 
 /// A snapshot transfer in progress. The transfer keeps its original snapshot, because a slow transfer that restarted
 /// for every newer snapshot might never finish.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Sending {
+pub(super) struct OutgoingSnapshot {
     pub(super) snapshot: Arc<Snapshot>,
     /// Number of bytes that the follower has acknowledged.
     pub(super) offset: u64,
     /// Whether the follower has been polled since the last chunk was sent. If so, any reply triggers the next chunk.
-    pub(super) asked: bool,
+    pub(super) polled: bool,
 }
 
 impl Progress {
@@ -78,7 +78,7 @@ impl Progress {
             edge: None,
             feeder: None,
             in_flight,
-            told_full: false,
+            full_reported: false,
         }
     }
 
@@ -92,7 +92,7 @@ impl Progress {
     }
 
     /// Returns how many more entries fit in the in-flight window.
-    pub(super) fn room(&self, window: u32) -> u32 {
+    pub(super) fn available_window(&self, window: u32) -> u32 {
         match self.mode {
             Mode::Probe { sent: true } | Mode::Snapshot(_) => 0,
             Mode::Probe { sent: false } => window,
@@ -105,7 +105,7 @@ impl Progress {
 
     /// Returns the byte limits for the next request: for its first entry, and for all entries together. If nothing is
     /// in flight, the first entry is unlimited, because an oversized entry could otherwise never be sent.
-    pub(super) fn room_bytes(&self, window: u32, append: u32) -> (u64, u64) {
+    pub(super) fn available_bytes(&self, window: u32, append: u32) -> (u64, u64) {
         let in_flight = match self.mode {
             Mode::Probe { .. } | Mode::Snapshot(_) => 0,
             Mode::Replicate => self.in_flight.bytes(),
@@ -130,15 +130,15 @@ impl Progress {
     /// full.
     #[inline]
     pub(super) fn is_settled(&self, last: LogIndex) -> bool {
-        self.next > last && !self.told_full && matches!(self.mode, Mode::Replicate)
+        self.next > last && !self.full_reported && matches!(self.mode, Mode::Replicate)
     }
 
     /// Returns whether the window has just become full and should be reported. `lacks` is whether any entries remain to
     /// be sent.
     pub(super) fn is_newly_full(&mut self, lacks: bool) -> bool {
         let full = lacks && matches!(self.mode, Mode::Replicate);
-        let news = full && !self.told_full;
-        self.told_full = lacks && (self.told_full || full);
+        let news = full && !self.full_reported;
+        self.full_reported = lacks && (self.full_reported || full);
         news
     }
 
@@ -163,16 +163,16 @@ impl Progress {
 
     /// Handles a rejection of `prev_log_index == refused` by probing from `next`. Returns `false` if the rejection is
     /// stale.
-    pub(super) fn back_up(&mut self, refused: LogIndex, next: LogIndex) -> bool {
+    pub(super) fn back_up(&mut self, rejected: LogIndex, next: LogIndex) -> bool {
         let late = match self.mode {
-            Mode::Probe { .. } => refused != self.next.previous(),
-            Mode::Replicate => refused <= self.matched || refused >= self.next,
+            Mode::Probe { .. } => rejected != self.next.previous(),
+            Mode::Replicate => rejected <= self.matched || rejected >= self.next,
             Mode::Snapshot(_) => true,
         };
         if late {
             return false;
         }
-        self.next = next.min(refused).max(self.matched.next());
+        self.next = next.min(rejected).max(self.matched.next());
         self.mode = Mode::Probe { sent: false };
         true
     }
@@ -190,9 +190,9 @@ mod tests {
     #[test]
     fn probing_sends_one_append_at_a_time() {
         let mut progress = Progress::new(NodeId(2), LogIndex(5));
-        assert_eq!(progress.room(10), 10);
+        assert_eq!(progress.available_window(10), 10);
         progress.sent(3, 30);
-        assert_eq!((progress.room(10), progress.next), (0, LogIndex(5)));
+        assert_eq!((progress.available_window(10), progress.next), (0, LogIndex(5)));
     }
 
     #[test]
@@ -208,20 +208,20 @@ mod tests {
 
     #[test]
     fn window_counts_entries_in_flight() {
-        assert_eq!(replicating(4, 8).room(10), 7);
-        assert_eq!(replicating(4, 15).room(10), 0);
+        assert_eq!(replicating(4, 8).available_window(10), 7);
+        assert_eq!(replicating(4, 15).available_window(10), 0);
     }
 
     #[test]
     fn window_counts_bytes_in_flight() {
         let mut progress = replicating(4, 5);
-        assert_eq!(progress.room_bytes(100, 60), (u64::MAX, 60), "a first entry goes however large it is");
+        assert_eq!(progress.available_bytes(100, 60), (u64::MAX, 60), "a first entry goes however large it is");
         progress.sent(2, 70);
-        assert_eq!(progress.room_bytes(100, 60), (30, 30));
+        assert_eq!(progress.available_bytes(100, 60), (30, 30));
         progress.sent(1, 30);
-        assert_eq!(progress.room_bytes(100, 60), (0, 0));
+        assert_eq!(progress.available_bytes(100, 60), (0, 0));
         progress.match_to(LogIndex(6), LogIndex(0));
-        assert_eq!(progress.room_bytes(100, 60), (70, 60));
+        assert_eq!(progress.available_bytes(100, 60), (70, 60));
     }
 
     /// Bytes that were in flight before a rejection no longer count against the window.
@@ -230,10 +230,10 @@ mod tests {
         let mut progress = replicating(4, 5);
         progress.sent(3, 100);
         assert!(progress.back_up(LogIndex(7), LogIndex(5)));
-        assert_eq!(progress.room_bytes(100, 60), (u64::MAX, 60));
+        assert_eq!(progress.available_bytes(100, 60), (u64::MAX, 60));
         progress.sent(1, 10);
         progress.match_to(LogIndex(5), LogIndex(0));
-        assert_eq!(progress.room_bytes(100, 60), (u64::MAX, 60));
+        assert_eq!(progress.available_bytes(100, 60), (u64::MAX, 60));
     }
 
     /// Otherwise the leader would skip entries that it never sent, until the follower rejected a heartbeat.
@@ -242,7 +242,7 @@ mod tests {
         let mut progress = replicating(2, 9);
         assert!(progress.back_up(LogIndex(8), LogIndex(7)));
         progress.match_to(LogIndex(4), LogIndex(0));
-        assert_eq!((progress.next, progress.room(10)), (LogIndex(5), 10));
+        assert_eq!((progress.next, progress.available_window(10)), (LogIndex(5), 10));
     }
 
     #[test]
@@ -279,9 +279,9 @@ mod tests {
             subscription: None,
         };
         let snapshot = Arc::new(Snapshot { meta, data: Default::default() });
-        let sending = Sending { snapshot, offset: 0, asked: false };
+        let sending = OutgoingSnapshot { snapshot, offset: 0, polled: false };
         let mut progress = Progress { mode: Mode::Snapshot(Box::new(sending)), ..replicating(0, 3) };
-        assert_eq!((progress.room(10), progress.back_up(LogIndex(2), LogIndex(1))), (0, false));
+        assert_eq!((progress.available_window(10), progress.back_up(LogIndex(2), LogIndex(1))), (0, false));
         progress.match_to(LogIndex(4), LogIndex(9));
         assert!(matches!(progress.mode, Mode::Snapshot(_)));
         progress.match_to(LogIndex(9), LogIndex(9));
@@ -293,6 +293,6 @@ mod tests {
     fn heartbeat_rejection_recovers_lost_window() {
         let mut progress = replicating(4, 15);
         assert!(progress.back_up(LogIndex(14), LogIndex(5)));
-        assert_eq!((progress.next, progress.room(10)), (LogIndex(5), 10));
+        assert_eq!((progress.next, progress.available_window(10)), (LogIndex(5), 10));
     }
 }

@@ -3,9 +3,9 @@
 //! The leader appends commands up to its limits on uncommitted entries (Raft paper §5.3). A follower rejects them and
 //! returns a leader hint. A rejected command is never executed. Read `replication` next.
 
-use super::role::{Role, Waiting};
+use super::role::{Role, PendingProposal};
 use super::{Effects, Event, Limit, Raft};
-use crate::entry::{Class, Entries, Entry, EntryKind, Proposal};
+use crate::entry::{DurabilityClass, Entries, Entry, EntryKind, Proposal};
 use crate::protocol::Outcome;
 use crate::quorum::QuorumSystem;
 use crate::rules::Rules;
@@ -20,19 +20,19 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         if !matches!(self.role, Role::Leader(_)) {
             let leader = self.leader();
             out.note(|| Event::ProposalRefused { leader, overloaded: false, limit: None });
-            return refuse(proposals, &Outcome::NotLeader { leader }, out);
+            return reject(proposals, &Outcome::NotLeader { leader }, out);
         }
-        if !self.takes_in_transfer(proposals, out) {
+        if !self.admit_during_transfer(proposals, out) {
             return;
         }
         let largest = u64::from(self.config.max_entry_bytes);
         if proposals.iter().any(|proposal| proposal.payload.len() as u64 > largest) {
-            self.refuse_too_large(proposals, out);
+            self.reject_too_large(proposals, out);
         }
         if let Some((taken, limit)) = self.overload(proposals) {
             let leader = Some(self.id);
             out.note(|| Event::ProposalRefused { leader, overloaded: true, limit: Some(limit) });
-            refuse(&proposals.split_off(taken), &Outcome::Overloaded, out);
+            reject(&proposals.split_off(taken), &Outcome::Overloaded, out);
         }
         if !proposals.is_empty() {
             self.append_as_leader(now, EntryKind::Command, proposals.drain(..), out);
@@ -41,14 +41,14 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     }
 
     /// Permanently rejects proposals that exceed `max_entry_bytes`. Retrying on another leader would not help.
-    fn refuse_too_large(&self, proposals: &mut Vec<Proposal>, out: &mut Effects) {
+    fn reject_too_large(&self, proposals: &mut Vec<Proposal>, out: &mut Effects) {
         let limit = self.config.max_entry_bytes;
         proposals.retain(|proposal| {
             let bytes = proposal.payload.len() as u64;
             let fits = bytes <= u64::from(limit);
             if !fits {
                 out.note(|| Event::ProposalTooLarge { bytes, limit });
-                out.answer(proposal.client, proposal.number, Outcome::TooLarge { bytes, limit });
+                out.respond(proposal.client, proposal.number, Outcome::TooLarge { bytes, limit });
             }
             fits
         });
@@ -89,9 +89,9 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let (mut index, mut relaxed) = (first.previous(), false);
         let entry = |Proposal { client, number, class, tags, payload }| {
             index = index.next();
-            relaxed |= class == Class::Relaxed;
+            relaxed |= class == DurabilityClass::Relaxed;
             if client != ClientId(0) {
-                leader.waiting.push_back(Waiting { index, client, number });
+                leader.waiting.push_back(PendingProposal { index, client, number });
             }
             Entry { index, term, kind, log_time, client, number, class, tags, payload }
         };
@@ -107,14 +107,14 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         leader.uncommitted.add(self.log.last_index(), self.log.bytes() - before);
         out.note(|| Event::EntriesAppended { first, last: self.log.last_index(), term: self.hard.current_term });
         if relaxed {
-            self.expect_early(first, out);
+            self.queue_early_acks(first, out);
         }
     }
 }
 
 /// Responds to each rejected proposal with `outcome`.
-fn refuse(proposals: &[Proposal], outcome: &Outcome, out: &mut Effects) {
+fn reject(proposals: &[Proposal], outcome: &Outcome, out: &mut Effects) {
     for proposal in proposals {
-        out.answer(proposal.client, proposal.number, outcome.clone());
+        out.respond(proposal.client, proposal.number, outcome.clone());
     }
 }

@@ -33,7 +33,7 @@ const MAX_BATCHES: usize = 64;
 
 /// The origin of a request for a read index.
 #[derive(Clone, Debug)]
-enum Asker {
+enum Requester {
     /// A client of this node.
     Client(ReadRequest),
     /// A follower, on behalf of a batch of its clients' reads.
@@ -42,21 +42,21 @@ enum Asker {
 
 /// Reads that share a round and a read index.
 #[derive(Clone, Debug)]
-struct Batch {
+struct ReadBatch {
     round: u64,
     index: LogIndex,
-    askers: Vec<Asker>,
+    requesters: Vec<Requester>,
 }
 
 /// The leader's pending reads.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LeaderReads {
     /// Reads that have not been assigned to a round yet.
-    unsent: Vec<Asker>,
+    unsent: Vec<Requester>,
     /// Batches awaiting confirmation, in round order.
-    batches: VecDeque<Batch>,
+    batches: VecDeque<ReadBatch>,
     /// Whether `ReadsHeld` has been emitted in this term.
-    held_noted: bool,
+    held_reported: bool,
 }
 
 impl LeaderReads {
@@ -67,7 +67,7 @@ impl LeaderReads {
 
 /// A batch of reads for which a follower has requested a read index.
 #[derive(Clone, Debug)]
-struct Forwarded {
+struct ForwardedReads {
     token: ReadToken,
     at: MonoTime,
     requests: Vec<ReadRequest>,
@@ -75,10 +75,10 @@ struct Forwarded {
 
 /// A read that has its read index and is waiting for that index to be applied.
 #[derive(Clone, Debug)]
-struct Ready {
+struct ReadyRead {
     request: ReadRequest,
     index: LogIndex,
-    how: ReadConsistency,
+    consistency: ReadConsistency,
 }
 
 /// The read state that a node keeps in every role.
@@ -86,8 +86,8 @@ struct Ready {
 pub(super) struct Reads {
     incarnation: Incarnation,
     tokens: u64,
-    forwarded: VecDeque<Forwarded>,
-    ready: Vec<Ready>,
+    forwarded: VecDeque<ForwardedReads>,
+    ready: Vec<ReadyRead>,
     /// Total number of pending client reads on this node, across all queues.
     waiting: usize,
 }
@@ -108,13 +108,13 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let mut to_forward = Vec::new();
         for request in requests {
             if self.reads.waiting >= MAX_WAITING {
-                out.answer(request.client, request.number, Outcome::Overloaded);
+                out.respond(request.client, request.number, Outcome::Overloaded);
                 continue;
             }
             self.reads.waiting += 1;
             match (&mut self.role, request.how) {
                 (_, ReadConsistency::Stale) => self.ready(request, self.last_applied, ReadConsistency::Stale),
-                (Role::Leader(leader), ReadConsistency::Index) => leader.reads.unsent.push(Asker::Client(request)),
+                (Role::Leader(leader), ReadConsistency::Index) => leader.reads.unsent.push(Requester::Client(request)),
                 (Role::Leader(_), ReadConsistency::Lease) => self.read_by_lease(now, request, out),
                 (Role::Follower { leader: Some(_) }, ReadConsistency::Index) => to_forward.push(request),
                 (
@@ -122,7 +122,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
                     ReadConsistency::Lease,
                 )
                 | (Role::Follower { leader: None } | Role::PreCandidate { .. } | Role::Candidate { .. }, _) => {
-                    self.refuse_reads(vec![request], out);
+                    self.reject_reads(vec![request], out);
                 }
             }
         }
@@ -131,14 +131,14 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    fn ready(&mut self, request: ReadRequest, index: LogIndex, how: ReadConsistency) {
-        self.reads.ready.push(Ready { request, index, how });
+    fn ready(&mut self, request: ReadRequest, index: LogIndex, consistency: ReadConsistency) {
+        self.reads.ready.push(ReadyRead { request, index, consistency });
     }
 
     /// Serves a read without a heartbeat round if the lease is valid, because no other leader can have been elected
     /// (thesis §6.4.1). Otherwise falls back to ReadIndex.
     fn read_by_lease(&mut self, now: Now, request: ReadRequest, out: &mut Effects) {
-        match self.lease_left(now).filter(|_| self.may_tell_read_index()) {
+        match self.lease_remaining(now).filter(|_| self.may_serve_read_index()) {
             Some(left) => {
                 let index = self.commit_index;
                 out.note(|| Event::ReadByLease { index, left });
@@ -146,14 +146,14 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             }
             None => {
                 let Role::Leader(leader) = &mut self.role else { return };
-                leader.reads.unsent.push(Asker::Client(request));
+                leader.reads.unsent.push(Requester::Client(request));
             }
         }
     }
 
     /// Whether the leader has committed an entry in its current term (thesis §6.4, step 1; §5.4.2). Only then is its
     /// commit index known to cover everything that earlier leaders committed.
-    fn may_tell_read_index(&self) -> bool {
+    fn may_serve_read_index(&self) -> bool {
         self.log.term_at(self.commit_index) == Some(self.hard.current_term) || !self.on(Rule::ReadWaitsForOwnTermCommit)
     }
 
@@ -163,8 +163,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.reads.tokens += 1;
         let token = ReadToken { incarnation: self.reads.incarnation, sequence: self.reads.tokens };
         out.note(|| Event::ReadsForwarded { leader, reads: count(requests.len()) });
-        self.reads.forwarded.push_back(Forwarded { token, at: now.mono, requests });
-        let after = self.persist.promise(LogIndex::ZERO);
+        self.reads.forwarded.push_back(ForwardedReads { token, at: now.mono, requests });
+        let after = self.persist.barrier(LogIndex::ZERO);
         out.send(leader, Message::ReadIndex(ReadIndex { term: self.hard.current_term, token }), after);
     }
 
@@ -172,16 +172,16 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     pub(super) fn on_read_index(&mut self, follower: NodeId, request: &ReadIndex, out: &mut Effects) {
         match &mut self.role {
             Role::Leader(leader) if leader.reads.unsent.len() < MAX_WAITING => {
-                leader.reads.unsent.push(Asker::Follower(follower, request.token));
+                leader.reads.unsent.push(Requester::Follower(follower, request.token));
             }
             Role::Leader(_) | Role::Follower { .. } | Role::PreCandidate { .. } | Role::Candidate { .. } => {
-                self.tell_read_index(follower, request.token, None, out);
+                self.send_read_index(follower, request.token, None, out);
             }
         }
     }
 
-    fn tell_read_index(&self, follower: NodeId, token: ReadToken, index: Option<LogIndex>, out: &mut Effects) {
-        let after = self.persist.promise(LogIndex::ZERO);
+    fn send_read_index(&self, follower: NodeId, token: ReadToken, index: Option<LogIndex>, out: &mut Effects) {
+        let after = self.persist.barrier(LogIndex::ZERO);
         let reply = ReadIndexReply { term: self.hard.current_term, token, index };
         out.send(follower, Message::ReadIndexReply(reply), after);
     }
@@ -198,7 +198,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
                     self.ready(request, index, ReadConsistency::Index);
                 }
             }
-            None => self.refuse_reads(forwarded.requests, out),
+            None => self.reject_reads(forwarded.requests, out),
         }
     }
 
@@ -221,9 +221,9 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             self.end_read_rounds(out);
         }
         // Time out forwarded reads. The reply was lost or the leader is down, so the client should retry elsewhere.
-        let patience = self.config.election_timeout.1;
-        while let Some(late) = self.reads.forwarded.pop_front_if(|forwarded| now.mono - forwarded.at > patience) {
-            self.refuse_reads(late.requests, out);
+        let timeout = self.config.election_timeout.1;
+        while let Some(late) = self.reads.forwarded.pop_front_if(|forwarded| now.mono - forwarded.at > timeout) {
+            self.reject_reads(late.requests, out);
         }
         let applied = self.last_applied;
         if self.reads.ready.iter().any(|ready| ready.index <= applied) {
@@ -233,8 +233,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
                     continue;
                 }
                 self.reads.waiting -= 1;
-                out.note(|| Event::ReadServed { index: ready.index, how: ready.how });
-                out.read(ready.request, ready.index, ready.how);
+                out.note(|| Event::ReadServed { index: ready.index, how: ready.consistency });
+                out.read(ready.request, ready.index, ready.consistency);
             }
         }
     }
@@ -242,9 +242,9 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     fn begin_read_round(&mut self, now: Now, out: &mut Effects) {
         let confirms = self.on(Rule::ReadIndexConfirmsLeadership);
         let term = self.hard.current_term;
-        if !self.may_tell_read_index() {
+        if !self.may_serve_read_index() {
             let Role::Leader(leader) = &mut self.role else { return };
-            if !std::mem::replace(&mut leader.reads.held_noted, true) {
+            if !std::mem::replace(&mut leader.reads.held_reported, true) {
                 out.note(|| Event::ReadsHeld { reads: count(leader.reads.unsent.len()), term });
             }
             return;
@@ -259,7 +259,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     /// Assigns the queued reads to `round`. Reads that arrive later need a new round, because an earlier round cannot
     /// confirm leadership at the time of their arrival.
     pub(super) fn batch_reads(&mut self, round: u64, out: &mut Effects) {
-        if !self.may_tell_read_index() {
+        if !self.may_serve_read_index() {
             return;
         }
         let index = self.commit_index;
@@ -267,25 +267,25 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         if leader.reads.unsent.is_empty() || leader.reads.batches.len() >= MAX_BATCHES {
             return;
         }
-        let askers = std::mem::take(&mut leader.reads.unsent);
-        out.note(|| Event::ReadRoundBegan { round, reads: count(askers.len()), index });
-        leader.reads.batches.push_back(Batch { round, index, askers });
+        let requesters = std::mem::take(&mut leader.reads.unsent);
+        out.note(|| Event::ReadRoundBegan { round, reads: count(requesters.len()), index });
+        leader.reads.batches.push_back(ReadBatch { round, index, requesters });
     }
 
     fn end_read_rounds(&mut self, out: &mut Effects) {
         loop {
             let Role::Leader(leader) = &mut self.role else { return };
             let confirmed = leader.rounds.confirmed();
-            let Some(Batch { round, index, askers }) =
+            let Some(ReadBatch { round, index, requesters }) =
                 leader.reads.batches.pop_front_if(|batch| batch.round <= confirmed)
             else {
                 return;
             };
-            out.note(|| Event::ReadRoundConfirmed { round, reads: count(askers.len()), index });
-            for asker in askers {
-                match asker {
-                    Asker::Client(request) => self.ready(request, index, ReadConsistency::Index),
-                    Asker::Follower(node, token) => self.tell_read_index(node, token, Some(index), out),
+            out.note(|| Event::ReadRoundConfirmed { round, reads: count(requesters.len()), index });
+            for requester in requesters {
+                match requester {
+                    Requester::Client(request) => self.ready(request, index, ReadConsistency::Index),
+                    Requester::Follower(node, token) => self.send_read_index(node, token, Some(index), out),
                 }
             }
         }
@@ -294,23 +294,23 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     /// Rejects all unconfirmed reads when the leader steps down.
     pub(super) fn abandon_leader_reads(&mut self, reads: LeaderReads, out: &mut Effects) {
         let mut own = Vec::new();
-        for asker in reads.batches.into_iter().flat_map(|batch| batch.askers).chain(reads.unsent) {
-            match asker {
-                Asker::Client(request) => own.push(request),
-                Asker::Follower(node, token) => self.tell_read_index(node, token, None, out),
+        for requester in reads.batches.into_iter().flat_map(|batch| batch.requesters).chain(reads.unsent) {
+            match requester {
+                Requester::Client(request) => own.push(request),
+                Requester::Follower(node, token) => self.send_read_index(node, token, None, out),
             }
         }
-        self.refuse_reads(own, out);
+        self.reject_reads(own, out);
     }
 
     /// Rejects forwarded reads when this node stops following their leader, because the reply may never arrive.
     pub(super) fn abandon_forwarded_reads(&mut self, out: &mut Effects) {
         for forwarded in std::mem::take(&mut self.reads.forwarded) {
-            self.refuse_reads(forwarded.requests, out);
+            self.reject_reads(forwarded.requests, out);
         }
     }
 
-    fn refuse_reads(&mut self, requests: Vec<ReadRequest>, out: &mut Effects) {
+    fn reject_reads(&mut self, requests: Vec<ReadRequest>, out: &mut Effects) {
         if requests.is_empty() {
             return;
         }
@@ -318,7 +318,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.reads.waiting -= requests.len();
         out.note(|| Event::ReadsRefused { reads: count(requests.len()), leader });
         for request in requests {
-            out.answer(request.client, request.number, Outcome::NotLeader { leader });
+            out.respond(request.client, request.number, Outcome::NotLeader { leader });
         }
     }
 }

@@ -67,7 +67,7 @@ pub enum FollowerReason {
 
 /// The reason that a vote or pre-vote was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Refusal {
+pub enum VoteRejection {
     /// The request's term is older than the voter's (§5.1).
     StaleTerm,
     /// The voter has already voted for another candidate in this term (§5.2).

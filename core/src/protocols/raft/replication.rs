@@ -41,14 +41,14 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             let Some(progress) = leader.progress.get_mut(position) else { return };
             let window = (self.config.max_entries_in_flight, self.config.max_bytes_in_flight);
             let full = self.config.max_entries_per_append;
-            let mut room = progress.room(window.0).min(full);
-            let held_back = room == 0;
+            let mut window_left = progress.available_window(window.0).min(full);
+            let held_back = window_left == 0;
             if progress.feed != Feed::Log || progress.feeder.is_some() {
-                room = progress.committed_room(room, full, self.commit_index);
+                window_left = progress.committed_window(window_left, full, self.commit_index);
             }
             let lacks = progress.next <= self.log.last_index();
             let probes = matches!(progress.mode, Mode::Probe { sent: false });
-            if room == 0 || !(lacks || probes) {
+            if window_left == 0 || !(lacks || probes) {
                 if held_back || !lacks {
                     note_full(progress, lacks, Limit::Entries(window.0), out);
                 }
@@ -58,8 +58,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             if prev < base {
                 return self.start_transfer(position, out); // §7: the next entry has been compacted.
             }
-            let (first_bytes, most_bytes) = progress.room_bytes(window.1, self.config.max_bytes_per_append);
-            let (entries, bytes) = self.log.slice(progress.next, room, first_bytes, most_bytes);
+            let (first_bytes, most_bytes) = progress.available_bytes(window.1, self.config.max_bytes_per_append);
+            let (entries, bytes) = self.log.slice(progress.next, window_left, first_bytes, most_bytes);
             if entries.is_empty() && lacks {
                 note_full(progress, lacks, Limit::Bytes(window.1), out);
                 return;
@@ -92,11 +92,11 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         if !self.check_disk(now, out) {
             return;
         }
-        self.prefer(now, out);
+        self.transfer_to_preferred(now, out);
         self.arm(TimerKind::Heartbeat, now.mono, self.config.heartbeat);
         self.tick_if_due(now, out);
         self.begin_round(now, out);
-        self.remind_observers(out);
+        self.heartbeat_observers(out);
         self.choose_feeders(now, out);
     }
 
@@ -124,7 +124,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let Some(progress) = leader.progress.get(position) else { return };
         let prev = progress.next.previous();
         if matches!(progress.mode, Mode::Snapshot(_)) {
-            return self.ask_for_offset(position, out);
+            return self.poll_offset(position, out);
         }
         if prev < self.log.base().index {
             return self.start_transfer(position, out); // §7: the next entry has been compacted.
@@ -152,16 +152,16 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let position = self.on_contact(now, follower, reply.round);
         match &reply.outcome {
             AppendOutcome::Matched(index) => self.on_matched(follower, position, *index, out),
-            AppendOutcome::Conflict { refused, term, first } => {
-                let next = match term.and_then(|term| self.log.last_of_term(term, *refused)) {
+            AppendOutcome::Conflict { refused: rejected, term, first } => {
+                let next = match term.and_then(|term| self.log.last_of_term(term, *rejected)) {
                     Some(last) => last.next(),
                     None => *first,
                 };
-                self.on_conflict(follower, *refused, next, out);
+                self.on_conflict(follower, *rejected, next, out);
             }
             // This reply carries the follower's newer term, which `receive` has already adopted.
             AppendOutcome::StaleTerm => {}
-            AppendOutcome::OtherSubscription => self.on_other_subscription(follower, out),
+            AppendOutcome::OtherSubscription => self.on_subscription_mismatch(follower, out),
         }
     }
 
@@ -194,7 +194,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
 
     /// Lowers a follower's `nextIndex` past the conflict and probes again (§5.3). Otherwise the leader would resend the
     /// rejected request forever.
-    fn on_conflict(&mut self, follower: NodeId, refused: LogIndex, next: LogIndex, out: &mut Effects) {
+    fn on_conflict(&mut self, follower: NodeId, rejected: LogIndex, next: LogIndex, out: &mut Effects) {
         if !self.on(Rule::BackUpOnConflict) {
             return;
         }
@@ -203,7 +203,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             return;
         };
         let from = progress.next;
-        if !progress.back_up(refused, next) {
+        if !progress.back_up(rejected, next) {
             out.note(|| Event::MessageIgnored { from: follower, reason: IgnoreReason::Outdated });
             return;
         }
@@ -231,7 +231,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         if !self.quorum.may_suffice(ahead + usize::from(durable > self.commit_index)) {
             return;
         }
-        let quorum_index = self.quorum.held_by_quorum(|voter| {
+        let quorum_index = self.quorum.quorum_index(|voter| {
             if voter == own {
                 return durable;
             }
@@ -268,7 +268,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             probing: matches!(progress.mode, Mode::Probe { .. }),
             snapshot: match &progress.mode {
                 Mode::Probe { .. } | Mode::Replicate => None,
-                Mode::Snapshot(sending) => Some(protocol::Transfer {
+                Mode::Snapshot(sending) => Some(protocol::TransferProgress {
                     index: sending.snapshot.meta.index,
                     offset: sending.offset,
                     total: sending.snapshot.data.len() as u64,
@@ -276,7 +276,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             },
         };
         let mut all: Vec<_> = leader.progress.iter().map(seen).collect();
-        crate::few::sort(&mut all, |a, b| a.node < b.node); // `progress` lists observers last.
+        crate::small_sort::sort(&mut all, |a, b| a.node < b.node); // `progress` lists observers last.
         all
     }
 }

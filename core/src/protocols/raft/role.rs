@@ -6,19 +6,19 @@ use std::collections::VecDeque;
 
 use smallvec::SmallVec;
 
-use super::lease::Rounds;
+use super::lease::HeartbeatRounds;
 use super::observers::Observers;
 use super::pending_bytes::PendingBytes;
 use super::progress::Progress;
 use super::reads::LeaderReads;
-use super::transfer::Transfer;
+use super::transfer::LeaderTransfer;
 use crate::protocol;
 use crate::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumber, WriteId};
 
 /// Follower, (pre-)candidate or leader (Raft paper §5.1; thesis §9.6).
 #[derive(Clone, Debug)]
 pub(super) enum Role {
-    Follower { leader: Option<Heard> },
+    Follower { leader: Option<LeaderContact> },
     PreCandidate { votes: Votes },
     Candidate { votes: Votes, own_vote: WriteId },
     Leader(Box<Leader>),
@@ -26,7 +26,7 @@ pub(super) enum Role {
 
 /// The leader of the current term, and the time of its last message.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Heard {
+pub(super) struct LeaderContact {
     pub(super) leader: NodeId,
     pub(super) at: MonoTime,
 }
@@ -39,28 +39,28 @@ pub(super) struct Leader {
     /// Locates the observers in `progress`.
     pub(super) observers: Observers,
     /// Clients that wait for an entry to be applied, in log order.
-    pub(super) waiting: VecDeque<Waiting>,
+    pub(super) waiting: VecDeque<PendingProposal>,
     /// The subset of `waiting` whose commands are relaxed and not yet durable locally.
-    pub(super) early: VecDeque<Waiting>,
+    pub(super) early: VecDeque<PendingProposal>,
     /// Payload bytes of uncommitted entries.
     pub(super) uncommitted: PendingBytes,
     /// Heartbeat rounds, the last contact with each peer, and the lease.
-    pub(super) rounds: Rounds,
+    pub(super) rounds: HeartbeatRounds,
     /// Reads waiting for leadership confirmation.
     pub(super) reads: LeaderReads,
     /// The durable index, and the time since which it has been stalled behind the commit index.
     pub(super) disk: (LogIndex, MonoTime),
     /// The leadership transfer in progress. Stored in the role so that it cannot carry over into a later term.
-    pub(super) transfer: Option<Transfer>,
+    pub(super) transfer: Option<LeaderTransfer>,
     /// Start of the current stable period, during which a node in a preferred zone has been ready to take over.
-    pub(super) calm_since: MonoTime,
+    pub(super) stable_since: MonoTime,
     /// Learners that have not yet caught up in this term.
     pub(super) behind: Vec<NodeId>,
 }
 
 /// A proposal that has been appended and whose client is waiting for a response.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Waiting {
+pub(super) struct PendingProposal {
     pub(super) index: LogIndex,
     pub(super) client: ClientId,
     pub(super) number: RequestNumber,
@@ -82,7 +82,7 @@ impl Votes {
         self.0.contains(&(voter, true))
     }
 
-    pub(super) fn refused(&self, voter: NodeId) -> bool {
+    pub(super) fn rejected(&self, voter: NodeId) -> bool {
         self.0.contains(&(voter, false))
     }
 

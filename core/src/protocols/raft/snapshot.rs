@@ -22,42 +22,42 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::edges::Projecting;
-use super::members::Members;
+use super::edges::PendingProjection;
+use super::members::ConfigHistory;
 use super::message::{InstallOutcome, InstallSnapshot, InstallSnapshotReply, Message};
-use super::progress::{Mode, Sending};
+use super::progress::{Mode, OutgoingSnapshot};
 use super::role::Role;
 use super::{CommitReason, Event, IgnoreReason, SnapshotReason, config};
 use super::{Effects, Raft};
 use crate::quorum::QuorumSystem;
 use crate::rules::{Rule, Rules};
-use crate::snapshot::{Assembly, Base, Blob, Snapshot, SnapshotMeta};
+use crate::snapshot::{SnapshotAssembler, LogBase, Blob, Snapshot, SnapshotMeta};
 use crate::types::{Digest, LogIndex, MonoTime, NodeId, Now, Term, WriteId};
 
 /// A node's latest snapshot, and the snapshots being created or received.
 #[derive(Clone, Debug)]
-pub(super) struct Snapshots {
+pub(super) struct SnapshotState {
     /// The latest snapshot, which may not be durable yet.
     pub(super) latest: Option<Arc<Snapshot>>,
     /// The applied index at which a pending snapshot was requested. The result may be at a later index.
-    being_made: Option<LogIndex>,
+    in_progress: Option<LogIndex>,
     /// The time at which the latest snapshot was created or installed.
     since: MonoTime,
     /// Payload bytes that remained in the log after the latest snapshot.
-    kept_bytes: u64,
+    retained_bytes: u64,
     /// Precomputed thresholds for the next snapshot, so that the check on every step is cheap.
-    due: Due,
+    due: Thresholds,
     /// The projection that the executor is creating for an edge.
-    pub(super) projecting: Option<Projecting>,
+    pub(super) projecting: Option<PendingProjection>,
     /// A partially received snapshot.
-    incoming: Option<Incoming>,
+    incoming: Option<IncomingSnapshot>,
     /// The write ticket and index of a received snapshot that is not yet durable.
     installing: Option<(WriteId, LogIndex)>,
 }
 
 /// Thresholds for the next snapshot. Reaching any one of them may trigger it.
 #[derive(Clone, Copy, Debug)]
-struct Due {
+struct Thresholds {
     applied: LogIndex,
     bytes: u64,
     time: MonoTime,
@@ -65,24 +65,24 @@ struct Due {
 
 /// A partially received snapshot, and the term of the leader that is sending it.
 #[derive(Clone, Debug)]
-struct Incoming {
+struct IncomingSnapshot {
     term: Term,
-    assembly: Assembly,
+    assembly: SnapshotAssembler,
 }
 
-impl Snapshots {
+impl SnapshotState {
     pub(super) fn new(latest: Option<Arc<Snapshot>>, since: MonoTime, kept_bytes: u64) -> Self {
-        let due = Due { applied: LogIndex::ZERO, bytes: 0, time: since };
-        Self { latest, being_made: None, since, kept_bytes, due, projecting: None, incoming: None, installing: None }
+        let due = Thresholds { applied: LogIndex::ZERO, bytes: 0, time: since };
+        Self { latest, in_progress: None, since, retained_bytes: kept_bytes, due, projecting: None, incoming: None, installing: None }
     }
 
     /// Recomputes the thresholds for the next snapshot, relative to the latest one.
-    pub(super) fn count_from(&mut self, settings: &config::Snapshots) {
+    pub(super) fn reset_thresholds(&mut self, settings: &config::SnapshotConfig) {
         let entries = if settings.threshold == 0 { u64::MAX } else { u64::from(settings.threshold) };
         let bytes = if settings.threshold_bytes == 0 { u64::MAX } else { u64::from(settings.threshold_bytes) };
-        self.due = Due {
+        self.due = Thresholds {
             applied: LogIndex(self.index().0.saturating_add(entries)),
-            bytes: self.kept_bytes.saturating_add(bytes),
+            bytes: self.retained_bytes.saturating_add(bytes),
             time: if settings.interval.0 == 0 { MonoTime(u64::MAX) } else { self.since + settings.interval },
         };
     }
@@ -90,8 +90,8 @@ impl Snapshots {
     /// Returns the lowest index whose membership a snapshot may still need: the minimum of `applied` and the indexes of
     /// any pending snapshot or projection.
     pub(super) fn needs_members_from(&self, applied: LogIndex) -> LogIndex {
-        let projecting = self.projecting.as_ref().map(Projecting::index);
-        [self.being_made, projecting].into_iter().flatten().fold(applied, LogIndex::min)
+        let projecting = self.projecting.as_ref().map(PendingProjection::index);
+        [self.in_progress, projecting].into_iter().flatten().fold(applied, LogIndex::min)
     }
 
     /// Index of the latest snapshot, or 0 if there is none.
@@ -128,7 +128,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         if applied == 0 {
             return;
         }
-        let grown = self.log.bytes().saturating_sub(self.snapshots.kept_bytes);
+        let grown = self.log.bytes().saturating_sub(self.snapshots.retained_bytes);
         let age = now.mono - self.snapshots.since;
         let reason = if settings.threshold > 0 && applied >= u64::from(settings.threshold) {
             SnapshotReason::Entries(applied)
@@ -139,16 +139,16 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         } else {
             return;
         };
-        self.ask_for_snapshot(reason, out);
+        self.request_snapshot(reason, out);
     }
 
     /// Requests a snapshot from the executor, unless one is in progress or nothing has been applied since the last one.
-    pub(super) fn ask_for_snapshot(&mut self, reason: SnapshotReason, out: &mut Effects) {
+    pub(super) fn request_snapshot(&mut self, reason: SnapshotReason, out: &mut Effects) {
         let (index, previous) = (self.last_applied, self.snapshots.index());
-        if self.snapshots.being_made.is_some() || self.snapshots.is_installing() || index <= previous {
+        if self.snapshots.in_progress.is_some() || self.snapshots.is_installing() || index <= previous {
             return;
         }
-        self.snapshots.being_made = Some(index);
+        self.snapshots.in_progress = Some(index);
         out.note(|| Event::SnapshotStarted { index, previous, reason });
         out.snapshot(index);
     }
@@ -163,7 +163,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         data: Blob,
         out: &mut Effects,
     ) {
-        if self.snapshots.being_made.take().is_none() {
+        if self.snapshots.in_progress.take().is_none() {
             return;
         }
         if index <= self.snapshots.index() {
@@ -179,10 +179,10 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let tail = u64::from(self.config.snapshots.retained_entries);
         let base = LogIndex(index.0.saturating_sub(tail)).max(self.log.base().index);
         let Some(term) = self.log.term_at(base) else { return };
-        let base = Base { index: base, term };
+        let base = LogBase { index: base, term };
         let known = self.log.last_index();
         let dropped = self.log.compact(base);
-        self.keep(now, Arc::new(Snapshot { meta, data }), base, known);
+        self.store_snapshot(now, Arc::new(Snapshot { meta, data }), base, known);
         out.note(|| Event::LogCompacted { snapshot: index, bytes, base: base.index, dropped });
     }
 
@@ -194,17 +194,17 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         digest: Digest,
         subscription: Option<Digest>,
     ) -> Option<SnapshotMeta> {
-        let entry = self.log.get(index).filter(|_| index <= self.apply_asked)?;
+        let entry = self.log.get(index).filter(|_| index <= self.apply_requested)?;
         let membership = self.members.at(index).clone();
         Some(SnapshotMeta { index, term: entry.term, log_time: entry.log_time, membership, digest, subscription })
     }
 
     /// Makes `snapshot` the latest one and adds it to this step's write.
-    fn keep(&mut self, now: Now, snapshot: Arc<Snapshot>, base: Base, known: LogIndex) -> WriteId {
+    fn store_snapshot(&mut self, now: Now, snapshot: Arc<Snapshot>, base: LogBase, known: LogIndex) -> WriteId {
         self.snapshots.since = now.mono;
-        self.snapshots.kept_bytes = self.log.bytes();
+        self.snapshots.retained_bytes = self.log.bytes();
         self.snapshots.latest = Some(Arc::clone(&snapshot));
-        self.snapshots.count_from(&self.config.snapshots);
+        self.snapshots.reset_thresholds(&self.config.snapshots);
         self.subscription = snapshot.meta.subscription;
         self.persist.compacted(snapshot, base, known)
     }
@@ -229,16 +229,16 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let Some(progress) = leader.progress.get_mut(position) else { return };
         let (follower, next) = (progress.node, progress.next);
         let (index, bytes) = (snapshot.meta.index, snapshot.data.len() as u64);
-        progress.mode = Mode::Snapshot(Box::new(Sending { snapshot, offset: 0, asked: false }));
+        progress.mode = Mode::Snapshot(Box::new(OutgoingSnapshot { snapshot, offset: 0, polled: false }));
         out.note(|| match &progress.edge {
             None => Event::SnapshotTransferStarted { follower, next, base, index, bytes },
             Some(edge) => Event::ProjectionSent { edge: edge.node, index, bytes },
         });
-        self.send_part(position, out);
+        self.send_chunk(position, out);
     }
 
     /// Sends the next chunk. If the data is not available, the next heartbeat triggers a retry.
-    fn send_part(&mut self, position: usize, out: &mut Effects) {
+    fn send_chunk(&mut self, position: usize, out: &mut Effects) {
         let size = self.config.snapshots.chunk_bytes;
         let Role::Leader(leader) = &self.role else { return };
         let Some(progress) = leader.progress.get(position) else { return };
@@ -250,14 +250,14 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
 
     /// Sends an empty chunk as a heartbeat during a transfer. The reply reports the follower's offset and triggers the
     /// next chunk. Without this, message loss could leave the follower stuck in `Mode::Snapshot`.
-    pub(super) fn ask_for_offset(&mut self, position: usize, out: &mut Effects) {
+    pub(super) fn poll_offset(&mut self, position: usize, out: &mut Effects) {
         let retries = self.on(Rule::SnapshotRetry);
         let Role::Leader(leader) = &mut self.role else { return };
         let Some(progress) = leader.progress.get_mut(position) else { return };
         let follower = progress.node;
         let Mode::Snapshot(sending) = &mut progress.mode else { return };
         if retries {
-            sending.asked = true;
+            sending.polled = true;
             let sending = sending.clone();
             self.send_install(follower, &sending, Bytes::new(), out);
         } else {
@@ -273,7 +273,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
     }
 
-    fn send_install(&self, to: NodeId, sending: &Sending, data: Bytes, out: &mut Effects) {
+    fn send_install(&self, to: NodeId, sending: &OutgoingSnapshot, data: Bytes, out: &mut Effects) {
         let install = InstallSnapshot {
             term: self.hard.current_term,
             meta: sending.snapshot.meta.clone(),
@@ -297,7 +297,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let (index, term) = (install.meta.index, install.meta.term);
         if install.term < self.hard.current_term {
             out.note(|| Event::MessageIgnored { from: leader, reason: IgnoreReason::StaleTerm });
-            return self.reply_to_part(leader, (index, install.round), InstallOutcome::StaleTerm, LogIndex::ZERO, out);
+            return self.reply_to_chunk(leader, (index, install.round), InstallOutcome::StaleTerm, LogIndex::ZERO, out);
         }
         let well_formed = install.meta.membership.is_well_formed();
         if index == LogIndex::ZERO || term > install.term || index >= LogIndex::MAX || !well_formed {
@@ -308,23 +308,23 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             return;
         }
         let same = install.meta.subscription == self.subscription;
-        if !same && !self.may_start_anew(&install.meta) {
+        if !same && !self.may_reset_store(&install.meta) {
             out.note(|| Event::MessageIgnored { from: leader, reason: IgnoreReason::PartialStore });
             return;
         }
         let stale = index <= self.commit_index && self.on(Rule::StaleSnapshotIgnored);
         let held = self.log.term_at(index) == Some(term) && self.on(Rule::SnapshotKeepsNewerLog);
         if same && (stale || held) {
-            self.drop_parts(leader, None, out);
+            self.drop_chunks(leader, None, out);
             out.note(|| Event::SnapshotNotNeeded { leader, index, commit: self.commit_index });
             self.commit_to(index, CommitReason::LeaderSaid(leader), out);
-            return self.reply_to_part(leader, (index, install.round), InstallOutcome::Installed, index, out);
+            return self.reply_to_chunk(leader, (index, install.round), InstallOutcome::Installed, index, out);
         }
-        let Some(offset) = self.take_part(leader, install, out) else { return };
+        let Some(offset) = self.accept_chunk(leader, install, out) else { return };
         let complete = self.snapshots.incoming.take_if(|incoming| incoming.assembly.is_complete());
         match complete.and_then(|incoming| incoming.assembly.finish()) {
             Some(snapshot) => self.install(now, leader, install.round, snapshot, out),
-            None => self.reply_to_part(
+            None => self.reply_to_chunk(
                 leader,
                 (index, install.round),
                 InstallOutcome::Received { offset },
@@ -336,7 +336,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
 
     /// Adds a chunk to the incoming snapshot and returns the number of bytes received. A different snapshot replaces
     /// the incoming one if it has a higher index or comes from a newer leader.
-    fn take_part(&mut self, leader: NodeId, install: &InstallSnapshot, out: &mut Effects) -> Option<u64> {
+    fn accept_chunk(&mut self, leader: NodeId, install: &InstallSnapshot, out: &mut Effects) -> Option<u64> {
         let known = self.snapshots.incoming.as_ref();
         let same = known.is_some_and(|incoming| incoming.assembly.is_of(&install.meta, install.total));
         let older = known.is_some_and(|incoming| {
@@ -347,13 +347,13 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             return None;
         }
         if !same {
-            let assembly = Assembly::new(install.meta.clone(), install.total, self.config.snapshots.max_bytes);
+            let assembly = SnapshotAssembler::new(install.meta.clone(), install.total, self.config.snapshots.max_bytes);
             let Some(assembly) = assembly else {
                 out.note(|| Event::MessageIgnored { from: leader, reason: IgnoreReason::TooLarge });
                 return None;
             };
-            self.drop_parts(leader, Some(install.meta.index), out);
-            self.snapshots.incoming = Some(Incoming { term: install.term, assembly });
+            self.drop_chunks(leader, Some(install.meta.index), out);
+            self.snapshots.incoming = Some(IncomingSnapshot { term: install.term, assembly });
         }
         let incoming = self.snapshots.incoming.as_mut()?;
         incoming.term = install.term;
@@ -362,8 +362,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     }
 
     /// Discards the partially received snapshot, if any.
-    fn drop_parts(&mut self, leader: NodeId, by: Option<LogIndex>, out: &mut Effects) {
-        if let Some(Incoming { assembly, .. }) = self.snapshots.incoming.take() {
+    fn drop_chunks(&mut self, leader: NodeId, by: Option<LogIndex>, out: &mut Effects) {
+        if let Some(IncomingSnapshot { assembly, .. }) = self.snapshots.incoming.take() {
             let (index, received) = (assembly.meta().index, assembly.offset());
             out.note(|| Event::SnapshotPartsDropped { leader, index, received, by });
         }
@@ -378,20 +378,20 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             self.remove_from(leader, base.index.next().max(self.log.base().index.next()), out);
         }
         self.log.compact(base);
-        self.members = Members::starting_with(base.index, snapshot.meta.membership.clone(), &self.log);
-        let ticket = self.keep(now, Arc::new(snapshot), base, committed);
-        self.snapshots.installing = Some((ticket, base.index));
+        self.members = ConfigHistory::starting_with(base.index, snapshot.meta.membership.clone(), &self.log);
+        let write_id = self.store_snapshot(now, Arc::new(snapshot), base, committed);
+        self.snapshots.installing = Some((write_id, base.index));
         out.note(|| Event::SnapshotAccepted { leader, last: (base.index, base.term), bytes, superseded });
-        self.act_on_members(out);
+        self.on_members_changed(out);
         self.commit_index = self.commit_index.min(self.log.last_index());
         self.commit_to(base.index, CommitReason::LeaderSaid(leader), out);
         let promised = if self.on(Rule::SnapshotDurableBeforeReply) { base.index } else { LogIndex::ZERO };
-        self.reply_to_part(leader, (base.index, round), InstallOutcome::Installed, promised, out);
+        self.reply_to_chunk(leader, (base.index, round), InstallOutcome::Installed, promised, out);
     }
 
     /// Replies once the log is durable up to `promised`. The leader never resends a snapshot that was acknowledged as
     /// installed, so a follower that lost it would be stuck.
-    fn reply_to_part(
+    fn reply_to_chunk(
         &self,
         leader: NodeId,
         (index, round): (LogIndex, u64),
@@ -402,7 +402,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let after = if promised == LogIndex::ZERO && outcome == InstallOutcome::Installed {
             None
         } else {
-            self.persist.promise(promised)
+            self.persist.barrier(promised)
         };
         let reply = InstallSnapshotReply { term: self.hard.current_term, index, outcome, round };
         out.send(leader, Message::InstallSnapshotReply(reply), after);
@@ -411,16 +411,16 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     /// Restores the state machine from a received snapshot once that is durable.
     #[inline]
     pub(super) fn restore_ready(&mut self, out: &mut Effects) {
-        if let Some((ticket, index)) = self.snapshots.installing {
-            self.restore_after(ticket, index, out);
+        if let Some((write_id, index)) = self.snapshots.installing {
+            self.restore_after(write_id, index, out);
         }
     }
 
     #[inline(never)]
-    fn restore_after(&mut self, ticket: WriteId, index: LogIndex, out: &mut Effects) {
-        if self.persist.is_complete(ticket) {
+    fn restore_after(&mut self, write_id: WriteId, index: LogIndex, out: &mut Effects) {
+        if self.persist.is_complete(write_id) {
             self.snapshots.installing = None;
-            self.apply_asked = index;
+            self.apply_requested = index;
             out.note(|| Event::SnapshotRestored { index });
             out.restore(index);
         }
@@ -469,15 +469,15 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         };
         let news = offset > sending.offset;
         let fits = sending.snapshot.meta.index == index && offset <= sending.snapshot.data.len() as u64;
-        if !fits || !(news || sending.asked) {
+        if !fits || !(news || sending.polled) {
             out.note(|| Event::MessageIgnored { from: follower, reason: IgnoreReason::Outdated });
             return;
         }
         sending.offset = offset;
-        sending.asked = false;
+        sending.polled = false;
         if !news {
             out.note(|| Event::SnapshotTransferResumed { follower, index, offset });
         }
-        self.send_part(position, out);
+        self.send_chunk(position, out);
     }
 }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::entry::{Class, Entry, EntryKind, Tags};
+use crate::entry::{DurabilityClass, Entry, EntryKind, Tags};
 use crate::log::Log;
 use crate::types::{ClientId, LogIndex, RequestNumber, Term, WallTime};
 
@@ -15,7 +15,7 @@ pub(crate) fn entry(index: u64, term: u64) -> Entry {
         log_time: WallTime(0),
         client: ClientId(1),
         number: RequestNumber(index),
-        class: Class::Critical,
+        class: DurabilityClass::Critical,
         tags: Tags::new(),
         payload: Bytes::new(),
     }

@@ -10,7 +10,7 @@
 //! The leader checks at each heartbeat, so an expiry can be late by one heartbeat interval.
 
 use super::{Effects, Raft};
-use crate::entry::{Class, EntryKind, Proposal, TICK_INTERVAL, Tags};
+use crate::entry::{DurabilityClass, EntryKind, Proposal, TICK_INTERVAL, Tags};
 use crate::quorum::QuorumSystem;
 use crate::rules::Rules;
 use crate::types::{ClientId, Now, RequestNumber, WallTime};
@@ -32,7 +32,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         let due = self.expiry.is_some_and(|at| last_time < at && at <= now.wall);
         let behind = now.wall - last_time >= TICK_INTERVAL;
         if due || behind {
-            let (client, number, class) = (ClientId(0), RequestNumber(0), Class::Critical);
+            let (client, number, class) = (ClientId(0), RequestNumber(0), DurabilityClass::Critical);
             let tick = Proposal { client, number, class, tags: Tags::new(), payload: bytes::Bytes::new() };
             self.append_as_leader(now, EntryKind::Tick, [tick], out);
             self.replicate_to_all(out);

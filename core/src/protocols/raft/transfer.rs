@@ -11,21 +11,21 @@
 //! At each heartbeat the leader checks the deadline and repeats `TimeoutNow`, which may have been lost.
 
 use super::message::{Message, TimeoutNow};
-use super::role::{Heard, Role};
+use super::role::{LeaderContact, Role};
 use super::{Effects, Event, IgnoreReason, Raft};
 use crate::entry::Proposal;
-use crate::protocol::{OperatorAnswer, Outcome, TransferRefusal};
+use crate::protocol::{OperatorResponse, Outcome, TransferRejection};
 use crate::quorum::QuorumSystem;
 use crate::rules::{Rule, Rules};
 use crate::types::{LogIndex, MonoTime, NodeId, Now};
 
 /// A leadership transfer in progress.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Transfer {
+pub(super) struct LeaderTransfer {
     pub(super) to: NodeId,
     deadline: MonoTime,
     /// Whether TimeoutNow has been sent.
-    told: bool,
+    timeout_now_sent: bool,
 }
 
 impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
@@ -33,28 +33,28 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     pub(super) fn on_transfer(&mut self, now: Now, to: NodeId, out: &mut Effects) {
         match self.begin_transfer(now, to, out) {
             Ok(()) => self.accept_transfer(to, out),
-            Err(reason) => out.answer_operator(OperatorAnswer::TransferRefused(reason)),
+            Err(reason) => out.respond_to_operator(OperatorResponse::TransferRefused(reason)),
         }
     }
 
     /// Starts a leadership transfer to `to`, or returns the reason for rejecting it.
-    pub(super) fn begin_transfer(&mut self, now: Now, to: NodeId, out: &mut Effects) -> Result<(), TransferRefusal> {
-        let refusal = match &self.role {
+    pub(super) fn begin_transfer(&mut self, now: Now, to: NodeId, out: &mut Effects) -> Result<(), TransferRejection> {
+        let rejection = match &self.role {
             Role::Follower { .. } | Role::PreCandidate { .. } | Role::Candidate { .. } => {
-                Some(TransferRefusal::NotLeader)
+                Some(TransferRejection::NotLeader)
             }
-            Role::Leader(_) if to == self.id => Some(TransferRefusal::LeadsAlready),
-            Role::Leader(_) if !self.membership().is_voter(to) => Some(TransferRefusal::NotAVoter),
-            Role::Leader(leader) => leader.transfer.map(|transfer| TransferRefusal::UnderWay(transfer.to)),
+            Role::Leader(_) if to == self.id => Some(TransferRejection::LeadsAlready),
+            Role::Leader(_) if !self.membership().is_voter(to) => Some(TransferRejection::NotAVoter),
+            Role::Leader(leader) => leader.transfer.map(|transfer| TransferRejection::UnderWay(transfer.to)),
         };
-        if let Some(reason) = refusal {
+        if let Some(reason) = rejection {
             out.note(|| Event::TransferRefused { to, reason });
             return Err(reason);
         }
         let within = self.config.election_timeout.1;
         let last = self.log.last_index();
-        let Role::Leader(leader) = &mut self.role else { return Err(TransferRefusal::NotLeader) };
-        leader.transfer = Some(Transfer { to, deadline: now.mono + within, told: false });
+        let Role::Leader(leader) = &mut self.role else { return Err(TransferRejection::NotLeader) };
+        leader.transfer = Some(LeaderTransfer { to, deadline: now.mono + within, timeout_now_sent: false });
         let matched = leader.progress_of(to).map(|progress| progress.matched);
         let lacks = last.0.saturating_sub(matched.unwrap_or(LogIndex::ZERO).0);
         out.note(|| Event::TransferBegan { to, lacks, within });
@@ -67,23 +67,23 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     pub(super) fn advance_transfer(&mut self, out: &mut Effects) {
         let last = self.log.last_index();
         let Role::Leader(leader) = &mut self.role else { return };
-        let Some(to) = leader.transfer.as_ref().filter(|transfer| !transfer.told).map(|transfer| transfer.to) else {
+        let Some(to) = leader.transfer.as_ref().filter(|transfer| !transfer.timeout_now_sent).map(|transfer| transfer.to) else {
             return;
         };
         if leader.progress_of(to).is_some_and(|progress| progress.matched >= last) {
-            leader.transfer.as_mut().into_iter().for_each(|transfer| transfer.told = true);
-            self.tell_target(to, out);
+            leader.transfer.as_mut().into_iter().for_each(|transfer| transfer.timeout_now_sent = true);
+            self.send_timeout_now(to, out);
         }
     }
 
-    fn tell_target(&mut self, to: NodeId, out: &mut Effects) {
+    fn send_timeout_now(&mut self, to: NodeId, out: &mut Effects) {
         let ends_lease = self.on(Rule::LeaseEndsAtTransfer);
         let Role::Leader(leader) = &mut self.role else { return };
         if ends_lease {
             leader.rounds.give_up_lease();
         }
         out.note(|| Event::TimeoutNowSent { to });
-        let after = self.persist.promise(LogIndex::ZERO);
+        let after = self.persist.barrier(LogIndex::ZERO);
         out.send(to, Message::TimeoutNow(TimeoutNow { term: self.hard.current_term }), after);
     }
 
@@ -96,19 +96,19 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         if now.mono >= transfer.deadline && has_deadline {
             leader.transfer = None;
             out.note(|| Event::TransferAborted { to: transfer.to });
-            self.follow_transfer(self.id, out);
-        } else if transfer.told {
-            self.tell_target(transfer.to, out);
+            self.report_transfer(self.id, out);
+        } else if transfer.timeout_now_sent {
+            self.send_timeout_now(transfer.to, out);
         }
     }
 
     /// Returns whether proposals may be appended. During a leadership transfer, rejects them and returns `false`.
-    pub(super) fn takes_in_transfer(&self, proposals: &[Proposal], out: &mut Effects) -> bool {
+    pub(super) fn admit_during_transfer(&self, proposals: &[Proposal], out: &mut Effects) -> bool {
         let Role::Leader(leader) = &self.role else { return true };
         let Some(transfer) = leader.transfer else { return true };
         out.note(|| Event::ProposalRefusedInTransfer { to: transfer.to });
         for proposal in proposals {
-            out.answer(proposal.client, proposal.number, Outcome::NotLeader { leader: Some(transfer.to) });
+            out.respond(proposal.client, proposal.number, Outcome::NotLeader { leader: Some(transfer.to) });
         }
         false
     }
@@ -121,11 +121,11 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             return;
         }
         let follows = match &self.role {
-            Role::Follower { leader: Some(Heard { leader, .. }) } => *leader == from,
+            Role::Follower { leader: Some(LeaderContact { leader, .. }) } => *leader == from,
             Role::Follower { leader: None } | Role::PreCandidate { .. } => true,
             Role::Candidate { .. } | Role::Leader(_) => false,
         };
-        if !follows || !self.votes {
+        if !follows || !self.is_promotable {
             out.note(|| Event::MessageIgnored { from, reason: IgnoreReason::WrongRole });
             return;
         }

@@ -11,8 +11,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::crypto::Signer;
-use crate::entry::{Class, Proposal, Tags};
-use crate::few;
+use crate::entry::{DurabilityClass, Proposal, Tags};
+use crate::small_sort;
 use crate::membership::{MAX_MEMBERS, Membership, MembershipChange};
 use crate::replica::Bundle;
 use crate::replica::request::OPERATOR;
@@ -23,7 +23,7 @@ const MARK: [u8; 8] = *b"members\0";
 
 /// The operator's request for a membership change.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Request {
+pub struct ChangeRequest {
     /// The epoch to which the request applies.
     pub epoch: u64,
     /// The nodes to add to or remove from the voters.
@@ -50,7 +50,7 @@ mod ordered {
     }
 }
 
-impl Request {
+impl ChangeRequest {
     /// Wraps this request in a bundle signed by the operator.
     #[must_use]
     pub fn signed(&self, cluster: u64, number: RequestNumber, operator: &dyn Signer) -> Bundle {
@@ -62,13 +62,13 @@ impl Request {
     pub fn signed_as(&self, client: ClientId, cluster: u64, number: RequestNumber, signer: &dyn Signer) -> Bundle {
         let encoded = postcard::to_allocvec(self).unwrap_or_default();
         let payload = [&MARK[..], &encoded].concat().into();
-        let proposal = Proposal { client, number, class: Class::Critical, tags: Tags::new(), payload };
+        let proposal = Proposal { client, number, class: DurabilityClass::Critical, tags: Tags::new(), payload };
         Bundle::signed(cluster, core::iter::once(proposal).collect(), signer)
     }
 
     /// The reason for rejecting this request after another change has ended `epoch`.
     #[must_use]
-    pub fn comes_late(&self, epoch: u64) -> InvalidChange {
+    pub fn late_rejection(&self, epoch: u64) -> InvalidChange {
         let now = if self.epoch > epoch { epoch } else { epoch.saturating_add(1) };
         InvalidChange::OtherEpoch { meant: self.epoch, now }
     }
@@ -90,13 +90,13 @@ pub fn is_marked(payload: &[u8]) -> bool {
 
 /// Whether a client other than the operator requests a change. Replicas drop such a bundle.
 #[must_use]
-pub fn is_usurped(bundle: &Bundle) -> bool {
+pub fn is_unauthorized(bundle: &Bundle) -> bool {
     bundle.client() != OPERATOR && bundle.proposals().iter().any(|proposal| is_marked(&proposal.payload))
 }
 
 /// Whether a bundle contains a payload that is marked as a membership change.
 #[must_use]
-pub fn asks(bundle: &Bundle) -> bool {
+pub fn has_change(bundle: &Bundle) -> bool {
     bundle.proposals().iter().any(|proposal| is_marked(&proposal.payload))
 }
 
@@ -150,7 +150,7 @@ pub fn after(members: &Membership, change: &MembershipChange) -> Result<Membersh
         return Err(InvalidChange::IsNoVoter(*node));
     }
     let stays = members.voters.iter().filter(|node| !remove.contains(node));
-    let voters = few::distinct(stays.chain(promote).copied());
+    let voters = small_sort::distinct(stays.chain(promote).copied());
     match voters.len() {
         0 => Err(InvalidChange::NobodyVotes),
         count if count > MAX_MEMBERS => Err(InvalidChange::TooMany),
@@ -163,7 +163,7 @@ pub fn after(members: &Membership, change: &MembershipChange) -> Result<Membersh
 ///
 /// # Errors
 /// Returns the reason why the request is invalid.
-pub fn judge(request: &Request, epoch: u64, members: &Membership) -> Result<Membership, InvalidChange> {
+pub fn validate(request: &ChangeRequest, epoch: u64, members: &Membership) -> Result<Membership, InvalidChange> {
     if request.epoch != epoch {
         return Err(InvalidChange::OtherEpoch { meant: request.epoch, now: epoch });
     }
@@ -185,11 +185,11 @@ pub fn first<'a>(
     mut void: impl FnMut(InvalidChange),
 ) -> Option<Membership> {
     let is_heard = |bundle: &&Bundle| by_anybody || bundle.client() == OPERATOR;
-    let requests = bundles.into_iter().filter(is_heard).filter_map(Request::in_bundle);
+    let requests = bundles.into_iter().filter(is_heard).filter_map(ChangeRequest::in_bundle);
     let mut next = None;
     for request in requests {
-        match judge(&request, epoch, members) {
-            _ if next.is_some() => void(request.comes_late(epoch)),
+        match validate(&request, epoch, members) {
+            _ if next.is_some() => void(request.late_rejection(epoch)),
             Ok(members) => next = Some(members),
             Err(invalid) => void(invalid),
         }
@@ -214,7 +214,7 @@ mod tests {
 
     fn bundle(by: ClientId, epoch: u64, change: MembershipChange) -> Bundle {
         let signer = Ed25519Signer::new(Identity::Client(by), [7; 32]);
-        Request { epoch, change }.signed_as(by, 1, RequestNumber(1), &signer)
+        ChangeRequest { epoch, change }.signed_as(by, 1, RequestNumber(1), &signer)
     }
 
     #[test]
@@ -263,35 +263,35 @@ mod tests {
         let late = InvalidChange::OtherEpoch { meant: 3, now: 4 };
         assert_eq!(void, [InvalidChange::OtherEpoch { meant: 2, now: 3 }, InvalidChange::IsNoVoter(NodeId(9)), late]);
         assert_eq!(first(&asked, 3, &four, true, |_| ()), Some(voters(&[2, 3, 4, 9])), "by anybody");
-        assert!(is_usurped(&asked[0]) && !is_usurped(&asked[1]) && asks(&asked[1]));
+        assert!(is_unauthorized(&asked[0]) && !is_unauthorized(&asked[1]) && has_change(&asked[1]));
     }
 
     #[test]
     fn change_encoding_is_stable() {
-        let request = |change| postcard::to_allocvec(&Request { epoch: 3, change }).expect("numbers always encode");
+        let request = |change| postcard::to_allocvec(&ChangeRequest { epoch: 3, change }).expect("numbers always encode");
         assert_eq!(request(swap(&[5], &[1])), [3, 0, 1, 5, 1, 1, 0, 0]);
         let demoted = bundle(OPERATOR, 3, MembershipChange { demote: vec![NodeId(1)], ..swap(&[5], &[]) });
-        let read = Request::in_bundle(&demoted).expect("it is a change");
-        assert_eq!(judge(&read, 3, &voters(&[1, 2, 3, 4])), Err(InvalidChange::VotersOnly));
+        let read = ChangeRequest::in_bundle(&demoted).expect("it is a change");
+        assert_eq!(validate(&read, 3, &voters(&[1, 2, 3, 4])), Err(InvalidChange::VotersOnly));
     }
 
     #[test]
     fn change_is_rejected_in_last_epoch() {
-        let request = Request { epoch: super::super::MAX_EPOCH, change: swap(&[5], &[1]) };
-        assert_eq!(judge(&request, request.epoch, &voters(&[1, 2, 3, 4])), Err(InvalidChange::LastEpoch));
+        let request = ChangeRequest { epoch: super::super::MAX_EPOCH, change: swap(&[5], &[1]) };
+        assert_eq!(validate(&request, request.epoch, &voters(&[1, 2, 3, 4])), Err(InvalidChange::LastEpoch));
     }
 
     #[test]
     fn decode_rejects_malformed_change() {
         let sound = bundle(OPERATOR, 3, swap(&[5], &[1]));
-        assert!(Request::in_bundle(&sound).is_some());
+        assert!(ChangeRequest::in_bundle(&sound).is_some());
         let changed = |change: fn(&mut Vec<u8>)| {
             let mut proposal = sound.proposals()[0].clone();
             let mut payload = proposal.payload.to_vec();
             change(&mut payload);
             proposal.payload = payload.into();
             let signer = Ed25519Signer::new(Identity::Client(OPERATOR), [7; 32]);
-            Request::in_bundle(&Bundle::signed(1, core::iter::once(proposal).collect(), &signer))
+            ChangeRequest::in_bundle(&Bundle::signed(1, core::iter::once(proposal).collect(), &signer))
         };
         assert_eq!(changed(|payload| payload.push(0)), None);
         assert_eq!(changed(|payload| payload.truncate(9)), None);

@@ -10,11 +10,11 @@
 
 use std::sync::Arc;
 
-use super::late::Announcer;
+use super::catch_up::Announcer;
 use super::message::Message;
-use super::{EndVote, EpochProof, Epochs, Event, HardState, Instance, Kept as _, change, format_of};
+use super::{EndVote, EpochProof, Epochs, Event, HardState, Instance, EpochStorage as _, change, format_of};
 use crate::protocol::{EffectsOf, Input};
-use crate::quorum::Byzantine;
+use crate::quorum::ByzantineQuorum;
 use crate::replica::{Certificate, Checkpoint};
 use crate::rules::Rule;
 use crate::snapshot::Snapshot;
@@ -23,34 +23,34 @@ use crate::types::{NodeId, Now};
 
 impl<P: Instance> Epochs<P> {
     /// Advances the transition if the epoch has ended locally or a proof of its end has arrived.
-    pub(super) fn look_for_end(&mut self, now: Now, out: &mut EffectsOf<P>) {
+    pub(super) fn check_end(&mut self, now: Now, out: &mut EffectsOf<P>) {
         if self.instance.ended().is_some() && self.next.is_none() {
             self.send_vote(now, out);
             self.count_votes(now);
         }
         if self.next.is_some() {
-            self.go_on(now, out);
+            self.enter_next_epoch(now, out);
         }
     }
 
     /// Signs and broadcasts the final state, once.
     fn send_vote(&mut self, now: Now, out: &mut EffectsOf<P>) {
-        let (Some(signer), Some(place)) = (self.signer.clone(), self.place_of(self.id)) else { return };
-        if self.votes.get(place).is_none_or(Option::is_some) {
+        let (Some(signer), Some(index)) = (self.signer.clone(), self.index_of(self.id)) else { return };
+        if self.votes.get(index).is_none_or(Option::is_some) {
             return;
         }
         let Some((checkpoint, _)) = self.instance.final_state() else { return };
         let epoch = self.epoch() + 1;
-        let signature = signer.sign(&super::proof::statement(&checkpoint, &self.setting.domain_of(epoch)));
-        self.votes[place] = Some(EndVote { epoch, checkpoint, signature });
+        let signature = signer.sign(&super::proof::statement(&checkpoint, &self.settings.domain_of(epoch)));
+        self.votes[index] = Some(EndVote { epoch, checkpoint, signature });
         out.note(|| Event::ProofSigned { epoch, sequence: checkpoint.sequence }.into());
-        self.announcer.vote(now, &self.setting);
-        self.send_vote_again(out);
+        self.announcer.vote(now, &self.settings);
+        self.resend_vote(out);
     }
 
     /// Sends this replica's vote to the other voters.
-    pub(super) fn send_vote_again(&self, out: &mut EffectsOf<P>) {
-        let Some(vote) = self.place_of(self.id).and_then(|place| *self.votes.get(place)?) else { return };
+    pub(super) fn resend_vote(&self, out: &mut EffectsOf<P>) {
+        let Some(vote) = self.index_of(self.id).and_then(|index| *self.votes.get(index)?) else { return };
         for to in self.quorum.voters().iter().filter(|voter| **voter != self.id) {
             out.send(*to, P::about_epochs(Message::EndVote(Box::new(vote))), None);
         }
@@ -59,13 +59,13 @@ impl<P: Instance> Epochs<P> {
     /// Handles a vote for the end of the epoch. Only a voter's first vote counts, so it cannot displace another's.
     pub(super) fn on_vote(&mut self, now: Now, from: NodeId, vote: EndVote, out: &mut EffectsOf<P>) {
         if vote.epoch <= self.epoch() {
-            return self.help(now, from, vote.epoch.saturating_sub(1), out);
+            return self.send_missing_proofs(now, from, vote.epoch.saturating_sub(1), out);
         }
         if vote.epoch > self.epoch() + 1 {
-            return self.ask(now, from, vote.epoch - 1, out);
+            return self.request_proofs(now, from, vote.epoch - 1, out);
         }
-        if let Some(place) = self.place_of(from)
-            && let Some(known) = self.votes.get_mut(place)
+        if let Some(index) = self.index_of(from)
+            && let Some(known) = self.votes.get_mut(index)
         {
             known.get_or_insert(vote);
         }
@@ -89,11 +89,11 @@ impl<P: Instance> Epochs<P> {
         let signatures = same(checkpoint).map(|(voter, vote)| (voter, vote.signature));
         let certificate = Certificate::of(signatures, self.quorum.needed());
         let proof = EpochProof { epoch: self.epoch() + 1, checkpoint, members, certificate };
-        self.next = Some((Arc::new(proof), now.mono + self.setting.pause));
+        self.next = Some((Arc::new(proof), now.mono + self.settings.pause));
     }
 
     /// Starts the proven epoch with the final state, or without it after a timeout.
-    fn go_on(&mut self, now: Now, out: &mut EffectsOf<P>) {
+    fn enter_next_epoch(&mut self, now: Now, out: &mut EffectsOf<P>) {
         let Some((proof, until)) = self.next.clone() else { return };
         let state = self.instance.final_state();
         if let Some((checkpoint, snapshot)) = state {
@@ -125,9 +125,9 @@ impl<P: Instance> Epochs<P> {
         let mut instance = P::recover(&config, self.id, &image, self.seed.wrapping_add(proof.epoch), now);
         instance.succeed(&self.instance);
         self.instance = instance;
-        self.quorum = Byzantine::of(&self.members.voters, false);
+        self.quorum = ByzantineQuorum::of(&self.members.voters, false);
         let votes = self.quorum.is_voter(self.id);
-        self.signer = if votes { self.setting.signers.signer(self.id) } else { None };
+        self.signer = if votes { self.settings.signers.signer(self.id) } else { None };
         (self.votes, self.next) = (vec![None; self.members.voters.len()], None);
         let with_state = state.is_some();
         out.note(|| {
@@ -138,24 +138,24 @@ impl<P: Instance> Epochs<P> {
 
         *image.hard.epoch_mut() = HardState { number: proof.epoch, proofs: proofs.clone(), ended: None };
         self.proofs.extend(proofs);
-        let ticket = self.instance.issue(out.is_immediate());
+        let write_id = self.instance.issue(out.is_immediate());
         // A single write switches epochs. The old log extends beyond the final state only if the simulator has disabled
         // `EpochEndsAtChange`.
         let compact = state.as_ref().map(|state| state.meta.base());
         let truncate = compact.filter(|base| base.index < end).map(|base| base.index.next());
         let (hard, append) = (Some(image.hard), Default::default());
-        out.write(|| Write { ticket, hard, truncate, append, snapshot: state, compact });
-        self.announcer = Announcer::new(&self.members, self.id, true, now.mono + self.setting.pause);
-        self.tell(proof.members.voters.iter().filter(|voter| !old.is_voter(**voter)), out);
-        let (changes, waiting): (Vec<_>, Vec<_>) = waiting.into_iter().partition(|bundle| change::asks(bundle));
+        out.write(|| Write { ticket: write_id, hard, truncate, append, snapshot: state, compact });
+        self.announcer = Announcer::new(&self.members, self.id, true, now.mono + self.settings.pause);
+        self.announce(proof.members.voters.iter().filter(|voter| !old.is_voter(**voter)), out);
+        let (changes, waiting): (Vec<_>, Vec<_>) = waiting.into_iter().partition(|bundle| change::has_change(bundle));
         // Report pending changes as void only if this replica has the final state. Otherwise one of them may be the
         // change that ended the epoch.
-        for request in changes.iter().filter(|_| with_state).filter_map(|bundle| change::Request::in_bundle(bundle)) {
-            let reason = request.comes_late(proof.epoch.saturating_sub(1));
+        for request in changes.iter().filter(|_| with_state).filter_map(|bundle| change::ChangeRequest::in_bundle(bundle)) {
+            let reason = request.late_rejection(proof.epoch.saturating_sub(1));
             out.note(|| Event::ChangeVoid { reason }.into());
         }
         if votes && !waiting.is_empty() {
-            self.hand(now, Input::Requests(waiting), out);
+            self.step_instance(now, Input::Requests(waiting), out);
         }
     }
 }

@@ -8,7 +8,7 @@ use super::{hard, message};
 
 /// A message, classified by its envelope.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Sorted<M> {
+pub enum Classified<M> {
     /// A protocol message without an envelope: either from epoch 0, or already unwrapped.
     Own(M),
     /// A protocol message from the given epoch, which is greater than 0.
@@ -17,9 +17,9 @@ pub enum Sorted<M> {
     Epoch(Box<message::Message>),
 }
 
-/// The borrowed form of `Sorted`.
+/// The borrowed form of `Classified`.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Seen<'a, M> {
+pub enum ClassifiedRef<'a, M> {
     /// A protocol message without an envelope.
     Own(&'a M),
     /// A protocol message from the given epoch, which is greater than 0.
@@ -37,14 +37,14 @@ pub trait Envelope: Sized {
     fn about_epochs(message: message::Message) -> Self;
 
     /// Classifies the message.
-    fn sort(self) -> Sorted<Self>;
+    fn sort(self) -> Classified<Self>;
 
     /// Like `sort`, but borrows the message.
-    fn see(&self) -> Seen<'_, Self>;
+    fn see(&self) -> ClassifiedRef<'_, Self>;
 }
 
 /// A protocol's hard state that embeds the hard state of the epoch layer.
-pub trait Kept {
+pub trait EpochStorage {
     /// Returns the epoch state.
     fn epoch(&self) -> &hard::HardState;
 
@@ -52,7 +52,7 @@ pub trait Kept {
     fn epoch_mut(&mut self) -> &mut hard::HardState;
 }
 
-/// Implements `Envelope` and `Kept` for a message with variants `$later` and `Epoch`, and a state with a field `epoch`.
+/// Implements `Envelope` and `EpochStorage` for a message with variants `$later` and `Epoch`, and a state with a field `epoch`.
 macro_rules! in_epochs {
     ($message:ident :: $later:ident, $hard:ident) => {
         impl $crate::replica::epoch::Envelope for $message {
@@ -64,24 +64,24 @@ macro_rules! in_epochs {
                 Self::Epoch(Box::new(message))
             }
 
-            fn sort(self) -> $crate::replica::epoch::Sorted<Self> {
+            fn sort(self) -> $crate::replica::epoch::Classified<Self> {
                 match self {
-                    Self::$later { epoch, message } => $crate::replica::epoch::Sorted::Later(epoch, *message),
-                    Self::Epoch(message) => $crate::replica::epoch::Sorted::Epoch(message),
-                    message => $crate::replica::epoch::Sorted::Own(message),
+                    Self::$later { epoch, message } => $crate::replica::epoch::Classified::Later(epoch, *message),
+                    Self::Epoch(message) => $crate::replica::epoch::Classified::Epoch(message),
+                    message => $crate::replica::epoch::Classified::Own(message),
                 }
             }
 
-            fn see(&self) -> $crate::replica::epoch::Seen<'_, Self> {
+            fn see(&self) -> $crate::replica::epoch::ClassifiedRef<'_, Self> {
                 match self {
-                    Self::$later { epoch, message } => $crate::replica::epoch::Seen::Later(*epoch, message),
-                    Self::Epoch(message) => $crate::replica::epoch::Seen::Epoch(message),
-                    message => $crate::replica::epoch::Seen::Own(message),
+                    Self::$later { epoch, message } => $crate::replica::epoch::ClassifiedRef::Later(*epoch, message),
+                    Self::Epoch(message) => $crate::replica::epoch::ClassifiedRef::Epoch(message),
+                    message => $crate::replica::epoch::ClassifiedRef::Own(message),
                 }
             }
         }
 
-        impl $crate::replica::epoch::Kept for $hard {
+        impl $crate::replica::epoch::EpochStorage for $hard {
             fn epoch(&self) -> &$crate::replica::epoch::HardState {
                 &self.epoch
             }

@@ -43,7 +43,7 @@ impl HardState {
     }
 
     /// Merges a later write.
-    pub fn absorb(&mut self, later: Self) {
+    pub fn merge(&mut self, later: Self) {
         let Self { number, proofs, ended } = later;
         if number > self.number {
             self.number = number;
@@ -68,14 +68,14 @@ mod tests {
     #[test]
     fn absorb_keeps_epoch_state_until_new_epoch() {
         let mut hard = HardState::default();
-        hard.absorb(ended(4));
-        hard.absorb(HardState::default());
+        hard.merge(ended(4));
+        hard.merge(HardState::default());
         assert_eq!(hard, ended(4));
         let begins = HardState { number: 1, ..HardState::default() };
         assert!(hard.ends_with(&begins) && !hard.ends_with(&HardState::default()));
-        hard.absorb(begins.clone());
+        hard.merge(begins.clone());
         assert_eq!(hard, begins);
-        hard.absorb(HardState::default());
+        hard.merge(HardState::default());
         assert_eq!(hard, begins);
     }
 }

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use super::envelope::{Envelope, Kept, Seen, Sorted};
+use super::envelope::{Envelope, EpochStorage, ClassifiedRef, Classified};
 use super::message;
 use super::proof::Root;
 use crate::crypto::{Domain, Hash256};
@@ -20,7 +20,7 @@ use crate::types::{LogIndex, NodeId, Sequence, TimeDelta, WriteId};
 
 /// The cluster settings used by the epoch layer.
 #[derive(Clone, Debug)]
-pub struct Setting {
+pub struct EpochSettings {
     /// The signature domain of the first epoch.
     pub domain: Domain,
     /// The signing keys available to this process.
@@ -33,7 +33,7 @@ pub struct Setting {
     pub chunk_bytes: u32,
 }
 
-impl Setting {
+impl EpochSettings {
     /// The domain of an epoch. The epoch number is both its configuration and its instance.
     #[must_use]
     pub fn domain_of(&self, epoch: u64) -> Domain {
@@ -51,15 +51,15 @@ impl Setting {
 /// The instance ends at the first valid membership change ([`super::change::first`]). It executes nothing after that,
 /// and does not sign a checkpoint at that sequence number. It always takes a snapshot of the final state, which
 /// includes the new members.
-pub trait Instance: Protocol<Message: Envelope, Hard: Kept, Event: From<super::Event>> {
+pub trait Instance: Protocol<Message: Envelope, Hard: EpochStorage, Event: From<super::Event>> {
     /// Extracts the settings used by the epoch layer.
-    fn setting(config: &Self::Config) -> Setting;
+    fn epoch_settings(config: &Self::Config) -> EpochSettings;
 
     /// Whether `rule` is enabled.
     fn on(config: &Self::Config, rule: Rule) -> bool;
 
     /// The voters of the first epoch, used if the store has no membership.
-    fn first_voters(config: &Self::Config) -> &[NodeId];
+    fn initial_voters(config: &Self::Config) -> &[NodeId];
 
     /// Returns the configuration for another epoch of the same cluster. The epoch number becomes the domain's
     /// `configuration`, and also its `instance` if the protocol has one instance per epoch. `root` is `None` for the
@@ -109,12 +109,12 @@ pub trait Instance: Protocol<Message: Envelope, Hard: Kept, Event: From<super::E
     }
 
     /// Classifies a message by its envelope.
-    fn sort(message: Self::Message) -> Sorted<Self::Message> {
+    fn sort(message: Self::Message) -> Classified<Self::Message> {
         message.sort()
     }
 
     /// Like `sort`, but borrows the message.
-    fn see(message: &Self::Message) -> Seen<'_, Self::Message> {
+    fn see(message: &Self::Message) -> ClassifiedRef<'_, Self::Message> {
         message.see()
     }
 

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::proof::{EndVote, EpochProof};
 
 /// Maximum number of proofs per message. A node that needs more sends another request.
-pub const PROOFS: usize = 8;
+pub const MAX_PROOFS: usize = 8;
 
 /// An epoch control message.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]

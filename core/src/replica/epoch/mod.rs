@@ -24,7 +24,7 @@
 //! the keys of more than f of them are later compromised, an attacker can lead that replica into a forged epoch. This
 //! is a *long-range attack*; the usual remedy is to give a restarted node a recent proof out of band.
 //!
-//! Start with `change`, `proof`, `instance` and `message`, then read `end` and `late`.
+//! Start with `change`, `proof`, `instance` and `message`, then read `end` and `catch_up`.
 
 pub mod change;
 mod end;
@@ -32,7 +32,7 @@ mod envelope;
 pub mod event;
 pub mod hard;
 pub mod instance;
-mod late;
+mod catch_up;
 pub mod message;
 pub mod proof;
 pub(crate) mod rules;
@@ -42,24 +42,24 @@ mod tests;
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-pub use change::{InvalidChange, Request};
+pub use change::{InvalidChange, ChangeRequest};
 pub(crate) use envelope::in_epochs;
-pub use envelope::{Envelope, Kept, Seen, Sorted};
+pub use envelope::{Envelope, EpochStorage, ClassifiedRef, Classified};
 pub use event::Event;
 pub use hard::HardState;
-pub use instance::{Instance, Setting};
+pub use instance::{Instance, EpochSettings};
 pub use message::Message;
 pub use proof::{EndVote, EpochProof, Root};
 
 use crate::crypto::{SignatureCheck, Signer};
 use crate::membership::Membership;
 use crate::protocol::{Effect, EffectsOf, Input, Protocol, Status};
-use crate::quorum::Byzantine;
+use crate::quorum::ByzantineQuorum;
 use crate::replica::Bundle;
 use crate::rules::Rule;
-use crate::storage::{DiskImage, Format};
+use crate::storage::{DiskImage, StoreIdentity};
 use crate::types::{Incarnation, MonoTime, NodeId, Now};
-use late::{Announcer, Pace};
+use catch_up::{Announcer, RateLimiter};
 
 /// The maximum epoch number. Replicas reject higher epochs. The limit is unreachable in practice, and small enough that
 /// the epoch's terms still fit in a `Term`.
@@ -71,14 +71,14 @@ pub struct Epochs<P: Instance> {
     id: NodeId,
     /// The settings of the first epoch.
     config: Arc<P::Config>,
-    setting: Setting,
-    format: Option<Arc<Format>>,
+    settings: EpochSettings,
+    format: Option<Arc<StoreIdentity>>,
     incarnation: Incarnation,
     seed: u64,
     /// The proofs of all epochs so far, in order.
     proofs: Vec<Arc<EpochProof>>,
     members: Membership,
-    quorum: Byzantine,
+    quorum: ByzantineQuorum,
     /// `None` if the replica is not a voter, or has no key or no store.
     signer: Option<Arc<dyn Signer>>,
     instance: P,
@@ -89,8 +89,8 @@ pub struct Epochs<P: Instance> {
     next: Option<(Arc<EpochProof>, MonoTime)>,
     /// Announces this epoch to peers, with retries.
     announcer: Announcer,
-    helped: Pace,
-    asked: Pace,
+    proof_limiter: RateLimiter,
+    request_limiter: RateLimiter,
 }
 
 impl<P: Instance> Protocol for Epochs<P> {
@@ -101,16 +101,16 @@ impl<P: Instance> Protocol for Epochs<P> {
     type Config = P::Config;
 
     fn recover(config: &P::Config, node: NodeId, image: &DiskImage<P::Hard>, seed: u64, now: Now) -> Self {
-        let first = image.first_members().cloned();
-        let first = first.unwrap_or_else(|| Membership::of(P::first_voters(config).to_vec()));
+        let first = image.initial_members().cloned();
+        let first = first.unwrap_or_else(|| Membership::of(P::initial_voters(config).to_vec()));
         let proofs = image.hard.epoch().proofs.clone();
         let members = proofs.last().map_or(first, |proof| proof.members.clone());
-        let setting = P::setting(config);
+        let setting = P::epoch_settings(config);
         let format = image.format.clone();
         let root = proofs.last().map(|proof| proof.root());
         let of_epoch = P::in_epoch(config, proofs.len() as u64, &members.voters, root);
         let own = DiskImage { format: format_of(format.as_ref(), &members), ..image.clone() };
-        let quorum = Byzantine::of(&members.voters, false);
+        let quorum = ByzantineQuorum::of(&members.voters, false);
         let speaks = format.is_some() && quorum.is_voter(node);
         Self {
             id: node,
@@ -119,7 +119,7 @@ impl<P: Instance> Protocol for Epochs<P> {
             votes: vec![None; members.voters.len()],
             announcer: Announcer::new(&members, node, !proofs.is_empty() && format.is_some(), now.mono),
             config: Arc::new(config.clone()),
-            setting,
+            settings: setting,
             format,
             incarnation: image.incarnation,
             seed,
@@ -127,8 +127,8 @@ impl<P: Instance> Protocol for Epochs<P> {
             members,
             quorum,
             next: None,
-            helped: Pace::default(),
-            asked: Pace::default(),
+            proof_limiter: RateLimiter::default(),
+            request_limiter: RateLimiter::default(),
         }
     }
 
@@ -136,20 +136,20 @@ impl<P: Instance> Protocol for Epochs<P> {
         match input {
             Input::Receive { from, message } => self.receive(now, from, message, out),
             Input::Requests(bundles) => {
-                let bundles = self.without_usurped(bundles, out);
-                if self.signer.is_none() && bundles.iter().any(|bundle| change::asks(bundle)) {
+                let bundles = self.without_unauthorized(bundles, out);
+                if self.signer.is_none() && bundles.iter().any(|bundle| change::has_change(bundle)) {
                     let votes = self.quorum.is_voter(self.id);
                     out.note(|| Event::ChangeUnheard { votes }.into());
                 }
-                self.hand(now, Input::Requests(bundles), out);
+                self.step_instance(now, Input::Requests(bundles), out);
             }
             Input::DeadlineReached => {
-                self.tell_if_due(now, out);
-                self.hand(now, Input::DeadlineReached, out);
+                self.announce_if_due(now, out);
+                self.step_instance(now, Input::DeadlineReached, out);
             }
-            input => self.hand(now, input, out),
+            input => self.step_instance(now, input, out),
         }
-        self.look_for_end(now, out);
+        self.check_end(now, out);
     }
 
     fn next_deadline(&self) -> Option<MonoTime> {
@@ -163,11 +163,11 @@ impl<P: Instance> Protocol for Epochs<P> {
 
     fn claims(&self, from: NodeId, message: &P::Message, claims: &mut Vec<SignatureCheck>) {
         match P::see(message) {
-            Seen::Epoch(message) => self.claims_of(from, message, claims),
-            Seen::Own(message) if self.epoch() == 0 => self.instance.claims(from, message, claims),
-            Seen::Later(epoch, message) if self.epoch() == epoch => self.instance.claims(from, message, claims),
+            ClassifiedRef::Epoch(message) => self.claims_of(from, message, claims),
+            ClassifiedRef::Own(message) if self.epoch() == 0 => self.instance.claims(from, message, claims),
+            ClassifiedRef::Later(epoch, message) if self.epoch() == epoch => self.instance.claims(from, message, claims),
             // A message from another epoch only triggers catch-up. Its content never reaches the instance.
-            Seen::Own(_) | Seen::Later(..) => {}
+            ClassifiedRef::Own(_) | ClassifiedRef::Later(..) => {}
         }
     }
 
@@ -177,10 +177,10 @@ impl<P: Instance> Protocol for Epochs<P> {
 }
 
 /// Returns a copy of `format` with the membership replaced by `members`.
-fn format_of(format: Option<&Arc<Format>>, members: &Membership) -> Option<Arc<Format>> {
+fn format_of(format: Option<&Arc<StoreIdentity>>, members: &Membership) -> Option<Arc<StoreIdentity>> {
     format.map(|format| match format.members == *members {
         true => Arc::clone(format),
-        false => Arc::new(Format { members: members.clone(), ..(**format).clone() }),
+        false => Arc::new(StoreIdentity { members: members.clone(), ..(**format).clone() }),
     })
 }
 
@@ -213,7 +213,7 @@ impl<P: Instance> Epochs<P> {
         P::on(&self.config, rule)
     }
 
-    fn place_of(&self, voter: NodeId) -> Option<usize> {
+    fn index_of(&self, voter: NodeId) -> Option<usize> {
         self.quorum.voters().binary_search(&voter).ok()
     }
 
@@ -222,29 +222,29 @@ impl<P: Instance> Epochs<P> {
             return;
         }
         match P::sort(message) {
-            Sorted::Own(message) => self.receive_in(now, from, 0, message, out),
-            Sorted::Later(epoch, message) => self.receive_in(now, from, epoch, message, out),
-            Sorted::Epoch(message) => self.on_epoch(now, from, *message, out),
+            Classified::Own(message) => self.receive_in(now, from, 0, message, out),
+            Classified::Later(epoch, message) => self.receive_in(now, from, epoch, message, out),
+            Classified::Epoch(message) => self.on_epoch(now, from, *message, out),
         }
     }
 
     /// Handles a protocol message of `epoch`.
     fn receive_in(&mut self, now: Now, from: NodeId, epoch: u64, message: P::Message, out: &mut EffectsOf<P>) {
         match epoch.cmp(&self.epoch()) {
-            Ordering::Less => self.help(now, from, epoch, out),
+            Ordering::Less => self.send_missing_proofs(now, from, epoch, out),
             Ordering::Equal => {
-                self.announcer.heard(from);
+                self.announcer.confirm(from);
                 match P::as_fetch(&message).filter(|_| !self.quorum.is_voter(self.id)) {
                     Some(fetch) => self.serve(from, fetch, out),
-                    None => self.hand(now, Input::Receive { from, message }, out),
+                    None => self.step_instance(now, Input::Receive { from, message }, out),
                 }
             }
-            Ordering::Greater => self.ask(now, from, epoch, out),
+            Ordering::Greater => self.request_proofs(now, from, epoch, out),
         }
     }
 
     /// Passes an input to the current instance, and tags the outgoing messages with the epoch.
-    fn hand(&mut self, now: Now, input: Input<P::Message>, out: &mut EffectsOf<P>) {
+    fn step_instance(&mut self, now: Now, input: Input<P::Message>, out: &mut EffectsOf<P>) {
         let effects = out.as_slice().len();
         self.instance.step(now, input, out);
         let epoch = self.epoch();
@@ -259,10 +259,10 @@ impl<P: Instance> Epochs<P> {
     }
 
     /// Drops membership changes that the operator has not signed.
-    fn without_usurped(&self, mut bundles: Vec<Arc<Bundle>>, out: &mut EffectsOf<P>) -> Vec<Arc<Bundle>> {
+    fn without_unauthorized(&self, mut bundles: Vec<Arc<Bundle>>, out: &mut EffectsOf<P>) -> Vec<Arc<Bundle>> {
         if self.on(Rule::EpochChangeByOperatorOnly) {
             bundles.retain(|bundle| {
-                let is_usurped = change::is_usurped(bundle);
+                let is_usurped = change::is_unauthorized(bundle);
                 if is_usurped {
                     out.note(|| Event::ChangeRefused.into());
                 }

@@ -10,9 +10,9 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::crypto::{Domain, Identity, Signature, SignatureCheck, Statement};
-use crate::few;
+use crate::small_sort;
 use crate::membership::Membership;
-use crate::quorum::Byzantine;
+use crate::quorum::ByzantineQuorum;
 use crate::replica::{Certificate, Checkpoint, StableCheckpoint};
 use crate::types::{LogIndex, NodeId, Sequence, Term};
 
@@ -66,7 +66,7 @@ impl EpochProof {
     /// signatures. If `of_quorum` is false, a single signature suffices; the simulator uses this to disable the quorum
     /// check.
     #[must_use]
-    pub fn follows(&self, epoch: u64, quorum: &Byzantine, of_quorum: bool) -> bool {
+    pub fn follows(&self, epoch: u64, quorum: &ByzantineQuorum, of_quorum: bool) -> bool {
         let Self { checkpoint: Checkpoint { sequence, index, term, membership, .. }, members, certificate, .. } = self;
         let possible = *sequence > Sequence(0)
             && *sequence < Sequence::MAX
@@ -74,7 +74,7 @@ impl EpochProof {
             && *term <= Term::MAX
             && epoch < super::MAX_EPOCH;
         let is_signed = match of_quorum {
-            true => certificate.is_enough(quorum),
+            true => certificate.is_quorum(quorum),
             false => certificate.voters().any(|voter| quorum.is_voter(voter)),
         };
         let of_voters = members.is_well_formed() && *members == Membership::of(members.voters.clone());
@@ -114,14 +114,14 @@ impl Root {
     #[must_use]
     pub fn sources(root: Option<&Self>, of: Option<&Checkpoint>, voters: &[NodeId]) -> Vec<NodeId> {
         let others = root.filter(|root| of == Some(&root.stable.checkpoint)).map_or(&[][..], |root| &root.sources);
-        few::distinct(voters.iter().chain(others).copied())
+        small_sort::distinct(voters.iter().chain(others).copied())
     }
 }
 
 impl StableCheckpoint {
     /// Whether a quorum has signed this checkpoint, or it is the current epoch's `root`.
     #[must_use]
-    pub fn is_proven_after(&self, root: Option<&Root>, quorum: &Byzantine) -> bool {
+    pub fn is_proven_after(&self, root: Option<&Root>, quorum: &ByzantineQuorum) -> bool {
         root.is_some_and(|root| *root.stable == *self) || self.is_proven(quorum)
     }
 }

@@ -4,7 +4,7 @@
 //! piece of evidence per culprit. It periodically broadcasts that evidence and submits it as a request until the
 //! conviction is committed. After that, it ignores further evidence against the culprit.
 //!
-//! **Bounds.** There is one watch per domain, with [`REMEMBERED`] attestations per peer. There is at most one piece of
+//! **Bounds.** There is one watch per domain, with [`WATCH_CAPACITY`] attestations per peer. There is at most one piece of
 //! evidence per voter, which must fit in a request. Each piece is sent to each peer once per `pause`. Duplicate
 //! evidence is not verified again.
 //!
@@ -17,9 +17,9 @@
 
 use std::sync::Arc;
 
-use super::attestation::Signed;
+use super::attestation::SignedAttestation;
 use super::event::Event;
-use super::{Conviction, Evidence, Watch, decided};
+use super::{Conviction, Evidence, Watch, submission};
 use crate::crypto::{Domain, Hash256, Signer};
 use crate::protocol::Effects;
 use crate::replica::Bundle;
@@ -27,17 +27,17 @@ use crate::replica::signed::hotstuff::Header;
 use crate::types::{MonoTime, NodeId, TimeDelta};
 
 /// The number of attestations that a watch keeps per peer, enough for several full pipelines.
-const REMEMBERED: usize = 256;
+const WATCH_CAPACITY: usize = 256;
 
 /// Evidence whose conviction is not committed yet.
 #[derive(Clone, Debug)]
-struct Held {
+struct PendingEvidence {
     evidence: Arc<Evidence>,
     conviction: Conviction,
     /// The peer that sent it; `None` if this replica found it.
     from: Option<NodeId>,
     request: Option<Arc<Bundle>>,
-    is_noted: bool,
+    is_reported: bool,
 }
 
 /// A replica's evidence and the known convictions.
@@ -47,12 +47,12 @@ pub(crate) struct Accuser {
     cluster: u64,
     me: NodeId,
     /// The size limit of a request, in bytes. Longer evidence cannot be submitted.
-    longest: u32,
+    max_request_bytes: u32,
     pause: TimeDelta,
     watches: Vec<Watch>,
-    held: Vec<Held>,
+    held: Vec<PendingEvidence>,
     convicted: Vec<Conviction>,
-    say_at: Option<MonoTime>,
+    broadcast_at: Option<MonoTime>,
 }
 
 impl Accuser {
@@ -60,14 +60,14 @@ impl Accuser {
     pub(crate) fn new(is_on: bool, me: NodeId, domains: &[Domain], longest: u32, pause: TimeDelta) -> Self {
         let cluster = domains.first().map_or(0, |domain| domain.cluster);
         let (watches, held, convicted) = (Vec::new(), Vec::new(), Vec::new());
-        let mut accuser = Self { is_on, cluster, me, longest, pause, watches, held, convicted, say_at: None };
-        accuser.listen_in(domains);
+        let mut accuser = Self { is_on, cluster, me, max_request_bytes: longest, pause, watches, held, convicted, broadcast_at: None };
+        accuser.watch_domains(domains);
         accuser
     }
 
     /// Watches these domains from now on, and forgets all earlier attestations.
-    pub(crate) fn listen_in(&mut self, domains: &[Domain]) {
-        let watch = |domain: &Domain| Watch::new(*domain, REMEMBERED);
+    pub(crate) fn watch_domains(&mut self, domains: &[Domain]) {
+        let watch = |domain: &Domain| Watch::new(*domain, WATCH_CAPACITY);
         self.watches = if self.is_on { domains.iter().map(watch).collect() } else { Vec::new() };
     }
 
@@ -75,7 +75,7 @@ impl Accuser {
     pub(crate) fn succeed(&mut self, before: &Self) {
         self.held.clone_from(&before.held);
         self.convicted.clone_from(&before.convicted);
-        self.say_at = before.say_at;
+        self.broadcast_at = before.broadcast_at;
     }
 
     /// Whether evidence is collected.
@@ -83,39 +83,39 @@ impl Accuser {
         self.is_on
     }
 
-    /// Scans the verified attestations that `said` yields. `place` is the index of their domain in `watches`.
-    pub(crate) fn listen(&mut self, place: usize, said: impl FnOnce(&mut dyn FnMut(NodeId, Signed))) {
-        let Some(watch) = self.watches.get_mut(place) else { return };
+    /// Scans the verified attestations that `attestations` yields. `index` is the index of their domain in `watches`.
+    pub(crate) fn scan(&mut self, index: usize, attestations: impl FnOnce(&mut dyn FnMut(NodeId, SignedAttestation))) {
+        let Some(watch) = self.watches.get_mut(index) else { return };
         let mut found = Vec::new();
-        said(&mut |by, signed| found.extend(watch.hear(by, signed)));
+        attestations(&mut |by, signed| found.extend(watch.record(by, signed)));
         for evidence in found {
             self.hold(Arc::new(evidence), None);
         }
     }
 
     /// Records a proposed block's header. Call it before the block's votes.
-    pub(crate) fn show(&mut self, place: usize, hash: Hash256, header: Header) {
-        if let Some(watch) = self.watches.get_mut(place) {
-            watch.show_as(hash, header);
+    pub(crate) fn record_header(&mut self, index: usize, hash: Hash256, header: Header) {
+        if let Some(watch) = self.watches.get_mut(index) {
+            watch.record_hashed_header(hash, header);
         }
     }
 
     /// Whether this evidence would be ignored, so that its signatures need not be verified. Once true, this stays true.
-    pub(crate) fn is_moot(&self, evidence: &Evidence) -> bool {
+    pub(crate) fn is_obsolete(&self, evidence: &Evidence) -> bool {
         let culprit = evidence.culprit();
         let is_held = || self.held.iter().any(|held| held.conviction.culprit == culprit);
         !self.is_on || culprit == self.me || is_held() || self.has_convicted(culprit)
     }
 
-    /// Handles evidence from a peer. The caller must have verified its signatures, unless `is_moot` is true. Returns
+    /// Handles evidence from a peer. The caller must have verified its signatures, unless `is_obsolete` is true. Returns
     /// false if the evidence proves no offence, which means that the sender is Byzantine.
-    pub(crate) fn take<M, H, E: From<Event>>(
+    pub(crate) fn on_evidence<M, H, E: From<Event>>(
         &mut self,
         from: NodeId,
         evidence: Arc<Evidence>,
         out: &mut Effects<M, H, E>,
     ) -> bool {
-        if self.is_moot(&evidence) {
+        if self.is_obsolete(&evidence) {
             return true;
         }
         let convicts = evidence.verified().is_ok();
@@ -128,13 +128,13 @@ impl Accuser {
     }
 
     fn hold(&mut self, evidence: Arc<Evidence>, from: Option<NodeId>) {
-        let is_short = evidence.encode().len() + 64 <= self.longest as usize;
+        let is_short = evidence.encode().len() + 64 <= self.max_request_bytes as usize;
         if let Ok(conviction) = evidence.verified()
             && is_short
-            && !self.is_moot(&evidence)
+            && !self.is_obsolete(&evidence)
         {
-            self.held.push(Held { evidence, conviction, from, request: None, is_noted: false });
-            self.say_at = Some(MonoTime(0));
+            self.held.push(PendingEvidence { evidence, conviction, from, request: None, is_reported: false });
+            self.broadcast_at = Some(MonoTime(0));
         }
     }
 
@@ -145,14 +145,14 @@ impl Accuser {
         signer: Option<&dyn Signer>,
         out: &mut Effects<M, H, E>,
     ) -> Vec<(Arc<Evidence>, Arc<Bundle>)> {
-        if self.say_at.is_none_or(|at| at > now) {
+        if self.broadcast_at.is_none_or(|at| at > now) {
             return Vec::new();
         }
-        self.say_at = (!self.held.is_empty()).then(|| now + self.pause);
+        self.broadcast_at = (!self.held.is_empty()).then(|| now + self.pause);
         let Some(signer) = signer else { return Vec::new() };
-        let mut said = Vec::new();
+        let mut attestations = Vec::new();
         for held in &mut self.held {
-            let Held { evidence, conviction, from, request, is_noted } = held;
+            let PendingEvidence { evidence, conviction, from, request, is_reported: is_noted } = held;
             if !std::mem::replace(is_noted, true) {
                 let conviction = *conviction;
                 out.note(|| match *from {
@@ -160,22 +160,22 @@ impl Accuser {
                     Some(from) => Event::Heard { from, conviction }.into(),
                 });
             }
-            let ask = || Arc::new(decided::ask(self.cluster, self.me, evidence, signer));
-            said.push((Arc::clone(evidence), Arc::clone(request.get_or_insert_with(ask))));
+            let ask = || Arc::new(submission::request(self.cluster, self.me, evidence, signer));
+            attestations.push((Arc::clone(evidence), Arc::clone(request.get_or_insert_with(ask))));
         }
-        said
+        attestations
     }
 
     /// Makes the pending evidence due at once.
-    pub(crate) fn hurry(&mut self, now: MonoTime) {
+    pub(crate) fn expedite(&mut self, now: MonoTime) {
         if !self.held.is_empty() {
-            self.say_at = Some(now);
+            self.broadcast_at = Some(now);
         }
     }
 
     /// The time of the next broadcast.
     pub(crate) fn deadline(&self) -> Option<MonoTime> {
-        self.say_at
+        self.broadcast_at
     }
 
     /// The convictions that the pending evidence would produce.
@@ -184,7 +184,7 @@ impl Accuser {
     }
 
     /// Records the state machine's list of convictions. Returns the new ones.
-    pub(crate) fn decided<M, H, E: From<Event>>(
+    pub(crate) fn on_convicted<M, H, E: From<Event>>(
         &mut self,
         convictions: &[Conviction],
         out: &mut Effects<M, H, E>,
@@ -196,10 +196,10 @@ impl Accuser {
         }
         self.convicted.extend(&new);
         let convicted = &self.convicted;
-        let is_open = |held: &Held| convicted.iter().all(|known| known.culprit != held.conviction.culprit);
+        let is_open = |held: &PendingEvidence| convicted.iter().all(|known| known.culprit != held.conviction.culprit);
         self.held.retain(is_open);
         if self.held.is_empty() {
-            self.say_at = None;
+            self.broadcast_at = None;
         }
         new
     }

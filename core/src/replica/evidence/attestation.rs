@@ -115,7 +115,7 @@ pub struct NewViewSummary {
 
 /// An attestation with its signature.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Signed {
+pub struct SignedAttestation {
     /// The attestation.
     #[serde(rename = "word")]
     pub attestation: Attestation,

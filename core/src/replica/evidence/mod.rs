@@ -11,11 +11,11 @@
 //! per prepare certificate in its view changes.
 //!
 //! Start with `attestation` and `offence`. `watch` detects misbehaviour, `accuser` broadcasts and submits the evidence,
-//! and `decided` encodes it as a request.
+//! and `submission` encodes it as a request.
 
 mod accuser;
 pub mod attestation;
-pub mod decided;
+pub mod submission;
 pub mod event;
 pub mod offence;
 #[cfg(test)]
@@ -26,13 +26,13 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use accuser::Accuser;
-pub use attestation::{Attestation, NewViewSummary, PreparedState, Signed, ViewChangeSummary};
+pub use attestation::{Attestation, NewViewSummary, PreparedState, SignedAttestation, ViewChangeSummary};
 pub use event::Event;
 pub use offence::MAX_WINDOW;
 pub use watch::Watch;
 
 pub use crate::conviction::{Conviction, Offence};
-use crate::crypto::{Domain, Forged, Hash256, Identity, SignatureCheck, Verifier};
+use crate::crypto::{Domain, InvalidSignature, Hash256, Identity, SignatureCheck, Verifier};
 use crate::types::NodeId;
 
 /// Maximum size of encoded evidence, in bytes. A new-view message from 100 replicas with full windows takes about 1.5
@@ -45,13 +45,13 @@ pub struct Evidence {
     culprit: NodeId,
     configuration: u64,
     instance: u64,
-    first: Signed,
-    second: Option<Signed>,
+    first: SignedAttestation,
+    second: Option<SignedAttestation>,
 }
 
 /// The reason why evidence fails to prove an offence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NoProof {
+pub enum InvalidEvidence {
     /// The evidence is not in canonical form.
     #[error("the evidence is not in canonical form")]
     Malformed,
@@ -60,14 +60,14 @@ pub enum NoProof {
     NoContradiction,
     /// A signature is invalid, so the evidence was fabricated by another node.
     #[error(transparent)]
-    Forged(#[from] Forged),
+    Forged(#[from] InvalidSignature),
 }
 
 impl Evidence {
     /// Builds evidence from attestations that `culprit` signed in this domain. `None` if an honest node could have
     /// signed them. Does not verify signatures.
     #[must_use]
-    pub fn of(culprit: NodeId, domain: &Domain, one: Signed, other: Option<Signed>) -> Option<Self> {
+    pub fn of(culprit: NodeId, domain: &Domain, one: SignedAttestation, other: Option<SignedAttestation>) -> Option<Self> {
         let Domain { configuration, instance, .. } = *domain;
         let (first, second) = match other {
             Some(other) if encoded(&one) > encoded(&other) => (other, Some(one)),
@@ -87,26 +87,26 @@ impl Evidence {
     ///
     /// # Errors
     /// Fails if the evidence is malformed, or if an honest node could have signed the attestations.
-    pub fn offence(&self) -> Result<Offence, NoProof> {
+    pub fn offence(&self) -> Result<Offence, InvalidEvidence> {
         let attestations = || [Some(&self.first), self.second.as_ref()].into_iter().flatten();
         let own =
-            attestations().all(|signed| speaker(&signed.attestation).is_none_or(|speaker| speaker == self.culprit));
+            attestations().all(|signed| claimed_signer(&signed.attestation).is_none_or(|speaker| speaker == self.culprit));
         let in_order = self.second.as_ref().is_none_or(|second| encoded(&self.first) < encoded(second));
         if !own || !in_order {
-            return Err(NoProof::Malformed);
+            return Err(InvalidEvidence::Malformed);
         }
         let offence = match &self.second {
-            Some(second) => offence::together(&self.first.attestation, &second.attestation),
-            None => offence::alone(&self.first.attestation),
+            Some(second) => offence::proven_by_pair(&self.first.attestation, &second.attestation),
+            None => offence::proven_by_one(&self.first.attestation),
         };
-        offence.ok_or(NoProof::NoContradiction)
+        offence.ok_or(InvalidEvidence::NoContradiction)
     }
 
     /// The one or two signatures to verify.
     #[must_use]
     pub fn claims(&self, cluster: u64) -> Vec<SignatureCheck> {
         let Self { culprit, configuration, instance, first, second } = self;
-        let claim = |signed: &Signed| {
+        let claim = |signed: &SignedAttestation| {
             let family = signed.attestation.family();
             let domain = Domain { cluster, configuration: *configuration, instance: *instance, family };
             let statement = signed.attestation.statement(&domain);
@@ -119,7 +119,7 @@ impl Evidence {
     ///
     /// # Errors
     /// Fails if the evidence is malformed, proves no offence, or has an invalid signature.
-    pub fn judge(&self, cluster: u64, keys: &dyn Verifier) -> Result<Conviction, NoProof> {
+    pub fn judge(&self, cluster: u64, keys: &dyn Verifier) -> Result<Conviction, InvalidEvidence> {
         self.offence()?;
         keys.verify(&self.claims(cluster))?;
         self.verified()
@@ -129,7 +129,7 @@ impl Evidence {
     ///
     /// # Errors
     /// Fails if the evidence is malformed or proves no offence.
-    pub fn verified(&self) -> Result<Conviction, NoProof> {
+    pub fn verified(&self) -> Result<Conviction, InvalidEvidence> {
         let (culprit, instance, offence) = (self.culprit, self.instance, self.offence()?);
         Ok(Conviction { culprit, offence, evidence: self.hash(), instance })
     }
@@ -150,12 +150,12 @@ impl Evidence {
     ///
     /// # Errors
     /// The bytes are too long, are not evidence, or are not its canonical encoding.
-    pub fn decode(bytes: &[u8]) -> Result<Self, NoProof> {
+    pub fn decode(bytes: &[u8]) -> Result<Self, InvalidEvidence> {
         if bytes.len() > MAX_BYTES {
-            return Err(NoProof::Malformed);
+            return Err(InvalidEvidence::Malformed);
         }
-        let evidence: Self = postcard::from_bytes(bytes).map_err(|_| NoProof::Malformed)?;
-        if encoded(&evidence) == bytes { Ok(evidence) } else { Err(NoProof::Malformed) }
+        let evidence: Self = postcard::from_bytes(bytes).map_err(|_| InvalidEvidence::Malformed)?;
+        if encoded(&evidence) == bytes { Ok(evidence) } else { Err(InvalidEvidence::Malformed) }
     }
 
     /// The hash of the canonical encoding.
@@ -166,7 +166,7 @@ impl Evidence {
 }
 
 /// The replica ID inside an attestation. Only view changes and stop statements contain one.
-fn speaker(attestation: &Attestation) -> Option<NodeId> {
+fn claimed_signer(attestation: &Attestation) -> Option<NodeId> {
     if let Attestation::ViewChange(left) = attestation {
         Some(left.replica)
     } else if let Attestation::Stopped { replica, .. } = attestation {

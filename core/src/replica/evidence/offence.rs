@@ -23,9 +23,9 @@ pub const MAX_WINDOW: u64 = 1 << 16;
 
 /// The offence that two attestations of one node in one domain prove, in either order.
 #[must_use]
-pub fn together(one: &Attestation, other: &Attestation) -> Option<Offence> {
+pub fn proven_by_pair(one: &Attestation, other: &Attestation) -> Option<Offence> {
     let hid = || hides(one, other) || hides(other, one);
-    let kept_back = || keeps_back(one, other) || keeps_back(other, one);
+    let kept_back = || understates_qc(one, other) || understates_qc(other, one);
     [
         two_values(one, other).then_some(Offence::TwoValues),
         two_new_views(one, other).then_some(Offence::TwoNewViews),
@@ -43,9 +43,9 @@ pub fn together(one: &Attestation, other: &Attestation) -> Option<Offence> {
 
 /// The offence that one attestation proves by itself.
 #[must_use]
-pub fn alone(attestation: &Attestation) -> Option<Offence> {
+pub fn proven_by_one(attestation: &Attestation) -> Option<Offence> {
     match attestation {
-        Attestation::NewView(begun) => (is_possible(begun) && !is_founded(begun)).then_some(Offence::UnfoundedNewView),
+        Attestation::NewView(begun) => (is_possible(begun) && !is_justified(begun)).then_some(Offence::UnfoundedNewView),
         Attestation::PrePrepare(_)
         | Attestation::Prepare(_)
         | Attestation::Commit(_)
@@ -114,7 +114,7 @@ fn covers(known: &PreparedState, commit: &VoteTarget) -> bool {
 
 /// Whether a timeout reports a lower QC than the one in a block that its signer voted for earlier. A vote in a view
 /// precedes the timeouts of that view and of all later ones.
-fn keeps_back(vote: &Attestation, timeout: &Attestation) -> bool {
+fn understates_qc(vote: &Attestation, timeout: &Attestation) -> bool {
     let (Attestation::VoteFor(header), Attestation::Timeout { view, high }) = (vote, timeout) else { return false };
     *view >= header.view && *high < header.justify.view
 }
@@ -158,7 +158,7 @@ fn is_possible(begun: &NewViewSummary) -> bool {
 }
 
 /// Whether the proposals follow from the view changes (§4.4). Replicas use the same function.
-fn is_founded(begun: &NewViewSummary) -> bool {
+fn is_justified(begun: &NewViewSummary) -> bool {
     let follows = follows(&begun.bare_changes(), Value::null().hash(), true);
     follows.values.iter().map(|(sequence, hash, _)| (*sequence, *hash)).eq(begun.assigned.iter().copied())
 }

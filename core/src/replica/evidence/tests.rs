@@ -7,10 +7,10 @@ use proptest::prelude::*;
 use strum::VariantArray as _;
 
 use super::{
-    Attestation, Evidence, NewViewSummary, NoProof, Offence, PreparedState, Signed, ViewChangeSummary, Watch, encoded,
+    Attestation, Evidence, NewViewSummary, InvalidEvidence, Offence, PreparedState, SignedAttestation, ViewChangeSummary, Watch, encoded,
     offence,
 };
-use crate::crypto::{Domain, Family, Forged, Hash256, Identity, Signature, SignatureCheck, Signer as _, Verifier as _};
+use crate::crypto::{Domain, Family, InvalidSignature, Hash256, Identity, Signature, SignatureCheck, Signer as _, Verifier as _};
 use crate::protocols::hotstuff::{BlockId, Header, QuorumCertificate};
 use crate::protocols::hybrid::rounds::Mark;
 use crate::protocols::pbft::{Value, VoteTarget};
@@ -20,14 +20,14 @@ use crate::types::{NodeId, Sequence, Term};
 /// The distinct attestations of each node in a run, without the forged ones.
 #[derive(Default)]
 pub(crate) struct Gathered {
-    said: BTreeMap<NodeId, BTreeMap<Vec<u8>, Signed>>,
+    said: BTreeMap<NodeId, BTreeMap<Vec<u8>, SignedAttestation>>,
     headers: BTreeMap<Hash256, Header>,
     /// All attestations, in the order in which they were sent.
-    order: Vec<(NodeId, Signed)>,
+    order: Vec<(NodeId, SignedAttestation)>,
 }
 
 impl Gathered {
-    pub(crate) fn take(&mut self, domain: &Domain, by: NodeId, signed: Signed) {
+    pub(crate) fn take(&mut self, domain: &Domain, by: NodeId, signed: SignedAttestation) {
         let known = self.said.entry(by).or_default();
         let name = encoded(&signed.attestation);
         let claim = || SignatureCheck {
@@ -45,12 +45,12 @@ impl Gathered {
         self.headers.insert(header.hash(), header);
     }
 
-    /// Asserts that the attestations convict only `liars`, and adds the verdicts to `tally`.
+    /// Asserts that the attestations convict only `byzantine_nodes`, and adds the verdicts to `tally`.
     #[track_caller]
-    pub(crate) fn judge(&self, domain: &Domain, liars: &[NodeId], seed: u64, tally: &mut Tally) {
+    pub(crate) fn judge(&self, domain: &Domain, byzantine_nodes: &[NodeId], seed: u64, tally: &mut Tally) {
         let (verdicts, found) = (self.convicted(domain), self.watched(domain, 64));
         assert!(!self.order.is_empty(), "seed {seed}");
-        assert!(verdicts.keys().all(|node| liars.contains(node)), "seed {seed}: {verdicts:?} of {liars:?}");
+        assert!(verdicts.keys().all(|node| byzantine_nodes.contains(node)), "seed {seed}: {verdicts:?} of {byzantine_nodes:?}");
         assert!(found.iter().all(|node| verdicts.contains_key(node)), "seed {seed}: {found:?}");
         tally.attestations += self.order.len();
         tally.convicted += verdicts.len();
@@ -63,8 +63,8 @@ impl Gathered {
         let mut convicted: BTreeMap<NodeId, BTreeSet<Offence>> = BTreeMap::new();
         for (by, said) in &self.said {
             let long = said.values().filter_map(|signed| self.with_header(signed));
-            let attestations: Vec<Signed> = said.values().cloned().chain(long).collect();
-            let mut found = |one: &Signed, other: Option<&Signed>, offence: Offence| {
+            let attestations: Vec<SignedAttestation> = said.values().cloned().chain(long).collect();
+            let mut found = |one: &SignedAttestation, other: Option<&SignedAttestation>, offence: Offence| {
                 if convicted.entry(*by).or_default().insert(offence) {
                     let evidence = Evidence::of(*by, domain, one.clone(), other.cloned()).expect("a contradiction");
                     let again = Evidence::decode(&evidence.encode()).expect("its own encoding");
@@ -73,11 +73,11 @@ impl Gathered {
                 }
             };
             for (at, one) in attestations.iter().enumerate() {
-                if let Some(offence) = offence::alone(&one.attestation) {
+                if let Some(offence) = offence::proven_by_one(&one.attestation) {
                     found(one, None, offence);
                 }
                 for other in &attestations[at + 1..] {
-                    if let Some(offence) = offence::together(&one.attestation, &other.attestation) {
+                    if let Some(offence) = offence::proven_by_pair(&one.attestation, &other.attestation) {
                         found(one, Some(other), offence);
                     }
                 }
@@ -86,19 +86,19 @@ impl Gathered {
         convicted
     }
 
-    fn with_header(&self, signed: &Signed) -> Option<Signed> {
+    fn with_header(&self, signed: &SignedAttestation) -> Option<SignedAttestation> {
         let Attestation::Vote(block) = &signed.attestation else { return None };
         let header = self.headers.get(&block.block)?.clone();
-        Some(Signed { attestation: Attestation::VoteFor(Box::new(header)), signature: signed.signature })
+        Some(SignedAttestation { attestation: Attestation::VoteFor(Box::new(header)), signature: signed.signature })
     }
 
     /// Returns the culprits that a `Watch` with this `capacity` detects if it receives every attestation.
     fn watched(&self, domain: &Domain, capacity: usize) -> BTreeSet<NodeId> {
         let mut watch = Watch::new(*domain, capacity);
-        self.headers.values().for_each(|header| watch.show(header.clone()));
+        self.headers.values().for_each(|header| watch.record_header(header.clone()));
         let mut found = BTreeSet::new();
         for (by, signed) in &self.order {
-            if let Some(evidence) = watch.hear(*by, signed.clone()) {
+            if let Some(evidence) = watch.record(*by, signed.clone()) {
                 assert!(evidence.judge(domain.cluster, &TestRing).is_ok());
                 assert!(found.insert(evidence.culprit()), "once");
             }
@@ -130,9 +130,9 @@ fn domain(family: Family) -> Domain {
     Domain { cluster: CLUSTER, configuration: 2, instance: 3, family }
 }
 
-fn signed(attestation: Attestation) -> Signed {
+fn signed(attestation: Attestation) -> SignedAttestation {
     let statement = attestation.statement(&domain(attestation.family()));
-    Signed { attestation, signature: TestSigner(Identity::Node(NodeId(1))).sign(&statement) }
+    SignedAttestation { attestation, signature: TestSigner(Identity::Node(NodeId(1))).sign(&statement) }
 }
 
 fn evidence(one: Attestation, other: Option<Attestation>) -> Option<Evidence> {
@@ -314,12 +314,12 @@ fn tampered_evidence_is_rejected_as_forged() {
     let (one, other) = (signed(Attestation::Prepare(at(3, 7, 1))), signed(Attestation::Prepare(at(3, 7, 2))));
     let pbft = domain(Family::Pbft);
     let judge = |evidence: Option<Evidence>| evidence.expect("words that contradict").judge(CLUSTER, &TestRing);
-    let forged = |node| Err(NoProof::Forged(Forged { by: Identity::Node(NodeId(node)) }));
+    let forged = |node| Err(InvalidEvidence::Forged(InvalidSignature { by: Identity::Node(NodeId(node)) }));
     assert!(judge(Evidence::of(NodeId(1), &pbft, one.clone(), Some(other.clone()))).is_ok());
     for changed in
         [Attestation::Prepare(at(3, 7, 9)), Attestation::Commit(at(3, 7, 2)), Attestation::PrePrepare(at(3, 7, 2))]
     {
-        let changed = Signed { attestation: changed, ..other.clone() };
+        let changed = SignedAttestation { attestation: changed, ..other.clone() };
         assert_eq!(judge(Evidence::of(NodeId(1), &pbft, one.clone(), Some(changed))), forged(1));
     }
     assert_eq!(judge(Evidence::of(NodeId(2), &pbft, one.clone(), Some(other.clone()))), forged(2), "another's words");
@@ -349,25 +349,25 @@ fn evidence_encoding_is_canonical() {
         second: Some(found.first.clone()),
         ..found.clone()
     };
-    assert_eq!(swapped.judge(CLUSTER, &TestRing), Err(NoProof::Malformed));
-    assert_eq!(Evidence::decode(&[&bytes[..], &[0]].concat()), Err(NoProof::Malformed), "more than it");
+    assert_eq!(swapped.judge(CLUSTER, &TestRing), Err(InvalidEvidence::Malformed));
+    assert_eq!(Evidence::decode(&[&bytes[..], &[0]].concat()), Err(InvalidEvidence::Malformed), "more than it");
     // Encode the first number, 1, as a non-canonical two-byte varint.
-    assert_eq!(Evidence::decode(&[&[0x81, 0], &bytes[1..]].concat()), Err(NoProof::Malformed), "a longer form");
-    assert_eq!(Evidence::decode(&vec![0; super::MAX_BYTES + 1]), Err(NoProof::Malformed));
+    assert_eq!(Evidence::decode(&[&[0x81, 0], &bytes[1..]].concat()), Err(InvalidEvidence::Malformed), "a longer form");
+    assert_eq!(Evidence::decode(&vec![0; super::MAX_BYTES + 1]), Err(InvalidEvidence::Malformed));
 }
 
 #[test]
 fn flood_evicts_only_senders_own_statements() {
     let mut watch = Watch::new(domain(Family::Pbft), 8);
-    assert_eq!(watch.hear(NodeId(2), signed(Attestation::Prepare(at(1, 1, 1)))), None);
+    assert_eq!(watch.record(NodeId(2), signed(Attestation::Prepare(at(1, 1, 1)))), None);
     for sequence in 1..1_000 {
-        assert_eq!(watch.hear(NodeId(1), signed(Attestation::Prepare(at(1, sequence, 1)))), None);
+        assert_eq!(watch.record(NodeId(1), signed(Attestation::Prepare(at(1, sequence, 1)))), None);
         assert!(watch.len() <= 9);
     }
-    assert!(watch.hear(NodeId(2), signed(Attestation::Commit(at(1, 1, 2)))).is_some());
-    assert_eq!(watch.hear(NodeId(1), signed(Attestation::Commit(at(1, 1, 2)))), None, "it is forgotten");
-    assert!(watch.hear(NodeId(1), signed(Attestation::Commit(at(1, 999, 2)))).is_some());
-    assert_eq!(watch.hear(NodeId(1), signed(Attestation::Commit(at(1, 999, 2)))), None, "once");
+    assert!(watch.record(NodeId(2), signed(Attestation::Commit(at(1, 1, 2)))).is_some());
+    assert_eq!(watch.record(NodeId(1), signed(Attestation::Commit(at(1, 1, 2)))), None, "it is forgotten");
+    assert!(watch.record(NodeId(1), signed(Attestation::Commit(at(1, 999, 2)))).is_some());
+    assert_eq!(watch.record(NodeId(1), signed(Attestation::Commit(at(1, 999, 2)))), None, "once");
 }
 
 #[test]
@@ -394,9 +394,9 @@ fn watch_detects_every_offence_in_either_order() {
     for (offence, one, other) in pairs {
         for attestations in [[&one, &other], [&other, &one]] {
             let mut watch = Watch::new(domain(one.family()), 8);
-            watch.show((*header).clone());
+            watch.record_header((*header).clone());
             let evidence =
-                attestations.into_iter().find_map(|attestation| watch.hear(NodeId(1), signed(attestation.clone())));
+                attestations.into_iter().find_map(|attestation| watch.record(NodeId(1), signed(attestation.clone())));
             let verdict = evidence.expect("found out").judge(CLUSTER, &TestRing).expect("signed");
             assert_eq!(verdict.offence, offence);
             found.insert(offence);
@@ -447,9 +447,9 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(crate::sweep::cases(256)))]
     #[test]
     fn evidence_is_symmetric_round_trips_and_detects_tampering(
-        one in some_word(), other in some_word(), spoilt in any::<proptest::sample::Index>(),
+        one in some_word(), other in some_word(), corrupt in any::<proptest::sample::Index>(),
     ) {
-        prop_assert_eq!(offence::together(&one, &one), None, "nobody contradicts itself by saying it again");
+        prop_assert_eq!(offence::proven_by_pair(&one, &one), None, "nobody contradicts itself by saying it again");
         let Some(found) = evidence(one.clone(), Some(other.clone())) else { return Ok(()) };
         let swapped = evidence(other, Some(one));
         prop_assert_eq!(Some(&found), swapped.as_ref());
@@ -457,7 +457,7 @@ proptest! {
         let bytes = found.encode();
         prop_assert_eq!(Evidence::decode(&bytes), Ok(found));
         let mut spoilt_bytes = bytes.to_vec();
-        spoilt_bytes[spoilt.index(bytes.len())] ^= 1;
+        spoilt_bytes[corrupt.index(bytes.len())] ^= 1;
         if let Ok(changed) = Evidence::decode(&spoilt_bytes) {
             prop_assert!(changed.judge(CLUSTER, &TestRing).is_err());
         }
@@ -473,9 +473,9 @@ proptest! {
 
 #[test]
 fn zero_signature_convicts_nobody() {
-    let unsigned = |attestation| Signed { attestation, signature: Signature([0; 64]) };
+    let unsigned = |attestation| SignedAttestation { attestation, signature: Signature([0; 64]) };
     let attestations = (unsigned(Attestation::Vote(block(3, 1))), unsigned(Attestation::Vote(block(3, 2))));
     let framed =
         Evidence::of(NodeId(1), &domain(Family::HotStuff), attestations.0, Some(attestations.1)).expect("two votes");
-    assert!(matches!(framed.judge(CLUSTER, &TestRing), Err(NoProof::Forged(_))));
+    assert!(matches!(framed.judge(CLUSTER, &TestRing), Err(InvalidEvidence::Forged(_))));
 }

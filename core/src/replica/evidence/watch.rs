@@ -12,7 +12,7 @@ use std::collections::VecDeque;
 
 use litemap::LiteMap;
 
-use super::attestation::{Attestation, Signed};
+use super::attestation::{Attestation, SignedAttestation};
 use super::offence::{self, subject};
 use super::{Evidence, offence::acknowledged, offence::began, offence::block};
 use crate::crypto::{Domain, Hash256};
@@ -34,22 +34,22 @@ pub struct Watch {
 #[derive(Clone, Debug, Default)]
 struct Peer {
     /// Sorted by view and sequence number.
-    said: VecDeque<(About, Signed)>,
+    attestations: VecDeque<(SlotKey, SignedAttestation)>,
     /// The peer's view change for the highest view or, in the hybrid's two-round protocol, its vote in the highest
     /// term.
-    left: Option<Signed>,
+    view_change: Option<SignedAttestation>,
     /// The peer's first stop statement.
-    stopped: Option<Signed>,
+    stop: Option<SignedAttestation>,
     /// The peer's timeout for the highest view.
-    gave_up: Option<Signed>,
-    is_found_out: bool,
+    timeout: Option<SignedAttestation>,
+    is_exposed: bool,
 }
 
 /// A view and a sequence number. Two attestations with the same pair may conflict.
-type About = (Term, Sequence);
+type SlotKey = (Term, Sequence);
 
 /// The view and sequence number of a short attestation.
-fn about(attestation: &Attestation) -> Option<About> {
+fn slot_key(attestation: &Attestation) -> Option<SlotKey> {
     let of_value = subject(attestation).map(|subject| (subject.view, subject.sequence));
     let of_view = || block(attestation).map(|block| (block.view, Sequence(0)));
     let of_begin = || began(attestation).map(|(view, _)| (view, Sequence(0)));
@@ -65,35 +65,35 @@ impl Watch {
     }
 
     /// Records a verified attestation. Returns evidence the first time that `by` is found to have misbehaved.
-    pub fn hear(&mut self, by: NodeId, signed: Signed) -> Option<Evidence> {
+    pub fn record(&mut self, by: NodeId, signed: SignedAttestation) -> Option<Evidence> {
         if self.peers.get(&by).is_none() {
             self.peers.insert(by, Peer::default());
         }
-        let peer = self.peers.get_mut(&by).filter(|peer| !peer.is_found_out)?;
+        let peer = self.peers.get_mut(&by).filter(|peer| !peer.is_exposed)?;
         let found = peer.contradiction(&signed, &self.headers);
         let Some((one, other)) = found else {
-            peer.keep(signed, self.capacity);
+            peer.store(signed, self.capacity);
             return None;
         };
-        *peer = Peer { is_found_out: true, ..Peer::default() };
+        *peer = Peer { is_exposed: true, ..Peer::default() };
         Evidence::of(by, &self.domain, one, other)
     }
 
     /// Records a proposed block's header. Call this before passing in the block's votes: the header is needed to prove
     /// that a voter later withheld the parent's QC.
-    pub fn show(&mut self, header: Header) {
+    pub fn record_header(&mut self, header: Header) {
         let hash = header.hash();
-        self.show_as(hash, header);
+        self.record_hashed_header(hash, header);
     }
 
-    /// Like `show`, with a precomputed hash.
-    pub(super) fn show_as(&mut self, hash: Hash256, header: Header) {
+    /// Like `record_header`, with a precomputed hash.
+    pub(super) fn record_hashed_header(&mut self, hash: Hash256, header: Header) {
         let key = (header.view, hash);
-        let place = self.headers.partition_point(|(view, hash, _)| (*view, *hash) < key);
-        if self.headers.get(place).is_some_and(|(view, hash, _)| (*view, *hash) == key) {
+        let index = self.headers.partition_point(|(view, hash, _)| (*view, *hash) < key);
+        if self.headers.get(index).is_some_and(|(view, hash, _)| (*view, *hash) == key) {
             return;
         }
-        self.headers.insert(place, (key.0, key.1, header));
+        self.headers.insert(index, (key.0, key.1, header));
         if self.headers.len() > self.capacity {
             self.headers.remove(0);
         }
@@ -102,8 +102,8 @@ impl Watch {
     /// The number of stored attestations.
     #[must_use]
     pub fn len(&self) -> usize {
-        let others = |peer: &Peer| [&peer.left, &peer.stopped, &peer.gave_up].into_iter().flatten().count();
-        let kept = |peer: &Peer| peer.said.len() + others(peer);
+        let others = |peer: &Peer| [&peer.view_change, &peer.stop, &peer.timeout].into_iter().flatten().count();
+        let kept = |peer: &Peer| peer.attestations.len() + others(peer);
         self.peers.iter().map(|(_, peer)| kept(peer)).sum()
     }
 
@@ -116,21 +116,21 @@ impl Watch {
 
 impl Peer {
     /// The attestations that prove an offence, if `new` is one of them.
-    fn contradiction(&self, new: &Signed, headers: &[(Term, Hash256, Header)]) -> Option<(Signed, Option<Signed>)> {
-        if offence::alone(&new.attestation).is_some() {
+    fn contradiction(&self, new: &SignedAttestation, headers: &[(Term, Hash256, Header)]) -> Option<(SignedAttestation, Option<SignedAttestation>)> {
+        if offence::proven_by_one(&new.attestation).is_some() {
             return Some((new.clone(), None));
         }
-        let against = |known: &Signed| offence::together(&known.attestation, &new.attestation).is_some();
-        let pair = |known: &Signed| (known.clone(), Some(new.clone()));
-        let voted_for = |vote: &Signed| with_header(vote, headers);
+        let against = |known: &SignedAttestation| offence::proven_by_pair(&known.attestation, &new.attestation).is_some();
+        let pair = |known: &SignedAttestation| (known.clone(), Some(new.clone()));
+        let voted_for = |vote: &SignedAttestation| with_header(vote, headers);
         match &new.attestation {
             // These can conflict with a vote from any earlier view, so scan all stored attestations.
             Attestation::ViewChange(_) | Attestation::VotedIn { .. } | Attestation::Stopped { .. } => {
-                let said = self.said.iter().map(|(_, known)| known);
-                said.chain(&self.stopped).find(|known| against(known)).map(pair)
+                let attestations = self.attestations.iter().map(|(_, known)| known);
+                attestations.chain(&self.stop).find(|known| against(known)).map(pair)
             }
             Attestation::Timeout { .. } => {
-                let votes = self.said.iter().filter_map(|(_, known)| voted_for(known));
+                let votes = self.attestations.iter().filter_map(|(_, known)| voted_for(known));
                 votes.into_iter().find(against).map(|vote| pair(&vote))
             }
             Attestation::PrePrepare(_)
@@ -142,11 +142,11 @@ impl Peer {
             | Attestation::Vote(_)
             | Attestation::VoteFor(_)
             | Attestation::Acknowledged { .. } => {
-                let beside = self.beside(about(&new.attestation)?).map(|(_, known)| known);
-                let found = beside.chain(&self.left).chain(&self.stopped).find(|known| against(known)).map(pair);
+                let beside = self.at_slot(slot_key(&new.attestation)?).map(|(_, known)| known);
+                let found = beside.chain(&self.view_change).chain(&self.stop).find(|known| against(known)).map(pair);
                 let hidden = || {
-                    let (vote, timeout) = (voted_for(new)?, self.gave_up.as_ref()?);
-                    offence::together(&vote.attestation, &timeout.attestation)?;
+                    let (vote, timeout) = (voted_for(new)?, self.timeout.as_ref()?);
+                    offence::proven_by_pair(&vote.attestation, &timeout.attestation)?;
                     Some((vote, Some(timeout.clone())))
                 };
                 found.or_else(hidden)
@@ -155,38 +155,38 @@ impl Peer {
     }
 
     /// The peer's attestations for this view and sequence number.
-    fn beside(&self, of: About) -> impl Iterator<Item = &(About, Signed)> {
-        let first = self.said.partition_point(|(known, _)| *known < of);
-        self.said.range(first..).take_while(move |(known, _)| *known == of)
+    fn at_slot(&self, of: SlotKey) -> impl Iterator<Item = &(SlotKey, SignedAttestation)> {
+        let first = self.attestations.partition_point(|(known, _)| *known < of);
+        self.attestations.range(first..).take_while(move |(known, _)| *known == of)
     }
 
-    fn keep(&mut self, new: Signed, capacity: usize) {
+    fn store(&mut self, new: SignedAttestation, capacity: usize) {
         match &new.attestation {
             Attestation::ViewChange(left) => {
-                let view = |known: &Signed| {
+                let view = |known: &SignedAttestation| {
                     if let Attestation::ViewChange(left) = &known.attestation { left.view } else { Term(0) }
                 };
-                if self.left.as_ref().is_none_or(|known| view(known) <= left.view) {
-                    self.left = Some(new);
+                if self.view_change.as_ref().is_none_or(|known| view(known) <= left.view) {
+                    self.view_change = Some(new);
                 }
             }
             Attestation::Timeout { view, .. } => {
-                let of = |known: &Signed| {
+                let of = |known: &SignedAttestation| {
                     if let Attestation::Timeout { view, .. } = known.attestation { view } else { Term(0) }
                 };
-                if self.gave_up.as_ref().is_none_or(|known| of(known) <= *view) {
-                    self.gave_up = Some(new);
+                if self.timeout.as_ref().is_none_or(|known| of(known) <= *view) {
+                    self.timeout = Some(new);
                 }
             }
             Attestation::VotedIn { term, .. } => {
-                let of = |known: &Signed| {
+                let of = |known: &SignedAttestation| {
                     if let Attestation::VotedIn { term, .. } = known.attestation { term } else { Term(0) }
                 };
-                if self.left.as_ref().is_none_or(|known| of(known) <= *term) {
-                    self.left = Some(new);
+                if self.view_change.as_ref().is_none_or(|known| of(known) <= *term) {
+                    self.view_change = Some(new);
                 }
             }
-            Attestation::Stopped { .. } => drop(self.stopped.get_or_insert(new)),
+            Attestation::Stopped { .. } => drop(self.stop.get_or_insert(new)),
             Attestation::PrePrepare(_)
             | Attestation::Prepare(_)
             | Attestation::Commit(_)
@@ -195,27 +195,27 @@ impl Peer {
             | Attestation::Proposal(_)
             | Attestation::Vote(_)
             | Attestation::VoteFor(_)
-            | Attestation::Acknowledged { .. } => self.keep_short(new, capacity),
+            | Attestation::Acknowledged { .. } => self.store_short(new, capacity),
         }
     }
 
-    fn keep_short(&mut self, new: Signed, capacity: usize) {
-        let Some(of) = about(&new.attestation) else { return };
-        if self.beside(of).any(|(_, known)| known.attestation == new.attestation) {
+    fn store_short(&mut self, new: SignedAttestation, capacity: usize) {
+        let Some(of) = slot_key(&new.attestation) else { return };
+        if self.at_slot(of).any(|(_, known)| known.attestation == new.attestation) {
             return;
         }
-        let place = self.said.partition_point(|(known, _)| *known <= of);
-        self.said.insert(place, (of, new));
-        if self.said.len() > capacity {
-            self.said.pop_front();
+        let index = self.attestations.partition_point(|(known, _)| *known <= of);
+        self.attestations.insert(index, (of, new));
+        if self.attestations.len() > capacity {
+            self.attestations.pop_front();
         }
     }
 }
 
 /// The long form of a vote, if its block's header is known.
-fn with_header(vote: &Signed, headers: &[(Term, Hash256, Header)]) -> Option<Signed> {
+fn with_header(vote: &SignedAttestation, headers: &[(Term, Hash256, Header)]) -> Option<SignedAttestation> {
     let Attestation::Vote(block) = &vote.attestation else { return None };
     let at = headers.binary_search_by(|(view, hash, _)| (*view, *hash).cmp(&(block.view, block.block))).ok()?;
     let (_, _, header) = headers.get(at)?;
-    Some(Signed { attestation: Attestation::VoteFor(Box::new(header.clone())), signature: vote.signature })
+    Some(SignedAttestation { attestation: Attestation::VoteFor(Box::new(header.clone())), signature: vote.signature })
 }

@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use super::{Checkpointed, Snapshots};
 use crate::crypto::Hash256;
-use crate::few;
+use crate::small_sort;
 use crate::replica::epoch::Root;
-use crate::replica::transfer::Arrival;
-use crate::replica::{Chunk, FetchChunk, Transfer};
+use crate::replica::transfer::ChunkOutcome;
+use crate::replica::{Chunk, FetchChunk, SnapshotTransfer};
 use crate::types::{NodeId, Sequence};
 
 impl Snapshots {
@@ -30,7 +30,7 @@ impl Snapshots {
         root.sources.iter().copied().find(|source| idle && *source != me)
     }
 
-    pub(crate) fn fetch(&mut self, transfer: Transfer, chain: Hash256) {
+    pub(crate) fn fetch(&mut self, transfer: SnapshotTransfer, chain: Hash256) {
         self.transfer = Some((transfer, chain));
     }
 
@@ -45,16 +45,16 @@ impl Snapshots {
         let (transfer, _) = self.transfer.as_mut()?;
         if rotate {
             let sources = Root::sources(root.map(|root| &**root), Some(&transfer.proof().checkpoint), voters);
-            transfer.ask(few::after(&sources, transfer.source(), me));
+            transfer.switch_source(small_sort::next_peer(&sources, transfer.source(), me));
         }
         Some((transfer.source(), transfer.request()))
     }
 
     /// Handles a chunk. A complete snapshot is held until [`Self::install_ready`] installs it.
-    pub(crate) fn on_chunk(&mut self, from: NodeId, chunk: &Chunk) -> Arrival {
-        let Some((transfer, chain)) = &mut self.transfer else { return Arrival::Ignored };
-        let arrival = transfer.take(from, chunk);
-        if let Arrival::Complete(snapshot) = &arrival {
+    pub(crate) fn on_chunk(&mut self, from: NodeId, chunk: &Chunk) -> ChunkOutcome {
+        let Some((transfer, chain)) = &mut self.transfer else { return ChunkOutcome::Ignored };
+        let arrival = transfer.on_chunk(from, chunk);
+        if let ChunkOutcome::Complete(snapshot) = &arrival {
             let (checkpoint, snapshot) = (transfer.proof().checkpoint, Arc::new(snapshot.clone()));
             self.arrived = Some(Checkpointed { checkpoint, chain: *chain, snapshot });
             self.transfer = None;
@@ -64,6 +64,6 @@ impl Snapshots {
 
     /// Returns the requested chunk, at most `bytes` long, if this replica serves that snapshot.
     pub(crate) fn chunk(&self, fetch: &FetchChunk, bytes: u32) -> Option<Chunk> {
-        self.served.iter().find_map(|state| fetch.answer(state.checkpoint.snapshot, &state.snapshot.data, bytes))
+        self.served.iter().find_map(|state| fetch.respond(state.checkpoint.snapshot, &state.snapshot.data, bytes))
     }
 }

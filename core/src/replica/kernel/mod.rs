@@ -16,7 +16,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 pub(crate) use snapshots::{Checkpointed, Snapshots};
-pub(crate) use timers::{Pace, Timers};
+pub(crate) use timers::{RateLimiter, Timers};
 
 use super::epoch::change::{self, InvalidChange};
 use super::persist::Persist;
@@ -25,7 +25,7 @@ use super::{Batch, Pool, Reply};
 use crate::crypto::{Domain, Hash256, Signature, Signer};
 use crate::log::Log;
 use crate::membership::Membership;
-use crate::protocol::{Applied, Effects, Input, Outcome};
+use crate::protocol::{ApplyResult, Effects, Input, Outcome};
 use crate::storage::DiskImage;
 use crate::types::{LogIndex, NodeId, Sequence, Term, TimeDelta, WallTime};
 
@@ -54,12 +54,12 @@ pub(crate) struct Kernel<H> {
     /// Pending requests, and the latest replies to each client.
     pub(crate) pool: Pool,
     /// The last index that the executor was asked to apply.
-    pub(crate) apply_asked: LogIndex,
+    pub(crate) apply_requested: LogIndex,
     pub(crate) applied: LogIndex,
     /// Nothing in the state machine expires before this log time.
     pub(crate) expiry: Option<WallTime>,
     /// Batches whose replies are still outstanding, in order, each with the log index that precedes its first entry.
-    pub(crate) unanswered: VecDeque<(LogIndex, Execution)>,
+    pub(crate) awaiting_reply: VecDeque<(LogIndex, Execution)>,
 }
 
 impl<H: Default> Kernel<H> {
@@ -84,10 +84,10 @@ impl<H: Default> Kernel<H> {
             persist: Persist::new(image.incarnation, log.last_index()),
             log,
             pool: Pool::new(limits),
-            apply_asked: applied,
+            apply_requested: applied,
             applied,
             expiry: None,
-            unanswered: VecDeque::new(),
+            awaiting_reply: VecDeque::new(),
         }
     }
 
@@ -119,9 +119,9 @@ impl<H: Default> Kernel<H> {
 
     /// Asks the executor to apply the log up to `through`.
     pub(crate) fn apply_through<M, E>(&mut self, through: LogIndex, out: &mut Effects<M, H, E>) {
-        if through > self.apply_asked {
-            out.apply(self.apply_asked.next(), through);
-            self.apply_asked = through;
+        if through > self.apply_requested {
+            out.apply(self.apply_requested.next(), through);
+            self.apply_requested = through;
         }
     }
 
@@ -130,21 +130,21 @@ impl<H: Default> Kernel<H> {
         &mut self,
         view: Term,
         through: LogIndex,
-        results: Vec<Applied>,
+        results: Vec<ApplyResult>,
         out: &mut Effects<M, H, E>,
     ) {
         self.applied = self.applied.max(through);
-        for Applied { index, client, number, result } in results {
-            while self.unanswered.pop_front_if(|(_, execution)| execution.last < index).is_some() {}
-            let batch = self.unanswered.front().filter(|(after, _)| *after < index);
+        for ApplyResult { index, client, number, result } in results {
+            while self.awaiting_reply.pop_front_if(|(_, execution)| execution.last < index).is_some() {}
+            let batch = self.awaiting_reply.front().filter(|(after, _)| *after < index);
             let (Some((_, execution)), Some(signer)) = (batch, &self.signer) else { continue };
             let signature = Signature([0; 64]);
             let reply = Reply { by: self.id, view, client, number, index, batch: execution.hash, result, signature };
             let reply = reply.signed(self.domain.cluster, &**signer);
-            self.pool.remember(reply.clone());
-            out.answer(client, number, Outcome::Replied(Box::new(reply)));
+            self.pool.cache_reply(reply.clone());
+            out.respond(client, number, Outcome::Replied(Box::new(reply)));
         }
-        while self.unanswered.pop_front_if(|(_, execution)| execution.last <= through).is_some() {}
+        while self.awaiting_reply.pop_front_if(|(_, execution)| execution.last <= through).is_some() {}
     }
 
     /// Returns when a leader must next advance log time from `time`: at the next expiry, or after `jump` at the latest.
@@ -154,8 +154,8 @@ impl<H: Default> Kernel<H> {
 }
 
 /// Rejects unsigned commands and reads that bypass the log, because no single replica can be trusted with either.
-pub(crate) fn refuse_unsigned<M, H, E>(input: &Input<M>, out: &mut Effects<M, H, E>) {
-    let mut refuse = |client, number| out.answer(client, number, Outcome::NotLeader { leader: None });
+pub(crate) fn reject_unsigned<M, H, E>(input: &Input<M>, out: &mut Effects<M, H, E>) {
+    let mut refuse = |client, number| out.respond(client, number, Outcome::NotLeader { leader: None });
     if let Input::Propose(proposals) = input {
         proposals.iter().for_each(|proposal| refuse(proposal.client, proposal.number));
     } else if let Input::Read(reads) = input {

@@ -11,12 +11,12 @@ use super::{Execution, Kernel};
 use crate::crypto::Hash256;
 use crate::membership::Membership;
 use crate::protocol::Effects;
-use crate::replica::{Checkpoint, Checkpoints, Transfer};
-use crate::snapshot::{Snapshot, SnapshotMeta, Taken};
+use crate::replica::{Checkpoint, CheckpointVotes, SnapshotTransfer};
+use crate::snapshot::{Snapshot, SnapshotMeta, TakenSnapshot};
 use crate::types::{LogIndex, Sequence, WallTime, WriteId};
 
 /// The number of stable snapshots that a replica serves. A peer may still be fetching one when the next becomes stable.
-const SERVED: usize = 2;
+const MAX_SERVED: usize = 2;
 
 /// A snapshot with its checkpoint.
 #[derive(Clone, Debug)]
@@ -30,9 +30,9 @@ pub(crate) struct Checkpointed {
 /// A fetched snapshot that the state machine has not restored yet.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Installing {
-    ticket: WriteId,
+    write_id: WriteId,
     index: LogIndex,
-    asked: bool,
+    restore_requested: bool,
 }
 
 /// The checkpoints of one replica.
@@ -45,7 +45,7 @@ pub(crate) struct Snapshots {
     unapplied: VecDeque<Execution>,
     /// The batch whose snapshot the executor is taking.
     taking: Option<Execution>,
-    pub(crate) votes: Checkpoints,
+    pub(crate) votes: CheckpointVotes,
     /// Snapshots whose checkpoints are not stable yet.
     pub(crate) pending: Vec<Checkpointed>,
     /// Stable snapshots that peers can fetch, oldest first.
@@ -53,7 +53,7 @@ pub(crate) struct Snapshots {
     /// The state at the end of the epoch.
     pub(crate) end: Option<Checkpointed>,
     /// The snapshot that is being fetched, and its chain hash.
-    pub(super) transfer: Option<(Transfer, Hash256)>,
+    pub(super) transfer: Option<(SnapshotTransfer, Hash256)>,
     pub(super) arrived: Option<Checkpointed>,
     pub(crate) installing: Option<Installing>,
 }
@@ -97,7 +97,7 @@ impl Snapshots {
         replies_after: Option<LogIndex>,
     ) {
         self.unapplied.push_back(execution);
-        kernel.unanswered.extend(replies_after.map(|after| (after, execution)));
+        kernel.awaiting_reply.extend(replies_after.map(|after| (after, execution)));
     }
 
     /// Applies durable entries up to the next checkpoint, and requests a snapshot there. `low` is the stable
@@ -145,7 +145,7 @@ impl Snapshots {
         kernel: &Kernel<H>,
         low: Sequence,
         end: Option<(Sequence, &Membership)>,
-        Taken { index, digest, data, hash: known }: Taken,
+        TakenSnapshot { index, digest, data, hash: known }: TakenSnapshot,
     ) -> Option<Checkpointed> {
         let Execution { sequence, hash, .. } = self.taking.take_if(|taking| taking.last == index)?;
         if sequence < low || self.get(sequence).is_some() {
@@ -162,14 +162,14 @@ impl Snapshots {
 
     /// Drops the votes and pending snapshots that a stable checkpoint covers. Returns its snapshot, if it was among them.
     pub(crate) fn stabilize(&mut self, sequence: Sequence) -> Option<Checkpointed> {
-        self.votes.forget_through(sequence);
+        self.votes.drop_through(sequence);
         let own = self.pending.iter().find(|state| state.checkpoint.sequence == sequence).cloned();
         self.pending.retain(|state| state.checkpoint.sequence > sequence);
         own
     }
 
     /// Stores the replica's own snapshot of the `proven` checkpoint.
-    pub(crate) fn keep<M, H: Default, E>(
+    pub(crate) fn store_own<M, H: Default, E>(
         &mut self,
         kernel: &mut Kernel<H>,
         state: Checkpointed,
@@ -186,16 +186,16 @@ impl Snapshots {
     pub(crate) fn store<H: Default>(&mut self, kernel: &mut Kernel<H>, state: Checkpointed) -> WriteId {
         let base = state.snapshot.meta.base();
         kernel.log.compact(base);
-        let ticket = kernel.persist.snapshot(Arc::clone(&state.snapshot), base);
+        let write_id = kernel.persist.snapshot(Arc::clone(&state.snapshot), base);
         self.base_time = Some(state.checkpoint.log_time);
         self.serve(state);
-        ticket
+        write_id
     }
 
     /// Offers a stable snapshot to peers.
     pub(crate) fn serve(&mut self, state: Checkpointed) {
         self.served.push(state);
-        if self.served.len() > SERVED {
+        if self.served.len() > MAX_SERVED {
             self.served.remove(0);
         }
     }
@@ -208,43 +208,43 @@ impl Snapshots {
         executed: Sequence,
     ) -> Option<(Checkpoint, Hash256)> {
         self.transfer.take_if(|(transfer, _)| transfer.proof().checkpoint.sequence <= executed);
-        let idle = kernel.apply_asked == kernel.applied && self.installing.is_none();
+        let idle = kernel.apply_requested == kernel.applied && self.installing.is_none();
         let state = self.arrived.take_if(|_| idle).filter(|state| state.checkpoint.sequence > executed)?;
         let Checkpointed { checkpoint, chain, .. } = state;
         self.unapplied.clear();
-        kernel.unanswered.clear();
+        kernel.awaiting_reply.clear();
         kernel.log_time = Some(checkpoint.log_time);
-        self.installing = Some(Installing { ticket: self.store(kernel, state), index: checkpoint.index, asked: false });
+        self.installing = Some(Installing { write_id: self.store(kernel, state), index: checkpoint.index, restore_requested: false });
         Some((checkpoint, chain))
     }
 
     /// Restores the state machine from the installed snapshot, once that is durable.
     pub(crate) fn restore_ready<M, H: Default, E>(&mut self, kernel: &mut Kernel<H>, out: &mut Effects<M, H, E>) {
         if let Some(installing) = &mut self.installing
-            && !installing.asked
-            && kernel.persist.is_complete(installing.ticket)
+            && !installing.restore_requested
+            && kernel.persist.is_complete(installing.write_id)
         {
-            installing.asked = true;
-            kernel.apply_asked = installing.index;
+            installing.restore_requested = true;
+            kernel.apply_requested = installing.index;
             out.restore(installing.index);
         }
     }
 
     /// Ends the installation if the state machine has reached the snapshot.
     pub(crate) fn restored(&mut self, through: LogIndex) {
-        self.installing.take_if(|installing| installing.asked && through >= installing.index);
+        self.installing.take_if(|installing| installing.restore_requested && through >= installing.index);
     }
 
     /// Marks the step's write, apply and restore as complete, for use with an immediate executor. Returns whether that
     /// may have enabled more work.
-    pub(crate) fn count_as_done<H: Default>(&mut self, kernel: &mut Kernel<H>, written: Option<WriteId>) -> bool {
-        if let Some(ticket) = written {
-            kernel.persist.complete(ticket);
+    pub(crate) fn mark_complete<H: Default>(&mut self, kernel: &mut Kernel<H>, written: Option<WriteId>) -> bool {
+        if let Some(write_id) = written {
+            kernel.persist.complete(write_id);
         }
         let before = kernel.applied;
-        self.restored(kernel.apply_asked);
+        self.restored(kernel.apply_requested);
         if self.installing.is_none() {
-            kernel.applied = kernel.applied.max(kernel.apply_asked);
+            kernel.applied = kernel.applied.max(kernel.apply_requested);
         }
         written.is_some() || kernel.applied > before
     }

@@ -64,7 +64,7 @@ impl Timers {
     }
 
     /// Schedules the next poll as early as the minimum interval allows. Called when a peer appears to be ahead.
-    pub(crate) fn hurry(&mut self, now: Now) {
+    pub(crate) fn poll_soon(&mut self, now: Now) {
         let soon = self.polled_at.map_or(now.mono, |polled| now.mono.max(polled + self.polling.0));
         self.poll_at = self.poll_at.min(soon);
     }
@@ -92,7 +92,7 @@ impl Timers {
     }
 
     /// Schedules a wake-up for when log time must advance.
-    pub(crate) fn plan_tick(&mut self, now: Now, due: Option<WallTime>) {
+    pub(crate) fn schedule_tick(&mut self, now: Now, due: Option<WallTime>) {
         self.tick_at = due.filter(|due| *due > now.wall).map(|due| now.mono + (due - now.wall));
     }
 
@@ -108,13 +108,13 @@ fn backed_off((base, cap): (TimeDelta, TimeDelta), doublings: u64) -> TimeDelta 
 
 /// A per-peer rate limiter that stores the time of the last response to each voter.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Pace(Vec<Option<MonoTime>>);
+pub(crate) struct RateLimiter(Vec<Option<MonoTime>>);
 
-impl Pace {
-    /// Returns whether a response to the voter at index `place` is allowed now, and if so records it.
-    pub(crate) fn may(&mut self, place: usize, voters: usize, now: Now, pause: TimeDelta) -> bool {
+impl RateLimiter {
+    /// Returns whether a response to the voter at index `index` is allowed now, and if so records it.
+    pub(crate) fn allow(&mut self, index: usize, voters: usize, now: Now, pause: TimeDelta) -> bool {
         self.0.resize(voters, None);
-        let Some(last) = self.0.get_mut(place) else { return false };
+        let Some(last) = self.0.get_mut(index) else { return false };
         let may = last.is_none_or(|last| now.mono - last >= pause);
         if may {
             *last = Some(now.mono);

@@ -65,11 +65,11 @@ fn undone_bundle_keeps_queue_position() {
     for bundle in &bundles {
         pool.admit(MonoTime(0), Arc::clone(bundle));
     }
-    pool.mark(&bundles[0].hash());
+    pool.mark_proposed(&bundles[0].hash());
     assert_eq!(numbers(&pool.take(2, 100)), [(2, 1), (3, 1)]);
-    pool.undo(&bundles[1].hash());
+    pool.unmark(&bundles[1].hash());
     assert_eq!(numbers(&pool.take(1, 100)), [(2, 1)]);
-    pool.undo_all();
+    pool.unmark_all();
     assert_eq!(numbers(&pool.take(9, 100)), [(1, 1), (2, 1), (3, 1), (4, 1)]);
 }
 
@@ -79,60 +79,60 @@ fn executed_request_gets_cached_reply() {
     let mut pool = pool(100, 1_000);
     let asked = bundle(1, &[1, 2], 1);
     pool.admit(MonoTime(0), Arc::clone(&asked));
-    pool.remember(reply(1, 1));
+    pool.cache_reply(reply(1, 1));
     pool.executed(&asked.hash());
     assert!(pool.is_empty() && pool.oldest().is_none());
     assert_eq!(pool.admit(MonoTime(1), Arc::clone(&asked)), Admission::Pooled, "one of two answers is not enough");
-    pool.remember(reply(1, 2));
+    pool.cache_reply(reply(1, 2));
     pool.executed(&asked.hash());
     assert_eq!(pool.admit(MonoTime(2), bundle(1, &[2], 1)), Admission::Executed(vec![reply(1, 2)]));
     let mut out: Effects<(), (), ()> = Effects::new();
-    pool.take_in(MonoTime(2), vec![asked], &mut out);
+    pool.admit_requests(MonoTime(2), vec![asked], &mut out);
     let answered = |effect: &Effect<(), (), ()>| match effect {
-        Effect::Answer { number, outcome: Outcome::Replied(reply), .. } => Some((*number, reply.number)),
+        Effect::Respond { number, outcome: Outcome::Replied(reply), .. } => Some((*number, reply.number)),
         _ => None,
     };
-    let answers: Vec<_> = out.as_slice().iter().filter_map(answered).collect();
-    assert_eq!(answers, [1, 2].map(|number| (RequestNumber(number), RequestNumber(number))));
+    let responses: Vec<_> = out.as_slice().iter().filter_map(answered).collect();
+    assert_eq!(responses, [1, 2].map(|number| (RequestNumber(number), RequestNumber(number))));
 }
 
 #[test]
 fn reply_cache_evicts_oldest_client_and_request() {
     let mut pool = pool(100, 1_000);
     for number in 1..=4 {
-        pool.remember(reply(1, number));
+        pool.cache_reply(reply(1, number));
     }
     let known = |pool: &Pool, client, number| pool.reply(ClientId(client), RequestNumber(number)).is_some();
     assert!(!known(&pool, 1, 1) && [2, 3, 4].into_iter().all(|number| known(&pool, 1, number)));
-    pool.remember(reply(2, 1));
-    pool.remember(reply(1, 5));
-    pool.remember(reply(3, 1));
+    pool.cache_reply(reply(2, 1));
+    pool.cache_reply(reply(1, 5));
+    pool.cache_reply(reply(3, 1));
     assert!(known(&pool, 1, 5) && !known(&pool, 2, 1) && known(&pool, 3, 1), "client 2 was answered longest ago");
 }
 
 #[test]
 fn greedy_clients_leave_capacity_for_others() {
     let mut pool = pool(64, 1 << 20);
-    let mut refused = 0;
+    let mut rejected = 0;
     for number in 1..=64 {
         for greedy in 1..=3 {
-            refused += u32::from(pool.admit(MonoTime(0), bundle(greedy, &[number], 1)) == Admission::Overloaded);
+            rejected += u32::from(pool.admit(MonoTime(0), bundle(greedy, &[number], 1)) == Admission::Overloaded);
         }
     }
-    assert_eq!((pool.requests(), refused), (48, 144), "three shares as large as what is free");
+    assert_eq!((pool.requests(), rejected), (48, 144), "three shares as large as what is free");
     assert_eq!(pool.admit(MonoTime(1), bundle(4, &[1, 2, 3, 4], 1)), Admission::Pooled);
     let mut out: Effects<(), (), ()> = Effects::new();
-    pool.take_in(MonoTime(1), vec![bundle(1, &[99], 1)], &mut out);
+    pool.admit_requests(MonoTime(1), vec![bundle(1, &[99], 1)], &mut out);
     let overloaded =
-        |effect: &Effect<(), (), ()>| matches!(effect, Effect::Answer { outcome: Outcome::Overloaded, .. });
+        |effect: &Effect<(), (), ()>| matches!(effect, Effect::Respond { outcome: Outcome::Overloaded, .. });
     assert!(out.as_slice().iter().all(overloaded) && !out.is_empty());
 }
 
 #[test]
 fn admit_enforces_total_and_per_request_byte_limits() {
     let mut pool = Pool::new(Limits { requests: 100, bytes: 100, request_bytes: 40, replies: 1, clients: 1 });
-    let refusal = Admission::TooLarge { number: RequestNumber(1), bytes: 41 };
-    assert_eq!(pool.admit(MonoTime(0), bundle(1, &[1], 41)), refusal);
+    let rejection = Admission::TooLarge { number: RequestNumber(1), bytes: 41 };
+    assert_eq!(pool.admit(MonoTime(0), bundle(1, &[1], 41)), rejection);
     assert_eq!(pool.admit(MonoTime(0), bundle(1, &[1], 40)), Admission::Pooled);
     assert_eq!(pool.admit(MonoTime(0), bundle(1, &[2], 11)), Admission::Overloaded, "more than what would stay free");
     assert_eq!(pool.admit(MonoTime(0), bundle(1, &[2], 10)), Admission::Pooled);
@@ -148,7 +148,7 @@ fn admit_rejects_malformed_bundles() {
 }
 
 #[derive(Clone, Debug)]
-enum Change {
+enum PoolOp {
     Admit(u64, u64, u8, usize),
     Take(u32, u32),
     Mark(usize),
@@ -157,14 +157,14 @@ enum Change {
     Execute(usize),
 }
 
-fn change() -> impl Strategy<Value = Change> {
+fn change() -> impl Strategy<Value = PoolOp> {
     prop_oneof![
-        6 => (1..5_u64, 1..12_u64, 1..4_u8, 0..30_usize).prop_map(|(a, b, c, d)| Change::Admit(a, b, c, d)),
-        2 => (0..9_u32, 0..90_u32).prop_map(|(requests, bytes)| Change::Take(requests, bytes)),
-        1 => (0..40_usize).prop_map(Change::Mark),
-        1 => (0..40_usize).prop_map(Change::Undo),
-        1 => Just(Change::UndoAll),
-        4 => (0..40_usize).prop_map(Change::Execute),
+        6 => (1..5_u64, 1..12_u64, 1..4_u8, 0..30_usize).prop_map(|(a, b, c, d)| PoolOp::Admit(a, b, c, d)),
+        2 => (0..9_u32, 0..90_u32).prop_map(|(requests, bytes)| PoolOp::Take(requests, bytes)),
+        1 => (0..40_usize).prop_map(PoolOp::Mark),
+        1 => (0..40_usize).prop_map(PoolOp::Undo),
+        1 => Just(PoolOp::UndoAll),
+        4 => (0..40_usize).prop_map(PoolOp::Execute),
     ]
 }
 
@@ -173,14 +173,14 @@ type Listed = (Arc<Bundle>, MonoTime, bool);
 
 /// A reference model of the pool: a list and a map, with totals recomputed on demand.
 #[derive(Default)]
-struct Plain {
+struct ModelPool {
     list: Vec<Listed>,
     replies: BTreeMap<u64, Vec<u64>>,
     /// Clients in the order of their latest reply, oldest first.
     order: Vec<u64>,
 }
 
-impl Plain {
+impl ModelPool {
     fn sums(&self, of: Option<u64>) -> (u64, u64) {
         let wanted = self.list.iter().filter(|(bundle, ..)| of.is_none_or(|client| bundle.client().0 == client));
         wanted.fold((0, 0), |(requests, bytes), (bundle, ..)| {
@@ -246,34 +246,34 @@ proptest! {
     #[test]
     fn pool_matches_reference_model(changes in prop::collection::vec(change(), 0..80)) {
         let limits = Limits { requests: 24, bytes: 400, request_bytes: 50, replies: 3, clients: 2 };
-        let (mut pool, mut plain) = (Pool::new(limits), Plain::default());
+        let (mut pool, mut plain) = (Pool::new(limits), ModelPool::default());
         for (at, change) in changes.into_iter().enumerate() {
-            let hash = |plain: &Plain, at: usize| plain.list.get(at).map_or(Hash256::ZERO, |(bundle, ..)| bundle.hash());
+            let hash = |plain: &ModelPool, at: usize| plain.list.get(at).map_or(Hash256::ZERO, |(bundle, ..)| bundle.hash());
             match change {
-                Change::Admit(client, first, count, bytes) => {
+                PoolOp::Admit(client, first, count, bytes) => {
                     let numbers: Vec<u64> = (first..first + u64::from(count)).collect();
                     let (now, bundle) = (MonoTime(at as u64), bundle(client, &numbers, bytes));
                     prop_assert_eq!(pool.admit(now, Arc::clone(&bundle)), plain.admit(limits, now, &bundle));
                 }
-                Change::Take(requests, bytes) => {
+                PoolOp::Take(requests, bytes) => {
                     prop_assert_eq!(pool.take(requests, bytes), plain.take(requests, bytes));
                 }
-                Change::Mark(at) => {
-                    pool.mark(&hash(&plain, at));
+                PoolOp::Mark(at) => {
+                    pool.mark_proposed(&hash(&plain, at));
                     plain.list.get_mut(at).into_iter().for_each(|listed| listed.2 = true);
                 }
-                Change::Undo(at) => {
-                    pool.undo(&hash(&plain, at));
+                PoolOp::Undo(at) => {
+                    pool.unmark(&hash(&plain, at));
                     plain.list.get_mut(at).into_iter().for_each(|listed| listed.2 = false);
                 }
-                Change::UndoAll => {
-                    pool.undo_all();
+                PoolOp::UndoAll => {
+                    pool.unmark_all();
                     plain.list.iter_mut().for_each(|listed| listed.2 = false);
                 }
-                Change::Execute(at) => {
+                PoolOp::Execute(at) => {
                     let executed = plain.execute(limits, at);
                     for proposal in executed.iter().flat_map(|bundle| bundle.proposals()) {
-                        pool.remember(reply(proposal.client.0, proposal.number.0));
+                        pool.cache_reply(reply(proposal.client.0, proposal.number.0));
                     }
                     pool.executed(&executed.map_or(Hash256::ZERO, |bundle| bundle.hash()));
                 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 pub use super::value::{Value, VoteTarget};
 use crate::crypto::{Domain, Hash256, Hasher256, Identity, Signature, SignatureCheck, Statement};
-use crate::quorum::Byzantine;
+use crate::quorum::ByzantineQuorum;
 use crate::replica::epoch::Root;
 use crate::replica::{Certificate, StableCheckpoint};
 use crate::types::{NodeId, Sequence, Term};
@@ -29,13 +29,13 @@ pub struct Prepared {
 impl Prepared {
     /// Whether a quorum that includes the view's primary has signed.
     #[must_use]
-    pub fn is_enough(&self, quorum: &Byzantine) -> bool {
-        let primary = quorum.in_turn(self.subject.view);
-        self.certificate.is_enough(quorum) && self.certificate.voters().any(|voter| Some(voter) == primary)
+    pub fn is_quorum(&self, quorum: &ByzantineQuorum) -> bool {
+        let primary = quorum.primary_of(self.subject.view);
+        self.certificate.is_quorum(quorum) && self.certificate.voters().any(|voter| Some(voter) == primary)
     }
 
-    pub(crate) fn claims(&self, domain: &Domain, quorum: &Byzantine, claims: &mut Vec<SignatureCheck>) {
-        let primary = quorum.in_turn(self.subject.view);
+    pub(crate) fn claims(&self, domain: &Domain, quorum: &ByzantineQuorum, claims: &mut Vec<SignatureCheck>) {
+        let primary = quorum.primary_of(self.subject.view);
         let (ordered, prepared) = (self.subject.pre_prepare(domain), self.subject.prepare(domain));
         let statement = |voter| if Some(voter) == primary { ordered.clone() } else { prepared.clone() };
         self.certificate.claims(statement, claims);
@@ -83,7 +83,7 @@ impl ViewChange {
     }
 
     /// Lists the signatures to verify, whether the view change comes alone or in a new view.
-    pub fn claims(&self, domain: &Domain, quorum: &Byzantine, claims: &mut Vec<SignatureCheck>) {
+    pub fn claims(&self, domain: &Domain, quorum: &ByzantineQuorum, claims: &mut Vec<SignatureCheck>) {
         let by = Identity::Node(self.replica);
         claims.push(SignatureCheck { by, statement: self.statement(domain), signature: self.signature });
         if let Some(stable) = &self.stable {
@@ -98,11 +98,11 @@ impl ViewChange {
     /// must be from earlier views, and their sequence numbers must be strictly increasing and within `window` of the
     /// checkpoint. `root` is the instance's initial state.
     #[must_use]
-    pub fn is_well_formed(&self, quorum: &Byzantine, window: u64, root: Option<&Root>) -> bool {
+    pub fn is_well_formed(&self, quorum: &ByzantineQuorum, window: u64, root: Option<&Root>) -> bool {
         let (low, high) = (self.low(), Sequence(self.low().0.saturating_add(window)));
         let fits = |prepared: &Arc<Prepared>| {
             let VoteTarget { view, sequence, .. } = prepared.subject;
-            view < self.view && low < sequence && sequence <= high && prepared.is_enough(quorum)
+            view < self.view && low < sequence && sequence <= high && prepared.is_quorum(quorum)
         };
         self.view <= Term::MAX
             && quorum.is_voter(self.replica)
@@ -158,8 +158,8 @@ impl NewView {
         new_view_statement(domain, self.view, &self.content())
     }
 
-    pub(crate) fn claims(&self, domain: &Domain, quorum: &Byzantine, claims: &mut Vec<SignatureCheck>) {
-        let Some(primary) = quorum.in_turn(self.view) else { return };
+    pub(crate) fn claims(&self, domain: &Domain, quorum: &ByzantineQuorum, claims: &mut Vec<SignatureCheck>) {
+        let Some(primary) = quorum.primary_of(self.view) else { return };
         let by = Identity::Node(primary);
         claims.push(SignatureCheck { by, statement: self.statement(domain), signature: self.signature });
         for Assigned { sequence, hash, signature } in &self.pre_prepares {
@@ -202,14 +202,14 @@ pub fn follows(view_changes: &[Arc<ViewChange>], null: Hash256, with_null: bool)
     let low = stable.map_or(Sequence(0), |stable| stable.checkpoint.sequence);
     let mut best: Vec<Option<&Arc<Prepared>>> = Vec::new();
     for prepared in view_changes.iter().flat_map(|change| &change.prepared) {
-        let Some(place) = prepared.subject.sequence.0.checked_sub(low.0 + 1) else { continue };
-        let Ok(place) = usize::try_from(place) else { continue };
-        if place >= best.len() {
-            best.resize(place + 1, None);
+        let Some(index) = prepared.subject.sequence.0.checked_sub(low.0 + 1) else { continue };
+        let Ok(index) = usize::try_from(index) else { continue };
+        if index >= best.len() {
+            best.resize(index + 1, None);
         }
         let newer = |known: &&Arc<Prepared>| known.subject.view < prepared.subject.view;
-        if best[place].as_ref().is_none_or(newer) {
-            best[place] = Some(prepared);
+        if best[index].as_ref().is_none_or(newer) {
+            best[index] = Some(prepared);
         }
     }
     let values = (low.next().0..).map(Sequence).zip(best).filter_map(|(sequence, prepared)| match prepared {

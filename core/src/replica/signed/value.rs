@@ -17,7 +17,7 @@ const COMMIT: u8 = 3;
 /// The value at one sequence number: a batch, and the view of its first proposal (its origin). The origin is the term
 /// of the batch's entries, regardless of which view commits it. The null request has origin 0.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(from = "Parts", into = "Parts")]
+#[serde(from = "ValueWire", into = "ValueWire")]
 pub struct Value {
     origin: Term,
     batch: Batch,
@@ -26,18 +26,18 @@ pub struct Value {
 
 /// The serialized form of a `Value`. The receiver recomputes the hash.
 #[derive(Clone, Serialize, Deserialize)]
-struct Parts {
+struct ValueWire {
     origin: Term,
     batch: Batch,
 }
 
-impl From<Parts> for Value {
-    fn from(Parts { origin, batch }: Parts) -> Self {
+impl From<ValueWire> for Value {
+    fn from(ValueWire { origin, batch }: ValueWire) -> Self {
         Self::new(origin, batch)
     }
 }
 
-impl From<Value> for Parts {
+impl From<Value> for ValueWire {
     fn from(Value { origin, batch, .. }: Value) -> Self {
         Self { origin, batch }
     }

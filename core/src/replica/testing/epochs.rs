@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::cluster::{Cluster, n};
-use super::subjects::{FORGETFUL, Promise, TestProtocol, hash_of, hybrid_config, within};
+use super::adapters::{FORGETFUL, Promise, TestProtocol, hash_of, hybrid_config, within};
 use super::{CLUSTER, TestSigner};
 use crate::crypto::Identity;
 use crate::event;
@@ -12,12 +12,12 @@ use crate::protocols::hotstuff::HotStuff;
 use crate::protocols::hybrid::Hybrid;
 use crate::protocols::pbft::{Pbft, Settings};
 use crate::replica::Bundle;
-use crate::replica::epoch::{Epochs, Event, Instance, Message, Request, Seen};
+use crate::replica::epoch::{Epochs, Event, Instance, Message, ChangeRequest, ClassifiedRef};
 use crate::rules::Switches;
 use crate::types::{ClientId, NodeId, RequestNumber};
 
 /// A protocol that the test cluster can run in epochs.
-pub(crate) trait Case: Instance + TestProtocol {
+pub(crate) trait EpochProtocol: Instance + TestProtocol {
     /// The maximum number of times that a request may be ordered during a membership change. Sessions execute it only
     /// once.
     const ORDERED_AT_MOST: usize = 1;
@@ -27,11 +27,11 @@ pub(crate) trait Case: Instance + TestProtocol {
     }
 }
 
-impl Case for Pbft<Switches> {}
+impl EpochProtocol for Pbft<Switches> {}
 
-impl Case for HotStuff<Switches> {}
+impl EpochProtocol for HotStuff<Switches> {}
 
-impl Case for Hybrid<Switches> {
+impl EpochProtocol for Hybrid<Switches> {
     /// A follower that starts an epoch later than its leader may forward requests that the leader has already ordered.
     const ORDERED_AT_MOST: usize = 2;
 
@@ -40,17 +40,17 @@ impl Case for Hybrid<Switches> {
     }
 }
 
-impl<P: Case> TestProtocol for Epochs<P> {
+impl<P: EpochProtocol> TestProtocol for Epochs<P> {
     fn config(settings: Settings, rules: Switches) -> P::Config {
         P::config_in_epochs(settings, rules)
     }
 
     fn promise(message: &P::Message) -> Option<Promise> {
         match P::see(message) {
-            Seen::Own(message) => P::promise(message),
-            Seen::Later(epoch, message) => Some(within(2_000 + epoch, P::promise(message)?)),
-            Seen::Epoch(Message::EndVote(vote)) => Some((vec![8, vote.epoch], hash_of(&vote.checkpoint))),
-            Seen::Epoch(_) => None,
+            ClassifiedRef::Own(message) => P::promise(message),
+            ClassifiedRef::Later(epoch, message) => Some(within(2_000 + epoch, P::promise(message)?)),
+            ClassifiedRef::Epoch(Message::EndVote(vote)) => Some((vec![8, vote.epoch], hash_of(&vote.checkpoint))),
+            ClassifiedRef::Epoch(_) => None,
         }
     }
 
@@ -70,10 +70,10 @@ pub(crate) fn swap(promote: &[u32], remove: &[u32]) -> MembershipChange {
 /// A request to end `epoch` with this change, signed by `client`.
 pub(crate) fn change_by(client: ClientId, epoch: u64, number: u64, change: MembershipChange) -> Arc<Bundle> {
     let signer = TestSigner(Identity::Client(client));
-    Arc::new(Request { epoch, change }.signed_as(client, CLUSTER, RequestNumber(number), &signer))
+    Arc::new(ChangeRequest { epoch, change }.signed_as(client, CLUSTER, RequestNumber(number), &signer))
 }
 
-impl<P: Case> Cluster<Epochs<P>> {
+impl<P: EpochProtocol> Cluster<Epochs<P>> {
     pub(crate) fn epoch(&self, node: u32) -> u64 {
         self.replica(node).epoch()
     }

@@ -2,17 +2,17 @@
 //!
 //! Most tests use a plain hash as the signature. This is fast but insecure, so it is only suitable for tests.
 
-pub(crate) mod claims;
+pub(crate) mod properties;
 pub(crate) mod cluster;
 pub(crate) mod epochs;
-pub(crate) mod subjects;
+pub(crate) mod adapters;
 
 use std::ops::Range;
 use std::sync::Arc;
 
 use super::{Bundle, Signers};
 use crate::crypto::{
-    Ed25519Ring, Ed25519Signer, Forged, Hash256, Hasher256, Identity, Signature, SignatureCheck, Signer, Statement,
+    Ed25519Ring, Ed25519Signer, InvalidSignature, Hash256, Hasher256, Identity, Signature, SignatureCheck, Signer, Statement,
     Verifier,
 };
 use crate::entry::Proposal;
@@ -51,9 +51,9 @@ impl Signer for TestSigner {
 pub(crate) struct TestRing;
 
 impl Verifier for TestRing {
-    fn verify(&self, claims: &[SignatureCheck]) -> Result<(), Forged> {
+    fn verify(&self, claims: &[SignatureCheck]) -> Result<(), InvalidSignature> {
         let forged = claims.iter().find(|claim| claim.signature != signature(claim.by, &claim.statement));
-        forged.map_or(Ok(()), |claim| Err(Forged { by: claim.by }))
+        forged.map_or(Ok(()), |claim| Err(InvalidSignature { by: claim.by }))
     }
 }
 

@@ -8,19 +8,19 @@ use std::sync::Arc;
 
 use quorumscope_core::entry::{EntryKind, EntryRef};
 use quorumscope_core::membership::Membership;
-use quorumscope_core::protocol::Applied;
+use quorumscope_core::protocol::ApplyResult;
 use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RequestNumber};
-use quorumscope_federation::agent::{Answer, Fault, Runtime, State};
-use quorumscope_federation::cluster::{Agent, Cluster, ClusterGroup, Decision, Health, Role};
-use quorumscope_federation::data::{Command, DataGroup, MAILBOX, Memory, Operation, Outcome, Receipt, Record};
-use quorumscope_federation::node::{Group, Node, Reply, Request};
+use quorumscope_federation::agent::{AgentResponse, Fault, Runtime, State};
+use quorumscope_federation::cluster::{Agent, ClusterState, ClusterGroup, Decision, Health, Role};
+use quorumscope_federation::data::{Command, DataGroup, MAILBOX, LoadedState, Operation, Outcome, Receipt, Record};
+use quorumscope_federation::node::{Group, AgentHost, Reply, Request};
 use quorumscope_federation::process::Programs;
 use quorumscope_federation::types::{AgentId, Epoch, ProcessId, Resources, Seq, decode, digest, sender};
 
 use super::effects::Mailboxes;
 use super::programs::shipped;
-use super::restraint::Restraint;
-use crate::sim::Judge;
+use super::rate_limits::RateLimitCheck;
+use crate::sim::ViolationSink;
 
 /// The program of a simulated agent that sends no effects.
 pub(super) const PROGRAM: &str = "counter";
@@ -146,26 +146,26 @@ impl Model {
 pub struct Checker {
     runtime: Arc<dyn Runtime>,
     /// The latest state that any replica has reached.
-    pub cluster: Cluster,
+    pub cluster: ClusterState,
     pub invited: BTreeSet<NodeId>,
     /// The members that each group has last committed.
     pub members: [Option<Membership>; 3],
     pub mailboxes: Mailboxes,
     /// Decisions that the world has not consumed yet.
     pub decisions: Vec<Decision>,
-    pub judge: Judge<Invariant>,
+    pub violations: ViolationSink<Invariant>,
     /// For each group, the digest after each entry.
     digests: [Vec<Digest>; 3],
     owners: BTreeMap<(AgentId, Epoch), (NodeId, ProcessId)>,
     models: BTreeMap<AgentId, Model>,
     banned: BTreeSet<NodeId>,
-    restraint: Restraint,
+    restraint: RateLimitCheck,
     /// Each request, with the latest record that any client had seen when it was invoked.
     requests: BTreeMap<(ClientId, RequestNumber), (Request, Seq)>,
 }
 
 impl Checker {
-    pub fn new(cluster: Cluster, runtime: Arc<dyn Runtime>, judge: Judge<Invariant>) -> Self {
+    pub fn new(cluster: ClusterState, runtime: Arc<dyn Runtime>, judge: ViolationSink<Invariant>) -> Self {
         let invited = cluster.roster.members().keys().copied().collect();
         let (owners, models, banned, restraint, requests) = Default::default();
         Self {
@@ -175,7 +175,7 @@ impl Checker {
             members: [None, None, None],
             mailboxes: Mailboxes::default(),
             decisions: Vec::new(),
-            judge,
+            violations: judge,
             digests: Default::default(),
             owners,
             models,
@@ -186,7 +186,7 @@ impl Checker {
     }
 
     pub fn require(&self, holds: bool, invariant: Invariant, detail: impl FnOnce() -> String) {
-        self.judge.require(holds, invariant, detail);
+        self.violations.require(holds, invariant, detail);
     }
 
     /// The number of accepted records.
@@ -248,7 +248,7 @@ impl Checker {
     }
 
     /// Checks an entry that a replica of the data group has applied.
-    pub fn data_applied(&mut self, entry: EntryRef<'_>, applied: Option<&Applied>, group: &DataGroup) {
+    pub fn data_applied(&mut self, entry: EntryRef<'_>, applied: Option<&ApplyResult>, group: &DataGroup) {
         let (node, digest) = (sender(entry.client), group.digest());
         let unchanged = self.digests[Group::Data as usize].last() == Some(&digest);
         if !self.is_first(Group::Data, entry.index, digest) {
@@ -280,7 +280,7 @@ impl Checker {
                 model.dropped = true;
                 let ended = self.cluster.agents.get(&agent).is_none_or(|agent| agent.ended);
                 self.require(ended, Invariant::Loadable, || format!("{agent} was dropped without being terminated"));
-                self.require(!group.holds(agent), Invariant::Dropped, || {
+                self.require(!group.has_history(agent), Invariant::Dropped, || {
                     format!("{agent} still has a history after being dropped")
                 });
             }
@@ -291,7 +291,7 @@ impl Checker {
                 let continues = (seq, record.before) == (model.last().next(), state.digest()) && epoch >= model.epoch;
                 let chained = continues
                     && (&record.answer, &record.change, &record.effects)
-                        == (&expected.answer, &expected.change, &expected.effects);
+                        == (&expected.response, &expected.change, &expected.messages);
                 let first = client == MAILBOX || model.done.insert((client, number));
                 let outcome = applied.and_then(|applied| decode(&applied.result));
                 let refused = matches!(outcome, Some(Outcome::Recorded(Receipt { answer: Err(Fault::Full), .. })));
@@ -308,17 +308,17 @@ impl Checker {
                 self.require(chained, Invariant::OneChain, || {
                     format!("{seq} of {agent} in {epoch} does not extend the history")
                 });
-                self.judge.check(sent);
+                self.violations.check(sent);
             }
             Operation::Acquire(_) | Operation::Resume(..) | Operation::Checkpoint { .. } | Operation::Drop => {
-                let mut rebuilt = Memory::default();
-                while !rebuilt.take(group.load(rebuilt.next_load(agent))) {}
+                let mut rebuilt = LoadedState::default();
+                while !rebuilt.apply_chunk(group.load(rebuilt.next_load(agent))) {}
                 self.require(rebuilt.state == state, Invariant::Loadable, || {
                     format!("loading {agent} returns a different state")
                 });
             }
         }
-        self.judge.check(self.mailboxes.compare(group.mail(), self.models.len() as u64));
+        self.violations.check(self.mailboxes.compare(group.mail(), self.models.len() as u64));
     }
 
     /// Checks an entry that a replica of the programs group has applied.
@@ -329,7 +329,7 @@ impl Checker {
     }
 
     /// Checks after each node step that the node has a reservation for every copy that it holds.
-    pub fn stepped(&mut self, id: NodeId, node: &Node) {
+    pub fn stepped(&mut self, id: NodeId, node: &AgentHost) {
         for agent in node.copies() {
             let counts = self
                 .cluster
@@ -351,7 +351,7 @@ impl Checker {
 
     /// Checks a reply as a host sends it.
     pub fn replied(&mut self, host: (NodeId, ProcessId), asked: (ClientId, RequestNumber), reply: &Reply) {
-        let (Reply::Answered { answer, seq, epoch, stale }, Some((request, _))) = (reply, self.requests.get(&asked))
+        let (Reply::Answered { answer: response, seq, epoch, stale }, Some((request, _))) = (reply, self.requests.get(&asked))
         else {
             return;
         };
@@ -360,14 +360,14 @@ impl Checker {
         if !request.read {
             let recorded = model
                 .at(*seq)
-                .is_some_and(|(record, _)| (record.client, record.number) == asked && record.answer == *answer);
+                .is_some_and(|(record, _)| (record.client, record.number) == asked && record.answer == *response);
             return self.require(recorded, Invariant::AnswerIsRecorded, || {
                 format!("{node} responded to {} with {seq} of {agent}, which the data group does not have", asked.0)
             });
         }
-        let expected: Option<Answer> =
-            model.state(*seq).map(|state| state.run(&*self.runtime, model.program(), &request.bytes).answer);
-        self.require(expected.as_ref() == Some(answer), Invariant::Linearizable, || {
+        let expected: Option<AgentResponse> =
+            model.state(*seq).map(|state| state.run(&*self.runtime, model.program(), &request.bytes).response);
+        self.require(expected.as_ref() == Some(response), Invariant::Linearizable, || {
             format!("{node} read a value that {agent} never had")
         });
         let later =
@@ -410,7 +410,7 @@ impl Checker {
     }
 
     /// Returns the free capacity of each node.
-    fn check_capacity(&mut self, cluster: &Cluster) -> BTreeMap<NodeId, Resources> {
+    fn check_capacity(&mut self, cluster: &ClusterState) -> BTreeMap<NodeId, Resources> {
         let members = cluster.roster.members().iter();
         let mut free: BTreeMap<_, _> =
             members.map(|(node, admission)| (*node, admission.applicant.profile.capacity)).collect();
@@ -420,7 +420,7 @@ impl Checker {
                 self.require(left.covers(agent.spec.need), Invariant::Capacity, || {
                     format!("{node} lacks capacity for its copy of {id}")
                 });
-                *left = left.less(agent.spec.need);
+                *left = left.saturating_sub(agent.spec.need);
             }
         }
         free
@@ -428,7 +428,7 @@ impl Checker {
 
     fn check_placement(
         &mut self,
-        cluster: &Cluster,
+        cluster: &ClusterState,
         free: &BTreeMap<NodeId, Resources>,
         (id, agent): (AgentId, &Agent),
         earlier: Option<&Agent>,

@@ -12,21 +12,21 @@ use quorumscope_federation::node::{Reply, Request};
 use quorumscope_federation::types::{AgentId, Resources, Seq};
 use serde::{Deserialize, Serialize};
 
-use super::machine::{Packet, Site};
-use super::regions::ABROAD;
+use super::machine::{Packet, SimPlatform};
+use super::regions::LEVEL_ID_OFFSET;
 use super::world::{Due, World};
 use crate::sim::{LOOPBACK, OUTSIDE};
 
 const TIMEOUT: TimeDelta = TimeDelta::from_millis(400);
-const AFTER_REFUSAL: TimeDelta = TimeDelta::from_millis(50);
-const THINKING: (TimeDelta, TimeDelta) = (TimeDelta::from_millis(10), TimeDelta::from_millis(250));
+const REJECTION_BACKOFF: TimeDelta = TimeDelta::from_millis(50);
+const THINK_TIME: (TimeDelta, TimeDelta) = (TimeDelta::from_millis(10), TimeDelta::from_millis(250));
 /// A request that is pending for longer counts as waiting. Allows for one timeout and the retry.
-const PATIENCE: TimeDelta = TimeDelta::from_millis(600);
+const WAITING_AFTER: TimeDelta = TimeDelta::from_millis(600);
 
 /// The level of service that a client currently gets from an agent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Service {
+pub enum ServiceLevel {
     /// The client's requests receive responses.
     Answered,
     /// A host without a lease serves the client's reads and marks the responses as stale.
@@ -67,21 +67,21 @@ impl Client {
 impl World {
     /// Returns the service level of the agent's first read-only client if `reads` is set, or else of its first
     /// write-only client. `None` if there is no such client.
-    pub fn service(&self, agent: AgentId, reads: bool) -> Option<Service> {
+    pub fn service(&self, agent: AgentId, reads: bool) -> Option<ServiceLevel> {
         let wanted = (agent, if reads { 1_000_000 } else { 0 });
         let client = self.clients.iter().find(|it| (it.agent, it.reads_ppm) == wanted)?;
         Some(match &client.open {
-            Some(_) if client.stale => Service::Stale,
-            Some((_, began)) if self.sim.now - *began > PATIENCE => Service::Waiting,
-            Some(_) | None => Service::Answered,
+            Some(_) if client.stale => ServiceLevel::Stale,
+            Some((_, began)) if self.sim.now - *began > WAITING_AFTER => ServiceLevel::Waiting,
+            Some(_) | None => ServiceLevel::Answered,
         })
     }
 
     /// Adds a client that sends its first request after `wait`.
     pub fn add_client(&mut self, (agent, reads_ppm): (AgentId, u32), is_caller: bool, wait: TimeDelta) {
-        let place = self.clients.len();
+        let index = self.clients.len();
         let (id, number, host) =
-            (ClientId(self.first_client() + place as u64), RequestNumber(0), self.host_after(OUTSIDE));
+            (ClientId(self.first_client() + index as u64), RequestNumber(0), self.host_after(OUTSIDE));
         self.clients.push(Client {
             id,
             agent,
@@ -97,35 +97,35 @@ impl World {
             is_caller,
             connection: None,
         });
-        self.set_timer(place, wait);
+        self.set_timer(index, wait);
     }
 
-    pub fn on_client_timer(&mut self, place: usize) {
-        if self.clients[place].timer != self.sim.now {
+    pub fn on_client_timer(&mut self, index: usize) {
+        if self.clients[index].timer != self.sim.now {
             return;
         }
-        if self.clients[place].is_caller {
-            return self.call(place);
+        if self.clients[index].is_caller {
+            return self.call(index);
         }
-        let next = self.host_after(self.clients[place].host);
-        let client = &mut self.clients[place];
+        let next = self.host_after(self.clients[index].host);
+        let client = &mut self.clients[index];
         let hint = client.hint.take();
         if client.open.is_some() {
             let listed = || self.checker.borrow().cluster.agents.get(&client.agent)?.holder();
             client.host = hint.or_else(|| self.script.directory.then(listed)?).unwrap_or(next);
         }
-        let (request, began) = client.open.take().unwrap_or_else(|| (self.next_request(place), self.sim.now));
-        let client = &mut self.clients[place];
+        let (request, began) = client.open.take().unwrap_or_else(|| (self.next_request(index), self.sim.now));
+        let client = &mut self.clients[index];
         let (host, packet) = (client.host, Packet::Request(request.clone()));
         client.open = Some((request, began));
         self.send(OUTSIDE, host, packet);
-        self.set_timer(place, TIMEOUT);
+        self.set_timer(index, TIMEOUT);
     }
 
     pub fn on_reply(&mut self, id: ClientId, number: RequestNumber, reply: &Reply) {
-        let place = id.0.wrapping_sub(self.first_client()) as usize;
+        let index = id.0.wrapping_sub(self.first_client()) as usize;
         let Some(client) =
-            self.clients.get_mut(place).filter(|client| client.open.is_some() && client.number == number)
+            self.clients.get_mut(index).filter(|client| client.open.is_some() && client.number == number)
         else {
             return;
         };
@@ -137,31 +137,31 @@ impl World {
                 client.seen = client.seen.max(*seq);
                 self.checker.borrow_mut().completed((id, number), *seq);
                 self.coverage.answers += 1;
-                self.sim.rng.span(THINKING)
+                self.sim.rng.duration(THINK_TIME)
             }
             Reply::Answered { .. } => {
                 self.coverage.stale_reads += 1;
-                AFTER_REFUSAL
+                REJECTION_BACKOFF
             }
             Reply::Elsewhere(holder) => {
                 // Hosts with stale views may redirect to each other, so a client sometimes ignores the hint.
                 client.hint = holder.filter(|_| self.sim.rng.below(4) > 0);
-                AFTER_REFUSAL
+                REJECTION_BACKOFF
             }
             Reply::Expired(seq) => {
                 (client.open, client.seen) = (None, client.seen.max(*seq));
                 self.coverage.expired += 1;
-                AFTER_REFUSAL
+                REJECTION_BACKOFF
             }
-            Reply::Overloaded | Reply::TooLarge | Reply::Outdated => AFTER_REFUSAL,
+            Reply::Overloaded | Reply::TooLarge | Reply::Outdated => REJECTION_BACKOFF,
         };
-        self.set_timer(place, wait);
+        self.set_timer(index, wait);
     }
 
     /// Handles a caller's timer. Its connection is reliable, so network faults do not apply.
-    fn call(&mut self, place: usize) {
-        let Client { id, number, host, connection, .. } = self.clients[place];
-        self.set_timer(place, TIMEOUT);
+    fn call(&mut self, index: usize) {
+        let Client { id, number, host, connection, .. } = self.clients[index];
+        self.set_timer(index, TIMEOUT);
         if connection.is_some() {
             if connection == self.voting_process(host) {
                 return;
@@ -171,8 +171,8 @@ impl World {
         let count = self.machines.len() as u32;
         let mut nodes = (0..count).map(|step| NodeId((host.0 + step) % count + 1));
         let voter = nodes.find_map(|node| Some((node, self.voting_process(node)?)));
-        let open = self.clients[place].open.take().unwrap_or_else(|| (self.next_request(place), self.sim.now));
-        let client = &mut self.clients[place];
+        let open = self.clients[index].open.take().unwrap_or_else(|| (self.next_request(index), self.sim.now));
+        let client = &mut self.clients[index];
         client.connection = voter.map(|(_, start)| start);
         if let Some((voter, _)) = voter {
             client.host = voter;
@@ -184,26 +184,26 @@ impl World {
     /// Returns the incarnation of a node's process if its API accepts calls.
     fn voting_process(&self, node: NodeId) -> Option<Incarnation> {
         let machine = self.machines.get((node.0 as usize).checked_sub(1)?).filter(|machine| !machine.gone)?;
-        machine.process.as_ref()?.votes(&Site(self, node)).then_some(machine.host.starts)
+        machine.process.as_ref()?.is_voter(&SimPlatform(self, node)).then_some(machine.host.starts)
     }
 
-    fn next_request(&mut self, place: usize) -> Request {
-        let Client { id: client, agent, seen, reads_ppm, .. } = self.clients[place];
+    fn next_request(&mut self, index: usize) -> Request {
+        let Client { id: client, agent, seen, reads_ppm, .. } = self.clients[index];
         let read = self.sim.rng.chance_ppm(reads_ppm);
         let bytes = if read { Bytes::new() } else { self.request_to(agent) };
-        self.clients[place].number.0 += 1;
-        let request = Request { agent, client, number: self.clients[place].number, seen, read, bytes };
+        self.clients[index].number.0 += 1;
+        let request = Request { agent, client, number: self.clients[index].number, seen, read, bytes };
         self.checker.borrow_mut().invoked(&request);
         request
     }
 
-    fn set_timer(&mut self, place: usize, wait: TimeDelta) {
-        self.clients[place].timer = self.sim.now + wait;
-        self.sim.after(wait, Due::Client(place));
+    fn set_timer(&mut self, index: usize, wait: TimeDelta) {
+        self.clients[index].timer = self.sim.now + wait;
+        self.sim.after(wait, Due::Client(index));
     }
 
     fn first_client(&self) -> u64 {
-        if self.script.regions.is_empty() { 1 } else { u64::from(ABROAD) + 1 }
+        if self.script.regions.is_empty() { 1 } else { u64::from(LEVEL_ID_OFFSET) + 1 }
     }
 
     /// Returns the next node with nonzero capacity. A client of a global agent tries the nodes of all regions.
@@ -212,10 +212,10 @@ impl World {
             return *host;
         }
         let count = self.machines.len();
-        let hosts = |place: &usize| {
-            self.script.founders.get(*place).is_none_or(|(_, capacity)| *capacity != Resources::default())
+        let hosts = |index: &usize| {
+            self.script.founders.get(*index).is_none_or(|(_, capacity)| *capacity != Resources::default())
         };
-        let place = (0..count).map(|step| (node.0 as usize + step) % count).find(hosts);
-        NodeId(place.unwrap_or(0) as u32 + 1)
+        let index = (0..count).map(|step| (node.0 as usize + step) % count).find(hosts);
+        NodeId(index.unwrap_or(0) as u32 + 1)
     }
 }

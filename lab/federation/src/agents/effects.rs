@@ -8,13 +8,13 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use quorumscope_core::types::{LogIndex, RequestNumber};
-use quorumscope_federation::agent::{Change, Fault, effect_bytes};
-use quorumscope_federation::cluster::Cluster;
-use quorumscope_federation::data::{Command, DataGroup, MAILBOX, Mail, Operation, Posted, Record};
+use quorumscope_federation::agent::{WriteSet, Fault, message_bytes};
+use quorumscope_federation::cluster::ClusterState;
+use quorumscope_federation::data::{Command, DataGroup, MAILBOX, Mail, Operation, QueuedMessage, Record};
 use quorumscope_federation::node::Group;
 use quorumscope_federation::types::{AgentId, Epoch, encode};
 
-use super::world::{REVIEW, World};
+use super::world::{POLL_INTERVAL, World};
 use super::{Coverage, Invariant};
 
 /// The program that sends effects.
@@ -26,7 +26,7 @@ type Checked = Result<(), (Invariant, String)>;
 
 #[derive(Debug, Default)]
 struct Expected {
-    effects: VecDeque<Posted>,
+    effects: VecDeque<QueuedMessage>,
     /// The mailboxes for which the first effect is waiting, if the effects that it sends did not fit.
     waits_for: Vec<String>,
 }
@@ -44,7 +44,7 @@ pub struct Mailboxes {
     /// The largest total size of one record's effects, in bytes.
     largest: u64,
     /// The latest effect that the device has processed, and the effects that it has yet to see.
-    device: (RequestNumber, VecDeque<Posted>),
+    device: (RequestNumber, VecDeque<QueuedMessage>),
 }
 
 impl Mailboxes {
@@ -59,7 +59,7 @@ impl Mailboxes {
     ) -> Checked {
         let (effects, number) = (core::mem::take(&mut record.effects), record.number);
         if refused {
-            (record.answer, record.change) = (Err(Fault::Full), Change::default());
+            (record.answer, record.change) = (Err(Fault::Full), WriteSet::default());
             let is_full = effects.iter().any(|effect| self.bytes(&effect.to) >= self.limit);
             require(is_full, Invariant::MailboxFits, || format!("{from} cannot send although no mailbox is full"))?;
         }
@@ -85,10 +85,10 @@ impl Mailboxes {
         } else {
             self.coverage.mailbox_full += u64::from(refused);
         }
-        self.largest = self.largest.max(effects.iter().map(|effect| effect_bytes(&effect.bytes)).sum());
+        self.largest = self.largest.max(effects.iter().map(|effect| message_bytes(&effect.bytes)).sum());
         for effect in effects.into_iter().filter(|_| !refused) {
             self.posted.0 += 1;
-            let posted = Posted { number: self.posted, from, epoch, seq: record.seq, bytes: effect.bytes };
+            let posted = QueuedMessage { number: self.posted, from, epoch, seq: record.seq, bytes: effect.bytes };
             self.device.1.extend((effect.to == DEVICE).then(|| posted.clone()));
             self.boxes.entry(effect.to).or_default().effects.push_back(posted);
         }
@@ -120,7 +120,7 @@ impl Mailboxes {
 
     /// Describes a mailbox that still holds an effect from before the fault-free period, unless it is blocked by a
     /// receiver that is not running.
-    pub fn undelivered(&self, cluster: &Cluster) -> Option<String> {
+    pub fn undelivered(&self, cluster: &ClusterState) -> Option<String> {
         let holder = |name: &str| cluster.agents.get(&cluster.named(name)?)?.holder();
         let is_absent = |name: &str| name != DEVICE && holder(name).is_none();
         let (name, _) = self.boxes.iter().find(|(name, expected)| {
@@ -132,7 +132,7 @@ impl Mailboxes {
     }
 
     /// Models a read by the device, which processes each effect numbered higher than all that it has seen.
-    fn device_read(&mut self, effects: &VecDeque<Posted>) -> Checked {
+    fn device_read(&mut self, effects: &VecDeque<QueuedMessage>) -> Checked {
         let (seen, unseen) = &mut self.device;
         for effect in effects {
             if effect.number <= *seen {
@@ -148,7 +148,7 @@ impl Mailboxes {
     }
 
     fn bytes(&self, name: &str) -> u64 {
-        self.boxes.get(name).map_or(0, |it| it.effects.iter().map(|effect| effect_bytes(&effect.bytes)).sum())
+        self.boxes.get(name).map_or(0, |it| it.effects.iter().map(|effect| message_bytes(&effect.bytes)).sum())
     }
 
     /// Whether a chain of at most `links` full mailboxes leads from `name` to a mailbox that satisfies `is_wanted`.
@@ -174,7 +174,7 @@ impl World {
     }
 
     /// Lets the device read its mailbox from a random replica and send an acknowledgement to the leader.
-    pub fn review_effects(&mut self) {
+    pub fn poll_effects(&mut self) {
         if self.script.routes.is_empty() {
             return;
         }
@@ -184,14 +184,14 @@ impl World {
             LogIndex::ZERO => self.script.data_voters.clone(),
             _ => checker.cluster.voters.counted(),
         };
-        if self.sim.now < self.sim.calm + REVIEW {
+        if self.sim.now < self.sim.fault_free_at + POLL_INTERVAL {
             checker.mailboxes.owed = checker.mailboxes.posted;
         }
         let voter = voters.get(self.sim.rng.below(voters.len() as u64) as usize).copied().unwrap_or_default();
         let data = self.machine(voter).and_then(|machine| machine.host.state::<DataGroup>(Group::Data));
         let Some(mailbox) = data.and_then(|data| data.mail().get(DEVICE)) else { return };
         let read = checker.mailboxes.device_read(&mailbox.effects);
-        checker.judge.check(read);
+        checker.violations.check(read);
         let operation = Operation::Acknowledge(DEVICE.into(), checker.mailboxes.device.0);
         let bytes = encode(&Command { agent: AgentId(0), epoch: Epoch(0), operation });
         self.propose(self.leader(Group::Data).unwrap_or(voter), Group::Data, bytes);

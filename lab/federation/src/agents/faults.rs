@@ -4,16 +4,16 @@ use bytes::Bytes;
 use quorumscope_core::crypto::{Ed25519Signer, Hash256, Identity};
 use quorumscope_core::types::{Incarnation, NodeId, RequestNumber, TimeDelta, WallTime};
 use quorumscope_federation::cluster::{Command, Spec};
-use quorumscope_federation::join::{Applicant, Application, Genesis, Grant, Permissions, Token};
-use quorumscope_federation::node::{Ask, Config, Group};
+use quorumscope_federation::join::{Applicant, JoinRequest, Genesis, Grant, Permissions, Token};
+use quorumscope_federation::node::{GroupRequest, Config, Group};
 use quorumscope_federation::topology::DRIFT_PPM;
-use quorumscope_federation::types::{AgentId, Epoch, Kind, Profile, Resources, Zone, encode};
+use quorumscope_federation::types::{AgentId, Epoch, NodeKind, NodeProfile, Resources, Zone, encode};
 
-use super::machine::{Machine, Packet};
+use super::machine::{SimHost, Packet};
 use super::named;
 use super::script::{Action, Invitation, Script};
 use super::world::{Due, World};
-use crate::sim::{self, Drive, FOREVER, Nodes, OUTSIDE};
+use crate::sim::{self, Drive, FOREVER, NodeSet, OUTSIDE};
 
 /// Derives a node's key from its id. Simulated keys need not be secret.
 fn signer(node: NodeId) -> Ed25519Signer {
@@ -21,13 +21,13 @@ fn signer(node: NodeId) -> Ed25519Signer {
 }
 
 fn applicant(script: &Script, node: NodeId, (zone, capacity): (Zone, Resources)) -> Applicant {
-    let other = if script.edges.contains(&node) { Kind::Edge } else { Kind::Observer };
+    let other = if script.edges.contains(&node) { NodeKind::Edge } else { NodeKind::Observer };
     let votes = script.cluster_voters.contains(&node) || script.data_voters.contains(&node);
-    let kind = if votes { Kind::Voter } else { other };
+    let kind = if votes { NodeKind::Voter } else { other };
     Applicant {
         node,
         key: signer(node).public_key(),
-        profile: Profile { zone, kind, capacity },
+        profile: NodeProfile { zone, kind, capacity },
         permissions: Permissions::ALL,
     }
 }
@@ -38,7 +38,7 @@ pub(super) fn genesis(script: &Script) -> Genesis {
 }
 
 impl World {
-    pub fn add_machine(&mut self, application: Option<Box<Application>>) {
+    pub fn add_machine(&mut self, application: Option<Box<JoinRequest>>) {
         let (id, timing) = (NodeId(self.machines.len() as u32 + 1), self.genesis.timing());
         let (cluster_voters, data_voters) = (self.script.cluster_voters.clone(), self.script.data_voters.clone());
         let (rules, runtime) = (self.options.rules, self.options.runtime.clone());
@@ -46,8 +46,8 @@ impl World {
         let rate = 1_000_000 - DRIFT_PPM + DRIFT_PPM * if self.script.drift { self.sim.rng.below(3) } else { 1 };
         let config = Config { id, cluster_voters, data_voters, application, timing, rules, runtime };
         let drive = Drive::new(self.script.sync, self.script.seed ^ u64::from(id.0) << 32);
-        self.machines.push(Machine::new(config, rate as u32, drive));
-        let start = self.sim.now + self.sim.rng.span((TimeDelta(0), timing.detection.probe));
+        self.machines.push(SimHost::new(config, rate as u32, drive));
+        let start = self.sim.now + self.sim.rng.duration((TimeDelta(0), timing.detection.probe));
         self.sim.at(start, Due::Start(id));
     }
 
@@ -142,10 +142,10 @@ impl World {
             Action::Demote(node) => self.operate(&Command::Demote(node)),
             Action::LoseDisk(node) => self.lose_disk(node),
             Action::Stall(node, fault) => self.machine(node).into_iter().for_each(|it| it.host.drive.stall(now, fault)),
-            Action::Lie(node, lie) => self.lie(node, lie),
+            Action::Lie(node, lie) => self.send_forgery(node, lie),
             Action::Upgrade(node) => {
-                self.script.old.0 &= !Nodes::of(&[node.0]).0;
-                if self.machine(node).is_some_and(Machine::crash) {
+                self.script.old.0 &= !NodeSet::of(&[node.0]).0;
+                if self.machine(node).is_some_and(SimHost::crash) {
                     self.sim.at(now, Due::Start(node));
                 }
             }
@@ -174,7 +174,7 @@ impl World {
 
     /// Sends a command from outside the cluster to a voter.
     pub fn propose(&mut self, voter: NodeId, group: Group, bytes: Bytes) {
-        let ask = Ask { group, start: Incarnation(1), number: RequestNumber(1), read: false, bytes };
+        let ask = GroupRequest { group, start: Incarnation(1), number: RequestNumber(1), read: false, bytes };
         self.send(OUTSIDE, voter, Packet::Command(ask));
     }
 

@@ -5,61 +5,61 @@ use quorumscope_core::types::{NodeId, Time, TimeDelta};
 use quorumscope_federation::types::AgentId;
 
 use super::check::Invariant;
-use super::lies::Lie;
+use super::attacks::Forgery;
 use super::named::{AGENT, GLOBAL, SOURCE, TARGET, VOTERS, at, cut, lose, millis, three_regions, time, with};
 use super::programs::with_upload;
-use super::regions::abroad;
-use super::script::{Action, Promise, Script, When};
+use super::regions::other_level_id;
+use super::script::{Action, DetectorAssertion, Script, When};
 use crate::sim::{FOREVER, ScriptRng, Stall, Traffic};
 
-const LIAR: NodeId = NodeId(6);
+const BYZANTINE: NodeId = NodeId(6);
 /// A non-member: it has a certificate but has never joined.
-const STRANGER: NodeId = NodeId(63);
+const NON_MEMBER: NodeId = NodeId(63);
 
 type Witness = (Script, Invariant);
 
 /// Adds disk latency, stalls and hangs, and a client that calls a voter. A quarter of the scripts also upload their
 /// program, and a quarter have a non-member that forges packets.
 pub(super) fn add_faults(mut script: Script) -> Script {
-    let mut dice = ScriptRng(Rng::new(script.seed, 12));
+    let mut rng = ScriptRng(Rng::new(script.seed, 12));
     let (nodes, agent) = (script.founders.len() as u32, script.clients[0].0);
-    let when = |dice: &mut ScriptRng| When::At(Time(0) + dice.millis(2_000, 14_000));
-    script.sync = dice.sync();
-    for _ in 0..dice.number(1, 4) {
-        let highest = dice.pick([3, nodes]);
-        script.steps.push((when(&mut dice), Action::Stall(NodeId(dice.number(1, highest)), dice.stall())));
+    let when = |rng: &mut ScriptRng| When::At(Time(0) + rng.millis(2_000, 14_000));
+    script.sync = rng.sync();
+    for _ in 0..rng.number(1, 4) {
+        let highest = rng.pick([3, nodes]);
+        script.steps.push((when(&mut rng), Action::Stall(NodeId(rng.number(1, highest)), rng.stall())));
     }
     script.callers.push((agent, 300_000));
-    for _ in 0..dice.pick([0, 0, 0, 3]) {
-        let node = NodeId(dice.number(1, nodes));
-        let lie = dice.pick([Lie::Resign(node), Lie::Lead(node), Lie::Accept(node), Lie::Call(agent), Lie::Reply]);
-        script.steps.push((when(&mut dice), Action::Lie(STRANGER, lie)));
+    for _ in 0..rng.pick([0, 0, 0, 3]) {
+        let node = NodeId(rng.number(1, nodes));
+        let lie = rng.pick([Forgery::Resign(node), Forgery::Lead(node), Forgery::Accept(node), Forgery::Call(agent), Forgery::Reply]);
+        script.steps.push((when(&mut rng), Action::Lie(NON_MEMBER, lie)));
     }
-    if dice.one_in(4) { with_upload(script) } else { script }
+    if rng.one_in(4) { with_upload(script) } else { script }
 }
 
 /// A member forges the host's resignation, and the host does not learn of it.
-pub(super) fn resignation(lie: fn(NodeId) -> Lie) -> Witness {
-    (with([cut(3_000, Traffic::Views, 1_000), at(3_100, Action::Lie(LIAR, lie(SOURCE)))]), Invariant::OneReader)
+pub(super) fn resignation(lie: fn(NodeId) -> Forgery) -> Witness {
+    (with([cut(3_000, Traffic::Views, 1_000), at(3_100, Action::Lie(BYZANTINE, lie(SOURCE)))]), Invariant::OneReader)
 }
 
 /// A member forges the data group's response while the host is waiting for it.
-pub(super) fn false_answer() -> Witness {
-    (with(while_writes_wait(LIAR, Lie::Accept(SOURCE))), Invariant::AnswerIsRecorded)
+pub(super) fn false_response() -> Witness {
+    (with(while_writes_wait(BYZANTINE, Forgery::Accept(SOURCE))), Invariant::AnswerIsRecorded)
 }
 
 pub(super) fn false_verdict() -> Witness {
     // A leader accepts this verdict only after two lease periods.
-    let steps = [at(2_000, Action::Quarantine(LIAR)), at(6_000, Action::Lie(LIAR, Lie::Rumour(SOURCE)))];
-    (Script { promise: Some(Promise::Unsuspected(SOURCE)), ..with(steps) }, Invariant::Steady)
+    let steps = [at(2_000, Action::Quarantine(BYZANTINE)), at(6_000, Action::Lie(BYZANTINE, Forgery::Rumour(SOURCE)))];
+    (Script { assertion: Some(DetectorAssertion::Unsuspected(SOURCE)), ..with(steps) }, Invariant::Steady)
 }
 
 pub(super) fn false_call() -> Witness {
-    (with([at(3_000, Action::Lie(LIAR, Lie::Call(AGENT)))]), Invariant::Requested)
+    (with([at(3_000, Action::Lie(BYZANTINE, Forgery::Call(AGENT)))]), Invariant::Requested)
 }
 
 pub(super) fn false_reply() -> Witness {
-    let steps = while_writes_wait(LIAR, Lie::Reply).into_iter().chain([at(2_000, Action::Quarantine(LIAR))]);
+    let steps = while_writes_wait(BYZANTINE, Forgery::Reply).into_iter().chain([at(2_000, Action::Quarantine(BYZANTINE))]);
     (Script { callers: vec![(AGENT, 0)], ..with(steps) }, Invariant::AnswerIsRecorded)
 }
 
@@ -68,8 +68,8 @@ pub(super) fn lost_call() -> Witness {
 }
 
 pub(super) fn false_announcement() -> Witness {
-    let steps = [at(3_000, Action::Lie(LIAR, Lie::Announce(SOURCE))), at(12_000, Action::Heal)];
-    (Script { promise: Some(Promise::Unsuspected(SOURCE)), ..with(steps) }, Invariant::Steady)
+    let steps = [at(3_000, Action::Lie(BYZANTINE, Forgery::Announce(SOURCE))), at(12_000, Action::Heal)];
+    (Script { assertion: Some(DetectorAssertion::Unsuspected(SOURCE)), ..with(steps) }, Invariant::Steady)
 }
 
 /// n5 and n6 replace all founders, which then crash. The `restarting` nodes restart without having seen an
@@ -85,8 +85,8 @@ pub(super) fn founders_gone(restarting: &[NodeId]) -> Witness {
 /// The disk of `node`, a voter of the data group, hangs.
 pub(super) fn hung_disk(node: NodeId, down_at_ms: u64) -> Witness {
     let steps = [at(3_000, Action::Stall(node, Stall { delay: None, lasts: TimeDelta::from_secs(8) }))];
-    let (data_voters, promise) = ([2, 3, 4].map(NodeId).into(), Some(Promise::Down(node, time(down_at_ms))));
-    (Script { data_voters, promise, ..with(steps) }, Invariant::HungDisk)
+    let (data_voters, promise) = ([2, 3, 4].map(NodeId).into(), Some(DetectorAssertion::Down(node, time(down_at_ms))));
+    (Script { data_voters, assertion: promise, ..with(steps) }, Invariant::HungDisk)
 }
 
 /// Requests arrive while the host is still compiling the program.
@@ -95,44 +95,44 @@ pub(super) fn first_upload() -> Witness {
 }
 
 pub(super) fn false_fetch() -> Witness {
-    let steps = [at(2_000, Action::Quarantine(LIAR)), at(3_000, Action::Lie(LIAR, Lie::Fetch))];
+    let steps = [at(2_000, Action::Quarantine(BYZANTINE)), at(3_000, Action::Lie(BYZANTINE, Forgery::Fetch))];
     (with_upload(with(steps)), Invariant::Programs)
 }
 
 pub(super) fn false_program() -> Witness {
-    (with([at(3_000, Action::Lie(NodeId(1), Lie::Program(SOURCE)))]), Invariant::Programs)
+    (with([at(3_000, Action::Lie(NodeId(1), Forgery::Program(SOURCE)))]), Invariant::Programs)
 }
 
 /// A node of the second region acquires the first region's agent.
 pub(super) fn foreign_epoch() -> Witness {
-    (three_regions([at(3_000, Action::Lie(abroad(2, SOURCE), Lie::Acquire(GLOBAL)))]), Invariant::OneOwner)
+    (three_regions([at(3_000, Action::Lie(other_level_id(2, SOURCE), Forgery::Acquire(GLOBAL)))]), Invariant::OneOwner)
 }
 
 /// A node of the second region replies on behalf of the first region's agent.
 pub(super) fn foreign_reply() -> Witness {
     let held = lose(3_000, &[1], VOTERS, Traffic::Data, 1_000);
-    let script = three_regions([held, at(3_600, Action::Lie(abroad(2, SOURCE), Lie::Reply))]);
+    let script = three_regions([held, at(3_600, Action::Lie(other_level_id(2, SOURCE), Forgery::Reply))]);
     (Script { callers: vec![(GLOBAL, 0)], ..script }, Invariant::AnswerIsRecorded)
 }
 
 /// The second gateway also assigns the first region's agent to the third region.
 pub(super) fn foreign_list() -> Witness {
     let mut script = three_regions([]);
-    script.regions[2].steps.push(at(3_000, Action::Lie(second_gateway(), Lie::Mirror(GLOBAL))));
+    script.regions[2].steps.push(at(3_000, Action::Lie(second_gateway(), Forgery::Mirror(GLOBAL))));
     (script, Invariant::OneOwner)
 }
 
 pub(super) fn foreign_call() -> Witness {
-    (in_first_region([at(3_000, Action::Lie(second_gateway(), Lie::Call(AgentId(1))))]), Invariant::Requested)
+    (in_first_region([at(3_000, Action::Lie(second_gateway(), Forgery::Call(AgentId(1))))]), Invariant::Requested)
 }
 
-pub(super) fn foreign_answer() -> Witness {
-    (in_first_region(while_writes_wait(second_gateway(), Lie::Accept(SOURCE))), Invariant::AnswerIsRecorded)
+pub(super) fn foreign_response() -> Witness {
+    (in_first_region(while_writes_wait(second_gateway(), Forgery::Accept(SOURCE))), Invariant::AnswerIsRecorded)
 }
 
 /// Drops the host's records for a second, and injects the forged packet in the meantime.
-fn while_writes_wait(liar: NodeId, lie: Lie) -> [(When, Action); 2] {
-    [lose(3_000, &[4], VOTERS, Traffic::Data, 1_000), at(3_600, Action::Lie(liar, lie))]
+fn while_writes_wait(byzantine: NodeId, lie: Forgery) -> [(When, Action); 2] {
+    [lose(3_000, &[4], VOTERS, Traffic::Data, 1_000), at(3_600, Action::Lie(byzantine, lie))]
 }
 
 fn in_first_region(steps: impl IntoIterator<Item = (When, Action)>) -> Script {
@@ -142,5 +142,5 @@ fn in_first_region(steps: impl IntoIterator<Item = (When, Action)>) -> Script {
 }
 
 fn second_gateway() -> NodeId {
-    abroad(1, NodeId(2))
+    other_level_id(1, NodeId(2))
 }

@@ -1,4 +1,4 @@
-//! A simulated machine: one [`Process`] and, on a voter, the replicas of a [`Host`].
+//! A simulated machine: one [`Process`] and, on a voter, the replicas of a [`ReplicaHost`].
 //!
 //! This module stands in for the native node's event loop, links and API. It makes no decisions about peers' packets.
 
@@ -9,18 +9,18 @@ use quorumscope_core::protocol;
 use quorumscope_core::protocols::raft::Raft;
 use quorumscope_core::sim::Clock;
 use quorumscope_core::types::{ClientId, Incarnation, NodeId, RequestNumber, Term, Time, TimeDelta};
-use quorumscope_federation::cluster::{Cluster, ClusterGroup, Command};
+use quorumscope_federation::cluster::{ClusterState, ClusterGroup, Command};
 use quorumscope_federation::data::DataGroup;
-use quorumscope_federation::node::{Ask, Config, Group, Message, Node, Request};
+use quorumscope_federation::node::{GroupRequest, Config, Group, Message, AgentHost, Request};
 use quorumscope_federation::process::{self, Input, Origin, Output, Platform, Process, Programs};
 use quorumscope_federation::types::decode;
 use serde::Serialize;
 
 use super::check::Invariant;
 use super::programs::Installed;
-use super::regions::ABROAD;
+use super::regions::LEVEL_ID_OFFSET;
 use super::world::World;
-use crate::sim::{Drive, Host, RaftMessage, Traffic};
+use crate::sim::{Drive, ReplicaHost, RaftMessage, Traffic};
 
 /// A packet on the network.
 #[derive(Clone, Debug, Serialize)]
@@ -29,7 +29,7 @@ pub enum Packet {
     Peer(#[serde(skip)] Traffic, process::Packet),
     Raft(Group, RaftMessage),
     /// A command for the API of a voter.
-    Command(Ask),
+    Command(GroupRequest),
     /// A client's request for one host.
     Request(Request),
     /// A client's request to the API of a voter.
@@ -49,9 +49,9 @@ pub struct Outbox {
     pub outputs: Vec<Output>,
 }
 
-pub struct Machine {
+pub struct SimHost {
     config: Config,
-    pub host: Host<Group>,
+    pub host: ReplicaHost<Group>,
     /// The number of disks that the machine has lost.
     pub disk: u32,
     /// The process, while it runs.
@@ -68,11 +68,11 @@ pub struct Machine {
     pub diskless: bool,
 }
 
-impl Machine {
+impl SimHost {
     pub fn new(config: Config, rate_ppm: u32, drive: Drive) -> Self {
         // Wall clocks start high enough to be able to jump back.
         let (host, paused) =
-            (Host::new(config.id, Clock::of(TimeDelta(0), rate_ppm), 1 << 40, drive), (Time(0), false));
+            (ReplicaHost::new(config.id, Clock::of(TimeDelta(0), rate_ppm), 1 << 40, drive), (Time(0), false));
         let installed = Installed::new(config.runtime.clone());
         Self { config, host, disk: 0, process: None, installed, paused, gone: false, barred: false, diskless: false }
     }
@@ -84,8 +84,8 @@ impl Machine {
         Config { runtime: self.installed.clone(), ..self.config.clone() }
     }
 
-    /// Returns the running process's `Node`.
-    pub fn node(&self) -> Option<&Node> {
+    /// Returns the running process's `AgentHost`.
+    pub fn node(&self) -> Option<&AgentHost> {
         self.process.as_deref().map(Process::node)
     }
 
@@ -108,26 +108,26 @@ impl Machine {
 
     /// Returns the machine's next deadline in simulation time.
     pub fn deadline(&self) -> Option<Time> {
-        let own = self.host.clock.when(self.process.as_ref()?.next_deadline());
+        let own = self.host.clock.time_of(self.process.as_ref()?.next_deadline());
         Some(Group::ALL.into_iter().filter_map(|group| self.host.next_wake(group)).fold(own, Time::min))
     }
 }
 
 /// The `Platform` that a machine presents to its process.
-pub struct Site<'a>(pub &'a World, pub NodeId);
+pub struct SimPlatform<'a>(pub &'a World, pub NodeId);
 
-impl Site<'_> {
-    fn machine(&self) -> &Machine {
+impl SimPlatform<'_> {
+    fn machine(&self) -> &SimHost {
         &self.0.machines[self.1.0 as usize - 1]
     }
 }
 
-impl Platform for Site<'_> {
+impl Platform for SimPlatform<'_> {
     fn raft(&self, group: Group) -> Option<&Raft> {
         self.machine().host.raft(group)
     }
 
-    fn cluster(&self) -> Option<&Cluster> {
+    fn cluster(&self) -> Option<&ClusterState> {
         self.machine().host.state(Group::Cluster).map(ClusterGroup::state)
     }
 
@@ -143,14 +143,14 @@ impl Platform for Site<'_> {
         self.machine().host.disk_wait(self.0.sim.now)
     }
 
-    fn has_room(&self) -> bool {
+    fn has_free_space(&self) -> bool {
         true
     }
 
     /// Only a crash or a partition closes a link. Other faults merely drop its packets.
     fn is_linked(&self, node: NodeId) -> bool {
         let runs = self.0.machines.get((node.0 as usize).wrapping_sub(1)).is_some_and(|it| it.process.is_some());
-        node.0 > ABROAD || runs && !self.0.are_apart(self.1, node)
+        node.0 > LEVEL_ID_OFFSET || runs && !self.0.are_partitioned(self.1, node)
     }
 
     fn links(&self) -> Vec<NodeId> {
@@ -167,16 +167,16 @@ impl Platform for Site<'_> {
 }
 
 /// A machine while it handles one event. Its process is temporarily moved out of the world.
-pub struct Turn<'a> {
+pub struct HostStep<'a> {
     pub world: &'a mut World,
     pub id: NodeId,
     pub process: &'a mut Process,
     pub out: &'a mut Outbox,
 }
 
-impl Turn<'_> {
+impl HostStep<'_> {
     pub fn on_wake(&mut self) {
-        self.hear_disks();
+        self.poll_disks();
         let time = self.world.sim.now;
         for group in Group::ALL {
             if self.host().deadline(group).is_some_and(|due| due <= self.host().now(time).mono) {
@@ -187,11 +187,11 @@ impl Turn<'_> {
     }
 
     pub fn on_packet(&mut self, from: NodeId, packet: Packet) {
-        self.hear_disks();
+        self.poll_disks();
         match packet {
             Packet::Peer(_, packet) => self.run_process(Input::Packet(from, packet), None),
             Packet::Raft(group, message) => {
-                let site = Site(self.world, self.id);
+                let site = SimPlatform(self.world, self.id);
                 if site.raft(group).is_some_and(|raft| self.process.admits(from, raft, &message)) {
                     self.run_replica(group, Some(protocol::Input::Receive { from, message }));
                 }
@@ -204,24 +204,24 @@ impl Turn<'_> {
         }
     }
 
-    fn host(&mut self) -> &mut Host<Group> {
+    fn host(&mut self) -> &mut ReplicaHost<Group> {
         &mut self.world.machines[self.id.0 as usize - 1].host
     }
 
     /// Delivers completed fsyncs, which may have finished during a pause. A native node also handles these before
     /// packets.
-    fn hear_disks(&mut self) {
+    fn poll_disks(&mut self) {
         let time = self.world.sim.now;
         while let Some(group) = self.host().synced(time) {
             self.run_replica(group, None);
         }
     }
 
-    /// Steps the process. `answering` is the responding group if the input is a response.
-    fn run_process(&mut self, input: Input, answering: Option<Group>) {
+    /// Steps the process. `responding` is the responding group if the input is a response.
+    fn run_process(&mut self, input: Input, responding: Option<Group>) {
         let (time, mut outputs) = (self.world.sim.now, Vec::new());
         let (now, is_question) = (self.host().now(time), matches!(input, Input::Packet(_, process::Packet::Ask(_))));
-        self.process.step(now, input, &Site(self.world, self.id), &mut outputs);
+        self.process.step(now, input, &SimPlatform(self.world, self.id), &mut outputs);
         for output in outputs {
             match output {
                 // A join request goes to the API.
@@ -229,7 +229,7 @@ impl Turn<'_> {
                     self.out.packets.push((to, Packet::Command(ask)));
                 }
                 Output::Send(to, packet) => {
-                    self.out.packets.push((to, Packet::Peer(traffic(&packet, answering), packet)));
+                    self.out.packets.push((to, Packet::Peer(traffic(&packet, responding), packet)));
                 }
                 Output::Submit(group, input @ (protocol::Input::Propose(_) | protocol::Input::Read(_)))
                     if !is_question =>
@@ -237,14 +237,14 @@ impl Turn<'_> {
                     self.out.packets.push((self.id, Packet::Submit(group, input)));
                 }
                 Output::Submit(group, input) => self.run_replica(group, Some(input)),
-                Output::Answered(..) | Output::Install(..) | Output::Note(_) | Output::VotersChanged => {
+                Output::Respond(..) | Output::Install(..) | Output::Note(_) | Output::VotersChanged => {
                     self.out.outputs.push(output);
                 }
             }
         }
     }
 
-    fn is_application(&self, ask: &Ask) -> bool {
+    fn is_application(&self, ask: &GroupRequest) -> bool {
         self.id.0 as usize > self.world.script.founders.len()
             && (ask.group, ask.read) == (Group::Cluster, false)
             && matches!(decode(&ask.bytes), Some(Command::Join(_)))
@@ -255,7 +255,7 @@ impl Turn<'_> {
         let (time, id, applied) = (self.world.sim.now, self.id, self.host().applied(group));
         let (outputs, broken) = self.host().step(time, group, input);
         let has_term = self.host().raft(group).is_some_and(|raft| raft.current_term() > Term(0));
-        let (judge, has_lost_disk) = (&self.world.sim.judge, self.world.machines[id.0 as usize - 1].disk > 0);
+        let (judge, has_lost_disk) = (&self.world.sim.violations, self.world.machines[id.0 as usize - 1].disk > 0);
         judge.check(broken.map_or(Ok(()), |fact| Err((Invariant::RaftRuns, fact))));
         judge.require(!(has_lost_disk && has_term), Invariant::LostDisk, || {
             format!("{id} has a term in the {group:?} group")
@@ -263,8 +263,8 @@ impl Turn<'_> {
         for output in outputs {
             match output {
                 Executed::Send(to, message) => self.out.packets.push((to, Packet::Raft(group, message))),
-                Executed::Answer(client, number, outcome) => {
-                    self.run_process(Input::Answer(client, number, outcome), Some(group));
+                Executed::Response(client, number, outcome) => {
+                    self.run_process(Input::Response(client, number, outcome), Some(group));
                 }
                 Executed::Operator(_) | Executed::Note(_) => {}
             }
@@ -275,7 +275,7 @@ impl Turn<'_> {
     }
 }
 
-pub fn traffic_of(ask: &Ask) -> Traffic {
+pub fn traffic_of(ask: &GroupRequest) -> Traffic {
     match ask.group {
         Group::Cluster if ask.read => Traffic::Views,
         Group::Cluster => Traffic::Commands,
@@ -283,12 +283,12 @@ pub fn traffic_of(ask: &Ask) -> Traffic {
     }
 }
 
-fn traffic(packet: &process::Packet, answering: Option<Group>) -> Traffic {
+fn traffic(packet: &process::Packet, responding: Option<Group>) -> Traffic {
     use process::Packet::{Ask, Call, Fetch, Leads, Node, Program, Relayed, Reply};
     match packet {
         Ask(ask) => traffic_of(ask),
         Node(Message::Probe(_)) => Traffic::Probes,
-        Node(Message::Told { .. }) if answering != Some(Group::Cluster) => Traffic::Data,
+        Node(Message::Told { .. }) if responding != Some(Group::Cluster) => Traffic::Data,
         Node(Message::Told { .. } | Message::Hint | Message::Voters(_)) => Traffic::Views,
         Node(Message::Rumours(_) | Message::Request(_) | Message::TryData | Message::DataAnswers)
         | Call(_)

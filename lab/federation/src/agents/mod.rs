@@ -4,24 +4,24 @@
 //! use the core's Raft. The network drops, duplicates, delays and partitions. Nodes crash, pause and forge packets,
 //! disks stall, clocks drift and jump, and clients retry. The checker verifies each [`Invariant`] during the run.
 //!
-//! A [`Script`] describes a run. [`draw`] generates scripts from seeds, and [`named`] has the hand-written ones.
+//! A [`Script`] describes a run. [`generate`] generates scripts from seeds, and [`named`] has the hand-written ones.
 //! [`run`] runs a script to completion, and a [`Player`](crate::scenario::Player) runs it incrementally.
 
 mod check;
 mod clients;
-pub mod draw;
+pub mod generate;
 mod effects;
 mod faults;
 mod guards;
-mod lies;
+mod attacks;
 mod machine;
 pub mod measure;
 pub mod named;
 mod programs;
 mod regions;
-mod restraint;
+mod rate_limits;
 pub mod script;
-mod tell;
+mod describe;
 #[cfg(test)]
 mod tests;
 mod voters;
@@ -31,18 +31,18 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorumscope_core::types::Time;
-use quorumscope_federation::agent::{Change, Effect, Ran, Runtime, State};
-use quorumscope_federation::cluster::{Choice, Chore, Decision, Refusal, Role, Vote};
+use quorumscope_federation::agent::{WriteSet, AgentMessage, RunResult, Runtime, State};
+use quorumscope_federation::cluster::{PlacementReason, DataTask, Decision, ClusterRejection, Role, VoterStatus};
 use quorumscope_federation::join::Departure;
 use quorumscope_federation::node::Event;
 use quorumscope_federation::rules::Rules;
 
 pub use check::Invariant;
-pub use clients::Service;
-pub use lies::Lie;
+pub use clients::ServiceLevel;
+pub use attacks::Forgery;
 pub use script::Script;
-pub use tell::Line;
-pub(crate) use tell::NO_LEADER;
+pub use describe::TimelineEntry;
+pub(crate) use describe::NO_LEADER;
 pub(crate) use world::World;
 
 use crate::sim::{self, World as _, counters};
@@ -53,14 +53,14 @@ pub struct Options {
     /// The protocol rules that are enabled.
     pub rules: Rules,
     /// Whether the report includes a timeline.
-    pub tell: bool,
+    pub timeline: bool,
     /// The runtime for the programs `counter` and `relay`. The default uses equivalent, faster Rust implementations.
     pub runtime: Arc<dyn Runtime>,
 }
 
 impl Default for Options {
     fn default() -> Self {
-        Self { rules: Rules::default(), tell: false, runtime: Arc::new(Twins) }
+        Self { rules: Rules::default(), timeline: false, runtime: Arc::new(Twins) }
     }
 }
 
@@ -68,25 +68,25 @@ impl Default for Options {
 struct Twins;
 
 impl Runtime for Twins {
-    fn call(&self, program: &str, state: &State, request: &Bytes) -> Ran {
+    fn call(&self, program: &str, state: &State, request: &Bytes) -> RunResult {
         let number = |bytes: &Bytes| bytes[..].try_into().ok().map(u64::from_le_bytes);
         let relays = program == effects::RELAY;
         let added = if relays { request.first().map(|_| 1) } else { number(request) };
         let key = Bytes::from_static(b"count");
         let count = state.get(&key).and_then(number).unwrap_or(0).wrapping_add(added.unwrap_or(0));
         let count = Bytes::copy_from_slice(&count.to_le_bytes());
-        let mut ran = Ran::answering(Ok(count.clone()));
-        ran.change = Change(added.map(|_| (key, Some(count))).into_iter().collect());
+        let mut ran = RunResult::with_response(Ok(count.clone()));
+        ran.change = WriteSet(added.map(|_| (key, Some(count))).into_iter().collect());
         if let Some(space) = request.iter().position(|byte| relays && *byte == b' ') {
-            let effect = |name| Effect { to: String::from_utf8_lossy(name).into(), bytes: request.slice(space + 1..) };
-            ran.effects = request[..space].split(|byte| *byte == b',').map(effect).collect();
+            let effect = |name| AgentMessage { to: String::from_utf8_lossy(name).into(), bytes: request.slice(space + 1..) };
+            ran.messages = request[..space].split(|byte| *byte == b',').map(effect).collect();
         }
         ran
     }
 }
 
-/// The result of a run. Includes a timeline if `Options::tell` is set.
-pub type Report = sim::Report<Invariant, Coverage, Line>;
+/// The result of a run. Includes a timeline if `Options::describe` is set.
+pub type Report = sim::Report<Invariant, Coverage, TimelineEntry>;
 
 counters! {
     /// Responses that reached their client.
@@ -158,40 +158,40 @@ counters! {
 }
 
 impl Coverage {
-    fn count(&mut self, line: &Line) {
+    fn count(&mut self, line: &TimelineEntry) {
         let counter = match line {
-            Line::Node(_, Event::Fenced(..)) => &mut self.fenced,
-            Line::Node(_, Event::Refused(Refusal::OtherDisk(_))) => &mut self.disks_refused,
-            Line::Did(script::Action::Lie(..)) => &mut self.lies,
-            Line::Did(_) | Line::Node(..) | Line::Refused(_) | Line::NoLeader => return,
-            Line::Decided(decision) => match decision {
+            TimelineEntry::Node(_, Event::Fenced(..)) => &mut self.fenced,
+            TimelineEntry::Node(_, Event::Rejected(ClusterRejection::OtherDisk(_))) => &mut self.disks_refused,
+            TimelineEntry::Action(script::Action::Lie(..)) => &mut self.lies,
+            TimelineEntry::Action(_) | TimelineEntry::Node(..) | TimelineEntry::Rejected(_) | TimelineEntry::NoLeader => return,
+            TimelineEntry::Decided(decision) => match decision {
                 Decision::Joined(_) => &mut self.joins,
                 Decision::Suspected(_) => &mut self.suspicions,
                 Decision::Quarantined(_) => &mut self.quarantines,
                 Decision::Refuted(_) => &mut self.refutations,
                 Decision::Confirmed(_) => &mut self.confirmations,
                 Decision::Placed { role: Role::Holder, epoch, choice, .. } if epoch.parts().1 > 1 => {
-                    self.promotions += u64::from(matches!(choice, Choice::Promoted(_)));
+                    self.promotions += u64::from(matches!(choice, PlacementReason::Promoted(_)));
                     &mut self.recoveries
                 }
                 Decision::Pending(..) => &mut self.pending,
                 Decision::Resumed(..) => &mut self.moves_done,
                 Decision::Aborted(..) => &mut self.moves_aborted,
-                Decision::Done(Chore::Drop(_)) => &mut self.ended,
+                Decision::Done(DataTask::Drop(_)) => &mut self.ended,
                 Decision::Departed(_, Departure::Left) => &mut self.left,
                 Decision::Resigned(_) => &mut self.resigned,
                 Decision::Adopted(..) => &mut self.adoptions,
                 Decision::Rebalanced(..) => &mut self.moves_by_choice,
-                Decision::Vote(_, Vote::Held) => &mut self.votes_gained,
-                Decision::Vote(_, Vote::Lost) => &mut self.votes_lost,
+                Decision::Vote(_, VoterStatus::Held) => &mut self.votes_gained,
+                Decision::Vote(_, VoterStatus::Lost) => &mut self.votes_lost,
                 Decision::Up(..)
-                | Decision::Vote(_, Vote::Gaining | Vote::Losing)
+                | Decision::Vote(_, VoterStatus::Gaining | VoterStatus::Losing)
                 | Decision::Placed { .. }
                 | Decision::Reported(..)
                 | Decision::Ended(_)
                 | Decision::Upgraded(_)
                 | Decision::Released(_)
-                | Decision::Done(Chore::Ban(_))
+                | Decision::Done(DataTask::Ban(_))
                 | Decision::Departed(_, Departure::Leaving) => return,
             },
         };

@@ -4,17 +4,17 @@
 //! counter a1 runs on n4, with one writing and one reading client.
 
 use quorumscope_core::types::{NodeId, Time, TimeDelta};
-use quorumscope_federation::cluster::{Mode, Spec};
+use quorumscope_federation::cluster::{MigrationMode, Spec};
 use quorumscope_federation::data::{MAILBOX_BYTES, MAX_SESSIONS};
-use quorumscope_federation::node::Step;
+use quorumscope_federation::node::MigrationStep;
 use quorumscope_federation::rules::Rule;
 use quorumscope_federation::types::{AgentId, Resources, Zone};
 
 use super::check::{Invariant, PROGRAM};
 use super::effects::RELAY;
-use super::script::{Action, Invitation, Promise, Script, When};
-use super::{Lie, guards, voters};
-use crate::sim::{Disturbance, FOREVER, Nodes, Traffic};
+use super::script::{Action, Invitation, DetectorAssertion, Script, When};
+use super::{Forgery, guards, voters};
+use crate::sim::{Disturbance, FOREVER, NodeSet, Traffic};
 
 pub(super) const SOURCE: NodeId = NodeId(4);
 pub(super) const TARGET: NodeId = NodeId(5);
@@ -39,7 +39,7 @@ pub const EXAMPLES: [&str; 9] = [
 /// Returns the example with this name, or the witness of the rule with this name.
 #[must_use]
 pub fn script(name: &str) -> Option<Script> {
-    let live = at(2_000, Action::Migrate(AGENT, None, Mode::Live));
+    let live = at(2_000, Action::Migrate(AGENT, None, MigrationMode::Live));
     Some(match name {
         "host-lost" => with([at(3_000, Action::Crash(SOURCE, FOREVER))]),
         "zone-lost" => Script {
@@ -48,7 +48,7 @@ pub fn script(name: &str) -> Option<Script> {
         },
         "live-move" => with([live]),
         "target-lost" => {
-            with([live, (When::During(Step::Transfer, TimeDelta(0), time(3_000)), Action::Crash(TARGET, FOREVER))])
+            with([live, (When::During(MigrationStep::Transfer, TimeDelta(0), time(3_000)), Action::Crash(TARGET, FOREVER))])
         }
         "node-leaves" => with([at(3_000, Action::Leave(SOURCE))]),
         "agent-ends" => with([at(3_000, Action::End(AGENT))]),
@@ -69,15 +69,15 @@ pub fn witness(rule: Rule) -> (Script, Invariant) {
     match rule {
         Rule::LearnCapped => {
             let stutter = (0..16).map(|round| pause(2_000 + round * 1_250, SOURCE, 1_200));
-            (Script { promise: Some(Promise::Undoubted(SOURCE, time(15_000))), ..with(stutter) }, Invariant::Steady)
+            (Script { assertion: Some(DetectorAssertion::Undoubted(SOURCE, time(15_000))), ..with(stutter) }, Invariant::Steady)
         }
         Rule::OwnPause => {
             let pause = at(3_000, Action::Pause { node: TARGET, lasts: millis(2_000), timers_first: true });
-            (Script { promise: Some(Promise::Undoubted(SOURCE, time(0))), ..with([pause]) }, Invariant::Steady)
+            (Script { assertion: Some(DetectorAssertion::Undoubted(SOURCE, time(0))), ..with([pause]) }, Invariant::Steady)
         }
         Rule::IndirectProbes => {
             let deaf = lose(3_000, VOTERS, &[4], Traffic::Probes, 4_000);
-            (Script { promise: Some(Promise::Unsuspected(SOURCE)), ..with([deaf]) }, Invariant::Steady)
+            (Script { assertion: Some(DetectorAssertion::Unsuspected(SOURCE)), ..with([deaf]) }, Invariant::Steady)
         }
         Rule::NoLeaseIsSuspect => {
             (with([disturb(3_000, fault(&[4], VOTERS, Traffic::Any, FOREVER))]), Invariant::Progress)
@@ -114,7 +114,7 @@ pub fn witness(rule: Rule) -> (Script, Invariant) {
             (script, Invariant::Zones)
         }
         Rule::ReserveFirst => (Script { agents: (1..=3).map(agent).collect(), ..with([]) }, Invariant::Capacity),
-        Rule::FreeLast => (with([at(2_000, Action::Migrate(AGENT, None, Mode::Live))]), Invariant::Capacity),
+        Rule::FreeLast => (with([at(2_000, Action::Migrate(AGENT, None, MigrationMode::Live))]), Invariant::Capacity),
         Rule::TokenProof => (with([at(2_000, Action::Join(Invitation::Stolen))]), Invariant::Invited),
         Rule::DropLast => (end_during_start(), Invariant::Linearizable),
         Rule::EndForGood => (with(zombie.into_iter().chain([at(3_100, Action::End(AGENT))])), Invariant::Dropped),
@@ -129,7 +129,7 @@ pub fn witness(rule: Rule) -> (Script, Invariant) {
             // A node can reach itself despite any partition, so the cluster group uses different voters.
             let cluster_voters = [4, 5, 6].map(NodeId).into();
             (
-                Script { cluster_voters, promise: Some(Promise::Unsuspected(SOURCE)), ..with([outage]) },
+                Script { cluster_voters, assertion: Some(DetectorAssertion::Unsuspected(SOURCE)), ..with([outage]) },
                 Invariant::Steady,
             )
         }
@@ -145,7 +145,7 @@ pub fn witness(rule: Rule) -> (Script, Invariant) {
         Rule::NoRushBack => (host_returns(), Invariant::Restraint),
         Rule::SchedulerVersion => {
             let upgrades = VOTERS.iter().map(|voter| at(2_000 * u64::from(*voter), Action::Upgrade(NodeId(*voter))));
-            (Script { old: Nodes::of(VOTERS), ..with(upgrades) }, Invariant::Agreement)
+            (Script { old: NodeSet::of(VOTERS), ..with(upgrades) }, Invariant::Agreement)
         }
         Rule::KeepMajority => (voters::demotion_beside_a_dead_voter(), Invariant::Progress),
         Rule::ReadVotersFirst => (voters::restarts_after_a_promotion(), Invariant::Voters),
@@ -156,13 +156,13 @@ pub fn witness(rule: Rule) -> (Script, Invariant) {
             (three_regions([split]), Invariant::OneReader)
         }
         Rule::ReleaseFirst => {
-            (unheard(Action::Migrate(GLOBAL, Some(NodeId(2)), Mode::StopStart)), Invariant::OneReader)
+            (unheard(Action::Migrate(GLOBAL, Some(NodeId(2)), MigrationMode::StopStart)), Invariant::OneReader)
         }
         Rule::RegionOutlivesGateway => (unheard(Action::Crash(NodeId(1), millis(10))), Invariant::OneReader),
         Rule::MirrorByIndex => {
             let late = delay(1_400, &[1], &[1], Traffic::Commands, 4_000, 1_200);
             (
-                three_regions([late, at(3_500, Action::Migrate(GLOBAL, Some(NodeId(2)), Mode::Live))]),
+                three_regions([late, at(3_500, Action::Migrate(GLOBAL, Some(NodeId(2)), MigrationMode::Live))]),
                 Invariant::Progress,
             )
         }
@@ -203,9 +203,9 @@ pub fn witness(rule: Rule) -> (Script, Invariant) {
             let alone = disturb(3_000, fault(&[5], &[1, 2, 3, 4, 6], Traffic::Control, millis(2_000)));
             (Script { agents: vec![Spec { replicas: 2, ..agent(1) }], ..with([alone]) }, Invariant::OneOwner)
         }
-        Rule::MayAsk => guards::resignation(Lie::Resign),
-        Rule::RaftFromVoters => guards::resignation(Lie::Lead),
-        Rule::AnswersFromVoters => guards::false_answer(),
+        Rule::MayAsk => guards::resignation(Forgery::Resign),
+        Rule::RaftFromVoters => guards::resignation(Forgery::Lead),
+        Rule::AnswersFromVoters => guards::false_response(),
         Rule::ProbesFromMembers => guards::false_verdict(),
         Rule::CallsFromVoters => guards::false_call(),
         Rule::RepliesFromMembers => guards::false_reply(),
@@ -223,7 +223,7 @@ pub fn witness(rule: Rule) -> (Script, Invariant) {
         Rule::GatewayMayAsk => guards::foreign_list(),
         Rule::GlobalCallsOnly => guards::foreign_call(),
         Rule::RepliesFromHolder => guards::foreign_reply(),
-        Rule::AnswersByLevel => guards::foreign_answer(),
+        Rule::AnswersByLevel => guards::foreign_response(),
     }
 }
 
@@ -232,10 +232,10 @@ pub fn witness(rule: Rule) -> (Script, Invariant) {
 fn late_quiesce() -> Script {
     with([
         delay(2_900, &[4], VOTERS, Traffic::Commands, 1_500, 1_100),
-        at(3_000, Action::Migrate(AGENT, Some(TARGET), Mode::StopStart)),
+        at(3_000, Action::Migrate(AGENT, Some(TARGET), MigrationMode::StopStart)),
         at(3_200, Action::Abort(AGENT)),
         cut(4_000, Traffic::Any, 5_000),
-        at(4_100, Action::Migrate(AGENT, Some(TARGET), Mode::StopStart)),
+        at(4_100, Action::Migrate(AGENT, Some(TARGET), MigrationMode::StopStart)),
     ])
 }
 
@@ -271,11 +271,11 @@ fn relays(routes: &[&str], steps: impl IntoIterator<Item = (When, Action)>) -> S
 /// Three regions, each with the common setup. The global counter g1 runs in the first.
 pub(super) fn three_regions(steps: impl IntoIterator<Item = (When, Action)>) -> Script {
     Script {
-        founders: (1..=3).map(|region| (Zone(region), room(1))).collect(),
+        founders: (1..=3).map(|region| (Zone(region), resources_for(1))).collect(),
         latency: (millis(10), millis(20)),
         agents: vec![Spec { data: Vec::new(), ..agent(1) }],
         clients: vec![(GLOBAL, 0), (GLOBAL, 1_000_000)],
-        regions: (2..5).map(|seed| Script { seed, ..calm() }).collect(),
+        regions: (2..5).map(|seed| Script { seed, ..fault_free() }).collect(),
         ..with(steps)
     }
 }
@@ -289,11 +289,11 @@ fn unheard(action: Action) -> Script {
 }
 
 /// The common setup, without any steps.
-pub(crate) fn calm() -> Script {
+pub(crate) fn fault_free() -> Script {
     let voters: Vec<NodeId> = VOTERS.iter().copied().map(NodeId).collect();
     Script {
         seed: 1,
-        founders: (0..6).map(|place| (Zone(place % 3 + 1), room(if place < 3 { 0 } else { 2 }))).collect(),
+        founders: (0..6).map(|index| (Zone(index % 3 + 1), resources_for(if index < 3 { 0 } else { 2 }))).collect(),
         cluster_voters: voters.clone(),
         data_voters: voters,
         edges: Vec::new(),
@@ -306,20 +306,20 @@ pub(crate) fn calm() -> Script {
         callers: Vec::new(),
         agents: vec![agent(1)],
         clients: vec![(AGENT, 0), (AGENT, 1_000_000)],
-        old: Nodes(0),
+        old: NodeSet(0),
         directory: false,
         sessions: MAX_SESSIONS,
         routes: Vec::new(),
         mailbox_bytes: MAILBOX_BYTES,
         steps: Vec::new(),
-        promise: None,
+        assertion: None,
         regions: Vec::new(),
     }
 }
 
 /// Returns the resources that this many agents need.
 #[must_use]
-pub fn room(agents: u32) -> Resources {
+pub fn resources_for(agents: u32) -> Resources {
     Resources { cpu_milli: 500 * agents, memory_mib: 64 * agents }
 }
 
@@ -328,7 +328,7 @@ pub(crate) fn agent(number: u32) -> Spec {
     Spec {
         name: format!("counter-{number}"),
         program: PROGRAM.into(),
-        need: room(1),
+        need: resources_for(1),
         replicas: 1,
         data: vec![SOURCE],
         ..Spec::default()
@@ -341,7 +341,7 @@ pub(super) fn relay(number: u32) -> Spec {
 }
 
 pub(super) fn with(steps: impl IntoIterator<Item = (When, Action)>) -> Script {
-    Script { steps: steps.into_iter().collect(), ..calm() }
+    Script { steps: steps.into_iter().collect(), ..fault_free() }
 }
 
 pub(super) fn millis(count: u64) -> TimeDelta {
@@ -361,7 +361,7 @@ fn pause(ms: u64, node: NodeId, lasts_ms: u64) -> (When, Action) {
 }
 
 pub(super) fn fault(from: &[u32], to: &[u32], traffic: Traffic, lasts: TimeDelta) -> Disturbance {
-    Disturbance { from: Nodes::of(from), to: Nodes::of(to), both_ways: true, traffic, delay: None, lasts }
+    Disturbance { from: NodeSet::of(from), to: NodeSet::of(to), both_ways: true, traffic, delay: None, lasts }
 }
 
 pub(super) fn disturb(ms: u64, fault: Disturbance) -> (When, Action) {

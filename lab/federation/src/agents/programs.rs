@@ -8,12 +8,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorumscope_core::types::{NodeId, TimeDelta};
-use quorumscope_federation::agent::{Fault, Ran, Runtime, State};
+use quorumscope_federation::agent::{Fault, RunResult, Runtime, State};
 use quorumscope_federation::node::Group;
 use quorumscope_federation::process::{Platform as _, program_name};
 
 use super::check::{Invariant, PROGRAM};
-use super::machine::Site;
+use super::machine::SimPlatform;
 use super::script::Script;
 use super::world::{Due, World};
 
@@ -42,14 +42,14 @@ impl Installed {
 }
 
 impl Runtime for Installed {
-    fn call(&self, program: &str, state: &State, request: &Bytes) -> Ran {
+    fn call(&self, program: &str, state: &State, request: &Bytes) -> RunResult {
         match self.has(program) {
             true => self.shipped.call(shipped(program), state, request),
-            false => Ran::answering(Err(Fault::NoProgram)),
+            false => RunResult::with_response(Err(Fault::NoProgram)),
         }
     }
 
-    fn awaits(&self, program: &str) -> bool {
+    fn is_fetching(&self, program: &str) -> bool {
         !self.has(program)
     }
 }
@@ -73,7 +73,7 @@ impl World {
     /// Uploads the program unless it is already stored. Returns whether it is stored.
     pub fn upload(&mut self) -> bool {
         let Some(leader) = self.leader(Group::Programs) else { return false };
-        let is_stored = Site(self, leader).programs().is_some_and(|programs| !programs.0.is_empty());
+        let is_stored = SimPlatform(self, leader).programs().is_some_and(|programs| !programs.0.is_empty());
         if !is_stored {
             self.propose(leader, Group::Programs, Bytes::from_static(PROGRAM.as_bytes()));
         }
@@ -81,7 +81,7 @@ impl World {
     }
 
     pub fn install(&mut self, id: NodeId, name: &str) {
-        self.sim.judge.require(name == upload_name(), Invariant::Programs, || {
+        self.sim.violations.require(name == upload_name(), Invariant::Programs, || {
             format!("{id} installed a program that no agent uses")
         });
         if let Some(installed) = self.machine(id).map(|machine| machine.installed.clone()) {
@@ -91,8 +91,8 @@ impl World {
 
     /// Checks that a voter does not send a program to a quarantined node.
     pub fn check_receiver(&self, from: NodeId, to: NodeId) {
-        let site = Site(self, from);
+        let site = SimPlatform(self, from);
         let is_banned = site.cluster().and_then(|it| it.roster.members().get(&to)).is_some_and(|it| it.quarantined);
-        self.sim.judge.require(!is_banned, Invariant::Programs, || format!("{from} sent a program to {to}"));
+        self.sim.violations.require(!is_banned, Invariant::Programs, || format!("{from} sent a program to {to}"));
     }
 }

@@ -5,24 +5,24 @@
 
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::types::{NodeId, Time};
-use quorumscope_federation::node::{Global, Message, Node, Reply};
+use quorumscope_federation::node::{GlobalConfig, Message, AgentHost, Reply};
 use quorumscope_federation::process::{Level, Origin, Packet as Peer};
 use quorumscope_federation::types::{AgentId, ProcessId, digest};
 
 use super::machine::Packet;
-use super::world::{Due, PATIENCE, REVIEW, World};
+use super::world::{Due, RECOVERY_TIMEOUT, POLL_INTERVAL, World};
 use super::{Invariant, Options, Report, Script};
 use crate::sim::{OUTSIDE, World as _};
 
 /// The id offset between levels. The global world knows node n of region r as r · 10,000 + n, and a region knows
 /// gateway n as 10,000 + n. Clients of global agents have ids above this value.
-pub(super) const ABROAD: u32 = 10_000;
+pub(super) const LEVEL_ID_OFFSET: u32 = 10_000;
 
 /// A world's knowledge of the other level.
 #[derive(Debug, Default)]
 pub struct Border {
     /// In a region: the global level.
-    pub global: Option<Global>,
+    pub global: Option<GlobalConfig>,
     /// In a region: all gateways.
     pub gateways: Vec<NodeId>,
     /// In the global world: the nodes of all regions, sorted.
@@ -31,13 +31,13 @@ pub struct Border {
     pub leaving: Vec<((NodeId, ProcessId), NodeId, Packet)>,
 }
 
-pub(super) fn abroad(level: u32, node: NodeId) -> NodeId {
-    NodeId(level * ABROAD + node.0)
+pub(super) fn other_level_id(level: u32, node: NodeId) -> NodeId {
+    NodeId(level * LEVEL_ID_OFFSET + node.0)
 }
 
 /// Returns the gateway of a region's node. Any other node maps to itself.
 pub(super) fn gateway(node: NodeId) -> NodeId {
-    if node.0 >= ABROAD { NodeId(node.0 / ABROAD) } else { node }
+    if node.0 >= LEVEL_ID_OFFSET { NodeId(node.0 / LEVEL_ID_OFFSET) } else { node }
 }
 
 /// Translates the leader or holder hint in a packet to the other level's node ids.
@@ -48,7 +48,7 @@ fn rename(mut packet: Packet, level: u32) -> Packet {
         | Peer::Reply(_, _, Reply::Elsewhere(Some(node))),
     ) = &mut packet
     {
-        *node = abroad(level, *node);
+        *node = other_level_id(level, *node);
     }
     packet
 }
@@ -58,41 +58,41 @@ impl World {
     pub fn level(&self, id: NodeId) -> Level {
         match (&self.border.global, self.script.regions.get((id.0 as usize).wrapping_sub(1))) {
             (Some(global), _) => Level::Region(global.clone(), self.border.gateways.clone()),
-            (None, Some(it)) => Level::Gateway(it.cluster_voters.iter().map(|voter| abroad(id.0, *voter)).collect()),
-            (None, None) => Level::Alone,
+            (None, Some(it)) => Level::Gateway(it.cluster_voters.iter().map(|voter| other_level_id(id.0, *voter)).collect()),
+            (None, None) => Level::Standalone,
         }
     }
 
     /// Returns the federation that a node belongs to, from this world's point of view.
     pub fn origin(&self, node: NodeId) -> Origin {
         match self.border.global {
-            _ if node.0 < ABROAD => Origin::Home,
-            Some(_) => Origin::Gateway(NodeId(node.0 % ABROAD)),
+            _ if node.0 < LEVEL_ID_OFFSET => Origin::Home,
+            Some(_) => Origin::Gateway(NodeId(node.0 % LEVEL_ID_OFFSET)),
             None => Origin::Region(gateway(node)),
         }
     }
 
     /// Whether a region's packet is for the global world.
     pub fn crosses(&self, to: NodeId, packet: &Packet) -> bool {
-        let is_global = matches!(packet, Packet::Peer(_, Peer::Reply(client, ..)) if client.0 > ABROAD.into());
-        self.border.global.is_some() && (to.0 > ABROAD || to == OUTSIDE && is_global)
+        let is_global = matches!(packet, Packet::Peer(_, Peer::Reply(client, ..)) if client.0 > LEVEL_ID_OFFSET.into());
+        self.border.global.is_some() && (to.0 > LEVEL_ID_OFFSET || to == OUTSIDE && is_global)
     }
 
     pub fn export(&mut self, from: NodeId, to: NodeId, packet: Packet) {
-        let process = self.machine(from).and_then(|machine| machine.node()).map(Node::process);
+        let process = self.machine(from).and_then(|machine| machine.node()).map(AgentHost::process);
         self.border.leaving.push(((from, process.unwrap_or_default()), to, packet));
     }
 }
 
 pub(super) fn run(script: &Script, options: &Options) -> Report {
     let mut global = World::new(script, options);
-    let voters = |voters: &[NodeId]| voters.iter().map(|voter| abroad(1, *voter)).collect();
+    let voters = |voters: &[NodeId]| voters.iter().map(|voter| other_level_id(1, *voter)).collect();
     let region = |(number, region)| {
         let (cluster_voters, data_voters) = (voters(&script.cluster_voters), voters(&script.data_voters));
         let mut world = World::new(region, options);
         world.border.global =
-            Some(Global { region: NodeId(number), cluster_voters, data_voters, timing: global.genesis.timing() });
-        world.border.gateways = (1..=script.regions.len() as u32).map(|node| abroad(1, NodeId(node))).collect();
+            Some(GlobalConfig { region: NodeId(number), cluster_voters, data_voters, timing: global.genesis.timing() });
+        world.border.gateways = (1..=script.regions.len() as u32).map(|node| other_level_id(1, NodeId(node))).collect();
         world.border.gateways.rotate_left(number as usize - 1);
         world.sim.endless = true;
         world
@@ -104,9 +104,9 @@ pub(super) fn run(script: &Script, options: &Options) -> Report {
         global.run_until(now);
         global.sim.now = now;
         for ((from, _), to, packet) in global.border.leaving.drain(..) {
-            let from = if from == OUTSIDE { from } else { abroad(1, from) };
+            let from = if from == OUTSIDE { from } else { other_level_id(1, from) };
             if let Some(region) = regions.get_mut(gateway(to).0 as usize - 1) {
-                region.sim.at(now, Due::Packet(from, NodeId(to.0 % ABROAD), rename(packet, 1)));
+                region.sim.at(now, Due::Packet(from, NodeId(to.0 % LEVEL_ID_OFFSET), rename(packet, 1)));
             }
         }
         (1..).zip(&mut regions).for_each(|(number, region)| advance(number, region, &mut global));
@@ -114,7 +114,7 @@ pub(super) fn run(script: &Script, options: &Options) -> Report {
             break;
         }
         if now >= review {
-            review = now + REVIEW;
+            review = now + POLL_INTERVAL;
             if is_over(&mut global, &mut regions) {
                 break;
             }
@@ -139,29 +139,29 @@ fn advance(number: u32, region: &mut World, global: &mut World) {
     if checker.cluster.index > applied {
         for (id, agent) in checker.cluster.agents.range(AgentId::GLOBAL..) {
             if let Some((host, member)) = agent.holder().and_then(|host| checker.cluster.members.get_key_value(&host)) {
-                global.checker.borrow_mut().owns((abroad(number, *host), member.process), *id, agent.epoch);
+                global.checker.borrow_mut().owns((other_level_id(number, *host), member.process), *id, agent.epoch);
             }
         }
     }
     for ((from, process), to, packet) in region.border.leaving.drain(..) {
         if let Packet::Peer(_, Peer::Reply(client, asked, reply)) = &packet {
-            global.checker.borrow_mut().replied((abroad(number, from), process), (*client, *asked), reply);
+            global.checker.borrow_mut().replied((other_level_id(number, from), process), (*client, *asked), reply);
         }
-        global.send(abroad(number, from), NodeId(to.0 % ABROAD), rename(packet, number));
+        global.send(other_level_id(number, from), NodeId(to.0 % LEVEL_ID_OFFSET), rename(packet, number));
     }
 }
 
 /// Whether all worlds have settled. A region without a majority need not make progress, but the global group must
 /// declare it down.
 fn is_over(global: &mut World, regions: &mut [World]) -> bool {
-    let calm = regions.iter().map(|region| region.sim.calm).fold(global.sim.calm, Time::max);
-    (global.sim.calm, global.border.hosts) = (calm, Vec::new());
+    let fault_free_at = regions.iter().map(|region| region.sim.fault_free_at).fold(global.sim.fault_free_at, Time::max);
+    (global.sim.fault_free_at, global.border.hosts) = (fault_free_at, Vec::new());
     let (mut steps_left, mut unsettled) = (false, None);
     for (number, region) in (1..).zip(regions) {
-        region.sim.calm = calm;
+        region.sim.fault_free_at = fault_free_at;
         steps_left |= region.sim.steps.iter().any(Option::is_some);
-        global.border.hosts.extend((1..=region.machines.len() as u32).map(|node| abroad(number, NodeId(node))));
-        if region.is_excused() {
+        global.border.hosts.extend((1..=region.machines.len() as u32).map(|node| other_level_id(number, NodeId(node))));
+        if region.is_exempt() {
             global.machine(NodeId(number)).into_iter().for_each(|gateway| gateway.gone = true);
             continue;
         }
@@ -173,9 +173,9 @@ fn is_over(global: &mut World, regions: &mut [World]) -> bool {
             region.unsettled().or_else(|| (!agree).then(|| "the running agents differ from the assigned ones".into()));
         unsettled = unsettled.or(what.map(|what| format!("in region {number}: {what}")));
     }
-    if steps_left || !global.sim.is_calm() {
+    if steps_left || !global.sim.is_fault_free() {
         return false;
     }
     let unsettled = unsettled.or_else(|| global.unsettled());
-    global.sim.has_settled(unsettled, PATIENCE, Invariant::Progress) || global.sim.violation().is_some()
+    global.sim.has_settled(unsettled, RECOVERY_TIMEOUT, Invariant::Progress) || global.sim.violation().is_some()
 }

@@ -3,13 +3,13 @@
 //! A [`Script`] is plain data. Its steps are independent, so any subset of them is also a valid script.
 
 use quorumscope_core::types::{NodeId, Time, TimeDelta};
-use quorumscope_federation::cluster::{Mode, Spec};
-use quorumscope_federation::node::Step;
+use quorumscope_federation::cluster::{MigrationMode, Spec};
+use quorumscope_federation::node::MigrationStep;
 use quorumscope_federation::topology::Topology;
 use quorumscope_federation::types::{AgentId, Resources, Zone};
 
-use super::Lie;
-use crate::sim::{self, Disturbance, Nodes, Stall};
+use super::Forgery;
+use crate::sim::{self, Disturbance, NodeSet, Stall};
 
 /// The configuration and steps of one run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,7 +44,7 @@ pub struct Script {
     /// Like `clients`, but for clients that send their requests through a voter.
     pub callers: Vec<(AgentId, u32)>,
     /// The nodes that support only the first scheduler version until their [`Action::Upgrade`].
-    pub old: Nodes,
+    pub old: NodeSet,
     /// Whether a client without a hint looks up the holder. Otherwise it tries the hosts in turn.
     pub directory: bool,
     /// The maximum number of sessions per agent.
@@ -56,18 +56,18 @@ pub struct Script {
     /// The faults and the operator's commands.
     pub steps: Vec<(When, Action)>,
     /// An additional assertion about the failure detector in this run.
-    pub promise: Option<Promise>,
+    pub assertion: Option<DetectorAssertion>,
     /// The scripts of the regions. If there are any, this script describes the global group: its node n is the gateway
     /// of region n, its agents are g1, g2, …, and its network faults treat a region's nodes like their gateway.
     pub regions: Vec<Script>,
 }
 
 /// The trigger of an action: a time, or the first start of a migration step on any node.
-pub type When = sim::When<Step>;
+pub type When = sim::When<MigrationStep>;
 
 /// An assertion about how the failure detector treats a running node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Promise {
+pub enum DetectorAssertion {
     /// The log never marks the node as suspect.
     Unsuspected(NodeId),
     /// From this time on, no node requests an indirect probe of the node.
@@ -150,7 +150,7 @@ pub enum Action {
     /// A node's wall clock jumps by this many milliseconds.
     Jump(NodeId, i32),
     /// The operator migrates an agent to this node, or to one chosen by the scheduler if `None`.
-    Migrate(AgentId, Option<NodeId>, Mode),
+    Migrate(AgentId, Option<NodeId>, MigrationMode),
     /// The operator aborts an agent's migration.
     Abort(AgentId),
     /// The operator quarantines a node.
@@ -175,7 +175,7 @@ pub enum Action {
     /// A node's disk is slow or hangs. Only a voter writes to its disk.
     Stall(NodeId, Stall),
     /// A node forges packets. It may be a non-member or a node of the other level.
-    Lie(NodeId, Lie),
+    Lie(NodeId, Forgery),
 }
 
 impl Action {

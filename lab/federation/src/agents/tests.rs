@@ -34,9 +34,9 @@ fn witnesses_fail_only_without_their_rule() {
 
 #[test]
 fn heavy_seeds_keep_invariants_and_cover_counters() {
-    let heavy = golden::seeds(30).map(|seed| ("heavy", seed, passes(&draw::heavy(seed), &format!("--seed {seed}"))));
+    let heavy = golden::seeds(30).map(|seed| ("heavy", seed, passes(&generate::heavy(seed), &format!("--seed {seed}"))));
     let regions = golden::seeds(4)
-        .map(|seed| ("regions", seed, passes(&draw::regions(seed), &format!("--multi-region --seed {seed}"))));
+        .map(|seed| ("regions", seed, passes(&generate::regions(seed), &format!("--multi-region --seed {seed}"))));
     let (mut coverage, mut lines) = (Coverage::default(), String::new());
     for (kind, seed, report) in heavy.chain(regions) {
         coverage.add(&report.coverage);
@@ -50,8 +50,8 @@ fn heavy_seeds_keep_invariants_and_cover_counters() {
 #[test]
 fn migration_survives_crashes_at_every_step() {
     let mut coverage = Coverage::default();
-    for (case, kills) in sweep::seeds(1..1 + draw::kills().count() as u64).zip(draw::kills()) {
-        let one = passes(&draw::migration(case, kills), &format!("--kills {case} --seed {case}")).coverage;
+    for (case, kills) in sweep::seeds(1..1 + generate::kills().count() as u64).zip(generate::kills()) {
+        let one = passes(&generate::migration(case, kills), &format!("--kills {case} --seed {case}")).coverage;
         assert!(one.faults_at_steps > 0, "case {case} killed no node at its step");
         coverage.add(&one);
     }
@@ -63,7 +63,7 @@ fn migration_survives_crashes_at_every_step() {
 #[test]
 fn wasm_runtime_and_timeline_do_not_change_run() {
     for script in ["host-lost", "no-circular-wait"].map(|name| named::script(name).unwrap()) {
-        let told = run(&script, &Options { tell: true, runtime: Arc::new(Wasm::shipped()), ..Options::default() });
+        let told = run(&script, &Options { timeline: true, runtime: Arc::new(Wasm::builtin()), ..Options::default() });
         assert!(told.coverage.records > 10);
         assert_eq!(Report { lines: Vec::new(), ..told }, run(&script, &Options::default()));
     }
@@ -83,7 +83,7 @@ fn example_timelines_explain_placements() {
         "g1 is placed on n2 in epoch 2",
     ];
     for (name, reason) in named::EXAMPLES.into_iter().zip(reasons) {
-        let report = run(&named::script(name).unwrap(), &Options { tell: true, ..Options::default() });
+        let report = run(&named::script(name).unwrap(), &Options { timeline: true, ..Options::default() });
         assert_eq!(report.violation, None);
         assert!(report.lines.iter().any(|(_, line)| line.to_string().contains(reason)), "{name}");
     }
@@ -98,7 +98,7 @@ fn shrink_keeps_only_necessary_step() {
 
 #[test]
 fn effects_reach_device_after_founders_are_demoted() {
-    passes(&draw::heavy(6_200), "--seed 6200");
+    passes(&generate::heavy(6_200), "--seed 6200");
 }
 
 #[test]
@@ -113,14 +113,14 @@ fn quarantined_leader_still_detects_dead_node() {
             (8, Action::Crash(named::SOURCE, FOREVER)),
         ];
         let steps = steps.map(|(seconds, action)| (When::At(Time(0) + TimeDelta::from_secs(seconds)), action)).into();
-        assert_eq!(run(&Script { steps, ..named::calm() }, &Options::default()).violation, None, "{voter}");
+        assert_eq!(run(&Script { steps, ..named::fault_free() }, &Options::default()).violation, None, "{voter}");
     }
 }
 
 /// A partitioned region keeps its own agents, and another region takes over the global agent.
 #[test]
 fn partitioned_region_keeps_only_its_own_agents() {
-    let report = run(&named::script("split-region").unwrap(), &Options { tell: true, ..Options::default() });
+    let report = run(&named::script("split-region").unwrap(), &Options { timeline: true, ..Options::default() });
     let during_cut = |region: usize| {
         let lines = report.regions[region].iter().filter(|(time, _)| (3_000_000..9_000_000).contains(&time.0));
         lines.map(|(_, line)| line.to_string()).collect::<Vec<_>>()

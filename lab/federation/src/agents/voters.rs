@@ -16,29 +16,29 @@ const SPARE: NodeId = NodeId(6);
 /// Adds membership changes. A quarter of the scripts replace a voter that lost its disk; another quarter change the
 /// voters at random.
 pub(super) fn add_changes(mut script: Script) -> Script {
-    let mut dice = ScriptRng(Rng::new(script.seed, 11));
+    let mut rng = ScriptRng(Rng::new(script.seed, 11));
     let (nodes, voters) = (script.founders.len() as u32, script.cluster_voters.len() as u32);
-    let (mut actions, kind) = (Vec::new(), dice.number(1, 4));
+    let (mut actions, kind) = (Vec::new(), rng.number(1, 4));
     // Limit quarantines, which could cost the run its majority: the log cannot foresee a lost disk and does not know
     // that the two groups may start with different voters.
     let mut quarantines = 0..[0, usize::MAX, 1, 1][kind as usize - 1];
     script.steps.retain(|(_, action)| !matches!(action, Action::Quarantine(_)) || quarantines.next().is_some());
     match kind {
         1 => {
-            let (lost, new) = (NodeId(dice.number(1, voters)), NodeId(dice.number(voters + 1, nodes + 1)));
+            let (lost, new) = (NodeId(rng.number(1, voters)), NodeId(rng.number(voters + 1, nodes + 1)));
             actions.extend([Action::LoseDisk(lost), Action::Promote(new), Action::Demote(lost), Action::Leave(lost)]);
-            actions.swap(1, dice.number(1, 2) as usize);
+            actions.swap(1, rng.number(1, 2) as usize);
         }
-        2 => actions.extend((0..dice.number(2, 7)).map(|_| match dice.number(1, 7) {
-            1..=3 => Action::Promote(NodeId(dice.number(1, nodes + 1))),
-            4..=6 => Action::Demote(NodeId(dice.number(1, nodes))),
-            _ => Action::Quarantine(NodeId(dice.number(2, nodes))),
+        2 => actions.extend((0..rng.number(2, 7)).map(|_| match rng.number(1, 7) {
+            1..=3 => Action::Promote(NodeId(rng.number(1, nodes + 1))),
+            4..=6 => Action::Demote(NodeId(rng.number(1, nodes))),
+            _ => Action::Quarantine(NodeId(rng.number(2, nodes))),
         })),
         _ => return script,
     }
     let mut time = Time(0) + TimeDelta::from_secs(2);
     for action in actions {
-        time = time + if dice.one_in(3) { dice.millis(0, 300) } else { dice.millis(300, 4_000) };
+        time = time + if rng.one_in(3) { rng.millis(0, 300) } else { rng.millis(300, 4_000) };
         script.steps.push((When::At(time), action));
     }
     // n1 issues the tokens.

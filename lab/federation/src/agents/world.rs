@@ -9,29 +9,29 @@ use std::sync::Arc;
 
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::types::{LogIndex, NodeId, Time, TimeDelta};
-use quorumscope_federation::cluster::{Cluster, ClusterGroup, Decision, Health, Refusal, Role, Vote};
+use quorumscope_federation::cluster::{ClusterState, ClusterGroup, Decision, Health, ClusterRejection, Role, VoterStatus};
 use quorumscope_federation::data::DataGroup;
 use quorumscope_federation::detector::Probe;
 use quorumscope_federation::join::{Departure, Genesis};
-use quorumscope_federation::node::{Event, Group, Message, Node, Step};
-use quorumscope_federation::process::{Answered, Output, Packet as Peer, Process, Programs, SLOW_DISK};
+use quorumscope_federation::node::{Event, Group, Message, AgentHost, MigrationStep};
+use quorumscope_federation::process::{CallResult, Output, Packet as Peer, Process, Programs, SLOW_DISK};
 use quorumscope_federation::rules::Rule;
 use quorumscope_federation::types::{ProcessId, Resources, Version, Zone, decode, encode};
 
 use super::check::{Checker, Invariant};
 use super::clients::Client;
-use super::machine::{Machine, Outbox, Packet, Site, Turn, traffic_of};
+use super::machine::{SimHost, Outbox, Packet, SimPlatform, HostStep, traffic_of};
 use super::programs::Installed;
-use super::regions::{ABROAD, Border, gateway};
-use super::script::{Action, Promise, Script, Zones};
-use super::tell::Line;
+use super::regions::{LEVEL_ID_OFFSET, Border, gateway};
+use super::script::{Action, DetectorAssertion, Script, Zones};
+use super::describe::TimelineEntry;
 use super::{Coverage, Options, Report};
 use crate::sim::{self, LOOPBACK, Network, OUTSIDE, Observed, Sim, Traffic};
 
 /// The time allowed for recovery after the last fault. Covers the deadline of a live migration after a clock jump.
-pub(super) const PATIENCE: TimeDelta = TimeDelta::from_secs(90);
+pub(super) const RECOVERY_TIMEOUT: TimeDelta = TimeDelta::from_secs(90);
 /// The interval at which the world checks whether the run is over.
-pub(super) const REVIEW: TimeDelta = TimeDelta::from_millis(250);
+pub(super) const POLL_INTERVAL: TimeDelta = TimeDelta::from_millis(250);
 
 #[derive(Clone)]
 pub enum Due {
@@ -40,7 +40,7 @@ pub enum Due {
     Client(usize),
     /// A process has compiled the uploaded program.
     Compiled(Arc<Installed>),
-    Review,
+    Poll,
 }
 
 pub(crate) struct World {
@@ -49,7 +49,7 @@ pub(crate) struct World {
     pub script: Script,
     pub options: Options,
     pub genesis: Genesis,
-    pub machines: Vec<Machine>,
+    pub machines: Vec<SimHost>,
     pub clients: Vec<Client>,
     pub checker: Rc<RefCell<Checker>>,
     /// The partitioned sets of zones.
@@ -68,10 +68,10 @@ pub(crate) struct World {
 impl sim::World for World {
     type Event = Due;
     type Process = NodeId;
-    type Stage = Step;
+    type Stage = MigrationStep;
     type Action = Action;
     type Invariant = Invariant;
-    type Line = Line;
+    type Line = TimelineEntry;
 
     fn sim(&self) -> &Sim<Self> {
         &self.sim
@@ -84,12 +84,12 @@ impl sim::World for World {
     fn on_event(&mut self, event: Due) {
         match event {
             Due::Packet(_, OUTSIDE, packet) => self.on_outside(packet),
-            Due::Packet(from, to, packet) if to.0 > ABROAD => self.export(from, to, packet),
+            Due::Packet(from, to, packet) if to.0 > LEVEL_ID_OFFSET => self.export(from, to, packet),
             Due::Packet(from, to, packet) => self.on_node(to, Some((from, packet))),
             Due::Start(node) => self.start(node),
             Due::Client(client) => self.on_client_timer(client),
             Due::Compiled(installed) => installed.add_upload(),
-            Due::Review => self.review(),
+            Due::Poll => self.poll(),
         }
     }
 
@@ -99,10 +99,10 @@ impl sim::World for World {
 
     fn on_step(&mut self, mut action: Action) {
         if let Some(node) = action.leader() {
-            let Some(leader) = self.leader(Group::Cluster) else { return self.note(Line::NoLeader) };
+            let Some(leader) = self.leader(Group::Cluster) else { return self.note(TimelineEntry::NoLeader) };
             *node = leader;
         }
-        self.note(Line::Did(action));
+        self.note(TimelineEntry::Action(action));
         self.act(action);
     }
 }
@@ -113,7 +113,7 @@ impl World {
         let genesis = super::faults::genesis(script);
         let cluster = ClusterGroup::new(&genesis, options.rules).with_groups(2 + u8::from(script.uploads));
         let cluster = if script.regions.is_empty() { cluster } else { cluster.of_regions() };
-        let mut checker = Checker::new(cluster.state().clone(), options.runtime.clone(), sim.judge.clone());
+        let mut checker = Checker::new(cluster.state().clone(), options.runtime.clone(), sim.violations.clone());
         checker.mailboxes.limit = script.mailbox_bytes;
         let mut world = Self {
             sim,
@@ -128,14 +128,14 @@ impl World {
             border: Border::default(),
             coverage: Coverage::default(),
             meter: None,
-            blank: if options.tell { cluster.explaining() } else { cluster },
+            blank: if options.timeline { cluster.explaining() } else { cluster },
             outbox: Outbox::default(),
         };
         script.founders.iter().for_each(|_| world.add_machine(None));
         for (clients, are_callers) in [(&script.clients, false), (&script.callers, true)] {
             clients.iter().for_each(|client| world.add_client(*client, are_callers, TimeDelta::from_millis(1_600)));
         }
-        world.sim.at(Time(1_500_000), Due::Review);
+        world.sim.at(Time(1_500_000), Due::Poll);
         world
     }
 
@@ -147,11 +147,11 @@ impl World {
     }
 
     /// The latest state that any replica of the cluster group has reached.
-    pub fn cluster(&self) -> Ref<'_, Cluster> {
+    pub fn cluster(&self) -> Ref<'_, ClusterState> {
         Ref::map(self.checker.borrow(), |checker| &checker.cluster)
     }
 
-    pub fn machine(&mut self, node: NodeId) -> Option<&mut Machine> {
+    pub fn machine(&mut self, node: NodeId) -> Option<&mut SimHost> {
         self.machines.get_mut((node.0 as usize).checked_sub(1)?)
     }
 
@@ -161,20 +161,20 @@ impl World {
     }
 
     /// Returns the nodes that are currently isolated.
-    pub fn alone(&self) -> impl Iterator<Item = NodeId> {
+    pub fn isolated_nodes(&self) -> impl Iterator<Item = NodeId> {
         self.isolated.iter().filter(|(_, end)| end.is_none_or(|end| self.sim.now < end)).map(|(node, _)| *node)
     }
 
     /// Whether a partition separates the two nodes.
-    pub fn are_apart(&self, one: NodeId, other: NodeId) -> bool {
-        let is_alone = one != other && self.alone().any(|node| node == one || node == other);
+    pub fn are_partitioned(&self, one: NodeId, other: NodeId) -> bool {
+        let is_alone = one != other && self.isolated_nodes().any(|node| node == one || node == other);
         let (Some((one, _)), Some((other, _))) = (self.site(one), self.site(other)) else { return false };
         is_alone || self.cuts.iter().any(|cut| cut.contains(one) != cut.contains(other))
     }
 
-    pub fn note(&mut self, line: Line) {
+    pub fn note(&mut self, line: TimelineEntry) {
         self.coverage.count(&line);
-        if self.options.tell {
+        if self.options.timeline {
             self.sim.note(line);
         }
     }
@@ -189,7 +189,7 @@ impl World {
         if let Some(sent) = self.meter.as_mut().and_then(|meter| meter.get_mut(from.0 as usize)) {
             *sent = (sent.0 + 1, sent.1 + encode(&packet).len() as u64);
         }
-        if !self.are_apart(from, to) {
+        if !self.are_partitioned(from, to) {
             self.sim.send(gateway(from), gateway(to), traffic(&packet), Due::Packet(from, to, packet));
         }
     }
@@ -230,7 +230,7 @@ impl World {
         let config = machine.boot(now);
         let (identity, now) = ((machine.host.starts, machine.disk), machine.host.now(now).mono);
         groups.into_iter().for_each(|group| self.start_replica(id, group, seed));
-        let process = Process::start(config, self.level(id), identity, now, &Site(self, id));
+        let process = Process::start(config, self.level(id), identity, now, &SimPlatform(self, id));
         self.machines[id.0 as usize - 1].process = Some(Box::new(process.with_scheduler(self.program(id))));
         self.sim.wake_now(id);
     }
@@ -255,7 +255,7 @@ impl World {
         let (awake, timers_first) = machine.paused;
         let Some(mut process) = machine.process.take() else { return };
         let mut outbox = core::mem::take(&mut self.outbox);
-        let mut turn = Turn { world: self, id, process: &mut process, out: &mut outbox };
+        let mut turn = HostStep { world: self, id, process: &mut process, out: &mut outbox };
         match input {
             Some((from, packet)) if now < awake => {
                 self.sim.at(awake + TimeDelta(timers_first.into()), Due::Packet(from, id, packet));
@@ -279,9 +279,9 @@ impl World {
             }
             self.send(id, to, packet);
         }
-        outbox.outputs.drain(..).for_each(|output| self.carry_out((id, identity), output));
+        outbox.outputs.drain(..).for_each(|output| self.execute((id, identity), output));
         self.outbox = outbox;
-        if let Some(Promise::Unsuspected(steady)) = self.script.promise {
+        if let Some(DetectorAssertion::Unsuspected(steady)) = self.script.assertion {
             let checker = self.checker.borrow();
             let suspect = checker.cluster.members.get(&steady).is_some_and(|member| member.health != Health::Up);
             checker.require(!suspect, Invariant::Steady, || format!("{steady} became suspect"));
@@ -294,15 +294,15 @@ impl World {
             let is_slow = self.machine(verdict.node).is_some_and(|machine| machine.host.disk_wait(now) >= SLOW_DISK);
             self.coverage.slow_disk_suspicions += u64::from(is_slow);
         }
-        self.note(Line::Decided(decision));
+        self.note(TimelineEntry::Decided(decision));
     }
 
     /// Checks a packet as a process sends it.
     fn check_packet(&mut self, (id, process): (NodeId, ProcessId), to: NodeId, packet: &Peer) {
-        match (packet, self.script.promise) {
-            (Peer::Node(Message::Probe(Probe::PingFor(node))), Some(Promise::Undoubted(steady, from))) => {
+        match (packet, self.script.assertion) {
+            (Peer::Node(Message::Probe(Probe::PingFor(node))), Some(DetectorAssertion::Undoubted(steady, from))) => {
                 let is_kept = *node != steady || self.sim.now < from;
-                self.sim.judge.require(is_kept, Invariant::Steady, || format!("{id} suspects {steady}"));
+                self.sim.violations.require(is_kept, Invariant::Steady, || format!("{id} suspects {steady}"));
             }
             (Peer::Reply(client, number, reply), _) => {
                 self.checker.borrow_mut().replied((id, process), (*client, *number), reply);
@@ -312,9 +312,9 @@ impl World {
         }
     }
 
-    fn carry_out(&mut self, (id, process): (NodeId, ProcessId), output: Output) {
+    fn execute(&mut self, (id, process): (NodeId, ProcessId), output: Output) {
         match output {
-            Output::Answered(client, number, Answered { host, reply }) => {
+            Output::Respond(client, number, CallResult { host, reply }) => {
                 match host == id {
                     true => self.checker.borrow_mut().replied((id, process), (client, number), &reply),
                     false => self.checker.borrow_mut().passed_on(host, (client, number), &reply),
@@ -332,10 +332,10 @@ impl World {
                 }
                 // A rejected process exits. A gateway keeps running to inform its region; only simulations remove
                 // gateways.
-                if matches!(event, Event::Refused(_)) && self.script.regions.is_empty() {
-                    self.machine(id).map(Machine::crash);
+                if matches!(event, Event::Rejected(_)) && self.script.regions.is_empty() {
+                    self.machine(id).map(SimHost::crash);
                 }
-                self.note(Line::Node(id, event));
+                self.note(TimelineEntry::Node(id, event));
             }
             Output::Send(..) | Output::Submit(..) | Output::VotersChanged => {}
         }
@@ -346,47 +346,47 @@ impl World {
             self.on_reply(client, number, &reply);
         } else if let Packet::Peer(Traffic::Views, Peer::Node(Message::Told { outcome, .. })) = packet
             && let Outcome::Applied { result, .. } = outcome
-            && let Some(Err(refusal)) = decode::<Result<(), Refusal>>(&result)
+            && let Some(Err(rejection)) = decode::<Result<(), ClusterRejection>>(&result)
         {
-            self.note(Line::Refused(refusal));
+            self.note(TimelineEntry::Rejected(rejection));
         }
     }
 
-    fn review(&mut self) {
+    fn poll(&mut self) {
         self.spawn();
-        self.review_effects();
-        if let Some(Promise::Down(node, time)) = self.script.promise
-            && (time..time + REVIEW).contains(&self.sim.now)
+        self.poll_effects();
+        if let Some(DetectorAssertion::Down(node, time)) = self.script.assertion
+            && (time..time + POLL_INTERVAL).contains(&self.sim.now)
         {
             let is_down = self.cluster().members.get(&node).is_some_and(|member| member.health == Health::Down);
-            self.sim.judge.require(is_down, Invariant::HungDisk, || format!("{node} was not declared down"));
+            self.sim.violations.require(is_down, Invariant::HungDisk, || format!("{node} was not declared down"));
         }
-        if !self.sim.settled && self.sim.is_calm() && !self.is_excused() {
-            self.sim.settled = self.sim.has_settled(self.unsettled(), PATIENCE, Invariant::Progress);
+        if !self.sim.settled && self.sim.is_fault_free() && !self.is_exempt() {
+            self.sim.settled = self.sim.has_settled(self.unsettled(), RECOVERY_TIMEOUT, Invariant::Progress);
         }
-        self.sim.after(REVIEW, Due::Review);
+        self.sim.after(POLL_INTERVAL, Due::Poll);
     }
 
     /// Whether the cluster is exempt from making progress. An endless run may keep a partition, permanently lose a
     /// majority, or promote a dead node.
-    pub fn is_excused(&self) -> bool {
+    pub fn is_exempt(&self) -> bool {
         let cluster = &self.cluster();
         let is_banned = |id: &NodeId| cluster.roster.members().get(id).is_some_and(|it| it.quarantined);
         let runs = |id: &NodeId| {
             self.machines.get((id.0 as usize).wrapping_sub(1)).is_some_and(|it| !it.gone) && !is_banned(id)
         };
         let has_majority = |voters: &[NodeId]| 2 * voters.iter().filter(|id| runs(id)).count() > voters.len();
-        let with = |votes: &[Vote]| cluster.voters.with(votes);
+        let with = |votes: &[VoterStatus]| cluster.voters.with(votes);
         let whole = match cluster.voters.index {
             LogIndex::ZERO => has_majority(&self.script.cluster_voters) && has_majority(&self.script.data_voters),
             // With this rule disabled, it is the log's fault if the remaining voters lack a majority.
             _ if !self.options.rules.on(Rule::KeepMajority) => has_majority(&cluster.voters.counted()),
             _ => {
-                let stages = [with(&[Vote::Held, Vote::Losing]), with(&[Vote::Held]), cluster.voters.wanted()];
-                stages.iter().all(|voters| has_majority(voters)) && with(&[Vote::Gaining]).iter().all(runs)
+                let stages = [with(&[VoterStatus::Held, VoterStatus::Losing]), with(&[VoterStatus::Held]), cluster.voters.wanted()];
+                stages.iter().all(|voters| has_majority(voters)) && with(&[VoterStatus::Gaining]).iter().all(runs)
             }
         };
-        self.sim.endless && !(whole && self.cuts.is_empty() && self.alone().next().is_none())
+        self.sim.endless && !(whole && self.cuts.is_empty() && self.isolated_nodes().next().is_none())
     }
 
     /// Returns the first reason why the run has not settled, if any.
@@ -394,7 +394,7 @@ impl World {
         let cluster = &self.cluster();
         for (id, machine) in (1..).map(NodeId).zip(&self.machines) {
             let admission = cluster.roster.members().get(&id);
-            let process = machine.node().map(Node::process);
+            let process = machine.node().map(AgentHost::process);
             let member = cluster.members.get(&id).copied().unwrap_or_default();
             let left = cluster.roster.departure(id) == Some(Departure::Left);
             if machine.gone || left || admission.is_some_and(|admission| admission.quarantined) {
@@ -427,7 +427,7 @@ impl World {
         let waiting = self
             .clients
             .iter()
-            .find(|client| client.served.is_none_or(|began| began < self.sim.calm) && !pending(client));
+            .find(|client| client.served.is_none_or(|began| began < self.sim.fault_free_at) && !pending(client));
         waiting.map(|client| format!("{} gets no response from {}", client.id, client.agent))
     }
 }

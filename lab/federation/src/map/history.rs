@@ -5,14 +5,14 @@
 use std::collections::BTreeMap;
 
 use quorumscope_core::types::NodeId;
-use quorumscope_federation::cluster::{Choice, Decision, Fact, Mode, Role};
-use quorumscope_federation::node::{Event, Group, Step};
+use quorumscope_federation::cluster::{PlacementReason, Decision, CompletedStep, MigrationMode, Role};
+use quorumscope_federation::node::{Event, Group, MigrationStep};
 use quorumscope_federation::scheduler::Explanation;
 use quorumscope_federation::types::{AgentId, Seq};
 use serde::Serialize;
 
 use crate::agents::script::Action;
-use crate::agents::{Line, World};
+use crate::agents::{TimelineEntry, World};
 use crate::map::millis;
 use crate::sim::FOREVER;
 
@@ -52,7 +52,7 @@ pub struct Procedure {
     pub changed: u32,
     /// The decisions that led to the current state.
     #[serde(skip)]
-    story: Vec<Entry>,
+    timeline: Vec<Entry>,
     /// The record after which the new host serves.
     #[serde(skip)]
     serves_after: Option<Seq>,
@@ -60,18 +60,18 @@ pub struct Procedure {
 
 /// The reasons for an agent's placement.
 #[derive(Clone, Debug, Default, Serialize)]
-pub struct Why {
+pub struct PlacementReasons {
     /// The decision that chose the agent's host, or found none.
     pub here: Option<Entry>,
     /// The scheduler's evaluation of the nodes when this host got its copy. `None` if the operator chose the host.
-    pub judgement: Option<Judgement>,
+    pub judgement: Option<PlacementScores>,
     /// The decisions that led to the agent's last change of host.
     pub moved: Vec<Entry>,
 }
 
 /// The scheduler's view of all nodes at one placement.
 #[derive(Clone, Debug, Serialize)]
-pub struct Judgement {
+pub struct PlacementScores {
     /// The best nodes, each with its data, zone, affinity and load scores and the number of copies in its zone.
     pub scores: Vec<(u32, [u32; 5])>,
     /// The number of other eligible nodes.
@@ -80,7 +80,7 @@ pub struct Judgement {
     pub filtered: Vec<(String, Vec<u32>)>,
 }
 
-impl From<&Explanation> for Judgement {
+impl From<&Explanation> for PlacementScores {
     fn from(Explanation { ranked, filtered }: &Explanation) -> Self {
         let mut reasons: BTreeMap<_, Vec<u32>> = BTreeMap::new();
         filtered.iter().for_each(|(node, reason)| reasons.entry(*reason).or_default().push(node.0));
@@ -96,18 +96,18 @@ impl From<&Explanation> for Judgement {
 }
 
 impl Procedure {
-    fn new(agent: AgentId, from: NodeId, mode: Option<Mode>, now: u32) -> Self {
-        let mut order = Step::ALL;
-        if mode == Some(Mode::Live) {
+    fn new(agent: AgentId, from: NodeId, mode: Option<MigrationMode>, now: u32) -> Self {
+        let mut order = MigrationStep::ALL;
+        if mode == Some(MigrationMode::Live) {
             order[..3].rotate_left(1);
         }
         let (kind, steps) = match mode {
-            Some(Mode::Live) => ("live", order.map(|step| (step.to_string(), None)).into()),
-            Some(Mode::StopStart) => ("stop-start", order.map(|step| (step.to_string(), None)).into()),
+            Some(MigrationMode::Live) => ("live", order.map(|step| (step.to_string(), None)).into()),
+            Some(MigrationMode::StopStart) => ("stop-start", order.map(|step| (step.to_string(), None)).into()),
             None => ("recovery", RECOVERY.map(|step| (step.into(), None)).into()),
         };
         let (agent, from) = (agent.0, from.0);
-        Self { agent, kind, from, to: None, steps, outcome: None, changed: now, story: Vec::new(), serves_after: None }
+        Self { agent, kind, from, to: None, steps, outcome: None, changed: now, timeline: Vec::new(), serves_after: None }
     }
 
     pub(crate) fn is_hurried(&self, now: u32) -> bool {
@@ -135,8 +135,8 @@ struct Track {
     moving: Option<Procedure>,
     recovery: Option<Procedure>,
     /// The scheduler's reasons for each node's latest copy.
-    judgements: BTreeMap<NodeId, Judgement>,
-    why: Why,
+    judgements: BTreeMap<NodeId, PlacementScores>,
+    why: PlacementReasons,
 }
 
 fn open(procedure: &mut Option<Procedure>) -> Option<&mut Procedure> {
@@ -153,9 +153,9 @@ impl Track {
         self.recovery.as_mut()
     }
 
-    fn arrive(&mut self, node: NodeId, entry: &Entry, story: Option<Vec<Entry>>) {
+    fn arrive(&mut self, node: NodeId, entry: &Entry, timeline: Option<Vec<Entry>>) {
         if self.host.replace(node).is_some_and(|old| old != node) {
-            self.why.moved = story.unwrap_or_default();
+            self.why.moved = timeline.unwrap_or_default();
         }
         (self.why.here, self.why.judgement) = (Some(entry.clone()), self.judgements.get(&node).cloned());
     }
@@ -174,7 +174,7 @@ impl Track {
             return;
         }
         let Some(recovery) = self.recovery(agent, entry.time) else { return };
-        recovery.story.push(entry.clone());
+        recovery.timeline.push(entry.clone());
         match decision {
             Decision::Refuted(_) => recovery.end("refuted", entry.time),
             // A restart confirms the failure just as the timeout does.
@@ -183,27 +183,27 @@ impl Track {
         }
     }
 
-    fn on_placed(&mut self, (agent, node, role): (AgentId, NodeId, Role), mode: Option<Mode>, entry: &Entry) {
+    fn on_placed(&mut self, (agent, node, role): (AgentId, NodeId, Role), mode: Option<MigrationMode>, entry: &Entry) {
         if role == Role::Target {
-            let story = self.cause.take().into_iter().chain([entry.clone()]).collect();
-            let begin = |from| Procedure::new(agent, from, mode.or(Some(Mode::Live)), entry.time);
-            self.moving = self.host.map(|from| Procedure { to: Some(node.0), story, ..begin(from) });
+            let timeline = self.cause.take().into_iter().chain([entry.clone()]).collect();
+            let begin = |from| Procedure::new(agent, from, mode.or(Some(MigrationMode::Live)), entry.time);
+            self.moving = self.host.map(|from| Procedure { to: Some(node.0), timeline, ..begin(from) });
         } else if role == Role::Holder {
             open(&mut self.moving).into_iter().for_each(|moving| moving.end("lost", entry.time));
-            let story = self.recovery(agent, entry.time).map(|recovery| {
+            let timeline = self.recovery(agent, entry.time).map(|recovery| {
                 recovery.to = Some(node.0);
                 recovery.reach("reassign", entry.time);
-                recovery.story.push(entry.clone());
-                recovery.story.clone()
+                recovery.timeline.push(entry.clone());
+                recovery.timeline.clone()
             });
-            self.arrive(node, entry, story);
+            self.arrive(node, entry, timeline);
         }
     }
 
     fn on_resumed(&mut self, node: NodeId, entry: &Entry) {
         // The source was suspect, but it had stopped serving already.
         self.recovery.take_if(|it| it.outcome.is_none());
-        let begun = self.moving.as_ref().map(|it| it.story.clone()).unwrap_or_default();
+        let begun = self.moving.as_ref().map(|it| it.timeline.clone()).unwrap_or_default();
         let choice = begun.last().unwrap_or(entry).clone();
         self.arrive(node, &choice, Some(begun.into_iter().chain([entry.clone()]).collect()));
     }
@@ -236,7 +236,7 @@ impl History {
         self.tracks.values().flat_map(|track| track.moving.iter().chain(&track.recovery))
     }
 
-    pub fn why(&self, agent: AgentId) -> Option<&Why> {
+    pub fn placement_reasons(&self, agent: AgentId) -> Option<&PlacementReasons> {
         self.tracks.get(&agent).map(|track| &track.why)
     }
 
@@ -246,12 +246,12 @@ impl History {
         for (_, line) in live.sim.lines.iter().skip(self.folded) {
             let entry = entry(now, line);
             let is_news = match line {
-                Line::Decided(decision) => {
+                TimelineEntry::Decided(decision) => {
                     self.on_decision(decision, &entry, live);
                     now > self.start || matches!(decision, Decision::Placed { .. } | Decision::Pending(..))
                 }
-                Line::Node(node, event) => self.on_event(*node, event, now) && now > self.start,
-                Line::Did(_) | Line::Refused(_) | Line::NoLeader => true,
+                TimelineEntry::Node(node, event) => self.on_event(*node, event, now) && now > self.start,
+                TimelineEntry::Action(_) | TimelineEntry::Rejected(_) | TimelineEntry::NoLeader => true,
             };
             self.log.extend(is_news.then_some(entry));
         }
@@ -293,8 +293,8 @@ impl History {
             Decision::Placed { agent, node, role, choice, .. } => {
                 let track = self.tracks.entry(*agent).or_default();
                 match choice {
-                    Choice::Scheduled(Some(explanation)) => drop(track.judgements.insert(*node, explanation.into())),
-                    Choice::Promoted(_) => {}
+                    PlacementReason::Scheduled(Some(explanation)) => drop(track.judgements.insert(*node, explanation.into())),
+                    PlacementReason::Promoted(_) => {}
                     _ => drop(track.judgements.remove(node)),
                 }
                 let mode = live.cluster().agents.get(agent).and_then(|agent| Some(agent.moving?.mode));
@@ -302,13 +302,13 @@ impl History {
             }
             Decision::Pending(agent, explanation) => {
                 let why = &mut self.tracks.entry(*agent).or_default().why;
-                (why.here, why.judgement) = (Some(entry.clone()), explanation.as_ref().map(Judgement::from));
+                (why.here, why.judgement) = (Some(entry.clone()), explanation.as_ref().map(PlacementScores::from));
             }
             Decision::Resumed(node, agent, _) => self.tracks.entry(*agent).or_default().on_resumed(*node, entry),
             Decision::Aborted(agent, ..) => {
                 self.moving(*agent).into_iter().for_each(|it| it.end("aborted", entry.time))
             }
-            Decision::Reported(node, agent, Fact::Cleaned(_)) => {
+            Decision::Reported(node, agent, CompletedStep::Cleaned(_)) => {
                 self.moving(*agent)
                     .filter(|it| it.from == node.0)
                     .into_iter()
@@ -334,7 +334,7 @@ impl History {
     fn on_event(&mut self, node: NodeId, event: &Event, now: u32) -> bool {
         match event {
             // Every watcher has its own verdict. The suspicion already quotes the decisive one.
-            Event::Judged(_) | Event::Heard(_) => return false,
+            Event::Detected(_) | Event::Gossiped(_) => return false,
             Event::Began(agent, step) => {
                 self.moving(*agent).into_iter().for_each(|it| it.reach(&step.to_string(), now))
             }
@@ -345,7 +345,7 @@ impl History {
                     recovery.serves_after = Some(*seq);
                 }
             }
-            Event::FoundDead | Event::Stranded | Event::Refused(_) | Event::Fenced(..) => {}
+            Event::FoundDead | Event::Stranded | Event::Rejected(_) | Event::Fenced(..) => {}
         }
         true
     }
@@ -356,15 +356,15 @@ impl History {
 }
 
 /// Converts a timeline line to a log entry, omitting a placement's scores.
-fn entry(time: u32, line: &Line) -> Entry {
+fn entry(time: u32, line: &TimelineEntry) -> Entry {
     let (kind, text) = match line {
         // Do not say "forever", because a later step may restart the node.
-        Line::Did(Action::Crash(node, FOREVER)) => ("action", format!("{node} loses power")),
-        Line::Did(action) => ("action", action.to_string()),
-        Line::Decided(decision) => ("decision", decision.to_string().lines().take(1).collect()),
-        Line::Node(node, event) => ("event", format!("{node} {event}")),
-        Line::Refused(refusal) => ("refusal", format!("the cluster rejects the command: {refusal}")),
-        Line::NoLeader => ("refusal", crate::agents::NO_LEADER.to_owned()),
+        TimelineEntry::Action(Action::Crash(node, FOREVER)) => ("action", format!("{node} loses power")),
+        TimelineEntry::Action(action) => ("action", action.to_string()),
+        TimelineEntry::Decided(decision) => ("decision", decision.to_string().lines().take(1).collect()),
+        TimelineEntry::Node(node, event) => ("event", format!("{node} {event}")),
+        TimelineEntry::Rejected(rejection) => ("refusal", format!("the cluster rejects the command: {rejection}")),
+        TimelineEntry::NoLeader => ("refusal", crate::agents::NO_LEADER.to_owned()),
     };
     Entry { time, kind, text }
 }

@@ -19,7 +19,7 @@ use quorumscope_federation::agent::Runtime;
 use quorumscope_federation::types::AgentId;
 
 use crate::scenario::{MAX_TIME, Player, Scenario, ScenarioError, TICK};
-use history::{History, Why};
+use history::{History, PlacementReasons};
 use scene::{Frame, Layout, Setup};
 
 /// The operations that the page needs from any run.
@@ -107,8 +107,8 @@ impl Map {
 
     /// Explains an agent's current placement and its last move.
     #[must_use]
-    pub fn why(&self, agent: u32) -> Option<&Why> {
-        self.history.why(AgentId(agent.into()))
+    pub fn placement_reasons(&self, agent: u32) -> Option<&PlacementReasons> {
+        self.history.placement_reasons(AgentId(agent.into()))
     }
 }
 

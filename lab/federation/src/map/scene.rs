@@ -4,11 +4,11 @@ use quorumscope_core::types::{NodeId, Time};
 use quorumscope_federation::cluster::Agent;
 use quorumscope_federation::detector::Phi;
 use quorumscope_federation::node::Group;
-use quorumscope_federation::types::{AgentId, Kind};
+use quorumscope_federation::types::{AgentId, NodeKind};
 use serde::Serialize;
 
 use crate::agents::script::Zones;
-use crate::agents::{Service, World, named};
+use crate::agents::{ServiceLevel, World, named};
 use crate::map::history::{Entry, History, Procedure};
 use crate::map::millis;
 use crate::scenario::{Player, Scenario, Status};
@@ -77,7 +77,7 @@ pub struct Frame<'a> {
     pub(crate) layout: Option<&'a Layout>,
     /// The leaders of the cluster group and of the data group.
     pub(crate) leaders: [Option<u32>; 2],
-    pub(crate) nodes: Vec<Node>,
+    pub(crate) nodes: Vec<MapNode>,
     pub(crate) agents: Vec<AgentView>,
     pub(crate) procedures: Vec<&'a Procedure>,
     pub(crate) log: Vec<Entry>,
@@ -90,7 +90,7 @@ pub struct Frame<'a> {
 }
 
 #[derive(Debug, Serialize)]
-pub(crate) struct Node {
+pub(crate) struct MapNode {
     pub status: Status,
     /// `on`, `paused` or `off`. The log does not know this.
     pub power: &'static str,
@@ -108,8 +108,8 @@ pub(crate) struct AgentView {
     count: u64,
     /// The node and the role of each copy.
     copies: Vec<(u32, &'static str)>,
-    writes: Option<Service>,
-    reads: Option<Service>,
+    writes: Option<ServiceLevel>,
+    reads: Option<ServiceLevel>,
 }
 
 /// Returns a time by which the nodes are up and the agents are serving. Large clusters take longer.
@@ -133,9 +133,9 @@ impl<'a> Setup<'a> {
             at: millis(it.at),
             by: it.choices.iter().map(|choice| millis(choice.by)).max().unwrap_or_default(),
             text: &it.page.text.text,
-            ask: &it.page.ask.text,
-            choices: it.page.choices.iter().map(|choice| choice.say.as_str()).collect(),
-            why: &it.page.why.text,
+            ask: &it.page.question.text,
+            choices: it.page.choices.iter().map(|choice| choice.statement.as_str()).collect(),
+            why: &it.page.explanation.text,
             source: &it.page.source,
             verdicts: verdicts(&it.page),
         });
@@ -159,17 +159,17 @@ impl Layout {
         let sites = (1..=live.machines.len() as u32).map(NodeId).map(|node| {
             let (zone, capacity) = live.site(node).unwrap_or_default();
             let kind = match cluster.roster.members().get(&node).map(|it| it.applicant.profile.kind) {
-                Some(Kind::Voter) => "voter",
-                Some(Kind::Observer) | None => "observer",
-                Some(Kind::Edge) => "edge",
+                Some(NodeKind::Voter) => "voter",
+                Some(NodeKind::Observer) | None => "observer",
+                Some(NodeKind::Edge) => "edge",
             };
-            Site { zone: zone.0, kind, room: capacity.cpu_milli / named::room(1).cpu_milli }
+            Site { zone: zone.0, kind, room: capacity.cpu_milli / named::resources_for(1).cpu_milli }
         });
         Self {
             sites: sites.collect(),
             links: watches(live).map(|(watcher, watched, _)| (watcher.0, watched.0)).collect(),
             cuts: live.cuts.iter().map(numbers).collect(),
-            alone: live.alone().map(|node| node.0).collect(),
+            alone: live.isolated_nodes().map(|node| node.0).collect(),
             topology: cluster.topology().into(),
         }
     }
@@ -215,19 +215,19 @@ fn watches(live: &World) -> impl Iterator<Item = (NodeId, NodeId, Phi)> {
 
 /// Builds the nodes' view models. Each watcher has its own φ; the map shows the leader's, or else the highest among the
 /// watchers that are up and not partitioned from the leader.
-fn nodes(live: &World) -> Vec<Node> {
+fn nodes(live: &World) -> Vec<MapNode> {
     let (cluster, leader) = (live.cluster(), live.leader(Group::Cluster));
     let (now, machines) = (live.sim.now, || (1..).map(NodeId).zip(&live.machines));
-    let place = |node: NodeId| (node.0 as usize).wrapping_sub(1);
-    let is_heard = |node| cluster.is_up(node) && leader.is_none_or(|leader| !live.are_apart(node, leader));
+    let index = |node: NodeId| (node.0 as usize).wrapping_sub(1);
+    let is_heard = |node| cluster.is_up(node) && leader.is_none_or(|leader| !live.are_partitioned(node, leader));
     let counts: Vec<bool> = machines().map(|(id, machine)| now >= machine.paused.0 && is_heard(id)).collect();
     let mut levels: Vec<Option<(bool, Phi, NodeId)>> = vec![None; counts.len()];
-    for (watcher, watched, phi) in watches(live).filter(|(watcher, ..)| counts.get(place(*watcher)) == Some(&true)) {
-        if let Some(level) = levels.get_mut(place(watched)) {
+    for (watcher, watched, phi) in watches(live).filter(|(watcher, ..)| counts.get(index(*watcher)) == Some(&true)) {
+        if let Some(level) = levels.get_mut(index(watched)) {
             *level = (*level).max(Some((leader == Some(watcher), phi, watcher)));
         }
     }
-    let nodes = machines().zip(levels).map(|((id, machine), level)| Node {
+    let nodes = machines().zip(levels).map(|((id, machine), level)| MapNode {
         status: Status::of(&cluster, id),
         power: match machine.node() {
             Some(_) if now < machine.paused.0 => "paused",

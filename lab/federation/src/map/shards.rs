@@ -8,8 +8,8 @@ use crate::map::history::Entry;
 use crate::map::scene::Setup;
 use crate::map::{Run, millis};
 use crate::scenario::{MAX_TIME, ScenarioError, ShardScenario, TICK};
-use crate::shards::{Decision, Line, Progress, World};
-use crate::sim::{self, Host, Live};
+use crate::shards::{Decision, TimelineEntry, ActiveMove, World};
+use crate::sim::{self, ReplicaHost, LiveRun};
 
 /// By this time the groups have their preferred leaders and some keys.
 const START: u32 = 1_900;
@@ -21,7 +21,7 @@ const WAITING: TimeDelta = TimeDelta::from_millis(600);
 /// One run of a scenario with the table `[shards]`.
 pub struct Shards {
     scenario: ShardScenario,
-    live: Live<World>,
+    live: LiveRun<World>,
     log: Vec<Entry>,
 }
 
@@ -38,15 +38,15 @@ pub struct Frame {
     pub(crate) up: Vec<bool>,
     /// The shard map: each range with its group.
     pub(crate) ranges: Vec<([u32; 2], String)>,
-    pub(crate) groups: Vec<Group>,
+    pub(crate) groups: Vec<GroupView>,
     /// The first move in progress, or else the latest one.
-    pub(crate) moving: Option<Moving>,
+    pub(crate) moving: Option<MoveView>,
     /// The total number of clients and the number that are waiting.
     pub(crate) clients: [usize; 2],
 }
 
 #[derive(Debug, Serialize)]
-pub(crate) struct Group {
+pub(crate) struct GroupView {
     name: String,
     voters: Vec<u32>,
     leader: Option<u32>,
@@ -57,7 +57,7 @@ pub(crate) struct Group {
 }
 
 #[derive(Debug, Serialize)]
-pub(crate) struct Moving {
+pub(crate) struct MoveView {
     range: [u32; 2],
     from: u16,
     to: u16,
@@ -78,7 +78,7 @@ impl Shards {
     /// Fails if `text` is not a valid shard scenario.
     pub fn new(text: &str) -> Result<Self, ScenarioError> {
         let scenario = ShardScenario::read(text)?;
-        Ok(Self { live: Live::new(World::new(&scenario.script)), scenario, log: Vec::new() })
+        Ok(Self { live: LiveRun::new(World::new(&scenario.script)), scenario, log: Vec::new() })
     }
 
     /// Returns the data that is constant during the run.
@@ -93,20 +93,20 @@ impl Shards {
     pub fn frame(&mut self) -> Frame {
         let (live, script, checker) = (&self.live, &self.scenario.script, self.live.checker.borrow());
         let map = checker.group(GroupId::Global).and_then(|group| group.map());
-        let is_open = |it: &&Progress| map.iter().flat_map(|map| map.moves()).any(|open| open.id == it.order.id);
+        let is_open = |it: &&ActiveMove| map.iter().flat_map(|map| map.moves()).any(|open| open.id == it.order.id);
         let open = live.driven.values().find(is_open);
-        let moving = open.or(live.driven.values().next_back()).map(|&Progress { order, driver, stage, .. }| {
+        let moving = open.or(live.driven.values().next_back()).map(|&ActiveMove { order, driver, stage, .. }| {
             let outcome = if checker.installed.contains(&order.id) { "done" } else { "refused" };
             let (range, from, to, outcome) =
                 (ends(order.range), order.from, order.to, open.is_none().then_some(outcome));
-            Moving { range, from, to, driver: driver.0, stage: stage.name(), outcome }
+            MoveView { range, from, to, driver: driver.0, stage: stage.name(), outcome }
         });
         let groups = script.groups.iter().filter_map(|(id, voters)| {
             let store = &checker.group(*id)?.store;
             let (frozen, arriving) = store.in_transit();
             let served = store.served().map(|range| (Some(range), "served"));
             let parts = served.chain([(frozen, "frozen"), (arriving, "arriving")]);
-            Some(Group {
+            Some(GroupView {
                 name: id.to_string(),
                 voters: voters.iter().map(|node| node.0).collect(),
                 leader: sim::leader(live.hosts.values(), *id).map(|node| node.0),
@@ -121,7 +121,7 @@ impl Shards {
             over: self.is_over(),
             hurried: open.is_some_and(|it| live.now() < it.since + HURRY),
             violation: live.violation().map(|it| (it.invariant.to_string(), it.detail.clone())),
-            up: (1..=script.nodes()).map(|node| live.hosts.get(&NodeId(node)).is_some_and(Host::is_up)).collect(),
+            up: (1..=script.nodes()).map(|node| live.hosts.get(&NodeId(node)).is_some_and(ReplicaHost::is_up)).collect(),
             ranges: map.iter().flat_map(|map| map.ranges()).map(|(range, id)| (ends(range), id.to_string())).collect(),
             groups: groups.collect(),
             moving,
@@ -145,9 +145,9 @@ impl Run for Shards {
         self.live.run_until(self.live.now() + TICK);
         for (_, line) in &self.live.sim.lines[known..] {
             let (kind, text) = match line {
-                Line::Did(action) => ("action", format!("{action:#}")),
-                Line::Drives(node, order) => ("event", format!("{node} coordinates {order}")),
-                Line::Decided(group, decision) => {
+                TimelineEntry::Action(action) => ("action", format!("{action:#}")),
+                TimelineEntry::Drives(node, order) => ("event", format!("{node} coordinates {order}")),
+                TimelineEntry::Decided(group, decision) => {
                     let kind = if matches!(decision, Decision::Declined(_)) { "refusal" } else { "decision" };
                     let who = if *group == GroupId::Global { "the global group".into() } else { group.to_string() };
                     (kind, format!("{who} {decision}"))

@@ -1,7 +1,7 @@
 //! Tests of the lessons' answers and of the map's explanations of migrations and recoveries.
 
 use quorumscope_federation::shard;
-use quorumscope_lesson::Word;
+use quorumscope_lesson::SpannedString;
 
 use super::*;
 use crate::agents::{Options, named};
@@ -38,12 +38,12 @@ fn answers(lesson: &str) -> Vec<String> {
     let next = questions.iter().skip(1).map(|question| question.at).chain([end]);
     let answers = questions.iter().zip(next).enumerate().map(|(number, (question, next))| {
         let (choice, time) =
-            map.player.answer(number).unwrap_or_else(|| panic!("no answer to: {}", question.page.ask.text));
+            map.player.answer(number).unwrap_or_else(|| panic!("no answer to: {}", question.page.question.text));
         assert!(time <= next, "the run gives away the next question");
         // The numbers in these lessons are the federation's constants, which no fact states.
-        let is_name = |word: &Word| word.text.starts_with(char::is_alphabetic);
-        assert_eq!(question.page.unbacked(choice).into_iter().find(is_name), None, "no event names it");
-        question.page.choices[choice].say.clone()
+        let is_name = |word: &SpannedString| word.text.starts_with(char::is_alphabetic);
+        assert_eq!(question.page.unverified(choice).into_iter().find(is_name), None, "no event names it");
+        question.page.choices[choice].statement.clone()
     });
     answers.collect()
 }
@@ -84,9 +84,9 @@ fn crash_raises_phi_and_recovery_is_explained() {
     let (recovery, reached) = procedure(&map, 1, "recovery");
     assert_eq!((recovery.from, recovery.outcome), (4, Some("done")));
     assert_eq!(reached, "suspend confirm reassign recover resume");
-    let why = map.why(1).unwrap();
-    let story: Vec<_> = why.moved.iter().map(|entry| &entry.text[..10]).collect();
-    assert_eq!(story, ["n4 is susp", "n4 is down", "a1 is plac"]);
+    let why = map.placement_reasons(1).unwrap();
+    let timeline: Vec<_> = why.moved.iter().map(|entry| &entry.text[..10]).collect();
+    assert_eq!(timeline, ["n4 is susp", "n4 is down", "a1 is plac"]);
     let judgement = why.judgement.as_ref().unwrap();
     assert_eq!(Some(judgement.scores[0].0), recovery.to);
     assert!(judgement.filtered.contains(&("is not up".into(), vec![4])));
@@ -101,7 +101,7 @@ fn migration_step_order_depends_on_mode() {
         let (moved, reached) = procedure(&map, 1, mode);
         assert!(reached.starts_with(order) && moved.steps.iter().all(|(_, time)| time.is_some()), "{reached}");
         assert_eq!((moved.to, moved.outcome), (Some(9), Some("done")));
-        let why = map.why(1).unwrap();
+        let why = map.placement_reasons(1).unwrap();
         assert!(why.judgement.is_none() && why.here.as_ref().unwrap().text.ends_with("at the operator's request"));
     }
 }
@@ -111,7 +111,7 @@ fn automatic_migration_reports_its_cause() {
     for (script, cause) in [("node-leaves", "n4"), ("host-returns", "a1")] {
         let mut map = map(&format!("script = '{script}'"));
         map.run_until(12_000);
-        let moved = &map.why(1).unwrap().moved;
+        let moved = &map.placement_reasons(1).unwrap().moved;
         assert!(moved.len() == 3 && moved[0].text.contains(cause) && moved[2].text.contains("has moved"), "{moved:?}");
     }
 }

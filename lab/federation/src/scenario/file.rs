@@ -4,10 +4,10 @@ use serde::Deserialize;
 use toml::Spanned;
 
 use super::Status;
-use crate::agents::Service;
+use crate::agents::ServiceLevel;
 
 /// A string value with its position: a name, a time or a keyword.
-pub(super) type Word = Spanned<String>;
+pub(super) type SpannedString = Spanned<String>;
 
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -15,17 +15,17 @@ pub(super) struct File {
     pub name: String,
     pub about: String,
     pub seed: Option<u64>,
-    pub script: Option<Word>,
+    pub script: Option<SpannedString>,
     pub nodes: Option<Spanned<u32>>,
     pub zones: Option<Spanned<u32>>,
     pub voters: Option<Spanned<u32>>,
     pub edges: Option<Spanned<u32>>,
     pub room: Option<Spanned<u32>>,
-    pub regions: Vec<Spanned<Vec<Word>>>,
-    pub topology: Option<Word>,
+    pub regions: Vec<Spanned<Vec<SpannedString>>>,
+    pub topology: Option<SpannedString>,
     #[serde(rename = "rule-off", alias = "without")]
-    pub without: Vec<Word>,
-    pub until: Option<Word>,
+    pub without: Vec<SpannedString>,
+    pub until: Option<SpannedString>,
     pub agent: Vec<Spanned<Agent>>,
     pub step: Vec<Spanned<Step>>,
     pub expect: Vec<Spanned<Expect>>,
@@ -35,66 +35,66 @@ pub(super) struct File {
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Agent {
     pub replicas: Option<Spanned<u32>>,
-    pub zone: Option<Word>,
-    pub kind: Option<Word>,
-    pub data: Option<Word>,
-    pub beside: Option<Word>,
+    pub zone: Option<SpannedString>,
+    pub kind: Option<SpannedString>,
+    pub data: Option<SpannedString>,
+    pub beside: Option<SpannedString>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Step {
-    pub at: Word,
-    pub during: Option<Word>,
-    pub crash: Option<Word>,
-    pub restart: Option<Word>,
-    pub pause: Option<Word>,
-    pub stall: Option<Word>,
-    pub delay: Option<Word>,
+    pub at: SpannedString,
+    pub during: Option<SpannedString>,
+    pub crash: Option<SpannedString>,
+    pub restart: Option<SpannedString>,
+    pub pause: Option<SpannedString>,
+    pub stall: Option<SpannedString>,
+    pub delay: Option<SpannedString>,
     #[serde(rename = "for")]
-    pub lasts: Option<Word>,
-    pub cut: Option<Word>,
+    pub lasts: Option<SpannedString>,
+    pub cut: Option<SpannedString>,
     #[serde(default)]
     pub heal: bool,
     #[serde(rename = "move")]
     pub migrate: Option<Move>,
     pub start: Option<Start>,
-    pub end: Option<Word>,
-    pub quarantine: Option<Word>,
-    pub leave: Option<Word>,
-    pub join: Option<Word>,
-    pub promote: Option<Word>,
-    pub demote: Option<Word>,
+    pub end: Option<SpannedString>,
+    pub quarantine: Option<SpannedString>,
+    pub leave: Option<SpannedString>,
+    pub join: Option<SpannedString>,
+    pub promote: Option<SpannedString>,
+    pub demote: Option<SpannedString>,
     #[serde(rename = "lose-disk")]
-    pub lose_disk: Option<Word>,
+    pub lose_disk: Option<SpannedString>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Move {
-    pub agent: Word,
-    pub to: Option<Word>,
-    pub mode: Option<Word>,
+    pub agent: SpannedString,
+    pub to: Option<SpannedString>,
+    pub mode: Option<SpannedString>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Start {
     pub replicas: Option<Spanned<u32>>,
-    pub zone: Option<Word>,
+    pub zone: Option<SpannedString>,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Expect {
-    pub at: Option<Word>,
-    pub by: Option<Word>,
-    pub node: Option<Word>,
+    pub at: Option<SpannedString>,
+    pub by: Option<SpannedString>,
+    pub node: Option<SpannedString>,
     pub is: Option<Status>,
-    pub agent: Option<Word>,
-    pub on: Option<Word>,
+    pub agent: Option<SpannedString>,
+    pub on: Option<SpannedString>,
     pub epoch: Option<u64>,
-    pub writes: Option<Service>,
-    pub reads: Option<Service>,
-    pub leader: Option<Word>,
+    pub writes: Option<ServiceLevel>,
+    pub reads: Option<ServiceLevel>,
+    pub leader: Option<SpannedString>,
 }

@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use quorumscope_core::types::{NodeId, Time, TimeDelta};
 use quorumscope_federation::agent::Runtime;
-use quorumscope_federation::cluster::{Agent, Cluster, Health};
+use quorumscope_federation::cluster::{Agent, ClusterState, Health};
 use quorumscope_federation::join::Departure;
 use quorumscope_federation::node::Group;
 use quorumscope_federation::rules::{Rule, Rules};
@@ -26,8 +26,8 @@ use serde::{Deserialize, Serialize};
 pub use shards::ShardScenario;
 
 use crate::agents::script::Zones;
-use crate::agents::{Options, Report, Script, Service, World};
-use crate::sim::Live;
+use crate::agents::{Options, Report, Script, ServiceLevel, World};
+use crate::sim::LiveRun;
 
 /// The maximum size of a scenario file, in bytes.
 pub const MAX_BYTES: usize = 64 << 10;
@@ -98,20 +98,20 @@ pub enum Fact {
     /// The node has this status according to the cluster log.
     Status(NodeId, Status),
     /// The cluster log assigns the agent to a node in this place.
-    Holder(AgentId, Place),
+    Holder(AgentId, Location),
     /// The agent has this epoch according to the cluster log.
     Epoch(AgentId, Epoch),
     /// The client that writes to the agent observes this level of service.
-    Writes(AgentId, Service),
+    Writes(AgentId, ServiceLevel),
     /// The client that reads from the agent observes this level of service.
-    Reads(AgentId, Service),
+    Reads(AgentId, ServiceLevel),
     /// The cluster group's leader is in this place.
-    Leader(Place),
+    Leader(Location),
 }
 
 /// A node, a zone, a region, or `none`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct Location {
     /// The name used in the file.
     pub name: String,
     /// The nodes that the name refers to. Empty for `none`.
@@ -139,7 +139,7 @@ pub enum Status {
 impl Status {
     /// Returns the status of `node`. A node that has never been up is `Down`.
     #[must_use]
-    pub fn of(cluster: &Cluster, node: NodeId) -> Self {
+    pub fn of(cluster: &ClusterState, node: NodeId) -> Self {
         match cluster.members.get(&node).map(|member| member.health).unwrap_or_default() {
             _ if cluster.roster.members().get(&node).is_some_and(|it| it.quarantined) => Self::Quarantined,
             _ if cluster.roster.departure(node) == Some(Departure::Left) => Self::Left,
@@ -154,14 +154,14 @@ impl Status {
 impl Fact {
     fn holds(&self, live: &World) -> bool {
         let is_in =
-            |node: Option<NodeId>, place: &Place| node.map_or(place.nodes.is_empty(), |it| place.nodes.contains(&it));
+            |node: Option<NodeId>, location: &Location| node.map_or(location.nodes.is_empty(), |it| location.nodes.contains(&it));
         match self {
             Self::Status(node, status) => Status::of(&live.cluster(), *node) == *status,
-            Self::Holder(agent, place) => is_in(live.cluster().agents.get(agent).and_then(Agent::holder), place),
+            Self::Holder(agent, location) => is_in(live.cluster().agents.get(agent).and_then(Agent::holder), location),
             Self::Epoch(agent, epoch) => live.cluster().agents.get(agent).is_some_and(|it| it.epoch == *epoch),
             Self::Writes(agent, service) => live.service(*agent, false) == Some(*service),
             Self::Reads(agent, service) => live.service(*agent, true) == Some(*service),
-            Self::Leader(place) => is_in(live.leader(Group::Cluster), place),
+            Self::Leader(location) => is_in(live.leader(Group::Cluster), location),
         }
     }
 }
@@ -171,13 +171,13 @@ impl Display for Fact {
         let word = |value: &dyn fmt::Debug| format!("{value:?}").to_lowercase();
         match self {
             Self::Status(node, status) => write!(f, "{node} is {}", word(status)),
-            Self::Holder(agent, place) if place.nodes.is_empty() => write!(f, "{agent} has no host"),
-            Self::Holder(agent, place) => write!(f, "{agent} is on {}", place.name),
+            Self::Holder(agent, location) if location.nodes.is_empty() => write!(f, "{agent} has no host"),
+            Self::Holder(agent, location) => write!(f, "{agent} is on {}", location.name),
             Self::Epoch(agent, epoch) => write!(f, "{agent} is in {epoch}"),
             Self::Writes(agent, service) => write!(f, "writes to {agent} are {}", word(service)),
             Self::Reads(agent, service) => write!(f, "reads of {agent} are {}", word(service)),
-            Self::Leader(place) if place.nodes.is_empty() => f.write_str("no node leads"),
-            Self::Leader(place) => write!(f, "{} leads", place.name),
+            Self::Leader(location) if location.nodes.is_empty() => f.write_str("no node leads"),
+            Self::Leader(location) => write!(f, "{} leads", location.name),
         }
     }
 }
@@ -193,7 +193,7 @@ impl Display for Expectation {
 /// Runs a scenario and evaluates its expectations.
 pub struct Player {
     scenario: Scenario,
-    pub(crate) live: Live<World>,
+    pub(crate) live: LiveRun<World>,
     /// When each expectation was met.
     met: Vec<Option<Time>>,
     /// For each question, the choice that came true first, and when.
@@ -205,7 +205,7 @@ impl Player {
     #[must_use]
     pub fn new(scenario: Scenario, runtime: Arc<dyn Runtime>) -> Self {
         let rules = scenario.without.iter().copied().fold(Rules::default(), Rules::without);
-        let live = Live::new(World::new(&scenario.script, &Options { rules, tell: true, runtime }));
+        let live = LiveRun::new(World::new(&scenario.script, &Options { rules, timeline: true, runtime }));
         let (met, answers) = (vec![None; scenario.expectations.len()], vec![None; scenario.questions.len()]);
         Self { scenario, live, met, answers }
     }

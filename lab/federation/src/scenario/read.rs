@@ -3,17 +3,17 @@
 use core::ops::RangeInclusive;
 
 use quorumscope_core::types::{NodeId, Time, TimeDelta};
-use quorumscope_federation::cluster::{Mode, Spec};
-use quorumscope_federation::node::Step;
+use quorumscope_federation::cluster::{MigrationMode, Spec};
+use quorumscope_federation::node::MigrationStep;
 use quorumscope_federation::topology::Topology;
-use quorumscope_federation::types::{AgentId, Epoch, Kind, Zone};
+use quorumscope_federation::types::{AgentId, Epoch, NodeKind, Zone};
 use quorumscope_lesson::Lesson;
 use serde::de::DeserializeOwned;
 use toml::Spanned;
 
-use super::file::{self, File, Word};
+use super::file::{self, File, SpannedString};
 use super::lesson;
-use super::{Expectation, Fact, MAX_BYTES, MAX_TIME, Place, Scenario, ScenarioError, TICK};
+use super::{Expectation, Fact, MAX_BYTES, MAX_TIME, Location, Scenario, ScenarioError, TICK};
 use crate::agents::script::{Action, Invitation, LEADER, When, Zones};
 use crate::agents::{Script, named};
 use crate::sim::{FOREVER, Stall};
@@ -25,11 +25,11 @@ const MAX_ZONES: u32 = 6;
 const MAX_AGENTS: usize = 32;
 const MAX_STEPS: usize = 10_000;
 /// If `until` is not set, a run continues for this long after its last step.
-pub(super) const AFTERMATH: TimeDelta = TimeDelta::from_secs(10);
+pub(super) const DEFAULT_TAIL: TimeDelta = TimeDelta::from_secs(10);
 
 const TOPOLOGIES: [(&str, Topology); 3] =
     [("mesh", Topology::Mesh), ("hub-and-spoke", Topology::HubAndSpoke), ("gossip", Topology::Gossip)];
-const KINDS: [(&str, Kind); 2] = [("observer", Kind::Observer), ("edge", Kind::Edge)];
+const KINDS: [(&str, NodeKind); 2] = [("observer", NodeKind::Observer), ("edge", NodeKind::Edge)];
 const INVITATIONS: [(&str, Invitation); 5] = [
     ("valid", Invitation::Valid),
     ("stolen", Invitation::Stolen),
@@ -37,15 +37,15 @@ const INVITATIONS: [(&str, Invitation); 5] = [
     ("forged", Invitation::Forged),
     ("foreign", Invitation::Foreign),
 ];
-const MODES: [(&str, Mode); 2] = [("live", Mode::Live), ("stop-start", Mode::StopStart)];
+const MODES: [(&str, MigrationMode); 2] = [("live", MigrationMode::Live), ("stop-start", MigrationMode::StopStart)];
 
 /// An error message with its byte offset in the file.
-pub(super) struct Wrong(pub usize, pub String);
+pub(super) struct ParseError(pub usize, pub String);
 
-pub(super) type Read<T> = Result<T, Wrong>;
+pub(super) type ParseResult<T> = Result<T, ParseError>;
 
-pub(super) fn wrong<T>(at: &Spanned<T>, message: impl Into<String>) -> Wrong {
-    Wrong(at.span().start, message.into())
+pub(super) fn error_at<T>(at: &Spanned<T>, message: impl Into<String>) -> ParseError {
+    ParseError(at.span().start, message.into())
 }
 
 impl Scenario {
@@ -55,28 +55,28 @@ impl Scenario {
     /// Returns the first error in the file, with its position.
     pub fn read(text: &str) -> Result<Self, ScenarioError> {
         let read =
-            if Lesson::is_meant(text) { lesson::read(text) } else { parse(text).and_then(|file| scenario(&file)) };
+            if Lesson::is_lesson(text) { lesson::read(text) } else { parse(text).and_then(|file| scenario(&file)) };
         read.map_err(|error| located(text, error))
     }
 }
 
-pub(super) fn located(text: &str, Wrong(at, message): Wrong) -> ScenarioError {
+pub(super) fn located(text: &str, ParseError(at, message): ParseError) -> ScenarioError {
     let before = text.get(..at).unwrap_or_default();
     let column = before.chars().rev().take_while(|letter| *letter != '\n').count() + 1;
     ScenarioError { line: before.matches('\n').count() + 1, column, message }
 }
 
-pub(super) fn parse<T: DeserializeOwned>(text: &str) -> Read<T> {
+pub(super) fn parse<T: DeserializeOwned>(text: &str) -> ParseResult<T> {
     if text.len() > MAX_BYTES {
-        return Err(Wrong(0, format!("a scenario must not exceed {MAX_BYTES} bytes")));
+        return Err(ParseError(0, format!("a scenario must not exceed {MAX_BYTES} bytes")));
     }
     if text.trim().is_empty() {
-        return Err(Wrong(0, "the file is empty: start with a line such as nodes = 9".into()));
+        return Err(ParseError(0, "the file is empty: start with a line such as nodes = 9".into()));
     }
-    toml::from_str(text).map_err(|error| Wrong(error.span().map_or(0, |span| span.start), error.message().into()))
+    toml::from_str(text).map_err(|error| ParseError(error.span().map_or(0, |span| span.start), error.message().into()))
 }
 
-pub(super) fn scenario(file: &File) -> Read<Scenario> {
+pub(super) fn scenario(file: &File) -> ParseResult<Scenario> {
     let mut script = match &file.script {
         Some(name) => written(file, name)?,
         None => cluster(file)?,
@@ -85,13 +85,13 @@ pub(super) fn scenario(file: &File) -> Read<Scenario> {
     if let Some(name) = &file.topology {
         script.topology = Some(one_of(name, &TOPOLOGIES)?);
         if script.topology == Some(Topology::Mesh) && script.founders.len() > MAX_MESH {
-            return Err(wrong(name, format!("a mesh can have at most {MAX_MESH} nodes: choose another topology")));
+            return Err(error_at(name, format!("a mesh can have at most {MAX_MESH} nodes: choose another topology")));
         }
     }
     let starts = file.step.iter().filter(|step| step.get_ref().start.is_some());
     let new = file.agent.iter().map(Spanned::span).chain(starts.map(Spanned::span));
     if let Some(span) = new.clone().nth(MAX_AGENTS - script.agents.len()) {
-        return Err(Wrong(span.start, format!("a scenario can have at most {MAX_AGENTS} agents")));
+        return Err(ParseError(span.start, format!("a scenario can have at most {MAX_AGENTS} agents")));
     }
     let zones = script.founders.iter().map(|(zone, _)| *zone).collect();
     let mut names = Names { zones, regions: Vec::new(), agents: script.agents.len() + new.count() };
@@ -109,51 +109,51 @@ pub(super) fn scenario(file: &File) -> Read<Scenario> {
         if step.get_ref().join.is_some() {
             names.zones.extend(names.zones.last().copied());
             if names.zones.len() > MAX_NODES as usize {
-                return Err(wrong(step, format!("a scenario can have at most {MAX_NODES} nodes")));
+                return Err(error_at(step, format!("a scenario can have at most {MAX_NODES} nodes")));
             }
         }
         if script.steps.len() > MAX_STEPS {
-            return Err(wrong(
+            return Err(error_at(
                 step,
                 format!("the steps affect more than {MAX_STEPS} nodes in total: remove some steps"),
             ));
         }
     }
-    let expectations: Vec<_> = file.expect.iter().map(|it| names.expectation(it)).collect::<Read<_>>()?;
+    let expectations: Vec<_> = file.expect.iter().map(|it| names.expectation(it)).collect::<ParseResult<_>>()?;
 
     let last_step = script.steps.iter().map(|(when, _)| when.latest()).max().unwrap_or_default();
-    let until = file.until.as_ref().map_or(Ok(last_step + AFTERMATH), time)?;
+    let until = file.until.as_ref().map_or(Ok(last_step + DEFAULT_TAIL), time)?;
     let end = expectations.iter().map(|it| it.by).fold(until.max(last_step), Time::max).min(MAX_TIME);
-    let rule = |name: &Word| name.get_ref().parse().map_err(|error| wrong(name, format!("{error}")));
-    let without = file.without.iter().map(rule).collect::<Read<_>>()?;
+    let rule = |name: &SpannedString| name.get_ref().parse().map_err(|error| error_at(name, format!("{error}")));
+    let without = file.without.iter().map(rule).collect::<ParseResult<_>>()?;
     let (name, about) = (file.name.clone(), file.about.clone());
     Ok(Scenario { name, about, script, regions: names.regions, without, expectations, questions: Vec::new(), end })
 }
 
-fn written(file: &File, name: &Word) -> Read<Script> {
+fn written(file: &File, name: &SpannedString) -> ParseResult<Script> {
     if let Some(size) = [&file.nodes, &file.zones, &file.voters, &file.edges, &file.room].into_iter().flatten().next() {
-        return Err(wrong(size, "`script` defines its own cluster: remove this key"));
+        return Err(error_at(size, "`script` defines its own cluster: remove this key"));
     }
-    let unknown = || wrong(name, format!("unknown script: expected a rule name, or {}", named::EXAMPLES.join(", ")));
+    let unknown = || error_at(name, format!("unknown script: expected a rule name, or {}", named::EXAMPLES.join(", ")));
     let script = named::script(name.get_ref()).ok_or_else(unknown)?;
     if !script.regions.is_empty() {
-        return Err(wrong(name, "this script uses several clusters: run it with `quorumscope federation run`"));
+        return Err(error_at(name, "this script uses several clusters: run it with `quorumscope federation run`"));
     }
     if !script.routes.is_empty() {
-        return Err(wrong(name, "this script uses agent messages: run it with `quorumscope federation run`"));
+        return Err(error_at(name, "this script uses agent messages: run it with `quorumscope federation run`"));
     }
     Ok(script)
 }
 
 /// Builds the cluster, assigning nodes to zones round-robin. The first nodes are voters and host no agents; the last
 /// are edge nodes.
-fn cluster(file: &File) -> Read<Script> {
+fn cluster(file: &File) -> ParseResult<Script> {
     let nodes = number(&file.nodes, 9, 4..=MAX_NODES)?;
     let zones = number(&file.zones, 3, 1..=MAX_ZONES.min(nodes))?;
     let voters = number(&file.voters, 3, 1..=7.min(nodes - 1))?;
     let edges = number(&file.edges, 0, 0..=nodes - voters)?;
     let room = number(&file.room, 2, 1..=4)?;
-    let founder = |place| (Zone(place % zones + 1), named::room(if place < voters { 0 } else { room }));
+    let founder = |location| (Zone(location % zones + 1), named::resources_for(if location < voters { 0 } else { room }));
     Ok(Script {
         founders: (0..nodes).map(founder).collect(),
         cluster_voters: (1..=voters).map(NodeId).collect(),
@@ -163,50 +163,50 @@ fn cluster(file: &File) -> Read<Script> {
         agents: Vec::new(),
         clients: Vec::new(),
         directory: true,
-        ..named::calm()
+        ..named::fault_free()
     })
 }
 
-pub(super) fn number(given: &Option<Spanned<u32>>, default: u32, range: RangeInclusive<u32>) -> Read<u32> {
+pub(super) fn number(given: &Option<Spanned<u32>>, default: u32, range: RangeInclusive<u32>) -> ParseResult<u32> {
     match given {
         None => Ok(default),
         Some(number) if range.contains(number.get_ref()) => Ok(*number.get_ref()),
-        Some(number) => Err(wrong(number, format!("expected a number from {} to {}", range.start(), range.end()))),
+        Some(number) => Err(error_at(number, format!("expected a number from {} to {}", range.start(), range.end()))),
     }
 }
 
-pub(super) fn one_of<T: Copy>(word: &Word, choices: &[(impl AsRef<str>, T)]) -> Read<T> {
+pub(super) fn one_of<T: Copy>(word: &SpannedString, choices: &[(impl AsRef<str>, T)]) -> ParseResult<T> {
     let found = choices.iter().find(|(name, _)| name.as_ref() == word.get_ref());
     let names = || choices.iter().map(|(name, _)| name.as_ref()).collect::<Vec<_>>().join(", ");
-    found.map(|(_, value)| *value).ok_or_else(|| wrong(word, format!("expected one of: {}", names())))
+    found.map(|(_, value)| *value).ok_or_else(|| error_at(word, format!("expected one of: {}", names())))
 }
 
-pub(super) fn time(word: &Word) -> Read<Time> {
+pub(super) fn time(word: &SpannedString) -> ParseResult<Time> {
     let span =
         word.get_ref().trim_start_matches('+').parse::<TimeDelta>().ok().filter(|span| span.0.is_multiple_of(TICK.0));
     let time = span.map(|span| Time(span.0)).filter(|time| (Time(TICK.0)..=MAX_TIME).contains(time));
-    time.ok_or_else(|| wrong(word, "expected a time from \"1ms\" to \"600s\", in whole milliseconds"))
+    time.ok_or_else(|| error_at(word, "expected a time from \"1ms\" to \"600s\", in whole milliseconds"))
 }
 
-fn when(step: &file::Step) -> Read<When> {
-    let steps = Step::ALL.map(|step| (step.to_string(), step));
+fn when(step: &file::Step) -> ParseResult<When> {
+    let steps = MigrationStep::ALL.map(|step| (step.to_string(), step));
     Ok(When::new(time(&step.at)?, optional(&step.during, |during| one_of(during, &steps))?))
 }
 
-pub(super) fn optional<T>(word: &Option<Word>, read: impl FnOnce(&Word) -> Read<T>) -> Read<Option<T>> {
+pub(super) fn optional<T>(word: &Option<SpannedString>, read: impl FnOnce(&SpannedString) -> ParseResult<T>) -> ParseResult<Option<T>> {
     word.as_ref().map(read).transpose()
 }
 
 /// Parses the extra sync latency of a stalled disk. `None` means that the disk hangs.
-pub(super) fn delay(stall: &Option<Word>, delay: &Option<Word>) -> Read<Option<TimeDelta>> {
+pub(super) fn delay(stall: &Option<SpannedString>, delay: &Option<SpannedString>) -> ParseResult<Option<TimeDelta>> {
     optional(delay, |delay| match stall {
         Some(_) => Ok(TimeDelta(time(delay)?.0)),
-        None => Err(wrong(delay, "only `stall` takes a delay: remove this key")),
+        None => Err(error_at(delay, "only `stall` takes a delay: remove this key")),
     })
 }
 
 /// Parses the number in a name such as `n4`. Returns `None` unless it is in `1..=count`.
-pub(super) fn numbered(word: &Word, letter: char, count: usize) -> Option<u32> {
+pub(super) fn numbered(word: &SpannedString, letter: char, count: usize) -> Option<u32> {
     word.get_ref().strip_prefix(letter)?.parse().ok().filter(|number| (1..=count).contains(&(*number as usize)))
 }
 
@@ -219,42 +219,42 @@ struct Names {
 }
 
 impl Names {
-    fn node(&self, word: &Word) -> Read<NodeId> {
+    fn node(&self, word: &SpannedString) -> ParseResult<NodeId> {
         let count = self.zones.len();
         numbered(word, 'n', count)
             .map(NodeId)
-            .ok_or_else(|| wrong(word, format!("expected a node from n1 to n{count}")))
+            .ok_or_else(|| error_at(word, format!("expected a node from n1 to n{count}")))
     }
 
     /// Resolves a node name, or `leader` for whichever node is leader when the step runs.
-    fn victim(&self, word: &Word) -> Read<NodeId> {
+    fn victim(&self, word: &SpannedString) -> ParseResult<NodeId> {
         match word.get_ref().as_str() {
             "leader" => Ok(LEADER),
-            _ => self.node(word).map_err(|Wrong(at, message)| Wrong(at, message + ", or leader")),
+            _ => self.node(word).map_err(|ParseError(at, message)| ParseError(at, message + ", or leader")),
         }
     }
 
-    fn agent(&self, word: &Word) -> Read<AgentId> {
-        let unknown = || wrong(word, format!("unknown agent: the scenario has {}, numbered from a1", self.agents));
+    fn agent(&self, word: &SpannedString) -> ParseResult<AgentId> {
+        let unknown = || error_at(word, format!("unknown agent: the scenario has {}, numbered from a1", self.agents));
         numbered(word, 'a', self.agents).map(|number| AgentId(number.into())).ok_or_else(unknown)
     }
 
-    fn zone(&self, word: &Word) -> Read<Zone> {
+    fn zone(&self, word: &SpannedString) -> ParseResult<Zone> {
         let count = self.zones.iter().max().map_or(0, |zone| zone.0 as usize);
-        numbered(word, 'z', count).map(Zone).ok_or_else(|| wrong(word, format!("expected a zone from z1 to z{count}")))
+        numbered(word, 'z', count).map(Zone).ok_or_else(|| error_at(word, format!("expected a zone from z1 to z{count}")))
     }
 
     /// Resolves a zone or region name to its zones.
-    fn area(&self, word: &Word) -> Read<Zones> {
+    fn area(&self, word: &SpannedString) -> ParseResult<Zones> {
         if !word.get_ref().starts_with('r') {
             return Ok(Zones::of([self.zone(word)?]));
         }
         let region = numbered(word, 'r', self.regions.len()).and_then(|number| self.regions.get(number as usize - 1));
-        region.copied().ok_or_else(|| wrong(word, format!("unknown region: `regions` lists {}", self.regions.len())))
+        region.copied().ok_or_else(|| error_at(word, format!("unknown region: `regions` lists {}", self.regions.len())))
     }
 
     /// Resolves a node, zone or region name to its nodes.
-    fn nodes(&self, word: &Word) -> Read<Vec<NodeId>> {
+    fn nodes(&self, word: &SpannedString) -> ParseResult<Vec<NodeId>> {
         if !is_area(word) {
             return Ok(vec![self.node(word)?]);
         }
@@ -262,21 +262,21 @@ impl Names {
         Ok((1..).map(NodeId).zip(&self.zones).filter(|(_, zone)| area.contains(**zone)).map(|(id, _)| id).collect())
     }
 
-    fn place(&self, word: &Word) -> Read<Place> {
+    fn location(&self, word: &SpannedString) -> ParseResult<Location> {
         let name = word.get_ref().clone();
-        Ok(Place { nodes: if name == "none" { Vec::new() } else { self.nodes(word)? }, name })
+        Ok(Location { nodes: if name == "none" { Vec::new() } else { self.nodes(word)? }, name })
     }
 
-    fn add_region(&mut self, region: &Spanned<Vec<Word>>) -> Read<()> {
-        let zones = Zones::of(region.get_ref().iter().map(|zone| self.zone(zone)).collect::<Read<Vec<_>>>()?);
+    fn add_region(&mut self, region: &Spanned<Vec<SpannedString>>) -> ParseResult<()> {
+        let zones = Zones::of(region.get_ref().iter().map(|zone| self.zone(zone)).collect::<ParseResult<Vec<_>>>()?);
         if zones.0 == 0 || self.regions.iter().any(|other| other.0 & zones.0 != 0) {
-            return Err(wrong(region, "a region needs at least one zone, and a zone can be in only one region"));
+            return Err(error_at(region, "a region needs at least one zone, and a zone can be in only one region"));
         }
         self.regions.push(zones);
         Ok(())
     }
 
-    fn spec(&self, number: u32, agent: &file::Agent) -> Read<Spec> {
+    fn spec(&self, number: u32, agent: &file::Agent) -> ParseResult<Spec> {
         Ok(Spec {
             replicas: replicas(&agent.replicas)?,
             zone: optional(&agent.zone, |zone| self.zone(zone))?,
@@ -287,31 +287,31 @@ impl Names {
         })
     }
 
-    fn actions(&self, table: &Spanned<file::Step>) -> Read<Vec<Action>> {
+    fn actions(&self, table: &Spanned<file::Step>) -> ParseResult<Vec<Action>> {
         let step = table.get_ref();
         let lasts = optional(&step.lasts, time)?.map(|time| TimeDelta(time.0));
-        let each = |word: &Word, action: &dyn Fn(NodeId) -> Action| -> Read<Vec<Action>> {
+        let each = |word: &SpannedString, action: &dyn Fn(NodeId) -> Action| -> ParseResult<Vec<Action>> {
             let nodes = if is_area(word) { self.nodes(word)? } else { vec![self.victim(word)?] };
             Ok(nodes.into_iter().map(action).collect())
         };
-        let cut = |word: &Word| match is_area(word) {
+        let cut = |word: &SpannedString| match is_area(word) {
             true => Ok(vec![Action::Cut(self.area(word)?)]),
             false => each(word, &|node| Action::Isolate(node, lasts.unwrap_or(FOREVER))),
         };
-        let pause = |word: &Word| {
-            let lasts = lasts.ok_or_else(|| wrong(word, "a pause needs a duration, such as for = \"2s\""))?;
+        let pause = |word: &SpannedString| {
+            let lasts = lasts.ok_or_else(|| error_at(word, "a pause needs a duration, such as for = \"2s\""))?;
             each(word, &|node| Action::Pause { node, lasts, timers_first: false })
         };
         let delay = delay(&step.stall, &step.delay)?;
-        let stall = |word: &Word| {
-            let lasts = lasts.ok_or_else(|| wrong(word, "a stall needs a duration, such as for = \"5s\""))?;
+        let stall = |word: &SpannedString| {
+            let lasts = lasts.ok_or_else(|| error_at(word, "a stall needs a duration, such as for = \"5s\""))?;
             each(word, &|node| Action::Stall(node, Stall { delay, lasts }))
         };
-        let migrate = |it: &file::Move| -> Read<Vec<Action>> {
-            let mode = optional(&it.mode, |mode| one_of(mode, &MODES))?.unwrap_or(Mode::Live);
+        let migrate = |it: &file::Move| -> ParseResult<Vec<Action>> {
+            let mode = optional(&it.mode, |mode| one_of(mode, &MODES))?.unwrap_or(MigrationMode::Live);
             Ok(vec![Action::Migrate(self.agent(&it.agent)?, optional(&it.to, |node| self.node(node))?, mode)])
         };
-        let start = |it: &file::Start| -> Read<Vec<Action>> {
+        let start = |it: &file::Start| -> ParseResult<Vec<Action>> {
             Ok(vec![Action::Start { replicas: replicas(&it.replicas)?, zone: optional(&it.zone, |it| self.zone(it))? }])
         };
         let given = [
@@ -334,7 +334,7 @@ impl Names {
         let has_length = [&step.crash, &step.pause, &step.stall].iter().any(|it| it.is_some())
             || step.cut.as_ref().is_some_and(|word| !is_area(word));
         if let Some(lasts) = step.lasts.as_ref().filter(|_| !has_length) {
-            return Err(wrong(
+            return Err(error_at(
                 lasts,
                 "only `crash`, `pause`, `stall` and a node's `cut` take a duration: remove `for`",
             ));
@@ -343,7 +343,7 @@ impl Names {
         let actions = given.next().filter(|_| given.next().is_none());
         actions.ok_or_else(|| {
             let faults = "crash, restart, pause, stall, lose-disk, cut, heal";
-            wrong(
+            error_at(
                 table,
                 format!(
                     "a step needs exactly one of: {faults}, move, start, end, join, leave, quarantine, promote, demote"
@@ -353,42 +353,42 @@ impl Names {
     }
 
     /// Parses an expectation. One with `at` must hold at that instant; one with `by` may be met from time zero on.
-    fn expectation(&self, table: &Spanned<file::Expect>) -> Read<Expectation> {
+    fn expectation(&self, table: &Spanned<file::Expect>) -> ParseResult<Expectation> {
         let it = table.get_ref();
         let (from, by) = match (optional(&it.at, time)?, optional(&it.by, time)?) {
             (Some(at), None) => (at, at),
             (None, Some(by)) => (Time(0), by),
             (Some(_), Some(_)) | (None, None) => {
-                return Err(wrong(table, "an expectation needs exactly one of `at` and `by`"));
+                return Err(error_at(table, "an expectation needs exactly one of `at` and `by`"));
             }
         };
         let mut facts = Vec::new();
         if it.node.is_some() != it.is.is_some() {
-            return Err(wrong(table, "`node` and `is` must be used together"));
+            return Err(error_at(table, "`node` and `is` must be used together"));
         }
         facts.extend(optional(&it.node, |node| self.node(node))?.zip(it.is).map(|(node, is)| Fact::Status(node, is)));
         if it.agent.is_some() != (it.on.is_some() || it.epoch.is_some() || it.writes.is_some() || it.reads.is_some()) {
-            return Err(wrong(table, "`agent` must be used together with `on`, `epoch`, `writes` or `reads`"));
+            return Err(error_at(table, "`agent` must be used together with `on`, `epoch`, `writes` or `reads`"));
         }
         if let Some(agent) = optional(&it.agent, |agent| self.agent(agent))? {
-            facts.extend(optional(&it.on, |place| self.place(place))?.map(|place| Fact::Holder(agent, place)));
+            facts.extend(optional(&it.on, |location| self.location(location))?.map(|location| Fact::Holder(agent, location)));
             facts.extend(it.epoch.map(|epoch| Fact::Epoch(agent, Epoch(epoch))));
             facts.extend(it.writes.map(|service| Fact::Writes(agent, service)));
             facts.extend(it.reads.map(|service| Fact::Reads(agent, service)));
         }
-        facts.extend(optional(&it.leader, |place| self.place(place))?.map(Fact::Leader));
+        facts.extend(optional(&it.leader, |location| self.location(location))?.map(Fact::Leader));
         if facts.is_empty() {
-            return Err(wrong(table, "an expectation needs `node`, `agent` or `leader`"));
+            return Err(error_at(table, "an expectation needs `node`, `agent` or `leader`"));
         }
         Ok(Expectation { from, by, facts })
     }
 }
 
 /// Whether a word names a zone or a region.
-fn is_area(word: &Word) -> bool {
+fn is_area(word: &SpannedString) -> bool {
     word.get_ref().starts_with(['z', 'r'])
 }
 
-fn replicas(given: &Option<Spanned<u32>>) -> Read<u8> {
+fn replicas(given: &Option<Spanned<u32>>) -> ParseResult<u8> {
     number(given, 1, 1..=3).map(|count| count as u8)
 }

@@ -5,11 +5,11 @@ use quorumscope_federation::shard::{GroupId, Rule, Rules, SLOTS, Slot, Stage};
 use serde::Deserialize;
 use toml::Spanned;
 
-use super::file::Word;
-use super::read::{AFTERMATH, Read, delay, located, number, numbered, one_of, optional, parse, time, wrong};
+use super::file::SpannedString;
+use super::read::{DEFAULT_TAIL, ParseResult, delay, located, number, numbered, one_of, optional, parse, time, error_at};
 use super::{MAX_TIME, ScenarioError};
 use crate::shards::{self, Action, Script};
-use crate::sim::{Disturbance, Nodes, Stall, Traffic, When};
+use crate::sim::{Disturbance, NodeSet, Stall, Traffic, When};
 
 /// The largest number of groups that the visualization can show.
 const MAX_GROUPS: u32 = 6;
@@ -38,7 +38,7 @@ struct File {
     about: String,
     seed: Option<u64>,
     #[serde(rename = "rule-off", alias = "without")]
-    without: Vec<Word>,
+    without: Vec<SpannedString>,
     shards: Shards,
     step: Vec<Spanned<Step>>,
 }
@@ -47,30 +47,30 @@ struct File {
 #[serde(default, deny_unknown_fields)]
 struct Shards {
     groups: Option<Spanned<u32>>,
-    script: Option<Word>,
+    script: Option<SpannedString>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Step {
-    at: Word,
-    during: Option<Word>,
-    crash: Option<Word>,
-    cut: Option<Word>,
-    stall: Option<Word>,
-    delay: Option<Word>,
+    at: SpannedString,
+    during: Option<SpannedString>,
+    crash: Option<SpannedString>,
+    cut: Option<SpannedString>,
+    stall: Option<SpannedString>,
+    delay: Option<SpannedString>,
     #[serde(rename = "for")]
-    lasts: Option<Word>,
+    lasts: Option<SpannedString>,
     split: Option<Spanned<u32>>,
     #[serde(rename = "move")]
     slot: Option<Spanned<u32>>,
-    to: Option<Word>,
+    to: Option<SpannedString>,
 }
 
 impl ShardScenario {
     /// Returns whether `text` is a sharding scenario, that is, whether a line starts with `[shards]`.
     #[must_use]
-    pub fn is_meant(text: &str) -> bool {
+    pub fn is_shard_scenario(text: &str) -> bool {
         text.lines().any(|line| line.trim_start().starts_with("[shards]"))
     }
 
@@ -83,15 +83,15 @@ impl ShardScenario {
     }
 }
 
-fn scenario(file: File) -> Read<ShardScenario> {
+fn scenario(file: File) -> ParseResult<ShardScenario> {
     let mut script = match (&file.shards.script, &file.shards.groups) {
-        (Some(_), Some(groups)) => return Err(wrong(groups, "`script` defines its own groups: remove this key")),
+        (Some(_), Some(groups)) => return Err(error_at(groups, "`script` defines its own groups: remove this key")),
         (Some(name), None) => shards::named(name.get_ref())
-            .ok_or_else(|| wrong(name, format!("unknown script: expected a rule name, or {}", shards::EXAMPLE)))?,
+            .ok_or_else(|| error_at(name, format!("unknown script: expected a rule name, or {}", shards::EXAMPLE)))?,
         (None, groups) => shards::small_chunks(1, number(groups, 3, 2..=MAX_GROUPS)? as u16),
     };
     let rules: Vec<_> = Rule::ALL.iter().map(|rule| (rule.name(), *rule)).collect();
-    let without: Vec<_> = file.without.iter().map(|name| one_of(name, &rules)).collect::<Read<_>>()?;
+    let without: Vec<_> = file.without.iter().map(|name| one_of(name, &rules)).collect::<ParseResult<_>>()?;
     script.seed = file.seed.unwrap_or(script.seed);
     script.settings.rules = without.iter().copied().fold(Rules::default(), Rules::without);
     for step in &file.step {
@@ -100,20 +100,20 @@ fn scenario(file: File) -> Read<ShardScenario> {
         script.steps.push((When::new(time(&step.get_ref().at)?, during), action(step, &script)?));
     }
     let last_step = script.steps.iter().map(|(when, _)| when.latest()).max().unwrap_or_default();
-    let (name, about, end) = (file.name, file.about, (last_step + AFTERMATH).min(MAX_TIME));
+    let (name, about, end) = (file.name, file.about, (last_step + DEFAULT_TAIL).min(MAX_TIME));
     Ok(ShardScenario { name, about, script, without, end })
 }
 
-fn action(table: &Spanned<Step>, script: &Script) -> Read<Action> {
+fn action(table: &Spanned<Step>, script: &Script) -> ParseResult<Action> {
     let (step, nodes) = (table.get_ref(), script.nodes());
     let lasts = optional(&step.lasts, time)?.map_or(FAULT, |time| TimeDelta(time.0));
-    let node = |word: &Word| {
-        let node = numbered(word, 'n', nodes as usize).map(|number| Nodes::of(&[number]));
-        node.ok_or_else(|| wrong(word, format!("expected a node from n1 to n{nodes}")))
+    let node = |word: &SpannedString| {
+        let node = numbered(word, 'n', nodes as usize).map(|number| NodeSet::of(&[number]));
+        node.ok_or_else(|| error_at(word, format!("expected a node from n1 to n{nodes}")))
     };
     let slot = |slot: &Option<Spanned<u32>>| number(slot, 0, 0..=SLOTS - 1).map(Slot);
     let one = || {
-        wrong(table, "a step needs exactly one of: crash, cut or stall (optionally with `for`); split; move with `to`")
+        error_at(table, "a step needs exactly one of: crash, cut or stall (optionally with `for`); split; move with `to`")
     };
     let delay = delay(&step.stall, &step.delay)?;
     match (&step.crash, &step.cut, &step.split, &step.slot, &step.to, &step.lasts) {
@@ -125,13 +125,13 @@ fn action(table: &Spanned<Step>, script: &Script) -> Read<Action> {
         (Some(word), None, None, None, None, _) => Ok(Action::Crash(node(word)?, lasts)),
         (None, Some(word), None, None, None, _) => {
             let from = node(word)?;
-            let to = Nodes(Nodes::of(&(1..=nodes).collect::<Vec<_>>()).0 & !from.0);
+            let to = NodeSet(NodeSet::of(&(1..=nodes).collect::<Vec<_>>()).0 & !from.0);
             Ok(Action::Disturb(Disturbance { from, to, both_ways: true, traffic: Traffic::Any, delay: None, lasts }))
         }
         (None, None, Some(_), None, None, None) => Ok(Action::Split(slot(&step.split)?)),
         (None, None, None, Some(_), Some(to), None) => {
             let last = script.settings.shards;
-            let unknown = || wrong(to, format!("expected a group from g1 to {}", GroupId::Shard(last)));
+            let unknown = || error_at(to, format!("expected a group from g1 to {}", GroupId::Shard(last)));
             Ok(Action::Move(slot(&step.slot)?, numbered(to, 'g', last.into()).ok_or_else(unknown)? as u16))
         }
         _ => Err(one()),

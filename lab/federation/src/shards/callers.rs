@@ -11,7 +11,7 @@ use quorumscope_core::machine::kv::{Action, Condition, Update};
 use quorumscope_core::protocol::{Input, Outcome, ReadRequest};
 use quorumscope_core::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumber, Time, TimeDelta};
 use quorumscope_federation::shard::{
-    Answer, Command, GroupId, Map, MoveId, Mover, Query, Question, Session, Slot, Write, Written,
+    ShardResponse, Command, GroupId, ShardMap, MoveId, Mover, Query, ShardRequest, Session, Slot, Write, WriteResult,
 };
 use quorumscope_federation::types::{decode, encode};
 
@@ -20,8 +20,8 @@ use super::world::{Due, World};
 use crate::sim::OUTSIDE;
 
 const TIMEOUT: TimeDelta = TimeDelta::from_millis(300);
-const AFTER_REFUSAL: TimeDelta = TimeDelta::from_millis(20);
-const THINKING: (TimeDelta, TimeDelta) = (TimeDelta::from_millis(5), TimeDelta::from_millis(150));
+const REJECTION_BACKOFF: TimeDelta = TimeDelta::from_millis(20);
+const THINK_TIME: (TimeDelta, TimeDelta) = (TimeDelta::from_millis(5), TimeDelta::from_millis(150));
 
 pub struct Caller {
     pub home: NodeId,
@@ -51,7 +51,7 @@ pub struct Client {
     owner: Option<LogIndex>,
     number: RequestNumber,
     /// The cached shard map. Cleared when a group rejects a key.
-    map: Option<Map>,
+    map: Option<ShardMap>,
     open: Option<(Request, Time)>,
     /// The last revision that this client observed for each key.
     revisions: BTreeMap<String, Option<u64>>,
@@ -93,11 +93,11 @@ impl World {
         }
         let Some(mut caller) = self.callers.remove(&id) else { return };
         let (group, question) = match &mut caller.job {
-            Job::Client(client) => self.question_of(client),
-            Job::Operator(command) => (GroupId::Global, Question::Command(command.clone())),
+            Job::Client(client) => self.request_of(client),
+            Job::Operator(command) => (GroupId::Global, ShardRequest::Command(command.clone())),
             Job::Mover(order, mover) => {
-                let Some((stage, group, question)) = mover.question(MonoTime(now.0)) else { return };
-                let triggered = self.sim.trigger(stage, |rng| rng.span((TimeDelta(0), self.script.latency.0)));
+                let Some((stage, group, question)) = mover.next_request(MonoTime(now.0)) else { return };
+                let triggered = self.sim.trigger(stage, |rng| rng.duration((TimeDelta(0), self.script.latency.0)));
                 self.checker.borrow_mut().coverage.faults_at_stages += triggered;
                 if let Some(progress) = self.driven.get_mut(order).filter(|it| it.stage != stage) {
                     (progress.driver, progress.stage, progress.since) = (caller.home, stage, now);
@@ -111,8 +111,8 @@ impl World {
         (caller.to, caller.attempts.1) = (voters[(place + 1) % voters.len()], caller.attempts.1 + 1);
         let number = RequestNumber(caller.attempts.1);
         let input = match question {
-            Question::Command(command) => Input::Propose(vec![Proposal::new(id, number, encode(&command))]),
-            Question::Query(query) => Input::Read(vec![ReadRequest::linearizable(id, number, encode(&query))]),
+            ShardRequest::Command(command) => Input::Propose(vec![Proposal::new(id, number, encode(&command))]),
+            ShardRequest::Query(query) => Input::Read(vec![ReadRequest::linearizable(id, number, encode(&query))]),
         };
         self.send(caller.home, to, Due::Input(to, group, input));
         self.rest(id, caller, TIMEOUT);
@@ -127,15 +127,15 @@ impl World {
             if let Outcome::NotLeader { leader: Some(leader) } = outcome {
                 caller.to = leader;
             }
-            return self.rest(id, caller, AFTER_REFUSAL);
+            return self.rest(id, caller, REJECTION_BACKOFF);
         };
-        let answer = decode(&result).unwrap_or(Answer::Malformed);
+        let response = decode(&result).unwrap_or(ShardResponse::Malformed);
         caller.attempts.0 = caller.attempts.1 + 1;
         let wait = match &mut caller.job {
-            Job::Client(client) => self.on_answer(client, answer),
+            Job::Client(client) => self.on_response(client, response),
             Job::Operator(_) => return,
             Job::Mover(_, mover) => {
-                mover.on_answer(MonoTime(self.sim.now.0), answer);
+                mover.on_response(MonoTime(self.sim.now.0), response);
                 TimeDelta(1)
             }
         };
@@ -148,18 +148,18 @@ impl World {
         self.callers.insert(id, caller);
     }
 
-    fn question_of(&mut self, client: &mut Client) -> (GroupId, Question) {
-        let Some(session) = client.session else { return (GroupId::Global, Question::Command(Command::Open)) };
-        let Some(map) = &client.map else { return (GroupId::Global, Question::Query(Query::Map)) };
+    fn request_of(&mut self, client: &mut Client) -> (GroupId, ShardRequest) {
+        let Some(session) = client.session else { return (GroupId::Global, ShardRequest::Command(Command::Open)) };
+        let Some(map) = &client.map else { return (GroupId::Global, ShardRequest::Query(Query::Map)) };
         let (request, _) = client.open.get_or_insert_with(|| {
             let key = format!("k{}", self.sim.rng.below(self.script.keys));
             let question = if self.sim.rng.chance_ppm(client.reads_ppm) {
-                Question::Query(Query::Get(key.clone()))
+                ShardRequest::Query(Query::Get(key.clone()))
             } else {
                 client.number.0 += 1;
                 let value = (self.sim.rng.below(5) > 0).then(|| Bytes::from(self.sim.rng.bits().to_string()));
                 let (key, request) = (key.clone(), Some((session, client.number)));
-                Question::Command(if self.script.swaps && self.sim.rng.below(4) > 0 {
+                ShardRequest::Command(if self.script.swaps && self.sim.rng.below(4) > 0 {
                     let heard = client.revisions.get(&key).copied().flatten();
                     let condition = heard.map_or_else(Condition::absent, Condition::revision);
                     let action = value.map_or(Action::Delete, |value| Action::Set { value, ttl: None });
@@ -174,33 +174,33 @@ impl World {
     }
 
     /// Handles a response. Returns how long the client waits before its next request.
-    fn on_answer(&mut self, client: &mut Client, answer: Answer) -> TimeDelta {
+    fn on_response(&mut self, client: &mut Client, response: ShardResponse) -> TimeDelta {
         let checker = &mut *self.checker.borrow_mut();
-        if let Answer::Opened(opened) = answer {
+        if let ShardResponse::Opened(opened) = response {
             client.session = Some(Session { opened, nonce: client.owner.get_or_insert(opened).0 << 32 });
-        } else if let Answer::Map(map) = answer {
+        } else if let ShardResponse::Map(map) = response {
             client.map = Some(map);
-        } else if answer == Answer::NotHere {
+        } else if response == ShardResponse::NotHere {
             checker.coverage.wrong_groups += 1;
             client.map = None;
-        } else if answer == Answer::NoSession {
+        } else if response == ShardResponse::NoSession {
             // The outcome is unknown: the write may have been applied, or may be applied later.
             checker.coverage.sessions_forgotten += 1;
             (client.session, client.open) = (None, None);
         } else if let Some((request, began)) = client.open.take() {
-            checker.completed(&request, &answer);
-            let heard = match answer {
-                Answer::Value(value) => value.map(|value| value.revision),
-                Answer::Written(Written::Done { revision, .. }) => Some(revision),
-                Answer::Written(Written::Unmet { current }) => current,
+            checker.completed(&request, &response);
+            let heard = match response {
+                ShardResponse::Value(value) => value.map(|value| value.revision),
+                ShardResponse::Written(WriteResult::Done { revision, .. }) => Some(revision),
+                ShardResponse::Written(WriteResult::Unmet { current }) => current,
                 _ => None,
             };
             client.revisions.insert(request.key.1, heard);
             if client.served.replace(began).is_some() {
                 client.longest_wait = client.longest_wait.max(TimeDelta(self.sim.now.0 - began.0));
             }
-            return self.sim.rng.span(THINKING);
+            return self.sim.rng.duration(THINK_TIME);
         }
-        AFTER_REFUSAL
+        REJECTION_BACKOFF
     }
 }

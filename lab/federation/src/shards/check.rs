@@ -8,15 +8,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorumscope_core::entry::EntryRef;
 use quorumscope_core::machine::kv::{Action, Update};
-use quorumscope_core::protocol::Applied;
+use quorumscope_core::protocol::ApplyResult;
 use quorumscope_core::types::{Digest, RequestNumber};
 use quorumscope_federation::shard::{
-    Answer, Command, Group, GroupId, MoveId, Question, Session, Slot, Value, Verdict, Write, Written,
+    ShardResponse, Command, Group, GroupId, MoveId, ShardRequest, Session, Slot, Value, MoveOutcome, Write, WriteResult,
 };
 use quorumscope_federation::types::{decode, digest};
 
-use super::{Coverage, Decision, Line, Script};
-use crate::sim::Judge;
+use super::{Coverage, Decision, TimelineEntry, Script};
+use crate::sim::ViolationSink;
 
 /// A property that must hold in every run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -53,7 +53,7 @@ type Key = (Option<GroupId>, String);
 /// An outstanding get or write.
 pub struct Request {
     pub key: Key,
-    pub question: Question,
+    pub question: ShardRequest,
     /// The number of writes to the key that any client had observed when the request started.
     floor: usize,
 }
@@ -74,17 +74,17 @@ impl History {
 }
 
 pub struct Checker {
-    judge: Judge<Invariant>,
+    violations: ViolationSink<Invariant>,
     pub coverage: Coverage,
     /// Timeline entries that the world has not collected yet.
-    pub lines: Vec<Line>,
+    pub lines: Vec<TimelineEntry>,
     /// The moves whose target has installed the range.
     pub installed: BTreeSet<MoveId>,
     /// For each group, the latest state that any replica has reached, and the state digest after each entry.
     groups: BTreeMap<GroupId, (Group, Vec<Digest>)>,
     histories: BTreeMap<Key, History>,
     /// For each executed request: its group, its result, and the number of writes to its key up to that point.
-    done: BTreeMap<(Session, RequestNumber), (GroupId, Written, usize)>,
+    done: BTreeMap<(Session, RequestNumber), (GroupId, WriteResult, usize)>,
 }
 
 fn scope(group: GroupId) -> Option<GroupId> {
@@ -92,10 +92,10 @@ fn scope(group: GroupId) -> Option<GroupId> {
 }
 
 impl Checker {
-    pub fn new(script: &Script, judge: Judge<Invariant>) -> Self {
+    pub fn new(script: &Script, judge: ViolationSink<Invariant>) -> Self {
         let groups = script.groups.iter().map(|(id, _)| (*id, (Group::new(*id, script.settings), Vec::new())));
         let (coverage, lines, installed, histories, done) = Default::default();
-        Self { judge, coverage, lines, installed, groups: groups.collect(), histories, done }
+        Self { violations: judge, coverage, lines, installed, groups: groups.collect(), histories, done }
     }
 
     pub fn group(&self, id: GroupId) -> Option<&Group> {
@@ -108,11 +108,11 @@ impl Checker {
     }
 
     fn require(&self, holds: bool, invariant: Invariant, detail: impl FnOnce() -> String) {
-        self.judge.require(holds, invariant, detail);
+        self.violations.require(holds, invariant, detail);
     }
 
     /// Checks and records an entry that a replica has applied.
-    pub fn applied(&mut self, id: GroupId, entry: EntryRef<'_>, group: &Group, applied: Option<&Applied>) {
+    pub fn applied(&mut self, id: GroupId, entry: EntryRef<'_>, group: &Group, applied: Option<&ApplyResult>) {
         let (Some((latest, digests)), digest) = (self.groups.get_mut(&id), group.digest()) else { return };
         if let Some(known) = digests.get(entry.index.previous().0 as usize).copied() {
             let detail = || format!("replicas of {id} diverge at entry {}", entry.index);
@@ -122,17 +122,17 @@ impl Checker {
         digests.push(digest);
         let before = core::mem::replace(latest, group.clone());
         let ran = group.store.revision != before.store.revision;
-        let answer = applied.and_then(|applied| decode(&applied.result));
-        match (decode(entry.payload), answer) {
-            (Some(Command::Write(Write { key, value, request })), Some(Answer::Written(written))) => {
+        let response = applied.and_then(|applied| decode(&applied.result));
+        match (decode(entry.payload), response) {
+            (Some(Command::Write(Write { key, value, request })), Some(ShardResponse::Written(written))) => {
                 let action = value.map_or(Action::Delete, |value| Action::Set { value, ttl: None });
                 self.wrote(id, Update { action, ..Update::delete(key) }, request, written, ran);
             }
-            (Some(Command::Update(update, request)), Some(Answer::Written(written))) => {
+            (Some(Command::Update(update, request)), Some(ShardResponse::Written(written))) => {
                 self.wrote(id, *update, request, written, ran);
             }
-            (Some(command), Some(answer)) if changed || matches!(answer, Answer::Refused(_)) => {
-                self.tell(id, group, &command, &answer);
+            (Some(command), Some(response)) if changed || matches!(response, ShardResponse::Refused(_)) => {
+                self.describe(id, group, &command, &response);
             }
             _ => {}
         }
@@ -142,27 +142,27 @@ impl Checker {
     }
 
     /// Records the invocation of a client request.
-    pub fn invoked(&self, key: Key, question: Question) -> Request {
+    pub fn invoked(&self, key: Key, question: ShardRequest) -> Request {
         Request { floor: self.histories.get(&key).map_or(0, |history| history.seen), key, question }
     }
 
     /// Checks the response to a client request for linearizability.
-    pub fn completed(&mut self, Request { key, question, floor }: &Request, answer: &Answer) {
+    pub fn completed(&mut self, Request { key, question, floor }: &Request, response: &ShardResponse) {
         self.coverage.answers += 1;
         let history = self.histories.entry(key.clone()).or_default();
-        let seen = match (question, answer) {
-            (Question::Query(_), Answer::Value(value)) => {
+        let seen = match (question, response) {
+            (ShardRequest::Query(_), ShardResponse::Value(value)) => {
                 (*floor..=history.values.len()).find(|writes| history.after(*writes) == value.as_ref())
             }
             (
-                Question::Command(Command::Write(Write { request, .. }) | Command::Update(_, request)),
-                Answer::Written(written),
+                ShardRequest::Command(Command::Write(Write { request, .. }) | Command::Update(_, request)),
+                ShardResponse::Written(written),
             ) => {
                 let done = request.and_then(|request| self.done.get(&request));
                 let in_order = |writes: &usize| match written {
-                    Written::Done { .. } => writes > floor,
-                    Written::Unmet { .. } | Written::NoKey => writes >= floor,
-                    Written::Full => true,
+                    WriteResult::Done { .. } => writes > floor,
+                    WriteResult::Unmet { .. } | WriteResult::NoKey => writes >= floor,
+                    WriteResult::Full => true,
                 };
                 done.filter(|(_, first, _)| first == written).map(|(.., writes)| *writes).filter(in_order)
             }
@@ -170,7 +170,7 @@ impl Checker {
         };
         history.seen = history.seen.max(seen.unwrap_or(0));
         self.require(seen.is_some(), Invariant::Linearizable, || {
-            format!("a client got {answer:?} for {} after {floor} of its writes were seen", key.1)
+            format!("a client got {response:?} for {} after {floor} of its writes were seen", key.1)
         });
     }
 
@@ -198,7 +198,7 @@ impl Checker {
         id: GroupId,
         Update { key, action, condition }: Update,
         request: Option<(Session, RequestNumber)>,
-        written: Written,
+        written: WriteResult,
         ran: bool,
     ) {
         let Some(request) = request else { return };
@@ -215,10 +215,10 @@ impl Checker {
         }
         let history = self.histories.entry((scope(id), key.clone())).or_default();
         let current = history.after(history.values.len()).map(|value| value.revision);
-        let is_unmet = written == Written::Unmet { current };
+        let is_unmet = written == WriteResult::Unmet { current };
         self.coverage.conditions_unmet += u64::from(is_unmet);
-        let mut continues = if condition.holds(current) { !matches!(written, Written::Unmet { .. }) } else { is_unmet };
-        if let Written::Done { revision, existed } = written {
+        let mut continues = if condition.holds(current) { !matches!(written, WriteResult::Unmet { .. }) } else { is_unmet };
+        if let WriteResult::Done { revision, existed } = written {
             continues &= revision > history.revision && existed == current.is_some();
             let value = if let Action::Set { value, .. } = action { Some(value) } else { None };
             history.values.push(value.map(|bytes| Value { bytes, revision }));
@@ -241,7 +241,7 @@ impl Checker {
         }
         let lost = self.histories.iter().filter(|((of, _), _)| *of == scope(id)).find(|((_, key), history)| {
             let last = history.after(history.values.len());
-            matches!(group.store.get(key.clone()), Answer::Value(value) if value.as_ref() != last)
+            matches!(group.store.get(key.clone()), ShardResponse::Value(value) if value.as_ref() != last)
         });
         if let Some(key) = lost.map(|((_, key), _)| key.clone()) {
             self.require(false, Invariant::NothingLost, || format!("{id} has the wrong value for {key}"));
@@ -254,9 +254,9 @@ impl Checker {
         others.find(|(_, (group, _))| such(group)).map(|(other, _)| *other)
     }
 
-    fn tell(&mut self, id: GroupId, group: &Group, command: &Command, answer: &Answer) {
-        let decision = match (command, answer) {
-            (_, Answer::Refused(refusal)) => Decision::Declined(*refusal),
+    fn describe(&mut self, id: GroupId, group: &Group, command: &Command, response: &ShardResponse) {
+        let decision = match (command, response) {
+            (_, ShardResponse::Refused(rejection)) => Decision::Declined(*rejection),
             (Command::Split(at), _) => {
                 self.coverage.splits += 1;
                 Decision::Split(*at)
@@ -267,9 +267,9 @@ impl Checker {
             }
             (Command::Expect(order, _), _) => Decision::Expected(*order),
             (Command::Freeze(order, range), _) => Decision::Frozen(*order, *range),
-            (Command::Refuse(order) | Command::Install(order, _), Answer::Decided(Verdict::Refused)) => {
+            (Command::Refuse(order) | Command::Install(order, _), ShardResponse::Decided(MoveOutcome::Refused)) => {
                 self.coverage.moves_refused += 1;
-                Decision::Refused(*order)
+                Decision::Rejected(*order)
             }
             (Command::Install(order, chunk), _) => {
                 self.coverage.chunks += 1;
@@ -292,6 +292,6 @@ impl Checker {
                 return;
             }
         };
-        self.lines.push(Line::Decided(id, decision));
+        self.lines.push(TimelineEntry::Decided(id, decision));
     }
 }

@@ -7,7 +7,7 @@
 mod callers;
 mod check;
 mod scripts;
-mod tell;
+mod describe;
 #[cfg(test)]
 mod tests;
 mod world;
@@ -18,10 +18,10 @@ use quorumscope_federation::shard::{GroupId, Settings, Slot, Stage};
 pub use check::Invariant;
 pub(crate) use scripts::small_chunks;
 pub use scripts::{EXAMPLE, heavy, named, witness};
-pub use tell::{Decision, Line};
-pub(crate) use world::{Progress, World};
+pub use describe::{Decision, TimelineEntry};
+pub(crate) use world::{ActiveMove, World};
 
-use crate::sim::{self, Disturbance, Nodes, Stall, When, World as _, counters};
+use crate::sim::{self, Disturbance, NodeSet, Stall, When, World as _, counters};
 
 /// The configuration and steps of one run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,7 +61,7 @@ impl Script {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     /// The nodes crash, losing their volatile state, and restart after the given duration.
-    Crash(Nodes, TimeDelta),
+    Crash(NodeSet, TimeDelta),
     /// The network loses or delays messages.
     Disturb(Disturbance),
     /// A node's disk is slow or hangs.
@@ -73,7 +73,7 @@ pub enum Action {
 }
 
 /// The result of a run.
-pub type Report = sim::Report<Invariant, Coverage, Line>;
+pub type Report = sim::Report<Invariant, Coverage, TimelineEntry>;
 
 counters! {
     /// Responses to gets and writes that reached their client.

@@ -2,10 +2,10 @@
 
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{NodeId, Time, TimeDelta};
-use quorumscope_federation::shard::{GroupId, Map, Rule, SLOTS, Settings, Slot, Stage};
+use quorumscope_federation::shard::{GroupId, ShardMap, Rule, SLOTS, Settings, Slot, Stage};
 
 use super::{Action, Invariant, Script};
-use crate::sim::{Disturbance, Nodes, ScriptRng, Traffic, When};
+use crate::sim::{Disturbance, NodeSet, ScriptRng, Traffic, When};
 
 /// The name of the example script: a range is split, and the node that drives the move of one half crashes.
 pub const EXAMPLE: &str = "range-moves";
@@ -14,7 +14,7 @@ pub const EXAMPLE: &str = "range-moves";
 #[must_use]
 pub fn named(name: &str) -> Option<Script> {
     let witness = Rule::ALL.iter().find(|rule| rule.name() == name).map(|rule| witness(*rule).0);
-    witness.or_else(|| (name == EXAMPLE).then(|| killed(1, Nodes::of(&[1]), Stage::Install)))
+    witness.or_else(|| (name == EXAMPLE).then(|| killed(1, NodeSet::of(&[1]), Stage::Install)))
 }
 
 /// Returns a script that passes with all rules enabled, and the invariant that it violates if `rule` is disabled.
@@ -23,9 +23,9 @@ pub fn named(name: &str) -> Option<Script> {
 #[must_use]
 pub fn witness(rule: Rule) -> (Script, Invariant) {
     let slot = Slot::of("k0");
-    let (from, to) = if Map::new(2).group_of(slot) == GroupId::Shard(1) { (1, 2) } else { (2, 1) };
+    let (from, to) = if ShardMap::new(2).group_of(slot) == GroupId::Shard(1) { (1, 2) } else { (2, 1) };
     let lose = |from, to, lasts_ms| {
-        let (from, to, lasts) = (Nodes::of(&[from]), Nodes::of(&[to]), TimeDelta::from_millis(lasts_ms));
+        let (from, to, lasts) = (NodeSet::of(&[from]), NodeSet::of(&[to]), TimeDelta::from_millis(lasts_ms));
         Action::Disturb(Disturbance { from, to, both_ways: false, traffic: Traffic::Any, delay: None, lasts })
     };
     let (fault, invariant) = match rule {
@@ -42,14 +42,14 @@ pub fn witness(rule: Rule) -> (Script, Invariant) {
         keys: 1,
         clients: vec![(None, 0)],
         steps: vec![fault, (at(2_500), Action::Move(slot, to))],
-        ..calm(1, 2)
+        ..fault_free(1, 2)
     };
     (script, invariant)
 }
 
 /// A fault-free script. Three nodes vote in the global group and in every shard. Two clients use sharded keys, one uses
 /// global keys, and one uses the local keys of n3.
-pub(super) fn calm(seed: u64, shards: u16) -> Script {
+pub(super) fn fault_free(seed: u64, shards: u16) -> Script {
     let shared = (1..=shards).map(GroupId::Shard).chain([GroupId::Global]);
     let local = GroupId::Local(NodeId(3));
     Script {
@@ -68,7 +68,7 @@ pub(super) fn calm(seed: u64, shards: u16) -> Script {
 
 /// A split followed by a multi-chunk move, during which `nodes` crash at `stage`. n1 drives the move, n2 leads the
 /// source, and n3 leads the target.
-pub(super) fn killed(seed: u64, nodes: Nodes, stage: Stage) -> Script {
+pub(super) fn killed(seed: u64, nodes: NodeSet, stage: Stage) -> Script {
     let slot = Slot(SLOTS / 8);
     let steps = vec![
         (at(3_500), Action::Split(slot)),
@@ -80,45 +80,45 @@ pub(super) fn killed(seed: u64, nodes: Nodes, stage: Stage) -> Script {
 
 /// A fault-free script with a chunk size so small that moving a range takes several chunks.
 pub(crate) fn small_chunks(seed: u64, shards: u16) -> Script {
-    Script { settings: Settings { chunk_bytes: 200, ..Settings::new(shards) }, ..calm(seed, shards) }
+    Script { settings: Settings { chunk_bytes: 200, ..Settings::new(shards) }, ..fault_free(seed, shards) }
 }
 
 /// Generates a random script: two to four shards on three to five nodes, tight limits, and 12 to 24 faults and commands
 /// within ten seconds, plus up to three disk stalls.
 #[must_use]
 pub fn heavy(seed: u64) -> Script {
-    let mut dice = ScriptRng(Rng::new(seed, 4));
-    let (nodes, shards) = (dice.pick([3, 3, 4, 5]), dice.number(2, 4));
-    let mut script = calm(seed, shards as u16);
+    let mut rng = ScriptRng(Rng::new(seed, 4));
+    let (nodes, shards) = (rng.pick([3, 3, 4, 5]), rng.number(2, 4));
+    let mut script = fault_free(seed, shards as u16);
     for (_, voters) in script.groups.iter_mut().filter(|(id, _)| matches!(id, GroupId::Shard(_))) {
-        let first = dice.number(1, nodes - 2);
-        *voters = (first..first + dice.pick([3, 3, 3, 1])).map(NodeId).collect();
+        let first = rng.number(1, nodes - 2);
+        *voters = (first..first + rng.pick([3, 3, 3, 1])).map(NodeId).collect();
     }
-    script.settings.chunk_bytes = dice.pick([1, 200, 4_096]);
-    script.settings.group_bytes = dice.pick([500, 1 << 20, 1 << 20]);
-    script.settings.sessions = dice.pick([3, 64, 64]);
+    script.settings.chunk_bytes = rng.pick([1, 200, 4_096]);
+    script.settings.group_bytes = rng.pick([500, 1 << 20, 1 << 20]);
+    script.settings.sessions = rng.pick([3, 64, 64]);
     script.swaps = Rng::new(seed, 0xCA5).below(2) == 0;
     script.clients.extend([(None, 0), (None, 200_000), (None, 1_000_000)]);
-    (script.latency, script.loss_ppm) = ((TimeDelta(200), dice.millis(1, 30)), dice.pick([0, 10_000, 50_000]));
+    (script.latency, script.loss_ppm) = ((TimeDelta(200), rng.millis(1, 30)), rng.pick([0, 10_000, 50_000]));
     for _ in 0..12 + seed % 13 {
-        let (node, slot) = (NodeId(dice.number(1, nodes)), Slot(dice.number(0, SLOTS - 1)));
-        let lasts = if dice.one_in(6) { dice.millis(5_000, 8_000) } else { dice.millis(20, 2_500) };
-        let action = match dice.number(1, 20) {
-            1..=3 => Action::Crash(Nodes::of(&[node.0]), lasts),
-            4 => Action::Crash(Nodes(dice.0.below(1 << nodes) << 1 | 1 << node.0), lasts),
-            5..=9 => Action::Disturb(Disturbance { traffic: Traffic::Any, lasts, ..dice.disturbance(nodes, node) }),
+        let (node, slot) = (NodeId(rng.number(1, nodes)), Slot(rng.number(0, SLOTS - 1)));
+        let lasts = if rng.one_in(6) { rng.millis(5_000, 8_000) } else { rng.millis(20, 2_500) };
+        let action = match rng.number(1, 20) {
+            1..=3 => Action::Crash(NodeSet::of(&[node.0]), lasts),
+            4 => Action::Crash(NodeSet(rng.0.below(1 << nodes) << 1 | 1 << node.0), lasts),
+            5..=9 => Action::Disturb(Disturbance { traffic: Traffic::Any, lasts, ..rng.disturbance(nodes, node) }),
             10..=11 => Action::Split(slot),
-            _ => Action::Move(slot, dice.number(1, shards) as u16),
+            _ => Action::Move(slot, rng.number(1, shards) as u16),
         };
         let is_fault = matches!(action, Action::Crash(..) | Action::Disturb(_));
-        let stage = (is_fault && dice.one_in(3)).then(|| dice.pick(Stage::ALL));
-        script.steps.push((When::new(Time(0) + dice.millis(1_000, 11_000), stage), action));
+        let stage = (is_fault && rng.one_in(3)).then(|| rng.pick(Stage::ALL));
+        script.steps.push((When::new(Time(0) + rng.millis(1_000, 11_000), stage), action));
     }
-    let mut dice = ScriptRng(Rng::new(seed, 12));
-    script.sync = dice.sync();
-    for _ in 0..dice.number(0, 3) {
-        let when = When::At(Time(0) + dice.millis(1_000, 11_000));
-        script.steps.push((when, Action::Stall(NodeId(dice.number(1, nodes)), dice.stall())));
+    let mut rng = ScriptRng(Rng::new(seed, 12));
+    script.sync = rng.sync();
+    for _ in 0..rng.number(0, 3) {
+        let when = When::At(Time(0) + rng.millis(1_000, 11_000));
+        script.steps.push((when, Action::Stall(NodeId(rng.number(1, nodes)), rng.stall())));
     }
     script
 }

@@ -1,13 +1,13 @@
 //! End-to-end tests: the rule witnesses, a small seed sweep, and node crashes during moves.
 
 use quorumscope_core::entry::{Entry, EntryKind};
-use quorumscope_core::executor::Machine as _;
+use quorumscope_core::executor::LogApplier as _;
 use quorumscope_core::machine::kv::{Condition, Update};
 use quorumscope_core::types::{LogIndex, RequestNumber};
 use quorumscope_federation::shard::{Command, Group, Rule, Session};
 use quorumscope_federation::types::encode;
 
-use super::scripts::{at, calm, killed};
+use super::scripts::{at, fault_free, killed};
 use super::*;
 use crate::{golden, sweep};
 
@@ -56,11 +56,11 @@ fn heavy_seeds_keep_invariants_and_cover_counters() {
 
 #[test]
 fn move_survives_crashes_at_every_stage() {
-    for (seed, stage) in (1..).zip(Stage::ALL).step_by(crate::sweep::stride()) {
+    for (seed, stage) in (1..).zip(Stage::ALL).step_by(sweep::stride()) {
         for nodes in [&[1][..], &[2], &[3], &[1, 2, 3]] {
             let case = format!("{nodes:?} at {stage:?}");
             let Coverage { faults_at_stages, moves_done, .. } =
-                passes(&killed(seed, Nodes::of(nodes), stage), &case).coverage;
+                passes(&killed(seed, NodeSet::of(nodes), stage), &case).coverage;
             assert_eq!((faults_at_stages, moves_done), (1, 1), "{case}");
         }
     }
@@ -69,7 +69,7 @@ fn move_survives_crashes_at_every_stage() {
 #[test]
 fn local_keys_stay_available_while_peers_are_down() {
     let outage = TimeDelta::from_secs(3);
-    let script = Script { steps: vec![(at(2_000), Action::Crash(Nodes::of(&[1, 2]), outage))], ..calm(1, 2) };
+    let script = Script { steps: vec![(at(2_000), Action::Crash(NodeSet::of(&[1, 2]), outage))], ..fault_free(1, 2) };
     let [sharded, _, global, local] = waits(&script)[..] else { panic!("there are four clients") };
     assert!(
         sharded > TimeDelta::from_secs(2) && global > TimeDelta::from_secs(2) && local < TimeDelta::from_millis(50)
@@ -79,14 +79,14 @@ fn local_keys_stay_available_while_peers_are_down() {
 #[test]
 fn target_without_quorum_does_not_freeze_range() {
     let (mut script, _) = witness(Rule::CheckAtApply);
-    script.steps[0].1 = Action::Crash(Nodes::of(&[3]), TimeDelta::from_secs(8));
+    script.steps[0].1 = Action::Crash(NodeSet::of(&[3]), TimeDelta::from_secs(8));
     assert_eq!(passes(&script, "").coverage.moves_refused, 1);
     assert!(waits(&script)[0] < TimeDelta::from_millis(50));
 }
 
 #[test]
 fn checker_detects_ignored_write_condition() {
-    let (script, id) = (calm(1, 1), GroupId::Shard(1));
+    let (script, id) = (fault_free(1, 1), GroupId::Shard(1));
     let violation = |executed: Condition| {
         let (world, mut group) = (World::new(&script), Group::new(id, script.settings));
         let entry = |condition| {

@@ -12,32 +12,32 @@ use quorumscope_core::protocol::{Input, Outcome};
 use quorumscope_core::protocols::raft;
 use quorumscope_core::sim::Clock;
 use quorumscope_core::types::{ClientId, MonoTime, NodeId, RequestNumber, Time, TimeDelta};
-use quorumscope_federation::shard::{Command, Group, GroupId, Move, MoveId, Mover, Stage};
+use quorumscope_federation::shard::{Command, Group, GroupId, RangeMove, MoveId, Mover, Stage};
 
 use super::callers::{Caller, Job};
 use super::check::{Checker, Invariant};
-use super::{Action, Line, Report, Script};
-use crate::sim::{self, Drive, Host, LOOPBACK, Network, OUTSIDE, Observed, RaftMessage, Sim, Traffic};
+use super::{Action, TimelineEntry, Report, Script};
+use crate::sim::{self, Drive, ReplicaHost, LOOPBACK, Network, OUTSIDE, Observed, RaftMessage, Sim, Traffic};
 
 /// The liveness timeout: the groups must converge within this time after the last fault.
-const PATIENCE: TimeDelta = TimeDelta::from_secs(30);
+const LIVENESS_TIMEOUT: TimeDelta = TimeDelta::from_secs(30);
 /// The interval at which leaders poll for pending moves and the simulation checks whether the run is over.
-const REVIEW: TimeDelta = TimeDelta::from_millis(100);
+const POLL_INTERVAL: TimeDelta = TimeDelta::from_millis(100);
 
 #[derive(Clone)]
 pub enum Due {
     Input(NodeId, GroupId, Input<RaftMessage>),
-    Answer(ClientId, RequestNumber, Outcome),
+    Response(ClientId, RequestNumber, Outcome),
     Timer(ClientId),
     Start(NodeId),
-    Review,
+    Poll,
 }
 
 /// The progress of a range move.
 #[derive(Clone, Copy)]
-pub struct Progress {
+pub struct ActiveMove {
     /// The move, as its latest mover read it from the shard map.
-    pub order: Move,
+    pub order: RangeMove,
     /// The node of the mover that most recently started or changed the stage.
     pub driver: NodeId,
     /// The stage that this mover requested.
@@ -53,9 +53,9 @@ pub(crate) struct World {
     pub callers: BTreeMap<ClientId, Caller>,
     /// The number of callers created so far, used to assign IDs.
     pub called: u64,
-    pub hosts: BTreeMap<NodeId, Host<GroupId>>,
+    pub hosts: BTreeMap<NodeId, ReplicaHost<GroupId>>,
     /// The moves for which a mover has been started, oldest first.
-    pub driven: BTreeMap<MoveId, Progress>,
+    pub driven: BTreeMap<MoveId, ActiveMove>,
 }
 
 impl sim::World for World {
@@ -64,7 +64,7 @@ impl sim::World for World {
     type Stage = Stage;
     type Action = Action;
     type Invariant = Invariant;
-    type Line = Line;
+    type Line = TimelineEntry;
 
     fn sim(&self) -> &Sim<Self> {
         &self.sim
@@ -77,14 +77,14 @@ impl sim::World for World {
     fn on_event(&mut self, event: Due) {
         match event {
             Due::Input(node, group, input) => self.step(node, group, input),
-            Due::Answer(caller, number, outcome) => self.on_outcome(caller, number, outcome),
+            Due::Response(caller, number, outcome) => self.on_outcome(caller, number, outcome),
             Due::Timer(caller) => self.on_timer(caller),
             Due::Start(node) => self.start(node),
-            Due::Review => {
+            Due::Poll => {
                 self.sim.settled =
-                    self.sim.is_calm() && self.sim.has_settled(self.unsettled(), PATIENCE, Invariant::Progress);
+                    self.sim.is_fault_free() && self.sim.has_settled(self.unsettled(), LIVENESS_TIMEOUT, Invariant::Progress);
                 self.start_movers();
-                self.sim.after(REVIEW, Due::Review);
+                self.sim.after(POLL_INTERVAL, Due::Poll);
             }
         }
     }
@@ -94,7 +94,7 @@ impl sim::World for World {
     }
 
     fn on_step(&mut self, action: Action) {
-        self.sim.note(Line::Did(action));
+        self.sim.note(TimelineEntry::Action(action));
         match action {
             Action::Crash(nodes, lasts) => {
                 for (node, host) in &mut self.hosts {
@@ -119,12 +119,12 @@ impl sim::World for World {
 impl World {
     pub fn new(script: &Script) -> Self {
         let sim = Sim::new(script.seed, Network::new(script.latency, script.loss_ppm), &script.steps);
-        let checker = Rc::new(RefCell::new(Checker::new(script, sim.judge.clone())));
+        let checker = Rc::new(RefCell::new(Checker::new(script, sim.violations.clone())));
         let (callers, hosts, driven) = Default::default();
         let mut world = Self { sim, script: Rc::new(script.clone()), checker, callers, called: 0, hosts, driven };
         script.groups.iter().flat_map(|(_, voters)| voters).for_each(|node| world.start(*node));
         world.add_clients();
-        world.sim.at(Time(0), Due::Review);
+        world.sim.at(Time(0), Due::Poll);
         world
     }
 
@@ -143,7 +143,7 @@ impl World {
 
     fn start(&mut self, node: NodeId) {
         let drive = Drive::new(self.script.sync, self.script.seed ^ u64::from(node.0) << 32);
-        let host = self.hosts.entry(node).or_insert_with(|| Host::new(node, Clock::default(), 0, drive));
+        let host = self.hosts.entry(node).or_insert_with(|| ReplicaHost::new(node, Clock::default(), 0, drive));
         if host.is_up() {
             return;
         }
@@ -164,7 +164,7 @@ impl World {
     fn step(&mut self, node: NodeId, group: GroupId, input: Input<RaftMessage>) {
         let Some(host) = self.hosts.get_mut(&node) else { return };
         let (outputs, broken) = host.step(self.sim.now, group, Some(input));
-        self.sim.judge.check(broken.map_or(Ok(()), |fact| Err((Invariant::RaftRuns, fact))));
+        self.sim.violations.check(broken.map_or(Ok(()), |fact| Err((Invariant::RaftRuns, fact))));
         self.checker.borrow_mut().lines.drain(..).for_each(|line| self.sim.note(line));
         if let Some(wake) = host.next_wake(group) {
             self.sim.wake((node, group), wake);
@@ -174,9 +174,9 @@ impl World {
                 Output::Send(to, message) => {
                     self.send(node, to, Due::Input(to, group, Input::Receive { from: node, message }));
                 }
-                Output::Answer(id, number, outcome) => {
+                Output::Response(id, number, outcome) => {
                     if let Some(home) = self.callers.get(&id).map(|caller| caller.home) {
-                        self.send(node, home, Due::Answer(id, number, outcome));
+                        self.send(node, home, Due::Response(id, number, outcome));
                     }
                 }
                 Output::Operator(_) | Output::Note(_) => {}
@@ -200,10 +200,10 @@ impl World {
                 let drives =
                     |caller: &Caller| caller.home == node && matches!(caller.job, Job::Mover(id, _) if id == order.id);
                 if !self.callers.values().any(drives) {
-                    let progress = Progress { order, driver: node, stage: Stage::Expect, since: self.sim.now };
+                    let progress = ActiveMove { order, driver: node, stage: Stage::Expect, since: self.sim.now };
                     let resumed = self.driven.insert(order.id, progress).is_some();
                     self.checker.borrow_mut().coverage.moves_resumed += u64::from(resumed);
-                    self.sim.note(Line::Drives(node, order.id));
+                    self.sim.note(TimelineEntry::Drives(node, order.id));
                     let mover = Mover::new(order, self.script.settings.rules, MonoTime(self.sim.now.0));
                     self.add_caller(node, Job::Mover(order.id, Box::new(mover)));
                 }
@@ -214,7 +214,7 @@ impl World {
     /// Returns the first reason why the run cannot end yet, if any.
     fn unsettled(&self) -> Option<String> {
         let waiting = self.callers.iter().find(|(_, caller)| match &caller.job {
-            Job::Client(client) => client.served.is_none_or(|began| began < self.sim.calm),
+            Job::Client(client) => client.served.is_none_or(|began| began < self.sim.fault_free_at),
             Job::Operator(_) | Job::Mover(..) => true,
         });
         self.checker.borrow().unsettled().or(waiting.map(|(id, _)| format!("{id} gets no response")))

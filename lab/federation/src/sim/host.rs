@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use quorumscope_core::entry::EntryRef;
-use quorumscope_core::executor::{DurableExecutor, Machine, Output};
+use quorumscope_core::executor::{DurableExecutor, LogApplier, Output};
 use quorumscope_core::machine::InvalidSnapshot;
 use quorumscope_core::membership::Membership;
-use quorumscope_core::protocol::{Applied, Input, Protocol, Role};
+use quorumscope_core::protocol::{ApplyResult, Input, Protocol, Role};
 use quorumscope_core::protocols::raft::{self, AllOn, Raft};
 use quorumscope_core::sim::Clock;
 use quorumscope_core::snapshot::Snapshot;
@@ -21,13 +21,13 @@ use quorumscope_core::types::{Digest, Incarnation, LogIndex, MonoTime, NodeId, N
 use super::store::{Drive, Store};
 
 pub type RaftMessage = <Raft as Protocol>::Message;
-type Watch = dyn Fn(EntryRef<'_>, &dyn Any, Option<&Applied>);
+type Watch = dyn Fn(EntryRef<'_>, &dyn Any, Option<&ApplyResult>);
 
-trait AnyMachine: Machine + Any {
+trait AnyMachine: LogApplier + Any {
     fn copy(&self) -> Box<dyn AnyMachine>;
 }
 
-impl<M: Machine + Clone + Any> AnyMachine for M {
+impl<M: LogApplier + Clone + Any> AnyMachine for M {
     fn copy(&self) -> Box<dyn AnyMachine> {
         Box::new(self.clone())
     }
@@ -39,11 +39,11 @@ pub struct Observed(Box<dyn AnyMachine>, Box<Watch>);
 
 impl Observed {
     /// Wraps `machine`. `watch` is called with each entry, the state after applying it, and its result.
-    pub fn new<M: Machine + Clone + Any>(
+    pub fn new<M: LogApplier + Clone + Any>(
         machine: M,
-        watch: impl Fn(EntryRef<'_>, &M, Option<&Applied>) + 'static,
+        watch: impl Fn(EntryRef<'_>, &M, Option<&ApplyResult>) + 'static,
     ) -> Self {
-        let watch = move |entry: EntryRef<'_>, machine: &dyn Any, applied: Option<&Applied>| {
+        let watch = move |entry: EntryRef<'_>, machine: &dyn Any, applied: Option<&ApplyResult>| {
             watch(entry, machine.downcast_ref().expect("a state machine's type never changes"), applied);
         };
         Self(Box::new(machine), Box::new(watch))
@@ -57,8 +57,8 @@ impl Clone for Observed {
     }
 }
 
-impl Machine for Observed {
-    fn apply(&mut self, entry: EntryRef<'_>) -> Option<Applied> {
+impl LogApplier for Observed {
+    fn apply(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
         let applied = self.0.apply(entry);
         (self.1)(entry, &*self.0, applied.as_ref());
         applied
@@ -115,7 +115,7 @@ impl Replica {
 }
 
 /// A simulated machine: its clocks, its disk and its replicas, keyed by the group ID type `G`.
-pub struct Host<G> {
+pub struct ReplicaHost<G> {
     id: NodeId,
     pub clock: Clock,
     /// The offset of the wall clock from true time, in microseconds. Positive means ahead.
@@ -128,7 +128,7 @@ pub struct Host<G> {
     pub stores: BTreeMap<G, DiskImage<<Raft as Protocol>::Hard>>,
 }
 
-impl<G: Copy + Ord> Host<G> {
+impl<G: Copy + Ord> ReplicaHost<G> {
     pub fn new(id: NodeId, clock: Clock, wall_offset: i64, drive: Drive) -> Self {
         let (replicas, stores) = Default::default();
         Self { id, clock, wall_offset, starts: Incarnation(0), drive, replicas, stores }
@@ -194,7 +194,7 @@ impl<G: Copy + Ord> Host<G> {
     /// Returns the replica's next deadline or the end of its disk sync, whichever is earlier, in true time.
     pub fn next_wake(&self, group: G) -> Option<Time> {
         let due = self.replicas.get(&group)?.store.due();
-        self.deadline(group).map(|deadline| self.clock.when(deadline)).into_iter().chain(due).min()
+        self.deadline(group).map(|deadline| self.clock.time_of(deadline)).into_iter().chain(due).min()
     }
 
     /// Returns a group whose disk sync has finished but has not been reported to its replica yet.
@@ -224,14 +224,14 @@ impl<G: Copy + Ord> Host<G> {
         }
         let outbox = &mut replica.executor.outbox;
         let sent = outbox.messages.drain(..).map(|it| Output::Send(it.to, it.message));
-        let answers = outbox.answers.drain(..).map(|it| Output::Answer(it.client, it.number, it.outcome));
+        let answers = outbox.responses.drain(..).map(|it| Output::Response(it.client, it.number, it.outcome));
         let outputs = sent.chain(answers).chain(outbox.operator.drain(..).map(Output::Operator)).collect();
-        (outputs, replica.executor.broken().map(str::to_owned))
+        (outputs, replica.executor.fatal_error().map(str::to_owned))
     }
 }
 
 /// Returns the leader of `group` with the highest term.
-pub fn leader<'a, G: Copy + Ord + 'a>(hosts: impl Iterator<Item = &'a Host<G>>, group: G) -> Option<NodeId> {
+pub fn leader<'a, G: Copy + Ord + 'a>(hosts: impl Iterator<Item = &'a ReplicaHost<G>>, group: G) -> Option<NodeId> {
     hosts.filter_map(|host| Some((host.leads(group)?, host.id))).max().map(|(_, leader)| leader)
 }
 
@@ -240,7 +240,7 @@ pub fn settings(voters: &[NodeId]) -> raft::Config {
     raft::Config {
         election_timeout: (TimeDelta::from_millis(300), TimeDelta::from_millis(600)),
         heartbeat: TimeDelta::from_millis(100),
-        snapshots: raft::Snapshots { threshold: 32, retained_entries: 4, ..raft::Snapshots::default() },
+        snapshots: raft::SnapshotConfig { threshold: 32, retained_entries: 4, ..raft::SnapshotConfig::default() },
         ..raft::Config::new(voters.to_vec(), AllOn)
     }
 }

@@ -9,9 +9,9 @@ use super::world::{Step, World};
 
 /// A run that advances incrementally and continues after the groups have converged. Only a violation ends it. A caller
 /// can read the world, but can change it only by adding steps.
-pub struct Live<W>(W);
+pub struct LiveRun<W>(W);
 
-impl<W> Deref for Live<W> {
+impl<W> Deref for LiveRun<W> {
     type Target = W;
 
     fn deref(&self) -> &W {
@@ -19,7 +19,7 @@ impl<W> Deref for Live<W> {
     }
 }
 
-impl<W: World> Live<W> {
+impl<W: World> LiveRun<W> {
     pub fn new(mut world: W) -> Self {
         world.sim_mut().endless = true;
         Self(world)

@@ -4,7 +4,7 @@
 //! writes durable, and `network` drops, duplicates and delays messages. Each simulation adds its own clients, checker
 //! and actions.
 
-mod dice;
+mod script_rng;
 mod host;
 mod live;
 mod network;
@@ -16,10 +16,10 @@ use std::rc::Rc;
 
 use quorumscope_core::types::{Digest, Time};
 
-pub(crate) use dice::ScriptRng;
-pub(crate) use host::{Host, Observed, RaftMessage, leader, settings};
-pub(crate) use live::Live;
-pub use network::{Disturbance, FOREVER, Nodes, Traffic};
+pub(crate) use script_rng::ScriptRng;
+pub(crate) use host::{ReplicaHost, Observed, RaftMessage, leader, settings};
+pub(crate) use live::LiveRun;
+pub use network::{Disturbance, FOREVER, NodeSet, Traffic};
 pub(crate) use network::{LOOPBACK, Network, OUTSIDE, length};
 pub(crate) use store::Drive;
 pub use store::Stall;
@@ -38,9 +38,9 @@ pub struct Violation<I> {
 
 /// Records the first violation of a run. The world and its checker share it through clones.
 #[derive(Clone, Debug)]
-pub(crate) struct Judge<I>(Rc<OnceCell<Violation<I>>>);
+pub(crate) struct ViolationSink<I>(Rc<OnceCell<Violation<I>>>);
 
-impl<I> Judge<I> {
+impl<I> ViolationSink<I> {
     pub fn require(&self, holds: bool, invariant: I, detail: impl FnOnce() -> String) {
         if !holds {
             self.0.get_or_init(|| Violation { invariant, detail: detail() });

@@ -15,9 +15,9 @@ pub const LOOPBACK: TimeDelta = TimeDelta(50);
 
 /// A bit set of the nodes n1 to n63. Bit 0 represents the clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Nodes(pub u64);
+pub struct NodeSet(pub u64);
 
-impl Nodes {
+impl NodeSet {
     /// Creates a set from node numbers. Numbers above 63 are ignored.
     #[must_use]
     pub fn of(numbers: &[u32]) -> Self {
@@ -67,9 +67,9 @@ impl Traffic {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Disturbance {
     /// The senders.
-    pub from: Nodes,
+    pub from: NodeSet,
     /// The receivers.
-    pub to: Nodes,
+    pub to: NodeSet,
     /// Whether the reverse direction is also affected.
     pub both_ways: bool,
     /// The class of affected messages.
@@ -128,7 +128,7 @@ impl<W: World> Sim<W> {
 
     /// Schedules the delivery of a message, which may be dropped or duplicated.
     pub fn send(&mut self, from: NodeId, to: NodeId, traffic: Traffic, message: W::Event) {
-        let mut arrival = self.now + self.rng.span(self.network.latency);
+        let mut arrival = self.now + self.rng.duration(self.network.latency);
         for (fault, _) in self.network.disturbances.iter().filter(|(_, end)| self.now < *end) {
             let crosses = |from, to| fault.from.contains(from) && fault.to.contains(to);
             if (crosses(from, to) || fault.both_ways && crosses(to, from)) && fault.traffic.includes(traffic) {
@@ -136,11 +136,11 @@ impl<W: World> Sim<W> {
                 arrival = arrival + delay;
             }
         }
-        if self.now < self.calm && self.rng.chance_ppm(self.network.loss_ppm.saturating_mul(2)) {
+        if self.now < self.fault_free_at && self.rng.chance_ppm(self.network.loss_ppm.saturating_mul(2)) {
             if self.rng.below(2) == 0 {
                 return;
             }
-            let echo = arrival + self.rng.span((TimeDelta(0), TimeDelta::from_secs(3)));
+            let echo = arrival + self.rng.duration((TimeDelta(0), TimeDelta::from_secs(3)));
             self.at(echo, message.clone());
         }
         self.at(arrival, message);

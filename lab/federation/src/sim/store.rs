@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::sim::Disk;
-use quorumscope_core::storage::{DiskImage, Gap, Write};
+use quorumscope_core::storage::{DiskImage, LogGap, Write};
 use quorumscope_core::types::{MonoTime, RecordId, Time, TimeDelta, WriteId};
 
 use super::length;
@@ -81,15 +81,15 @@ impl Store {
 
     /// Starts a sync if writes are pending, and completes a sync that is due. Returns the last write that the completed
     /// sync made durable.
-    pub fn advance(&mut self, now: Time, drive: &mut Drive) -> Option<Result<WriteId, Gap>> {
+    pub fn advance(&mut self, now: Time, drive: &mut Drive) -> Option<Result<WriteId, LogGap>> {
         if self.due.is_none() && !self.unwritten.is_empty() {
             self.disk.latency = drive.latency(now);
             self.due = self.disk.begin_sync(now, &mut drive.rng);
         }
         self.due.take_if(|due| *due <= now)?;
-        let written = self.disk.complete(now)?.map(|completed| completed.ticket);
+        let written = self.disk.complete(now)?.map(|completed| completed.write_id);
         self.disk.synced.clear();
-        self.unwritten.retain(|(ticket, _)| Some(*ticket) > self.disk.durable);
+        self.unwritten.retain(|(write_id, _)| Some(*write_id) > self.disk.durable);
         Some(written)
     }
 

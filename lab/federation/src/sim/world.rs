@@ -10,7 +10,7 @@ use quorumscope_core::rng::Rng;
 use quorumscope_core::sim::Queue;
 use quorumscope_core::types::{Digest, Time, TimeDelta};
 
-use super::{Judge, Network, Report, Violation};
+use super::{ViolationSink, Network, Report, Violation};
 
 /// The trigger of an action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,9 +89,9 @@ pub struct Sim<W: World> {
     pub now: Time,
     pub rng: Rng,
     pub network: Network,
-    pub judge: Judge<W::Invariant>,
+    pub violations: ViolationSink<W::Invariant>,
     /// The time at which the last fault ends.
-    pub calm: Time,
+    pub fault_free_at: Time,
     pub settled: bool,
     /// Whether the run continues after it has converged.
     pub endless: bool,
@@ -111,8 +111,8 @@ impl<W: World> Sim<W> {
             now: Time(0),
             rng: Rng::new(seed, 1),
             network,
-            judge: Judge(Rc::default()),
-            calm: Time(0),
+            violations: ViolationSink(Rc::default()),
+            fault_free_at: Time(0),
             settled: false,
             endless: false,
             events: 0,
@@ -178,24 +178,24 @@ impl<W: World> Sim<W> {
 
     /// Records that a fault lasts for `span` from now, which postpones the fault-free period.
     pub fn fault_lasts(&mut self, span: TimeDelta) {
-        self.calm = self.calm.max(self.now + span);
+        self.fault_free_at = self.fault_free_at.max(self.now + span);
     }
 
     /// Whether all steps have happened and all faults have ended.
-    pub fn is_calm(&self) -> bool {
-        self.now >= self.calm && self.steps.iter().all(Option::is_none)
+    pub fn is_fault_free(&self) -> bool {
+        self.now >= self.fault_free_at && self.steps.iter().all(Option::is_none)
     }
 
     /// Returns whether the run has converged, that is, `unsettled` is `None`. Otherwise reports a violation of
-    /// `progress` once `patience` has elapsed since the last fault.
-    pub fn has_settled(&self, unsettled: Option<String>, patience: TimeDelta, progress: W::Invariant) -> bool {
+    /// `progress` once `timeout` has elapsed since the last fault.
+    pub fn has_settled(&self, unsettled: Option<String>, timeout: TimeDelta, progress: W::Invariant) -> bool {
         let Some(what) = unsettled else { return true };
-        self.judge.require(self.now < self.calm + patience, progress, || what);
+        self.violations.require(self.now < self.fault_free_at + timeout, progress, || what);
         false
     }
 
     pub fn violation(&self) -> Option<&Violation<W::Invariant>> {
-        self.judge.0.get()
+        self.violations.0.get()
     }
 
     pub fn next_time(&self) -> Option<Time> {

@@ -4,14 +4,14 @@
 //! their highest QC for it, or have committed it. Two blocks in one view show that the view's leader equivocated.
 
 use quorumscope_core::crypto::Hash256;
-use quorumscope_core::few;
-use quorumscope_core::protocols::hotstuff::{BlockStatus, Replica};
+use quorumscope_core::small_sort;
+use quorumscope_core::protocols::hotstuff::{BlockStatus, ReplicaStatus};
 use quorumscope_core::record::{AnyHard, Detail};
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 use crate::protocols::replica::board::requests;
 use crate::text::{list, text};
-use crate::trace::face::{self, Block, Board, Proof, Tree, runs};
+use crate::trace::view_model::{self, Block, Board, CommitChain, Tree, is_running};
 use crate::view::{NodeView, View};
 
 pub(super) fn tree(view: &View, most: usize) -> Board {
@@ -21,18 +21,18 @@ pub(super) fn tree(view: &View, most: usize) -> Board {
     let votes = |id: &NodeId| view.voters.is_empty() || view.voters.contains(id);
     let knows =
         |(id, node): (&NodeId, _)| replica_of(node).filter(|_| votes(id) && newest(node)).map(|replica| (*id, replica));
-    let replicas: Vec<(NodeId, &Replica)> = view.nodes.iter().filter_map(knows).collect();
+    let replicas: Vec<(NodeId, &ReplicaStatus)> = view.nodes.iter().filter_map(knows).collect();
     let all = replicas.iter().flat_map(|(_, replica)| &replica.blocks);
-    let terms = few::distinct(all.clone().map(|block| block.view));
+    let terms = small_sort::distinct(all.clone().map(|block| block.view));
     let first = terms.len().checked_sub(most).and_then(|skip| terms.get(skip)).copied().unwrap_or(Term(0));
-    let known = few::distinct(all.filter(|block| block.view >= first).map(|block| (block.view, block.hash)));
+    let known = small_sort::distinct(all.filter(|block| block.view >= first).map(|block| (block.view, block.hash)));
     let mut blocks: Vec<Block> = Vec::new();
     for (at, (term, hash)) in known.iter().enumerate() {
         let held: Vec<(NodeId, &BlockStatus)> =
             replicas.iter().filter_map(|(id, of)| Some((*id, find(of, *hash)?))).collect();
         let Some((_, one)) = held.first() else { continue };
         let parent = known.iter().take(at).position(|(_, hash)| *hash == one.parent);
-        let by = |is: &dyn Fn(&Replica) -> bool| {
+        let by = |is: &dyn Fn(&ReplicaStatus) -> bool| {
             replicas.iter().filter(|(_, replica)| is(replica)).map(|(id, _)| *id).collect::<Vec<_>>()
         };
         let mut block = Block {
@@ -44,9 +44,9 @@ pub(super) fn tree(view: &View, most: usize) -> Board {
             committed: held.iter().filter(|(_, block)| block.committed).map(|(id, _)| *id).collect(),
             locked: by(&|replica| replica.lock.block == *hash),
             high: by(&|replica| replica.high.block == *hash),
-            words: String::new(),
+            description: String::new(),
         };
-        block.words = told(
+        block.description = describe_block(
             &block,
             one.requests,
             parent.and_then(|parent| known.get(parent)).map(|(view, _)| *view),
@@ -68,34 +68,34 @@ fn commands(view: &View, block: &BlockStatus) -> Vec<String> {
         _ => None,
     });
     match stored.map(|stored| stored.batch().entries(LogIndex::ZERO, block.view)) {
-        Some(entries) => entries.iter().map(|entry| face::entry(entry).label).collect(),
+        Some(entries) => entries.iter().map(|entry| view_model::entry(entry).label).collect(),
         None => vec![requests(block.requests)],
     }
 }
 
 /// The newest committed block with its certified child and grandchild, if their views are consecutive (§5).
-fn chain_of_three(blocks: &[Block]) -> Option<Proof> {
+fn chain_of_three(blocks: &[Block]) -> Option<CommitChain> {
     let next = |parent: usize| {
         let follows = |block: &Block| block.parent == Some(parent) && block.term.0 == blocks[parent].term.0 + 1;
         blocks.iter().position(|block| block.certified && follows(block))
     };
     let first = blocks.iter().rposition(|block| !block.committed.is_empty())?;
     let long = text!("a three-chain commits view {view}", view = blocks[first].term.within_instance());
-    Some(Proof { first, last: next(next(first)?)?, words: [long, "three-chain".into()] })
+    Some(CommitChain { first, last: next(next(first)?)?, description: [long, "three-chain".into()] })
 }
 
-fn replica_of(node: &NodeView) -> Option<&Replica> {
-    match node.status.detail.as_deref().filter(|_| runs(node)) {
+fn replica_of(node: &NodeView) -> Option<&ReplicaStatus> {
+    match node.status.detail.as_deref().filter(|_| is_running(node)) {
         Some(Detail::HotStuff(replica)) => Some(replica),
         _ => None,
     }
 }
 
-fn find(replica: &Replica, hash: Hash256) -> Option<&BlockStatus> {
+fn find(replica: &ReplicaStatus, hash: Hash256) -> Option<&BlockStatus> {
     replica.blocks.iter().find(|block| block.hash == hash)
 }
 
-fn told(block: &Block, count: u64, parent: Option<Term>, of: usize) -> String {
+fn describe_block(block: &Block, count: u64, parent: Option<Term>, of: usize) -> String {
     let mut held = requests(count);
     if count > 0 && block.commands != [held.clone()] {
         held = format!("{held} ({})", block.commands.join(", "));

@@ -1,53 +1,53 @@
 //! Descriptions of HotStuff's events.
 
-use quorumscope_core::protocols::hotstuff::{Event, IgnoreReason, ViewReason, VoteRefusal};
+use quorumscope_core::protocols::hotstuff::{Event, IgnoreReason, ViewReason, VoteRejection};
 use quorumscope_core::rules::Rule;
 
 use super::present::PRESENTATION;
 use crate::protocols::replica::describe::{CHECKPOINT, bad_state, forged};
 use crate::text::Count::{Blocks, Bytes, Requests};
-use crate::trace::describe::{Basis, Description, Proof, RoleCause, Succession, with};
+use crate::trace::describe::{Rationale, Description, CommitProof, RoleCause, Succession, with};
 use crate::trace::lanes::Track;
 
-const ROTATE: Basis =
-    Basis("Each [[view]] has a different leader, so a faulty leader costs only one view.", "DiemBFT v4 §3.3");
-const CHAIN: Basis = Basis(
+const ROTATE: Rationale =
+    Rationale("Each [[view]] has a different leader, so a faulty leader costs only one view.", "DiemBFT v4 §3.3");
+const CHAIN: Rationale = Rationale(
     "Each [[block]] carries the [[certificate|quorum certificate]] of its parent: one vote serves three phases of three blocks.",
     "HotStuff §5",
 );
-const VOTE: Basis = Basis(
+const VOTE: Rationale = Rationale(
     "A replica votes once per [[view]], and only as its [[lock|locked]] allows, so at most one block per view is \
      certified.",
     "HotStuff §5, Algorithm 1",
 );
-const LOCK: Basis = Basis(
+const LOCK: Rationale = Rationale(
     "A replica [[locks|locked]] on a certified [[block]] with a certified child. Only a later certificate lets it leave that branch.",
     "HotStuff §5, Algorithm 1",
 );
-const ONE_VOTE: Basis = Basis("Two votes in one view could certify two [[blocks|block]].", "HotStuff §5, Algorithm 1");
-const LOG_TIME: Basis =
-    Basis("A leader that lies about the time could expire sessions and values early.", "HotStuff §5, Algorithm 1");
-const BOUNDED: Basis =
-    Basis("Uncommitted blocks stay in memory, so empty blocks must commit them first.", "HotStuff §5, Algorithm 1");
-const CERTIFICATE: Basis = Basis(
+const ONE_VOTE: Rationale = Rationale("Two votes in one view could certify two [[blocks|block]].", "HotStuff §5, Algorithm 1");
+const LOG_TIME: Rationale =
+    Rationale("A leader that lies about the time could expire sessions and values early.", "HotStuff §5, Algorithm 1");
+const BOUNDED: Rationale =
+    Rationale("Uncommitted blocks stay in memory, so empty blocks must commit them first.", "HotStuff §5, Algorithm 1");
+const CERTIFICATE: Rationale = Rationale(
     "With at most f faulty replicas, two [[quorums|quorum]] share an honest replica, which votes once per view.",
     "HotStuff §4.2",
 );
-pub(crate) const COMMIT: Basis = Basis(
+pub(crate) const COMMIT: Rationale = Rationale(
     "[[Three certified blocks|three-chain]] in consecutive views lock a quorum, so no other branch can be certified.",
     "HotStuff §5, Theorem 2",
 );
-const CONSECUTIVE: Basis =
-    Basis("Another branch could have been certified in the view between them.", "HotStuff §5, Theorem 2");
-const TIMEOUT: Basis = Basis(
+const CONSECUTIVE: Rationale =
+    Rationale("Another branch could have been certified in the view between them.", "HotStuff §5, Theorem 2");
+const TIMEOUT: Rationale = Rationale(
     "A [[quorum]] abandons a [[view]] that makes no progress. The timeout doubles, up to a limit.",
     "DiemBFT v4 §3.3",
 );
-const LAST_VOTE: Basis = Basis(
+const LAST_VOTE: Rationale = Rationale(
     "A timeout carries its sender's last vote and [[highest certificate]], so a silent leader loses no votes.",
     "DiemBFT v4 §3.3",
 );
-const FETCH: Basis = Basis("A certificate proves that honest replicas have the block, so others can fetch it.", "");
+const FETCH: Rationale = Rationale("A certificate proves that honest replicas have the block, so others can fetch it.", "");
 
 const BY_CHAIN: &str = "Entry {entry} is committed at {node} by a three-chain: three certified blocks in consecutive \
     views, starting at view {view}, commit the first block and its ancestors.";
@@ -57,10 +57,10 @@ const BLOCK: Track = Track::new("view {number}", &["propose", "vote"]);
 pub(crate) fn describe(event: &Event, out: &mut Description) {
     match event {
         Event::ViewEntered { view, leader, reason } => {
-            with!(out, view, leader).says("{node} entered view {view}, led by {leader}: {reason}.").because(ROTATE);
+            with!(out, view, leader).set_sentence("{node} entered view {view}, led by {leader}: {reason}.").because(ROTATE);
             match reason {
                 ViewReason::Started => {
-                    out.says("{node} starts in view {view}, led by {leader}.").recovers(&PRESENTATION)
+                    out.set_sentence("{node} starts in view {view}, led by {leader}.").recovers(&PRESENTATION)
                 }
                 ViewReason::Certificate => {
                     out.reason("the previous view has a certificate").cites("HotStuff §4.4; DiemBFT v4 §3.3")
@@ -72,7 +72,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         }
         Event::Proposed { view, block, justify, requests } => {
             with!(out, view, block, justify, requests = Requests(*requests))
-                .says(
+                .set_sentence(
                     "{node}, the leader of view {view}, proposed block {block} with {requests}; its parent is \
                      certified in view {justify}.",
                 )
@@ -81,7 +81,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                 .step(&BLOCK, *view, view.0, 0)
         }
         Event::Voted { view, block, justify, lock } => with!(out, view, block, justify, lock)
-            .says(
+            .set_sentence(
                 "{node} voted for block {block} of view {view}: its parent is certified in view {justify}, and the \
                  lock is at view {lock}.",
             )
@@ -90,28 +90,28 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .step(&BLOCK, *view, view.0, 1),
         Event::VoteRefused { view, block, reason } => {
             with!(out, view, block)
-                .says("{node} did not vote for block {block} of view {view}: {reason}.")
+                .set_sentence("{node} did not vote for block {block} of view {view}: {reason}.")
                 .headline("{node} did not vote for block {block}");
             match reason {
-                VoteRefusal::Voted { voted } => with!(out, voted)
+                VoteRejection::Voted { voted } => with!(out, voted)
                     .reason("it votes only in views after {voted}")
                     .because(ONE_VOTE)
                     .by(&[Rule::HotStuffVoteOncePerView]),
-                VoteRefusal::Unsafe { justify, lock } => with!(out, justify, lock)
+                VoteRejection::Unsafe { justify, lock } => with!(out, justify, lock)
                     .reason(
                         "the block conflicts with its lock (view {lock}) and has no later certificate (view {justify})",
                     )
                     .because(LOCK)
                     .by(&[Rule::HotStuffSafeNode]),
-                VoteRefusal::LogTime { stamp, clock } => with!(out, stamp, clock)
+                VoteRejection::LogTime { stamp, clock } => with!(out, stamp, clock)
                     .reason("its log time {stamp} µs is implausible at {clock} µs")
                     .because(LOG_TIME)
                     .by(&[Rule::HotStuffLogTime]),
-                VoteRefusal::Equivocation => out
+                VoteRejection::Equivocation => out
                     .reason("the leader has proposed another block in this view")
                     .because(ONE_VOTE)
                     .by(&[Rule::HotStuffVoteOncePerView]),
-                VoteRefusal::TooLong => {
+                VoteRejection::TooLong => {
                     out.reason("the block has requests, and too many of its ancestors are uncommitted").because(BOUNDED)
                 }
             }
@@ -119,38 +119,38 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         Event::VoteCounted { view, block, voter, have, needed, in_timeout } => {
             with!(out, view, block, voter, have, needed)
                 .clause("source", if *in_timeout { ", from a timeout" } else { "" })
-                .says("{node} received {voter}'s vote for block {block} of view {view}{source}: {have} of {needed}.")
+                .set_sentence("{node} received {voter}'s vote for block {block} of view {view}{source}: {have} of {needed}.")
                 .because(if *in_timeout { LAST_VOTE } else { CERTIFICATE })
                 .cites(CERTIFICATE.1)
                 .by(if *in_timeout { &[Rule::HotStuffVotesInTimeouts] } else { &[Rule::HotStuffQuorum] })
         }
         Event::CertificateFormed { view, block, voters } => with!(out, view, block, voters)
-            .says("{node} has a quorum certificate for block {block} of view {view}: {voters} voted for it.")
+            .set_sentence("{node} has a quorum certificate for block {block} of view {view}: {voters} voted for it.")
             .detail("{node} certified block {block} of view {view}")
             .because(CERTIFICATE)
             .by(&[Rule::HotStuffQuorum])
             .step(&BLOCK, *view, view.0, 2),
         Event::HighCertificate { view, block } => with!(out, view, block)
-            .says("{node}'s highest certificate is for block {block} of view {view}.")
+            .set_sentence("{node}'s highest certificate is for block {block} of view {view}.")
             .because(CHAIN),
         Event::Locked { view, block } => with!(out, view, block)
-            .says("{node} is locked on block {block} of view {view}: it has a certified child.")
+            .set_sentence("{node} is locked on block {block} of view {view}: it has a certified child.")
             .detail("{node} is locked on the block of view {view}")
             .because(LOCK)
             .by(&[Rule::HotStuffSafeNode]),
         Event::Committed { view, block, blocks, index } => with!(out, view, block, index, blocks = Blocks(*blocks))
-            .says("{node} committed {blocks}, up to block {block} of view {view}. Its log now ends at index {index}.")
+            .set_sentence("{node} committed {blocks}, up to block {block} of view {view}. Its log now ends at index {index}.")
             .detail("{node} committed block {block} of view {view}")
             .because(COMMIT)
             .by(&[Rule::HotStuffConsecutiveViews])
-            .proves(Proof::EntriesThrough(*index, BY_CHAIN)),
+            .proves(CommitProof::EntriesThrough(*index, BY_CHAIN)),
         Event::CommitHeld { views: [first, second, third] } => with!(out, first, second, third)
-            .says("{node} commits nothing: the views {first}, {second} and {third} of its chain are not consecutive.")
+            .set_sentence("{node} commits nothing: the views {first}, {second} and {third} of its chain are not consecutive.")
             .detail("{node} commits nothing: the three views are not consecutive")
             .because(CONSECUTIVE)
             .by(&[Rule::HotStuffConsecutiveViews]),
         Event::TimedOut { view, waited, others } => with!(out, view, waited, others)
-            .says(match others {
+            .set_sentence(match others {
                 0 => "{node} abandoned view {view} after waiting {waited}.",
                 _ => "{node} abandoned view {view} after {waited}: {others} others had timed out.",
             })
@@ -159,38 +159,38 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .by(&[Rule::HotStuffTimeoutCertificates, Rule::HotStuffTimerIsCapped])
             .succession(Succession::GaveUp),
         Event::TimeoutCounted { view, voter, have, needed } => with!(out, view, voter, have, needed)
-            .says("{node} received {voter}'s timeout for view {view}: {have} of {needed}.")
+            .set_sentence("{node} received {voter}'s timeout for view {view}: {have} of {needed}.")
             .because(LAST_VOTE)
             .by(&[Rule::HotStuffVotesInTimeouts]),
         Event::TimeoutCertificateFormed { view, highest } => with!(out, view, highest)
-            .says(
+            .set_sentence(
                 "{node} has timeouts from a quorum for view {view}; their highest certificate is from view {highest}.",
             )
             .detail("{node}: a quorum timed out in view {view}")
             .because(TIMEOUT)
             .by(&[Rule::HotStuffTimeoutCertificates, Rule::HotStuffTimerIsCapped]),
         Event::FetchBegan { block, view, from } => with!(out, block, view, from)
-            .says("{node} is missing block {block}, certified in view {view}, and requested it from {from}.")
+            .set_sentence("{node} is missing block {block}, certified in view {view}, and requested it from {from}.")
             .detail("{node} requested block {block} from {from}")
             .because(FETCH),
         Event::Fetched { blocks, view } => with!(out, view, blocks = Blocks(*blocks))
-            .says("{node} fetched {blocks}, up to view {view}.")
+            .set_sentence("{node} fetched {blocks}, up to view {view}.")
             .because(FETCH),
         Event::CheckpointStable { index, signers } => with!(out, index, signers)
-            .says("The checkpoint at entry {index} is stable at {node}: {signers} have signed it.")
+            .set_sentence("The checkpoint at entry {index} is stable at {node}: {signers} have signed it.")
             .detail("{node}: the checkpoint at entry {index} is stable")
             .because(CHECKPOINT),
         Event::TransferBegan { index, from, bytes } => with!(out, index, from, bytes = Bytes(*bytes))
-            .says("{node} fetches the state of the checkpoint at entry {index} from {from}: {bytes}.")
+            .set_sentence("{node} fetches the state of the checkpoint at entry {index} from {from}: {bytes}.")
             .headline("{node} fetches the state after entry {index} from {from}")
             .because(CHECKPOINT),
         Event::TransferSpoilt { by } => bad_state(*by, out).because(CHECKPOINT),
         Event::StateInstalled { index } => with!(out, index)
-            .says("{node} installed the checkpoint at entry {index}.")
+            .set_sentence("{node} installed the checkpoint at entry {index}.")
             .headline("{node} installed the checkpoint at entry {index}")
             .because(CHECKPOINT),
         Event::Ignored { from, reason } => {
-            with!(out, from).says("{node} ignored a message from {from}: {reason}.").reason(match reason {
+            with!(out, from).set_sentence("{node} ignored a message from {from}: {reason}.").reason(match reason {
                 IgnoreReason::NotAVoter => "the sender is not a voter",
                 IgnoreReason::Outdated => "it is for an earlier view",
                 IgnoreReason::Malformed => "it is malformed",

@@ -5,11 +5,11 @@ use quorumscope_core::types::TimeDelta;
 
 use super::setup::Settings;
 use crate::adversary::Attack;
-use crate::explore::hunt::{cuts, forgetful, lie};
-use crate::scenario::profile::{Plan, Profile};
-use crate::scenario::sweep::{Covers, Explore, Pace};
+use crate::explore::targeted_search::{cuts, slow_disk_crashes, with_attacks};
+use crate::scenario::profile::{FaultPlan, Profile};
+use crate::scenario::sweep::{RequiredCoverage, Explore, Pace};
 
-const COVERS: Covers = [
+const COVERS: RequiredCoverage = [
     &["results believed by equal replies", "batches proposed", "certificates formed", "checkpoints stable"],
     &["views given up", "timeout certificates formed", "blocks fetched"],
     &[
@@ -42,28 +42,28 @@ impl Explore for Settings {
         self.max_view_timeout = pace.scale(self.max_view_timeout);
     }
 
-    fn covers(&self) -> Covers {
+    fn covers(&self) -> RequiredCoverage {
         COVERS
     }
 
-    fn hunt(&self, rule: Rule) -> Plan {
+    fn targeted_plan(&self, rule: Rule) -> FaultPlan {
         match rule {
             Rule::HotStuffQuorum => cuts(),
             // This needs a leader with stale state in between, and timeout certificates would update it.
-            Rule::HotStuffSafeNode => Plan { drop_ppm: 150_000, ..without_timeout_certificates(cuts()) },
-            Rule::HotStuffConsecutiveViews => Plan { drop_ppm: 250_000, partitions: 16, ..cuts() },
-            Rule::HotStuffVoteOncePerView => without_timeout_certificates(lie(&[Attack::Repeat, Attack::BadParent])),
-            Rule::HotStuffPersistBeforeVote => without_timeout_certificates(forgetful(cuts())),
-            Rule::HotStuffCertificateNamesView => lie(&[Attack::Rename]),
-            Rule::HotStuffVerifyCertificates => lie(&[Attack::ForgeRival]),
-            Rule::HotStuffDistinctSigners => lie(&[Attack::SignThrice]),
-            Rule::HotStuffLogTime => lie(&[Attack::FalseTime]),
+            Rule::HotStuffSafeNode => FaultPlan { drop_ppm: 150_000, ..without_timeout_certificates(cuts()) },
+            Rule::HotStuffConsecutiveViews => FaultPlan { drop_ppm: 250_000, partitions: 16, ..cuts() },
+            Rule::HotStuffVoteOncePerView => without_timeout_certificates(with_attacks(&[Attack::Repeat, Attack::BadParent])),
+            Rule::HotStuffPersistBeforeVote => without_timeout_certificates(slow_disk_crashes(cuts())),
+            Rule::HotStuffCertificateNamesView => with_attacks(&[Attack::Rename]),
+            Rule::HotStuffVerifyCertificates => with_attacks(&[Attack::ForgeRival]),
+            Rule::HotStuffDistinctSigners => with_attacks(&[Attack::SignThrice]),
+            Rule::HotStuffLogTime => with_attacks(&[Attack::FalseTime]),
             _ => Profile::Byzantine.plan(),
         }
     }
 }
 
 /// Disables DiemBFT's timeout certificates, which would mask a disabled HotStuff rule.
-fn without_timeout_certificates(plan: Plan) -> Plan {
-    Plan { rules_off: vec![Rule::HotStuffTimeoutCertificates], ..plan }
+fn without_timeout_certificates(plan: FaultPlan) -> FaultPlan {
+    FaultPlan { rules_off: vec![Rule::HotStuffTimeoutCertificates], ..plan }
 }

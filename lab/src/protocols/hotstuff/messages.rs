@@ -4,48 +4,48 @@ use quorumscope_core::protocols::hotstuff::Message;
 
 use crate::protocols::replica::messages as shared;
 use crate::text::{Count, Value as _, values};
-use crate::trace::face::{MessageFace, MessageKind, Subject};
+use crate::trace::view_model::{MessageDisplay, MessageKind, VoteTag};
 
-pub(crate) fn face(message: &Message) -> MessageFace {
+pub(crate) fn display(message: &Message) -> MessageDisplay {
     match message {
         Message::Proposal(proposal) => {
             let (view, block, justify) = (proposal.block.view(), proposal.block.hash(), proposal.block.justify());
             let cmd = Count::Requests(proposal.block.batch().len() as u64);
             MessageKind::Proposal
-                .face("Proposal {view}", values![view, block, parent = justify.block, justify = justify.view, cmd])
+                .display("Proposal {view}", values![view, block, parent = justify.block, justify = justify.view, cmd])
                 .in_term(view)
-                .about(Subject { mark: "", place: view.0, hash: block })
-                .says("{from} sends {to} its proposal for view {view}, with {cmd}")
+                .about(VoteTag { prefix: "", number: view.0, hash: block })
+                .with_summary("{from} sends {to} its proposal for view {view}, with {cmd}")
         }
         Message::Vote(vote) => MessageKind::Vote
-            .face("Vote {view}", values![view = vote.view, block = vote.block])
+            .display("Vote {view}", values![view = vote.view, block = vote.block])
             .in_term(vote.view)
-            .about(Subject { mark: "", place: vote.view.0, hash: vote.block })
-            .says("{from} sends {to} its vote for the block of view {view}"),
+            .about(VoteTag { prefix: "", number: vote.view.0, hash: vote.block })
+            .with_summary("{from} sends {to} its vote for the block of view {view}"),
         Message::Certificate(qc) => MessageKind::Certificate
-            .face("QC {view}", values![view = qc.view, block = qc.block])
+            .display("QC {view}", values![view = qc.view, block = qc.block])
             .with(values![voters = Vec::from_iter(qc.certificate.voters())])
             .in_term(qc.view)
-            .says("{from} shows {to} that a quorum has voted for the block of view {view}"),
+            .with_summary("{from} shows {to} that a quorum has voted for the block of view {view}"),
         Message::Timeout(timeout) => MessageKind::ViewChange
-            .face("Timeout {view}", values![view = timeout.view, highQC = timeout.high.view])
+            .display("Timeout {view}", values![view = timeout.view, highQC = timeout.high.view])
             .with(&[("last vote", &timeout.vote.map(|vote| vote.view))])
             .in_term(timeout.view)
-            .says("{from} tells {to} that it is abandoning view {view}"),
+            .with_summary("{from} tells {to} that it is abandoning view {view}"),
         Message::TimeoutCertificate(tc) => MessageKind::NewView
-            .face("TC {view}", values![view = tc.view, voters = Vec::from_iter(tc.certificate.voters())])
+            .display("TC {view}", values![view = tc.view, voters = Vec::from_iter(tc.certificate.voters())])
             .in_term(tc.view)
-            .says("{from} shows {to} that a quorum timed out in view {view}"),
+            .with_summary("{from} shows {to} that a quorum timed out in view {view}"),
         Message::Fetch(wanted) => {
-            MessageKind::Question.face("Fetch block", values![block = wanted.block, above = wanted.above])
+            MessageKind::Question.display("Fetch block", values![block = wanted.block, above = wanted.above])
         }
-        Message::Blocks(blocks) => MessageFace {
+        Message::Blocks(blocks) => MessageDisplay {
             term: blocks.first().map(|block| block.view()),
-            ..MessageKind::Proof.face(&Count::Blocks(blocks.len() as u64).text(), &[])
+            ..MessageKind::Proof.display(&Count::Blocks(blocks.len() as u64).text(), &[])
         },
         Message::Checkpoint(signed) => MessageKind::Checkpoint
-            .face("Checkpoint {index}", values![index = signed.checkpoint.index, state = signed.checkpoint.snapshot]),
-        Message::Stable(proof) => MessageKind::Proof.face(
+            .display("Checkpoint {index}", values![index = signed.checkpoint.index, state = signed.checkpoint.snapshot]),
+        Message::Stable(proof) => MessageKind::Proof.display(
             "Proof of checkpoint {index}",
             values![index = proof.checkpoint.index, state = proof.checkpoint.snapshot],
         ),
@@ -53,6 +53,6 @@ pub(crate) fn face(message: &Message) -> MessageFace {
         Message::Chunk(chunk) => shared::chunk(chunk),
         Message::Evidence(evidence) => shared::evidence(evidence),
         Message::Epoch(message) => shared::epoch(message),
-        Message::Later { epoch, message } => face(message).with(values![epoch]),
+        Message::Later { epoch, message } => display(message).with(values![epoch]),
     }
 }

@@ -4,7 +4,7 @@ use quorumscope_core::protocols::hotstuff::Message;
 use quorumscope_core::types::{NodeId, Term};
 
 use crate::protocols::replica::messages::requests;
-use crate::trace::chart::{Leg, Route};
+use crate::trace::chart::{MessageRole, Route};
 
 const VIEW: Route = Route {
     title: "View {term}",
@@ -14,15 +14,15 @@ const VIEW: Route = Route {
     counted: &[],
 };
 
-pub(crate) fn leg(message: &Message, _: NodeId) -> Option<Leg> {
+pub(crate) fn message_role(message: &Message, _: NodeId) -> Option<MessageRole> {
     of(message)
 }
 
-fn of(message: &Message) -> Option<Leg> {
+fn of(message: &Message) -> Option<MessageRole> {
     let view = |view: Term| VIEW.round(view, view.0);
     Some(match message {
         Message::Proposal(proposal) => {
-            Leg::Of(view(proposal.block.view()), 0, requests(proposal.block.batch().bundles()))
+            MessageRole::Of(view(proposal.block.view()), 0, requests(proposal.block.batch().bundles()))
         }
         Message::Vote(vote) => view(vote.view).phase(1),
         Message::Certificate(qc) => view(qc.view).phase(2),

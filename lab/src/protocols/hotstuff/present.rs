@@ -4,12 +4,12 @@ use quorumscope_core::rules::Rule;
 
 use super::{board, describe};
 use crate::protocols::replica::present as shared;
-use crate::trace::describe::Basis;
+use crate::trace::describe::Rationale;
 use crate::trace::present::Presentation;
 
 pub(crate) static PRESENTATION: Presentation = Presentation {
     title: "HotStuff",
-    requests_go: "to all replicas",
+    request_routing: "to all replicas",
     rotates: true,
     durable: (DURABLE, &[Rule::HotStuffPersistBeforeVote]),
     commit: describe::COMMIT,
@@ -18,7 +18,7 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     ..shared::BASE
 };
 
-const DURABLE: Basis = Basis(
+const DURABLE: Rationale = Rationale(
     "The last vote, the lock, the highest certificate and the blocks survive a crash: a replica that forgot them could \
      vote twice in a view, or against its lock.",
     "HotStuff §5; DiemBFT v4, Safety",

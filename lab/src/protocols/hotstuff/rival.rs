@@ -15,11 +15,11 @@ use quorumscope_core::replica::{Batch, Certificate};
 use quorumscope_core::rules::{Rule, Rules as _};
 use quorumscope_core::types::{NodeId, Term, WallTime};
 
-use super::lies::{Replica, domain, known, vote};
+use super::attacks::{Replica, domain, known, vote};
 use crate::adversary::Attacker;
 
 /// Builds a certificate for a statement.
-type Sign = fn(&mut Attacker<'_, Replica>, &Statement) -> Certificate;
+type Certify = fn(&mut Attacker<'_, Replica>, &Statement) -> Certificate;
 
 /// Proposes a block that extends genesis, with a QC in which only the attackers' signatures are valid.
 pub(super) fn forged(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
@@ -41,7 +41,7 @@ fn repeated(signed: &[(NodeId, Signature)]) -> Certificate {
     read.unwrap_or_default()
 }
 
-fn after_nothing(message: &Message, attacker: &mut Attacker<'_, Replica>, sign: Sign) -> Option<Vec<Message>> {
+fn after_nothing(message: &Message, attacker: &mut Attacker<'_, Replica>, sign: Certify) -> Option<Vec<Message>> {
     let honest = own_proposal(message, attacker)?;
     let view = honest.block.view();
     let lie = Block::new(view, Arc::new(QuorumCertificate::genesis()), honest.block.batch().clone());
@@ -77,7 +77,7 @@ pub(super) fn renamed(message: &Message, attacker: &mut Attacker<'_, Replica>) -
 }
 
 /// Proposes the honest block with its log time set to zero.
-pub(super) fn of_another_time(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
+pub(super) fn with_zero_log_time(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
     let honest = own_proposal(message, attacker)?;
     let block = &honest.block;
     block.batch().log_time()?;
@@ -89,7 +89,7 @@ pub(super) fn of_another_time(message: &Message, attacker: &mut Attacker<'_, Rep
 /// Returns the proposal if the attacker leads its view. Proposals relayed for other leaders are not altered.
 fn own_proposal<'a>(message: &'a Message, attacker: &Attacker<'_, Replica>) -> Option<&'a Proposal> {
     let Message::Proposal(honest) = message else { return None };
-    (attacker.plan.quorum.in_turn(honest.block.view()) == Some(attacker.me)).then_some(honest.as_ref())
+    (attacker.plan.quorum.primary_of(honest.block.view()) == Some(attacker.me)).then_some(honest.as_ref())
 }
 
 fn propose(block: Block, entered_by: Option<Arc<TimeoutCertificate>>, attacker: &mut Attacker<'_, Replica>) -> Message {

@@ -6,10 +6,10 @@ use quorumscope_core::record::Role;
 use quorumscope_core::types::TimeDelta;
 
 use crate::protocols::pbft::setup::epoch_kind;
-use crate::protocols::{Configure, Field, Spec};
+use crate::protocols::{Configure, SettingField, ProtocolSpec};
 use crate::sim::{AnyConfig, CLUSTER, Setup};
 
-pub(crate) const SPEC: Spec = Spec {
+pub(crate) const SPEC: ProtocolSpec = ProtocolSpec {
     byzantine: true,
     features: &[],
     roles: &[
@@ -34,20 +34,20 @@ pub(crate) fn defaults() -> Settings {
 }
 
 impl Configure for Settings {
-    fn fields(&mut self) -> Vec<(&'static str, Field<'_>)> {
+    fn fields(&mut self) -> Vec<(&'static str, SettingField<'_>)> {
         vec![
-            ("view_timeout", Field::Range(&mut self.view_timeout, &mut self.max_view_timeout)),
-            ("max_batch_requests", Field::Count(&mut self.max_batch_requests)),
-            ("max_batch_bytes", Field::Count(&mut self.max_batch_bytes)),
-            ("checkpoint_interval", Field::Count(&mut self.checkpoint_interval)),
-            ("max_blocks", Field::Count(&mut self.max_blocks)),
-            ("max_blocks_per_answer", Field::Count(&mut self.max_blocks_per_answer)),
-            ("snapshot_chunk_bytes", Field::Count(&mut self.chunk_bytes)),
-            ("max_snapshot_bytes", Field::Count(&mut self.max_snapshot_bytes)),
-            ("fetch_retry", Field::Duration(&mut self.fetch_retry)),
-            ("clock_tolerance", Field::Duration(&mut self.tolerance.clocks)),
-            ("log_time_jump", Field::Duration(&mut self.tolerance.jump)),
-            ("evidence", Field::Flag(&mut self.evidence)),
+            ("view_timeout", SettingField::Range(&mut self.view_timeout, &mut self.max_view_timeout)),
+            ("max_batch_requests", SettingField::Count(&mut self.max_batch_requests)),
+            ("max_batch_bytes", SettingField::Count(&mut self.max_batch_bytes)),
+            ("checkpoint_interval", SettingField::Count(&mut self.checkpoint_interval)),
+            ("max_blocks", SettingField::Count(&mut self.max_blocks)),
+            ("max_blocks_per_answer", SettingField::Count(&mut self.max_blocks_per_answer)),
+            ("snapshot_chunk_bytes", SettingField::Count(&mut self.chunk_bytes)),
+            ("max_snapshot_bytes", SettingField::Count(&mut self.max_snapshot_bytes)),
+            ("fetch_retry", SettingField::Duration(&mut self.fetch_retry)),
+            ("clock_tolerance", SettingField::Duration(&mut self.tolerance.clocks)),
+            ("log_time_jump", SettingField::Duration(&mut self.tolerance.jump)),
+            ("evidence", SettingField::Flag(&mut self.evidence)),
         ]
     }
 

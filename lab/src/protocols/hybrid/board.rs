@@ -6,15 +6,15 @@
 //! PBFT's own grid.
 
 use quorumscope_core::protocols::hybrid::rounds::{self, LinkStatus};
-use quorumscope_core::protocols::hybrid::{Phase, Replica};
-use quorumscope_core::quorum::Byzantine;
+use quorumscope_core::protocols::hybrid::{Phase, ReplicaStatus};
+use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::record::Detail;
 use quorumscope_core::types::NodeId;
 
 use crate::protocols::pbft;
 use crate::protocols::replica::board;
 use crate::text::text;
-use crate::trace::face::{Board, Column, Group, Mark, Reached};
+use crate::trace::view_model::{Board, VoteColumn, VoteGroup, VoteMark, VoteProgress};
 use crate::view::View;
 
 pub(super) fn grids(view: &View, most: usize) -> Board {
@@ -24,13 +24,13 @@ pub(super) fn grids(view: &View, most: usize) -> Board {
     })
 }
 
-fn groups(replica: &Replica, quorum: &Byzantine, most: usize) -> Vec<Group> {
+fn groups(replica: &ReplicaStatus, quorum: &ByzantineQuorum, most: usize) -> Vec<VoteGroup> {
     match (&replica.bft, &replica.rounds) {
         (Some(bft), _) => pbft::board::groups(bft, quorum, most),
         (None, Some(rounds)) => {
-            let switch = on_the_way_out(replica, quorum);
+            let switch = switch_group(replica, quorum);
             let room = most.saturating_sub(switch.iter().len());
-            let leader = quorum.in_turn(rounds.term);
+            let leader = quorum.primary_of(rounds.term);
             let newest = rounds.links.iter().skip(rounds.links.len().saturating_sub(room));
             newest.map(|link| group(link, leader, quorum)).chain(switch).collect()
         }
@@ -38,7 +38,7 @@ fn groups(replica: &Replica, quorum: &Byzantine, most: usize) -> Vec<Group> {
     }
 }
 
-fn heading(replica: &Replica, leader: Option<NodeId>) -> String {
+fn heading(replica: &ReplicaStatus, leader: Option<NodeId>) -> String {
     match (replica.phase, &replica.bft, &replica.rounds) {
         (Phase::Rounds, _, Some(rounds)) => of_rounds(rounds, leader),
         (Phase::Rounds | Phase::Stopped, ..) => "switching: stopped, awaits the decision".into(),
@@ -48,7 +48,7 @@ fn heading(replica: &Replica, leader: Option<NodeId>) -> String {
     }
 }
 
-fn of_rounds(rounds: &rounds::Replica, leader: Option<NodeId>) -> String {
+fn of_rounds(rounds: &rounds::ReplicaStatus, leader: Option<NodeId>) -> String {
     match (rounds.wishes, leader) {
         (Some(term), _) => text!("two-round, requests term {term}", term = term.0),
         (None, Some(leader)) if rounds.active => {
@@ -58,24 +58,24 @@ fn of_rounds(rounds: &rounds::Replica, leader: Option<NodeId>) -> String {
     }
 }
 
-fn group(link: &LinkStatus, leader: Option<NodeId>, quorum: &Byzantine) -> Group {
+fn group(link: &LinkStatus, leader: Option<NodeId>, quorum: &ByzantineQuorum) -> VoteGroup {
     let reached = match (link.committed, link.prepared) {
-        (true, _) => (Reached::Done, "committed"),
-        (false, true) => (Reached::Half, "prepared"),
-        (false, false) => (Reached::Open, "not prepared yet"),
+        (true, _) => (VoteProgress::Done, "committed"),
+        (false, true) => (VoteProgress::Half, "prepared"),
+        (false, false) => (VoteProgress::Open, "not prepared yet"),
     };
     // The replica holds the chain link, so the leader must have sent it.
-    let appended = |voter: &NodeId| if Some(*voter) == leader { Mark::Heard } else { Mark::Never };
-    let append = Column {
+    let appended = |voter: &NodeId| if Some(*voter) == leader { VoteMark::Received } else { VoteMark::Never };
+    let append = VoteColumn {
         letter: "a",
         name: "append",
         marks: quorum.voters().iter().map(appended).collect(),
         needed: 1,
         full: true,
     };
-    let said = |letter, name, by: &[NodeId], full| Column {
+    let said = |letter, name, by: &[NodeId], full| VoteColumn {
         full,
-        ..Column::of(letter, name, quorum.voters(), by, quorum.needed())
+        ..VoteColumn::of(letter, name, quorum.voters(), by, quorum.needed())
     };
     let columns = vec![
         append,
@@ -96,15 +96,15 @@ fn group(link: &LinkStatus, leader: Option<NodeId>, quorum: &Byzantine) -> Group
 }
 
 /// The alarms that a replica has received and, once it has stopped, the stop statements.
-fn on_the_way_out(replica: &Replica, quorum: &Byzantine) -> Option<Group> {
+fn switch_group(replica: &ReplicaStatus, quorum: &ByzantineQuorum) -> Option<VoteGroup> {
     let (label, template, by, column) = match replica.phase {
         Phase::Rounds if replica.alarms.is_empty() => return None,
         Phase::Rounds => {
-            let column = Column::of("al", "alarm", quorum.voters(), &replica.alarms, quorum.one_honest());
+            let column = VoteColumn::of("al", "alarm", quorum.voters(), &replica.alarms, quorum.one_honest());
             ("alarm", "alarms from {by}: {needed} end two-round mode", &replica.alarms, column)
         }
         Phase::Stopped | Phase::Opened => {
-            let column = Column::of("st", "stop statement", quorum.voters(), &replica.stops, quorum.needed());
+            let column = VoteColumn::of("st", "stop statement", quorum.voters(), &replica.stops, quorum.needed());
             ("stop", "stop statements from {by}: {needed} decide PBFT's initial state", &replica.stops, column)
         }
         Phase::Bft => return None,

@@ -1,7 +1,7 @@
 //! Descriptions of the hybrid's events: the two-round mode, and the switch to PBFT and back.
 
 use quorumscope_core::protocols::hybrid::threat::Level;
-use quorumscope_core::protocols::hybrid::{Event, StopReason, Until, rounds};
+use quorumscope_core::protocols::hybrid::{Event, StopReason, WaitCondition, rounds};
 use quorumscope_core::protocols::pbft::Event as PbftEvent;
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{Sequence, Term};
@@ -11,54 +11,54 @@ use crate::protocols::pbft::describe as pbft;
 use crate::protocols::replica::describe::{self as shared, RETRY, bad_state, forged};
 use crate::text::Count::Requests;
 use crate::text::text;
-use crate::trace::describe::{Basis, Description, Proof, RoleCause, Succession, with};
+use crate::trace::describe::{Rationale, Description, CommitProof, RoleCause, Succession, with};
 use crate::trace::lanes::Track;
 use crate::trace::timeline::MarkKind;
 
-const ONE_HISTORY: Basis =
-    Basis("A follower accepts one history per term, whatever a Byzantine leader sends later.", "Hybrid, 1");
-const PREPARED: Basis = Basis(
+const ONE_HISTORY: Rationale =
+    Rationale("A follower accepts one history per term, whatever a Byzantine leader sends later.", "Hybrid, 1");
+const PREPARED: Rationale = Rationale(
     "With at most f faulty replicas, two [[quorums|quorum]] share an honest replica, so only one history is prepared \
      per term.",
     "Hybrid, 1",
 );
-const COMMITTED: Basis = Basis(
+const COMMITTED: Rationale = Rationale(
     "A [[quorum]] holds the prepare [[certificate]], so every quorum of votes includes it, or a higher one that \
      extends it.",
     "Hybrid, 1",
 );
-const WISH: Basis = Basis(
+const WISH: Rationale = Rationale(
     "Requesting a term is not a vote: the replica keeps working. Of f+1 requesters, at least one is honest.",
     "Hybrid, 2",
 );
-const VOTE: Basis = Basis(
+const VOTE: Rationale = Rationale(
     "After voting, a replica acknowledges nothing in older terms. Its vote reports what it prepared.",
     "Hybrid, 2",
 );
-const ENTERED: Basis =
-    Basis("A term continues from the highest certificate among its votes, which covers every commit.", "Hybrid, 2");
-const STOPPED: Basis =
-    Basis("A stopped replica acknowledges nothing more, so its stop statement is final.", "Hybrid, 4; Abstract §4");
-const THREAT: Basis =
-    Basis("Suspicious events are counted per peer and decay over time. They are a warning, not a proof.", "Hybrid, 4");
-const ALARM: Basis = Basis(
+const ENTERED: Rationale =
+    Rationale("A term continues from the highest certificate among its votes, which covers every commit.", "Hybrid, 2");
+const STOPPED: Rationale =
+    Rationale("A stopped replica acknowledges nothing more, so its stop statement is final.", "Hybrid, 4; Abstract §4");
+const THREAT: Rationale =
+    Rationale("Suspicious events are counted per peer and decay over time. They are a warning, not a proof.", "Hybrid, 4");
+const ALARM: Rationale = Rationale(
     "f+1 alarms end two-round mode. At least one is honest, so Byzantine nodes can neither force nor block the switch.",
     "Hybrid, 4",
 );
-const OPENED: Basis = Basis(
+const OPENED: Rationale = Rationale(
     "A quorum confirmed every commit before it stopped, so any quorum of stop statements covers every commit.",
     "Hybrid, 4; Abstract §4",
 );
-const SWITCHED: Basis = Basis(
+const SWITCHED: Rationale = Rationale(
     "All replicas compute the same initial state from the decided statements; committed entries keep their indexes.",
     "Hybrid, 4; Abstract §4",
 );
-const RETURNED: Basis = Basis(
+const RETURNED: Rationale = Rationale(
     "A quorum saw no [[threat]] for long enough, so PBFT ended. Two-round mode resumes from its signed final state.",
     "Hybrid, 5",
 );
-const CHECKPOINT: Basis = Basis(shared::CHECKPOINT.0, "Hybrid, 6");
-const CHANGE: Basis = Basis(
+const CHECKPOINT: Rationale = Rationale(shared::CHECKPOINT.0, "Hybrid, 6");
+const CHANGE: Rationale = Rationale(
     "Membership changes are ordered only in two-round mode, at a low threat level. They stay valid if that mode ends.",
     shared::MANUAL,
 );
@@ -71,7 +71,7 @@ const BATCH: Track = Track { cumulative: true, ..Track::new("s{number}", &["appe
 pub(crate) fn describe(event: &Event, out: &mut Description) {
     match event {
         Event::ThreatChanged { from, to, worst } => {
-            with!(out, before = <&str>::from(from), level = <&str>::from(to), worst).because(THREAT).says(match worst {
+            with!(out, before = <&str>::from(from), level = <&str>::from(to), worst).because(THREAT).set_sentence(match worst {
                 _ if to <= from => "{node}'s threat level fell from {before} to {level}.",
                 Some(_) => "{node}'s threat level rose from {before} to {level}; the most suspicious peer is {worst}.",
                 None => "{node}'s threat level rose from {before} to {level}.",
@@ -80,16 +80,16 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             if *to >= Level::High { out.headline(line) } else { out.detail(line) }
         }
         Event::Alarmed { count, needed } => with!(out, count, needed)
-            .says("{node} raised an alarm: {count} of the {needed} needed to end two-round mode.")
+            .set_sentence("{node} raised an alarm: {count} of the {needed} needed to end two-round mode.")
             .headline("{node} raised an alarm: {count} of {needed}")
             .because(ALARM)
             .by(&[Rule::HybridAlarmsOfSeveral]),
         Event::AlarmHeard { from, count, needed } => with!(out, from, count, needed)
-            .says("{node} received an alarm from {from}: {count} of the {needed} needed to end two-round mode.")
+            .set_sentence("{node} received an alarm from {from}: {count} of the {needed} needed to end two-round mode.")
             .because(ALARM)
             .by(&[Rule::HybridAlarmsOfSeveral]),
         Event::Stopped { reason } => {
-            out.says("{node} left two-round mode: {reason}.")
+            out.set_sentence("{node} left two-round mode: {reason}.")
                 .headline("{node} left two-round mode")
                 .because(STOPPED)
                 .by(&[Rule::HybridStopEndsAcks])
@@ -101,42 +101,42 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             }
         }
         Event::StopHeard { from, shows, count, needed } => with!(out, from, count, needed, shows = certificate(*shows))
-            .says("{node} received {from}'s stop statement, which shows {shows}: {count} of {needed}.")
+            .set_sentence("{node} received {from}'s stop statement, which shows {shows}: {count} of {needed}.")
             .because(STOPPED)
             .by(&[Rule::HybridStopEndsAcks]),
         Event::Opened { by, goes_on } => with!(out, by, start = certificate(*goes_on))
-            .says("{node} learned the decision: PBFT starts from the statements of {by}, which show {start}.")
+            .set_sentence("{node} learned the decision: PBFT starts from the statements of {by}, which show {start}.")
             .headline("{node} learned PBFT's initial state")
             .because(OPENED)
             .by(&[Rule::HybridOpeningHoldsStatements]),
         Event::Switched { last, held } => with!(out, last)
             .clause("waits", if *held { "; no peer has that state, so it waits for a later one" } else { "" })
-            .says("{node} continues with PBFT after index {last}{waits}.")
+            .set_sentence("{node} continues with PBFT after index {last}{waits}.")
             .headline("{node} switched to PBFT after index {last}")
             .because(SWITCHED)
             .role(RoleCause::Change)
             .mark(MarkKind::Switch),
         Event::Returned { last, .. } => with!(out, last)
-            .says("{node} switched from PBFT back to two-round mode, and continues after index {last}.")
+            .set_sentence("{node} switched from PBFT back to two-round mode, and continues after index {last}.")
             .headline("{node} is back in two-round mode after index {last}")
             .because(RETURNED)
             .by(&[Rule::HybridReturnFromProven])
             .role(RoleCause::Change)
             .mark(MarkKind::Return),
-        Event::ChangeWaits { until: Until::Calm } => out
-            .says("{node}, the leader, delays a membership change until its threat level is below medium.")
+        Event::ChangeWaits { until: WaitCondition::Calm } => out
+            .set_sentence("{node}, the leader, delays a membership change until its threat level is below medium.")
             .headline("{node}: a membership change waits until the threat is below medium")
             .because(CHANGE),
-        Event::ChangeWaits { until: Until::Rounds } => out
-            .says("{node} delays a membership change until two-round mode resumes: PBFT does not order them.")
+        Event::ChangeWaits { until: WaitCondition::Rounds } => out
+            .set_sentence("{node} delays a membership change until two-round mode resumes: PBFT does not order them.")
             .headline("{node}: a membership change waits for two-round mode")
             .because(CHANGE),
         Event::ChangeFree => out
-            .says("The membership change at {node} can proceed in two-round mode.")
+            .set_sentence("The membership change at {node} can proceed in two-round mode.")
             .headline("{node}: the membership change can proceed")
             .because(CHANGE),
         Event::EndedByConclusion { sequence } => with!(out, sequence)
-            .says(
+            .set_sentence(
                 "{node} found a membership change at sequence number {sequence} of the stopped instance: the epoch \
                 ends without PBFT.",
             )
@@ -168,42 +168,42 @@ pub(crate) fn rounds(event: &rounds::Event, out: &mut Description) {
     use rounds::Event;
     match event {
         Event::Recovered { term, committed } => with!(out, term, committed)
-            .says("{node} starts in term {term}. It has committed up to sequence number {committed}.")
+            .set_sentence("{node} starts in term {term}. It has committed up to sequence number {committed}.")
             .recovers(&PRESENTATION),
         Event::RequestsRelayed { leader, bundles } => with!(out, leader, bundles = Requests(*bundles))
-            .says("{node} forwarded {bundles} to {leader}, the leader.")
+            .set_sentence("{node} forwarded {bundles} to {leader}, the leader.")
             .because(RETRY),
         Event::Proposed { term, sequence, requests, .. } => with!(out, term, sequence, requests = Requests(*requests))
-            .says("{node}, the leader of term {term}, assigned sequence number {sequence} to {requests}.")
+            .set_sentence("{node}, the leader of term {term}, assigned sequence number {sequence} to {requests}.")
             .detail("{node} assigned sequence number {sequence} to {requests}")
             .because(ONE_HISTORY)
             .by(&[Rule::HybridOneHashPerIndex])
             .step(&BATCH, *term, sequence.0, 0),
         Event::LinkAccepted { term, sequence, .. } => with!(out, term, sequence)
-            .says("{node} accepted the leader's batch for sequence number {sequence} in term {term}.")
+            .set_sentence("{node} accepted the leader's batch for sequence number {sequence} in term {term}.")
             .because(ONE_HISTORY)
             .by(&[Rule::HybridOneHashPerIndex])
             .step(&BATCH, *term, sequence.0, 1),
         Event::LinkRefused { term, sequence, .. } => with!(out, term, sequence)
-            .says("{node} rejected the leader's batch for sequence number {sequence} in term {term}.")
+            .set_sentence("{node} rejected the leader's batch for sequence number {sequence} in term {term}.")
             .headline("{node} rejected the leader's batch for sequence number {sequence}")
             .because(ONE_HISTORY)
             .by(&[Rule::HybridOneHashPerIndex]),
         Event::Prepared { term, sequence, by, .. } => with!(out, term, sequence, by)
-            .says("{node} holds a prepare certificate of term {term} up to sequence number {sequence}: {by} have that history.")
+            .set_sentence("{node} holds a prepare certificate of term {term} up to sequence number {sequence}: {by} have that history.")
             .detail("{node} prepared sequence number {sequence}")
             .because(PREPARED)
             .by(&[Rule::HybridQuorum])
             .step(&BATCH, *term, sequence.0, 2),
         Event::Committed { term, sequence, by, .. } => with!(out, term, sequence, by, have = by.len())
-            .says("{node} committed all batches up to sequence number {sequence}: {by} confirmed the prepare \
+            .set_sentence("{node} committed all batches up to sequence number {sequence}: {by} confirmed the prepare \
                 certificate in term {term}.")
             .detail("{node} committed sequence number {sequence}")
             .because(COMMITTED)
             .by(&[Rule::HybridTwoRounds])
             .cites("Hybrid, 1; Revisiting Fast Practical BFT")
             .step(&BATCH, *term, sequence.0, 3)
-            .proves(Proof::BatchesThrough(*sequence, BY_NAMES))
+            .proves(CommitProof::BatchesThrough(*sequence, BY_NAMES))
             .signed(by, "certificate confirmed by {have} of {of}"),
         Event::Executed { sequence, entries, last } => {
             pbft::executed(*sequence, *entries, *last, out).because(COMMITTED).by(&[Rule::HybridTwoRounds])
@@ -212,23 +212,23 @@ pub(crate) fn rounds(event: &rounds::Event, out: &mut Description) {
             pbft::caught_up(*sequence, *from, out).because(COMMITTED).by(&[Rule::HybridTwoRounds])
         }
         Event::Wished { term, .. } => with!(out, term)
-            .says("{node} requests term {term}.")
+            .set_sentence("{node} requests term {term}.")
             .headline("{node} requests term {term}")
             .because(WISH)
             .by(&[Rule::HybridWishesOfSeveral])
             .succession(Succession::GaveUp),
         Event::TermAdopted { from, to } => with!(out, from, term = to)
-            .says("{node} left term {from} for term {term}.")
+            .set_sentence("{node} left term {from} for term {term}.")
             .because(VOTE)
             .by(&[Rule::HybridVoteShowsCertificate])
             .role(RoleCause::Change),
         Event::VoteCounted { term, from, count, needed } => with!(out, term, from, count, needed)
-            .says("{node} received {from}'s vote for term {term}: {count} of {needed}.")
+            .set_sentence("{node} received {from}'s vote for term {term}: {count} of {needed}.")
             .because(VOTE)
             .by(&[Rule::HybridVoteShowsCertificate]),
         Event::TermEntered { term, leader, .. } => {
             with!(out, term, leader)
-                .says("{node} entered term {term}, led by {leader}.")
+                .set_sentence("{node} entered term {term}, led by {leader}.")
                 .because(ENTERED)
                 .by(&[Rule::HybridGoesOnFromHighest])
                 .role(RoleCause::Change)
@@ -239,29 +239,29 @@ pub(crate) fn rounds(event: &rounds::Event, out: &mut Description) {
             }
         }
         Event::CheckpointTaken { sequence, index, .. } => with!(out, sequence, index)
-            .says("{node} signed its state after sequence number {sequence} (index {index} of its log).")
+            .set_sentence("{node} signed its state after sequence number {sequence} (index {index} of its log).")
             .because(CHECKPOINT),
         Event::CheckpointStable { sequence, by, .. } => with!(out, sequence, by)
-            .says("The checkpoint at sequence number {sequence} is stable at {node}: {by} have signed it.")
+            .set_sentence("The checkpoint at sequence number {sequence} is stable at {node}: {by} have signed it.")
             .detail("{node}: checkpoint {sequence} is stable")
             .because(CHECKPOINT),
         Event::TransferBegan { sequence, from, .. } => with!(out, sequence, from)
-            .says("{node} fetches the state after sequence number {sequence} from {from}.")
+            .set_sentence("{node} fetches the state after sequence number {sequence} from {from}.")
             .headline("{node} fetches checkpoint {sequence} from {from}")
             .because(CHECKPOINT),
         Event::TransferSpoilt { sequence, .. } => bad_state(None, out).because(CHECKPOINT).shows("n", sequence),
         Event::Transferred { sequence, index } => with!(out, sequence, index)
-            .says("{node} installed the state at sequence number {sequence} and continues after index {index}.")
+            .set_sentence("{node} installed the state at sequence number {sequence} and continues after index {index}.")
             .headline("{node} installed checkpoint {sequence}")
             .because(CHECKPOINT),
         Event::AskedForMissing { committed } => with!(out, sequence = committed)
-            .says("{node} has committed up to sequence number {sequence} and requests the missing batches.")
+            .set_sentence("{node} has committed up to sequence number {sequence} and requests the missing batches.")
             .because(RETRY),
         Event::Stopped { .. } => out
-            .says("{node} has stopped: it acknowledges nothing more in this instance.")
+            .set_sentence("{node} has stopped: it acknowledges nothing more in this instance.")
             .because(STOPPED)
             .by(&[Rule::HybridStopEndsAcks]),
         Event::Forged { from } => forged(*from, out),
-        Event::Ignored { from, .. } => with!(out, from).says("{node} ignored a message from {from}.").because(RETRY),
+        Event::Ignored { from, .. } => with!(out, from).set_sentence("{node} ignored a message from {from}.").because(RETRY),
     };
 }

@@ -5,11 +5,11 @@ use quorumscope_core::types::TimeDelta;
 
 use super::setup::Settings;
 use crate::adversary::Attack;
-use crate::explore::hunt::{cuts, forgetful, lie, lossy};
-use crate::scenario::profile::{Plan, Profile};
-use crate::scenario::sweep::{Covers, Explore, Pace};
+use crate::explore::targeted_search::{cuts, slow_disk_crashes, with_attacks, lossy};
+use crate::scenario::profile::{FaultPlan, Profile};
+use crate::scenario::sweep::{RequiredCoverage, Explore, Pace};
 
-const COVERS: Covers = [
+const COVERS: RequiredCoverage = [
     &["results believed by equal replies", "batches proposed", "checkpoints stable"],
     &["terms entered", "batches caught up by proof"],
     &[
@@ -38,22 +38,22 @@ impl Explore for Settings {
         self.bft.pace(pace);
     }
 
-    fn covers(&self) -> Covers {
+    fn covers(&self) -> RequiredCoverage {
         COVERS
     }
 
-    fn hunt(&self, rule: Rule) -> Plan {
+    fn targeted_plan(&self, rule: Rule) -> FaultPlan {
         match rule {
             Rule::HybridPersistBeforeAck | Rule::HybridPersistBeforeVote | Rule::HybridPersistBeforeStop => {
-                forgetful(cuts())
+                slow_disk_crashes(cuts())
             }
-            Rule::HybridOneHashPerIndex => lie(&[Attack::Twins]),
-            Rule::HybridTimerOfOneRequest => lie(&[Attack::Censor]),
-            Rule::HybridOpeningHoldsStatements => lie(&[Attack::Forge, Attack::FalseOpening]),
-            Rule::HybridReturnFromProven => lie(&[Attack::Forge, Attack::FalseEnd]),
-            Rule::HybridAlarmsOfSeveral => lie(&[Attack::FalseAlarm]),
-            Rule::HybridWishesOfSeveral => lie(&[Attack::Inflate]),
-            Rule::HybridConvictedNeverLeads => lie(&[Attack::Twins, Attack::Withhold]),
+            Rule::HybridOneHashPerIndex => with_attacks(&[Attack::Twins]),
+            Rule::HybridTimerOfOneRequest => with_attacks(&[Attack::Censor]),
+            Rule::HybridOpeningHoldsStatements => with_attacks(&[Attack::Forge, Attack::FalseOpening]),
+            Rule::HybridReturnFromProven => with_attacks(&[Attack::Forge, Attack::FalseEnd]),
+            Rule::HybridAlarmsOfSeveral => with_attacks(&[Attack::FalseAlarm]),
+            Rule::HybridWishesOfSeveral => with_attacks(&[Attack::Inflate]),
+            Rule::HybridConvictedNeverLeads => with_attacks(&[Attack::Twins, Attack::Withhold]),
             Rule::HybridCommitOwnTerm
             | Rule::HybridTwoRounds
             | Rule::HybridQuorum

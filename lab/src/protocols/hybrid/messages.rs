@@ -9,7 +9,7 @@ use quorumscope_core::types::NodeId;
 use crate::protocols::pbft::messages as pbft;
 use crate::protocols::replica::messages as shared;
 use crate::text::{Value, text, values};
-use crate::trace::face::{MessageFace, MessageKind};
+use crate::trace::view_model::{MessageDisplay, MessageKind};
 
 /// Each era has three instances: the two-round mode, the opening that decides the switch, and PBFT.
 pub(super) const INSTANCES: u64 = 3;
@@ -28,34 +28,34 @@ impl Value for Prepared {
     }
 }
 
-pub(crate) fn face(message: &Message) -> MessageFace {
+pub(crate) fn display(message: &Message) -> MessageDisplay {
     in_era(0, message)
 }
 
-fn in_era(era: u64, message: &Message) -> MessageFace {
-    let of_instance = |face: MessageFace, offset: u64| {
+fn in_era(era: u64, message: &Message) -> MessageDisplay {
+    let of_instance = |display: MessageDisplay, offset: u64| {
         let instance = era.saturating_mul(INSTANCES).saturating_add(offset);
-        MessageFace { term: face.term.map(|term| term.in_instance(instance)), ..face }
+        MessageDisplay { term: display.term.map(|term| term.in_instance(instance)), ..display }
     };
     match message {
         Message::Later { era, message } => in_era(*era, message),
         Message::InEpoch { epoch, message } => in_era(era, message).with(values![epoch]),
         Message::Rounds(message) => of_instance(round(message), 0),
         Message::Opening(message) => {
-            let face = of_instance(pbft::face(message), OPENING);
-            MessageFace { name: text!("{name} (switch)", name = face.name), ..face }.says("{from} sends {to} “{name}”")
+            let display = of_instance(pbft::display(message), OPENING);
+            MessageDisplay { name: text!("{name} (switch)", name = display.name), ..display }.with_summary("{from} sends {to} “{name}”")
         }
-        Message::Bft(message) => of_instance(pbft::face(message), BFT),
-        Message::Alarms(alarms) => MessageKind::Alarm.face("Alarm from {by}", values![by = signers(alarms)]),
-        Message::Calm(reports) => MessageKind::Alarm.face("All clear: {by}", values![by = signers(reports)]),
+        Message::Bft(message) => of_instance(pbft::display(message), BFT),
+        Message::Alarms(alarms) => MessageKind::Alarm.display("Alarm from {by}", values![by = signers(alarms)]),
+        Message::Calm(reports) => MessageKind::Alarm.display("All clear: {by}", values![by = signers(reports)]),
         Message::Stop(stop) => {
             let checkpoint = stop.stable.as_ref().map(|stable| stable.proof.checkpoint.sequence);
             let prepared = stop.prepared.as_deref();
             MessageKind::Stop
-                .face("Stop statement from {replica}", values![replica = stop.replica, checkpoint, prepared])
+                .display("Stop statement from {replica}", values![replica = stop.replica, checkpoint, prepared])
         }
         Message::Opened(proof) => {
-            MessageKind::Proof.face("Proof of PBFT's initial state", values![v = proof.decided.subject.view])
+            MessageKind::Proof.display("Proof of PBFT's initial state", values![v = proof.decided.subject.view])
         }
         Message::InPhase(phase) => {
             let phase = match phase {
@@ -64,7 +64,7 @@ fn in_era(era: u64, message: &Message) -> MessageFace {
                 Phase::Opened => "fetches PBFT's initial state",
                 Phase::Bft => "PBFT",
             };
-            MessageKind::Question.face("Status: {phase}", values![phase])
+            MessageKind::Question.display("Status: {phase}", values![phase])
         }
         Message::Root(signed) => shared::checkpoint(&signed.0.checkpoint).named("PBFT ended at s{n}"),
         Message::Evidence(evidence) => shared::evidence(evidence),
@@ -72,7 +72,7 @@ fn in_era(era: u64, message: &Message) -> MessageFace {
     }
 }
 
-fn round(message: &Round) -> MessageFace {
+fn round(message: &Round) -> MessageDisplay {
     match message {
         Round::Requests(bundles) => shared::forwarded(bundles.iter().map(|bundle| bundle.proposals().len()).sum()),
         Round::Append(append) => {
@@ -87,36 +87,36 @@ fn round(message: &Round) -> MessageFace {
         Round::Ack(ack) => about(MessageKind::AppendReply, "Ack s{n}", &ack.mark).with(values![names = ack.named]),
         Round::Wishes(wishes) => {
             let term = wishes.iter().map(|(_, wish)| wish.term).max().unwrap_or_default();
-            MessageKind::ViewChange.face("Request for term {term}", values![term, by = signers(wishes)]).in_term(term)
+            MessageKind::ViewChange.display("Request for term {term}", values![term, by = signers(wishes)]).in_term(term)
         }
         Round::Vote(vote) => MessageKind::VoteReply
-            .face("Vote for term {term}", values![term = vote.term, by = vote.by, prepared = vote.prepared.as_deref()])
+            .display("Vote for term {term}", values![term = vote.term, by = vote.by, prepared = vote.prepared.as_deref()])
             .in_term(vote.term),
         Round::Lead(lead) => {
             let votes: Vec<NodeId> = lead.votes.iter().map(|vote| vote.by).collect();
             let start = lead.start().map(|start| start.mark);
-            MessageKind::NewView.face("Term {term} begins", values![term = lead.term, votes, start]).in_term(lead.term)
+            MessageKind::NewView.display("Term {term} begins", values![term = lead.term, votes, start]).in_term(lead.term)
         }
         Round::Checkpoint(signed) => shared::checkpoint(&signed.0.checkpoint).with(values![chain = signed.0.chain]),
         Round::StatusReport(status) => MessageKind::Question
-            .face("Status", values![term = status.term, stable = status.stable])
+            .display("Status", values![term = status.term, stable = status.stable])
             .with(values![committed = status.committed, last = status.last])
             .in_term(status.term),
         Round::Decided(decided) => about(MessageKind::Proof, "Proof that s{n} is committed", &decided.committed.mark),
         Round::Stable(stable) => shared::stable(&stable.proof.checkpoint),
-        Round::FetchLinks { hash, after } => MessageKind::Question.face("Fetch history", values![h = hash, after]),
+        Round::FetchLinks { hash, after } => MessageKind::Question.display("Fetch history", values![h = hash, after]),
         Round::Links(links) => {
             let ends = links.first().zip(links.last()).map(|(first, last)| (first.sequence(), last.sequence()));
             let name = ends.map_or("History".into(), |(first, last)| text!("History s{first}–s{last}", first, last));
-            MessageKind::Proof.face(&name, &[])
+            MessageKind::Proof.display(&name, &[])
         }
         Round::FetchChunk(wanted) => shared::fetch_chunk(wanted),
         Round::Chunk(chunk) => shared::chunk(chunk),
     }
 }
 
-fn about(kind: MessageKind, name: &str, mark: &Mark) -> MessageFace {
-    kind.face(name, values![term = mark.term, n = mark.sequence, h = mark.hash]).in_term(mark.term)
+fn about(kind: MessageKind, name: &str, mark: &Mark) -> MessageDisplay {
+    kind.display(name, values![term = mark.term, n = mark.sequence, h = mark.hash]).in_term(mark.term)
 }
 
 fn signers<T>(signed: &[(NodeId, T)]) -> Vec<NodeId> {

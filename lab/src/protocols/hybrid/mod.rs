@@ -3,9 +3,9 @@
 mod board;
 pub(crate) mod describe;
 mod explore;
-mod lies;
+mod attacks;
 pub(crate) mod messages;
 pub(crate) mod phases;
 pub(crate) mod present;
 pub mod setup;
-pub(crate) mod subject;
+pub(crate) mod adapter;

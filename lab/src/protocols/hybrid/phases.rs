@@ -7,7 +7,7 @@ use quorumscope_core::types::{NodeId, Term};
 use super::messages::{BFT, INSTANCES, OPENING};
 use crate::protocols::pbft::phases as pbft;
 use crate::protocols::replica::messages::requests;
-use crate::trace::chart::{Leg, Route};
+use crate::trace::chart::{MessageRole, Route};
 
 const BATCH: Route = Route {
     title: "Term {term}, sequence number {number}",
@@ -27,11 +27,11 @@ const TERM: Route = Route {
 
 const SWITCH: Route = Route { title: "End of two-round mode", phases: &["alarm", "stop"], ..TERM };
 
-pub(crate) fn leg(message: &Message, _: NodeId) -> Option<Leg> {
+pub(crate) fn message_role(message: &Message, _: NodeId) -> Option<MessageRole> {
     in_era(0, message)
 }
 
-fn in_era(era: u64, message: &Message) -> Option<Leg> {
+fn in_era(era: u64, message: &Message) -> Option<MessageRole> {
     let (leg, offset) = match message {
         Message::Later { era, message } => return in_era(*era, message),
         Message::InEpoch { epoch, message } => return Some(in_era(era, message)?.within(*epoch, 0)),
@@ -50,12 +50,12 @@ fn in_era(era: u64, message: &Message) -> Option<Leg> {
     Some(leg.within(0, era.saturating_mul(INSTANCES).saturating_add(offset)))
 }
 
-fn round(message: &Round) -> Option<Leg> {
+fn round(message: &Round) -> Option<MessageRole> {
     Some(match message {
-        Round::Requests(bundles) => Leg::Forward(requests(bundles)),
+        Round::Requests(bundles) => MessageRole::Forward(requests(bundles)),
         Round::Append(sent) => append(sent)?,
-        Round::Ack(_) => Leg::Answer,
-        Round::Wishes(wishes) => TERM.round(wishes.iter().map(|(_, wish)| wish.term).max()?, 0).phase(0),
+        Round::Ack(_) => MessageRole::Response,
+        Round::Wishes(wishes) => TERM.round(wishes.iter().map(|(_, pending)| pending.term).max()?, 0).phase(0),
         Round::Vote(vote) => TERM.round(vote.term, 0).phase(1),
         Round::Lead(lead) => TERM.round(lead.term, 0).phase(2),
         Round::Checkpoint(_)
@@ -70,11 +70,11 @@ fn round(message: &Round) -> Option<Leg> {
 }
 
 /// An append can carry data for three batches at once. It is assigned to the round of the newest.
-fn append(append: &Append) -> Option<Leg> {
+fn append(append: &Append) -> Option<MessageRole> {
     let batch = |mark: Mark| BATCH.round(mark.term, mark.sequence.0);
     let (prepared, committed) = (append.prepared.as_ref(), append.committed.as_ref().map(|known| known.mark));
     match (append.links.last(), prepared.map(|known| known.mark).filter(|mark| Some(*mark) != committed)) {
-        (Some(link), _) => Some(Leg::Of(batch(append.ack.mark), 0, requests(link.batch().bundles()))),
+        (Some(link), _) => Some(MessageRole::Of(batch(append.ack.mark), 0, requests(link.batch().bundles()))),
         (None, Some(prepared)) => Some(batch(prepared).phase(2)),
         (None, None) => Some(batch(committed?).phase(4)),
     }

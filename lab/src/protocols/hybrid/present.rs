@@ -1,9 +1,9 @@
 //! Display settings for the hybrid protocol.
 
 use quorumscope_core::event::Event;
-use quorumscope_core::few;
+use quorumscope_core::small_sort;
 use quorumscope_core::protocols::hybrid::threat::Level;
-use quorumscope_core::protocols::hybrid::{self, Phase, Replica, rounds};
+use quorumscope_core::protocols::hybrid::{self, Phase, ReplicaStatus, rounds};
 use quorumscope_core::record::{Body, Detail, Record};
 use quorumscope_core::rules::Rule;
 
@@ -11,10 +11,10 @@ use super::board;
 use super::messages::{BFT, INSTANCES, OPENING};
 use crate::protocols::replica::present as shared;
 use crate::text::text;
-use crate::trace::describe::Basis;
-use crate::trace::face::{STEPS, ThreatFace};
+use crate::trace::describe::Rationale;
+use crate::trace::view_model::{STEPS, ThreatDisplay};
 use crate::trace::present::Presentation;
-use crate::trace::why::{Records, role};
+use crate::trace::explanation::{Records, role};
 use crate::view::{NodeView, View};
 
 pub(crate) static PRESENTATION: Presentation = Presentation {
@@ -37,13 +37,13 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     ..shared::BASE
 };
 
-const DURABLE: Basis = Basis(
+const DURABLE: Rationale = Rationale(
     "Term, acknowledgements, certificates and stop statements survive a crash: a replica that voted or stopped \
      acknowledges nothing older after a restart.",
     "Hybrid, 1, 2 and 4",
 );
 
-fn replica(node: &NodeView) -> Option<&Replica> {
+fn replica(node: &NodeView) -> Option<&ReplicaStatus> {
     if let Detail::Hybrid(replica) = node.status.detail.as_deref()? { Some(replica) } else { None }
 }
 
@@ -84,10 +84,10 @@ fn stop_cause<'a>(newest_first: Records<'_, 'a>) -> Option<&'a Record> {
     latest
 }
 
-fn threat(node: &NodeView) -> Option<ThreatFace> {
+fn threat(node: &NodeView) -> Option<ThreatDisplay> {
     let replica = replica(node)?;
     let mut signs = replica.signs.clone();
-    few::sort(&mut signs, |a, b| a.1 > b.1 || (a.1 == b.1 && a.0 < b.0));
+    small_sort::sort(&mut signs, |a, b| a.1 > b.1 || (a.1 == b.1 && a.0 < b.0));
     let of = |(peer, count): &(_, u64)| {
         text!(
             if *count == 1 {
@@ -120,5 +120,5 @@ fn threat(node: &NodeView) -> Option<ThreatFace> {
         Level::High => 3,
         Level::Critical => STEPS,
     };
-    Some(ThreatFace { step, level: replica.threat.into(), reasons: reasons.join("; ") })
+    Some(ThreatDisplay { step, level: replica.threat.into(), reasons: reasons.join("; ") })
 }

@@ -5,13 +5,13 @@ use quorumscope_core::protocols::hybrid::{Config, Message, rounds, threat};
 use quorumscope_core::record::Role;
 use quorumscope_core::types::TimeDelta;
 
-use crate::check::liveness::with_a_switch;
+use crate::check::liveness::with_switch;
 use crate::protocols::pbft::setup::{self as pbft, epoch_kind};
 use crate::protocols::raft::setup::is_append;
-use crate::protocols::{Configure, Field, Spec};
+use crate::protocols::{Configure, SettingField, ProtocolSpec};
 use crate::sim::{AnyConfig, Setup};
 
-pub(crate) const SPEC: Spec = Spec {
+pub(crate) const SPEC: ProtocolSpec = ProtocolSpec {
     byzantine: true,
     features: &[],
     roles: &[
@@ -67,9 +67,9 @@ fn threat_fields(threat: &mut threat::Settings) -> [(&'static str, &mut TimeDelt
 }
 
 impl Configure for Settings {
-    fn fields(&mut self) -> Vec<(&'static str, Field<'_>)> {
+    fn fields(&mut self) -> Vec<(&'static str, SettingField<'_>)> {
         let mut fields = self.bft.fields();
-        fields.extend(threat_fields(&mut self.threat).map(|(key, span)| (key, Field::Duration(span))));
+        fields.extend(threat_fields(&mut self.threat).map(|(key, span)| (key, SettingField::Duration(span))));
         fields
     }
 
@@ -92,7 +92,7 @@ impl Configure for Settings {
     }
 
     fn liveness_bound(&self, usual: TimeDelta) -> TimeDelta {
-        with_a_switch(usual)
+        with_switch(usual)
     }
 }
 

@@ -10,8 +10,8 @@ use quorumscope_core::types::{LogIndex, NodeId};
 
 use super::present::replica;
 use crate::text::text;
-use crate::trace::face::{self, Board, Cell, Heading, Reached, Row, Table, runs};
-use crate::trace::why::committed::Support;
+use crate::trace::view_model::{self, Board, Cell, Heading, VoteProgress, Row, Table, is_running};
+use crate::trace::explanation::committed::CommitSupport;
 use crate::view::{NodeView, View};
 
 const KEY: &str = "A cell shows an accepted value and its ballot. Dashed: not on disk yet. Filled: the node knows \
@@ -27,7 +27,7 @@ pub(super) fn board(view: &View, most: usize) -> Board {
     let row = |(id, node): (&NodeId, &NodeView)| {
         let ballot = hard(node.hard.as_ref()).map(|hard| hard.promised).filter(|ballot| ballot.round.0 > 0);
         let cells = instances().map(|instance| cell(node, instance)).collect();
-        Row { node: *id, up: runs(node), note: text!("promised {ballot}", ballot), cells }
+        Row { node: *id, up: is_running(node), note: text!("promised {ballot}", ballot), cells }
     };
     let columns = instances().map(|instance| heading(view, instance)).collect();
     Board::Table(Table { key: KEY, columns, rows: view.nodes.iter().map(row).collect() })
@@ -44,7 +44,7 @@ pub(super) fn notes(node: &NodeView) -> Vec<String> {
     let vote = votes.iter().filter(|vote| vote.value.index > node.last_index()).max_by_key(|vote| vote.value.index);
     let entry = vote.map(|vote| &vote.value).or(node.log.last());
     let instance = entry.map_or(node.last_index(), |entry| entry.index);
-    let (value, ballot) = (entry.map(|entry| face::entry(entry.borrowed()).label), vote.map(|vote| vote.ballot));
+    let (value, ballot) = (entry.map(|entry| view_model::entry(entry.borrowed()).label), vote.map(|vote| vote.ballot));
     let template = match (instance.0, &value, ballot) {
         (0, ..) => "accepted nothing",
         (_, None, _) => "learned up to #{instance}",
@@ -67,17 +67,17 @@ fn holders(view: &View, instance: LogIndex) -> Vec<NodeId> {
     voters.iter().copied().filter(|id| (strongest.is_some() && ballot(id) == strongest) || has_learned(id)).collect()
 }
 
-pub(super) fn support(view: &View, instance: LogIndex) -> Support {
+pub(super) fn support(view: &View, instance: LogIndex) -> CommitSupport {
     let known = view.nodes.values().filter(|node| knows(node, instance)).count();
     let words = if known == 0 { "no node knows yet" } else { "known to {known} of {of}" };
-    Support { words: text!(words, known, of = view.nodes.len()), by: holders(view, instance) }
+    CommitSupport { words: text!(words, known, of = view.nodes.len()), by: holders(view, instance) }
 }
 
 /// The caption that announces an instance's chosen value.
 pub(super) fn chosen(view: &View, instance: LogIndex) -> Option<String> {
     let voted = || Some(&stored(view.nodes.get(holders(view, instance).first()?)?, instance)?.value);
     let entry = view.nodes.values().find_map(|node| node.entry(instance)).or_else(voted)?;
-    Some(text!("{value} is chosen", value = face::entry(entry.borrowed()).label))
+    Some(text!("{value} is chosen", value = view_model::entry(entry.borrowed()).label))
 }
 
 fn hard(any: Option<&AnyHard>) -> Option<&HardState> {
@@ -95,13 +95,13 @@ fn knows(node: &NodeView, instance: LogIndex) -> bool {
 fn heading(view: &View, instance: LogIndex) -> Heading {
     let by: Vec<NodeId> = view.nodes.iter().filter(|(_, node)| knows(node, instance)).map(|(id, _)| *id).collect();
     let (reached, state) = if view.nodes.values().any(|node| node.status.applied >= instance) {
-        (Reached::Done, "executed")
+        (VoteProgress::Done, "executed")
     } else if !by.is_empty() {
-        (Reached::Done, "known to {by}")
+        (VoteProgress::Done, "known to {by}")
     } else if view.decided.contains_key(&instance) || is_chosen_after_gap(view, instance) {
-        (Reached::Half, "chosen, not yet learned")
+        (VoteProgress::Half, "chosen, not yet learned")
     } else {
-        (Reached::Open, "not chosen")
+        (VoteProgress::Open, "not chosen")
     };
     Heading { label: instance.to_string(), state: text!(state, by), reached }
 }
@@ -119,15 +119,15 @@ fn cell(node: &NodeView, instance: LogIndex) -> Cell {
     let vote = hard(node.hard.as_ref()).and_then(|hard| hard.vote(instance));
     let entry = node.entry(instance).or(vote.map(|vote| &vote.value));
     let (reached, short, long) = match (entry, knows(node, instance)) {
-        (Some(_), true) => (Reached::Done, "{value}", "knows that {value} is chosen"),
-        (None, true) => (Reached::Done, "✓", "knows the chosen value"),
-        (None, false) => (Reached::Open, "", "has accepted nothing"),
+        (Some(_), true) => (VoteProgress::Done, "{value}", "knows that {value} is chosen"),
+        (None, true) => (VoteProgress::Done, "✓", "knows the chosen value"),
+        (None, false) => (VoteProgress::Open, "", "has accepted nothing"),
         (Some(_), false) => {
-            let reached = if stored(node, instance) == vote { Reached::Half } else { Reached::Open };
+            let reached = if stored(node, instance) == vote { VoteProgress::Half } else { VoteProgress::Open };
             (reached, "{value} @{ballot}", "accepted {value} in ballot {ballot}")
         }
     };
-    let (value, ballot) = (entry.map(|entry| face::entry(entry.borrowed()).label), vote.map(|vote| vote.ballot));
+    let (value, ballot) = (entry.map(|entry| view_model::entry(entry.borrowed()).label), vote.map(|vote| vote.ballot));
     let term = ballot.map(|ballot| ballot.round).or(entry.map(|entry| entry.term));
-    Cell { text: text!(short, value, ballot), words: text!(long, value, ballot), term, reached }
+    Cell { text: text!(short, value, ballot), description: text!(long, value, ballot), term, reached }
 }

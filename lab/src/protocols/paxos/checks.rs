@@ -13,10 +13,10 @@ use quorumscope_core::quorum::majority;
 use quorumscope_core::record::{AnyHard, Role};
 use quorumscope_core::types::{Digest, LogIndex, NodeId, Term, Time};
 
-use crate::check::early::{Committed, Name};
+use crate::check::early::{CommittedLog, RequestKey};
 use crate::check::execution::{Execution, describe, describe_both};
 use crate::check::property::{COMMIT_IS_DECIDED, DECIDED_IS_FINAL};
-use crate::check::{AfterStep, ByzantineChecks, Checks, Stored};
+use crate::check::{AfterStep, ByzantineChecks, Checks, StoredLog};
 use crate::view::Violation;
 
 /// The checkers of one run.
@@ -90,8 +90,8 @@ impl PaxosChecks {
 }
 
 impl Checks for PaxosChecks {
-    fn asked(&mut self, proposal: &Proposal) {
-        self.logs.asked(proposal);
+    fn requested(&mut self, proposal: &Proposal) {
+        self.logs.requested(proposal);
     }
 
     fn log_changed(&mut self, seen: &AfterStep<'_>, truncate: Option<LogIndex>, append: &[Arc<Entry>]) {
@@ -110,7 +110,7 @@ impl Checks for PaxosChecks {
         self.logs.commit_changed(at, node, commit, log);
     }
 
-    fn durable(&mut self, at: Time, node: NodeId, image: Stored<'_>, from: LogIndex) {
+    fn durable(&mut self, at: Time, node: NodeId, image: StoredLog<'_>, from: LogIndex) {
         self.logs.durable(at, node, image, from);
     }
 
@@ -120,7 +120,7 @@ impl Checks for PaxosChecks {
         }
     }
 
-    fn crashed(&mut self, at: Time, node: NodeId, image: Stored<'_>) {
+    fn crashed(&mut self, at: Time, node: NodeId, image: StoredLog<'_>) {
         self.logs.crashed(at, node, image);
     }
 
@@ -140,8 +140,8 @@ impl Checks for PaxosChecks {
         self.chosen.get(usize::try_from(index.0.checked_sub(1)?).ok()?).map(Arc::as_ref)
     }
 
-    fn has_news(&self) -> bool {
-        !self.fresh.is_empty() || self.execution.has_findings() || self.logs.has_news()
+    fn has_updates(&self) -> bool {
+        !self.fresh.is_empty() || self.execution.has_findings() || self.logs.has_updates()
     }
 
     fn take_decided(&mut self) -> Vec<(LogIndex, Term)> {
@@ -156,8 +156,8 @@ impl Checks for PaxosChecks {
     }
 }
 
-impl Committed for PaxosChecks {
-    fn name_at(&self, index: LogIndex) -> Option<Name> {
+impl CommittedLog for PaxosChecks {
+    fn request_at(&self, index: LogIndex) -> Option<RequestKey> {
         self.decided_entry(index).map(|entry| (entry.client, entry.number))
     }
 
@@ -168,7 +168,7 @@ impl Committed for PaxosChecks {
 
 #[cfg(test)]
 mod tests {
-    use quorumscope_core::entry::{Class, Tags};
+    use quorumscope_core::entry::{DurabilityClass, Tags};
     use quorumscope_core::protocols::paxos::Ballot;
     use quorumscope_core::types::{ClientId, RequestNumber, WallTime};
 
@@ -186,7 +186,7 @@ mod tests {
                 log_time: WallTime(0),
                 client: ClientId(1),
                 number: RequestNumber(value),
-                class: Class::Critical,
+                class: DurabilityClass::Critical,
                 tags: Tags::new(),
                 payload: Membership::of(vec![NodeId(4)]).encode(),
             });

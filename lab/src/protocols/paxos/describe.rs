@@ -1,30 +1,30 @@
 //! Descriptions of Multi-Paxos events. Sections are those of "Paxos Made Simple".
 
-use quorumscope_core::protocol::ChangeRefusal;
-use quorumscope_core::protocols::paxos::{Ballot, Change, Event, Origin, StepDown};
+use quorumscope_core::protocol::ChangeRejection;
+use quorumscope_core::protocols::paxos::{Ballot, ChangeStage, Event, ValueOrigin, StepDownReason};
 use quorumscope_core::rules::Rule;
 
 use crate::text::{Count, Value};
-use crate::trace::describe::{Basis, Description, RoleCause, Succession, with};
+use crate::trace::describe::{Rationale, Description, RoleCause, Succession, with};
 use crate::trace::lanes::Track;
-use crate::trace::operator::Answer;
+use crate::trace::operator::OperatorOutcome;
 
-const PREPARE: Basis =
-    Basis("A [[proposer]] first asks a [[majority]] which values may already be [[chosen]].", "Paxos §2.2");
-const PROMISE: Basis = Basis("An [[acceptor]] accepts no [[ballot]] below its [[promise]].", "Paxos §2.2");
-pub(super) const ADOPT: Basis =
-    Basis("If a value is [[chosen]], the highest [[ballot]] that a majority reports has that value.", "Paxos §2.2");
-pub(super) const CHOSEN: Basis =
-    Basis("A value is [[chosen]] once a [[majority]] has [[accepted]] it in one ballot.", "Paxos §2.2");
-const LEARN: Basis = Basis("An [[acceptor]] cannot tell from its own vote that a value is chosen.", "Paxos §2.3");
-const LEADER: Basis = Basis("Progress needs a single [[proposer]]. [[Safety]] does not.", "Paxos §2.4");
-const STABLE: Basis = Basis("One phase 1 covers all later [[instances|instance]].", "Paxos §3");
-const ORDER: Basis =
-    Basis("Replicas execute [[instances|instance]] in order, so each instance needs a value.", "Paxos §3");
-const WINDOW: Basis = Basis("A membership change takes effect one window after its own instance.", "Paxos §3");
-const READ: Basis = Basis("A leader serves a read only after ruling out values chosen in other ballots.", "Paxos §3");
-pub(super) const SNAPSHOT: Basis =
-    Basis("A snapshot replaces executed instances.", "Paxos Made Moderately Complex §4.2");
+const PREPARE: Rationale =
+    Rationale("A [[proposer]] first asks a [[majority]] which values may already be [[chosen]].", "Paxos §2.2");
+const PROMISE: Rationale = Rationale("An [[acceptor]] accepts no [[ballot]] below its [[promise]].", "Paxos §2.2");
+pub(super) const ADOPT: Rationale =
+    Rationale("If a value is [[chosen]], the highest [[ballot]] that a majority reports has that value.", "Paxos §2.2");
+pub(super) const CHOSEN: Rationale =
+    Rationale("A value is [[chosen]] once a [[majority]] has [[accepted]] it in one ballot.", "Paxos §2.2");
+const LEARN: Rationale = Rationale("An [[acceptor]] cannot tell from its own vote that a value is chosen.", "Paxos §2.3");
+const LEADER: Rationale = Rationale("Progress needs a single [[proposer]]. [[Safety]] does not.", "Paxos §2.4");
+const STABLE: Rationale = Rationale("One phase 1 covers all later [[instances|instance]].", "Paxos §3");
+const ORDER: Rationale =
+    Rationale("Replicas execute [[instances|instance]] in order, so each instance needs a value.", "Paxos §3");
+const WINDOW: Rationale = Rationale("A membership change takes effect one window after its own instance.", "Paxos §3");
+const READ: Rationale = Rationale("A leader serves a read only after ruling out values chosen in other ballots.", "Paxos §3");
+pub(super) const SNAPSHOT: Rationale =
+    Rationale("A snapshot replaces executed instances.", "Paxos Made Moderately Complex §4.2");
 
 const BALLOT: Track = Track::new("ballot of n{number}", &["prepare"]);
 const INSTANCE: Track = Track::new("instance {number}", &["accept"]);
@@ -38,7 +38,7 @@ impl Value for Ballot {
 pub(crate) fn describe(event: &Event, out: &mut Description) {
     match event {
         Event::BallotStarted(ballot) => with!(out, ballot)
-            .says("{node} started ballot {ballot} and asks for promises.")
+            .set_sentence("{node} started ballot {ballot} and asks for promises.")
             .headline("{node} started ballot {ballot}")
             .because(PREPARE)
             .by(&[Rule::PaxosPersistBeforePrepare])
@@ -46,19 +46,19 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .role(RoleCause::Change)
             .succession(Succession::Campaigned),
         Event::Promised(ballot, votes) => with!(out, ballot, votes = Count::Votes(*votes as usize))
-            .says("{node} promised ballot {ballot} and reports {votes}.")
+            .set_sentence("{node} promised ballot {ballot} and reports {votes}.")
             .detail("{node} promised ballot {ballot}")
             .because(PROMISE)
             .by(&[Rule::PaxosPersistPromise]),
         Event::Rejected(ballot, promised) => with!(out, ballot, promised)
-            .says("{node} rejected ballot {ballot}: it has promised {promised}.")
+            .set_sentence("{node} rejected ballot {ballot}: it has promised {promised}.")
             .detail("{node} rejected ballot {ballot}")
             .because(PROMISE),
         Event::RejectedNonVoter(ballot) => {
-            with!(out, ballot).says("{node} rejected ballot {ballot}: its proposer is not a voter.").because(LEADER)
+            with!(out, ballot).set_sentence("{node} rejected ballot {ballot}: its proposer is not a voter.").because(LEADER)
         }
         Event::BecameLeader(ballot, by) => with!(out, ballot, by)
-            .says("{node} leads ballot {ballot} with the promises of {by}.")
+            .set_sentence("{node} leads ballot {ballot} with the promises of {by}.")
             .headline("{node} leads ballot {ballot}")
             .because(STABLE)
             .by(&[Rule::PaxosTrimmedIsChosen])
@@ -69,97 +69,97 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             proposed(*origin, with!(out, ballot, instance)).step(&INSTANCE, ballot.round, instance.0, 0)
         }
         Event::Accepted(ballot, instance) => with!(out, ballot, instance)
-            .says("{node} accepted the value of ballot {ballot} for instance {instance}.")
+            .set_sentence("{node} accepted the value of ballot {ballot} for instance {instance}.")
             .detail("{node} accepted instance {instance}")
             .because(CHOSEN)
             .by(&[Rule::PaxosPersistAccepted, Rule::PaxosAcceptPromises]),
         Event::Chosen(ballot, instance, by) => with!(out, ballot, instance, by)
-            .says("{node} learned that instance {instance} is chosen: {by} accepted the value of ballot {ballot}.")
+            .set_sentence("{node} learned that instance {instance} is chosen: {by} accepted the value of ballot {ballot}.")
             .detail("{node} learned that instance {instance} is chosen")
             .because(CHOSEN)
             .by(&[Rule::PaxosCountOneBallot, Rule::PaxosExecuteInOrder])
             .step(&INSTANCE, ballot.round, instance.0, 1),
         Event::Learned(instance, from) => with!(out, instance, from)
-            .says("{node} learned the values up to instance {instance} from {from}.")
+            .set_sentence("{node} learned the values up to instance {instance} from {from}.")
             .because(LEARN)
             .by(&[Rule::PaxosChosenNamesBallot]),
         Event::Followed(ballot) => with!(out, ballot)
-            .says("{node} follows the leader of ballot {ballot}.")
+            .set_sentence("{node} follows the leader of ballot {ballot}.")
             .because(LEADER)
             .role(RoleCause::Change),
         Event::SteppedDown(ballot, reason) => stepped_down(*reason, with!(out, ballot)),
         Event::ReadConfirmed(instance) => with!(out, instance)
-            .says("A majority confirmed {node}'s ballot, so it serves a read at instance {instance}.")
+            .set_sentence("A majority confirmed {node}'s ballot, so it serves a read at instance {instance}.")
             .because(READ)
             .by(&[Rule::PaxosReadAfterRecovery]),
         Event::Compacted(instance) => {
-            with!(out, instance).says("{node} took a snapshot up to instance {instance}.").because(SNAPSHOT)
+            with!(out, instance).set_sentence("{node} took a snapshot up to instance {instance}.").because(SNAPSHOT)
         }
         Event::SnapshotInstalled(instance, from) => with!(out, instance, from)
-            .says("{node} received {from}'s snapshot up to instance {instance}.")
+            .set_sentence("{node} received {from}'s snapshot up to instance {instance}.")
             .detail("{node} received {from}'s snapshot")
             .because(SNAPSHOT),
         Event::Change(change) => changed(change, out.because(WINDOW)),
     };
 }
 
-fn proposed(origin: Origin, out: &mut Description) -> &mut Description {
+fn proposed(origin: ValueOrigin, out: &mut Description) -> &mut Description {
     match origin {
-        Origin::Free => out
-            .says("{node} proposed its own value for instance {instance}: no promise reported one.")
+        ValueOrigin::Free => out
+            .set_sentence("{node} proposed its own value for instance {instance}: no promise reported one.")
             .detail("{node} proposed a value for instance {instance}")
             .because(ADOPT)
             .by(&[Rule::PaxosOneValueABallot]),
-        Origin::Adopted(earlier) => with!(out, earlier)
-            .says("{node} adopted the value of ballot {earlier} for instance {instance}: a promise reported it.")
+        ValueOrigin::Adopted(earlier) => with!(out, earlier)
+            .set_sentence("{node} adopted the value of ballot {earlier} for instance {instance}: a promise reported it.")
             .headline("{node} adopted the value of ballot {earlier} for instance {instance}")
             .because(ADOPT)
             .by(&[Rule::PaxosHighestBallotWins]),
-        Origin::Filler => out.says("{node} proposed a no-op for instance {instance}.").because(ORDER),
+        ValueOrigin::Filler => out.set_sentence("{node} proposed a no-op for instance {instance}.").because(ORDER),
     }
 }
 
-fn stepped_down(reason: StepDown, out: &mut Description) -> &mut Description {
+fn stepped_down(reason: StepDownReason, out: &mut Description) -> &mut Description {
     match reason {
-        StepDown::Preempted(higher) => {
+        StepDownReason::Preempted(higher) => {
             with!(out, higher).reason("it saw ballot {higher}").by(&[Rule::PaxosRandomBackOff])
         }
-        StepDown::Overtaken => out.reason("another ballot is ahead of it"),
-        StepDown::NoQuorum => out.reason("no majority responds"),
-        StepDown::DiskHangs => out.reason("its disk is stalled"),
-        StepDown::Removed => out.reason("it is no longer a voter"),
+        StepDownReason::Overtaken => out.reason("another ballot is ahead of it"),
+        StepDownReason::NoQuorum => out.reason("no majority responds"),
+        StepDownReason::DiskHangs => out.reason("its disk is stalled"),
+        StepDownReason::Removed => out.reason("it is no longer a voter"),
     }
-    .says("{node} abandoned ballot {ballot}: {reason}.")
+    .set_sentence("{node} abandoned ballot {ballot}: {reason}.")
     .headline("{node} abandoned ballot {ballot}")
     .because(LEADER)
     .role(RoleCause::Change)
     .succession(Succession::SteppedDown("{before} abandoned its ballot"))
 }
 
-fn changed<'a>(change: &Change, out: &'a mut Description) -> &'a mut Description {
+fn changed<'a>(change: &ChangeStage, out: &'a mut Description) -> &'a mut Description {
     match change {
-        Change::Refused(refusal) => match refusal {
-            ChangeRefusal::NotLeader { .. } => out.reason("it is not the leader"),
-            ChangeRefusal::Pending { .. } | ChangeRefusal::NothingCommittedInTerm => {
+        ChangeStage::Refused(rejection) => match rejection {
+            ChangeRejection::NotLeader { .. } => out.reason("it is not the leader"),
+            ChangeRejection::Pending { .. } | ChangeRejection::NothingCommittedInTerm => {
                 out.reason("earlier instances are still undecided")
             }
-            ChangeRefusal::NotCaughtUp(other) => with!(out, other).reason("{other} has not caught up"),
-            ChangeRefusal::Invalid(reason) => with!(out, reason = reason.to_string()),
+            ChangeRejection::NotCaughtUp(other) => with!(out, other).reason("{other} has not caught up"),
+            ChangeRejection::Invalid(reason) => with!(out, reason = reason.to_string()),
         }
-        .says("{node} rejected the membership change: {reason}.")
+        .set_sentence("{node} rejected the membership change: {reason}.")
         .headline("{node} rejected the membership change")
-        .answers(Answer::Refused),
-        Change::Proposed(instance) => with!(out, instance)
-            .says("{node} proposed the membership change for instance {instance}.")
+        .responds(OperatorOutcome::Rejected),
+        ChangeStage::Proposed(instance) => with!(out, instance)
+            .set_sentence("{node} proposed the membership change for instance {instance}.")
             .headline("{node} proposed the membership change")
-            .answers(Answer::Accepted),
-        Change::Learned(instance, members) => with!(out, instance, members = **members)
-            .says("{node} learned the membership that applies from instance {instance}: {members}.")
+            .responds(OperatorOutcome::Accepted),
+        ChangeStage::Learned(instance, members) => with!(out, instance, members = **members)
+            .set_sentence("{node} learned the membership that applies from instance {instance}: {members}.")
             .by(&[Rule::PaxosPrepareNewMembers])
             .adopts(members),
-        Change::Executed => out.says("{node}'s membership change is chosen.").answers(Answer::Committed),
-        Change::Abandoned => {
-            out.says("{node} cannot tell whether its membership change is chosen.").answers(Answer::Unknown)
+        ChangeStage::Executed => out.set_sentence("{node}'s membership change is chosen.").responds(OperatorOutcome::Committed),
+        ChangeStage::Abandoned => {
+            out.set_sentence("{node} cannot tell whether its membership change is chosen.").responds(OperatorOutcome::Unknown)
         }
     }
 }

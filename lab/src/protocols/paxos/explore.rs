@@ -5,11 +5,11 @@ use quorumscope_core::rules::Rule;
 use quorumscope_core::types::NodeId;
 
 use super::setup::Settings;
-use crate::explore::hunt::{SLOW_DISK, busy, forgetful};
-use crate::scenario::profile::{Plan, Profile};
-use crate::scenario::sweep::{Covers, Explore, Kind, Limits, Pace};
+use crate::explore::targeted_search::{SLOW_DISK, busy, slow_disk_crashes};
+use crate::scenario::profile::{FaultPlan, Profile};
+use crate::scenario::sweep::{RequiredCoverage, Explore, Variation, Limits, Pace};
 
-const COVERS: Covers = [
+const COVERS: RequiredCoverage = [
     &["elections", "leaders elected"],
     &["index reads", "snapshots taken"],
     &[
@@ -38,7 +38,7 @@ impl Explore for Settings {
         self.heartbeat = pace.scale(self.heartbeat);
     }
 
-    fn vary(&mut self, plan: &Plan, drawn: &Kind, _voters: &[NodeId]) {
+    fn vary(&mut self, plan: &FaultPlan, drawn: &Variation, _voters: &[NodeId]) {
         if plan.varied {
             (self.window, self.max_queued) = match drawn.limits {
                 Limits::Bytes => (3, 2),
@@ -48,20 +48,20 @@ impl Explore for Settings {
         }
     }
 
-    fn covers(&self) -> Covers {
+    fn covers(&self) -> RequiredCoverage {
         COVERS
     }
 
     /// Most rules matter only when ballots compete, so every plan has many partitions and high message loss.
-    fn hunt(&self, rule: Rule) -> Plan {
-        let contested = Plan { partitions: 12, drop_ppm: 200_000, ..busy() };
+    fn targeted_plan(&self, rule: Rule) -> FaultPlan {
+        let contested = FaultPlan { partitions: 12, drop_ppm: 200_000, ..busy() };
         match rule {
             Rule::PaxosPersistPromise | Rule::PaxosPersistAccepted | Rule::PaxosPersistBeforePrepare => {
-                forgetful(contested)
+                slow_disk_crashes(contested)
             }
-            Rule::PaxosPrepareNewMembers => Plan { changes: 4, ..contested },
+            Rule::PaxosPrepareNewMembers => FaultPlan { changes: 4, ..contested },
             Rule::PaxosReadAfterRecovery => {
-                Plan { reads: [Some(ReadConsistency::Index); 4], disk: SLOW_DISK, keys: 1, ..contested }
+                FaultPlan { reads: [Some(ReadConsistency::Index); 4], disk: SLOW_DISK, keys: 1, ..contested }
             }
             _ => contested,
         }

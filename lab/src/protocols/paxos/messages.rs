@@ -3,28 +3,28 @@
 use quorumscope_core::protocols::paxos::{Body, Message, Vote};
 
 use crate::text::{Count, text, values};
-use crate::trace::face::kinds::Style;
-use crate::trace::face::{self, MessageFace, MessageKind, MessageStyle, Shape};
+use crate::trace::view_model::kinds::FillStyle;
+use crate::trace::view_model::{self, MessageDisplay, MessageKind, MessageStyle, Shape};
 
 const fn look(
     shape: Shape,
     letter: &'static str,
-    style: Style,
+    style: FillStyle,
     words: &'static str,
     help: &'static str,
 ) -> MessageStyle {
-    MessageStyle { shape, letter, style, words, help }
+    MessageStyle { shape, letter, style, label: words, help }
 }
 
-const PREPARE: &MessageStyle = &look(Shape::Diamond, "P", Style::Filled, "prepare", "Paxos: requests a promise");
-const PROMISE: &MessageStyle = &look(Shape::Diamond, "P", Style::Answer, "promise", "the reply; − rejects a ballot");
-const ACCEPT: &MessageStyle = &look(Shape::Square, "a", Style::Filled, "accept", "Paxos: proposes a value");
-const ACCEPTED: &MessageStyle = &look(Shape::Square, "a", Style::Answer, "accepted", "the reply");
-const CHOSEN: &MessageStyle = &look(Shape::Square, "L", Style::Hollow, "chosen", "Paxos: chosen values, for learners");
+const PREPARE: &MessageStyle = &look(Shape::Diamond, "P", FillStyle::Filled, "prepare", "Paxos: requests a promise");
+const PROMISE: &MessageStyle = &look(Shape::Diamond, "P", FillStyle::Response, "promise", "the reply; − rejects a ballot");
+const ACCEPT: &MessageStyle = &look(Shape::Square, "a", FillStyle::Filled, "accept", "Paxos: proposes a value");
+const ACCEPTED: &MessageStyle = &look(Shape::Square, "a", FillStyle::Response, "accepted", "the reply");
+const CHOSEN: &MessageStyle = &look(Shape::Square, "L", FillStyle::Hollow, "chosen", "Paxos: chosen values, for learners");
 
 pub(super) const KINDS: &[&MessageStyle] = &[PREPARE, PROMISE, ACCEPT, ACCEPTED, CHOSEN];
 
-pub(crate) fn face(message: &Message) -> MessageFace {
+pub(crate) fn display(message: &Message) -> MessageDisplay {
     use MessageKind::{Heartbeat, Own, Question, Snapshot};
     let Message { ballot, chosen, body } = message;
     let (kind, name, says) = match body {
@@ -44,27 +44,27 @@ pub(crate) fn face(message: &Message) -> MessageFace {
         Body::Values(_) => (Own(CHOSEN), "Chosen values", "{from} sends {to} {values}"),
         Body::Chunk { .. } => (Snapshot, "Snapshot {index}", "{from} sends {to} a snapshot chunk"),
     };
-    let face = kind.face("", values![ballot, chosen]).in_term(ballot.round).says(says);
-    let face = match body {
-        Body::Prepare | Body::Chosen | Body::Fetch { .. } => face,
-        Body::Promise(votes) => face.with(values![votes = list(votes)]).granted(true),
-        Body::Accept(value) => face.with(values![instance = value.index, value = face::entry(value.borrowed()).label]),
-        Body::Accepted(instance) => face.with(values![instance]).granted(true),
-        Body::Rejected => face.granted(false),
-        Body::Heartbeat(beat) | Body::HeartbeatReply { beat, .. } => face.with(values![beat]),
-        Body::Values(values) => face.with(values![values = Count::Entries(values.len() as u64)]),
+    let display = kind.display("", values![ballot, chosen]).in_term(ballot.round).with_summary(says);
+    let display = match body {
+        Body::Prepare | Body::Chosen | Body::Fetch { .. } => display,
+        Body::Promise(votes) => display.with(values![votes = list(votes)]).granted(true),
+        Body::Accept(value) => display.with(values![instance = value.index, value = view_model::entry(value.borrowed()).label]),
+        Body::Accepted(instance) => display.with(values![instance]).granted(true),
+        Body::Rejected => display.granted(false),
+        Body::Heartbeat(beat) | Body::HeartbeatReply { beat, .. } => display.with(values![beat]),
+        Body::Values(values) => display.with(values![values = Count::Entries(values.len() as u64)]),
         Body::Chunk { meta, total, offset, data } => {
-            face.with(values![index = meta.index, offset, total]).carrying(*offset, data, *total)
+            display.with(values![index = meta.index, offset, total]).carrying(*offset, data, *total)
         }
     };
-    face.named(name)
+    display.named(name)
 }
 
 fn list(votes: &[Vote]) -> Option<String> {
     let one = |Vote { ballot, value }: &Vote| {
         text!(
             "{value} for instance {instance} in {ballot}",
-            value = face::entry(value.borrowed()).label,
+            value = view_model::entry(value.borrowed()).label,
             instance = value.index,
             ballot
         )

@@ -8,6 +8,6 @@ pub(crate) mod messages;
 pub(crate) mod phases;
 pub(crate) mod present;
 pub mod setup;
-pub(crate) mod subject;
+pub(crate) mod adapter;
 #[cfg(test)]
 mod tests;

@@ -1,19 +1,19 @@
 //! Display settings for Multi-Paxos.
 
-use quorumscope_core::protocols::paxos::Replica;
+use quorumscope_core::protocols::paxos::ReplicaStatus;
 use quorumscope_core::record::{Detail, Role};
 use quorumscope_core::rules::Rule;
 
 use super::describe::{ADOPT, CHOSEN, SNAPSHOT};
 use super::{board, messages};
-use crate::trace::describe::Basis;
+use crate::trace::describe::Rationale;
 use crate::trace::present::{Presentation, Sections};
 use crate::view::NodeView;
 
 pub(crate) static PRESENTATION: Presentation = Presentation {
     title: "Multi-Paxos",
     era: "ballot",
-    role_words: |role| match role {
+    role_label: |role| match role {
         Role::Follower => "acceptor",
         Role::Candidate => "proposer",
         Role::PreCandidate | Role::Leader | Role::Learner | Role::Observer | Role::Edge => role.name(),
@@ -24,7 +24,7 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     kinds: messages::KINDS,
     hard_state: "its promise and votes",
     durable: (
-        Basis("An acceptor persists its promise and its votes before it replies.", "Paxos §2.5"),
+        Rationale("An acceptor persists its promise and its votes before it replies.", "Paxos §2.5"),
         &[Rule::PaxosPersistPromise, Rule::PaxosPersistAccepted],
     ),
     sections: Sections { network: "Paxos §2.1", clients: "Paxos §3", retries: "Paxos §3", snapshots: SNAPSHOT.1 },
@@ -38,7 +38,7 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     support: |_, view, instance, _| board::support(view, instance),
     flash: board::chosen,
     phases: super::phases::PHASES,
-    why_committed: |_, _, _, _, out| _ = out.says(PRESENTATION.decided).because(CHOSEN),
+    explain_committed: |_, _, _, _, out| _ = out.set_sentence(PRESENTATION.decided).because(CHOSEN),
     ..Presentation::BASE
 };
 
@@ -52,6 +52,6 @@ fn uncrowned(node: &NodeView) -> Option<&'static str> {
 }
 
 /// The status of a running node.
-pub(super) fn replica(node: &NodeView) -> Option<&Replica> {
+pub(super) fn replica(node: &NodeView) -> Option<&ReplicaStatus> {
     if let Detail::Paxos(replica) = node.status.detail.as_deref()? { Some(replica) } else { None }
 }

@@ -5,10 +5,10 @@ use quorumscope_core::protocols::paxos::{Body, Config, Message};
 use quorumscope_core::record::Role;
 use quorumscope_core::types::TimeDelta;
 
-use crate::protocols::{Configure, Feature, Field, Spec};
+use crate::protocols::{Configure, Feature, SettingField, ProtocolSpec};
 use crate::sim::{AnyConfig, Setup};
 
-pub(crate) const SPEC: Spec = Spec {
+pub(crate) const SPEC: ProtocolSpec = ProtocolSpec {
     byzantine: false,
     features: &[
         Feature::Learners,
@@ -55,17 +55,17 @@ pub(crate) fn defaults() -> Settings {
 }
 
 impl Configure for Settings {
-    fn fields(&mut self) -> Vec<(&'static str, Field<'_>)> {
+    fn fields(&mut self) -> Vec<(&'static str, SettingField<'_>)> {
         vec![
-            ("election_timeout", Field::Range(&mut self.election_timeout.0, &mut self.election_timeout.1)),
-            ("heartbeat", Field::Duration(&mut self.heartbeat)),
-            ("window", Field::Count(&mut self.window)),
-            ("max_queued", Field::Count(&mut self.max_queued)),
-            ("max_entry_bytes", Field::Count(&mut self.max_entry_bytes)),
-            ("snapshot_threshold", Field::Count(&mut self.snapshot_threshold)),
-            ("retained_entries", Field::Count(&mut self.retained_entries)),
-            ("snapshot_chunk_bytes", Field::Count(&mut self.chunk_bytes)),
-            ("max_snapshot_bytes", Field::Count(&mut self.max_snapshot_bytes)),
+            ("election_timeout", SettingField::Range(&mut self.election_timeout.0, &mut self.election_timeout.1)),
+            ("heartbeat", SettingField::Duration(&mut self.heartbeat)),
+            ("window", SettingField::Count(&mut self.window)),
+            ("max_queued", SettingField::Count(&mut self.max_queued)),
+            ("max_entry_bytes", SettingField::Count(&mut self.max_entry_bytes)),
+            ("snapshot_threshold", SettingField::Count(&mut self.snapshot_threshold)),
+            ("retained_entries", SettingField::Count(&mut self.retained_entries)),
+            ("snapshot_chunk_bytes", SettingField::Count(&mut self.chunk_bytes)),
+            ("max_snapshot_bytes", SettingField::Count(&mut self.max_snapshot_bytes)),
         ]
     }
 

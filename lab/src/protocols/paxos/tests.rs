@@ -6,9 +6,9 @@ use quorumscope_core::types::Time;
 use crate::protocols::ProtocolName;
 use crate::scenario::profile::{Profile, SHORTEST_RUN, generate};
 use crate::scenario::{Run, Scenario};
-use crate::trace::face::{self, Board, Table};
+use crate::trace::view_model::{self, Board, Table};
 use crate::trace::narrate;
-use crate::trace::why::explain;
+use crate::trace::explanation::explain;
 use crate::view::View;
 
 fn records(scenario: &Scenario) -> Vec<Record> {
@@ -22,7 +22,7 @@ fn boards(scenario: &Scenario) -> Vec<Table> {
     let mut view = View::default();
     let after = |record: &Record| {
         view.fold(record);
-        let Board::Table(table) = face::board(&view, 1)? else { return None };
+        let Board::Table(table) = view_model::board(&view, 1)? else { return None };
         (table.columns[0].label == "2").then_some(table)
     };
     records(scenario).iter().filter_map(after).collect()

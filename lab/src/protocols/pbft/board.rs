@@ -3,14 +3,14 @@
 //! The columns are the phases of the paper (§4.2): the primary's pre-prepare, the backups' prepares, and all replicas'
 //! commits. During a view change, a replica shows whose view-change messages it has received (§4.4).
 
-use quorumscope_core::protocols::pbft::{Phase, Replica, SlotStatus};
-use quorumscope_core::quorum::Byzantine;
+use quorumscope_core::protocols::pbft::{Phase, ReplicaStatus, SlotStatus};
+use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::record::Detail;
 use quorumscope_core::types::NodeId;
 
 use crate::protocols::replica::board;
 use crate::text::text;
-use crate::trace::face::{Board, Column, Group, Mark, Reached, heard_of};
+use crate::trace::view_model::{Board, VoteColumn, VoteGroup, VoteMark, VoteProgress, received_from};
 use crate::view::View;
 
 pub(crate) fn grids(view: &View, most: usize) -> Board {
@@ -21,7 +21,7 @@ pub(crate) fn grids(view: &View, most: usize) -> Board {
 }
 
 /// The groups for the newest sequence numbers, and for a view change in progress.
-pub(crate) fn groups(replica: &Replica, quorum: &Byzantine, most: usize) -> Vec<Group> {
+pub(crate) fn groups(replica: &ReplicaStatus, quorum: &ByzantineQuorum, most: usize) -> Vec<VoteGroup> {
     let said = |slot: &&SlotStatus| slot.hash.is_some() || !slot.prepares.is_empty() || !slot.commits.is_empty();
     let slots: Vec<&SlotStatus> = replica.slots.iter().filter(said).collect();
     let next = (replica.phase == Phase::ViewChange).then(|| next_view(replica, quorum));
@@ -31,7 +31,7 @@ pub(crate) fn groups(replica: &Replica, quorum: &Byzantine, most: usize) -> Vec<
 }
 
 /// Describes the replica's current activity.
-pub(crate) fn heading(replica: &Replica) -> String {
+pub(crate) fn heading(replica: &ReplicaStatus) -> String {
     match replica.phase {
         Phase::Normal => {
             let primary = replica.primary.map(|primary| primary.to_string()).unwrap_or_default();
@@ -42,37 +42,37 @@ pub(crate) fn heading(replica: &Replica) -> String {
     }
 }
 
-fn group(slot: &SlotStatus, primary: Option<NodeId>, quorum: &Byzantine) -> Group {
+fn group(slot: &SlotStatus, primary: Option<NodeId>, quorum: &ByzantineQuorum) -> VoteGroup {
     let ordered = |voter: &NodeId| match (Some(*voter) == primary, slot.prepares.contains(voter)) {
-        (false, _) => Mark::Never,
-        (true, true) => Mark::Heard,
-        (true, false) => Mark::Awaited,
+        (false, _) => VoteMark::Never,
+        (true, true) => VoteMark::Received,
+        (true, false) => VoteMark::Awaited,
     };
     let prepared = |voter: &NodeId| match (Some(*voter) == primary, slot.prepares.contains(voter)) {
-        (true, true) => Mark::Counts,
-        (true, false) => Mark::Never,
-        (false, true) => Mark::Heard,
-        (false, false) => Mark::Awaited,
+        (true, true) => VoteMark::Counts,
+        (true, false) => VoteMark::Never,
+        (false, true) => VoteMark::Received,
+        (false, false) => VoteMark::Awaited,
     };
-    let column = |letter, name, marks: Vec<Mark>, needed, full| Column { letter, name, marks, needed, full };
-    let each = |mark: &dyn Fn(&NodeId) -> Mark| quorum.voters().iter().map(mark).collect::<Vec<_>>();
+    let column = |letter, name, marks: Vec<VoteMark>, needed, full| VoteColumn { letter, name, marks, needed, full };
+    let each = |mark: &dyn Fn(&NodeId) -> VoteMark| quorum.voters().iter().map(mark).collect::<Vec<_>>();
     let reached = match (slot.executed, slot.decided, slot.prepared) {
-        (true, ..) => (Reached::Done, "executed"),
-        (false, true, _) => (Reached::Done, "committed"),
-        (false, false, true) => (Reached::Half, "prepared"),
-        (false, false, false) => (Reached::Open, "not prepared yet"),
+        (true, ..) => (VoteProgress::Done, "executed"),
+        (false, true, _) => (VoteProgress::Done, "committed"),
+        (false, false, true) => (VoteProgress::Half, "prepared"),
+        (false, false, false) => (VoteProgress::Open, "not prepared yet"),
     };
     let columns = vec![
         column("pp", "pre-prepare", each(&ordered), 1, slot.hash.is_some()),
         column("p", "prepare", each(&prepared), quorum.needed(), slot.prepared || slot.decided),
-        column("c", "commit", each(&heard_of(&slot.commits)), quorum.needed(), slot.decided),
+        column("c", "commit", each(&received_from(&slot.commits)), quorum.needed(), slot.decided),
     ];
     board::slot(slot.sequence, slot.hash, slot.requests, reached, columns)
 }
 
-fn next_view(replica: &Replica, quorum: &Byzantine) -> Group {
+fn next_view(replica: &ReplicaStatus, quorum: &ByzantineQuorum) -> VoteGroup {
     let by = &replica.view_changes;
-    let column = Column::of("vc", "view change", quorum.voters(), by, quorum.needed());
+    let column = VoteColumn::of("vc", "view change", quorum.voters(), by, quorum.needed());
     let view = replica.view;
     board::tally(text!("view {view}", view), text!("view {view}: requested by {by}", view, by), column)
 }

@@ -1,49 +1,49 @@
 //! Descriptions of PBFT's events.
 
-use quorumscope_core::protocols::pbft::{Event, Ignored, NewViewRefusal, Refusal, ViewChangeReason};
+use quorumscope_core::protocols::pbft::{Event, IgnoreReason, NewViewRejection, PrePrepareRejection, ViewChangeReason};
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{LogIndex, NodeId, Sequence};
 
 use super::present::PRESENTATION;
 use crate::protocols::replica::describe::{CHECKPOINT, RETRY, bad_state, forged};
 use crate::text::Count::{Bytes, Entries, Requests};
-use crate::trace::describe::{Basis, Description, Proof, RoleCause, Succession, with};
+use crate::trace::describe::{Rationale, Description, CommitProof, RoleCause, Succession, with};
 use crate::trace::lanes::Track;
 
-const RELAY: Basis =
-    Basis("A replica that holds a request makes the [[primary]] order it, or replaces the primary.", "PBFT §4.1");
-const ORDER: Basis = Basis(
+const RELAY: Rationale =
+    Rationale("A replica that holds a request makes the [[primary]] order it, or replaces the primary.", "PBFT §4.1");
+const ORDER: Rationale = Rationale(
     "The [[primary]] orders requests; the [[backups|backup]] check that each [[sequence number]] gets only one [[batch]].",
     "PBFT §4.2",
 );
-const ONE_DIGEST: Basis = Basis(
+const ONE_DIGEST: Rationale = Rationale(
     "A replica accepts one [[digest]] per [[sequence number]] in a [[view]], whatever a Byzantine primary sends later.",
     "PBFT §4.2",
 );
-const LOG_TIME: Basis =
-    Basis("A primary that lies about the time could expire sessions and values early.", "PBFT §4.2");
-const PREPARED: Basis = Basis(
+const LOG_TIME: Rationale =
+    Rationale("A primary that lies about the time could expire sessions and values early.", "PBFT §4.2");
+const PREPARED: Rationale = Rationale(
     "With at most f faulty replicas, two [[quorums|quorum]] share an honest one, so no other batch is [[prepared]] at \
      that number in that view.",
     "PBFT §4.2",
 );
-pub(crate) const COMMITTED: Basis = Basis(
+pub(crate) const COMMITTED: Rationale = Rationale(
     "A [[quorum]] can prove that the batch is [[prepared]], so with at most f faulty replicas every later view keeps \
      its position.",
     "PBFT §4.2",
 );
-const EXECUTED: Basis =
-    Basis("Every honest replica executes [[batches|batch]] in the order of their sequence numbers.", "PBFT §4.2");
-const TIMER: Basis = Basis(
+const EXECUTED: Rationale =
+    Rationale("Every honest replica executes [[batches|batch]] in the order of their sequence numbers.", "PBFT §4.2");
+const TIMER: Rationale = Rationale(
     "A [[primary]] that does not order a request in time is replaced; the timeout doubles with each attempt.",
     "PBFT §4.5.2",
 );
-const VIEW_CHANGE: Basis =
-    Basis("A [[view change]] proves what its sender has [[prepared]], so no committed batch is lost.", "PBFT §4.4");
-const JOIN: Basis = Basis("At least one of f+1 replicas is honest, so a timer really expired.", "PBFT §4.5.2");
-const NEW_VIEW: Basis = Basis("Every replica can recompute a [[new view]] from its view changes.", "PBFT §4.4");
-const TRANSFER: Basis =
-    Basis("A state that matches the [[checkpoint]]'s hash is correct, whichever peer sent it.", "PBFT §4.3, §5.3.2");
+const VIEW_CHANGE: Rationale =
+    Rationale("A [[view change]] proves what its sender has [[prepared]], so no committed batch is lost.", "PBFT §4.4");
+const JOIN: Rationale = Rationale("At least one of f+1 replicas is honest, so a timer really expired.", "PBFT §4.5.2");
+const NEW_VIEW: Rationale = Rationale("Every replica can recompute a [[new view]] from its view changes.", "PBFT §4.4");
+const TRANSFER: Rationale =
+    Rationale("A state that matches the [[checkpoint]]'s hash is correct, whichever peer sent it.", "PBFT §4.3, §5.3.2");
 
 const BY_COMMITS: &str = "Entry {entry} is committed: {node} has commits for sequence number {sequence} in view {view} \
     from {have} of {of} replicas ({by}); a quorum is {needed}.";
@@ -56,14 +56,14 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
     match event {
         Event::Recovered { view, changing, stable, executed } => with!(out, view, stable, executed)
             .clause("state", if *changing { "during the change to view {view}" } else { "in view {view}" })
-            .says("{node} starts {state}. It has executed up to sequence number {executed}; its stable checkpoint is {stable}.")
+            .set_sentence("{node} starts {state}. It has executed up to sequence number {executed}; its stable checkpoint is {stable}.")
             .recovers(&PRESENTATION),
         Event::RequestsRelayed { primary, bundles } => with!(out, primary, bundles = Requests(*bundles))
-            .says("{node} forwarded {bundles} to {primary}, the primary.")
+            .set_sentence("{node} forwarded {bundles} to {primary}, the primary.")
             .because(RELAY),
         Event::Proposed { view, sequence, hash, requests } => {
             with!(out, view, sequence, requests = Requests(*requests))
-                .says("{node}, the primary of view {view}, assigned sequence number {sequence} to {requests}.")
+                .set_sentence("{node}, the primary of view {view}, assigned sequence number {sequence} to {requests}.")
                 .detail("{node} assigned sequence number {sequence} to {requests}")
                 .because(ORDER)
                 .shows("view", view)
@@ -72,7 +72,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                 .step(&SLOT, *view, sequence.0, 0)
         }
         Event::PrePrepareAccepted { view, sequence, hash } => with!(out, view, sequence)
-            .says("{node} accepted the pre-prepare for sequence number {sequence} in view {view} and sends a prepare.")
+            .set_sentence("{node} accepted the pre-prepare for sequence number {sequence} in view {view} and sends a prepare.")
             .because(ONE_DIGEST)
             .by(&[Rule::PbftOneDigestPerSlot])
             .shows("view", view)
@@ -81,23 +81,23 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .step(&SLOT, *view, sequence.0, 1),
         Event::PrePrepareRefused { view, sequence, reason } => {
             with!(out, view, sequence)
-                .says("{node} rejected the pre-prepare for sequence number {sequence} in view {view}: {reason}.")
+                .set_sentence("{node} rejected the pre-prepare for sequence number {sequence} in view {view}: {reason}.")
                 .headline("{node} rejected the pre-prepare for sequence number {sequence}");
             match reason {
-                Refusal::OtherDigest { accepted } => with!(out, accepted)
+                PrePrepareRejection::OtherDigest { accepted } => with!(out, accepted)
                     .reason("it has accepted another batch, {accepted}")
                     .because(ONE_DIGEST)
                     .by(&[Rule::PbftOneDigestPerSlot]),
-                Refusal::LogTime => out.reason("its log time is implausible").because(LOG_TIME),
-                Refusal::Malformed => out.reason("the batch is malformed").cites("PBFT §4.2"),
-                Refusal::Decided => out
+                PrePrepareRejection::LogTime => out.reason("its log time is implausible").because(LOG_TIME),
+                PrePrepareRejection::Malformed => out.reason("the batch is malformed").cites("PBFT §4.2"),
+                PrePrepareRejection::Decided => out
                     .reason("another batch is committed there")
                     .because(COMMITTED)
                     .by(&[Rule::PbftQuorum, Rule::PbftCommitAfterPrepared]),
             }
         }
         Event::Prepared { view, sequence, hash, by, needed } => with!(out, view, sequence, by, needed)
-            .says("{node} prepared sequence number {sequence} in view {view}: {by} agree; a quorum is {needed}.")
+            .set_sentence("{node} prepared sequence number {sequence} in view {view}: {by} agree; a quorum is {needed}.")
             .detail("{node} prepared sequence number {sequence}")
             .because(PREPARED)
             .by(&[Rule::PbftQuorum, Rule::PbftVotesMatchDigest])
@@ -105,29 +105,29 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .shows("needed", needed)
             .step(&SLOT, *view, sequence.0, 2),
         Event::Committed { view, sequence, hash, by } => with!(out, view, sequence, by, have = by.len())
-            .says("Sequence number {sequence} is committed at {node} in view {view}: {by} have prepared it.")
+            .set_sentence("Sequence number {sequence} is committed at {node} in view {view}: {by} have prepared it.")
             .detail("{node} committed sequence number {sequence}")
             .because(COMMITTED)
             .by(&[Rule::PbftQuorum, Rule::PbftCommitAfterPrepared])
             .shows("d", hash)
             .step(&SLOT, *view, sequence.0, 3)
-            .proves(Proof::Batch(*sequence, BY_COMMITS))
+            .proves(CommitProof::Batch(*sequence, BY_COMMITS))
             .signed(by, "commits from {have} of {of}"),
         Event::Executed { sequence, entries, last } => executed(*sequence, *entries, *last, out).because(EXECUTED),
         Event::CaughtUp { sequence, from } => {
             caught_up(*sequence, *from, out).because(COMMITTED).by(&[Rule::PbftQuorum, Rule::PbftCommitAfterPrepared])
         }
         Event::CheckpointTaken { sequence, index, snapshot } => with!(out, sequence, index)
-            .says("{node} signed its state after sequence number {sequence} (index {index} of its log).")
+            .set_sentence("{node} signed its state after sequence number {sequence} (index {index} of its log).")
             .because(CHECKPOINT)
             .shows("snapshot", snapshot),
         Event::CheckpointStable { sequence, by, held } => with!(out, sequence, by)
             .clause("lacks", if *held { "" } else { ", which does not have that state yet" })
-            .says("The checkpoint at sequence number {sequence} is stable at {node}{lacks}: {by} have signed it.")
+            .set_sentence("The checkpoint at sequence number {sequence} is stable at {node}{lacks}: {by} have signed it.")
             .detail("{node}: checkpoint {sequence} is stable")
             .because(CHECKPOINT),
         Event::TransferBegan { sequence, from, bytes } => with!(out, sequence, from, bytes = Bytes(*bytes))
-            .says("{node} fetches the state of the checkpoint at sequence number {sequence} from {from}: {bytes}.")
+            .set_sentence("{node} fetches the state of the checkpoint at sequence number {sequence} from {from}: {bytes}.")
             .headline("{node} fetches checkpoint {sequence} from {from}")
             .because(TRANSFER)
             .by(&[Rule::PbftSnapshotMatchesProof]),
@@ -135,12 +135,12 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             bad_state(*by, out).because(TRANSFER).by(&[Rule::PbftSnapshotMatchesProof]).shows("n", sequence)
         }
         Event::Transferred { sequence, index } => with!(out, sequence, index)
-            .says("{node} installed the checkpoint at sequence number {sequence} (index {index} of its log).")
+            .set_sentence("{node} installed the checkpoint at sequence number {sequence} (index {index} of its log).")
             .headline("{node} installed checkpoint {sequence}")
             .because(TRANSFER)
             .by(&[Rule::PbftSnapshotMatchesProof]),
         Event::RequestTimerSet { timeout, attempts } => with!(out, timeout, attempts)
-            .says(match attempts {
+            .set_sentence(match attempts {
                 0 => "{node} set a timeout of {timeout} for its oldest request.",
                 _ => "{node} set a timeout of {timeout} for its oldest request, after {attempts} consecutive view \
                     changes.",
@@ -149,7 +149,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .by(&[Rule::PbftTimerGrows]),
         Event::ViewChangeBegan { from, to, reason } => {
             with!(out, from, to)
-                .says("{node} left view {from} for view {to}: {reason}.")
+                .set_sentence("{node} left view {from} for view {to}: {reason}.")
                 .headline("{node} left view {from} and requests view {to}")
                 .role(RoleCause::Change)
                 .succession(Succession::GaveUp);
@@ -170,28 +170,28 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             }
         }
         Event::ViewChangeCounted { view, from, count, needed } => with!(out, view, from, count, needed)
-            .says("{node} received {from}'s view change for view {view}; {count} of {needed} support its own target \
+            .set_sentence("{node} received {from}'s view change for view {view}; {count} of {needed} support its own target \
                 view.")
             .because(VIEW_CHANGE)
             .by(&[Rule::PbftViewChangeKeepsPrepared]),
         Event::NewViewMade { view, by, after, through } => with!(out, view, by, after, through)
             .clause("again", if through > after { "re-proposes the batches up to sequence number {through}" } else { "re-proposes nothing" })
-            .says("{node} built view {view} from the view changes of {by}: after checkpoint {after}, it {again}.")
+            .set_sentence("{node} built view {view} from the view changes of {by}: after checkpoint {after}, it {again}.")
             .headline("{node} became primary of view {view}")
             .because(NEW_VIEW)
             .by(&[Rule::PbftNewViewFollows]),
         Event::NewViewRefused { view, reason } => with!(out, view)
             .reason(match reason {
-                NewViewRefusal::ViewChanges => "its view changes do not form a quorum for this view",
-                NewViewRefusal::DoesNotFollow => "it does not follow from its view changes",
+                NewViewRejection::ViewChanges => "its view changes do not form a quorum for this view",
+                NewViewRejection::DoesNotFollow => "it does not follow from its view changes",
             })
-            .says("{node} rejected the new view {view}: {reason}.")
+            .set_sentence("{node} rejected the new view {view}: {reason}.")
             .headline("{node} rejected the new view {view}")
             .because(NEW_VIEW)
             .by(&[Rule::PbftNewViewFollows]),
         Event::ViewEntered { view, primary, reordered, missing } => with!(out, view, primary, reordered, missing)
             .clause("lacks", if *missing == 0 { "" } else { ", and {missing} of their batches are missing locally" })
-            .says(
+            .set_sentence(
                 "{node} entered view {view} with primary {primary}; {reordered} sequence numbers are \
                  re-proposed{lacks}.",
             )
@@ -202,17 +202,17 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .succession(Succession::TurnOf(*primary)),
         Event::AskedForMissing { executed } => {
             with!(out, executed)
-                .says("{node} has executed up to sequence number {executed} and requests the missing batches.")
+                .set_sentence("{node} has executed up to sequence number {executed} and requests the missing batches.")
                 .because(RETRY)
         }
         Event::Forged { from } => forged(*from, out),
         Event::Ignored { from, reason } => {
-            with!(out, from).says("{node} ignored a message from {from}: {reason}.").reason(match reason {
-                Ignored::NotAVoter => "the sender is not a voter",
-                Ignored::Malformed => "it is malformed",
-                Ignored::OldView => "it is for an earlier view",
-                Ignored::OutsideWindow => "its sequence number is outside the window",
-                Ignored::NotNeeded => "it was not requested, or is a duplicate",
+            with!(out, from).set_sentence("{node} ignored a message from {from}: {reason}.").reason(match reason {
+                IgnoreReason::NotAVoter => "the sender is not a voter",
+                IgnoreReason::Malformed => "it is malformed",
+                IgnoreReason::OldView => "it is for an earlier view",
+                IgnoreReason::OutsideWindow => "its sequence number is outside the window",
+                IgnoreReason::NotNeeded => "it was not requested, or is a duplicate",
             })
         }
     };
@@ -221,16 +221,16 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
 /// Describes the execution of a batch.
 pub(crate) fn executed(sequence: Sequence, entries: u64, last: LogIndex, out: &mut Description) -> &mut Description {
     with!(out, sequence, entries = Entries(entries), last)
-        .says(match entries {
+        .set_sentence(match entries {
             0 => "{node} executes sequence number {sequence}, which is empty.",
             _ => "{node} executes sequence number {sequence}: {entries}; its log now ends at index {last}.",
         })
-        .proves(Proof::Executed { sequence, entries, last })
+        .proves(CommitProof::Executed { sequence, entries, last })
 }
 
 /// Describes a replica learning of a commit from a peer's certificate.
 pub(crate) fn caught_up(sequence: Sequence, from: NodeId, out: &mut Description) -> &mut Description {
     with!(out, sequence, from)
-        .says("{from} proved to {node} that sequence number {sequence} is committed.")
-        .proves(Proof::BatchesThrough(sequence, BY_PROOF))
+        .set_sentence("{from} proved to {node} that sequence number {sequence} is committed.")
+        .proves(CommitProof::BatchesThrough(sequence, BY_PROOF))
 }

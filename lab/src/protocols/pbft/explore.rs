@@ -5,11 +5,11 @@ use quorumscope_core::types::TimeDelta;
 
 use super::setup::Settings;
 use crate::adversary::Attack;
-use crate::explore::hunt::{cuts, forgetful, lie, lossy};
-use crate::scenario::profile::{Plan, Profile};
-use crate::scenario::sweep::{Covers, Explore, Pace};
+use crate::explore::targeted_search::{cuts, slow_disk_crashes, with_attacks, lossy};
+use crate::scenario::profile::{FaultPlan, Profile};
+use crate::scenario::sweep::{RequiredCoverage, Explore, Pace};
 
-const COVERS: Covers = [
+const COVERS: RequiredCoverage = [
     &["results believed by equal replies", "batches proposed", "checkpoints stable"],
     &["view changes", "views begun", "batches caught up by proof"],
     &[
@@ -39,23 +39,23 @@ impl Explore for Settings {
         self.request_timeout = pace.range(self.request_timeout);
     }
 
-    fn covers(&self) -> Covers {
+    fn covers(&self) -> RequiredCoverage {
         COVERS
     }
 
-    fn hunt(&self, rule: Rule) -> Plan {
+    fn targeted_plan(&self, rule: Rule) -> FaultPlan {
         match rule {
             Rule::PbftPersistBeforePrepare | Rule::PbftPersistBeforeCommit | Rule::PbftPersistBeforeViewChange => {
-                forgetful(cuts())
+                slow_disk_crashes(cuts())
             }
-            Rule::PbftNewViewFollows => Plan { tricks: vec![Attack::FalseNewView], ..lossy() },
-            Rule::PbftSnapshotMatchesProof => lie(&[Attack::Corrupt]),
-            Rule::PbftVotesMatchDigest => lie(&[Attack::Twins]),
-            Rule::PbftOneDigestPerSlot => lie(&[Attack::Corrupt, Attack::Replay]),
-            Rule::PbftTimerOfOneRequest => lie(&[Attack::Censor]),
+            Rule::PbftNewViewFollows => FaultPlan { attacks: vec![Attack::FalseNewView], ..lossy() },
+            Rule::PbftSnapshotMatchesProof => with_attacks(&[Attack::Corrupt]),
+            Rule::PbftVotesMatchDigest => with_attacks(&[Attack::Twins]),
+            Rule::PbftOneDigestPerSlot => with_attacks(&[Attack::Corrupt, Attack::Replay]),
+            Rule::PbftTimerOfOneRequest => with_attacks(&[Attack::Censor]),
             Rule::PbftQuorum | Rule::PbftCommitAfterPrepared | Rule::PbftViewChangeKeepsPrepared => lossy(),
-            Rule::EpochLinkOfQuorum => Plan { epochs: 3, ..lie(&[Attack::Forge]) },
-            Rule::EpochEndsAtChange => Plan { epochs: 3, ..cuts() },
+            Rule::EpochLinkOfQuorum => FaultPlan { epochs: 3, ..with_attacks(&[Attack::Forge]) },
+            Rule::EpochEndsAtChange => FaultPlan { epochs: 3, ..cuts() },
             _ => Profile::Byzantine.plan(),
         }
     }

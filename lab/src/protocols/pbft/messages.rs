@@ -6,64 +6,64 @@ use quorumscope_core::types::Sequence;
 
 use crate::protocols::replica::messages as shared;
 use crate::text::{Count, Value as _, values};
-use crate::trace::face::{MessageFace, MessageKind, Subject};
+use crate::trace::view_model::{MessageDisplay, MessageKind, VoteTag};
 
-pub(crate) fn face(message: &Message) -> MessageFace {
+pub(crate) fn display(message: &Message) -> MessageDisplay {
     match message {
         Message::Requests(relayed) => {
             shared::forwarded(relayed.bundles.iter().map(|bundle| bundle.proposals().len()).sum())
         }
-        Message::PrePrepare(proposal) => about(MessageKind::Proposal, "Pre-prepare s{n}", proposal.subject())
+        Message::PrePrepare(proposal) => about(MessageKind::Proposal, "Pre-prepare s{n}", proposal.target())
             .with(values![m = Count::Requests(proposal.value.batch().len() as u64)])
-            .says("{from} tells {to} that sequence number {n} is assigned to {m}"),
+            .with_summary("{from} tells {to} that sequence number {n} is assigned to {m}"),
         Message::Prepare(vote) => about(MessageKind::Prepare, "Prepare s{n}", vote.subject)
-            .says("{from} tells {to} that it accepts the pre-prepare for sequence number {n}"),
+            .with_summary("{from} tells {to} that it accepts the pre-prepare for sequence number {n}"),
         Message::Commit(vote) => about(MessageKind::Commit, "Commit s{n}", vote.subject)
-            .says("{from} tells {to} that it has prepared sequence number {n}"),
+            .with_summary("{from} tells {to} that it has prepared sequence number {n}"),
         Message::Checkpoint(signed) => shared::checkpoint(&signed.0).with(values![index = signed.0.index]),
         Message::ViewChange(change) => {
             let prepared = sequences(change.prepared.iter().map(|prepared| prepared.subject.sequence));
             MessageKind::ViewChange
-                .face("View-change {v}", values![v = change.view, n = change.low(), P = prepared, i = change.replica])
+                .display("View-change {v}", values![v = change.view, n = change.low(), P = prepared, i = change.replica])
                 .in_term(change.view)
-                .says("{from} tells {to} that it wants to change to view {v}")
+                .with_summary("{from} tells {to} that it wants to change to view {v}")
         }
         Message::NewView(begun) => {
             let by: Vec<_> = begun.view_changes.iter().map(|change| change.replica).collect();
             let ordered = sequences(begun.pre_prepares.iter().map(|assigned| assigned.sequence));
             MessageKind::NewView
-                .face("New-view {v}", values![v = begun.view, V = by, O = ordered])
+                .display("New-view {v}", values![v = begun.view, V = by, O = ordered])
                 .in_term(begun.view)
-                .says("{from} shows {to} that view {v} begins")
+                .with_summary("{from} shows {to} that view {v} begins")
         }
         Message::StatusReport(status) => MessageKind::Question
-            .face("Status", values![view = status.view, stable = status.stable, executed = status.executed])
+            .display("Status", values![view = status.view, stable = status.stable, executed = status.executed])
             .in_term(status.view),
-        Message::Committed(proof) => MessageFace {
-            subject: None,
+        Message::Committed(proof) => MessageDisplay {
+            vote_tag: None,
             ..about(MessageKind::Proof, "Proof that s{n} is committed", proof.decided.subject)
         },
         Message::Stable(stable) => shared::stable(&stable.proof.checkpoint),
         Message::FetchValues(wanted) => {
-            MessageKind::Question.face("Fetch batches", values![n = sequences(wanted.iter().map(|(n, _)| *n))])
+            MessageKind::Question.display("Fetch batches", values![n = sequences(wanted.iter().map(|(n, _)| *n))])
         }
         Message::Body(n, value) => {
-            MessageKind::Proof.face("Batch s{n}", values![n, d = value.hash()]).in_term(value.origin())
+            MessageKind::Proof.display("Batch s{n}", values![n, d = value.hash()]).in_term(value.origin())
         }
         Message::FetchChunk(wanted) => shared::fetch_chunk(wanted),
         Message::Chunk(chunk) => shared::chunk(chunk),
         Message::Evidence(evidence) => shared::evidence(evidence),
         Message::Epoch(message) => shared::epoch(message),
-        Message::Later { epoch, message } => face(message).with(values![epoch]),
+        Message::Later { epoch, message } => display(message).with(values![epoch]),
     }
 }
 
-pub(super) fn subject(sequence: Sequence, hash: Hash256) -> Subject {
-    Subject { mark: "s", place: sequence.0, hash }
+pub(super) fn vote_tag(sequence: Sequence, hash: Hash256) -> VoteTag {
+    VoteTag { prefix: "s", number: sequence.0, hash }
 }
 
-fn about(kind: MessageKind, name: &str, pbft::VoteTarget { view, sequence, hash }: pbft::VoteTarget) -> MessageFace {
-    kind.face(name, values![v = view, n = sequence, d = hash]).in_term(view).about(subject(sequence, hash))
+fn about(kind: MessageKind, name: &str, pbft::VoteTarget { view, sequence, hash }: pbft::VoteTarget) -> MessageDisplay {
+    kind.display(name, values![v = view, n = sequence, d = hash]).in_term(view).about(vote_tag(sequence, hash))
 }
 
 fn sequences(sequences: impl Iterator<Item = Sequence>) -> String {

@@ -4,7 +4,7 @@ use quorumscope_core::protocols::pbft::{Message, VoteTarget};
 use quorumscope_core::types::NodeId;
 
 use crate::protocols::replica::messages::requests;
-use crate::trace::chart::{Key, Leg, Route};
+use crate::trace::chart::{RoundKey, MessageRole, Route};
 
 const NORMAL: Route = Route {
     title: "View {term}, sequence number {number}",
@@ -22,15 +22,15 @@ const VIEW_CHANGE: Route = Route {
     counted: &[(0, "quorum")],
 };
 
-pub(crate) fn leg(message: &Message, _: NodeId) -> Option<Leg> {
+pub(crate) fn message_role(message: &Message, _: NodeId) -> Option<MessageRole> {
     of(message)
 }
 
-pub(crate) fn of(message: &Message) -> Option<Leg> {
+pub(crate) fn of(message: &Message) -> Option<MessageRole> {
     Some(match message {
-        Message::Requests(relayed) => Leg::Forward(requests(&relayed.bundles)),
+        Message::Requests(relayed) => MessageRole::Forward(requests(&relayed.bundles)),
         Message::PrePrepare(proposal) => {
-            Leg::Of(slot(proposal.subject()), 0, requests(proposal.value.batch().bundles()))
+            MessageRole::Of(slot(proposal.target()), 0, requests(proposal.value.batch().bundles()))
         }
         Message::Prepare(vote) => slot(vote.subject).phase(1),
         Message::Commit(vote) => slot(vote.subject).phase(2),
@@ -50,6 +50,6 @@ pub(crate) fn of(message: &Message) -> Option<Leg> {
     })
 }
 
-fn slot(subject: VoteTarget) -> Key {
+fn slot(subject: VoteTarget) -> RoundKey {
     NORMAL.round(subject.view, subject.sequence.0)
 }

@@ -5,18 +5,18 @@ use quorumscope_core::rules::Rule;
 
 use super::{board, describe, messages};
 use crate::protocols::replica::present as shared;
-use crate::trace::describe::Basis;
-use crate::trace::face::Subject;
+use crate::trace::describe::Rationale;
+use crate::trace::view_model::VoteTag;
 use crate::trace::present::Presentation;
 use crate::view::NodeView;
 
 pub(crate) static PRESENTATION: Presentation = Presentation {
     title: "PBFT",
     by_phase: true,
-    role_words: |role| match role {
+    role_label: |role| match role {
         Role::Leader => "primary",
         Role::Follower => "backup",
-        other => shared::role_words(other),
+        other => shared::role_label(other),
     },
     old_leader: "old primary",
     durable: (
@@ -26,16 +26,16 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     commit: describe::COMMITTED,
     commit_rules: &[Rule::PbftQuorum, Rule::PbftCommitAfterPrepared],
     board: Some(("Votes", board::grids)),
-    subjects,
+    vote_tags,
     ..shared::BASE
 };
 
-const DURABLE: Basis = Basis(
+const DURABLE: Rationale = Rationale(
     "View, accepted pre-prepares and proofs survive a crash: a replica never contradicts what it has signed.",
     "PBFT §4.2",
 );
 
-fn subjects(node: &NodeView) -> Vec<Subject> {
+fn vote_tags(node: &NodeView) -> Vec<VoteTag> {
     let Some(Detail::Pbft(replica)) = node.status.detail.as_deref() else { return Vec::new() };
-    replica.slots.iter().filter_map(|slot| Some(messages::subject(slot.sequence, slot.hash?))).collect()
+    replica.slots.iter().filter_map(|slot| Some(messages::vote_tag(slot.sequence, slot.hash?))).collect()
 }

@@ -6,10 +6,10 @@ use quorumscope_core::record::Role;
 use quorumscope_core::replica::epoch;
 use quorumscope_core::types::{NodeId, TimeDelta};
 
-use crate::protocols::{Configure, Field, Spec};
+use crate::protocols::{Configure, SettingField, ProtocolSpec};
 use crate::sim::{AnyConfig, CLUSTER, Setup};
 
-pub(crate) const SPEC: Spec = Spec {
+pub(crate) const SPEC: ProtocolSpec = ProtocolSpec {
     byzantine: true,
     features: &[],
     roles: &[
@@ -28,21 +28,21 @@ pub(crate) fn defaults() -> Settings {
 }
 
 impl Configure for Settings {
-    fn fields(&mut self) -> Vec<(&'static str, Field<'_>)> {
+    fn fields(&mut self) -> Vec<(&'static str, SettingField<'_>)> {
         vec![
-            ("request_timeout", Field::Range(&mut self.request_timeout.0, &mut self.request_timeout.1)),
-            ("max_batch_requests", Field::Count(&mut self.max_batch_requests)),
-            ("max_batch_bytes", Field::Count(&mut self.max_batch_bytes)),
-            ("pipeline", Field::Count(&mut self.pipeline)),
-            ("checkpoint_interval", Field::Count(&mut self.checkpoint_interval)),
-            ("window", Field::Count(&mut self.window)),
-            ("snapshot_chunk_bytes", Field::Count(&mut self.chunk_bytes)),
-            ("max_snapshot_bytes", Field::Count(&mut self.max_snapshot_bytes)),
-            ("retransmit", Field::Duration(&mut self.retransmit)),
-            ("idle_status", Field::Duration(&mut self.idle_status)),
-            ("clock_tolerance", Field::Duration(&mut self.tolerance.clocks)),
-            ("log_time_jump", Field::Duration(&mut self.tolerance.jump)),
-            ("evidence", Field::Flag(&mut self.evidence)),
+            ("request_timeout", SettingField::Range(&mut self.request_timeout.0, &mut self.request_timeout.1)),
+            ("max_batch_requests", SettingField::Count(&mut self.max_batch_requests)),
+            ("max_batch_bytes", SettingField::Count(&mut self.max_batch_bytes)),
+            ("pipeline", SettingField::Count(&mut self.pipeline)),
+            ("checkpoint_interval", SettingField::Count(&mut self.checkpoint_interval)),
+            ("window", SettingField::Count(&mut self.window)),
+            ("snapshot_chunk_bytes", SettingField::Count(&mut self.chunk_bytes)),
+            ("max_snapshot_bytes", SettingField::Count(&mut self.max_snapshot_bytes)),
+            ("retransmit", SettingField::Duration(&mut self.retransmit)),
+            ("idle_status", SettingField::Duration(&mut self.idle_status)),
+            ("clock_tolerance", SettingField::Duration(&mut self.tolerance.clocks)),
+            ("log_time_jump", SettingField::Duration(&mut self.tolerance.jump)),
+            ("evidence", SettingField::Flag(&mut self.evidence)),
         ]
     }
 

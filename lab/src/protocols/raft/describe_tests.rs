@@ -1,10 +1,10 @@
 //! Tests of the sentences for Raft's events.
 
 use super::*;
-use crate::trace::why::Explanation;
-use quorumscope_core::event::{ChangeFate, ChangeRefusal, Limit, SnapshotReason, TransferRefusal};
-use quorumscope_core::event::{FollowerReason, IgnoreReason, Refusal, TimerReason};
-use quorumscope_core::membership::InvalidChange;
+use crate::trace::explanation::Explanation;
+use quorumscope_core::event::{ChangeOutcome, ChangeRejection, Limit, SnapshotReason, TransferRejection};
+use quorumscope_core::event::{FollowerReason, IgnoreReason, VoteRejection, TimerReason};
+use quorumscope_core::membership::InvalidMembershipChange;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::types::{LogIndex, NodeId, TimeDelta};
@@ -17,7 +17,7 @@ fn explain(node: NodeId, event: &Event) -> Explanation {
 
 const NODE: NodeId = NodeId(4);
 
-fn vote(refusal: Option<Refusal>, candidate_last: (u64, u64), own_last: (u64, u64)) -> Event {
+fn vote(rejection: Option<VoteRejection>, candidate_last: (u64, u64), own_last: (u64, u64)) -> Event {
     let last = |(index, term)| (LogIndex(index), Term(term));
     Event::VoteDecided {
         pre_vote: false,
@@ -25,7 +25,7 @@ fn vote(refusal: Option<Refusal>, candidate_last: (u64, u64), own_last: (u64, u6
         candidate: NodeId(1),
         candidate_last: last(candidate_last),
         own_last: last(own_last),
-        refusal,
+        refusal: rejection,
     }
 }
 
@@ -77,9 +77,9 @@ fn one_of_each() -> Vec<Event> {
         Event::TransferOver { to: NodeId(1), leader: NodeId(1) },
         Event::TransferOver { to: NodeId(1), leader: NodeId(2) },
         Event::ChangeAccepted { index: LogIndex(3), members: Membership::of(vec![NODE]).into() },
-        Event::ChangeOver { index: LogIndex(3), fate: ChangeFate::Committed },
-        Event::ChangeOver { index: LogIndex(3), fate: ChangeFate::RolledBack },
-        Event::ChangeOver { index: LogIndex(3), fate: ChangeFate::Unknown },
+        Event::ChangeOver { index: LogIndex(3), fate: ChangeOutcome::Committed },
+        Event::ChangeOver { index: LogIndex(3), fate: ChangeOutcome::RolledBack },
+        Event::ChangeOver { index: LogIndex(3), fate: ChangeOutcome::Unknown },
         Event::LearnerCaughtUp { learner: NodeId(1), index: LogIndex(3) },
         Event::ProposalRefusedInTransfer { to: NodeId(1) },
     ];
@@ -87,10 +87,10 @@ fn one_of_each() -> Vec<Event> {
         events.push(Event::ReadServed { index: LogIndex(4), how });
     }
     for reason in [
-        TransferRefusal::NotLeader,
-        TransferRefusal::LeadsAlready,
-        TransferRefusal::NotAVoter,
-        TransferRefusal::UnderWay(NodeId(2)),
+        TransferRejection::NotLeader,
+        TransferRejection::LeadsAlready,
+        TransferRejection::NotAVoter,
+        TransferRejection::UnderWay(NodeId(2)),
     ] {
         events.push(Event::TransferRefused { to: NodeId(1), reason });
     }
@@ -115,16 +115,16 @@ fn one_of_each() -> Vec<Event> {
             events.push(Event::BecameFollower { term: Term(2), leader, reason });
         }
     }
-    for refusal in [
-        Refusal::StaleTerm,
-        Refusal::AlreadyVotedFor(NodeId(5)),
-        Refusal::LogBehind,
-        Refusal::LeaderAlive(NodeId(3)),
-        Refusal::StoreLost,
-        Refusal::JustRestarted,
-        Refusal::DiskHangs,
+    for rejection in [
+        VoteRejection::StaleTerm,
+        VoteRejection::AlreadyVotedFor(NodeId(5)),
+        VoteRejection::LogBehind,
+        VoteRejection::LeaderAlive(NodeId(3)),
+        VoteRejection::StoreLost,
+        VoteRejection::JustRestarted,
+        VoteRejection::DiskHangs,
     ] {
-        events.push(vote(Some(refusal), (5, 1), (7, 1)));
+        events.push(vote(Some(rejection), (5, 1), (7, 1)));
     }
     for reason in [
         IgnoreReason::StaleTerm,
@@ -177,7 +177,7 @@ fn one_of_each() -> Vec<Event> {
         Event::MembershipActs { index, members: observed(NodeId(3)).into() },
         Event::MembershipActs { index: LogIndex::ZERO, members: observed(NodeId(3)).into() },
         Event::MembershipActs { index, members: observed(NODE).into() },
-        Event::ChangeRefused { reason: ChangeRefusal::Invalid(InvalidChange::IsObserver(NODE)) },
+        Event::ChangeRefused { reason: ChangeRejection::Invalid(InvalidMembershipChange::IsObserver(NODE)) },
     ]);
     events
 }
@@ -204,26 +204,26 @@ fn cited_rules_exist() {
 
 #[test]
 fn granted_vote_compares_last_entries() {
-    let why = explain(NODE, &vote(None, (7, 1), (7, 1)));
+    let reason = explain(NODE, &vote(None, (7, 1), (7, 1)));
     assert_eq!(
-        why.sentence,
+        reason.sentence,
         "n4 voted for n1 in term 2: n1's log ends with entry 7 of term 1, as n4's does, so n1 is not behind."
     );
     let empty = explain(NODE, &vote(None, (0, 0), (0, 0))).sentence;
     assert_eq!(empty, "n4 voted for n1 in term 2: both logs are empty, so n1 is not behind.");
-    assert_eq!(why.paper, "Raft §5.2, §5.4.1");
-    assert_eq!(why.rules, ["raft.one-vote-per-term", "raft.up-to-date-check"]);
+    assert_eq!(reason.paper, "Raft §5.2, §5.4.1");
+    assert_eq!(reason.rules, ["raft.one-vote-per-term", "raft.up-to-date-check"]);
 }
 
 #[test]
 fn vote_for_stale_log_is_flagged() {
-    let why = explain(NODE, &vote(None, (9, 1), (2, 2)));
+    let reason = explain(NODE, &vote(None, (9, 1), (2, 2)));
     assert!(
-        why.sentence.contains(
+        reason.sentence.contains(
             "although n1 is behind, as its log ends with entry 9 of term 1 and n4's ends with entry 2 of term 2"
         ),
         "{}",
-        why.sentence
+        reason.sentence
     );
 }
 
@@ -232,34 +232,34 @@ fn pre_vote_uses_conditional_wording() {
     let Event::VoteDecided { term, candidate, candidate_last, own_last, .. } = vote(None, (7, 1), (7, 1)) else {
         unreachable!("vote makes a vote")
     };
-    for refusal in [None, Some(Refusal::LeaderAlive(NodeId(3)))] {
-        let event = Event::VoteDecided { pre_vote: true, term, candidate, candidate_last, own_last, refusal };
-        let why = explain(NODE, &event);
-        assert!(why.sentence.starts_with("n4 would "), "{}", why.sentence);
-        assert_eq!(why.paper, "thesis §9.6");
+    for rejection in [None, Some(VoteRejection::LeaderAlive(NodeId(3)))] {
+        let event = Event::VoteDecided { pre_vote: true, term, candidate, candidate_last, own_last, refusal: rejection };
+        let reason = explain(NODE, &event);
+        assert!(reason.sentence.starts_with("n4 would "), "{}", reason.sentence);
+        assert_eq!(reason.paper, "thesis §9.6");
     }
 }
 
 #[test]
 fn held_commit_cites_figure_8() {
-    let why =
+    let reason =
         explain(NODE, &Event::CommitHeld { quorum_index: LogIndex(2), entry_term: Term(2), current_term: Term(4) });
     assert_eq!(
-        why.sentence,
+        reason.sentence,
         "n4 does not commit up to index 2 although a quorum holds it: the entry is from term 2, but n4 leads term 4."
     );
-    assert_eq!((why.paper, why.rules), ("Raft §5.4.2, Figure 8", vec!["raft.commit-own-term-only"]));
+    assert_eq!((reason.paper, reason.rules), ("Raft §5.4.2, Figure 8", vec!["raft.commit-own-term-only"]));
 }
 
 #[test]
 fn configuration_principle_depends_on_own_role() {
-    let why =
+    let reason =
         |observer| explain(NODE, &Event::MembershipActs { index: LogIndex(9), members: observed(observer).into() });
-    let own = why(NODE);
+    let own = reason(NODE);
     assert_eq!(
         own.sentence,
         "n4 uses the configuration at index 9, in which it is an observer: voters n1, n2; observers n4."
     );
-    assert_eq!((own.principle, own.rules), (basis::OBSERVER.0, vec![Rule::VotersConfirm.name()]));
-    assert_eq!(why(NodeId(3)).principle, basis::JOINT.0);
+    assert_eq!((own.principle, own.rules), (rationale::OBSERVER.0, vec![Rule::VotersConfirm.name()]));
+    assert_eq!(reason(NodeId(3)).principle, rationale::JOINT.0);
 }

@@ -1,15 +1,15 @@
 //! Settings and counters for sweeps of Raft.
 
-use quorumscope_core::protocols::raft::{Config, Snapshots};
+use quorumscope_core::protocols::raft::{Config, SnapshotConfig};
 use quorumscope_core::rules::{Rule, Switches};
 use quorumscope_core::types::{NodeId, TimeDelta};
 
 use super::setup::{Settings, defaults};
 use crate::protocols::Configure as _;
-use crate::scenario::profile::{Plan, Profile};
-use crate::scenario::sweep::{Cause, Covers, Explore, Kind, Limits, Pace};
+use crate::scenario::profile::{FaultPlan, Profile};
+use crate::scenario::sweep::{SnapshotTrigger, RequiredCoverage, Explore, Variation, Limits, Pace};
 
-const COVERS: Covers = [
+const COVERS: RequiredCoverage = [
     &["elections", "leaders elected"],
     &["snapshots taken", "snapshot parts sent", "snapshots installed", "index reads", "lease reads", "transfers"],
     &[
@@ -63,7 +63,7 @@ impl Explore for Settings {
         self.set_profile(pace.0);
     }
 
-    fn vary(&mut self, plan: &Plan, drawn: &Kind, voters: &[NodeId]) {
+    fn vary(&mut self, plan: &FaultPlan, drawn: &Variation, voters: &[NodeId]) {
         let (raft, usual) = (&mut self.config, Self::of(self.profile).config);
         if plan.zones && drawn.zones {
             // Prefer two zones, each with a third of the nodes.
@@ -88,9 +88,9 @@ impl Explore for Settings {
         }
         let own = raft.snapshots;
         raft.snapshots = match drawn.snapshots {
-            Cause::Entries => own,
-            Cause::Bytes => Snapshots { threshold: 0, threshold_bytes: 200, ..own },
-            Cause::Interval => Snapshots { threshold: 0, interval: TimeDelta::from_millis(1_000), ..own },
+            SnapshotTrigger::Entries => own,
+            SnapshotTrigger::Bytes => SnapshotConfig { threshold: 0, threshold_bytes: 200, ..own },
+            SnapshotTrigger::Interval => SnapshotConfig { threshold: 0, interval: TimeDelta::from_millis(1_000), ..own },
         };
     }
 
@@ -100,23 +100,23 @@ impl Explore for Settings {
 
     /// The election timeout range must be wider than the message latency, or votes split repeatedly (§9.3). The plans
     /// that target lost votes use a narrow range on purpose.
-    fn promises_progress(&self, latency: TimeDelta) -> bool {
+    fn guarantees_liveness(&self, latency: TimeDelta) -> bool {
         let (low, high) = self.config.election_timeout;
         high.0 - low.0 > latency.0
     }
 
-    fn covers(&self) -> Covers {
+    fn covers(&self) -> RequiredCoverage {
         COVERS
     }
 
-    fn hunt(&self, rule: Rule) -> Plan {
-        super::hunt::plan(rule)
+    fn targeted_plan(&self, rule: Rule) -> FaultPlan {
+        super::targeted_search::plan(rule)
     }
 }
 
 /// Frequent snapshots, a short retained log and small chunks, so that a lagging node needs several messages.
 pub(super) fn small_snapshots(threshold: u32) -> Config<Switches> {
-    let snapshots = Snapshots { threshold, retained_entries: 3, chunk_bytes: 48, ..Snapshots::default() };
+    let snapshots = SnapshotConfig { threshold, retained_entries: 3, chunk_bytes: 48, ..SnapshotConfig::default() };
     Config { snapshots, ..defaults().config }
 }
 

@@ -8,26 +8,26 @@ use quorumscope_core::types::LogIndex;
 
 use crate::text::Count::Bytes;
 use crate::text::{entries, pair, text, values};
-use crate::trace::face::{MessageFace, MessageKind, entry};
+use crate::trace::view_model::{MessageDisplay, MessageKind, entry};
 
 const HEARTBEAT: &str = "{from} tells {to} that it still leads term {term}";
 const NEWER_TERM: &str = "{from} tells {to} that term {term} has begun";
 
-pub(crate) fn face(message: &Message) -> MessageFace {
+pub(crate) fn display(message: &Message) -> MessageDisplay {
     match message {
         Message::PreVote(request) => vote_request(MessageKind::PreVoteRequest, "PreVote t{term}", request)
-            .says("{from} asks {to} whether it would vote for it in term {term}"),
+            .with_summary("{from} asks {to} whether it would vote for it in term {term}"),
         Message::RequestVote(request) => vote_request(MessageKind::VoteRequest, "RequestVote t{term}", request)
-            .says("{from} asks {to} for its vote in term {term}"),
+            .with_summary("{from} asks {to} for its vote in term {term}"),
         Message::PreVoteReply(reply) if reply.vote_granted => vote(MessageKind::PreVoteReply, "PreVote granted", reply)
-            .says("{from} tells {to} that it would vote for it in term {term}"),
+            .with_summary("{from} tells {to} that it would vote for it in term {term}"),
         Message::PreVoteReply(reply) => vote(MessageKind::PreVoteReply, "PreVote denied", reply)
-            .says("{from} tells {to} that it would not vote for it, and is in term {term}"),
+            .with_summary("{from} tells {to} that it would not vote for it, and is in term {term}"),
         Message::RequestVoteReply(reply) if reply.vote_granted => {
-            vote(MessageKind::VoteReply, "RequestVote granted", reply).says("{from} gives {to} its vote in term {term}")
+            vote(MessageKind::VoteReply, "RequestVote granted", reply).with_summary("{from} gives {to} its vote in term {term}")
         }
         Message::RequestVoteReply(reply) => vote(MessageKind::VoteReply, "RequestVote denied", reply)
-            .says("{from} denies {to} its vote, and is in term {term}"),
+            .with_summary("{from} denies {to} its vote, and is in term {term}"),
         Message::AppendEntries(sent) => append(sent),
         Message::FeedEdge(feed) => append(&feed.append).with(values![subscription = feed.subscription]),
         Message::Relayed(relayed) => append(&relayed.append).with(values![leader = relayed.leader]),
@@ -36,126 +36,126 @@ pub(crate) fn face(message: &Message) -> MessageFace {
         Message::InstallSnapshot(chunk) => install(chunk),
         Message::InstallSnapshotReply(reply) => install_reply(reply),
         Message::ReadIndex(request) => MessageKind::ReadIndex
-            .face("ReadIndex", values![term = request.term, token = request.token.sequence])
+            .display("ReadIndex", values![term = request.term, token = request.token.sequence])
             .in_term(request.term)
-            .says("{from} asks {to} for a read index"),
+            .with_summary("{from} asks {to} for a read index"),
         Message::ReadIndexReply(reply) => {
             let (name, says) = match reply.index {
                 Some(_) => ("ReadIndex {readIndex}", "{from} tells {to} that a read has to wait for entry {readIndex}"),
                 None => ("ReadIndex rejected", "{from} rejects {to}'s ReadIndex request because it is not the leader"),
             };
             MessageKind::ReadIndexReply
-                .face(name, values![term = reply.term, token = reply.token.sequence, readIndex = reply.index])
+                .display(name, values![term = reply.term, token = reply.token.sequence, readIndex = reply.index])
                 .in_term(reply.term)
                 .granted(reply.index.is_some())
-                .says(says)
+                .with_summary(says)
         }
         Message::TimeoutNow(order) => MessageKind::TimeoutNow
-            .face("TimeoutNow", values![term = order.term])
+            .display("TimeoutNow", values![term = order.term])
             .in_term(order.term)
-            .says("{from} tells {to} to start an election immediately"),
+            .with_summary("{from} tells {to} to start an election immediately"),
     }
 }
 
-fn vote_request(kind: MessageKind, name: &str, request: &RequestVote) -> MessageFace {
+fn vote_request(kind: MessageKind, name: &str, request: &RequestVote) -> MessageDisplay {
     let RequestVote { term, last_log_index, last_log_term, transfer } = *request;
-    let face = kind.face(name, values![term, lastLogIndex = last_log_index, lastLogTerm = last_log_term]).in_term(term);
-    if transfer { face.with(values![transfer = "requested by the leader"]) } else { face }
+    let display = kind.display(name, values![term, lastLogIndex = last_log_index, lastLogTerm = last_log_term]).in_term(term);
+    if transfer { display.with(values![transfer = "requested by the leader"]) } else { display }
 }
 
-fn vote(kind: MessageKind, name: &str, reply: &RequestVoteReply) -> MessageFace {
+fn vote(kind: MessageKind, name: &str, reply: &RequestVoteReply) -> MessageDisplay {
     let RequestVoteReply { term, vote_granted } = *reply;
-    kind.face(name, values![term, voteGranted = vote_granted]).in_term(term).granted(vote_granted)
+    kind.display(name, values![term, voteGranted = vote_granted]).in_term(term).granted(vote_granted)
 }
 
-fn append(append: &AppendEntries) -> MessageFace {
+fn append(append: &AppendEntries) -> MessageDisplay {
     /// The maximum number of entries to list.
     const LISTED: usize = 8;
     let labels = append.entries.iter().map(|sent| format!("{} {}", pair(sent.index, sent.term), entry(sent).label));
     let more = (append.entries.len() > LISTED).then(|| format!("+{}", append.entries.len() - LISTED));
     let listed: Vec<String> = labels.take(LISTED).chain(more).collect();
     let listed = if listed.is_empty() { "[]".into() } else { listed.join(", ") };
-    let face = match append.entries.first().zip(append.entries.last()).map(|(first, last)| (first.index, last.index)) {
+    let display = match append.entries.first().zip(append.entries.last()).map(|(first, last)| (first.index, last.index)) {
         Some((first, last)) => {
             let name = if first == last { "AppendEntries {first}" } else { "AppendEntries {first}–{last}" };
             MessageKind::Append
-                .face(&text!(name, first, last), &[])
-                .says(&text!("{from} sends {to} {entries}", entries = entries(first, last)))
+                .display(&text!(name, first, last), &[])
+                .with_summary(&text!("{from} sends {to} {entries}", entries = entries(first, last)))
         }
-        None => MessageKind::Heartbeat.face("AppendEntries (heartbeat)", &[]).says(HEARTBEAT),
+        None => MessageKind::Heartbeat.display("AppendEntries (heartbeat)", &[]).with_summary(HEARTBEAT),
     };
-    face.in_term(append.term)
+    display.in_term(append.term)
         .with(values![term = append.term, prevLogIndex = append.prev_log_index, prevLogTerm = append.prev_log_term])
         .with(values![entries = listed, leaderCommit = append.leader_commit, round = append.round])
 }
 
-fn relay(Relay { to, append, last, .. }: &Relay) -> MessageFace {
+fn relay(Relay { to, append, last, .. }: &Relay) -> MessageDisplay {
     let entries = format!("{}–{}", append.prev_log_index.next(), last.index);
     MessageKind::Heartbeat
-        .face("send {entries} to {to}", values![term = append.term, to, entries])
+        .display("send {entries} to {to}", values![term = append.term, to, entries])
         .with(&[("last term", &last.term), ("leaderCommit", &append.leader_commit), ("round", &append.round)])
         .in_term(append.term)
 }
 
-fn append_reply(reply: &AppendEntriesReply) -> MessageFace {
+fn append_reply(reply: &AppendEntriesReply) -> MessageDisplay {
     let success = matches!(reply.outcome, AppendOutcome::Matched(_));
-    let face = MessageKind::AppendReply
-        .face("", values![term = reply.term, round = reply.round, success])
+    let display = MessageKind::AppendReply
+        .display("", values![term = reply.term, round = reply.round, success])
         .in_term(reply.term)
         .granted(success);
     match reply.outcome {
         AppendOutcome::Matched(index) => {
-            face.with(values![matchIndex = index]).named("AppendEntries matched {matchIndex}").says(match index {
+            display.with(values![matchIndex = index]).named("AppendEntries matched {matchIndex}").with_summary(match index {
                 LogIndex::ZERO => "{from} acknowledges {to}'s heartbeat",
                 _ => "{from} tells {to} that entry {matchIndex} is on its disk",
             })
         }
         AppendOutcome::Conflict { refused, term, first } => {
             let term = term.map_or("log too short".into(), |term| term.0.to_string());
-            face.with(&[("refused prevLogIndex", &refused), ("conflictTerm", &term), ("conflictIndex", &first)])
+            display.with(&[("refused prevLogIndex", &refused), ("conflictTerm", &term), ("conflictIndex", &first)])
                 .named("AppendEntries conflict at {refused prevLogIndex}")
-                .says("{from} tells {to} that its entry {refused prevLogIndex} is missing or conflicts")
+                .with_summary("{from} tells {to} that its entry {refused prevLogIndex} is missing or conflicts")
         }
         AppendOutcome::StaleTerm => {
-            face.with(values![reason = "older term"]).named("AppendEntries rejected, older term").says(NEWER_TERM)
+            display.with(values![reason = "older term"]).named("AppendEntries rejected, older term").with_summary(NEWER_TERM)
         }
-        AppendOutcome::OtherSubscription => face
+        AppendOutcome::OtherSubscription => display
             .with(values![reason = "needs its part of the state"])
             .named("AppendEntries rejected, other subscription")
-            .says("{from} tells {to} that it needs its part of the state first"),
+            .with_summary("{from} tells {to} that it needs its part of the state first"),
     }
 }
 
-fn install(InstallSnapshot { term, meta, offset, data, total, .. }: &InstallSnapshot) -> MessageFace {
+fn install(InstallSnapshot { term, meta, offset, data, total, .. }: &InstallSnapshot) -> MessageDisplay {
     let (index, end) = (meta.index, offset.saturating_add(data.len() as u64));
-    let face = match data.is_empty() {
-        true => MessageKind::Heartbeat.face(&text!("InstallSnapshot {index} (heartbeat)", index), &[]).says(HEARTBEAT),
+    let display = match data.is_empty() {
+        true => MessageKind::Heartbeat.display(&text!("InstallSnapshot {index} (heartbeat)", index), &[]).with_summary(HEARTBEAT),
         false => MessageKind::Snapshot
-            .face(&text!("InstallSnapshot {index}, bytes {offset} to {end} of {total}", index, offset, end, total), &[])
-            .says("{from} sends {to} a chunk of its snapshot through entry {lastIncludedIndex}"),
+            .display(&text!("InstallSnapshot {index}, bytes {offset} to {end} of {total}", index, offset, end, total), &[])
+            .with_summary("{from} sends {to} a chunk of its snapshot through entry {lastIncludedIndex}"),
     };
-    face.in_term(*term)
+    display.in_term(*term)
         .carrying(*offset, data, *total)
         .with(values![term, lastIncludedIndex = index, lastIncludedTerm = meta.term, offset])
         .with(values![data = Bytes(data.len() as u64), total = Bytes(*total), done = end == *total])
 }
 
-fn install_reply(reply: &InstallSnapshotReply) -> MessageFace {
-    let face = MessageKind::SnapshotReply
-        .face("", values![term = reply.term, lastIncludedIndex = reply.index])
+fn install_reply(reply: &InstallSnapshotReply) -> MessageDisplay {
+    let display = MessageKind::SnapshotReply
+        .display("", values![term = reply.term, lastIncludedIndex = reply.index])
         .in_term(reply.term)
         .granted(reply.outcome != InstallOutcome::StaleTerm);
     match reply.outcome {
-        InstallOutcome::Received { offset } => face
+        InstallOutcome::Received { offset } => display
             .with(values![received = Bytes(offset)])
             .named("InstallSnapshot {lastIncludedIndex}: {received} received")
-            .says("{from} tells {to} that it has {received} of the snapshot through entry {lastIncludedIndex}"),
-        InstallOutcome::Installed => face
+            .with_summary("{from} tells {to} that it has {received} of the snapshot through entry {lastIncludedIndex}"),
+        InstallOutcome::Installed => display
             .with(values![matchIndex = reply.index])
             .named("InstallSnapshot {matchIndex} installed")
-            .says("{from} tells {to} that the snapshot through entry {matchIndex} is on its disk"),
+            .with_summary("{from} tells {to} that the snapshot through entry {matchIndex} is on its disk"),
         InstallOutcome::StaleTerm => {
-            face.with(values![reason = "older term"]).named("InstallSnapshot rejected, older term").says(NEWER_TERM)
+            display.with(values![reason = "older term"]).named("InstallSnapshot rejected, older term").with_summary(NEWER_TERM)
         }
     }
 }

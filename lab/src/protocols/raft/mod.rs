@@ -1,14 +1,14 @@
 //! Simulation and display for Raft.
 
-mod basis;
+mod rationale;
 pub(crate) mod describe;
 mod explore;
-mod hunt;
+mod targeted_search;
 pub(crate) mod messages;
 pub(crate) mod phases;
 pub(crate) mod present;
 mod reasons;
 mod rounds;
 pub mod setup;
-pub(crate) mod subject;
-mod why;
+pub(crate) mod adapter;
+mod explanation;

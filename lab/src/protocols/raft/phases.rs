@@ -3,7 +3,7 @@
 use quorumscope_core::protocols::raft::{AppendEntries, Message};
 use quorumscope_core::types::NodeId;
 
-use crate::trace::chart::{Leg, Route, request_of};
+use crate::trace::chart::{MessageRole, Route, request_of};
 
 const ELECTION: Route = Route {
     title: "{owner} campaigns in term {term}",
@@ -29,7 +29,7 @@ const CHUNK: Route = Route {
     counted: &[],
 };
 
-pub(crate) fn leg(message: &Message, from: NodeId) -> Option<Leg> {
+pub(crate) fn message_role(message: &Message, from: NodeId) -> Option<MessageRole> {
     match message {
         Message::PreVote(request) => Some(ELECTION.round(request.term, 0).owned_by(from).phase(0)),
         Message::RequestVote(request) => Some(ELECTION.round(request.term, 0).owned_by(from).phase(2)),
@@ -42,13 +42,13 @@ pub(crate) fn leg(message: &Message, from: NodeId) -> Option<Leg> {
         Message::PreVoteReply(_)
         | Message::RequestVoteReply(_)
         | Message::AppendEntriesReply(_)
-        | Message::InstallSnapshotReply(_) => Some(Leg::Answer),
+        | Message::InstallSnapshotReply(_) => Some(MessageRole::Response),
         Message::Relay(_) | Message::ReadIndex(_) | Message::ReadIndexReply(_) | Message::TimeoutNow(_) => None,
     }
 }
 
 /// An append belongs to the round of its last entry.
-fn append(append: &AppendEntries) -> Option<Leg> {
+fn append(append: &AppendEntries) -> Option<MessageRole> {
     let last = append.entries.last()?;
-    Some(Leg::Of(ENTRY.round(append.term, last.index.0), 0, append.entries.iter().filter_map(request_of).collect()))
+    Some(MessageRole::Of(ENTRY.round(append.term, last.index.0), 0, append.entries.iter().filter_map(request_of).collect()))
 }

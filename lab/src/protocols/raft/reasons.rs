@@ -3,16 +3,16 @@
 //! Each function completes one arm of `describe`.
 
 use quorumscope_core::event::{
-    ChangeRefusal, FollowerReason, IgnoreReason, Limit, Refusal, SnapshotReason, TimerReason, TransferRefusal,
+    ChangeRejection, FollowerReason, IgnoreReason, Limit, VoteRejection, SnapshotReason, TimerReason, TransferRejection,
 };
 use quorumscope_core::membership::Membership;
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
-use super::basis;
+use super::rationale;
 use crate::text::{Count, Value, list, of_term, pair, text};
 use crate::trace::describe::{Description, Succession, with};
-use crate::trace::members::Part;
+use crate::trace::members::MemberStatus;
 
 impl Value for Limit {
     fn text(&self) -> String {
@@ -24,7 +24,7 @@ impl Value for Limit {
 }
 
 pub(super) fn timer(reason: TimerReason, out: &mut Description) -> &mut Description {
-    out.says("{node} set its election timer to {timeout} because {reason}.");
+    out.set_sentence("{node} set its election timer to {timeout} because {reason}.");
     match reason {
         TimerReason::Started => out.reason("it has just started"),
         TimerReason::HeardLeader => out.reason("it heard from the leader").succession(Succession::HeardLeader),
@@ -39,35 +39,35 @@ pub(super) fn follower(reason: FollowerReason, leader: Option<NodeId>, out: &mut
     out.detail("{node} became a follower in term {term}");
     match reason {
         FollowerReason::HigherTerm => {
-            out.says("{node} became a follower in term {term}: it saw a higher term.").because(basis::HIGHER_TERM)
+            out.set_sentence("{node} became a follower in term {term}: it saw a higher term.").because(rationale::HIGHER_TERM)
         }
         FollowerReason::LeaderOfThisTerm if leader.is_some() => with!(out, leader)
-            .says("{node} follows {leader}, which leads term {term}.")
+            .set_sentence("{node} follows {leader}, which leads term {term}.")
             .detail("{node} follows {leader} in term {term}")
-            .because(basis::ONE_LEADER),
+            .because(rationale::ONE_LEADER),
         FollowerReason::LeaderOfThisTerm => out
-            .says("{node} became a follower in term {term}: another node leads this term.")
-            .because(basis::ONE_LEADER),
+            .set_sentence("{node} became a follower in term {term}: another node leads this term.")
+            .because(rationale::ONE_LEADER),
         FollowerReason::LeaderSilent => out
-            .says("{node} no longer hears from a leader; as a non-voter, it waits for the next one.")
+            .set_sentence("{node} no longer hears from a leader; as a non-voter, it waits for the next one.")
             .detail("{node} no longer hears from a leader")
             .cites("thesis §4.2"),
         FollowerReason::Removed => out
-            .says("{node} stopped leading term {term}: its removal from the voters is committed.")
+            .set_sentence("{node} stopped leading term {term}: its removal from the voters is committed.")
             .headline("{node} stepped down: it is no longer a voter")
-            .because(basis::REMOVED)
+            .because(rationale::REMOVED)
             .succession(Succession::SteppedDown("{before} was removed from the cluster")),
         FollowerReason::PreVoteLost => out
-            .says("{node} became a follower again in term {term}: too many nodes denied its pre-vote.")
-            .because(basis::PRE_VOTE),
+            .set_sentence("{node} became a follower again in term {term}: too many nodes denied its pre-vote.")
+            .because(rationale::PRE_VOTE),
         FollowerReason::DiskHangs => out
-            .says("{node} is a follower without a leader in term {term}: its disk is stalled.")
-            .because(basis::DISK)
+            .set_sentence("{node} is a follower without a leader in term {term}: its disk is stalled.")
+            .because(rationale::DISK)
             .by(&[Rule::LeaderDiskWorks]),
         FollowerReason::QuorumLost => out
-            .says("{node} stopped leading term {term}: it lost contact with a quorum.")
+            .set_sentence("{node} stopped leading term {term}: it lost contact with a quorum.")
             .headline("{node} stopped leading term {term}: it lost contact with a majority")
-            .because(basis::CHECK_QUORUM)
+            .because(rationale::CHECK_QUORUM)
             .by(&[Rule::CheckQuorum])
             .succession(Succession::SteppedDown("{before} lost contact with a majority and stepped down")),
     }
@@ -94,42 +94,42 @@ pub(super) fn compare_logs(theirs: (LogIndex, Term), own: (LogIndex, Term), out:
         .shows("own last entry", &last(own));
 }
 
-pub(super) fn vote(refusal: Refusal, pre_vote: bool, out: &mut Description) -> &mut Description {
+pub(super) fn vote(rejection: VoteRejection, pre_vote: bool, out: &mut Description) -> &mut Description {
     let node = out.node;
-    match refusal {
-        Refusal::StaleTerm => out.reason("the request is from an older term").because(basis::STALE_TERM),
-        Refusal::AlreadyVotedFor(other) => with!(out, other)
+    match rejection {
+        VoteRejection::StaleTerm => out.reason("the request is from an older term").because(rationale::STALE_TERM),
+        VoteRejection::AlreadyVotedFor(other) => with!(out, other)
             .reason(match other == node {
                 true => "it has voted for itself in this term",
                 false => "it has voted for {other} in this term",
             })
-            .because(basis::ONE_VOTE)
+            .because(rationale::ONE_VOTE)
             .by(&[Rule::OneVotePerTerm]),
-        Refusal::LogBehind => out
+        VoteRejection::LogBehind => out
             .reason("{candidate} is behind, as its log {theirs} and {node}'s {own}")
-            .because(basis::UP_TO_DATE)
+            .because(rationale::UP_TO_DATE)
             .by(&[Rule::UpToDateCheck]),
-        Refusal::LeaderAlive(other) => {
+        VoteRejection::LeaderAlive(other) => {
             let reason =
                 if other == out.node { "it is the leader itself" } else { "it is in contact with {other}, the leader" };
             with!(out, other).reason(reason);
             match pre_vote {
-                true => out.because(basis::LEADER_ALIVE),
-                false => out.because(basis::VOTE_LEASE).by(&[Rule::VoteLease]),
+                true => out.because(rationale::LEADER_ALIVE),
+                false => out.because(rationale::VOTE_LEASE).by(&[Rule::VoteLease]),
             }
         }
-        Refusal::JustRestarted => out
+        VoteRejection::JustRestarted => out
             .reason("it has just restarted, and may have heard from a leader shortly before")
-            .because(basis::VOTE_LEASE)
+            .because(rationale::VOTE_LEASE)
             .cites("thesis §6.4.1")
             .by(&[Rule::VoteLease]),
-        Refusal::DiskHangs => out
+        VoteRejection::DiskHangs => out
             .reason("its disk is stalled, so it cannot persist a vote")
-            .because(basis::DISK)
+            .because(rationale::DISK)
             .by(&[Rule::LeaderDiskWorks]),
-        Refusal::StoreLost => out
+        VoteRejection::StoreLost => out
             .reason("it lost its store, so it does not know its earlier votes")
-            .because(basis::STORE_LOST)
+            .because(rationale::STORE_LOST)
             .by(&[Rule::LostStoreDoesNotVote]),
     }
 }
@@ -151,34 +151,34 @@ pub(super) fn ignored(reason: IgnoreReason, out: &mut Description) -> &mut Descr
 /// Fills `{part}` with the node's own membership status in a configuration.
 pub(super) fn part<'a>(members: &Membership, out: &'a mut Description) -> &'a mut Description {
     let joint: &[Rule] = &[Rule::JointConsensus, Rule::ConfigurationFollowsLog, Rule::AutoLeave];
-    let (part, basis, rules): (_, _, &[Rule]) = match Part::of(out.node, members) {
-        Part::Voter | Part::Joining | Part::Leaving => ("", basis::JOINT, joint),
-        Part::Learner => (", in which it is a learner", basis::CAUGHT_UP, &[Rule::PromoteCaughtUp]),
-        Part::Observer => (", in which it is an observer", basis::OBSERVER, &[Rule::VotersConfirm]),
-        Part::Edge => (", in which it is an edge", basis::EDGE, &[Rule::EdgeStartsAnew]),
-        Part::Spare | Part::StandsBy | Part::Retired => (", in which it is not a member", basis::JOINT, joint),
+    let (part, basis, rules): (_, _, &[Rule]) = match MemberStatus::of(out.node, members) {
+        MemberStatus::Voter | MemberStatus::Joining | MemberStatus::Leaving => ("", rationale::JOINT, joint),
+        MemberStatus::Learner => (", in which it is a learner", rationale::CAUGHT_UP, &[Rule::PromoteCaughtUp]),
+        MemberStatus::Observer => (", in which it is an observer", rationale::OBSERVER, &[Rule::VotersConfirm]),
+        MemberStatus::Edge => (", in which it is an edge", rationale::EDGE, &[Rule::EdgeStartsAnew]),
+        MemberStatus::Spare | MemberStatus::Standby | MemberStatus::Retired => (", in which it is not a member", rationale::JOINT, joint),
     };
     out.clause("part", part).because(basis).by(rules)
 }
 
-pub(super) fn change(refusal: ChangeRefusal, out: &mut Description) -> &mut Description {
-    match refusal {
-        ChangeRefusal::NotLeader { leader } => with!(out, leader = list(leader.as_slice()))
+pub(super) fn change(rejection: ChangeRejection, out: &mut Description) -> &mut Description {
+    match rejection {
+        ChangeRejection::NotLeader { leader } => with!(out, leader = list(leader.as_slice()))
             .reason("it is not the leader (known leader: {leader})")
-            .because(basis::NOT_LEADER)
+            .because(rationale::NOT_LEADER)
             .cites("Raft §6; thesis §4.1, §4.3"),
-        ChangeRefusal::Pending { index } => with!(out, index)
+        ChangeRejection::Pending { index } => with!(out, index)
             .reason("the change at index {index} is still in progress")
-            .because(basis::ONE_CHANGE)
+            .because(rationale::ONE_CHANGE)
             .by(&[Rule::OneChangeAtATime]),
-        ChangeRefusal::NothingCommittedInTerm => out
+        ChangeRejection::NothingCommittedInTerm => out
             .reason("it has not committed an entry in its own term yet")
-            .because(basis::ONE_CHANGE)
+            .because(rationale::ONE_CHANGE)
             .by(&[Rule::ChangeAfterOwnCommit]),
-        ChangeRefusal::NotCaughtUp(other) => {
-            with!(out, other).reason("{other} has not caught up").because(basis::CAUGHT_UP).by(&[Rule::PromoteCaughtUp])
+        ChangeRejection::NotCaughtUp(other) => {
+            with!(out, other).reason("{other} has not caught up").because(rationale::CAUGHT_UP).by(&[Rule::PromoteCaughtUp])
         }
-        ChangeRefusal::Invalid(reason) => with!(out, reason = reason.to_string()),
+        ChangeRejection::Invalid(reason) => with!(out, reason = reason.to_string()),
     }
 }
 
@@ -195,11 +195,11 @@ pub(super) fn snapshot(reason: SnapshotReason, out: &mut Description) -> &mut De
     }
 }
 
-pub(super) fn transfer(refusal: TransferRefusal, out: &mut Description) -> &mut Description {
-    match refusal {
-        TransferRefusal::NotLeader => out.reason("it is not the leader"),
-        TransferRefusal::LeadsAlready => out.reason("it is already the leader"),
-        TransferRefusal::NotAVoter => out.reason("{to} is not a voter"),
-        TransferRefusal::UnderWay(other) => with!(out, other).reason("a transfer to {other} is in progress"),
+pub(super) fn transfer(rejection: TransferRejection, out: &mut Description) -> &mut Description {
+    match rejection {
+        TransferRejection::NotLeader => out.reason("it is not the leader"),
+        TransferRejection::LeadsAlready => out.reason("it is already the leader"),
+        TransferRejection::NotAVoter => out.reason("{to} is not a voter"),
+        TransferRejection::UnderWay(other) => with!(out, other).reason("a transfer to {other} is in progress"),
     }
 }

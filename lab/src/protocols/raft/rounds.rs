@@ -4,13 +4,13 @@
 //! that the node was leader when it sent the round (thesis §6.4). The lease and check-quorum are measured from that
 //! time. The lease duration is a setting, which this module does not report.
 
-use quorumscope_core::few;
+use quorumscope_core::small_sort;
 use quorumscope_core::protocols::raft::Message;
 use quorumscope_core::quorum::{Majority, QuorumSystem as _};
 use quorumscope_core::record::{AnyMessage, Body, Record, Role};
 use quorumscope_core::types::{NodeId, RecordId, Term, Time};
 
-use crate::trace::why::Rounds;
+use crate::trace::explanation::LeaderRounds;
 use crate::view::View;
 
 /// A leader's rounds, from the records before the cursor; `None` if the node is not a leader.
@@ -19,7 +19,7 @@ pub(super) fn rounds<'a>(
     lookup: impl Fn(RecordId) -> Option<&'a Record>,
     view: &View,
     leader: NodeId,
-) -> Option<Rounds> {
+) -> Option<LeaderRounds> {
     let node = view.nodes.get(&leader).filter(|node| node.status.role == Role::Leader)?;
     let term = node.status.term;
     let (mut sent, mut heard) = (Vec::<(u64, Time)>::new(), Vec::<(NodeId, u64, Time)>::new());
@@ -49,14 +49,14 @@ pub(super) fn rounds<'a>(
         voter == leader || heard.iter().any(|(node, own, _)| *node == voter && *own >= round)
     };
     let proven = sent.iter().find(|(round, _)| quorum.is_quorum(|voter| answered(voter, *round))).copied();
-    few::sort(&mut heard, |a, b| a.0 < b.0);
-    Some(Rounds { latest: sent.first()?.0, heard, proven })
+    small_sort::sort(&mut heard, |a, b| a.0 < b.0);
+    Some(LeaderRounds { latest: sent.first()?.0, acked: heard, proven })
 }
 
 /// The round of a message in term `of`, and whether the message is a reply.
 fn round_of(message: &AnyMessage, of: Term) -> Option<(u64, bool)> {
     let AnyMessage::Raft(message) = message else { return None };
-    let (term, round, answer) = match message {
+    let (term, round, response) = match message {
         Message::AppendEntries(append) => (append.term, append.round, false),
         Message::InstallSnapshot(install) => (install.term, install.round, false),
         Message::AppendEntriesReply(reply) => (reply.term, reply.round, true),
@@ -73,7 +73,7 @@ fn round_of(message: &AnyMessage, of: Term) -> Option<(u64, bool)> {
         | Message::Relay(_)
         | Message::Relayed(_) => return None,
     };
-    (term == of).then_some((round, answer))
+    (term == of).then_some((round, response))
 }
 
 #[cfg(test)]
@@ -84,7 +84,7 @@ mod tests {
 
     const CHECK_QUORUM: &str = include_str!("../../../../tests/scenarios/check-quorum.toml");
 
-    fn rounds_at(milliseconds: u64) -> (Rounds, View) {
+    fn rounds_at(milliseconds: u64) -> (LeaderRounds, View) {
         let scenario = Scenario::from_toml(CHECK_QUORUM).expect("it is a scenario");
         let mut run = Run::new(&scenario).expect("it can run");
         run.run_until(Time(milliseconds * 1_000));
@@ -102,7 +102,7 @@ mod tests {
     fn connected_leader_has_recent_confirmed_round() {
         let (rounds, view) = rounds_at(900);
         let (round, sent) = rounds.proven.expect("a quorum answers");
-        assert_eq!(rounds.heard.len(), 4);
+        assert_eq!(rounds.acked.len(), 4);
         assert!(round + 1 >= rounds.latest && view.at - sent < quorumscope_core::types::TimeDelta::from_millis(120));
     }
 

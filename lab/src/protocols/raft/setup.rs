@@ -6,10 +6,10 @@ use quorumscope_core::record::Role;
 use quorumscope_core::rules::Switches;
 use quorumscope_core::types::{NodeId, TimeDelta};
 
-use crate::protocols::{Configure, Feature, Field, Spec};
+use crate::protocols::{Configure, Feature, SettingField, ProtocolSpec};
 use crate::sim::{AnyConfig, Setup, SetupError};
 
-pub(crate) const SPEC: Spec = Spec {
+pub(crate) const SPEC: ProtocolSpec = ProtocolSpec {
     byzantine: false,
     features: &[
         Feature::Learners,
@@ -20,7 +20,7 @@ pub(crate) const SPEC: Spec = Spec {
         Feature::IndexReads,
         Feature::LeaseReads,
         Feature::StaleReads,
-        Feature::EarlyAnswers,
+        Feature::EarlyAcks,
         Feature::ManualSnapshots,
         Feature::LostDisks,
         Feature::Votes,
@@ -110,28 +110,28 @@ pub(crate) fn defaults() -> Settings {
 }
 
 impl Configure for Settings {
-    fn fields(&mut self) -> Vec<(&'static str, Field<'_>)> {
+    fn fields(&mut self) -> Vec<(&'static str, SettingField<'_>)> {
         let config = &mut self.config;
         vec![
-            ("election_timeout", Field::Range(&mut config.election_timeout.0, &mut config.election_timeout.1)),
-            ("heartbeat", Field::Duration(&mut config.heartbeat)),
-            ("pre_vote", Field::Flag(&mut config.pre_vote)),
-            ("max_entries_per_append", Field::Count(&mut config.max_entries_per_append)),
-            ("max_entries_in_flight", Field::Count(&mut config.max_entries_in_flight)),
-            ("max_uncommitted", Field::Count(&mut config.max_uncommitted)),
-            ("max_bytes_per_append", Field::Count(&mut config.max_bytes_per_append)),
-            ("max_bytes_in_flight", Field::Count(&mut config.max_bytes_in_flight)),
-            ("max_uncommitted_bytes", Field::Count(&mut config.max_uncommitted_bytes)),
-            ("max_entry_bytes", Field::Count(&mut config.max_entry_bytes)),
-            ("snapshot_threshold", Field::Count(&mut config.snapshots.threshold)),
-            ("snapshot_threshold_bytes", Field::Count(&mut config.snapshots.threshold_bytes)),
-            ("retained_entries", Field::Count(&mut config.snapshots.retained_entries)),
-            ("snapshot_chunk_bytes", Field::Count(&mut config.snapshots.chunk_bytes)),
-            ("max_snapshot_bytes", Field::Count(&mut config.snapshots.max_bytes)),
-            ("snapshot_interval", Field::Duration(&mut config.snapshots.interval)),
-            ("check_quorum", Field::Flag(&mut config.check_quorum)),
-            ("drift_bound", Field::Chance(&mut config.drift_bound_ppm)),
-            ("leader_zones", Field::Zones(&mut config.leader_zones)),
+            ("election_timeout", SettingField::Range(&mut config.election_timeout.0, &mut config.election_timeout.1)),
+            ("heartbeat", SettingField::Duration(&mut config.heartbeat)),
+            ("pre_vote", SettingField::Flag(&mut config.pre_vote)),
+            ("max_entries_per_append", SettingField::Count(&mut config.max_entries_per_append)),
+            ("max_entries_in_flight", SettingField::Count(&mut config.max_entries_in_flight)),
+            ("max_uncommitted", SettingField::Count(&mut config.max_uncommitted)),
+            ("max_bytes_per_append", SettingField::Count(&mut config.max_bytes_per_append)),
+            ("max_bytes_in_flight", SettingField::Count(&mut config.max_bytes_in_flight)),
+            ("max_uncommitted_bytes", SettingField::Count(&mut config.max_uncommitted_bytes)),
+            ("max_entry_bytes", SettingField::Count(&mut config.max_entry_bytes)),
+            ("snapshot_threshold", SettingField::Count(&mut config.snapshots.threshold)),
+            ("snapshot_threshold_bytes", SettingField::Count(&mut config.snapshots.threshold_bytes)),
+            ("retained_entries", SettingField::Count(&mut config.snapshots.retained_entries)),
+            ("snapshot_chunk_bytes", SettingField::Count(&mut config.snapshots.chunk_bytes)),
+            ("max_snapshot_bytes", SettingField::Count(&mut config.snapshots.max_bytes)),
+            ("snapshot_interval", SettingField::Duration(&mut config.snapshots.interval)),
+            ("check_quorum", SettingField::Flag(&mut config.check_quorum)),
+            ("drift_bound", SettingField::Chance(&mut config.drift_bound_ppm)),
+            ("leader_zones", SettingField::Zones(&mut config.leader_zones)),
         ]
     }
 

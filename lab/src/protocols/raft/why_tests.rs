@@ -3,16 +3,16 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorumscope_core::entry::{Class, Entry, EntryKind, Tags};
-use quorumscope_core::event::Refusal;
+use quorumscope_core::entry::{DurabilityClass, Entry, EntryKind, Tags};
+use quorumscope_core::event::VoteRejection;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft::RequestVoteReply;
 use quorumscope_core::record::{DropReason, Role};
 use quorumscope_core::types::{ClientId, Incarnation, MonoTime, RequestNumber, Time, WallTime};
 
 use super::*;
-use crate::trace::why::committed::why_committed;
-use crate::trace::why::explain;
+use crate::trace::explanation::committed::explain_commit;
+use crate::trace::explanation::explain;
 use crate::view::{Liveness, NodeView};
 
 fn record(sequence: u64, node: u32, body: Body) -> Record {
@@ -26,14 +26,14 @@ fn record(sequence: u64, node: u32, body: Body) -> Record {
     }
 }
 
-fn vote(candidate: u32, term: u64, pre_vote: bool, refusal: Option<Refusal>) -> Body {
+fn vote(candidate: u32, term: u64, pre_vote: bool, rejection: Option<VoteRejection>) -> Body {
     Body::Noted(AnyEvent::Raft(Event::VoteDecided {
         pre_vote,
         term: Term(term),
         candidate: NodeId(candidate),
         candidate_last: (LogIndex(7), Term(1)),
         own_last: (LogIndex(7), Term(1)),
-        refusal,
+        refusal: rejection,
     }))
 }
 
@@ -41,11 +41,11 @@ fn vote(candidate: u32, term: u64, pre_vote: bool, refusal: Option<Refusal>) -> 
 fn why_vote_skips_pre_votes_and_other_candidates() {
     let records = [
         record(1, 4, vote(1, 2, false, None)),
-        record(2, 4, vote(5, 2, false, Some(Refusal::AlreadyVotedFor(NodeId(1))))),
+        record(2, 4, vote(5, 2, false, Some(VoteRejection::AlreadyVotedFor(NodeId(1))))),
         record(3, 4, vote(5, 3, true, None)),
     ];
     let ask = |candidate, term| {
-        why_vote(records.iter().rev(), |_| None, NodeId(4), candidate, term).map(|answer| answer.record.sequence)
+        explain_vote(records.iter().rev(), |_| None, NodeId(4), candidate, term).map(|explained| explained.record.sequence)
     };
     assert_eq!(ask(None, None), Some(2));
     assert_eq!(ask(Some(NodeId(1)), None), Some(1));
@@ -56,8 +56,8 @@ fn why_vote_skips_pre_votes_and_other_candidates() {
 fn why_vote_reports_self_vote() {
     let stands = |term| Body::Noted(AnyEvent::Raft(Event::BecameCandidate { term: Term(term) }));
     let records = [record(1, 2, vote(4, 1, false, None)), record(2, 2, stands(2)), record(3, 5, stands(3))];
-    let answer = why_vote(records.iter().rev(), |_| None, NodeId(2), None, None).expect("n2 voted");
-    assert_eq!(answer.explanation.sentence, "n2 voted for itself in term 2.");
+    let explained = explain_vote(records.iter().rev(), |_| None, NodeId(2), None, None).expect("n2 voted");
+    assert_eq!(explained.explanation.sentence, "n2 voted for itself in term 2.");
 }
 
 #[test]
@@ -68,20 +68,20 @@ fn why_vote_reports_wait_for_disk() {
     };
     let ask = |after, upto: usize| {
         let message = Message::RequestVoteReply(RequestVoteReply { term: Term(2), vote_granted: true });
-        let answer = RecordId { origin: NodeId(0), sequence: 2 };
+        let explained = RecordId { origin: NodeId(0), sequence: 2 };
         let records = [
             caused(2, Body::Sent { to: NodeId(1), message: message.into(), after }),
             caused(3, vote(1, 2, false, None)),
-            record(4, 4, Body::Departed { message: answer, arrives: None, duplicate: false }),
+            record(4, 4, Body::Departed { message: explained, arrives: None, duplicate: false }),
         ];
         let lookup = |id| records.iter().find(|record: &&Record| record.id == id);
-        let answer = why_vote(records[..upto].iter().rev(), lookup, NodeId(4), None, None).expect("n4 voted");
-        assert_eq!(answer.record.sequence, 3);
-        answer.explanation.sentence
+        let explained = explain_vote(records[..upto].iter().rev(), lookup, NodeId(4), None, None).expect("n4 voted");
+        assert_eq!(explained.record.sequence, 3);
+        explained.explanation.sentence
     };
-    let ticket = Some(WriteId { incarnation: Incarnation(1), sequence: 9 });
-    assert!(ask(ticket, 2).ends_with("is not behind. The reply is held until write 9 is on disk."));
-    assert!(ask(ticket, 3).ends_with("is not behind. The reply was sent after write 9 reached the disk."));
+    let write_id = Some(WriteId { incarnation: Incarnation(1), sequence: 9 });
+    assert!(ask(write_id, 2).ends_with("is not behind. The reply is held until write 9 is on disk."));
+    assert!(ask(write_id, 3).ends_with("is not behind. The reply was sent after write 9 reached the disk."));
     assert!(ask(None, 3).ends_with("is not behind. The reply did not wait for a write."));
 }
 
@@ -117,7 +117,7 @@ fn view(logs: [(&[u64], u64); 5]) -> View {
                 log_time: WallTime(0),
                 client: ClientId(1),
                 number: RequestNumber(1),
-                class: Class::Critical,
+                class: DurabilityClass::Critical,
                 tags: Tags::new(),
                 payload: Bytes::new(),
             })
@@ -134,7 +134,7 @@ fn view(logs: [(&[u64], u64); 5]) -> View {
 }
 
 fn sentence(view: &View, node: u32, index: u64) -> String {
-    why_committed(core::iter::empty(), view, NodeId(node), LogIndex(index)).expect("the node is there").sentence
+    explain_commit(core::iter::empty(), view, NodeId(node), LogIndex(index)).expect("the node is there").sentence
 }
 
 #[test]
@@ -165,13 +165,13 @@ fn non_voter_copies_are_listed_separately() {
         &mut view,
         &Membership { voters, learners: vec![NodeId(4)], observers: vec![NodeId(5)], ..Membership::default() },
     );
-    let why = why_committed(core::iter::empty(), &view, NodeId(1), LogIndex(2)).expect("n1");
+    let explanation = explain_commit(core::iter::empty(), &view, NodeId(1), LogIndex(2)).expect("n1");
     assert_eq!(
-        why.sentence,
+        explanation.sentence,
         "Entry 2 of term 1 is not committed: 1 of the 2 required voters hold it on disk (n1). Missing on: n2, n3. \
          Copies on non-voters, which do not count: n4, n5."
     );
-    assert_eq!(why.values, [("on disk", "1 of 3".into()), ("needed", "2".into())]);
+    assert_eq!(explanation.values, [("on disk", "1 of 3".into()), ("needed", "2".into())]);
 }
 
 #[test]
@@ -190,14 +190,14 @@ fn joint_configuration_counts_each_half() {
     let voters = vec![NodeId(1), NodeId(4), NodeId(5)];
     let outgoing = vec![NodeId(1), NodeId(2), NodeId(3)];
     acts(&mut view, &Membership { voters, outgoing, ..Membership::default() });
-    let why = why_committed(core::iter::empty(), &view, NodeId(1), LogIndex(2)).expect("n1");
+    let explanation = explain_commit(core::iter::empty(), &view, NodeId(1), LogIndex(2)).expect("n1");
     assert_eq!(
-        why.sentence,
+        explanation.sentence,
         "Entry 2 of term 1 is not committed: joint consensus needs 2 new and 2 old voters, but 3 and 1 hold it on disk \
          (n1, n4, n5). Missing on: n2, n3."
     );
-    assert_eq!(why.values, [("on disk", "3 of 3 and 1 of 3".into()), ("needed", "2 and 2".into())]);
-    assert_eq!(why.rules, ["raft.joint-consensus"]);
+    assert_eq!(explanation.values, [("on disk", "3 of 3 and 1 of 3".into()), ("needed", "2 and 2".into())]);
+    assert_eq!(explanation.rules, ["raft.joint-consensus"]);
 }
 
 #[test]
@@ -206,13 +206,13 @@ fn older_term_entry_on_majority_is_uncommitted() {
     let leader = view.nodes.get_mut(&NodeId(1)).expect("n1");
     leader.status.role = Role::Leader;
     leader.status.term = Term(4);
-    let why = why_committed(core::iter::empty(), &view, NodeId(2), LogIndex(2)).expect("n2");
+    let explanation = explain_commit(core::iter::empty(), &view, NodeId(2), LogIndex(2)).expect("n2");
     assert_eq!(
-        why.sentence,
+        explanation.sentence,
         "Entry 2 of term 2 is not committed although 3 hold it on disk (n1, n2, n3): it is from an older term, and n1 \
          leads term 4."
     );
-    assert_eq!(why.rules, ["raft.commit-own-term-only"]);
+    assert_eq!(explanation.rules, ["raft.commit-own-term-only"]);
 }
 
 #[test]
@@ -224,5 +224,5 @@ fn explanation_separates_commit_from_local_knowledge() {
     assert!(sentence(&view, 1, 1).ends_with("a majority stored it during term 1."));
     assert!(sentence(&view, 4, 1).contains("can no longer be committed"));
     assert_eq!(sentence(&view, 5, 1), "n5 holds no entry at index 1: its log ends at 0.");
-    assert_eq!(why_committed(core::iter::empty(), &view, NodeId(9), LogIndex(1)), None);
+    assert_eq!(explain_commit(core::iter::empty(), &view, NodeId(9), LogIndex(1)), None);
 }

@@ -1,36 +1,36 @@
 //! Descriptions of the events that all Byzantine protocols share: epochs, evidence, state transfer, forged messages.
 
 use quorumscope_core::membership::Membership;
-use quorumscope_core::quorum::Byzantine;
+use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::replica::evidence::{Conviction, Offence};
 use quorumscope_core::replica::{epoch, evidence};
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{NodeId, Term};
 
-use crate::trace::describe::{Basis, Description, RoleCause, with};
+use crate::trace::describe::{Rationale, Description, RoleCause, with};
 use crate::trace::lanes::Track;
-use crate::trace::operator::Answer;
+use crate::trace::operator::OperatorOutcome;
 
 pub(crate) const MANUAL: &str = "docs/reference/byzantine.md";
-pub(crate) const CHECKPOINT: Basis =
-    Basis("A state that a [[quorum]] has signed is correct, so replicas can discard the log before it.", "PBFT §4.3");
-pub(crate) const RETRY: Basis = Basis("Messages can be lost, so a waiting replica requests the missing data.", "");
-pub(crate) const OPERATOR: Basis = Basis(
+pub(crate) const CHECKPOINT: Rationale =
+    Rationale("A state that a [[quorum]] has signed is correct, so replicas can discard the log before it.", "PBFT §4.3");
+pub(crate) const RETRY: Rationale = Rationale("Messages can be lost, so a waiting replica requests the missing data.", "");
+pub(crate) const OPERATOR: Rationale = Rationale(
     "Only the operator's key can change the voters: otherwise a Byzantine node could replace the honest ones.",
     MANUAL,
 );
-const ONE_EPOCH: Basis = Basis("A reconfiguration names its [[epoch]], so a late copy has no effect.", MANUAL);
-const END: Basis = Basis(
+const ONE_EPOCH: Rationale = Rationale("A reconfiguration names its [[epoch]], so a late copy has no effect.", MANUAL);
+const END: Rationale = Rationale(
     "The first ordered reconfiguration ends the [[epoch]]. All honest replicas stop there, in the same state.",
     MANUAL,
 );
-const CERTIFICATE: Basis = Basis(
+const CERTIFICATE: Rationale = Rationale(
     "A quorum of the old voters signs the final state and the new voters. That [[certificate]] links the [[epochs|epoch]].",
     MANUAL,
 );
-const ROOT: Basis =
-    Basis("An [[epoch]] starts from the certified state. A replica that lacks it fetches it from any peer.", MANUAL);
-const BEHIND: Basis = Basis(
+const ROOT: Rationale =
+    Rationale("An [[epoch]] starts from the certified state. A replica that lacks it fetches it from any peer.", MANUAL);
+const BEHIND: Rationale = Rationale(
     "A lagging replica fetches the epoch certificates and verifies each with the previous epoch's voters.",
     MANUAL,
 );
@@ -45,28 +45,28 @@ pub(crate) fn epoch(event: &epoch::Event, out: &mut Description) {
     use epoch::Event;
     match event {
         Event::ChangeVoid { reason } => with!(out, reason = reason.to_string())
-            .says("A membership change has no effect at {node}: {reason}.")
+            .set_sentence("A membership change has no effect at {node}: {reason}.")
             .detail("{node}: a membership change has no effect: {reason}")
             .because(ONE_EPOCH)
-            .answers(Answer::Invalid),
+            .responds(OperatorOutcome::Invalid),
         Event::ChangeRefused => out
-            .says("{node} dropped a membership change that the operator has not signed.")
+            .set_sentence("{node} dropped a membership change that the operator has not signed.")
             .headline("{node} dropped a change not signed by the operator")
             .because(OPERATOR)
             .by(&[Rule::EpochChangeByOperatorOnly])
-            .answers(Answer::Refused),
+            .responds(OperatorOutcome::Rejected),
         Event::ChangeUnheard { votes } => out
             .reason(if *votes {
                 "it lost its store and no longer participates"
             } else {
                 "it is not a voter and does not forward requests"
             })
-            .says("{node} ignores a membership change: {reason}. Send it to a voter.")
+            .set_sentence("{node} ignores a membership change: {reason}. Send it to a voter.")
             .headline("{node} ignores a membership change")
             .because(OPERATOR)
-            .answers(Answer::Refused),
+            .responds(OperatorOutcome::Rejected),
         Event::Ended { epoch, sequence, voters } => with!(out, epoch, sequence, voters)
-            .says("At {node}, epoch {epoch} ends with sequence number {sequence}; the next voters are {voters}.")
+            .set_sentence("At {node}, epoch {epoch} ends with sequence number {sequence}; the next voters are {voters}.")
             .headline("{node}: epoch {epoch} ends with sequence number {sequence}")
             .because(END)
             .by(&[Rule::EpochEndsAtChange])
@@ -75,14 +75,14 @@ pub(crate) fn epoch(event: &epoch::Event, out: &mut Description) {
             .shows("voters", voters)
             .step(&EPOCH, Term(0), epoch.saturating_add(1), 0),
         Event::ProofSigned { epoch, sequence } => with!(out, epoch, sequence)
-            .says(
+            .set_sentence(
                 "{node} took a snapshot after sequence number {sequence} and signs the certificate for epoch {epoch}.",
             )
             .detail("{node} signs the certificate for epoch {epoch}")
             .because(CERTIFICATE)
             .step(&EPOCH, Term(0), *epoch, 1),
         Event::Begun { epoch, sequence, voters, by, with_state, votes } => {
-            let most = Byzantine::of(voters, false).faulty();
+            let most = ByzantineQuorum::of(voters, false).max_faulty();
             with!(out, epoch, sequence, voters, most)
                 .clause("may", if most == 0 { "no faults are tolerated" } else { "up to {most} may be faulty" })
                 .because(ROOT)
@@ -96,13 +96,13 @@ pub(crate) fn epoch(event: &epoch::Event, out: &mut Description) {
             match votes {
                 true => out
                     .clause("state", if *with_state { "has the state" } else { "must fetch the state" })
-                    .says(
+                    .set_sentence(
                         "{node} begins epoch {epoch} after sequence number {sequence} and {state}. The voters are \
                         {voters}; {may}.",
                     )
                     .headline("{node} begins epoch {epoch} with voters {voters}; {may}"),
                 false => out
-                    .says(
+                    .set_sentence(
                         "{node} is not a voter in epoch {epoch}, which begins after sequence number {sequence}. The \
                          voters are {voters}; {may}. It keeps its state for them to fetch.",
                     )
@@ -110,12 +110,12 @@ pub(crate) fn epoch(event: &epoch::Event, out: &mut Description) {
             }
         }
         Event::ProofRefused { from } => with!(out, from)
-            .says("{node} rejected an epoch certificate from {from}: it is out of order, or lacks a quorum.")
+            .set_sentence("{node} rejected an epoch certificate from {from}: it is out of order, or lacks a quorum.")
             .headline("{node} rejected an epoch certificate from {from}")
             .because(CERTIFICATE)
             .by(&[Rule::EpochLinkOfQuorum]),
         Event::Behind { from, epoch } => with!(out, from, epoch)
-            .says("{node} learned of epoch {epoch} from {from}, and reports its own epoch.")
+            .set_sentence("{node} learned of epoch {epoch} from {from}, and reports its own epoch.")
             .detail("{node} has not reached epoch {epoch}")
             .because(BEHIND),
     };
@@ -125,15 +125,15 @@ pub(crate) fn evidence(event: &evidence::Event, out: &mut Description) {
     use evidence::Event;
     match event {
         Event::Found(conviction) => convicts(conviction, EQUIVOCATION, out)
-            .says("{node} detected that {culprit} is Byzantine: it {offence}.")
+            .set_sentence("{node} detected that {culprit} is Byzantine: it {offence}.")
             .headline("{node} detected that {culprit} is Byzantine"),
         Event::Heard { from, conviction } => convicts(conviction, EQUIVOCATION, with!(out, from))
-            .says("{from} proves to {node} that {culprit} is Byzantine: it {offence}."),
+            .set_sentence("{from} proves to {node} that {culprit} is Byzantine: it {offence}."),
         Event::Unfounded { from } => with!(out, from)
-            .says("{from} sent {node} evidence that proves no misbehaviour.")
-            .because(Basis("Statements that an honest node could have signed are not evidence.", MANUAL)),
+            .set_sentence("{from} sent {node} evidence that proves no misbehaviour.")
+            .because(Rationale("Statements that an honest node could have signed are not evidence.", MANUAL)),
         Event::Convicted(conviction) => convicts(conviction, CONVICTION, out)
-            .says("{node} applied the conviction of {culprit}: it {offence}.")
+            .set_sentence("{node} applied the conviction of {culprit}: it {offence}.")
             .headline("{node}: {culprit} is convicted because it {offence}"),
     };
 }
@@ -142,7 +142,7 @@ fn convicts<'a>(conviction: &Conviction, principle: &'static str, out: &'a mut D
     let (offence, section) = offence(conviction.offence);
     with!(out, culprit = conviction.culprit)
         .clause("offence", offence)
-        .because(Basis(principle, section))
+        .because(Rationale(principle, section))
         .shows("offence", &conviction.offence.name())
         .shows("instance", &conviction.instance)
         .shows("evidence", &conviction.name())
@@ -166,7 +166,7 @@ pub(crate) fn offence(offence: Offence) -> (&'static str, &'static str) {
 /// Describes a fetched state that does not match its checkpoint.
 pub(crate) fn bad_state(by: Option<NodeId>, out: &mut Description) -> &mut Description {
     with!(out, by)
-        .says(match by {
+        .set_sentence(match by {
             Some(_) => "{node} discarded the state that {by} sent: its hash does not match the checkpoint.",
             None => "{node} discarded the state that it fetched: its hash does not match the checkpoint.",
         })
@@ -176,7 +176,7 @@ pub(crate) fn bad_state(by: Option<NodeId>, out: &mut Description) -> &mut Descr
 /// Describes the receipt of a message with an invalid signature.
 pub(crate) fn forged(from: NodeId, out: &mut Description) -> &mut Description {
     with!(out, from)
-        .says("{node} discarded a message from {from}: a signature in it is invalid.")
+        .set_sentence("{node} discarded a message from {from}: a signature in it is invalid.")
         .headline("{node} rejected a forged message on the link from {from}")
-        .because(Basis("A message with an invalid signature proves nothing, not even who sent it.", ""))
+        .because(Rationale("A message with an invalid signature proves nothing, not even who sent it.", ""))
 }

@@ -7,50 +7,50 @@ use quorumscope_core::replica::evidence::{Evidence, Offence};
 use quorumscope_core::replica::{Bundle, Checkpoint, Chunk, FetchChunk};
 
 use crate::text::{Count, text, values};
-use crate::trace::chart::Request;
-use crate::trace::face::{MessageFace, MessageKind};
+use crate::trace::chart::RequestKey;
+use crate::trace::view_model::{MessageDisplay, MessageKind};
 
-pub(crate) fn epoch(message: &Message) -> MessageFace {
+pub(crate) fn epoch(message: &Message) -> MessageDisplay {
     match message {
         Message::EndVote(end) => MessageKind::Checkpoint
-            .face(&text!("End of epoch {ended}", ended = end.epoch.saturating_sub(1)), values![epoch = end.epoch])
+            .display(&text!("End of epoch {ended}", ended = end.epoch.saturating_sub(1)), values![epoch = end.epoch])
             .with(values![n = end.checkpoint.sequence, d = end.checkpoint.snapshot]),
         Message::Proofs(links) => match links.last() {
             Some(link) => MessageKind::Proof
-                .face("Certificates up to epoch {epoch}", values![epoch = link.epoch, n = link.checkpoint.sequence])
+                .display("Certificates up to epoch {epoch}", values![epoch = link.epoch, n = link.checkpoint.sequence])
                 .with(&[("voters", &link.members.voters), ("signed by", &Vec::from_iter(link.certificate.voters()))]),
-            None => MessageKind::Proof.face("No epoch certificates", &[]),
+            None => MessageKind::Proof.display("No epoch certificates", &[]),
         },
-        Message::Here { epoch } => MessageKind::Question.face("In epoch {epoch}", values![epoch]),
+        Message::Here { epoch } => MessageKind::Question.display("In epoch {epoch}", values![epoch]),
     }
 }
 
-pub(crate) fn evidence(evidence: &Evidence) -> MessageFace {
+pub(crate) fn evidence(evidence: &Evidence) -> MessageDisplay {
     let (against, offence) = (evidence.culprit(), evidence.offence().ok().map(Offence::name));
-    MessageKind::Proof.face("Evidence against {against}", values![against, offence, instance = evidence.instance()])
+    MessageKind::Proof.display("Evidence against {against}", values![against, offence, instance = evidence.instance()])
 }
 
-pub(crate) fn forwarded(requests: usize) -> MessageFace {
-    MessageKind::Forwarded.face(&text!("Forwarded requests: {count}", count = Count::Requests(requests as u64)), &[])
+pub(crate) fn forwarded(requests: usize) -> MessageDisplay {
+    MessageKind::Forwarded.display(&text!("Forwarded requests: {count}", count = Count::Requests(requests as u64)), &[])
 }
 
-pub(crate) fn checkpoint(checkpoint: &Checkpoint) -> MessageFace {
-    MessageKind::Checkpoint.face("Checkpoint s{n}", values![n = checkpoint.sequence, d = checkpoint.snapshot])
+pub(crate) fn checkpoint(checkpoint: &Checkpoint) -> MessageDisplay {
+    MessageKind::Checkpoint.display("Checkpoint s{n}", values![n = checkpoint.sequence, d = checkpoint.snapshot])
 }
 
-pub(crate) fn stable(checkpoint: &Checkpoint) -> MessageFace {
-    MessageKind::Proof.face("Proof of checkpoint s{n}", values![n = checkpoint.sequence, d = checkpoint.snapshot])
+pub(crate) fn stable(checkpoint: &Checkpoint) -> MessageDisplay {
+    MessageKind::Proof.display("Proof of checkpoint s{n}", values![n = checkpoint.sequence, d = checkpoint.snapshot])
 }
 
-pub(crate) fn fetch_chunk(FetchChunk { snapshot, offset, .. }: &FetchChunk) -> MessageFace {
-    MessageKind::SnapshotReply.face("State, from byte {offset}", values![snapshot, offset])
+pub(crate) fn fetch_chunk(FetchChunk { snapshot, offset, .. }: &FetchChunk) -> MessageDisplay {
+    MessageKind::SnapshotReply.display("State, from byte {offset}", values![snapshot, offset])
 }
 
-pub(crate) fn chunk(Chunk { snapshot, offset, data, .. }: &Chunk) -> MessageFace {
-    MessageKind::Snapshot.face("State, from byte {offset}", values![snapshot, offset, bytes = data.len()])
+pub(crate) fn chunk(Chunk { snapshot, offset, data, .. }: &Chunk) -> MessageDisplay {
+    MessageKind::Snapshot.display("State, from byte {offset}", values![snapshot, offset, bytes = data.len()])
 }
 
 /// The IDs of the requests in these bundles.
-pub(crate) fn requests(bundles: &[Arc<Bundle>]) -> Vec<Request> {
+pub(crate) fn requests(bundles: &[Arc<Bundle>]) -> Vec<RequestKey> {
     bundles.iter().flat_map(|bundle| bundle.proposals()).map(|proposal| (proposal.client, proposal.number)).collect()
 }

@@ -1,29 +1,29 @@
 //! Display settings shared by the Byzantine protocols.
 //!
-//! Every commit has a certificate. `describe` reports each as a [`Proof`], and this module finds the one for an entry.
+//! Every commit has a certificate. `describe` reports each as a [`CommitProof`], and this module finds the one for an entry.
 
 use quorumscope_core::membership::Membership;
-use quorumscope_core::quorum::Byzantine;
+use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::record::{Body, Record, Role};
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 use crate::text::text;
-use crate::trace::describe::{Basis, Description, Proof, describe, with};
+use crate::trace::describe::{Rationale, Description, CommitProof, describe, with};
 use crate::trace::present::{Presentation, Sections};
-use crate::trace::why::Records;
-use crate::trace::why::committed::{Support, known_to};
+use crate::trace::explanation::Records;
+use crate::trace::explanation::committed::{CommitSupport, known_to};
 use crate::view::View;
 
-const CERTIFIED: Basis =
-    Basis("A replica appends only what a quorum has certified as committed; copies on other disks do not matter.", "");
+const CERTIFIED: Rationale =
+    Rationale("A replica appends only what a quorum has certified as committed; copies on other disks do not matter.", "");
 
 pub(crate) const BASE: Presentation = Presentation {
     era: "view",
-    requests_go: "to the leader first, then to all replicas after a timeout",
-    role_words,
+    request_routing: "to the leader first, then to all replicas after a timeout",
+    role_label,
     sections: Sections { network: "PBFT §2", clients: "PBFT §4.1", retries: "PBFT §4.1", snapshots: "PBFT §4.3" },
     commit: CERTIFIED,
-    conflict: Basis(
+    conflict: Rationale(
         "With at most f faulty replicas, no two honest ones commit different entries at the same index.",
         "",
     ),
@@ -31,12 +31,12 @@ pub(crate) const BASE: Presentation = Presentation {
     // These logs hold no configurations: epochs name the voters.
     members_at: |view, _| Membership { voters: view.voters.clone(), ..Membership::default() },
     support,
-    why_committed,
-    why_uncommitted,
+    explain_committed,
+    explain_uncommitted,
     ..Presentation::BASE
 };
 
-pub(crate) fn role_words(role: Role) -> &'static str {
+pub(crate) fn role_label(role: Role) -> &'static str {
     match role {
         Role::Follower => "replica",
         Role::Learner => "no vote",
@@ -44,31 +44,31 @@ pub(crate) fn role_words(role: Role) -> &'static str {
     }
 }
 
-fn support(records: Records<'_, '_>, view: &View, index: LogIndex, _: Term) -> Support {
+fn support(records: Records<'_, '_>, view: &View, index: LogIndex, _: Term) -> CommitSupport {
     match proof(records, None, index).and_then(|(record, _)| Description::facts(record)?.support) {
-        Some((template, by)) => Support { words: text!(template, have = by.len(), of = view.voters.len()), by },
+        Some((template, by)) => CommitSupport { words: text!(template, have = by.len(), of = view.voters.len()), by },
         None => known_to(view, index),
     }
 }
 
-fn why_committed(records: Records<'_, '_>, view: &View, index: LogIndex, _: Term, out: &mut Description) {
-    let (of, needed) = (view.voters.len(), Byzantine::of(&view.voters, false).needed());
+fn explain_committed(records: Records<'_, '_>, view: &View, index: LogIndex, _: Term, out: &mut Description) {
+    let (of, needed) = (view.voters.len(), ByzantineQuorum::of(&view.voters, false).needed());
     with!(out, of, needed).shows("quorum", &text!("{needed} of {of}", needed, of));
     match proof(records, Some(out.node), index) {
         Some((Record { body: Body::Noted(event), .. }, template)) => {
             let mut certificate = Description::new(out.node, true);
             describe(event, &mut certificate);
-            out.reason(&certificate.fill(template)).says("{reason}")
+            out.reason(&certificate.fill(template)).set_sentence("{reason}")
         }
-        _ => out.says(
+        _ => out.set_sentence(
             "Entry {entry} is committed: {node} holds certificates for it, signed by at least {needed} of {of} \
              replicas.",
         ),
     };
 }
 
-fn why_uncommitted(_: &View, _: LogIndex, _: Term, out: &mut Description) {
-    out.says(
+fn explain_uncommitted(_: &View, _: LogIndex, _: Term, out: &mut Description) {
+    out.set_sentence(
         "Entry {entry} is committed for {node}, which holds the certificates; no honest replica has applied it yet.",
     )
     .because(CERTIFIED);
@@ -87,16 +87,16 @@ fn proof<'a>(
             continue;
         }
         match Description::facts(record).and_then(|facts| facts.proof) {
-            Some(Proof::Executed { sequence, entries, last }) if index <= last && last.0 - index.0 < entries => {
+            Some(CommitProof::Executed { sequence, entries, last }) if index <= last && last.0 - index.0 < entries => {
                 (node, batch) = (record.node, Some(sequence))
             }
-            Some(Proof::Batch(sequence, why)) if batch == Some(sequence) => return Some((record, why)),
-            Some(Proof::BatchesThrough(sequence, why)) if batch.is_some_and(|batch| batch <= sequence) => {
-                return Some((record, why));
+            Some(CommitProof::Batch(sequence, reason)) if batch == Some(sequence) => return Some((record, reason)),
+            Some(CommitProof::BatchesThrough(sequence, reason)) if batch.is_some_and(|batch| batch <= sequence) => {
+                return Some((record, reason));
             }
             // This commit ends before `index`, so the next one, already in `chain`, covered the entry.
-            Some(Proof::EntriesThrough(last, _)) if last < index => break,
-            Some(Proof::EntriesThrough(_, why)) => (node, chain) = (record.node, Some((record, why))),
+            Some(CommitProof::EntriesThrough(last, _)) if last < index => break,
+            Some(CommitProof::EntriesThrough(_, reason)) => (node, chain) = (record.node, Some((record, reason))),
             _ => {}
         }
     }

@@ -2,7 +2,7 @@
 //!
 //! A step names them with selectors and patterns. `act` resolves these to ids when the step runs.
 
-use quorumscope_core::entry::Class;
+use quorumscope_core::entry::DurabilityClass;
 use quorumscope_core::record::{Addressing, CommandOf};
 use quorumscope_core::types::TimeDelta;
 use serde::{Deserialize, Serialize};
@@ -26,7 +26,7 @@ impl Addressing for Selectors {
     type Link = Links;
     type Groups = Groups;
     type Message = MessageTarget;
-    type Change = Change;
+    type Change = MemberChange;
 }
 
 /// The groups of a partition.
@@ -41,7 +41,7 @@ pub enum Groups {
 /// A membership change.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Change {
+pub struct MemberChange {
     /// Nodes that join as learners.
     pub add: Targets,
     /// Nodes that become voters.
@@ -105,7 +105,7 @@ pub(crate) fn unsupported(command: &StepCommand, protocol: ProtocolName) -> Opti
     let needs = |feature, what| (!protocol.supports(feature)).then_some(what);
     match command {
         StepCommand::Byzantine { .. } if !protocol.signs() => Some("Byzantine nodes: it tolerates only crashes"),
-        StepCommand::Reconfigure { change: Change { add, observe, demote, .. }, .. } => {
+        StepCommand::Reconfigure { change: MemberChange { add, observe, demote, .. }, .. } => {
             let learners =
                 needs(Feature::Learners, "learners or observers: change its voters directly with promote and remove");
             if observe.is_empty() {
@@ -121,8 +121,8 @@ pub(crate) fn unsupported(command: &StepCommand, protocol: ProtocolName) -> Opti
         StepCommand::Read { how, .. } | StepCommand::Ask { how: Some(how), .. } if !protocol.reads(*how) => {
             needs(Feature::IndexReads, "reads that bypass the log").or(Some("reads of this kind: use how = \"index\""))
         }
-        StepCommand::ProposeAs { class: Class::Relaxed, .. } | StepCommand::Ask { class: Some(Class::Relaxed), .. } => {
-            needs(Feature::EarlyAnswers, "early acknowledgements: clients wait for the commit")
+        StepCommand::ProposeAs { class: DurabilityClass::Relaxed, .. } | StepCommand::Ask { class: Some(DurabilityClass::Relaxed), .. } => {
+            needs(Feature::EarlyAcks, "early acknowledgements: clients wait for the commit")
         }
         StepCommand::Snapshot(_) => {
             needs(Feature::ManualSnapshots, "manual snapshots: snapshots are taken at checkpoints")

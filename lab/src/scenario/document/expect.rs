@@ -4,7 +4,7 @@
 //! evaluates them.
 
 use quorumscope_core::machine::any::AnyCommand;
-use quorumscope_core::record::{Fate, Role};
+use quorumscope_core::record::{EarlyAckOutcome, Role};
 use quorumscope_core::types::{LogIndex, Time};
 use serde::{Deserialize, Serialize};
 
@@ -60,9 +60,9 @@ pub enum Fact {
         is: Option<Selector>,
     },
     /// This entry is committed, according to the simulator's oracle.
-    Committed(#[serde(with = "forms::commit")] Commit),
+    Committed(#[serde(with = "forms::commit")] CommitTarget),
     /// This entry is not committed.
-    NotCommitted(#[serde(with = "forms::commit")] Commit),
+    NotCommitted(#[serde(with = "forms::commit")] CommitTarget),
     /// The state machines hold this value.
     State {
         /// The key.
@@ -115,14 +115,14 @@ pub enum Fact {
         operation: String,
         /// The expected response.
         #[serde(rename = "*")]
-        is: ExpectedAnswer,
+        is: ExpectedResponse,
     },
     /// A request that was acknowledged before it reached a quorum has this outcome.
     Early {
         /// The operation as displayed, for example `set x = 1`.
         operation: String,
         /// The outcome.
-        is: Fate,
+        is: EarlyAckOutcome,
     },
     /// A coverage counter satisfies this bound.
     Counted {
@@ -138,7 +138,7 @@ pub enum Fact {
 /// The response that a client is expected to have received.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum ExpectedAnswer {
+pub enum ExpectedResponse {
     /// No response yet.
     Nothing,
     /// This response as displayed, for example `1 (by lease)`.
@@ -179,7 +179,7 @@ pub enum Bound {
 impl Bound {
     /// Whether a number satisfies the bound.
     #[must_use]
-    pub fn fits(&self, found: u64) -> bool {
+    pub fn matches(&self, found: u64) -> bool {
         match self {
             Self::Exactly(wanted) => found == *wanted,
             Self::AtLeast(wanted) => found >= *wanted,
@@ -190,7 +190,7 @@ impl Bound {
 
 /// An entry, named by its operation or its index.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Commit {
+pub enum CommitTarget {
     /// An entry with this operation.
     Operation(AnyCommand),
     /// The entry at this index.

@@ -11,8 +11,8 @@ use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Time, TimeDelta};
 
 pub(crate) use command::unsupported;
-pub use command::{Change, Groups, Links, MessageTarget, Pattern, Selectors, StepCommand};
-pub use expect::{Bound, Commit, Comparison, Expect, ExpectedAnswer, Fact, When};
+pub use command::{MemberChange, Groups, Links, MessageTarget, Pattern, Selectors, StepCommand};
+pub use expect::{Bound, CommitTarget, Comparison, Expect, ExpectedResponse, Fact, When};
 
 use crate::keys::Scheme;
 pub use crate::protocols::ProtocolName;

@@ -1,16 +1,16 @@
 //! The TOML form of a step's command.
 
-use quorumscope_core::entry::Class;
+use quorumscope_core::entry::DurabilityClass;
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::types::{ClientId, TimeDelta};
 use serde::{Deserialize, Serialize};
 
 use super::de::{Variant, variants};
-use super::ser::{Line, entries, line};
+use super::ser::{LineSerializer, entries, line};
 use super::value::{Result, Value};
-use super::{forms, liar};
-use crate::scenario::{Change, Groups, Links, MessageTarget, Pattern, Selector, StepCommand, Targets};
+use super::{forms, byzantine};
+use crate::scenario::{MemberChange, Groups, Links, MessageTarget, Pattern, Selector, StepCommand, Targets};
 
 /// The TOML key and value of each command. This is a serde remote definition for [`StepCommand`] and is never
 /// constructed. The compiler checks that both have the same variants.
@@ -38,7 +38,7 @@ enum Syntax {
         #[serde(rename = "to", default = "leader", skip_serializing_if = "is_leader")]
         node: Selector,
         #[serde(rename = "*")]
-        change: Change,
+        change: MemberChange,
     },
     Subscribe {
         #[serde(rename = "to", default = "leader", skip_serializing_if = "is_leader")]
@@ -113,7 +113,7 @@ struct Propose {
     to: Option<Selector>,
     #[serde(rename = "*")]
     operation: forms::Operation,
-    class: Option<Class>,
+    class: Option<DurabilityClass>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -149,7 +149,7 @@ pub(super) fn keys() -> Vec<&'static str> {
 /// Parses the command named by the key of `value`.
 pub(super) fn read(value: Value<'_>) -> Result<StepCommand> {
     if value.name == "byzantine" {
-        liar::check_tricks(value)?;
+        byzantine::check_attacks(value)?;
     }
     let command = match value.name {
         "bridge" => StepCommand::Partition(Groups::Bridge(Selector::deserialize(value)?)),
@@ -164,7 +164,7 @@ pub(super) fn read(value: Value<'_>) -> Result<StepCommand> {
         }
         "read" => {
             let Read { client, to, how, .. } = Read::deserialize(value)?;
-            let query = value.need("key")?.parse(|key| AnyCommand::look(value.names.machine, key))?.encode();
+            let query = value.require("key")?.parse(|key| AnyCommand::lookup(value.names.machine, key))?.encode();
             let how = how.unwrap_or(ReadConsistency::Index);
             match client {
                 Some(client) => StepCommand::Ask { client, to, operation: query, class: None, how: Some(how) },
@@ -184,14 +184,14 @@ fn check(value: Value<'_>, command: &StepCommand) -> Result<()> {
             let twice = |at: &usize| matches!(all[*at], Selector::Node(_)) && all[..*at].contains(&all[*at]);
             (0..all.len()).find(twice).map_or(Ok(()), |at| Err(value.error(&format!("{} is listed twice", all[at]))))
         }
-        StepCommand::Reconfigure { change, .. } if *change == Change::default() => {
+        StepCommand::Reconfigure { change, .. } if *change == MemberChange::default() => {
             Err(value.error("members needs one of add, promote, demote, remove or observe, such as add = \"n4\""))
         }
         StepCommand::Duplicate(MessageTarget::Pattern(Pattern { lasting: Some(_), .. })) => {
             Err(value
                 .error("a duplicate with a duration would duplicate its own copies; use duplication = 0.1 instead"))
         }
-        StepCommand::Byzantine { nodes, tricks, against } => liar::check_victims(value, nodes, tricks, against),
+        StepCommand::Byzantine { nodes, tricks: attacks, against } => byzantine::check_victims(value, nodes, attacks, against),
         _ => Ok(()),
     }
 }
@@ -204,14 +204,14 @@ pub(super) fn write(command: &StepCommand) -> String {
         StepCommand::Read { to, how, query } => (None, to, query, None, Some(*how)),
         StepCommand::Ask { client, to, operation, class, how } => (Some(*client), to, operation, *class, *how),
         StepCommand::Partition(Groups::Bridge(node)) => return format!("bridge = {}", line(node)),
-        _ => return entries(&Syntax::serialize(command, Line).unwrap_or_default()).into(),
+        _ => return entries(&Syntax::serialize(command, LineSerializer).unwrap_or_default()).into(),
     };
     // An undecodable operation is written in a form that the parser rejects, just as a run would reject it.
     let Some(operation) = AnyCommand::decode(operation) else { return "propose = {}".into() };
     if how.is_none() {
         return format!("propose = {}", line(&Propose { client, to: to.clone(), operation: operation.into(), class }));
     }
-    let key = operation.asks_for().unwrap_or_default().into();
+    let key = operation.queried_name().unwrap_or_default().into();
     format!(
         "read = {}",
         line(&Read { client, to: to.clone(), key, how: how.filter(|how| *how != ReadConsistency::Index) })

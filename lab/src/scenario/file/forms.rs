@@ -16,9 +16,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::ser::{line, list, quote};
 use super::value::{self, Value};
 use super::write;
-use crate::scenario::units::{print_ppm, read_span};
+use crate::scenario::units::{format_ppm, parse_duration};
 use crate::scenario::{
-    Bound, Commit, Comparison, Groups, Links, MessageTarget, Selector, Targets, properties, vocabulary,
+    Bound, CommitTarget, Comparison, Groups, Links, MessageTarget, Selector, Targets, properties, vocabulary,
 };
 
 /// The keyword for "no node is convicted" and "no vote was cast".
@@ -131,8 +131,8 @@ form!(duration, TimeDelta, |from| number(from, "duration").map(TimeDelta), |span
 form!(optional_duration, Option<TimeDelta>, |from| duration::deserialize(from).map(Some), |span| optional_span(*span));
 form!(ttl, Option<TimeDelta>, |from| Ok(Some(TimeDelta(number(from, "ttl")?))), |span| optional_span(*span));
 form!(range, (TimeDelta, TimeDelta), |from| read_range(from), |range| write::range(*range));
-form!(chance, u32, |from| Ok(number(from, "chance")? as u32), |ppm| print_ppm(*ppm));
-form!(clock_rate, u32, |from| Ok(number(from, "clock rate")? as u32), |ppm| print_ppm(*ppm));
+form!(chance, u32, |from| Ok(number(from, "chance")? as u32), |ppm| format_ppm(*ppm));
+form!(clock_rate, u32, |from| Ok(number(from, "clock rate")? as u32), |ppm| format_ppm(*ppm));
 form!(texts, Vec<String>, |from| Vec::deserialize(from), |texts| list(texts.iter().map(line)));
 form!(nodes_or_all, Targets, |from| read(from, "or true"), |nodes| or(line(nodes), "true".into()));
 form!(nodes_or_nobody, Targets, |from| read(from, "or nobody"), |nodes| or(line(nodes), quote(NOBODY)));
@@ -163,14 +163,14 @@ form!(
 );
 form!(
     commit,
-    Commit,
+    CommitTarget,
     |from| Ok(match checked::<Operation, _>(from, "or index")? {
-        Checked::Number(index) => Commit::Index(LogIndex(index)),
-        Checked::Value(operation) => Commit::Operation(operation.into()),
+        Checked::Number(index) => CommitTarget::Index(LogIndex(index)),
+        Checked::Value(operation) => CommitTarget::Operation(operation.into()),
     }),
     |commit| match commit {
-        Commit::Index(index) => format!("{{ index = {index} }}"),
-        Commit::Operation(operation) => line(&Operation::from(operation.clone())),
+        CommitTarget::Index(index) => format!("{{ index = {index} }}"),
+        CommitTarget::Operation(operation) => line(&Operation::from(operation.clone())),
     }
 );
 form!(
@@ -204,7 +204,7 @@ fn optional_span(span: Option<TimeDelta>) -> String {
 
 fn read_range<'de, D: Deserializer<'de>>(from: D) -> Result<(TimeDelta, TimeDelta), D::Error> {
     let ends: Vec<String> = read(from, "range")?;
-    let end = |text: Option<&String>| read_span(text.map_or("", String::as_str)).map_err(D::Error::custom);
+    let end = |text: Option<&String>| parse_duration(text.map_or("", String::as_str)).map_err(D::Error::custom);
     Ok((end(ends.first())?, end(ends.last())?))
 }
 

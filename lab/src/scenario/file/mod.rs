@@ -14,7 +14,7 @@ mod command;
 mod de;
 mod examples;
 pub(super) mod forms;
-mod liar;
+mod byzantine;
 mod names;
 mod ser;
 pub(super) mod setup;
@@ -69,10 +69,10 @@ pub(crate) fn read_document<T>(
 
 /// An error for invalid TOML. It names the key at which the parser stopped.
 fn syntax_error(text: &str, error: &toml::de::Error) -> ScenarioError {
-    let place = error.span().unwrap_or(0..0);
+    let index = error.span().unwrap_or(0..0);
     let line = |end| text.get(..end).and_then(|before| before.rsplit('\n').next()).unwrap_or_default();
-    let key = line(place.start).rsplit_once('=').map_or_else(|| line(place.end), |(key, _)| key);
+    let key = line(index.start).rsplit_once('=').map_or_else(|| line(index.end), |(key, _)| key);
     let key = key.split([' ', ',', '{', '[', ']']).rfind(|word| !word.is_empty());
     let key = key.map(|key| format!("{key}: ")).unwrap_or_default();
-    ScenarioError::at(text, &place, format!("{key}{}", error.message()))
+    ScenarioError::at(text, &index, format!("{key}{}", error.message()))
 }

@@ -11,11 +11,11 @@ use super::{BARE, INLINE};
 type Result<T> = core::result::Result<T, Error>;
 
 /// Serializes a single value.
-pub(super) struct Line;
+pub(super) struct LineSerializer;
 
 /// Formats a value as TOML.
 pub(super) fn line(value: &impl Serialize) -> String {
-    value.serialize(Line).unwrap_or_default()
+    value.serialize(LineSerializer).unwrap_or_default()
 }
 
 /// Strips the braces from an inline table.
@@ -61,7 +61,7 @@ macro_rules! unused {
     };
 }
 
-impl Serializer for Line {
+impl Serializer for LineSerializer {
     type Ok = String;
     type Error = Error;
     type SerializeSeq = Parts;
@@ -172,7 +172,7 @@ impl ser::SerializeSeq for Parts {
     type Error = Error;
 
     fn serialize_element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {
-        value.serialize(Line).map(|value| self.parts.push(value))
+        value.serialize(LineSerializer).map(|value| self.parts.push(value))
     }
 
     fn end(self) -> Result<String> {
@@ -185,7 +185,7 @@ impl ser::SerializeStruct for Parts {
     type Error = Error;
 
     fn serialize_field<T: Serialize + ?Sized>(&mut self, key: &str, value: &T) -> Result<()> {
-        value.serialize(Line).map(|value| self.field(key, value))
+        value.serialize(LineSerializer).map(|value| self.field(key, value))
     }
 
     fn end(self) -> Result<String> {
@@ -198,7 +198,7 @@ impl ser::SerializeStructVariant for Parts {
     type Error = Error;
 
     fn serialize_field<T: Serialize + ?Sized>(&mut self, key: &str, value: &T) -> Result<()> {
-        value.serialize(Line).map(|value| self.field(key, value))
+        value.serialize(LineSerializer).map(|value| self.field(key, value))
     }
 
     fn end(self) -> Result<String> {

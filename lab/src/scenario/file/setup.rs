@@ -1,7 +1,7 @@
 //! Parsing of a scenario's initial settings.
 
-use quorumscope_core::entry::Class;
-use quorumscope_core::few;
+use quorumscope_core::entry::DurabilityClass;
+use quorumscope_core::small_sort;
 use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::rules::Rule;
@@ -11,9 +11,9 @@ use serde::Deserialize;
 use super::names::Names;
 use super::value::{Error, Result, Value};
 use crate::keys::Scheme;
-use crate::protocols::{Feature, Field, ProtocolName, Settings};
+use crate::protocols::{Feature, SettingField, ProtocolName, Settings};
 use crate::scenario::{Scenario, Selector, vocabulary};
-use crate::sim::{Between, ClientSetup, Network, NodeSetup, SetupError, Workload};
+use crate::sim::{ZoneLatency, ClientSetup, Network, NodeSetup, SetupError, Workload};
 
 /// The maximum length of a run: one hour of virtual time.
 const MAX_UNTIL: TimeDelta = TimeDelta::from_secs(3_600);
@@ -68,8 +68,8 @@ pub(crate) fn node_keys(protocol: ProtocolName) -> Vec<&'static str> {
 /// Reads everything except steps and expectations, overriding the defaults in `scenario`.
 pub(super) fn read(document: Value<'_>, scenario: &mut Scenario) -> Result<()> {
     document.table(document.name, &KEYS)?;
-    scenario.protocol = document.need("protocol")?.parse(vocabulary::protocol)?;
-    scenario.nodes = document.need("nodes")?.nodes()?;
+    scenario.protocol = document.require("protocol")?.parse(vocabulary::protocol)?;
+    scenario.nodes = document.require("nodes")?.nodes()?;
     scenario.voters = scenario.nodes.clone();
     let names = &Names::of(scenario);
     // In the order of `KEYS`: the network needs the zones, and a node needs the common settings.
@@ -119,7 +119,7 @@ pub(super) fn read(document: Value<'_>, scenario: &mut Scenario) -> Result<()> {
 fn culprit<'a>(document: Value<'a>, scenario: &Scenario, error: &SetupError) -> Option<Value<'a>> {
     match error {
         SetupError::UnknownVoter(_) => document.get("voters"),
-        SetupError::Given(impossible) => {
+        SetupError::InitialState(impossible) => {
             let key = impossible.node.map_or_else(|| "committed".into(), |node| node.to_string());
             document.present(&["logs", "node"]).iter().find_map(|table| table.get(&key))
         }
@@ -159,17 +159,17 @@ fn rules_off(table: Value<'_>) -> Result<Vec<Rule>> {
             off.push(rule);
         }
     }
-    few::sort(&mut off, |a, b| a < b);
+    small_sort::sort(&mut off, |a, b| a < b);
     Ok(off)
 }
 
 fn network(value: Value<'_>, zones: usize) -> Result<Network> {
     let table = value.table("[network]", &NETWORK)?;
     let pairs = table.read("between", |pairs| pairs.list("pairs such as [{ zones = [1, 2], latency = \"40ms\" }]"))?;
-    let mut between: Vec<Between> = Vec::new();
+    let mut between: Vec<ZoneLatency> = Vec::new();
     for pair in pairs.unwrap_or_default() {
         let pair = pair.table("a pair of zones", &["zones", "latency"])?;
-        let named = pair.need("zones")?;
+        let named = pair.require("zones")?;
         let [one, other] = named.items()[..] else { return Err(named.expected("two zones such as [1, 2]")) };
         let (one, other) = (one.count()?, other.count()?);
         let (near, far) = (one.min(other), one.max(other));
@@ -183,7 +183,7 @@ fn network(value: Value<'_>, zones: usize) -> Result<Network> {
         if between.iter().any(|known| known.zones == zones) {
             return Err(named.error(&format!("the latency between zones {near} and {far} is set twice")));
         }
-        between.push(Between { zones, latency: pair.need("latency")?.range()? });
+        between.push(ZoneLatency { zones, latency: pair.require("latency")?.range()? });
     }
     Ok(Network {
         latency: table.read("latency", Value::range)?.unwrap_or(Network::default().latency),
@@ -202,12 +202,12 @@ fn settings(table: Value<'_>, mut all: Settings) -> Result<Settings> {
     for (key, field) in settings.fields() {
         let Some(value) = table.get(key) else { continue };
         match field {
-            Field::Count(count) => *count = value.count()?,
-            Field::Flag(flag) => *flag = value.flag()?,
-            Field::Duration(span) => *span = value.duration()?,
-            Field::Range(low, high) => (*low, *high) = value.range()?,
-            Field::Chance(ppm) => *ppm = value.chance()?,
-            Field::Zones(zones) => *zones = value.zones()?,
+            SettingField::Count(count) => *count = value.count()?,
+            SettingField::Flag(flag) => *flag = value.flag()?,
+            SettingField::Duration(span) => *span = value.duration()?,
+            SettingField::Range(low, high) => (*low, *high) = value.range()?,
+            SettingField::Chance(ppm) => *ppm = value.chance()?,
+            SettingField::Zones(zones) => *zones = value.zones()?,
         }
     }
     settings.check().map_err(|error| table.error(&error))?;
@@ -218,9 +218,9 @@ fn settings(table: Value<'_>, mut all: Settings) -> Result<Settings> {
 fn single_nodes(value: Value<'_>, scenario: &mut Scenario) -> Result<()> {
     let is_logs = value.name == "logs";
     if is_logs && !scenario.protocol.supports(Feature::InitialState) {
-        let why = if scenario.protocol.signs() { "signatures" } else { "more than terms" };
+        let reason = if scenario.protocol.signs() { "signatures" } else { "more than terms" };
         return Err(
-            value.error(&format!("[logs] is only supported for raft: a {} log needs {why}", scenario.protocol.name()))
+            value.error(&format!("[logs] is only supported for raft: a {} log needs {reason}", scenario.protocol.name()))
         );
     }
     if scenario.own.is_empty() {
@@ -244,8 +244,8 @@ fn log(value: Value<'_>) -> Result<Vec<Term>> {
     let text = value.text().map_err(|_| value.expected("the term of each log entry, such as \"1 1 2\""))?;
     let term = |word: &str| {
         let term = word.parse().ok().filter(|term| (1..=Term::MAX.0).contains(term)).map(Term);
-        let refuse = || format!("\"{word}\" is not a term: list the term of each log entry, such as \"1 1 2\"");
-        term.ok_or_else(|| value.error(&refuse()))
+        let reject = || format!("\"{word}\" is not a term: list the term of each log entry, such as \"1 1 2\"");
+        term.ok_or_else(|| value.error(&reject()))
     };
     text.split_whitespace().map(term).collect()
 }
@@ -278,7 +278,7 @@ fn candidate(value: Value<'_>) -> Result<NodeId> {
 }
 
 fn client(table: Value<'_>, others: &[ClientSetup]) -> Result<ClientSetup> {
-    let mut client = ClientSetup::by_hand(ClientId(others.iter().map(|other| other.id.0).max().unwrap_or(0) + 1));
+    let mut client = ClientSetup::manual(ClientId(others.iter().map(|other| other.id.0).max().unwrap_or(0) + 1));
     let protocol = table.names.protocol;
     for value in table.present(&CLIENT) {
         match (value.name, &mut client.workload) {
@@ -302,7 +302,7 @@ fn client(table: Value<'_>, others: &[ClientSetup]) -> Result<ClientSetup> {
                 workload.reads = (index > 0).then(|| ReadConsistency::deserialize(value)).transpose()?;
             }
             ("class", workload) => match (value.one_of("class", vec!["mixed", "critical", "relaxed"])?, workload) {
-                (0 | 2, _) if !protocol.supports(Feature::EarlyAnswers) => {
+                (0 | 2, _) if !protocol.supports(Feature::EarlyAcks) => {
                     return Err(
                         value.error(&format!("{} has no early acknowledgements: remove this line", protocol.name()))
                     );
@@ -313,7 +313,7 @@ fn client(table: Value<'_>, others: &[ClientSetup]) -> Result<ClientSetup> {
                         value.error("\"mixed\" requires \"operations\"; a single proposal can set its own class")
                     );
                 }
-                _ => client.class = Class::deserialize(value)?,
+                _ => client.class = DurabilityClass::deserialize(value)?,
             },
             (key, _) => {
                 return Err(

@@ -6,11 +6,11 @@ use serde::Deserialize as _;
 use super::de::{Variant, variants};
 use super::names::Names;
 use super::value::{Result, Value};
-use super::{command, forms, liar};
+use super::{command, forms, byzantine};
 use crate::check::property::LINEARIZABILITY;
 use crate::protocols::Feature;
 use crate::scenario::document::unsupported;
-use crate::scenario::units::print_span;
+use crate::scenario::units::format_duration;
 use crate::scenario::{
     Bound, Comparison, Expect, Fact, Pattern, Scenario, Selector, Step, Trigger, Wait, When, vocabulary,
 };
@@ -56,7 +56,7 @@ pub(super) fn read(document: Value<'_>, scenario: &mut Scenario) -> Result<()> {
         scenario.steps.push(step);
     }
     for value in tables.iter().filter_map(|(_, table)| table.get("byzantine")) {
-        liar::check_votes(value, scenario)?;
+        byzantine::check_votes(value, scenario)?;
     }
     for value in document.tables("expect")? {
         scenario.expect.push(expect(Value { names: &names, outer: &TIMES, ..value }, scenario.until)?);
@@ -68,7 +68,7 @@ pub(super) fn read(document: Value<'_>, scenario: &mut Scenario) -> Result<()> {
 fn time(table: Value<'_>, until: Time) -> Result<Option<Time>> {
     match table.read("at", Value::duration)? {
         Some(at) if at.0 > until.0 => {
-            let (name, at, until) = (table.name, print_span(at), print_span(TimeDelta(until.0)));
+            let (name, at, until) = (table.name, format_duration(at), format_duration(TimeDelta(until.0)));
             Err(table.error_at("at", &format!("{name} at {at} is after the end of the run: until = \"{until}\"")))
         }
         at => Ok(at.map(|at| Time(at.0))),
@@ -88,7 +88,7 @@ fn timing(table: Value<'_>, at: Time) -> Result<Step> {
         }
         bind.push((entry.name.to_owned(), entry.parse(|word| table.names.selector(word))?));
     }
-    quorumscope_core::few::sort(&mut bind, |a, b| a.0 < b.0);
+    quorumscope_core::small_sort::sort(&mut bind, |a, b| a.0 < b.0);
     Ok(Step { at, after, wait, bind, command: None, expect: Vec::new() })
 }
 

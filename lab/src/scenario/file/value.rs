@@ -3,7 +3,7 @@
 //! The `toml` crate parses the text into a tree with positions. A [`Value`] is a node of that tree, with its key and the
 //! names that are valid there.
 
-use quorumscope_core::few;
+use quorumscope_core::small_sort;
 use quorumscope_core::types::{NodeId, TimeDelta};
 use toml::Spanned;
 use toml::de::DeValue;
@@ -112,7 +112,7 @@ impl<'a> Value<'a> {
         Some(Self { tree, name: name.get_ref(), outer: &[], ..self })
     }
 
-    pub(crate) fn need(self, key: &str) -> Result<Self> {
+    pub(crate) fn require(self, key: &str) -> Result<Self> {
         self.get(key).ok_or_else(|| self.error(&format!("{} needs \"{key}\"", self.name)))
     }
 
@@ -160,7 +160,7 @@ impl<'a> Value<'a> {
 
     pub(crate) fn duration(self) -> Result<TimeDelta> {
         if self.toml().is_str() {
-            self.parse(units::read_span)
+            self.parse(units::parse_duration)
         } else {
             Err(self.expected("a duration such as \"150ms\""))
         }
@@ -183,7 +183,7 @@ impl<'a> Value<'a> {
             DeValue::Float(number) => number.as_str(),
             _ => return Err(self.expected("a rate such as 0.05")),
         };
-        units::read_ppm(text).map_err(|message| self.error(&message))
+        units::parse_ppm(text).map_err(|message| self.error(&message))
     }
 
     pub(super) fn clock_rate(self) -> Result<u32> {
@@ -210,7 +210,7 @@ impl<'a> Value<'a> {
         for name in self.list("a number of nodes, or a list such as [\"n1\", \"n2\"]")? {
             nodes.push(name.parse(|word| word.parse::<NodeId>().map_err(|error| error.to_string()))?);
         }
-        let (written, nodes) = (nodes.len(), few::distinct(nodes));
+        let (written, nodes) = (nodes.len(), small_sort::distinct(nodes));
         match nodes.last() {
             None => Err(self.error("a run needs at least one node")),
             Some(last) if last.0 > MAX_NODES => Err(self.error(&format!("node names must be n1 to n{MAX_NODES}"))),

@@ -9,11 +9,11 @@ use super::command;
 use super::ser::{entries, line, list, quote, table};
 use super::setup::DEFAULT_THINK;
 use super::steps::ANY;
-use crate::protocols::{Field, ProtocolName, Settings};
+use crate::protocols::{SettingField, ProtocolName, Settings};
 use crate::scenario::sentence::wait_text;
-use crate::scenario::units::{print_ppm, print_span};
+use crate::scenario::units::{format_ppm, format_duration};
 use crate::scenario::{Bound, Comparison, Expect, Fact, Scenario, Selector, Step, Trigger, When};
-use crate::sim::{Between, ClientSetup, Network, TRUE_RATE_PPM};
+use crate::sim::{ZoneLatency, ClientSetup, Network, TRUE_RATE_PPM};
 
 /// A file that is being written.
 #[derive(Default)]
@@ -61,14 +61,14 @@ impl File {
     }
 
     fn network(&mut self, network: &Network) {
-        let pair = |Between { zones: (one, other), latency }: &Between| {
+        let pair = |ZoneLatency { zones: (one, other), latency }: &ZoneLatency| {
             format!("{{ zones = [{}, {}], latency = {} }}", one + 1, other + 1, range(*latency))
         };
         self.table("network");
         self.put_if(network.latency != Network::default().latency, "latency", range(network.latency));
         self.put_if(!network.between.is_empty(), "between", list(network.between.iter().map(pair)));
-        self.put_if(network.drop_ppm > 0, "drop", print_ppm(network.drop_ppm));
-        self.put_if(network.duplicate_ppm > 0, "duplicate", print_ppm(network.duplicate_ppm));
+        self.put_if(network.drop_ppm > 0, "drop", format_ppm(network.drop_ppm));
+        self.put_if(network.duplicate_ppm > 0, "duplicate", format_ppm(network.duplicate_ppm));
     }
 
     /// Writes the settings that differ from `base`.
@@ -80,12 +80,12 @@ impl File {
         }
         for ((key, field), _) in settings.fields().into_iter().zip(base.fields()).filter(|(own, base)| own != base) {
             let value = match field {
-                Field::Count(count) => count.to_string(),
-                Field::Flag(flag) => flag.to_string(),
-                Field::Duration(duration) => span(*duration),
-                Field::Range(low, high) => range((*low, *high)),
-                Field::Chance(ppm) => print_ppm(*ppm),
-                Field::Zones(lists) => zones(lists),
+                SettingField::Count(count) => count.to_string(),
+                SettingField::Flag(flag) => flag.to_string(),
+                SettingField::Duration(duration) => span(*duration),
+                SettingField::Range(low, high) => range((*low, *high)),
+                SettingField::Chance(ppm) => format_ppm(*ppm),
+                SettingField::Zones(lists) => zones(lists),
             };
             self.put(key, value);
         }
@@ -102,7 +102,7 @@ impl File {
             self.table(&format!("node.{}", own.node));
             self.put("disk", own.disk.map(range).unwrap_or_default());
             self.put_if(own.skew > TimeDelta(0), "skew", span(own.skew));
-            self.put_if(own.rate_ppm != TRUE_RATE_PPM, "drift", print_ppm(own.rate_ppm));
+            self.put_if(own.rate_ppm != TRUE_RATE_PPM, "drift", format_ppm(own.rate_ppm));
             self.put("term", line(&own.term));
             self.put("voted_for", line(&own.voted_for.map(Selector::Node)));
             if let Some(settings) = &own.settings {
@@ -112,7 +112,7 @@ impl File {
     }
 
     fn client(&mut self, client: &ClientSetup) {
-        let default = ClientSetup::by_hand(client.id);
+        let default = ClientSetup::manual(client.id);
         self.table("[client]");
         self.put("id", quote(&client.id.to_string()));
         if let Some(workload) = client.workload {
@@ -179,8 +179,8 @@ pub(crate) fn scenario(scenario: &Scenario) -> String {
 /// An expectation in one line, for reports.
 pub(crate) fn expect_text(expect: &Expect) -> String {
     let when = match expect.when {
-        When::At(time) => format!("at {}", print_span(TimeDelta(time.0))),
-        When::By(time) => format!("by {}", print_span(TimeDelta(time.0))),
+        When::At(time) => format!("at {}", format_duration(TimeDelta(time.0))),
+        When::By(time) => format!("by {}", format_duration(TimeDelta(time.0))),
         When::Always => "always".into(),
     };
     format!("{when}: {}", facts(&expect.facts).join(", "))
@@ -188,7 +188,7 @@ pub(crate) fn expect_text(expect: &Expect) -> String {
 
 /// A step in one line, for reports.
 pub(crate) fn step_text(step: &Step) -> String {
-    let when = step.wait.as_ref().map_or_else(|| format!("at {}", print_span(TimeDelta(step.at.0))), wait_text);
+    let when = step.wait.as_ref().map_or_else(|| format!("at {}", format_duration(TimeDelta(step.at.0))), wait_text);
     match action_text(step) {
         Some(action) => format!("{when}: {action}"),
         None => when,
@@ -257,5 +257,5 @@ pub(super) fn range((low, high): (TimeDelta, TimeDelta)) -> String {
 }
 
 pub(super) fn span(span: TimeDelta) -> String {
-    quote(&print_span(span))
+    quote(&format_duration(span))
 }

@@ -9,19 +9,19 @@ use quorumscope_core::types::Time;
 use super::Run;
 use crate::scenario::act::{Filter, pattern_of};
 use crate::scenario::document::{Step, Trigger, Wait};
-use crate::scenario::facts::Scene;
+use crate::scenario::facts::FactContext;
 use crate::scenario::sentence;
-use crate::scenario::units::print_span;
+use crate::scenario::units::format_duration;
 use crate::sim::MessageEvent;
 
 /// A step that waits.
 #[derive(Clone)]
-pub(super) struct Waiting {
+pub(super) struct WaitingStep {
     /// The index in `Scenario::steps`.
-    place: usize,
+    index: usize,
     since: Time,
     /// When its trigger fired.
-    came: Option<Time>,
+    fired: Option<Time>,
 }
 
 /// Whether a step needs to observe messages.
@@ -33,66 +33,66 @@ pub(super) fn listens(step: &Step) -> bool {
 impl Run {
     /// The earliest time at which a waiting step runs or times out, and its index among the waiting steps.
     pub(super) fn next_waiting(&self) -> Option<(Time, usize)> {
-        let until = |waiting: &Waiting| {
-            let wait = self.scenario.steps.get(waiting.place)?.wait.as_ref()?;
-            match waiting.came {
+        let until = |waiting: &WaitingStep| {
+            let wait = self.scenario.steps.get(waiting.index)?.wait.as_ref()?;
+            match waiting.fired {
                 Some(came) => Some(came + wait.delay),
                 // The trigger may still fire in the last instant.
                 None => wait.within.map(|within| Time((waiting.since + within).0.saturating_add(1))),
             }
         };
-        self.waiting.iter().enumerate().filter_map(|(place, waiting)| Some((until(waiting)?, place))).min()
+        self.waiting.iter().enumerate().filter_map(|(index, waiting)| Some((until(waiting)?, index))).min()
     }
 
     /// Runs the next step, or starts its wait.
-    pub(super) fn take_turn(&mut self, at: Time) {
+    pub(super) fn start_next_step(&mut self, at: Time) {
         self.simulation.reach(at);
-        let place = self.next;
+        let index = self.next;
         self.next += 1;
         while self.follows(self.next) {
             self.next += 1;
         }
-        match self.scenario.steps.get(place) {
-            Some(Step { wait: Some(_), .. }) => self.begin_waiting(place),
-            Some(_) | None => self.take_place(place),
+        match self.scenario.steps.get(index) {
+            Some(Step { wait: Some(_), .. }) => self.begin_waiting(index),
+            Some(_) | None => self.execute_step(index),
         }
     }
 
     /// Ends a step's wait: runs the step, or fails it if it has timed out.
     pub(super) fn stop_waiting(&mut self, waiting: usize, at: Time) {
         self.simulation.reach(at);
-        let Waiting { place, came, .. } = self.waiting.remove(waiting);
+        let WaitingStep { index, fired: came, .. } = self.waiting.remove(waiting);
         if came.is_some() {
-            return self.take_place(place);
+            return self.execute_step(index);
         }
-        let wait = self.scenario.steps.get(place).and_then(|step| step.wait.as_ref());
+        let wait = self.scenario.steps.get(index).and_then(|step| step.wait.as_ref());
         let within = wait.and_then(|wait| wait.within).unwrap_or_default();
-        self.fail(place, format!("within {} {}", print_span(within), self.missed(place)));
-        self.go_on_after(place);
+        self.fail(index, format!("within {} {}", format_duration(within), self.missed(index)));
+        self.continue_after(index);
     }
 
     /// Fails the steps that still wait at the end of the run.
     pub(super) fn give_up_waiting(&mut self) {
-        for Waiting { place, came, .. } in core::mem::take(&mut self.waiting) {
+        for WaitingStep { index, fired: came, .. } in core::mem::take(&mut self.waiting) {
             let missed = match came {
                 Some(_) => "its delay had not elapsed".into(),
-                None => self.missed(place),
+                None => self.missed(index),
             };
             if self.error.is_none() {
-                self.fail(place, format!("when the run ended, {missed}"));
+                self.fail(index, format!("when the run ended, {missed}"));
             }
         }
     }
 
     /// Describes the trigger that did not fire.
-    fn missed(&self, place: usize) -> String {
-        let trigger = self.scenario.steps.get(place).and_then(|step| step.wait.as_ref()?.trigger.as_ref());
+    fn missed(&self, index: usize) -> String {
+        let trigger = self.scenario.steps.get(index).and_then(|step| step.wait.as_ref()?.trigger.as_ref());
         match trigger {
             Some(Trigger::Facts(facts)) => {
-                let scene = self.scene();
-                let why = facts.iter().find_map(|fact| scene.fact(fact).err());
-                let why = why.map(|why| format!(" ({})", why.text())).unwrap_or_default();
-                format!("this condition was not met: {}{why}", sentence::facts(facts))
+                let scene = self.fact_context();
+                let reason = facts.iter().find_map(|fact| scene.fact(fact).err());
+                let reason = reason.map(|reason| format!(" ({})", reason.text())).unwrap_or_default();
+                format!("this condition was not met: {}{reason}", sentence::facts(facts))
             }
             Some(Trigger::Message { arrives, pattern }) => {
                 let how = if *arrives { "arrived" } else { "been sent" };
@@ -103,55 +103,55 @@ impl Run {
     }
 
     /// Whether a step waits for the one before it in the list.
-    fn follows(&self, place: usize) -> bool {
+    fn follows(&self, index: usize) -> bool {
         let steps = &self.scenario.steps;
-        let before = place.checked_sub(1).and_then(|before| steps.get(before));
-        before.zip(steps.get(place)).is_some_and(|(before, step)| step.wait.is_some() && step.at == before.at)
+        let before = index.checked_sub(1).and_then(|before| steps.get(before));
+        before.zip(steps.get(index)).is_some_and(|(before, step)| step.wait.is_some() && step.at == before.at)
     }
 
-    fn begin_waiting(&mut self, place: usize) {
-        self.waiting.push(Waiting { place, since: self.simulation.now(), came: None });
+    fn begin_waiting(&mut self, index: usize) {
+        self.waiting.push(WaitingStep { index, since: self.simulation.now(), fired: None });
     }
 
-    fn take_place(&mut self, place: usize) {
-        self.run_step(place);
-        self.go_on_after(place);
+    fn execute_step(&mut self, index: usize) {
+        self.run_step(index);
+        self.continue_after(index);
     }
 
-    fn go_on_after(&mut self, place: usize) {
-        if self.follows(place + 1) {
-            self.begin_waiting(place + 1);
+    fn continue_after(&mut self, index: usize) {
+        if self.follows(index + 1) {
+            self.begin_waiting(index + 1);
         }
     }
 
     /// Runs after every event: applies the lasting patterns, and runs the steps whose triggers have fired.
-    pub(super) fn look(&mut self) {
+    pub(super) fn poll_triggers(&mut self) {
         loop {
-            let passing = self.simulation.take_passing();
-            self.treat_lasting(&passing);
+            let passing = self.simulation.take_message_events();
+            self.apply_active_patterns(&passing);
             if self.waiting.is_empty() || self.error.is_some() {
                 return;
             }
             let now = self.simulation.now();
-            let scene = Scene { simulation: &self.simulation, bindings: &self.bindings, calm: self.calm };
+            let scene = FactContext { simulation: &self.simulation, bindings: &self.bindings, fault_free: self.fault_free };
             let steps = &self.scenario.steps;
-            let wait_of = |waiting: &Waiting| steps.get(waiting.place).and_then(|step| step.wait.as_ref());
-            for waiting in self.waiting.iter_mut().filter(|waiting| waiting.came.is_none()) {
-                if wait_of(waiting).is_some_and(|wait| has_come(wait, &scene, &passing)) {
-                    waiting.came = Some(now);
+            let wait_of = |waiting: &WaitingStep| steps.get(waiting.index).and_then(|step| step.wait.as_ref());
+            for waiting in self.waiting.iter_mut().filter(|waiting| waiting.fired.is_none()) {
+                if wait_of(waiting).is_some_and(|wait| has_fired(wait, &scene, &passing)) {
+                    waiting.fired = Some(now);
                 }
             }
             let at_once =
-                |waiting: &Waiting| waiting.came == Some(now) && wait_of(waiting).is_some_and(|wait| wait.delay.0 == 0);
+                |waiting: &WaitingStep| waiting.fired == Some(now) && wait_of(waiting).is_some_and(|wait| wait.delay.0 == 0);
             let Some(ready) = self.waiting.iter().position(at_once) else { return };
-            let Waiting { place, .. } = self.waiting.remove(ready);
-            self.take_place(place);
+            let WaitingStep { index, .. } = self.waiting.remove(ready);
+            self.execute_step(index);
         }
     }
 }
 
 /// Whether a step's trigger has fired.
-fn has_come(wait: &Wait, scene: &Scene<'_>, passing: &[MessageEvent]) -> bool {
+fn has_fired(wait: &Wait, scene: &FactContext<'_>, passing: &[MessageEvent]) -> bool {
     match &wait.trigger {
         None => true,
         Some(Trigger::Facts(facts)) => facts.iter().all(|fact| scene.fact(fact).is_ok()),
@@ -159,7 +159,7 @@ fn has_come(wait: &Wait, scene: &Scene<'_>, passing: &[MessageEvent]) -> bool {
             let mut meant = passing.iter().filter(|passing| passing.arrived == *arrives);
             // Resolve the pattern's selectors for each message, because a leader may exist by then.
             meant.any(|passing| {
-                Filter::new(scene.simulation, scene.bindings, pattern).is_ok_and(|filter| filter.fits(passing))
+                Filter::new(scene.simulation, scene.bindings, pattern).is_ok_and(|filter| filter.matches(passing))
             })
         }
     }

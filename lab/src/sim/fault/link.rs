@@ -8,7 +8,7 @@ use quorumscope_core::types::{NodeId, RecordId};
 
 use super::CommandError;
 use crate::sim::recorder::Stamp;
-use crate::sim::subject::SimProtocol;
+use crate::sim::protocol::SimProtocol;
 use crate::sim::world::World;
 use crate::view::Liveness;
 
@@ -70,12 +70,12 @@ impl<P: SimProtocol> World<P> {
         self.recorder.emit(stamp, || Body::LinksCut { cut: cut.iter().copied().collect() });
     }
 
-    fn meant(&self, message: RecordId) -> Result<u32, CommandError> {
-        self.links.copy_meant(message, self.now).ok_or(CommandError::NoMessage(message))
+    fn resolve_slot(&self, message: RecordId) -> Result<u32, CommandError> {
+        self.links.resolve_copy(message, self.now).ok_or(CommandError::NoMessage(message))
     }
 
     pub(super) fn hold(&mut self, message: RecordId) -> Result<(), CommandError> {
-        let slot = self.meant(message)?;
+        let slot = self.resolve_slot(message)?;
         let Some(flight) = self.links.get_mut(slot) else { return Err(CommandError::NoMessage(message)) };
         if flight.held {
             return Err(CommandError::HeldAlready(message));
@@ -83,12 +83,12 @@ impl<P: SimProtocol> World<P> {
         flight.held = true;
         let (number, copy) = (flight.number, flight.copy);
         self.admit_message(1, number, copy);
-        self.recorder.emit(self.outside(), || Body::Held { message });
+        self.recorder.emit(self.external_stamp(), || Body::Held { message });
         Ok(())
     }
 
     pub(super) fn drop_message(&mut self, message: RecordId) -> Result<(), CommandError> {
-        let slot = self.meant(message)?;
+        let slot = self.resolve_slot(message)?;
         let flight = self.links.take(slot).ok_or(CommandError::NoMessage(message))?;
         self.admit_message(2, flight.number, flight.copy);
         self.lose(message, flight.number, DropReason::Hand, message);
@@ -96,7 +96,7 @@ impl<P: SimProtocol> World<P> {
     }
 
     pub(super) fn deliver_now(&mut self, message: RecordId) -> Result<(), CommandError> {
-        let slot = self.meant(message)?;
+        let slot = self.resolve_slot(message)?;
         if let Some(Endpoint::Node(node)) = self.links.get(slot).map(|flight| flight.to) {
             self.require(node, &[Liveness::Up], "only a running node can receive messages")?;
         }
@@ -107,12 +107,12 @@ impl<P: SimProtocol> World<P> {
     }
 
     pub(super) fn duplicate(&mut self, message: RecordId) -> Result<(), CommandError> {
-        let slot = self.meant(message)?;
+        let slot = self.resolve_slot(message)?;
         let Some(flight) = self.links.get_mut(slot) else { return Err(CommandError::NoMessage(message)) };
         flight.doubled = true;
         let flight = flight.clone();
         self.admit_message(4, flight.number, flight.copy);
-        let span = self.links.draw_latency(flight.from, flight.to);
+        let span = self.links.sample_latency(flight.from, flight.to);
         self.launch_copy(&flight, span, message);
         Ok(())
     }

@@ -1,11 +1,11 @@
 //! Executes commands from a user or a scenario.
 //!
 //! Every command is recorded and is part of the run's digest. It either succeeds or returns an error and changes
-//! nothing. This file has the entry point and shared code. `ask` has requests to a node, `node` has node faults, `liar`
+//! nothing. This file has the entry point and shared code. `request` has requests to a node, `node` has node faults, `byzantine`
 //! makes a node Byzantine, and `link` has faults of links and messages in flight.
 
-mod ask;
-mod liar;
+mod request;
+mod byzantine;
 mod link;
 mod node;
 
@@ -17,10 +17,10 @@ use quorumscope_core::types::{NodeId, RecordId, TimeDelta};
 use super::execute::tag;
 use super::recorder::Stamp;
 use super::setup::check_range;
-use super::subject::SimProtocol;
+use super::protocol::SimProtocol;
 use super::world::World;
 use crate::view::Liveness;
-use ask::Asked;
+use request::ManualRequest;
 
 /// The maximum clock rate that a command may set, in parts per million: ten times real time.
 pub(crate) const MAX_RATE_PPM: u32 = 10_000_000;
@@ -82,14 +82,14 @@ impl<P: SimProtocol> World<P> {
     pub(crate) fn command(&mut self, command: &Command) -> Result<(), CommandError> {
         match command {
             Command::Propose { to, operation } => {
-                self.ask_by_hand(&Asked { to: *to, operation, ..Asked::default() }, command)?;
+                self.submit_manual(&ManualRequest { to: *to, operation, ..ManualRequest::default() }, command)?;
             }
             Command::ProposeAs { to, operation, class } => {
-                self.ask_by_hand(&Asked { to: *to, operation, class: Some(*class), ..Asked::default() }, command)?;
+                self.submit_manual(&ManualRequest { to: *to, operation, class: Some(*class), ..ManualRequest::default() }, command)?;
             }
-            Command::Ask { client, to, operation, class, how } => {
-                let asked = Asked { client: Some(*client), to: *to, operation, class: *class, how: *how };
-                self.ask_by_hand(&asked, command)?;
+            Command::Ask { client, to, operation, class, how: consistency } => {
+                let request = ManualRequest { client: Some(*client), to: *to, operation, class: *class, consistency: *consistency };
+                self.submit_manual(&request, command)?;
             }
             Command::Crash(node) => self.crash(*node, command)?,
             Command::Restart(node) => self.restart(*node, command)?,
@@ -102,7 +102,7 @@ impl<P: SimProtocol> World<P> {
             Command::Heal => {
                 self.admit(command);
                 self.links.cut.clear();
-                self.links.answer_twice.clear();
+                self.links.respond_twice.clear();
                 self.record_cuts();
             }
             Command::Hold(message) => self.hold(*message)?,
@@ -114,7 +114,7 @@ impl<P: SimProtocol> World<P> {
                 self.admit(command);
                 let now = self.now;
                 self.set_clock(index, |clock| clock.skew(now, *by));
-                self.say(Some(index), format!("clocks of {node} move forward by {} ms", millis(*by)));
+                self.record_condition(Some(index), format!("clocks of {node} move forward by {} ms", millis(*by)));
             }
             Command::Jump { node, by, back } => self.jump(*node, *by, *back, command)?,
             Command::Drift { node, rate_ppm } => self.drift(*node, *rate_ppm, command)?,
@@ -123,40 +123,40 @@ impl<P: SimProtocol> World<P> {
                 check_rate("loss", *ppm)?;
                 self.admit(command);
                 self.links.conditions.drop_ppm = *ppm;
-                self.say(None, format!("loss {} %", percent(*ppm)));
+                self.record_condition(None, format!("loss {} %", percent(*ppm)));
             }
             Command::Duplication { ppm } => {
                 check_rate("duplication", *ppm)?;
                 self.admit(command);
                 self.links.conditions.duplicate_ppm = *ppm;
-                self.say(None, format!("duplication {} %", percent(*ppm)));
+                self.record_condition(None, format!("duplication {} %", percent(*ppm)));
             }
             Command::Latency { between } => {
                 check_range("latency", *between).map_err(|error| CommandError::Value(error.to_string()))?;
                 self.admit(command);
                 self.links.set_latency(*between);
-                self.say(None, format!("latency {} to {} ms", millis(between.0), millis(between.1)));
+                self.record_condition(None, format!("latency {} to {} ms", millis(between.0), millis(between.1)));
             }
-            Command::AnswerTwice(node) => self.answer_twice(*node, command)?,
+            Command::AnswerTwice(node) => self.respond_twice(*node, command)?,
             Command::LoseDisk(node) => self.lose_disk(*node, command)?,
             Command::Reconfigure { node, change } => self.reconfigure(*node, change, command)?,
             Command::Subscribe { node, edges, keys } => self.subscribe(*node, edges, keys, command)?,
             Command::Snapshot(node) => self.take_snapshot(*node, command)?,
             Command::Transfer { from, to } => self.transfer(*from, *to, command)?,
-            Command::Read { to, how, query } => {
-                self.ask_by_hand(&Asked { to: *to, operation: query, how: Some(*how), ..Asked::default() }, command)?;
+            Command::Read { to, how: consistency, query } => {
+                self.submit_manual(&ManualRequest { to: *to, operation: query, consistency: Some(*consistency), ..ManualRequest::default() }, command)?;
             }
-            Command::Byzantine { nodes, tricks, against } => self.make_liars(nodes, tricks, against, command)?,
+            Command::Byzantine { nodes, tricks: attacks, against } => self.make_byzantine(nodes, attacks, against, command)?,
         }
         self.settle();
         Ok(())
     }
 
-    fn answer_twice(&mut self, node: NodeId, command: &Command) -> Result<(), CommandError> {
+    fn respond_twice(&mut self, node: NodeId, command: &Command) -> Result<(), CommandError> {
         let index = self.known(node)?;
         self.admit(command);
-        self.links.answer_twice.push(Endpoint::Node(node));
-        self.say(Some(index), format!("{node} sends each response twice"));
+        self.links.respond_twice.push(Endpoint::Node(node));
+        self.record_condition(Some(index), format!("{node} sends each response twice"));
         Ok(())
     }
 
@@ -186,12 +186,12 @@ impl<P: SimProtocol> World<P> {
         }
     }
 
-    fn outside(&self) -> Stamp {
+    fn external_stamp(&self) -> Stamp {
         Stamp { at: self.now, cause: None, node: None }
     }
 
-    fn say(&mut self, node: Option<usize>, text: String) -> RecordId {
-        let stamp = node.map_or(self.outside(), |node| self.stamp(node, None));
+    fn record_condition(&mut self, node: Option<usize>, text: String) -> RecordId {
+        let stamp = node.map_or(self.external_stamp(), |node| self.stamp(node, None));
         self.recorder.emit(stamp, || Body::ConditionChanged { text })
     }
 }

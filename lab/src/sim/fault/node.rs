@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use quorumscope_core::protocol::Input;
 use quorumscope_core::record::{Body, Command, DropReason, NodeState, NodeStatus};
-use quorumscope_core::sim::{Clock, HANGS};
-use quorumscope_core::snapshot::Base;
+use quorumscope_core::sim::{Clock, HUNG_LATENCY};
+use quorumscope_core::snapshot::LogBase;
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{LogIndex, NodeId, Term, TimeDelta};
 
@@ -17,7 +17,7 @@ use super::{CommandError, MAX_RATE_PPM, millis, percent};
 use crate::sim::execute::tag;
 use crate::sim::queue::Event;
 use crate::sim::setup::check_range;
-use crate::sim::subject::SimProtocol;
+use crate::sim::protocol::SimProtocol;
 use crate::sim::world::{World, number};
 use crate::view::Liveness;
 
@@ -42,11 +42,11 @@ impl<P: SimProtocol> World<P> {
         let node = &mut self.nodes[index];
         node.liveness = Liveness::Crashed;
         node.protocol = None;
-        if let Some(liar) = &mut node.liar {
+        if let Some(liar) = &mut node.adversary {
             liar.copy = None;
         }
-        node.making = None;
-        node.projecting = None;
+        node.pending_snapshot = None;
+        node.pending_projection = None;
         node.recorded = None;
         node.armed = None;
         node.commit = LogIndex::ZERO;
@@ -122,7 +122,7 @@ impl<P: SimProtocol> World<P> {
         if let Some(protocol) = &mut self.nodes[index].protocol {
             protocol.clock_skipped(skipped);
         }
-        let cause = self.say(Some(index), format!("the timer of {node} fires now"));
+        let cause = self.record_condition(Some(index), format!("the timer of {node} fires now"));
         self.nodes[index].armed = None;
         let first = self.recorder.emit(self.stamp(index, Some(cause)), || Body::DeadlineReached);
         self.step_node(index, first, Input::DeadlineReached);
@@ -154,7 +154,7 @@ impl<P: SimProtocol> World<P> {
         *jumped = if back { jumped.saturating_sub_unsigned(by.0) } else { jumped.saturating_add_unsigned(by.0) };
         self.watch_clocks();
         let way = if back { "back" } else { "ahead" };
-        self.say(Some(index), format!("the wall clock of {node} jumps {way} by {} ms", millis(by)));
+        self.record_condition(Some(index), format!("the wall clock of {node} jumps {way} by {} ms", millis(by)));
         Ok(())
     }
 
@@ -167,7 +167,7 @@ impl<P: SimProtocol> World<P> {
         self.admit(command);
         let now = self.now;
         self.set_clock(index, |clock| clock.drift(now, rate_ppm));
-        self.say(Some(index), format!("clocks of {node} run at {} % of true time", percent(rate_ppm)));
+        self.record_condition(Some(index), format!("clocks of {node} run at {} % of true time", percent(rate_ppm)));
         Ok(())
     }
 
@@ -184,10 +184,10 @@ impl<P: SimProtocol> World<P> {
         if let Some(at) = state.disk.set_latency(self.now, latency) {
             self.queue.push(at, Event::Synced { node: number(index), incarnation: state.incarnation });
         }
-        let hangs = latency.0 >= HANGS;
+        let hangs = latency.0 >= HUNG_LATENCY;
         self.coverage.disk_faults += 1;
         self.coverage.hung_disks += u64::from(hangs);
-        self.say(
+        self.record_condition(
             Some(index),
             match hangs {
                 true => format!("the disk of {node} hangs"),
@@ -201,8 +201,8 @@ impl<P: SimProtocol> World<P> {
         let index = self.require(node, &[Liveness::Crashed], "only a crashed node can lose its disk")?;
         self.admit(command);
         self.coverage.lost_disks += 1;
-        let said = self.say(Some(index), format!("the disk of {node} is lost"));
-        let stamp = self.stamp(index, Some(said));
+        let text = self.record_condition(Some(index), format!("the disk of {node} is lost"));
+        let stamp = self.stamp(index, Some(text));
         let node = &mut self.nodes[index];
         node.disk.image = Arc::new(DiskImage::empty());
         node.disk.has_hard = true;
@@ -215,7 +215,7 @@ impl<P: SimProtocol> World<P> {
                 status: NodeStatus::default(),
                 hard: P::Hard::default().into(),
                 log: Vec::new(),
-                base: Base::NONE,
+                base: LogBase::NONE,
                 snapshot: None,
                 new_disk: true,
             }))

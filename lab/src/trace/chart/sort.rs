@@ -3,26 +3,26 @@
 use core::ops::Range;
 
 use litemap::LiteMap;
-use quorumscope_core::few;
+use quorumscope_core::small_sort;
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::record::{Body, DropReason, Endpoint, Record};
 use quorumscope_core::types::{RecordId, Term, Time};
 
-use super::{Key, Leg, Request, leg};
-use crate::trace::lanes::End;
+use super::{RoundKey, MessageRole, RequestKey, leg};
+use crate::trace::lanes::FlightEnd;
 use crate::trace::timeline::Timeline;
 
 /// A column of a round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Step {
+pub(super) enum ColumnKind {
     Request,
     Forward,
     Phase(usize),
     Reply,
 }
 
-impl Step {
-    pub fn name(self, key: Option<Key>) -> &'static str {
+impl ColumnKind {
+    pub fn name(self, key: Option<RoundKey>) -> &'static str {
         match self {
             Self::Request => "request",
             Self::Forward => "forward",
@@ -46,29 +46,29 @@ impl Step {
 pub(super) struct Trip {
     /// The position of the record that sent it.
     pub position: u64,
-    pub step: Step,
+    pub step: ColumnKind,
     pub from: Endpoint,
     pub to: Endpoint,
     pub departed: Time,
     /// `None` until the message departs, which may have to wait for a write.
-    pub end: Option<End>,
+    pub end: Option<FlightEnd>,
 }
 
 impl Trip {
     /// The last time at which the message is known to be in flight.
     fn over(&self) -> Time {
         match self.end {
-            Some(End::Arrived(at) | End::Lost(at, _) | End::OnItsWay(Some(at))) => at,
-            Some(End::OnItsWay(None)) | None => self.departed,
+            Some(FlightEnd::Arrived(at) | FlightEnd::Lost(at, _) | FlightEnd::InFlight(Some(at))) => at,
+            Some(FlightEnd::InFlight(None)) | None => self.departed,
         }
     }
 
     fn is_lost(&self) -> bool {
-        matches!(self.end, Some(End::Lost(..)))
+        matches!(self.end, Some(FlightEnd::Lost(..)))
     }
 
-    fn is_of_peers(&self) -> bool {
-        matches!(self.step, Step::Phase(_))
+    fn is_peer_message(&self) -> bool {
+        matches!(self.step, ColumnKind::Phase(_))
     }
 }
 
@@ -76,27 +76,27 @@ impl Trip {
 #[derive(Debug)]
 pub(super) struct Round {
     /// `None` for a request that belongs to no round.
-    pub key: Option<Key>,
-    pub requests: Vec<Request>,
+    pub key: Option<RoundKey>,
+    pub requests: Vec<RequestKey>,
     /// The round's messages, in order of departure.
     trips: Vec<Trip>,
 }
 
 impl Round {
-    pub fn of(&self, step: Step) -> impl Iterator<Item = &Trip> {
+    pub fn of(&self, step: ColumnKind) -> impl Iterator<Item = &Trip> {
         self.trips.iter().filter(move |trip| trip.step == step)
     }
 
     /// The start time of the first phase.
     fn begins(&self) -> Time {
-        let first = self.trips.iter().find(|trip| trip.is_of_peers()).or(self.trips.first());
+        let first = self.trips.iter().find(|trip| trip.is_peer_message()).or(self.trips.first());
         first.map_or(Time(0), |trip| trip.departed)
     }
 
     /// Adds a message. It is skipped if the phase already has a message on the same link, and the new one either has
     /// the same outcome or is still in flight.
     fn add(&mut self, trip: Trip) {
-        let is_open = matches!(trip.end, Some(End::OnItsWay(_)));
+        let is_open = matches!(trip.end, Some(FlightEnd::InFlight(_)));
         let same_way = |other: &&Trip| (other.step, other.from, other.to) == (trip.step, trip.from, trip.to);
         if !self.trips.iter().filter(same_way).any(|other| is_open || other.is_lost() == trip.is_lost()) {
             self.trips.insert(self.trips.partition_point(|other| other.departed <= trip.departed), trip);
@@ -108,27 +108,27 @@ impl Round {
 #[derive(Default)]
 struct Scan {
     /// Each message with its round, if it identifies one, and the requests that it carries.
-    trips: Vec<(Trip, Option<Key>, Vec<Request>)>,
+    trips: Vec<(Trip, Option<RoundKey>, Vec<RequestKey>)>,
     /// Maps a send or delivery record to its index in `trips`.
     by_record: LiteMap<RecordId, usize>,
 }
 
 impl Scan {
-    fn see(&mut self, position: u64, record: &Record) -> Option<()> {
-        let (here, left) = (record.node.map(Endpoint::Node), Some(End::OnItsWay(None)));
+    fn observe(&mut self, position: u64, record: &Record) -> Option<()> {
+        let (here, left) = (record.node.map(Endpoint::Node), Some(FlightEnd::InFlight(None)));
         let (from, to, step, key, requests, end) = match &record.body {
             Body::Asked { client, number, to, .. } => {
-                (Endpoint::Client(*client), Endpoint::Node(*to), Step::Request, None, vec![(*client, *number)], left)
+                (Endpoint::Client(*client), Endpoint::Node(*to), ColumnKind::Request, None, vec![(*client, *number)], left)
             }
             // Skip rejections: the rejecting node is not part of the round that later orders the request.
             Body::Answered { client, number, outcome: Outcome::Applied { .. } | Outcome::Replied(_) } => {
-                (here?, Endpoint::Client(*client), Step::Reply, None, vec![(*client, *number)], left)
+                (here?, Endpoint::Client(*client), ColumnKind::Reply, None, vec![(*client, *number)], left)
             }
             Body::Sent { to, message, .. } => {
                 let (step, key, requests) = match leg(message, record.node?)? {
-                    Leg::Of(key, phase, requests) => (Step::Phase(phase), Some(key), requests),
-                    Leg::Forward(requests) => (Step::Forward, None, requests),
-                    Leg::Answer => self.after(record.cause?).map(|(step, key)| (step, Some(key), Vec::new()))?,
+                    MessageRole::Of(key, phase, requests) => (ColumnKind::Phase(phase), Some(key), requests),
+                    MessageRole::Forward(requests) => (ColumnKind::Forward, None, requests),
+                    MessageRole::Response => self.after(record.cause?).map(|(step, key)| (step, Some(key), Vec::new()))?,
                 };
                 (here?, Endpoint::Node(*to), step, key, requests, None)
             }
@@ -140,20 +140,20 @@ impl Scan {
     }
 
     /// The phase after that of a delivered message.
-    fn after(&self, delivery: RecordId) -> Option<(Step, Key)> {
-        let &(Trip { step: Step::Phase(phase), .. }, Some(key), _) = self.trips.get(*self.by_record.get(&delivery)?)?
+    fn after(&self, delivery: RecordId) -> Option<(ColumnKind, RoundKey)> {
+        let &(Trip { step: ColumnKind::Phase(phase), .. }, Some(key), _) = self.trips.get(*self.by_record.get(&delivery)?)?
         else {
             return None;
         };
-        (phase + 1 < key.route.phases.len()).then_some((Step::Phase(phase + 1), key))
+        (phase + 1 < key.route.phases.len()).then_some((ColumnKind::Phase(phase + 1), key))
     }
 
     fn travel(&mut self, record: &Record) -> Option<()> {
         let (message, end) = match record.body {
-            Body::Departed { message, arrives, duplicate: false } => (message, End::OnItsWay(arrives)),
-            Body::Delivered { message } => (message, End::Arrived(record.at)),
+            Body::Departed { message, arrives, duplicate: false } => (message, FlightEnd::InFlight(arrives)),
+            Body::Delivered { message } => (message, FlightEnd::Arrived(record.at)),
             Body::Dropped { reason: DropReason::SenderCrashed, .. } => return None,
-            Body::Dropped { message, reason } => (message, End::Lost(record.at, reason)),
+            Body::Dropped { message, reason } => (message, FlightEnd::Lost(record.at, reason)),
             _ => return None,
         };
         let number = *self.by_record.get(&message)?;
@@ -162,10 +162,10 @@ impl Scan {
             trip.departed = record.at;
         }
         // Of two copies, the first to arrive counts.
-        if !matches!(trip.end, Some(End::Arrived(_))) {
+        if !matches!(trip.end, Some(FlightEnd::Arrived(_))) {
             trip.end = Some(end);
         }
-        if matches!(end, End::Arrived(_)) {
+        if matches!(end, FlightEnd::Arrived(_)) {
             self.by_record.insert(record.id, number);
         }
         Some(())
@@ -176,28 +176,28 @@ impl Scan {
 pub(super) fn rounds(timeline: &Timeline, positions: Range<u64>) -> Vec<Round> {
     let mut scan = Scan::default();
     for position in positions {
-        timeline.record(position).and_then(|record| scan.see(position, record));
+        timeline.record(position).and_then(|record| scan.observe(position, record));
     }
     scan.trips.retain(|(trip, ..)| trip.end.is_some());
     let mut rounds: Vec<Round> = Vec::new();
     for (trip, key, requests) in scan.trips.iter().filter(|(_, key, _)| key.is_some()) {
         let number = rounds.iter().rposition(|round| round.key == *key).unwrap_or_else(|| {
             // A new view votes on a sequence number again without resending its requests.
-            let place = |key: Option<Key>| key.map(|key| (key.route, key.epoch, key.term.instance(), key.number));
-            let earlier = rounds.iter().rfind(|round| trip.step != Step::Phase(0) && place(round.key) == place(*key));
+            let index = |key: Option<RoundKey>| key.map(|key| (key.route, key.epoch, key.term.instance(), key.number));
+            let earlier = rounds.iter().rfind(|round| trip.step != ColumnKind::Phase(0) && index(round.key) == index(*key));
             let requests = earlier.filter(|_| requests.is_empty()).map(|round| round.requests.clone());
             rounds.push(Round { key: *key, requests: requests.unwrap_or_default(), trips: Vec::new() });
             rounds.len() - 1
         });
         let round = &mut rounds[number];
         round.add(*trip);
-        round.requests = few::distinct(round.requests.iter().chain(requests).copied());
+        round.requests = small_sort::distinct(round.requests.iter().chain(requests).copied());
     }
     for (trip, _, requests) in scan.trips.iter().filter(|(_, key, _)| key.is_none()) {
         let orders = |round: &Round| requests.iter().any(|request| round.requests.contains(request));
         let next = rounds.iter().position(|round| orders(round) && round.begins() >= trip.departed);
         let last = rounds.iter().rposition(|round| orders(round) && round.begins() <= trip.departed);
-        match if trip.step == Step::Reply { last.or(next) } else { next.or(last) } {
+        match if trip.step == ColumnKind::Reply { last.or(next) } else { next.or(last) } {
             Some(number) => rounds[number].add(*trip),
             None => rounds.push(Round { key: None, requests: requests.clone(), trips: vec![*trip] }),
         }
@@ -207,17 +207,17 @@ pub(super) fn rounds(timeline: &Timeline, positions: Range<u64>) -> Vec<Round> {
 
 /// The columns of one chart, and the intervals in which its messages are in flight.
 #[derive(Debug, Default)]
-pub(super) struct Draft {
+pub(super) struct ChartDraft {
     /// Each column's round index and step.
-    pub columns: Vec<(usize, Step)>,
+    pub columns: Vec<(usize, ColumnKind)>,
     /// The start and the end of each message, and whether it belongs to a phase.
     trips: Vec<(Time, Time, bool)>,
 }
 
-impl Draft {
-    fn add(&mut self, rounds: &[Round], round: usize, step: Step) {
+impl ChartDraft {
+    fn add(&mut self, rounds: &[Round], round: usize, step: ColumnKind) {
         self.columns.push((round, step));
-        self.trips.extend(rounds[round].of(step).map(|trip| (trip.departed, trip.over(), trip.is_of_peers())));
+        self.trips.extend(rounds[round].of(step).map(|trip| (trip.departed, trip.over(), trip.is_peer_message())));
     }
 
     /// Whether a phase message is in flight or has just arrived. The receiver may be writing before it responds.
@@ -239,42 +239,42 @@ fn after_pause(from: Time, to: Time) -> Time {
 }
 
 /// The charts of these rounds, oldest first.
-pub(super) fn drafts(rounds: &[Round]) -> Vec<Draft> {
+pub(super) fn drafts(rounds: &[Round]) -> Vec<ChartDraft> {
     let mut order: Vec<usize> = (0..rounds.len()).collect();
-    few::sort(&mut order, |a, b| rounds[*a].begins() < rounds[*b].begins());
-    let mut drafts: Vec<Draft> = Vec::new();
+    small_sort::sort(&mut order, |a, b| rounds[*a].begins() < rounds[*b].begins());
+    let mut drafts: Vec<ChartDraft> = Vec::new();
     // The latest chart of chained rounds, and the time until which another round may join it.
     let mut chain: Option<(usize, Time)> = None;
     for number in order {
         let round = &rounds[number];
         let chained = round.key.is_some_and(|key| key.route.chained);
         let (at, open) = chain.filter(|(_, open)| chained && round.begins() <= *open).unwrap_or_else(|| {
-            drafts.push(Draft::default());
+            drafts.push(ChartDraft::default());
             (drafts.len() - 1, Time(0))
         });
-        let phases = (0..round.key.map_or(0, |key| key.route.phases.len())).map(Step::Phase);
-        let steps: Vec<Step> = [Step::Request, Step::Forward].into_iter().chain(phases).chain([Step::Reply]).collect();
-        let has_trips = |step: &Step| round.of(*step).next().is_some();
+        let phases = (0..round.key.map_or(0, |key| key.route.phases.len())).map(ColumnKind::Phase);
+        let steps: Vec<ColumnKind> = [ColumnKind::Request, ColumnKind::Forward].into_iter().chain(phases).chain([ColumnKind::Reply]).collect();
+        let has_trips = |step: &ColumnKind| round.of(*step).next().is_some();
         let reached = steps.iter().rposition(has_trips).unwrap_or(0);
-        for (place, step) in steps.iter().enumerate() {
+        for (index, step) in steps.iter().enumerate() {
             // An unchained round also shows the phases that it never reaches.
-            let is_due = matches!(step, Step::Phase(_)) || *step == Step::Reply && !round.requests.is_empty();
-            if has_trips(step) || (is_due && !chained && place > reached) {
+            let is_due = matches!(step, ColumnKind::Phase(_)) || *step == ColumnKind::Reply && !round.requests.is_empty();
+            if has_trips(step) || (is_due && !chained && index > reached) {
                 drafts[at].add(rounds, number, *step);
             }
         }
         if chained {
             let ends = round.trips.iter().map(|trip| after_pause(trip.departed, trip.over()));
             chain = Some((at, ends.fold(open, Time::max)));
-            let begins = |(round, step): &(usize, Step)| rounds[*round].of(*step).next().map(|trip| trip.departed);
-            few::sort(&mut drafts[at].columns, |a, b| begins(a) < begins(b));
+            let begins = |(round, step): &(usize, ColumnKind)| rounds[*round].of(*step).next().map(|trip| trip.departed);
+            small_sort::sort(&mut drafts[at].columns, |a, b| begins(a) < begins(b));
         }
     }
     drafts
 }
 
 /// The chart to show at `time`: the oldest one with messages in flight, or else the nearest.
-pub(super) fn current(drafts: &[Draft], time: Time) -> Option<usize> {
+pub(super) fn current(drafts: &[ChartDraft], time: Time) -> Option<usize> {
     let nearest = || (0..drafts.len()).min_by_key(|number| drafts[*number].distance(time));
     drafts.iter().position(|draft| draft.is_busy(time)).or_else(nearest)
 }

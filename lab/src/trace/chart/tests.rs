@@ -4,8 +4,8 @@ use quorumscope_core::types::{NodeId, Time};
 
 use super::{Chart, Charts};
 use crate::scenario::{Run, Scenario};
-use crate::trace::face::Sign;
-use crate::trace::lanes::End;
+use crate::trace::view_model::Glyph;
+use crate::trace::lanes::FlightEnd;
 use crate::trace::timeline::{MarkKind, Timeline};
 
 const PBFT: &str = include_str!("../../../../tests/scenarios/pbft-silent-primary.toml");
@@ -46,20 +46,20 @@ fn view_change_shows_crashed_primary_and_losses() {
     let change = chart(&timeline, 1_915);
     assert_eq!(counts(&change), [("view-change", 9), ("new-view", 3)]);
     assert!(change.columns.iter().all(|column| column.down == [NodeId(1)]));
-    assert_eq!(change.flights().filter(|flight| matches!(flight.end, End::Lost(..))).count(), 4);
+    assert_eq!(change.flights().filter(|flight| matches!(flight.end, FlightEnd::Lost(..))).count(), 4);
     assert_eq!(chart(&timeline, 2_050).columns[0].title, "View 1, sequence number 3: set x = 2");
 }
 
 #[test]
 fn duelling_proposers_show_rejected_accept() {
     let duel = chart(&timeline(DUEL, 200), 112);
-    let place =
+    let index =
         |phase, round| duel.columns.iter().position(|of| (of.phase, &*of.round) == (phase, round)).expect(round);
-    assert!(place("prepare", "2.n2") < place("prepare", "3.n3") && place("prepare", "3.n3") < place("accept", "2.n2"));
-    let refused = &duel.columns[place("accepted", "2.n2")];
-    assert!(refused.flights.iter().all(|flight| flight.face.sign == Some(Sign::Minus)));
-    assert_eq!(refused.hue, duel.columns[place("prepare", "4.n2")].hue, "a proposer keeps its colour");
-    assert_ne!(refused.hue, duel.columns[place("prepare", "3.n3")].hue);
+    assert!(index("prepare", "2.n2") < index("prepare", "3.n3") && index("prepare", "3.n3") < index("accept", "2.n2"));
+    let rejected = &duel.columns[index("accepted", "2.n2")];
+    assert!(rejected.flights.iter().all(|flight| flight.display.glyph == Some(Glyph::Minus)));
+    assert_eq!(rejected.hue, duel.columns[index("prepare", "4.n2")].hue, "a proposer keeps its colour");
+    assert_ne!(rejected.hue, duel.columns[index("prepare", "3.n3")].hue);
 }
 
 #[test]

@@ -60,14 +60,14 @@ impl Track {
 
 /// The transition of a track's item into a phase.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Step {
+pub(crate) struct PhaseStep {
     pub(crate) track: &'static Track,
     pub(crate) term: Term,
     pub(crate) number: u64,
     pub(crate) phase: usize,
 }
 
-impl Step {
+impl PhaseStep {
     fn of(record: &Record) -> Option<Self> {
         match record.body {
             Body::Decided { index, .. } => {
@@ -87,9 +87,9 @@ impl Step {
 pub(super) fn rounds<'a>(records: impl Iterator<Item = &'a Record>, from: Time) -> Vec<Round> {
     /// A step advances only this many of the newest rounds. Older ones are complete or stuck.
     const OPEN: usize = 64;
-    let mut known: Vec<(Step, Round)> = Vec::new();
+    let mut known: Vec<(PhaseStep, Round)> = Vec::new();
     for record in records {
-        let Some(step) = Step::of(record) else { continue };
+        let Some(step) = PhaseStep::of(record) else { continue };
         let phase = step.track.phases.get(step.phase).map(|name| Phase { name, from: record.at, to: None });
         if step.phase == 0 {
             if !(step.track.begun_by_all && known.iter().any(|(item, _)| step.covers(item))) {

@@ -3,7 +3,7 @@
 use quorumscope_core::record::Body;
 use quorumscope_core::types::{NodeId, Time};
 
-use super::{End, Lanes};
+use super::{FlightEnd, Lanes};
 use crate::scenario::{Run, Scenario};
 use crate::trace::timeline::Timeline;
 use crate::view::Liveness;
@@ -31,26 +31,26 @@ fn message_outcomes_match_records() {
     for toml in [PBFT, HYBRID, HOTSTUFF, RAFT] {
         let mut timeline = timeline(toml, 2_000);
         let lanes = lanes(&mut timeline, 0, 2_000);
-        assert_eq!(lanes.left_out, 0);
+        assert_eq!(lanes.omitted, 0);
         let records = || (0..timeline.len()).filter_map(|position| timeline.record(position));
         let (mut arrived, mut lost) = (0, 0);
         for flight in &lanes.flights {
             let is_end = |body: &Body| match (flight.end, body) {
-                (End::Arrived(_), Body::Delivered { message }) => *message == flight.key.0,
-                (End::Lost(_, reason), Body::Dropped { message, reason: why }) => {
+                (FlightEnd::Arrived(_), Body::Delivered { message }) => *message == flight.key.0,
+                (FlightEnd::Lost(_, reason), Body::Dropped { message, reason: why }) => {
                     *message == flight.key.0 && reason == *why
                 }
                 _ => false,
             };
             match flight.end {
-                End::Arrived(at) | End::Lost(at, _) => {
+                FlightEnd::Arrived(at) | FlightEnd::Lost(at, _) => {
                     assert!(at >= flight.departed);
                     assert!(records().any(|record| record.at == at && is_end(&record.body)), "{flight:?}");
                 }
-                End::OnItsWay(arrives) => assert!(arrives.is_none_or(|at| at >= Time(2_000_000)), "{flight:?}"),
+                FlightEnd::InFlight(arrives) => assert!(arrives.is_none_or(|at| at >= Time(2_000_000)), "{flight:?}"),
             }
-            arrived += u32::from(matches!(flight.end, End::Arrived(_)));
-            lost += u32::from(matches!(flight.end, End::Lost(..)));
+            arrived += u32::from(matches!(flight.end, FlightEnd::Arrived(_)));
+            lost += u32::from(matches!(flight.end, FlightEnd::Lost(..)));
         }
         let count = |is: &dyn Fn(&Body) -> bool| records().filter(|record| is(&record.body)).count() as u32;
         assert_eq!(arrived, count(&|body| matches!(body, Body::Delivered { .. })));
@@ -67,8 +67,8 @@ fn window_includes_messages_sent_before_it() {
         let part = lanes(&mut timeline, from, from + 50).flights;
         for flight in &all {
             let over = match flight.end {
-                End::Arrived(at) | End::Lost(at, _) => at,
-                End::OnItsWay(_) => Time(u64::MAX),
+                FlightEnd::Arrived(at) | FlightEnd::Lost(at, _) => at,
+                FlightEnd::InFlight(_) => Time(u64::MAX),
             };
             let inside = flight.departed <= Time((from + 50) * 1_000) && over >= Time(from * 1_000);
             assert_eq!(inside, part.iter().any(|known| known.key == flight.key), "{from}: {flight:?}");
@@ -81,7 +81,7 @@ fn crash_and_restart_split_node_lane() {
     let mut timeline = timeline(HYBRID, 4_400);
     let lanes = lanes(&mut timeline, 900, 4_400);
     let of_n1: Vec<(Liveness, u64)> = lanes
-        .stretches
+        .intervals
         .iter()
         .filter(|stretch| stretch.node == NodeId(1))
         .map(|stretch| (stretch.state.liveness, stretch.from.0 / 1_000))
@@ -89,7 +89,7 @@ fn crash_and_restart_split_node_lane() {
     let crash = of_n1.iter().find(|(liveness, _)| *liveness == Liveness::Crashed);
     assert_eq!(crash, Some(&(Liveness::Crashed, 1_000)), "{of_n1:?}");
     assert!(of_n1.contains(&(Liveness::Up, 4_000)), "{of_n1:?}");
-    for pair in lanes.stretches.iter().filter(|stretch| stretch.node == NodeId(1)).collect::<Vec<_>>().windows(2) {
+    for pair in lanes.intervals.iter().filter(|stretch| stretch.node == NodeId(1)).collect::<Vec<_>>().windows(2) {
         assert_eq!(pair[0].to, Some(pair[1].from), "a lane has no gaps");
     }
 }

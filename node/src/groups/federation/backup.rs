@@ -9,30 +9,30 @@ use quorumscope_federation::data::DataGroup;
 use quorumscope_federation::rules::Rules;
 
 use super::{CLUSTER, DATA, EventLoop, GROUPS, PROGRAMS, Programs, Replica, disk, genesis, regions};
-use crate::groups::backup::{self, Copied};
+use crate::groups::backup::{self, StateCopy};
 use crate::groups::{GroupId, format};
 use crate::net::peers::Peers;
 use crate::node::DaemonError;
-use crate::setup::backup::groups::{Level, Part, Saved};
+use crate::setup::backup::groups::{Level, LevelBackup, GroupsBackup};
 use crate::setup::config::{NodeConfig, Role};
 
 /// The groups in the order in which a backup must copy them.
-pub(crate) const COPIED: [GroupId; 3] = [DATA, CLUSTER, PROGRAMS];
+pub(crate) const COPY_ORDER: [GroupId; 3] = [DATA, CLUSTER, PROGRAMS];
 
 /// The applied state of one of this node's replicas.
-pub(crate) struct Taken(Copied<Replica>);
+pub(crate) struct ReplicaCopy(StateCopy<Replica>);
 
 impl EventLoop {
     /// Returns `None` while the replica is installing a snapshot.
-    pub(crate) fn copy(&self, group: GroupId) -> Option<Taken> {
-        self.groups.get(group)?.copy().map(Taken)
+    pub(crate) fn copy(&self, group: GroupId) -> Option<ReplicaCopy> {
+        self.groups.get(group)?.copy().map(ReplicaCopy)
     }
 }
 
-/// Builds a backup from copies in the order of [`COPIED`]. Blocks. Returns `None` if a state
+/// Builds a backup from copies in the order of [`COPY_ORDER`]. Blocks. Returns `None` if a state
 /// machine cannot decode its own snapshot.
-pub(crate) fn save(config: &NodeConfig, peers: &Peers, copies: Vec<Taken>) -> Option<Saved> {
-    let made: Option<Vec<_>> = copies.into_iter().map(|copy| copy.0.make()).collect();
+pub(crate) fn save(config: &NodeConfig, peers: &Peers, copies: Vec<ReplicaCopy>) -> Option<GroupsBackup> {
+    let made: Option<Vec<_>> = copies.into_iter().map(|copy| copy.0.build_snapshot()).collect();
     let [data, cluster, programs] = made?.try_into().ok()?;
     let agents = backup::read(blank(config).ok()?, &cluster).ok()?.state().own_agents().count() as u64;
     let (level, regions, peers) = (level(config), &config.cluster.regions, peers.list());
@@ -41,24 +41,24 @@ pub(crate) fn save(config: &NodeConfig, peers: &Peers, copies: Vec<Taken>) -> Op
         (name.clone(), nodes.filter_map(|peer| peer.api.clone()).collect())
     };
     let lacking = regions.gateways().zip(&regions.0).filter(|_| level == Level::Global).map(region).collect();
-    Some(Saved::Federation { parts: vec![Part { level, agents, groups: [cluster, data, programs] }], lacking })
+    Some(GroupsBackup::Federation { parts: vec![LevelBackup { level, agents, groups: [cluster, data, programs] }], lacking })
 }
 
 /// Formats a node's data directory from a backup. Non-voters, and levels missing from the backup, start empty.
-pub(crate) fn restore(config: &NodeConfig, parts: &[Part]) -> Result<(), DaemonError> {
+pub(crate) fn restore(config: &NodeConfig, parts: &[LevelBackup]) -> Result<(), DaemonError> {
     let (own, voters) = (level(config), config.cluster.with_role(Role::Voter));
     // A federation without regions can also restore the backup of a single region.
     let part = parts.iter().find(|part| part.level == own || own == Level::Whole);
     let firsts = match part.filter(|_| voters.contains(&config.node.id)) {
-        Some(part) => first_snapshots(config, part)?.map(Some),
+        Some(part) => initial_snapshots(config, part)?.map(Some),
         None => [None, None, None],
     };
     let genesis = genesis(config)?.id();
     let stores = GROUPS.into_iter().zip(firsts);
-    Ok(format::all(stores.map(|((_, name), first)| (disk(config, name, genesis), voters.clone(), first)))?)
+    Ok(format::format_all(stores.map(|((_, name), first)| (disk(config, name, genesis), voters.clone(), first)))?)
 }
 
-fn first_snapshots(config: &NodeConfig, part: &Part) -> Result<[Snapshot; 3], DaemonError> {
+fn initial_snapshots(config: &NodeConfig, part: &LevelBackup) -> Result<[Snapshot; 3], DaemonError> {
     let ([saved_cluster, saved_data, saved_programs], mut cluster) = (&part.groups, blank(config)?);
     let mut data = backup::read(DataGroup::new(Rules::default()), saved_data)?;
     let programs = backup::read(Programs::default(), saved_programs)?;
@@ -66,14 +66,14 @@ fn first_snapshots(config: &NodeConfig, part: &Part) -> Result<[Snapshot; 3], Da
     join(old.state(), &mut cluster, &mut data).map_err(|_| backup::damaged())?;
     let voters = || config.cluster.with_role(Role::Voter);
     Ok([
-        backup::first_snapshot(saved_cluster, &cluster, voters()),
-        backup::first_snapshot(saved_data, &data, voters()),
-        backup::first_snapshot(saved_programs, &programs, voters()),
+        backup::initial_snapshot(saved_cluster, &cluster, voters()),
+        backup::initial_snapshot(saved_data, &data, voters()),
+        backup::initial_snapshot(saved_programs, &programs, voters()),
     ])
 }
 
 fn blank(config: &NodeConfig) -> Result<ClusterGroup, DaemonError> {
-    Ok(regions::on_its_level(ClusterGroup::new(&genesis(config)?, Rules::default()), config))
+    Ok(regions::configure_level(ClusterGroup::new(&genesis(config)?, Rules::default()), config))
 }
 
 fn level(config: &NodeConfig) -> Level {

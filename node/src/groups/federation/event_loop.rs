@@ -9,14 +9,14 @@ use bytes::Bytes;
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::protocol::{self, Outcome, ReadRequest};
 use quorumscope_core::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumber, TimeDelta};
-use quorumscope_federation::cluster::{Cluster, Decision};
+use quorumscope_federation::cluster::{ClusterState, Decision};
 use quorumscope_federation::data::DataGroup;
-use quorumscope_federation::node::{Event, Group, Node, Request};
-use quorumscope_federation::process::{Answered, Input, Output, Process};
+use quorumscope_federation::node::{Event, Group, AgentHost, Request};
+use quorumscope_federation::process::{CallResult, Input, Output, Process};
 use quorumscope_federation::types::{AgentId, Seq, decode};
 use tokio::sync::{mpsc, oneshot};
 
-use super::platform::{Native, Site, id_of};
+use super::platform::{NativePlatform, NodeContext, id_of};
 use super::{CLUSTER, DATA, Replica};
 use crate::groups::{self, GroupId, Groups};
 use crate::os::clock::Clock;
@@ -25,7 +25,7 @@ use crate::os::clock::Clock;
 const CONTROL_QUEUE: usize = 4_096;
 
 /// Interval between checks for abandoned requests.
-const SWEEP_EVERY: TimeDelta = TimeDelta::from_millis(200);
+const SWEEP_INTERVAL: TimeDelta = TimeDelta::from_millis(200);
 
 type Control = Box<dyn FnOnce(&mut EventLoop) + Send>;
 
@@ -38,11 +38,11 @@ pub(crate) struct EventLoop {
     pub(crate) clock: Clock,
     pub(super) process: Process,
     pub(super) groups: Groups<Replica>,
-    pub(super) site: Site,
+    pub(super) site: NodeContext,
     /// Client calls that are waiting for a response from an agent's host.
-    pub(super) calls: BTreeMap<(ClientId, RequestNumber), oneshot::Sender<Answered>>,
+    pub(super) calls: BTreeMap<(ClientId, RequestNumber), oneshot::Sender<CallResult>>,
     /// The API's pending commands and reads, and the last request number used.
-    asked: (BTreeMap<RequestNumber, oneshot::Sender<Outcome>>, u64),
+    pending: (BTreeMap<RequestNumber, oneshot::Sender<Outcome>>, u64),
     /// Scratch buffer, reused across steps to avoid allocations.
     outputs: Vec<Output>,
     next_sweep: MonoTime,
@@ -68,25 +68,25 @@ impl EventLoop {
         clock: Clock,
         process: Process,
         mut groups: Groups<Replica>,
-        site: Site,
+        site: NodeContext,
     ) -> (Handle, impl Future<Output = String>) {
         // These nodes' clocks also determine the groups' time.
         groups.admit_only(process.voters().to_vec());
         let (control, controls) = mpsc::channel(CONTROL_QUEUE);
         let (calls, asked, outputs, next_sweep, failure) = Default::default();
-        let event_loop = Self { clock, process, groups, site, calls, asked, outputs, next_sweep, failure };
+        let event_loop = Self { clock, process, groups, site, calls, pending: asked, outputs, next_sweep, failure };
         (Handle(control), event_loop.run(controls))
     }
 
     /// This node's agent host.
-    pub(crate) fn node(&self) -> &Node {
+    pub(crate) fn node(&self) -> &AgentHost {
         self.process.node()
     }
 
     /// The local replica of the cluster group's state. `None` unless this node is a voter.
-    pub(crate) fn cluster(&self) -> Option<&Cluster> {
+    pub(crate) fn cluster(&self) -> Option<&ClusterState> {
         let Replica::Cluster(group, _) = self.groups.get(CLUSTER)?.machine() else { return None };
-        self.votes().then(|| group.state())
+        self.is_voter().then(|| group.state())
     }
 
     /// The most recent decisions about an agent that this replica has applied.
@@ -116,36 +116,36 @@ impl EventLoop {
 
     /// Proposes an operator command to a group. If `command` is `None`, performs an empty linearizable read.
     pub(crate) fn ask(&mut self, group: GroupId, command: Option<Bytes>) -> oneshot::Receiver<Outcome> {
-        self.asked.1 += 1;
-        let (client, number, (answer, outcome)) = (ClientId::OPERATOR, RequestNumber(self.asked.1), oneshot::channel());
+        self.pending.1 += 1;
+        let (client, number, (response, outcome)) = (ClientId::OPERATOR, RequestNumber(self.pending.1), oneshot::channel());
         let input = match command {
             Some(command) => protocol::Input::Propose(vec![Proposal::new(client, number, command)]),
             None => protocol::Input::Read(vec![ReadRequest::linearizable(client, number, Bytes::new())]),
         };
         if self.groups.submit(group, input) {
-            self.asked.0.insert(number, answer);
+            self.pending.0.insert(number, response);
         }
         outcome
     }
 
     /// Retries a request until a host responds or the receiver is dropped. Replaces a pending call
     /// with the same number.
-    pub(crate) fn call(&mut self, request: Request, takes_stale: bool) -> oneshot::Receiver<Answered> {
-        let (answer, answered) = oneshot::channel();
-        self.calls.insert((request.client, request.number), answer);
+    pub(crate) fn call(&mut self, request: Request, takes_stale: bool) -> oneshot::Receiver<CallResult> {
+        let (response, answered) = oneshot::channel();
+        self.calls.insert((request.client, request.number), response);
         self.step(Input::Call { request, takes_stale });
         answered
     }
 
-    pub(super) fn platform(&self) -> Native<'_> {
-        Native(&self.groups, &self.site)
+    pub(super) fn platform(&self) -> NativePlatform<'_> {
+        NativePlatform(&self.groups, &self.site)
     }
 
     /// Passes one input to the process and executes its output.
     pub(super) fn step(&mut self, input: Input) {
         let mut outputs = std::mem::take(&mut self.outputs);
-        self.process.step(self.clock.now(), input, &Native(&self.groups, &self.site), &mut outputs);
-        outputs.drain(..).for_each(|output| self.carry_out(output));
+        self.process.step(self.clock.now(), input, &NativePlatform(&self.groups, &self.site), &mut outputs);
+        outputs.drain(..).for_each(|output| self.handle_outputs(output));
         self.outputs = outputs;
     }
 
@@ -173,16 +173,16 @@ impl EventLoop {
             groups::Event::Message(from, bytes) => {
                 decode(&bytes).into_iter().for_each(|packet| self.step(Input::Packet(from, packet)));
             }
-            groups::Event::Answer(_, ClientId::OPERATOR, number, outcome) => {
+            groups::Event::Response(_, ClientId::OPERATOR, number, outcome) => {
                 // The client may have disconnected.
-                drop(self.asked.0.remove(&number).map(|answer| answer.send(outcome)));
+                drop(self.pending.0.remove(&number).map(|response| response.send(outcome)));
             }
-            groups::Event::Answer(_, client, number, outcome) => self.step(Input::Answer(client, number, outcome)),
+            groups::Event::Response(_, client, number, outcome) => self.step(Input::Response(client, number, outcome)),
             groups::Event::Applied(id) => {
                 Group::ALL.get(id.0 as usize).into_iter().for_each(|group| self.step(Input::Applied(*group)));
             }
             groups::Event::Operator(..) => {}
-            groups::Event::Broken(_, fact) => self.failure = Some(fact),
+            groups::Event::Fatal(_, fact) => self.failure = Some(fact),
         }
     }
 
@@ -190,10 +190,10 @@ impl EventLoop {
     fn sweep(&mut self) {
         let now = self.clock.now().mono;
         if now >= self.next_sweep {
-            self.next_sweep = now + SWEEP_EVERY;
-            self.asked.0.retain(|_, answer| !answer.is_closed());
+            self.next_sweep = now + SWEEP_INTERVAL;
+            self.pending.0.retain(|_, response| !response.is_closed());
             let gone: Vec<_> =
-                self.calls.iter().filter(|(_, answer)| answer.is_closed()).map(|(key, _)| *key).collect();
+                self.calls.iter().filter(|(_, response)| response.is_closed()).map(|(key, _)| *key).collect();
             for (client, number) in gone {
                 self.calls.remove(&(client, number));
                 self.step(Input::Cancel(client, number));
@@ -201,16 +201,16 @@ impl EventLoop {
         }
     }
 
-    fn carry_out(&mut self, output: Output) {
+    fn handle_outputs(&mut self, output: Output) {
         match output {
             Output::Send(to, packet) => drop(self.groups.send(to, &packet)),
             Output::Submit(group, input) => drop(self.groups.submit(id_of(group), input)),
             // The client may have disconnected.
-            Output::Answered(client, number, answered) => {
-                drop(self.calls.remove(&(client, number)).map(|answer| answer.send(answered)));
+            Output::Respond(client, number, answered) => {
+                drop(self.calls.remove(&(client, number)).map(|response| response.send(answered)));
             }
             Output::Install(name, program) => self.site.installed.clone().install(name, program),
-            Output::Note(Event::Refused(refusal)) => self.failure = Some(refusal.to_string()),
+            Output::Note(Event::Rejected(rejection)) => self.failure = Some(rejection.to_string()),
             // Debug level only, because a host may start thousands of agents at once.
             Output::Note(event @ Event::Serving(..)) => tracing::debug!("{event}"),
             Output::Note(event) => tracing::info!("{event}"),

@@ -10,10 +10,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use quorumscope_core::crypto::{Ed25519Signer, Hash256, Identity};
 use quorumscope_core::types::WallTime;
-use quorumscope_federation::join::{Application, Grant, Permissions, Token};
+use quorumscope_federation::join::{JoinRequest, Grant, Permissions, Token};
 use quorumscope_federation::types::{decode, encode};
 
-use crate::os::entropy::NoEntropy;
+use crate::os::entropy::EntropyError;
 use crate::setup::config::{Capacity, Member, NodeConfig, applicant};
 use crate::setup::keys::SecretKey;
 
@@ -24,7 +24,7 @@ pub struct Invitation(Token, [u8; 32]);
 /// The text is not a valid invitation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("this is not an invitation; copy the whole line that `quorumscope federation invite` prints")]
-pub struct NotAnInvitation;
+pub struct InvalidInvitation;
 
 impl Invitation {
     /// Signs an invitation to the federation `cluster` with this node's key. It is valid until log time `expires`.
@@ -33,7 +33,7 @@ impl Invitation {
         cluster: Hash256,
         expires: WallTime,
         permissions: Permissions,
-    ) -> Result<Self, NoEntropy> {
+    ) -> Result<Self, EntropyError> {
         let (issuer, secret) = (config.node.id, SecretKey::generate()?.bytes());
         let signer = Ed25519Signer::new(Identity::Node(issuer), config.secret());
         Ok(Self(Token::issue(Grant { cluster, issuer, expires, permissions }, &signer, secret), secret))
@@ -41,12 +41,12 @@ impl Invitation {
 
     /// Builds a node's application in the form that `POST /federation/join` accepts.
     #[must_use]
-    pub fn application(&self, member: &Member, capacity: Capacity, permissions: Permissions) -> String {
+    pub fn join_request(&self, member: &Member, capacity: Capacity, permissions: Permissions) -> String {
         BASE64.encode(encode(&self.0.redeem(self.1, applicant(member, capacity, permissions))))
     }
 }
 
-pub(crate) fn read_application(text: &str) -> Option<Application> {
+pub(crate) fn parse_join_request(text: &str) -> Option<JoinRequest> {
     decode(&BASE64.decode(text).ok()?)
 }
 
@@ -57,11 +57,11 @@ impl fmt::Display for Invitation {
 }
 
 impl FromStr for Invitation {
-    type Err = NotAnInvitation;
+    type Err = InvalidInvitation;
 
-    fn from_str(text: &str) -> Result<Self, NotAnInvitation> {
+    fn from_str(text: &str) -> Result<Self, InvalidInvitation> {
         let (token, secret) =
-            BASE64.decode(text.trim()).ok().and_then(|bytes| decode(&bytes)).ok_or(NotAnInvitation)?;
+            BASE64.decode(text.trim()).ok().and_then(|bytes| decode(&bytes)).ok_or(InvalidInvitation)?;
         Ok(Self(token, secret))
     }
 }

@@ -4,36 +4,36 @@ use std::sync::Arc;
 
 use quorumscope_core::protocols::raft::Raft;
 use quorumscope_core::types::{NodeId, TimeDelta};
-use quorumscope_federation::cluster::Cluster;
+use quorumscope_federation::cluster::ClusterState;
 use quorumscope_federation::data::DataGroup;
 use quorumscope_federation::node::Group;
 use quorumscope_federation::process::{Origin, Platform, Programs};
 
-use super::programs::Installed;
+use super::programs::InstalledPrograms;
 use super::{CLUSTER, DATA, PROGRAMS, Replica, regions};
 use crate::groups::{GroupId, Groups};
 use crate::setup::config::Regions;
 
 /// The node's state outside its Raft groups.
-pub(super) struct Site {
+pub(super) struct NodeContext {
     pub(super) id: NodeId,
     pub(super) regions: Regions,
-    pub(super) installed: Arc<Installed>,
+    pub(super) installed: Arc<InstalledPrograms>,
 }
 
 /// The platform of a native process.
-pub(super) struct Native<'a>(pub(super) &'a Groups<Replica>, pub(super) &'a Site);
+pub(super) struct NativePlatform<'a>(pub(super) &'a Groups<Replica>, pub(super) &'a NodeContext);
 
 pub(super) fn id_of(group: Group) -> GroupId {
     GroupId(group as u32)
 }
 
-impl Platform for Native<'_> {
+impl Platform for NativePlatform<'_> {
     fn raft(&self, group: Group) -> Option<&Raft> {
         Some(self.0.get(id_of(group))?.raft())
     }
 
-    fn cluster(&self) -> Option<&Cluster> {
+    fn cluster(&self) -> Option<&ClusterState> {
         let Replica::Cluster(group, _) = self.0.get(CLUSTER)?.machine() else { return None };
         Some(group.state())
     }
@@ -52,7 +52,7 @@ impl Platform for Native<'_> {
         TimeDelta(self.0.disk_wait().as_micros().try_into().unwrap_or(u64::MAX))
     }
 
-    fn has_room(&self) -> bool {
+    fn has_free_space(&self) -> bool {
         self.0.admits(DATA, 0)
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use quorumscope_federation::agent::{Ran, Runtime, State, Wasm};
+use quorumscope_federation::agent::{RunResult, Runtime, State, Wasm};
 use quorumscope_federation::process::Platform as _;
 
 use super::event_loop::EventLoop;
@@ -12,18 +12,18 @@ use crate::os::lock;
 
 /// The programs that this node can run. Each uploaded one has its own runtime, so compilation blocks no requests.
 #[derive(Debug)]
-pub(super) struct Installed {
-    shipped: Wasm,
+pub(super) struct InstalledPrograms {
+    built_in: Wasm,
     uploaded: Mutex<BTreeMap<String, Arc<Wasm>>>,
 }
 
-impl Installed {
+impl InstalledPrograms {
     pub(super) fn new() -> Self {
-        Self { shipped: Wasm::shipped(), uploaded: Mutex::default() }
+        Self { built_in: Wasm::builtin(), uploaded: Mutex::default() }
     }
 
     pub(super) fn has(&self, name: &str) -> bool {
-        self.shipped.has(name) || lock(&self.uploaded).contains_key(name)
+        self.built_in.has(name) || lock(&self.uploaded).contains_key(name)
     }
 
     /// Compiles a program on another thread.
@@ -38,20 +38,20 @@ impl Installed {
     }
 }
 
-impl Runtime for Installed {
-    fn call(&self, program: &str, state: &State, request: &Bytes) -> Ran {
+impl Runtime for InstalledPrograms {
+    fn call(&self, program: &str, state: &State, request: &Bytes) -> RunResult {
         let uploaded = lock(&self.uploaded).get(program).cloned();
-        uploaded.as_deref().unwrap_or(&self.shipped).call(program, state, request)
+        uploaded.as_deref().unwrap_or(&self.built_in).call(program, state, request)
     }
 
-    fn awaits(&self, program: &str) -> bool {
+    fn is_fetching(&self, program: &str) -> bool {
         !self.has(program)
     }
 }
 
 impl EventLoop {
     /// Whether a program is built in or stored in the local replica.
-    pub(crate) fn knows_program(&self, name: &str) -> bool {
-        self.site.installed.shipped.has(name) || self.platform().programs().is_some_and(|it| it.0.contains_key(name))
+    pub(crate) fn has_program(&self, name: &str) -> bool {
+        self.site.installed.built_in.has(name) || self.platform().programs().is_some_and(|it| it.0.contains_key(name))
     }
 }

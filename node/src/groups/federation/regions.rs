@@ -2,14 +2,14 @@
 
 use quorumscope_core::types::NodeId;
 use quorumscope_federation::cluster::ClusterGroup;
-use quorumscope_federation::node::Global;
+use quorumscope_federation::node::GlobalConfig;
 use quorumscope_federation::process::{Level, Origin};
 use quorumscope_federation::topology::Timing;
 
 use crate::setup::config::{NodeConfig, Regions};
 
 /// On a gateway, configures the cluster group as the global one.
-pub(super) fn on_its_level(group: ClusterGroup, config: &NodeConfig) -> ClusterGroup {
+pub(super) fn configure_level(group: ClusterGroup, config: &NodeConfig) -> ClusterGroup {
     if config.cluster.regions.is_gateway(config.node.id) { group.of_regions() } else { group }
 }
 
@@ -17,14 +17,14 @@ pub(super) fn on_its_level(group: ClusterGroup, config: &NodeConfig) -> ClusterG
 pub(super) fn level(config: &NodeConfig) -> Level {
     let regions = &config.cluster.regions;
     match regions.gateway_of(config.node.id) {
-        None => Level::Alone,
-        Some(gateway) if gateway == config.node.id => Level::Gateway(config.cluster.voters_behind(gateway)),
+        None => Level::Standalone,
+        Some(gateway) if gateway == config.node.id => Level::Gateway(config.cluster.region_voters(gateway)),
         Some(region) => {
             // Contact the region's own gateway first. It redirects to the leader.
             let mut voters: Vec<_> = regions.gateways().collect();
             voters.sort_by_key(|voter| *voter != region);
             let (cluster_voters, data_voters) = (voters.clone(), voters.clone());
-            Level::Region(Global { region, cluster_voters, data_voters, timing: Timing::SMALL }, voters)
+            Level::Region(GlobalConfig { region, cluster_voters, data_voters, timing: Timing::SMALL }, voters)
         }
     }
 }

@@ -4,17 +4,17 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use quorumscope_core::entry::EntryRef;
-use quorumscope_core::executor::Machine;
+use quorumscope_core::executor::LogApplier;
 use quorumscope_core::machine::InvalidSnapshot;
-use quorumscope_core::protocol::Applied;
+use quorumscope_core::protocol::ApplyResult;
 use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::types::{Digest, LogIndex, WallTime};
-use quorumscope_federation::cluster::{Choice, Chore, ClusterGroup, Decision};
+use quorumscope_federation::cluster::{PlacementReason, DataTask, ClusterGroup, Decision};
 use quorumscope_federation::data::DataGroup;
 use quorumscope_federation::process::Programs;
 use quorumscope_federation::types::AgentId;
 
-use super::Decided;
+use super::DecisionCounts;
 
 /// Maximum number of decisions kept per agent.
 const MAX_REASONS: usize = 12;
@@ -24,7 +24,7 @@ const MAX_NODES: usize = 9;
 
 #[derive(Clone, Debug)]
 pub(super) enum Replica {
-    Cluster(Box<ClusterGroup>, Reasons),
+    Cluster(Box<ClusterGroup>, DecisionLog),
     Data(DataGroup),
     Programs(Programs),
 }
@@ -32,19 +32,19 @@ pub(super) enum Replica {
 /// The most recent decisions about each agent with their log indexes, and total counts. Only used for diagnostics, and
 /// not included in snapshots.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Reasons(pub(super) BTreeMap<AgentId, VecDeque<(LogIndex, Decision)>>, pub(super) Decided);
+pub(super) struct DecisionLog(pub(super) BTreeMap<AgentId, VecDeque<(LogIndex, Decision)>>, pub(super) DecisionCounts);
 
-impl Reasons {
+impl DecisionLog {
     /// Records an entry's decisions. A decision about a node is stored as the cause of the agent decisions after it.
-    fn note(&mut self, index: LogIndex, decisions: &[Decision]) {
+    fn record(&mut self, index: LogIndex, decisions: &[Decision]) {
         let mut cause: Option<&Decision> = None;
         for decision in decisions {
             let mut kept = decision.clone();
-            if let Decision::Placed { choice: Choice::Scheduled(Some(why)), .. } | Decision::Pending(_, Some(why)) =
+            if let Decision::Placed { choice: PlacementReason::Scheduled(Some(reason)), .. } | Decision::Pending(_, Some(reason)) =
                 &mut kept
             {
-                why.ranked = why.ranked.iter().copied().take(MAX_NODES).collect();
-                why.filtered = why.filtered.iter().copied().take(MAX_NODES).collect();
+                reason.ranked = reason.ranked.iter().copied().take(MAX_NODES).collect();
+                reason.filtered = reason.filtered.iter().copied().take(MAX_NODES).collect();
             }
             match *decision {
                 Decision::Placed { agent, .. }
@@ -59,7 +59,7 @@ impl Reasons {
                     reasons.push_back((index, kept));
                     reasons.drain(..reasons.len().saturating_sub(MAX_REASONS));
                 }
-                Decision::Done(Chore::Drop(agent)) | Decision::Released(agent) => drop(self.0.remove(&agent)),
+                Decision::Done(DataTask::Drop(agent)) | Decision::Released(agent) => drop(self.0.remove(&agent)),
                 Decision::Reported(..) | Decision::Done(_) => {}
                 _ => cause = Some(decision),
             }
@@ -68,7 +68,7 @@ impl Reasons {
 }
 
 impl Replica {
-    fn inner(&self) -> &dyn Machine {
+    fn inner(&self) -> &dyn LogApplier {
         match self {
             Self::Cluster(group, _) => &**group,
             Self::Data(group) => group,
@@ -77,12 +77,12 @@ impl Replica {
     }
 }
 
-impl Machine for Replica {
-    fn apply(&mut self, entry: EntryRef<'_>) -> Option<Applied> {
+impl LogApplier for Replica {
+    fn apply(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
         match self {
             Self::Cluster(group, reasons) => {
                 let applied = group.apply(entry);
-                reasons.note(entry.index, group.decisions());
+                reasons.record(entry.index, group.decisions());
                 reasons.1.count(entry, group.decisions());
                 applied
             }

@@ -9,13 +9,13 @@ use quorumscope_core::protocols::raft::{self, AppendEntries};
 use quorumscope_core::types::{Incarnation, LogIndex, NodeId, RequestNumber, Term};
 use quorumscope_federation::cluster::Command;
 use quorumscope_federation::detector::Probe;
-use quorumscope_federation::node::{Ask, Group, Message};
+use quorumscope_federation::node::{GroupRequest, Group, Message};
 use quorumscope_federation::process::{Input, Packet};
 use quorumscope_federation::types::{decode, encode};
 
 use super::*;
 use crate::setup::config::Capacity;
-use crate::setup::keys::{self, Plan};
+use crate::setup::keys::{self, ClusterPlan};
 use crate::{DiskFaults, StoreError};
 
 const VOTER: NodeId = NodeId(1);
@@ -25,14 +25,14 @@ const LEFT: NodeId = NodeId(4);
 const PING: Packet = Packet::Node(Message::Probe(Probe::Ping { origin: None }));
 
 /// A test federation in which only one node runs.
-struct Site {
-    server: Launched<Handle>,
+struct Fixture {
+    server: RunningLoop<Handle>,
     configs: Vec<NodeConfig>,
     listeners: Vec<TcpListener>,
     _dir: tempfile::TempDir,
 }
 
-impl Site {
+impl Fixture {
     async fn start() -> Self {
         let site = Self::of(VOTER).await;
         site.until(|event_loop| is_leased(event_loop).then_some(())).await;
@@ -53,7 +53,7 @@ impl Site {
             config
         };
         let agents = Some(Capacity { cpu_milli: 1_000, memory_mib: 1_000 });
-        let plan = Plan { nodes: 1, observers: 3, agents, ..Plan::default() };
+        let plan = ClusterPlan { nodes: 1, observers: 3, agents, ..ClusterPlan::default() };
         let configs: Vec<_> = keys::generate(dir.path(), &plan).unwrap().into_iter().map(load).collect();
         let config = configs[node.0 as usize - 1].clone();
         init(&config).unwrap();
@@ -62,9 +62,9 @@ impl Site {
 
     /// Resends packets over a real link from `from` to `to` until they have arrived.
     async fn send(&self, from: NodeId, to: NodeId, packets: &[Bytes]) {
-        let place = from.0 as usize - 1;
-        let listener = self.listeners[place].try_clone().unwrap();
-        let (peers, mut inbox) = Peers::on(listener, &self.configs[place], Incarnation(1));
+        let index = from.0 as usize - 1;
+        let listener = self.listeners[index].try_clone().unwrap();
+        let (peers, mut inbox) = Peers::on(listener, &self.configs[index], Incarnation(1));
         let is_ack =
             |bytes: &[u8]| matches!(decode(bytes), Some((0_u8, Packet::Node(Message::Probe(Probe::Ack { .. })))));
         let exchange = async {
@@ -126,7 +126,7 @@ fn is_leased(event_loop: &EventLoop) -> bool {
 }
 
 /// The member has no link, so a response shows up as a send failure.
-fn answers_a_probe(event_loop: &mut EventLoop) -> bool {
+fn responds_to_probe(event_loop: &mut EventLoop) -> bool {
     let failures = |it: &EventLoop| it.groups.peers().list().iter().map(|peer| peer.send_failures).sum::<u64>();
     let before = failures(event_loop);
     event_loop.step(Input::Packet(MEMBER, PING));
@@ -135,9 +135,9 @@ fn answers_a_probe(event_loop: &mut EventLoop) -> bool {
 
 #[tokio::test]
 async fn non_voter_cannot_send_operator_commands_or_lead() {
-    let site = Site::start().await;
+    let site = Fixture::start().await;
     let (start, number, bytes) = (Incarnation(1), RequestNumber(1), encode(&Command::Quarantine(MEMBER)));
-    let ask = Packet::Ask(Ask { group: Group::Cluster, start, number, read: false, bytes });
+    let ask = Packet::Ask(GroupRequest { group: Group::Cluster, start, number, read: false, bytes });
     site.send(MEMBER, VOTER, &[heartbeat(), encode(&(0_u8, ask))]).await;
     site.commit(CLUSTER, encode(&Command::Leave(LEFT))).await;
     let check = |event_loop: &mut EventLoop| {
@@ -149,7 +149,7 @@ async fn non_voter_cannot_send_operator_commands_or_lead() {
 
 #[tokio::test]
 async fn unpromoted_replica_ignores_leader_heartbeats() {
-    let site = Site::of(MEMBER).await;
+    let site = Fixture::of(MEMBER).await;
     site.send(VOTER, MEMBER, &[heartbeat()]).await;
     assert_eq!(site.with(|event_loop| event_loop.groups.get(DATA).unwrap().raft().current_term()).await, Term(0));
 }
@@ -157,7 +157,7 @@ async fn unpromoted_replica_ignores_leader_heartbeats() {
 /// The cluster group's own disk still works, so the node could otherwise keep granting leases.
 #[tokio::test]
 async fn hung_disk_stops_probe_responses_and_lease_renewal() {
-    let site = Site::start().await;
+    let site = Fixture::start().await;
     site.commit(PROGRAMS, Bytes::new()).await;
     let disk = site.with(|event_loop| event_loop.groups.get(PROGRAMS).unwrap().disk().clone()).await;
     disk.set_faults(DiskFaults { hangs: true, ..DiskFaults::default() });
@@ -166,14 +166,14 @@ async fn hung_disk_stops_probe_responses_and_lease_renewal() {
         (event_loop.groups.disk_wait() > Duration::from_secs(1) && !is_leased(event_loop)).then_some(())
     })
     .await;
-    assert!(!site.with(answers_a_probe).await);
+    assert!(!site.with(responds_to_probe).await);
     disk.set_faults(DiskFaults::default());
-    site.until(|event_loop| (is_leased(event_loop) && answers_a_probe(event_loop)).then_some(())).await;
+    site.until(|event_loop| (is_leased(event_loop) && responds_to_probe(event_loop)).then_some(())).await;
 }
 
 #[tokio::test]
 async fn store_rejects_changed_founders() {
-    let site = Site::start().await;
+    let site = Fixture::start().await;
     let mut config = site.configs[1].clone();
     init(&config).unwrap();
     config.cluster.agents = Some(Capacity { cpu_milli: 2_000, memory_mib: 1_000 });

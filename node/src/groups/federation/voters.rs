@@ -8,8 +8,8 @@ use super::event_loop::EventLoop;
 
 impl EventLoop {
     /// Whether this node is a voter in the cluster group. If not, its replicas are empty or stale.
-    pub(crate) fn votes(&self) -> bool {
-        self.process.votes(&self.platform())
+    pub(crate) fn is_voter(&self) -> bool {
+        self.process.is_voter(&self.platform())
     }
 
     /// The other voters that this node is connected to.
@@ -23,7 +23,7 @@ impl EventLoop {
     }
 
     /// Returns this node and, if it leads the cluster group, the followers that have stored the entry at `index`.
-    pub(crate) fn have_stored(&self, index: LogIndex) -> Vec<NodeId> {
+    pub(crate) fn stored_by(&self, index: LogIndex) -> Vec<NodeId> {
         let progress = self.groups.read(CLUSTER, String::new()).into_iter().flat_map(|it| it.now.status.progress);
         progress
             .filter(|follower| follower.matched >= index)

@@ -6,38 +6,38 @@
 
 use futures_util::future::try_join_all;
 use quorumscope_core::snapshot::Snapshot;
-use quorumscope_federation::shard::{self, Group, GroupId, Query, Question, Settings};
+use quorumscope_federation::shard::{self, Group, GroupId, Query, ShardRequest, Settings};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::event_loop::Control;
-use super::{Failed, Handle, disk, groups_of, voters};
-use crate::groups::backup::{self, Copied};
+use super::{RequestError, Handle, disk, groups_of, voters};
+use crate::groups::backup::{self, StateCopy};
 use crate::groups::format;
 use crate::node::DaemonError;
-use crate::setup::backup::groups::Saved;
+use crate::setup::backup::groups::GroupsBackup;
 use crate::setup::config::NodeConfig;
 
 impl Handle {
-    /// Attempts a backup. [`Failed::Moving`] means that a range move made the copies inconsistent; a retry may succeed.
-    pub(crate) async fn back_up(&self, shards: u16, deadline: Instant) -> Result<Saved, Failed> {
+    /// Attempts a backup. [`RequestError::Moving`] means that a range move made the copies inconsistent; a retry may succeed.
+    pub(crate) async fn back_up(&self, shards: u16, deadline: Instant) -> Result<GroupsBackup, RequestError> {
         let global = self.copy(GroupId::Global, deadline).await?;
         let others = try_join_all((1..=shards).map(|number| self.copy(GroupId::Shard(number), deadline))).await?;
         let save = move || {
-            let groups: Option<Vec<_>> = [global].into_iter().chain(others).map(Copied::make).collect();
-            let groups = groups.ok_or(Failed::Stopped)?;
-            let joined = join(&groups, shards).map_err(|_| Failed::Moving)?;
-            Ok(Saved::Shards { keys: joined.iter().map(|group| group.usage().keys).sum(), groups })
+            let groups: Option<Vec<_>> = [global].into_iter().chain(others).map(StateCopy::build_snapshot).collect();
+            let groups = groups.ok_or(RequestError::Stopped)?;
+            let joined = join(&groups, shards).map_err(|_| RequestError::Moving)?;
+            Ok(GroupsBackup::Shards { keys: joined.iter().map(|group| group.usage().keys).sum(), groups })
         };
-        tokio::task::spawn_blocking(save).await.map_err(|_| Failed::Stopped)?
+        tokio::task::spawn_blocking(save).await.map_err(|_| RequestError::Stopped)?
     }
 
     /// Copies the local replica. The read is a barrier: it completes once all earlier writes are applied.
-    async fn copy(&self, id: GroupId, deadline: Instant) -> Result<Copied<Group>, Failed> {
-        self.ask(|_| id, Question::Query(Query::Map), deadline).await?;
-        let (caller, answer) = oneshot::channel();
-        self.control.send(Control::Copy(id, caller)).await.map_err(|_| Failed::Stopped)?;
-        answer.await.map_err(|_| Failed::Stopped)?.ok_or(Failed::Overloaded)
+    async fn copy(&self, id: GroupId, deadline: Instant) -> Result<StateCopy<Group>, RequestError> {
+        self.request(|_| id, ShardRequest::Query(Query::Map), deadline).await?;
+        let (caller, response) = oneshot::channel();
+        self.control.send(Control::Copy(id, caller)).await.map_err(|_| RequestError::Stopped)?;
+        response.await.map_err(|_| RequestError::Stopped)?.ok_or(RequestError::Overloaded)
     }
 }
 
@@ -50,8 +50,8 @@ pub(crate) fn restore(config: &NodeConfig, saved: &[Snapshot]) -> Result<(), Dae
     groups.iter_mut().for_each(|group| group.store.restart_revisions(highest, config.cluster.revision_floor()));
     // The local group starts empty, at the global group's index and time.
     let all = groups_of(config.node.id, shards).zip(groups).zip(saved.iter().cycle());
-    Ok(format::all(all.map(|((id, group), saved)| {
-        (disk(config, id, shards), voters(config, id), Some(backup::first_snapshot(saved, &group, voters(config, id))))
+    Ok(format::format_all(all.map(|((id, group), saved)| {
+        (disk(config, id, shards), voters(config, id), Some(backup::initial_snapshot(saved, &group, voters(config, id))))
     }))?)
 }
 

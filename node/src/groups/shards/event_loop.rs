@@ -9,18 +9,18 @@ use bytes::Bytes;
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::protocol::{Input, Outcome, ReadRequest};
 use quorumscope_core::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumber, TimeDelta};
-use quorumscope_federation::shard::members::{Change, Refused};
-use quorumscope_federation::shard::{Group, GroupId, Map, MoveId};
+use quorumscope_federation::shard::members::{MemberChange, MemberChangeError};
+use quorumscope_federation::shard::{Group, GroupId, ShardMap, MoveId};
 use quorumscope_federation::types::decode;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 
-use super::handle::{Handle, Status};
-use super::keys::{Look, Shared};
-use super::members::{self, Progress, Wanted};
+use super::handle::{Handle, GroupStatus};
+use super::keys::{LocalRead, Shared};
+use super::members::{self, ChangeProgress, TargetMembers};
 use super::{groups_of, number};
-use crate::groups::backup::Copied;
+use crate::groups::backup::StateCopy;
 use crate::groups::{self, Event, Groups};
 use crate::os::clock::Clock;
 
@@ -28,11 +28,11 @@ use crate::os::clock::Clock;
 const CONTROL_QUEUE: usize = 4_096;
 
 /// Interval between checks for requests that will never get a response.
-const SWEEP: TimeDelta = TimeDelta::from_millis(50);
+const SWEEP_INTERVAL: TimeDelta = TimeDelta::from_millis(50);
 
 /// The kind of a request to a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Kind {
+pub(super) enum RequestKind {
     Read,
     Command,
     /// A command that adds data. The leader rejects it if it or too many peers are low on disk space.
@@ -40,31 +40,31 @@ pub(super) enum Kind {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Told {
+pub(super) enum GroupResponse {
     Outcome(Outcome),
     DiskFull,
 }
 
 #[derive(Debug)]
 pub(super) enum Control {
-    Ask(GroupId, Kind, Bytes, oneshot::Sender<Told>),
-    Status(oneshot::Sender<Vec<Status>>),
-    Look(Look),
-    Copy(GroupId, oneshot::Sender<Option<Copied<Group>>>),
-    Members(Change, oneshot::Sender<Result<Progress, Refused>>),
+    Request(GroupId, RequestKind, Bytes, oneshot::Sender<GroupResponse>),
+    Status(oneshot::Sender<Vec<GroupStatus>>),
+    LocalRead(LocalRead),
+    Copy(GroupId, oneshot::Sender<Option<StateCopy<Group>>>),
+    Members(MemberChange, oneshot::Sender<Result<ChangeProgress, MemberChangeError>>),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 enum Packet {
-    Ask(groups::GroupId, RequestNumber, Kind, Bytes),
-    Told(RequestNumber, Told),
-    Members(Wanted),
+    Request(groups::GroupId, RequestNumber, RequestKind, Bytes),
+    Response(RequestNumber, GroupResponse),
+    Members(TargetMembers),
 }
 
-struct Waiting {
+struct PendingCall {
     group: groups::GroupId,
     leader: NodeId,
-    caller: oneshot::Sender<Told>,
+    caller: oneshot::Sender<GroupResponse>,
 }
 
 pub(super) struct EventLoop {
@@ -73,11 +73,11 @@ pub(super) struct EventLoop {
     groups: Groups<Group>,
     handle: Handle,
     /// The global group's applied index and shard map.
-    map: watch::Sender<(LogIndex, Map)>,
+    map: watch::Sender<(LogIndex, ShardMap)>,
     /// The last request number. Starts at a random value, so that responses to a previous process match no request.
-    asked: RequestNumber,
+    last_request: RequestNumber,
     /// Pending requests. Those whose caller has given up are removed by the next sweep.
-    waiting: BTreeMap<RequestNumber, Waiting>,
+    pending: BTreeMap<RequestNumber, PendingCall>,
     movers: BTreeMap<MoveId, JoinHandle<()>>,
 }
 
@@ -91,10 +91,10 @@ impl EventLoop {
         seed: u64,
     ) -> (Handle, impl Future<Output = String>) {
         let (control, controls) = mpsc::channel(CONTROL_QUEUE);
-        let (map, seen) = watch::channel((LogIndex::ZERO, Map::new(shards)));
-        let (handle, asked) = (Handle { control, map: seen, shared: shared.into() }, RequestNumber(seed >> 12));
+        let (map, seen) = watch::channel((LogIndex::ZERO, ShardMap::new(shards)));
+        let (handle, last_request) = (Handle { control, map: seen, shared: shared.into() }, RequestNumber(seed >> 12));
         let (waiting, movers) = (BTreeMap::new(), BTreeMap::new());
-        let event_loop = Self { node, shards, groups, handle: handle.clone(), map, asked, waiting, movers };
+        let event_loop = Self { node, shards, groups, handle: handle.clone(), map, last_request, pending: waiting, movers };
         (handle, event_loop.run(controls))
     }
 
@@ -119,18 +119,18 @@ impl EventLoop {
             for event in events.drain(..) {
                 match event {
                     Event::Message(from, bytes) => self.on_packet(from, &bytes),
-                    Event::Answer(_, client, number, outcome) => {
-                        self.tell(NodeId(client.0 as u32), number, Told::Outcome(outcome));
+                    Event::Response(_, client, number, outcome) => {
+                        self.respond(NodeId(client.0 as u32), number, GroupResponse::Outcome(outcome));
                     }
-                    Event::Broken(group, fact) => return format!("group {}: {fact}", group.0),
+                    Event::Fatal(group, fact) => return format!("group {}: {fact}", group.0),
                     Event::Operator(..) | Event::Applied(_) => {}
                 }
             }
             if clock.now().mono >= sweep {
-                sweep = clock.now().mono + SWEEP;
+                sweep = clock.now().mono + SWEEP_INTERVAL;
                 self.sweep();
                 self.handle.shared.follow_format(&self.groups);
-                self.spread_members();
+                self.broadcast_members();
                 self.start_movers();
             }
         }
@@ -142,69 +142,69 @@ impl EventLoop {
 
     fn on_control(&mut self, control: Control) {
         let (group, kind, bytes, caller) = match control {
-            Control::Ask(group, kind, bytes, caller) => (number(group), kind, bytes, caller),
+            Control::Request(group, kind, bytes, caller) => (number(group), kind, bytes, caller),
             Control::Status(caller) => return drop(caller.send(self.status())),
-            Control::Look(Look(read)) => return read(&self.groups),
+            Control::LocalRead(LocalRead(read)) => return read(&self.groups),
             Control::Copy(id, caller) => {
                 return drop(caller.send(self.groups.get(number(id)).and_then(|it| it.copy())));
             }
             Control::Members(change, caller) => return drop(caller.send(members::change(&mut self.groups, &change))),
         };
-        self.asked.0 += 1;
-        let (number, refusal) = (self.asked, Told::Outcome(Outcome::NotLeader { leader: None }));
-        let Some(leader) = self.leader(group) else { return drop(caller.send(refusal)) };
-        self.waiting.insert(number, Waiting { group, leader, caller });
-        if leader == self.node || kind == Kind::Read {
+        self.last_request.0 += 1;
+        let (number, rejection) = (self.last_request, GroupResponse::Outcome(Outcome::NotLeader { leader: None }));
+        let Some(leader) = self.leader(group) else { return drop(caller.send(rejection)) };
+        self.pending.insert(number, PendingCall { group, leader, caller });
+        if leader == self.node || kind == RequestKind::Read {
             self.submit(self.node, group, number, kind, bytes);
-        } else if !self.groups.send(leader, &Packet::Ask(group, number, kind, bytes)) {
-            self.tell(self.node, number, refusal);
+        } else if !self.groups.send(leader, &Packet::Request(group, number, kind, bytes)) {
+            self.respond(self.node, number, rejection);
         }
     }
 
     fn on_packet(&mut self, from: NodeId, bytes: &[u8]) {
         match decode(bytes) {
-            Some(Packet::Ask(group, number, kind, bytes)) => self.submit(from, group, number, kind, bytes),
-            Some(Packet::Told(number, told)) => self.tell(self.node, number, told),
-            Some(Packet::Members(wanted)) => members::follow(&mut self.groups, &wanted),
+            Some(Packet::Request(group, number, kind, bytes)) => self.submit(from, group, number, kind, bytes),
+            Some(Packet::Response(number, response)) => self.respond(self.node, number, response),
+            Some(Packet::Members(wanted)) => members::reconcile(&mut self.groups, &wanted),
             None => {}
         }
     }
 
     /// Uses the requesting node's ID as the Raft client ID, so that the response can be routed back.
-    fn submit(&mut self, from: NodeId, group: groups::GroupId, number: RequestNumber, kind: Kind, bytes: Bytes) {
+    fn submit(&mut self, from: NodeId, group: groups::GroupId, number: RequestNumber, kind: RequestKind, bytes: Bytes) {
         let client = ClientId(from.0.into());
         let input = match kind {
-            Kind::Set if !self.groups.admits(group, bytes.len()) => {
-                return self.tell(from, number, Told::DiskFull);
+            RequestKind::Set if !self.groups.admits(group, bytes.len()) => {
+                return self.respond(from, number, GroupResponse::DiskFull);
             }
-            Kind::Set | Kind::Command => Input::Propose(vec![Proposal::new(client, number, bytes)]),
-            Kind::Read => Input::Read(vec![ReadRequest::linearizable(client, number, bytes)]),
+            RequestKind::Set | RequestKind::Command => Input::Propose(vec![Proposal::new(client, number, bytes)]),
+            RequestKind::Read => Input::Read(vec![ReadRequest::linearizable(client, number, bytes)]),
         };
         self.groups.submit(group, input);
     }
 
-    fn tell(&mut self, node: NodeId, number: RequestNumber, told: Told) {
+    fn respond(&mut self, node: NodeId, number: RequestNumber, response: GroupResponse) {
         if node != self.node {
-            self.groups.send(node, &Packet::Told(number, told));
-        } else if let Some(waiting) = self.waiting.remove(&number) {
+            self.groups.send(node, &Packet::Response(number, response));
+        } else if let Some(waiting) = self.pending.remove(&number) {
             // The caller may have given up.
-            drop(waiting.caller.send(told));
+            drop(waiting.caller.send(response));
         }
     }
 
     /// Fails requests to a former leader with an unknown outcome, since it may be dead. Also drops abandoned requests.
     fn sweep(&mut self) {
-        let mut waiting = std::mem::take(&mut self.waiting);
-        let is_lost = |it: &Waiting| it.caller.is_closed() || self.leader(it.group) != Some(it.leader);
+        let mut waiting = std::mem::take(&mut self.pending);
+        let is_lost = |it: &PendingCall| it.caller.is_closed() || self.leader(it.group) != Some(it.leader);
         for (_, lost) in waiting.extract_if(.., |_, it| is_lost(it)) {
-            drop(lost.caller.send(Told::Outcome(Outcome::Unknown)));
+            drop(lost.caller.send(GroupResponse::Outcome(Outcome::Unknown)));
         }
-        self.waiting = waiting;
+        self.pending = waiting;
     }
 
-    fn spread_members(&mut self) {
-        let Some((wanted, nodes)) = members::wanted(&self.groups) else { return };
-        members::follow(&mut self.groups, &wanted);
+    fn broadcast_members(&mut self) {
+        let Some((wanted, nodes)) = members::target(&self.groups) else { return };
+        members::reconcile(&mut self.groups, &wanted);
         let packet = Packet::Members(wanted);
         for node in nodes.into_iter().filter(|node| *node != self.node) {
             self.groups.send(node, &packet);
@@ -232,10 +232,10 @@ impl EventLoop {
         }
     }
 
-    fn status(&self) -> Vec<Status> {
+    fn status(&self) -> Vec<GroupStatus> {
         let of = |id: GroupId| {
             let usage = self.groups.get(number(id))?.machine().usage();
-            Some(Status { id, usage, reading: self.groups.read(number(id), id.to_string())? })
+            Some(GroupStatus { id, usage, reading: self.groups.read(number(id), id.to_string())? })
         };
         groups_of(self.node, self.shards).filter_map(of).collect()
     }

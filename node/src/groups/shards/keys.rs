@@ -7,14 +7,14 @@ use core::fmt;
 use std::sync::atomic::AtomicU8;
 use std::sync::atomic::Ordering::Relaxed;
 
-use quorumscope_core::machine::kv::{Changes, Cursor, Item, List, Page, Update, WatchError};
+use quorumscope_core::machine::kv::{ChangeBatch, Cursor, Item, ListRequest, Page, Update, WatchError};
 use quorumscope_core::types::{NodeId, RequestNumber};
-use quorumscope_federation::shard::{Across, Answer, Command, Group, GroupId, Map, Query, Question, Session, Slot};
+use quorumscope_federation::shard::{CrossShardView, ShardResponse, Command, Group, GroupId, ShardMap, Query, ShardRequest, Session, Slot};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
 use super::event_loop::Control;
-use super::{Failed, Handle, number};
+use super::{RequestError, Handle, number};
 use crate::groups::Groups;
 
 /// A key namespace.
@@ -37,11 +37,11 @@ pub(crate) struct Shared {
 }
 
 /// A closure that reads the replicas on the event loop.
-pub(super) struct Look(pub(super) Box<Reader>);
+pub(super) struct LocalRead(pub(super) Box<Reader>);
 
 type Reader = dyn FnOnce(&Groups<Group>) + Send;
 
-impl fmt::Debug for Look {
+impl fmt::Debug for LocalRead {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Look")
     }
@@ -55,15 +55,15 @@ impl Handle {
         update: Update,
         request: Option<(Session, RequestNumber)>,
         deadline: Instant,
-    ) -> Result<(GroupId, Answer), Failed> {
+    ) -> Result<(GroupId, ShardResponse), RequestError> {
         let route = self.route(scope, &update.key);
-        self.ask(route, Question::Command(Command::Update(Box::new(update), request)), deadline).await
+        self.request(route, ShardRequest::Command(Command::Update(Box::new(update), request)), deadline).await
     }
 
     /// Closes a session in the global group, in every shard group and in this node's local group.
-    pub(crate) async fn close(&self, session: Session, deadline: Instant) -> Result<(), Failed> {
+    pub(crate) async fn close(&self, session: Session, deadline: Instant) -> Result<(), RequestError> {
         let groups = [Scope::Sharded, Scope::Global, Scope::Local].into_iter().flat_map(|scope| self.groups(scope));
-        let close = |group| self.ask(move |_| group, Question::Command(Command::Close(session)), deadline);
+        let close = |group| self.request(move |_| group, ShardRequest::Command(Command::Close(session)), deadline);
         futures_util::future::join_all(groups.map(close)).await.into_iter().try_for_each(|closed| closed.map(drop))
     }
 
@@ -73,21 +73,21 @@ impl Handle {
         scope: Scope,
         key: String,
         deadline: Instant,
-    ) -> Result<(GroupId, Option<Item>), Failed> {
-        match self.ask(self.route(scope, &key), Question::Query(Query::Read(key)), deadline).await? {
-            (group, Answer::Item(item)) => Ok((group, item)),
-            _ => Err(Failed::Unknown),
+    ) -> Result<(GroupId, Option<Item>), RequestError> {
+        match self.request(self.route(scope, &key), ShardRequest::Query(Query::Read(key)), deadline).await? {
+            (group, ShardResponse::Item(item)) => Ok((group, item)),
+            _ => Err(RequestError::Unknown),
         }
     }
 
     /// Reads one page of keys. Each value has the same freshness guarantee as a get.
-    pub(crate) async fn list(&self, scope: Scope, list: List, deadline: Instant) -> Result<Page, Failed> {
-        self.settled(scope, move |across| across.list(&list), deadline).await
+    pub(crate) async fn list(&self, scope: Scope, list: ListRequest, deadline: Instant) -> Result<Page, RequestError> {
+        self.read_stable(scope, move |across| across.list(&list), deadline).await
     }
 
     /// Returns a cursor positioned after all writes acknowledged before the call.
-    pub(crate) async fn cursor(&self, scope: Scope, deadline: Instant) -> Result<Cursor, Failed> {
-        self.settled(scope, |across| across.cursor(), deadline).await
+    pub(crate) async fn cursor(&self, scope: Scope, deadline: Instant) -> Result<Cursor, RequestError> {
+        self.read_stable(scope, |across| across.cursor(), deadline).await
     }
 
     /// Waits until the cursor can advance and returns the next changes. Returns `None` if the node has stopped.
@@ -96,7 +96,7 @@ impl Handle {
         scope: Scope,
         prefix: &str,
         after: &Cursor,
-    ) -> Option<Result<Changes, WatchError>> {
+    ) -> Option<Result<ChangeBatch, WatchError>> {
         let mut applied = self.shared.applied.subscribe();
         loop {
             match self.changes_now(scope, prefix, after).await? {
@@ -119,7 +119,7 @@ impl Handle {
         }
     }
 
-    fn route(&self, scope: Scope, key: &str) -> impl Fn(&Map) -> GroupId + use<> {
+    fn route(&self, scope: Scope, key: &str) -> impl Fn(&ShardMap) -> GroupId + use<> {
         let (slot, node) = (Slot::of(key), self.shared.node);
         move |map| match scope {
             Scope::Sharded => map.group_of(slot),
@@ -129,22 +129,22 @@ impl Handle {
     }
 
     /// Runs a read barrier in each group, then retries `read` until no range move interferes.
-    async fn settled<T: Send + 'static>(
+    async fn read_stable<T: Send + 'static>(
         &self,
         scope: Scope,
-        read: impl Fn(&Across<'_>) -> Option<T> + Clone + Send + 'static,
+        read: impl Fn(&CrossShardView<'_>) -> Option<T> + Clone + Send + 'static,
         deadline: Instant,
-    ) -> Result<T, Failed> {
+    ) -> Result<T, RequestError> {
         for group in self.groups(scope) {
-            self.ask(|_| group, Question::Query(Query::Barrier), deadline).await?;
+            self.request(|_| group, ShardRequest::Query(Query::Barrier), deadline).await?;
         }
         let mut applied = self.shared.applied.subscribe();
         loop {
-            if let Some(answer) = self.look(scope, read.clone()).await.ok_or(Failed::Stopped)? {
-                return Ok(answer);
+            if let Some(response) = self.local_read(scope, read.clone()).await.ok_or(RequestError::Stopped)? {
+                return Ok(response);
             }
             let waited = timeout_at(deadline, self.until_applied(&mut applied)).await;
-            waited.map_err(|_| Failed::Moving)?.ok_or(Failed::Stopped)?;
+            waited.map_err(|_| RequestError::Moving)?.ok_or(RequestError::Stopped)?;
         }
     }
 
@@ -155,23 +155,23 @@ impl Handle {
         }
     }
 
-    async fn changes_now(&self, scope: Scope, prefix: &str, after: &Cursor) -> Option<Result<Changes, WatchError>> {
+    async fn changes_now(&self, scope: Scope, prefix: &str, after: &Cursor) -> Option<Result<ChangeBatch, WatchError>> {
         let (prefix, after) = (prefix.to_owned(), after.clone());
-        self.look(scope, move |across| across.changes(&prefix, &after)).await
+        self.local_read(scope, move |across| across.changes(&prefix, &after)).await
     }
 
-    async fn look<T: Send + 'static>(
+    async fn local_read<T: Send + 'static>(
         &self,
         scope: Scope,
-        read: impl FnOnce(&Across<'_>) -> T + Send + 'static,
+        read: impl FnOnce(&CrossShardView<'_>) -> T + Send + 'static,
     ) -> Option<T> {
-        let (ids, (caller, answer)) = (self.groups(scope), oneshot::channel());
-        let look = move |groups: &Groups<Group>| {
+        let (ids, (caller, response)) = (self.groups(scope), oneshot::channel());
+        let local_read = move |groups: &Groups<Group>| {
             let stores = ids.into_iter().filter_map(|id| groups.get(number(id))).map(|group| &group.machine().store);
-            drop(caller.send(read(&Across(stores.collect()))));
+            drop(caller.send(read(&CrossShardView(stores.collect()))));
         };
-        self.control.send(Control::Look(Look(Box::new(look)))).await.ok()?;
-        answer.await.ok()
+        self.control.send(Control::LocalRead(LocalRead(Box::new(local_read)))).await.ok()?;
+        response.await.ok()
     }
 }
 

@@ -5,31 +5,31 @@ use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::{Input, Role};
 use quorumscope_core::protocols::raft::Raft;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
-use quorumscope_federation::shard::members::{Change, Refused, Seen, Step, next_changes};
+use quorumscope_federation::shard::members::{MemberChange, MemberChangeError, GroupMembership, ChangeStep, next_changes};
 use quorumscope_federation::shard::{Group, GroupId};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
 use super::event_loop::Control;
-use super::{Failed, Handle, number};
+use super::{RequestError, Handle, number};
 use crate::groups::{self, Groups};
 
 /// The target membership for all groups, sent by the global group's leader in `term`.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Wanted {
+pub(super) struct TargetMembers {
     term: Term,
     nodes: Vec<NodeId>,
 }
 
 /// The progress of a membership change, as seen by the global group's leader.
 #[derive(Debug)]
-pub(crate) enum Progress {
+pub(crate) enum ChangeProgress {
     /// This node is not the global group's leader. Contains the leader, if known.
     NotLeader(Option<NodeId>),
     /// The global group has not committed the change yet.
-    Asked,
+    Proposed,
     /// The global group has committed the change. The other groups follow automatically.
-    Decided {
+    Committed {
         /// A commit index of the global group that includes the change.
         index: LogIndex,
         /// The members of the global group.
@@ -41,10 +41,10 @@ pub(crate) enum Progress {
 
 impl Handle {
     /// Starts a membership change unless it is already under way. Call it repeatedly to poll the progress.
-    pub(crate) async fn change(&self, change: Change) -> Result<Result<Progress, Refused>, Failed> {
-        let (caller, answer) = oneshot::channel();
-        self.control.send(Control::Members(change, caller)).await.map_err(|_| Failed::Stopped)?;
-        answer.await.map_err(|_| Failed::Stopped)
+    pub(crate) async fn change(&self, change: MemberChange) -> Result<Result<ChangeProgress, MemberChangeError>, RequestError> {
+        let (caller, response) = oneshot::channel();
+        self.control.send(Control::Members(change, caller)).await.map_err(|_| RequestError::Stopped)?;
+        response.await.map_err(|_| RequestError::Stopped)
     }
 }
 
@@ -57,48 +57,48 @@ fn replicas(groups: &Groups<Group>) -> impl Iterator<Item = (GroupId, &Raft)> {
 }
 
 /// This node and all connected peers.
-fn reached(groups: &Groups<Group>) -> Vec<NodeId> {
+fn reachable(groups: &Groups<Group>) -> Vec<NodeId> {
     groups.peers().list().into_iter().filter(|peer| peer.connected).map(|peer| peer.node).chain([groups.node]).collect()
 }
 
-pub(super) fn change(groups: &mut Groups<Group>, asked: &Change) -> Result<Progress, Refused> {
+pub(super) fn change(groups: &mut Groups<Group>, request: &MemberChange) -> Result<ChangeProgress, MemberChangeError> {
     let global = replicas(groups).next().map(|(_, raft)| raft);
     let Some(global) = global.filter(|raft| raft.role() == Role::Leader) else {
-        return Ok(Progress::NotLeader(global.and_then(|raft| raft.leader())));
+        return Ok(ChangeProgress::NotLeader(global.and_then(|raft| raft.leader())));
     };
-    let seen: Vec<_> = replicas(groups).map(|(id, raft)| Seen::of(id, raft)).collect();
-    let (reached, last) = (reached(groups), groups.peers().list().last().map_or(groups.node, |peer| peer.node));
-    match asked.step(&seen, last, |node| reached.contains(&node))? {
-        Step::Pending(pending) => {
-            return Ok(Progress::Decided {
+    let seen: Vec<_> = replicas(groups).map(|(id, raft)| GroupMembership::of(id, raft)).collect();
+    let (reached, last) = (reachable(groups), groups.peers().list().last().map_or(groups.node, |peer| peer.node));
+    match request.step(&seen, last, |node| reached.contains(&node))? {
+        ChangeStep::Pending(pending) => {
+            return Ok(ChangeProgress::Committed {
                 index: global.commit_index(),
                 members: global.membership().clone(),
                 pending,
             });
         }
-        Step::Propose(change) => _ = groups.submit(number(GroupId::Global), Input::Reconfigure(change)),
-        Step::Wait => {}
+        ChangeStep::Propose(change) => _ = groups.submit(number(GroupId::Global), Input::Reconfigure(change)),
+        ChangeStep::Wait => {}
     }
-    Ok(Progress::Asked)
+    Ok(ChangeProgress::Proposed)
 }
 
 /// If this node leads the global group and some group's membership differs, returns the target and its recipients.
 ///
 /// The recipients include removed nodes, because one of them may still lead a group.
-pub(super) fn wanted(groups: &Groups<Group>) -> Option<(Wanted, Vec<NodeId>)> {
+pub(super) fn target(groups: &Groups<Group>) -> Option<(TargetMembers, Vec<NodeId>)> {
     let (_, global) = replicas(groups).next().filter(|(_, raft)| raft.role() == Role::Leader)?;
     let nodes: Vec<_> = global.membership().members().collect();
     let differs = |raft: &Raft| raft.membership().voters != nodes || !raft.membership().learners.is_empty();
-    let is_due = replicas(groups).any(|(_, raft)| differs(raft)) && Seen::of(GroupId::Global, global).is_settled;
-    is_due.then(|| (Wanted { term: global.current_term(), nodes }, reached(groups)))
+    let is_due = replicas(groups).any(|(_, raft)| differs(raft)) && GroupMembership::of(GroupId::Global, global).is_settled;
+    is_due.then(|| (TargetMembers { term: global.current_term(), nodes }, reachable(groups)))
 }
 
 /// Moves each group that this node leads one step toward `wanted`. Ignores a target from a deposed leader.
-pub(super) fn follow(groups: &mut Groups<Group>, wanted: &Wanted) {
+pub(super) fn reconcile(groups: &mut Groups<Group>, wanted: &TargetMembers) {
     if replicas(groups).next().is_none_or(|(_, global)| wanted.term < global.current_term()) {
         return;
     }
-    let reached = reached(groups);
+    let reached = reachable(groups);
     let led = replicas(groups).filter(|(_, raft)| raft.role() == Role::Leader);
     let next = |raft: &Raft| next_changes(raft.membership(), &wanted.nodes, |node| reached.contains(&node));
     for (id, changes) in led.map(|(id, raft)| (id, next(raft))).collect::<Vec<_>>() {

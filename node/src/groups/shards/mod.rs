@@ -18,7 +18,7 @@ use quorumscope_federation::shard::members::preferred_leaders;
 use quorumscope_federation::shard::{Group, GroupId, Settings};
 use tokio::task::JoinSet;
 
-use crate::groups::{self, Groups, Launched, format};
+use crate::groups::{self, Groups, RunningLoop, format};
 use crate::net::peers::Peers;
 use crate::node::{DaemonError, settings};
 use crate::os::entropy::random_seed;
@@ -26,20 +26,20 @@ use crate::setup::config::{NodeConfig, Role};
 use crate::storage::disk::{DiskSettings, SharedLog};
 pub(crate) use backup::restore;
 use event_loop::EventLoop;
-pub(crate) use handle::{Failed, Handle, Status};
+pub(crate) use handle::{RequestError, Handle, GroupStatus};
 pub(crate) use keys::Scope;
-pub(crate) use members::Progress;
+pub(crate) use members::ChangeProgress;
 
 /// Small, because each of up to 66 stores keeps a spare segment and a reserve.
 const SEGMENT_BYTES: u64 = 4 << 20;
 
 /// Formats the data directory of a node that has never run.
 pub(crate) fn init(config: &NodeConfig, shards: u16) -> Result<(), DaemonError> {
-    Ok(format::all(groups_of(config.node.id, shards).map(|id| (disk(config, id, shards), voters(config, id), None)))?)
+    Ok(format::format_all(groups_of(config.node.id, shards).map(|id| (disk(config, id, shards), voters(config, id), None)))?)
 }
 
 /// Starts a node from its formatted data directory.
-pub(crate) async fn start(config: &NodeConfig, shards: u16) -> Result<Launched<Handle>, DaemonError> {
+pub(crate) async fn start(config: &NodeConfig, shards: u16) -> Result<RunningLoop<Handle>, DaemonError> {
     let node = config.node.id;
     let (log, stores) = SharedLog::open(groups_of(node, shards).map(|id| disk(config, id, shards)))?;
     let incarnation = stores.first().map(|(_, image)| image.incarnation).unwrap_or_default();
@@ -56,7 +56,7 @@ pub(crate) async fn start(config: &NodeConfig, shards: u16) -> Result<Launched<H
     let shared = keys::Shared::new(config.node.id, shards);
     let (handle, event_loop) = EventLoop::start(node, shards, groups, shared, random_seed()?);
     tasks.spawn(event_loop);
-    Ok(Launched { handle, tasks, listener, peers })
+    Ok(RunningLoop { handle, tasks, listener, peers })
 }
 
 /// The groups of a node. The global group comes first.

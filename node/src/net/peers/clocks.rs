@@ -10,32 +10,32 @@ use std::sync::Mutex;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
-use quorumscope_core::clocks::{Clocks, Reading, Survey, TOLERANCE};
+use quorumscope_core::clocks::{Clocks, ClockReading, ClockSurvey, TOLERANCE};
 use quorumscope_core::rules::AllOn;
 use quorumscope_core::types::{MonoTime, NodeId, Now, TimeDelta, WallTime};
 
 use super::Peers;
-use crate::os::clock::{Clock, own_now};
+use crate::os::clock::{Clock, local_now};
 use crate::os::lock;
 use crate::setup::config::ProtocolKind;
 
 /// A finding is reported once it has persisted this long. The effect of one late ping lasts half as long.
-const LASTS: TimeDelta = TimeDelta::from_secs(2);
+const REPORT_AFTER: TimeDelta = TimeDelta::from_secs(2);
 
 /// A node's view of the cluster's clocks.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ClockReport {
     /// The latest clock comparison. `None` while the node has no readings from a majority.
-    pub(crate) survey: Option<Survey>,
+    pub(crate) survey: Option<ClockSurvey>,
     /// The number of times that the local wall clock has jumped.
     pub(crate) jumps: u64,
     /// The persistent findings with their descriptions, most severe first.
-    pub(crate) findings: Vec<(Finding, String)>,
+    pub(crate) findings: Vec<(ClockFinding, String)>,
 }
 
 /// A clock problem. Variants are ordered from most to least severe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Finding {
+pub(crate) enum ClockFinding {
     /// No quorum accepts this replica's timestamps.
     Opposed,
     /// Log time is ahead of the majority's clocks.
@@ -45,18 +45,18 @@ pub(crate) enum Finding {
 }
 
 /// Clock state shared by the links and the event loop.
-pub(super) struct Time {
-    watch: Mutex<Watch>,
+pub(super) struct SharedClock {
+    monitor: Mutex<ClockMonitor>,
     /// The majority's wall clock minus the local monotonic clock, wrapping. 0 until a majority has reported.
     majority_us: AtomicU64,
 }
 
-struct Watch {
+struct ClockMonitor {
     node: NodeId,
     clocks: Clocks,
     has_resumed: bool,
     /// When each finding began, and whether it has been logged.
-    open: BTreeMap<Finding, (MonoTime, bool)>,
+    open: BTreeMap<ClockFinding, (MonoTime, bool)>,
     report: ClockReport,
 }
 
@@ -64,9 +64,9 @@ impl Peers {
     /// Sets `clock` to the time that a majority of `voters` confirms. Call it once per event loop iteration.
     ///
     /// `log_time` returns the time of the last entry in the node's store.
-    pub fn agree_on_time(&self, clock: &mut Clock, voters: &[NodeId], log_time: impl Fn() -> WallTime) {
-        let mut watch = lock(&self.shared.time.watch);
-        let now = own_now();
+    pub fn sync_clock(&self, clock: &mut Clock, voters: &[NodeId], log_time: impl Fn() -> WallTime) {
+        let mut watch = lock(&self.shared.time.monitor);
+        let now = local_now();
         if !watch.clocks.is_due(now) {
             return;
         }
@@ -84,34 +84,34 @@ impl Peers {
     /// The Unix time from the local wall clock, or from the majority if the two differ by more than the tolerance.
     #[must_use]
     pub fn wall(&self) -> WallTime {
-        let (now, offset) = (own_now(), self.shared.time.majority_us.load(Relaxed));
+        let (now, offset) = (local_now(), self.shared.time.majority_us.load(Relaxed));
         let majority = now.mono.0.wrapping_add(offset);
         if offset != 0 && majority.abs_diff(now.wall.0) > TOLERANCE.0 { WallTime(majority) } else { now.wall }
     }
 
     /// The log time that an entry would get now.
     pub(crate) fn log_time(&self) -> WallTime {
-        let agreed = lock(&self.shared.time.watch).clocks.agreed();
-        agreed.read(own_now()).wall.max(self.wall())
+        let agreed = lock(&self.shared.time.monitor).clocks.agreed();
+        agreed.read(local_now()).wall.max(self.wall())
     }
 
     pub(crate) fn clock_report(&self) -> ClockReport {
-        lock(&self.shared.time.watch).report.clone()
+        lock(&self.shared.time.monitor).report.clone()
     }
 }
 
-impl Time {
+impl SharedClock {
     pub(super) fn new(node: NodeId, protocol: ProtocolKind) -> Self {
-        Self { watch: Mutex::new(Watch::new(node, protocol, own_now())), majority_us: AtomicU64::new(0) }
+        Self { monitor: Mutex::new(ClockMonitor::new(node, protocol, local_now())), majority_us: AtomicU64::new(0) }
     }
 
-    pub(super) fn reading(&self) -> Reading {
-        lock(&self.watch).clocks.reading(own_now())
+    pub(super) fn reading(&self) -> ClockReading {
+        lock(&self.monitor).clocks.reading(local_now())
     }
 
     /// Records the clock reading from an accepted peer's hello or ping.
-    pub(super) fn hear(&self, from: NodeId, reading: Reading) {
-        lock(&self.watch).clocks.hear(own_now().mono, from, reading);
+    pub(super) fn on_reading(&self, from: NodeId, reading: ClockReading) {
+        lock(&self.monitor).clocks.on_reading(local_now().mono, from, reading);
     }
 
     /// The payload of a ping.
@@ -121,12 +121,12 @@ impl Time {
 
     pub(super) fn on_ping(&self, from: NodeId, payload: &[u8]) {
         if let Ok(reading) = postcard::from_bytes(payload) {
-            self.hear(from, reading);
+            self.on_reading(from, reading);
         }
     }
 }
 
-impl Watch {
+impl ClockMonitor {
     fn new(node: NodeId, protocol: ProtocolKind, now: Now) -> Self {
         let (open, report) = Default::default();
         let clocks = Clocks::new(node, protocol.is_byzantine(), &AllOn, now);
@@ -155,19 +155,19 @@ impl Watch {
     }
 
     /// A finding opens above the tolerance and closes below half of it, so a borderline clock is logged only once.
-    fn track(&mut self, now: MonoTime, finding: Finding, size_us: u64, text: Option<String>) {
+    fn track(&mut self, now: MonoTime, finding: ClockFinding, size_us: u64, text: Option<String>) {
         let is_logged = self.open.get(&finding).is_some_and(|(_, is_logged)| *is_logged);
         let Some(text) = text.filter(|_| is_logged || size_us > TOLERANCE.0) else {
             self.open.remove(&finding);
             return match finding {
                 _ if !is_logged => {}
-                Finding::Opposed => tracing::info!("a quorum agrees with the clock of {} again", self.node),
-                Finding::Lead => tracing::info!("the wall clocks have caught up with log time"),
-                Finding::Skew(node) => tracing::info!("the wall clock of {node} is right again"),
+                ClockFinding::Opposed => tracing::info!("a quorum agrees with the clock of {} again", self.node),
+                ClockFinding::Lead => tracing::info!("the wall clocks have caught up with log time"),
+                ClockFinding::Skew(node) => tracing::info!("the wall clock of {node} is right again"),
             };
         };
         let (since, is_logged) = self.open.entry(finding).or_insert((now, false));
-        if now - *since >= LASTS {
+        if now - *since >= REPORT_AFTER {
             if !std::mem::replace(is_logged, true) {
                 tracing::warn!("{text}");
             }
@@ -177,27 +177,27 @@ impl Watch {
 }
 
 /// Returns each possible finding with its magnitude in microseconds and, above half the tolerance, its description.
-fn measure(survey: &Survey) -> Vec<(Finding, u64, Option<String>)> {
+fn measure(survey: &ClockSurvey) -> Vec<(ClockFinding, u64, Option<String>)> {
     let opposed_us = if survey.opposed_by.is_empty() { 0 } else { u64::MAX };
     // If no majority agrees, the survey's time lies between the clocks. Treat the nearest clock as correct.
     let right = survey.skews_us.iter().map(|(_, skew_us)| *skew_us).min_by_key(|skew_us| skew_us.unsigned_abs());
     let right = right.unwrap_or_default();
     let skews =
-        survey.skews_us.iter().map(|(node, skew_us)| (Finding::Skew(*node), skew_us.abs_diff(right), *skew_us < right));
-    let all = [(Finding::Opposed, opposed_us, false), (Finding::Lead, survey.lead.0, false)].into_iter().chain(skews);
+        survey.skews_us.iter().map(|(node, skew_us)| (ClockFinding::Skew(*node), skew_us.abs_diff(right), *skew_us < right));
+    let all = [(ClockFinding::Opposed, opposed_us, false), (ClockFinding::Lead, survey.lead.0, false)].into_iter().chain(skews);
     let sentence = |finding, size_us, is_behind| match finding {
-        Finding::Opposed => {
+        ClockFinding::Opposed => {
             let names: Vec<_> = survey.opposed_by.iter().map(NodeId::to_string).collect();
             format!(
                 "{} report a later time, so no quorum accepts this node's timestamps; synchronize all wall clocks",
                 names.join(", ")
             )
         }
-        Finding::Lead => format!(
+        ClockFinding::Lead => format!(
             "log time is {} ahead of the majority's wall clocks; it runs 10% slower until they catch up",
             seconds(size_us)
         ),
-        Finding::Skew(node) => {
+        ClockFinding::Skew(node) => {
             let way = if is_behind { "behind" } else { "ahead of" };
             format!("the wall clock of {node} is {} {way} the majority's; synchronize it", seconds(size_us))
         }
@@ -220,17 +220,17 @@ mod tests {
     const DAY: u64 = 86_400;
 
     /// Simulates second `at` on n1, with each clock ahead by the given number of seconds. Returns the findings.
-    fn second(watch: &mut Watch, at: u64, ahead: [u64; 3]) -> Vec<String> {
+    fn second(watch: &mut ClockMonitor, at: u64, ahead: [u64; 3]) -> Vec<String> {
         let wall = |node: usize| WallTime(0) + TimeDelta::from_secs(DAY + at + ahead[node]);
         let now = Now { mono: MonoTime(0) + TimeDelta::from_secs(at), wall: wall(0) };
         let floor = watch.clocks.reading(now).floor;
-        (1..3).for_each(|node| watch.clocks.hear(now.mono, VOTERS[node], Reading { wall: wall(node), floor }));
+        (1..3).for_each(|node| watch.clocks.on_reading(now.mono, VOTERS[node], ClockReading { wall: wall(node), floor }));
         watch.review(now, &VOTERS, &WallTime::default);
         watch.report.findings.iter().map(|(_, text)| text.clone()).collect()
     }
 
-    fn watch() -> Watch {
-        Watch::new(
+    fn watch() -> ClockMonitor {
+        ClockMonitor::new(
             VOTERS[0],
             ProtocolKind::Raft,
             Now { mono: MonoTime(0), wall: WallTime(0) + TimeDelta::from_secs(DAY) },
@@ -261,7 +261,7 @@ mod tests {
     fn correct_clock_is_not_blamed_without_majority() {
         let skews_us = vec![(VOTERS[0], 2_200_000), (VOTERS[1], -3_597_800_000)];
         let named: Vec<_> =
-            measure(&Survey { skews_us, ..Survey::default() }).into_iter().filter_map(|it| it.2).collect();
+            measure(&ClockSurvey { skews_us, ..ClockSurvey::default() }).into_iter().filter_map(|it| it.2).collect();
         assert_eq!(named, ["the wall clock of n2 is 3600.0 s behind the majority's; synchronize it"]);
     }
 }

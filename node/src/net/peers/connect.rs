@@ -17,8 +17,8 @@ use tokio_tungstenite::tungstenite::{self, Message};
 use tokio_tungstenite::{accept_async_with_config, client_async_with_config};
 
 use super::Shared;
-use super::hello::{EXPORTER_LABEL, Hello, Refusal, Session};
-use super::link::{self, Link, Socket};
+use super::hello::{EXPORTER_LABEL, Hello, HelloRejection, TlsSession};
+use super::link::{self, PeerLink, Socket};
 use crate::setup::tls::{self, ServerName, TlsAcceptor, TlsConnector};
 
 /// Maximum number of concurrent inbound handshakes. A new one evicts the oldest, so idle
@@ -32,34 +32,34 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Bounds of the exponential reconnect backoff. Jitter scales each delay to between 50 % and 100 %.
-const FIRST_PAUSE: Duration = Duration::from_millis(20);
-const LONGEST_PAUSE: Duration = Duration::from_millis(500);
+const MIN_BACKOFF: Duration = Duration::from_millis(20);
+const MAX_BACKOFF: Duration = Duration::from_millis(500);
 
 /// The reason that a handshake failed.
 #[derive(Debug)]
-pub(super) enum Failure {
+pub(super) enum HandshakeError {
     /// The connection was lost. This is common, and the next attempt may succeed.
     Lost,
     /// One side rejected the handshake. Includes the peer's ID if it was authenticated.
-    Refused(Option<NodeId>, String),
+    Rejected(Option<NodeId>, String),
 }
 
-impl From<io::Error> for Failure {
+impl From<io::Error> for HandshakeError {
     fn from(error: io::Error) -> Self {
         error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>()).map_or(Self::Lost, Self::tls)
     }
 }
 
-impl From<tungstenite::Error> for Failure {
+impl From<tungstenite::Error> for HandshakeError {
     fn from(error: tungstenite::Error) -> Self {
         if let tungstenite::Error::Io(error) = error { error.into() } else { Self::Lost }
     }
 }
 
-impl Failure {
+impl HandshakeError {
     fn tls(error: &rustls::Error) -> Self {
         let fix = "check the peer address, and that both ends have certificates from this cluster's ca.crt";
-        Self::Refused(None, format!("TLS failed ({error}); {fix}"))
+        Self::Rejected(None, format!("TLS failed ({error}); {fix}"))
     }
 }
 
@@ -78,7 +78,7 @@ pub(super) async fn accept(shared: Arc<Shared>, listener: TcpListener) {
             accepted = listener.accept() => {
                 // The process is out of file descriptors, or the client has disconnected.
                 let Ok((stream, address)) = accepted else {
-                    sleep(FIRST_PAUSE).await;
+                    sleep(MIN_BACKOFF).await;
                     continue;
                 };
                 oldest_first.retain(|task| !task.is_finished());
@@ -87,7 +87,7 @@ pub(super) async fn accept(shared: Arc<Shared>, listener: TcpListener) {
                 }
                 let shared = Arc::clone(&shared);
                 oldest_first.push_back(handshakes.spawn(async move {
-                    handshake(&shared, answer(&shared.acceptor, stream), None, &address.to_string()).await
+                    handshake(&shared, open_inbound(&shared.acceptor, stream), None, &address.to_string()).await
                 }));
                 // An aborted task closes its socket only when it is next scheduled.
                 tokio::task::yield_now().await;
@@ -99,90 +99,90 @@ pub(super) async fn accept(shared: Arc<Shared>, listener: TcpListener) {
 pub(super) async fn dial(shared: Arc<Shared>, node: NodeId, address: String) {
     let redial = shared.table().redial(node);
     let name = tls::node_name(node, shared.hello.cluster);
-    let mut pause = FIRST_PAUSE;
+    let mut pause = MIN_BACKOFF;
     loop {
         let attempt = async {
             let stream = timeout(CONNECT_TIMEOUT, TcpStream::connect(&address)).await.ok()?.ok()?;
-            handshake(&shared, call(&shared.connector, stream, &name), Some(node), &address).await
+            handshake(&shared, open_outbound(&shared.connector, stream, &name), Some(node), &address).await
         };
         // An attempt can hang on a host that was down. Meanwhile, traffic uses the link that the peer dials.
         if let Some((socket, hello)) = attempt.await {
             let opened = Instant::now();
             serve(Arc::clone(&shared), socket, hello, true).await;
-            if opened.elapsed() > LONGEST_PAUSE {
-                pause = FIRST_PAUSE;
+            if opened.elapsed() > MAX_BACKOFF {
+                pause = MIN_BACKOFF;
             }
         }
         let thousandths = 500 + crate::os::entropy::random_seed().map_or(0, |seed| (seed % 500) as u32);
         let _ = timeout(pause * thousandths / 1000, redial.notified()).await;
-        pause = (pause * 2).min(LONGEST_PAUSE);
+        pause = (pause * 2).min(MAX_BACKOFF);
     }
 }
 
-pub(super) async fn call(
+pub(super) async fn open_outbound(
     connector: &TlsConnector,
     stream: TcpStream,
     name: &str,
-) -> Result<(Socket, Session), Failure> {
-    let server = ServerName::try_from(name.to_owned()).map_err(|_| Failure::Lost)?;
+) -> Result<(Socket, TlsSession), HandshakeError> {
+    let server = ServerName::try_from(name.to_owned()).map_err(|_| HandshakeError::Lost)?;
     let stream = connector.connect(server, link::transport(stream)?).await?;
     let session = session(stream.get_ref().1)?;
     let (socket, _) = client_async_with_config(format!("wss://{name}/"), stream.into(), Some(link::settings())).await?;
     Ok((socket, session))
 }
 
-async fn answer(acceptor: &TlsAcceptor, stream: TcpStream) -> Result<(Socket, Session), Failure> {
+async fn open_inbound(acceptor: &TlsAcceptor, stream: TcpStream) -> Result<(Socket, TlsSession), HandshakeError> {
     let stream = acceptor.accept(link::transport(stream)?).await?;
     let session = session(stream.get_ref().1)?;
     Ok((accept_async_with_config(stream.into(), Some(link::settings())).await?, session))
 }
 
-fn session<Side>(tls: &ConnectionCommon<Side>) -> Result<Session, Failure> {
-    let nonce = tls.export_keying_material([0; 32], EXPORTER_LABEL, None).map_err(|error| Failure::tls(&error))?;
-    let certificate = tls.peer_certificates().and_then(<[_]>::first).ok_or(Failure::Lost)?;
-    Ok(Session { nonce, certificate: certificate.clone().into_owned() })
+fn session<Side>(tls: &ConnectionCommon<Side>) -> Result<TlsSession, HandshakeError> {
+    let nonce = tls.export_keying_material([0; 32], EXPORTER_LABEL, None).map_err(|error| HandshakeError::tls(&error))?;
+    let certificate = tls.peer_certificates().and_then(<[_]>::first).ok_or(HandshakeError::Lost)?;
+    Ok(TlsSession { nonce, certificate: certificate.clone().into_owned() })
 }
 
 /// Runs the handshake with a timeout and records any rejection.
 async fn handshake(
     shared: &Shared,
-    open: impl Future<Output = Result<(Socket, Session), Failure>>,
+    open: impl Future<Output = Result<(Socket, TlsSession), HandshakeError>>,
     dialled: Option<NodeId>,
     address: &str,
 ) -> Option<(Socket, Hello)> {
     let whole = async {
         let (mut socket, session) = open.await?;
-        let hello = greet(shared, &mut socket, &session, dialled).await?;
+        let hello = exchange_hellos(shared, &mut socket, &session, dialled).await?;
         Ok((socket, hello))
     };
     match timeout(HANDSHAKE_TIMEOUT, whole).await.ok()? {
         Ok(greeted) => return Some(greeted),
-        Err(Failure::Refused(node, reason)) => shared.table().refused(dialled.or(node), address, reason),
-        Err(Failure::Lost) => {}
+        Err(HandshakeError::Rejected(node, reason)) => shared.table().on_rejected(dialled.or(node), address, reason),
+        Err(HandshakeError::Lost) => {}
     }
     None
 }
 
-async fn greet(
+async fn exchange_hellos(
     shared: &Shared,
     socket: &mut Socket,
-    session: &Session,
+    session: &TlsSession,
     dialled: Option<NodeId>,
-) -> Result<Hello, Failure> {
+) -> Result<Hello, HandshakeError> {
     let own = &Hello { clock: Some(shared.time.reading()), ..shared.hello.clone() };
     let theirs = exchange(socket, own.seal(shared.config.key(), &session.nonce)).await?;
     let opened = Hello::open(&theirs, session, own.cluster);
     let node = opened.as_ref().ok().map(|(hello, _)| hello.node);
-    let judged = opened.and_then(|(hello, key)| judge(shared, &hello, key, dialled).map(|()| hello));
+    let judged = opened.and_then(|(hello, key)| check_hello(shared, &hello, key, dialled).map(|()| hello));
     // Both sides read before closing. Closing with unread data resets the connection, which would lose the verdict.
     let verdict = serde_json::to_vec(&judged.as_ref().err()).expect("numbers and text always serialize");
-    let answer = exchange(socket, verdict).await;
-    let hello = judged.map_err(|refusal| {
+    let response = exchange(socket, verdict).await;
+    let hello = judged.map_err(|rejection| {
         let other = node.or(dialled).map_or("the other end".into(), |node| node.to_string());
-        Failure::Refused(node, format!("{} rejects {other}: {refusal}", own.node))
+        HandshakeError::Rejected(node, format!("{} rejects {other}: {rejection}", own.node))
     })?;
-    match serde_json::from_slice::<Option<Refusal>>(&answer?).unwrap_or(Some(Refusal::Unknown)) {
-        Some(refusal) => Err(Failure::Refused(node, format!("{} rejects {}: {refusal}", hello.node, own.node))),
+    match serde_json::from_slice::<Option<HelloRejection>>(&response?).unwrap_or(Some(HelloRejection::Unknown)) {
+        Some(rejection) => Err(HandshakeError::Rejected(node, format!("{} rejects {}: {rejection}", hello.node, own.node))),
         None => {
             shared.table().certificates.insert(hello.node, Bytes::copy_from_slice(&session.certificate));
             Ok(hello)
@@ -190,20 +190,20 @@ async fn greet(
     }
 }
 
-fn judge(shared: &Shared, hello: &Hello, key: PublicKey, dialled: Option<NodeId>) -> Result<(), Refusal> {
+fn check_hello(shared: &Shared, hello: &Hello, key: PublicKey, dialled: Option<NodeId>) -> Result<(), HelloRejection> {
     if dialled.is_some_and(|node| node != hello.node) {
-        return Err(Refusal::OtherNode);
+        return Err(HelloRejection::OtherNode);
     }
-    if shared.config.cluster.everyone().any(|member| member.id == hello.node && member.key != key) {
-        return Err(Refusal::OtherKey);
+    if shared.config.cluster.all_members().any(|member| member.id == hello.node && member.key != key) {
+        return Err(HelloRejection::OtherKey);
     }
-    let version = shared.hello.agree(hello)?;
+    let version = shared.hello.negotiate(hello)?;
     shared.table().admit(hello, version)
 }
 
-pub(super) async fn exchange(socket: &mut Socket, own: Vec<u8>) -> Result<Bytes, Failure> {
+pub(super) async fn exchange(socket: &mut Socket, own: Vec<u8>) -> Result<Bytes, HandshakeError> {
     socket.send(Message::binary(own)).await?;
-    Ok(socket.next().await.ok_or(Failure::Lost)??.into_data())
+    Ok(socket.next().await.ok_or(HandshakeError::Lost)??.into_data())
 }
 
 async fn serve(shared: Arc<Shared>, socket: Socket, hello: Hello, dialled: bool) {
@@ -211,9 +211,9 @@ async fn serve(shared: Arc<Shared>, socket: Socket, hello: Hello, dialled: bool)
         [Some(own), Some(theirs)] => own != theirs,
         _ => shared.hello.zone.as_ref().zip(hello.zone.as_ref()).is_some_and(|(own, theirs)| own != theirs),
     };
-    let link = Arc::new(Link::new(shared.config.node.emulated_latency.filter(|_| far)));
+    let link = Arc::new(PeerLink::new(shared.config.node.emulated_latency.filter(|_| far)));
     if let Some(reading) = hello.clock {
-        shared.time.hear(hello.node, reading);
+        shared.time.on_reading(hello.node, reading);
     }
     if shared.table().attach(&hello, dialled, &link) {
         let reason = link.run(socket, hello.node, &shared.inbox, &shared.time).await;

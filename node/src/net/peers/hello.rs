@@ -1,19 +1,19 @@
 //! The peer handshake, which checks that two nodes are authentic and compatible.
 //!
 //! Each side sends a hello: a signature followed by JSON, so that later versions can add fields. Each then responds
-//! with a verdict, either `null` or a [`Refusal`]. The link opens if both verdicts are `null`.
+//! with a verdict, either `null` or a [`HelloRejection`]. The link opens if both verdicts are `null`.
 //!
 //! The signature covers the sender's key and a nonce exported from the TLS session (RFC 8446 §7.5). Both sides
 //! contribute to the nonce, so a hello cannot be replayed on another connection.
 
-use quorumscope_core::clocks::Reading;
+use quorumscope_core::clocks::ClockReading;
 use quorumscope_core::crypto::{Hash256, Hasher256, PublicKey, Signature};
 use quorumscope_core::types::{Incarnation, NodeId};
 use quorumscope_core::wire;
 use serde::{Deserialize, Serialize};
 use tokio_rustls::rustls::pki_types::CertificateDer;
 
-use crate::os::entropy::NoEntropy;
+use crate::os::entropy::EntropyError;
 use crate::setup::config::{self, NodeConfig, Role};
 use crate::setup::secret::{self, SecretKey};
 use crate::setup::tls;
@@ -42,11 +42,11 @@ pub(super) struct Hello {
     pub api: Option<String>,
     pub zone: Option<String>,
     /// The sender's clock reading. `None` until the hello is sent.
-    pub clock: Option<Reading>,
+    pub clock: Option<ClockReading>,
 }
 
 /// Values obtained from the TLS session.
-pub(super) struct Session {
+pub(super) struct TlsSession {
     pub nonce: [u8; 32],
     pub certificate: CertificateDer<'static>,
 }
@@ -54,7 +54,7 @@ pub(super) struct Session {
 /// The reason for rejecting a hello. The message describes the rejected node, and both sides log it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Refusal {
+pub(super) enum HelloRejection {
     #[error("its hello is malformed; run Quorumscope on both ends")]
     Malformed,
     #[error("it belongs to another cluster; compare id in [cluster]")]
@@ -82,7 +82,7 @@ pub(super) enum Refusal {
 }
 
 impl Hello {
-    pub(super) fn new(config: &NodeConfig, incarnation: Incarnation) -> Result<Self, NoEntropy> {
+    pub(super) fn new(config: &NodeConfig, incarnation: Incarnation) -> Result<Self, EntropyError> {
         let mut digest = Hasher256::new();
         digest.update(config.cluster.protocol.name().as_bytes()).update(&[0]);
         // All regions and their gateways must agree on the layout.
@@ -120,35 +120,35 @@ impl Hello {
     }
 
     /// Decodes a hello and verifies that its sender is the node that it claims to be, in this cluster.
-    pub(super) fn open(bytes: &[u8], session: &Session, cluster: u64) -> Result<(Self, PublicKey), Refusal> {
+    pub(super) fn open(bytes: &[u8], session: &TlsSession, cluster: u64) -> Result<(Self, PublicKey), HelloRejection> {
         let parts = bytes.split_first_chunk().filter(|_| bytes.len() <= MAX_HELLO_BYTES);
-        let (signature, body) = parts.ok_or(Refusal::Malformed)?;
-        let hello: Self = serde_json::from_slice(body).map_err(|_| Refusal::Malformed)?;
+        let (signature, body) = parts.ok_or(HelloRejection::Malformed)?;
+        let hello: Self = serde_json::from_slice(body).map_err(|_| HelloRejection::Malformed)?;
         // Validate both fields, because the API address is used in redirects and the zone in status pages.
         if hello.api.as_ref().is_some_and(|api| config::base_url(api).as_ref() != Ok(api))
             || hello.zone.as_ref().is_some_and(|zone| zone.len() > config::MAX_ZONE_BYTES)
         {
-            return Err(Refusal::Malformed);
+            return Err(HelloRejection::Malformed);
         }
         if hello.cluster != cluster {
-            return Err(Refusal::OtherCluster);
+            return Err(HelloRejection::OtherCluster);
         }
-        let key = tls::certified_key(&session.certificate, hello.node, cluster).ok_or(Refusal::Certificate)?;
+        let key = tls::certified_key(&session.certificate, hello.node, cluster).ok_or(HelloRejection::Certificate)?;
         if !secret::verify(&key, &statement(&key, &session.nonce, body), &Signature(*signature)) {
-            return Err(Refusal::Signature);
+            return Err(HelloRejection::Signature);
         }
         Ok((hello, key))
     }
 
     /// Checks that `other` is compatible and returns the negotiated wire version.
-    pub(super) fn agree(&self, other: &Self) -> Result<u8, Refusal> {
+    pub(super) fn negotiate(&self, other: &Self) -> Result<u8, HelloRejection> {
         let version = self.versions.1.min(other.versions.1);
         if other.node == self.node {
-            Err(Refusal::OtherNode)
+            Err(HelloRejection::OtherNode)
         } else if version < self.versions.0.max(other.versions.0) {
-            Err(Refusal::Version { has: other.versions, needs: self.versions })
+            Err(HelloRejection::Version { has: other.versions, needs: self.versions })
         } else if other.configuration != self.configuration {
-            Err(Refusal::OtherConfiguration)
+            Err(HelloRejection::OtherConfiguration)
         } else {
             Ok(version)
         }

@@ -28,7 +28,7 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::tungstenite::{Error, Message};
 
-use super::clocks::Time;
+use super::clocks::SharedClock;
 use super::{INBOX_PAYLOADS, MAX_PAYLOAD_BYTES, lock};
 
 /// Capacity of a link's send queue. With the per-entry overhead, it fits three payloads of the maximum size.
@@ -46,17 +46,17 @@ const SILENT_INTERVALS: u32 = 5;
 const SOCKET_BUFFER_BYTES: usize = 64 << 10;
 
 pub(super) type Socket = WebSocketStream<TlsStream<Transport>>;
-type Transport = Join<BufReader<Listening>, OwnedWriteHalf>;
+type Transport = Join<BufReader<ActivityReader>, OwnedWriteHalf>;
 
 /// A reader that sets `heard` whenever bytes arrive. On a slow network, one large message can outlast the idle timeout.
-pub(super) struct Listening {
+pub(super) struct ActivityReader {
     half: OwnedReadHalf,
     heard: Arc<AtomicBool>,
 }
 
 /// The send queue and control signals of a connection.
 #[derive(Default)]
-pub(super) struct Link {
+pub(super) struct PeerLink {
     /// Emulated latency.
     pub delay: Option<Duration>,
     queue: Mutex<Queue>,
@@ -78,11 +78,11 @@ struct Queue {
 pub(super) fn transport(stream: TcpStream) -> io::Result<Transport> {
     stream.set_nodelay(true)?;
     let (half, writer) = stream.into_split();
-    let reader = BufReader::with_capacity(SOCKET_BUFFER_BYTES, Listening { half, heard: Arc::default() });
+    let reader = BufReader::with_capacity(SOCKET_BUFFER_BYTES, ActivityReader { half, heard: Arc::default() });
     Ok(tokio::io::join(reader, writer))
 }
 
-impl AsyncRead for Listening {
+impl AsyncRead for ActivityReader {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -107,7 +107,7 @@ pub(super) fn settings() -> WebSocketConfig {
         .max_frame_size(Some(MAX_PAYLOAD_BYTES))
 }
 
-impl Link {
+impl PeerLink {
     pub(super) fn new(delay: Option<Duration>) -> Self {
         Self { delay, ..Self::default() }
     }
@@ -141,7 +141,7 @@ impl Link {
         socket: Socket,
         from: NodeId,
         inbox: &mpsc::Sender<(NodeId, Bytes)>,
-        time: &Time,
+        time: &SharedClock,
     ) -> String {
         let (transport, _) = socket.get_ref().get_ref();
         let heard = Arc::clone(&transport.reader().get_ref().heard);
@@ -155,7 +155,7 @@ impl Link {
         }
     }
 
-    async fn write(&self, mut sink: SplitSink<Socket, Message>, time: &Time) -> Result<Infallible, Error> {
+    async fn write(&self, mut sink: SplitSink<Socket, Message>, time: &SharedClock) -> Result<Infallible, Error> {
         loop {
             let next_due = loop {
                 if self.ping_due.swap(false, Relaxed) {
@@ -191,7 +191,7 @@ impl Link {
         mut stream: SplitStream<Socket>,
         from: NodeId,
         inbox: &mpsc::Sender<(NodeId, Bytes)>,
-        time: &Time,
+        time: &SharedClock,
     ) -> String {
         loop {
             match stream.next().await {

@@ -31,13 +31,13 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use crate::os::entropy::NoEntropy;
+use crate::os::entropy::EntropyError;
 use crate::os::lock;
 use crate::setup::config::NodeConfig;
 use crate::setup::tls::{self, TlsAcceptor, TlsConnector, TlsError};
-pub(crate) use clocks::{ClockReport, Finding};
+pub(crate) use clocks::{ClockReport, ClockFinding};
 use hello::Hello;
-use table::Table;
+use table::PeerTable;
 
 /// The maximum payload size in bytes.
 pub const MAX_PAYLOAD_BYTES: usize = 8 << 20;
@@ -47,7 +47,7 @@ const INBOX_PAYLOADS: usize = 1024;
 
 /// Retries if the port is in use, because the previous process releases it shortly after stopping.
 const BIND_RETRIES: u32 = 20;
-const BIND_PAUSE: Duration = Duration::from_millis(25);
+const BIND_RETRY_DELAY: Duration = Duration::from_millis(25);
 
 /// A node's connections to its peers. Dropping the last clone closes them and ends their tasks.
 #[derive(Clone)]
@@ -74,7 +74,7 @@ pub struct PeerInfo {
     /// Payloads dropped because there was no link or its queue was full. Excludes injected partitions.
     pub send_failures: u64,
     /// The last handshake rejection by either side. Cleared when a link opens.
-    pub refusal: Option<String>,
+    pub rejection: Option<String>,
     /// Whether the peer's last hello was rejected because its incarnation was stale or already in use.
     pub is_old_copy: bool,
 }
@@ -90,7 +90,7 @@ pub enum PeerError {
     Tls(#[from] TlsError),
     /// The operating system's random number generator is unavailable.
     #[error(transparent)]
-    Entropy(#[from] NoEntropy),
+    Entropy(#[from] EntropyError),
 }
 
 /// State shared by all connection tasks.
@@ -100,8 +100,8 @@ struct Shared {
     acceptor: TlsAcceptor,
     connector: TlsConnector,
     inbox: mpsc::Sender<(NodeId, Bytes)>,
-    table: Mutex<Table>,
-    time: clocks::Time,
+    table: Mutex<PeerTable>,
+    time: clocks::SharedClock,
 }
 
 impl Peers {
@@ -120,7 +120,7 @@ impl Peers {
         let listener = loop {
             match TcpListener::bind(address).await {
                 Err(error) if error.kind() == io::ErrorKind::AddrInUse && retries.next().is_some() => {
-                    tokio::time::sleep(BIND_PAUSE).await;
+                    tokio::time::sleep(BIND_RETRY_DELAY).await;
                 }
                 bound => break bound.map_err(|error| PeerError::Listen(address, error))?,
             }
@@ -145,10 +145,10 @@ impl Peers {
         config: &NodeConfig,
         hello: Hello,
     ) -> Result<(Self, mpsc::Receiver<(NodeId, Bytes)>), PeerError> {
-        let (acceptor, connector) = tls::peer_ends(config)?;
+        let (acceptor, connector) = tls::peer_tls(config)?;
         let (inbox, receiver) = mpsc::channel(INBOX_PAYLOADS);
-        let table = Mutex::new(Table::new(config));
-        let time = clocks::Time::new(config.node.id, config.cluster.protocol);
+        let table = Mutex::new(PeerTable::new(config));
+        let time = clocks::SharedClock::new(config.node.id, config.cluster.protocol);
         let shared = Arc::new(Shared { config: config.clone(), hello, acceptor, connector, inbox, table, time });
         let mut tasks = JoinSet::new();
         tasks.spawn(connect::accept(Arc::clone(&shared), listener));
@@ -203,7 +203,7 @@ impl std::fmt::Debug for Peers {
 }
 
 impl Shared {
-    fn table(&self) -> MutexGuard<'_, Table> {
+    fn table(&self) -> MutexGuard<'_, PeerTable> {
         lock(&self.table)
     }
 }

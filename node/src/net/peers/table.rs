@@ -13,18 +13,18 @@ use quorumscope_core::types::{Incarnation, NodeId};
 use tokio::sync::Notify;
 
 use super::PeerInfo;
-use super::hello::{Hello, Refusal};
-use super::link::Link;
+use super::hello::{Hello, HelloRejection};
+use super::link::PeerLink;
 use crate::setup::config::NodeConfig;
 
 /// Log rate limit: lines per `LOG_WINDOW` for each peer, and for all unauthenticated clients combined.
 const LOG_LINES: u32 = 12;
 const LOG_WINDOW: Duration = Duration::from_secs(60);
 
-pub(super) struct Table {
+pub(super) struct PeerTable {
     own: NodeId,
     peers: BTreeMap<NodeId, Peer>,
-    strangers: LogBudget,
+    anonymous_log: LogBudget,
     pub cut: Vec<NodeId>,
     pub certificates: BTreeMap<NodeId, Bytes>,
 }
@@ -33,7 +33,7 @@ pub(super) struct Table {
 struct Peer {
     info: PeerInfo,
     /// The link dialled by the lower ID, then the link dialled by the higher ID.
-    links: [Option<Arc<Link>>; 2],
+    links: [Option<Arc<PeerLink>>; 2],
     /// The highest incarnation so far, and the process that claimed it.
     highest: Option<(Incarnation, u64)>,
     /// The most recently accepted process of this peer. Only that process has links.
@@ -48,7 +48,7 @@ struct LogBudget {
     lines: u32,
 }
 
-impl Table {
+impl PeerTable {
     pub(super) fn new(config: &NodeConfig) -> Self {
         let own = config.node.id;
         let peers = config.cluster.members.iter().filter(|member| member.id != own).map(|member| {
@@ -58,7 +58,7 @@ impl Table {
         Self {
             own,
             peers: peers.collect(),
-            strangers: LogBudget::default(),
+            anonymous_log: LogBudget::default(),
             cut: Vec::new(),
             certificates: BTreeMap::new(),
         }
@@ -98,20 +98,20 @@ impl Table {
     }
 
     /// Checks and records the incarnation in one step, so that two processes cannot both pass.
-    pub(super) fn admit(&mut self, hello: &Hello, version: u8) -> Result<(), Refusal> {
+    pub(super) fn admit(&mut self, hello: &Hello, version: u8) -> Result<(), HelloRejection> {
         let peer = self.peers.entry(hello.node).or_default();
         let has = hello.incarnation;
-        let refusal = match peer.highest {
+        let rejection = match peer.highest {
             _ if has == Incarnation(0) => None,
-            Some((seen, _)) if has < seen => Some(Refusal::OldIncarnation { has, seen }),
-            Some((seen, process)) if has == seen && process != hello.process => Some(Refusal::ClaimedTwice(has)),
+            Some((seen, _)) if has < seen => Some(HelloRejection::OldIncarnation { has, seen }),
+            Some((seen, process)) if has == seen && process != hello.process => Some(HelloRejection::ClaimedTwice(has)),
             Some(_) | None => {
                 peer.highest = Some((has, hello.process));
                 None
             }
         };
-        peer.info.is_old_copy = refusal.is_some();
-        refusal.map_or(Ok(()), Err)?;
+        peer.info.is_old_copy = rejection.is_some();
+        rejection.map_or(Ok(()), Err)?;
         if peer.process != hello.process {
             peer.process = hello.process;
             peer.links.iter_mut().filter_map(Option::take).for_each(|link| link.close());
@@ -123,7 +123,7 @@ impl Table {
     }
 
     /// Registers a link, unless another process of the same node has been accepted since this link's hello.
-    pub(super) fn attach(&mut self, hello: &Hello, dialled: bool, link: &Arc<Link>) -> bool {
+    pub(super) fn attach(&mut self, hello: &Hello, dialled: bool, link: &Arc<PeerLink>) -> bool {
         let Some(peer) = self.peers.get_mut(&hello.node).filter(|peer| peer.process == hello.process) else {
             return false;
         };
@@ -134,14 +134,14 @@ impl Table {
         if let Some(old) = peer.links[slot].replace(Arc::clone(link)) {
             old.close();
         }
-        peer.info.refusal = None;
+        peer.info.rejection = None;
         if !dialled {
             peer.redial.notify_one();
         }
         true
     }
 
-    pub(super) fn detach(&mut self, node: NodeId, link: &Arc<Link>, reason: &str) {
+    pub(super) fn detach(&mut self, node: NodeId, link: &Arc<PeerLink>, reason: &str) {
         let Some(peer) = self.peers.get_mut(&node) else { return };
         let used = peer.links.iter_mut().any(|slot| slot.take_if(|open| Arc::ptr_eq(open, link)).is_some());
         if used && peer.link().is_none() && peer.log.spend() {
@@ -150,22 +150,22 @@ impl Table {
     }
 
     /// Records a rejected handshake. `node` is `None` if the other side was not authenticated.
-    pub(super) fn refused(&mut self, node: Option<NodeId>, address: &str, reason: String) {
+    pub(super) fn on_rejected(&mut self, node: Option<NodeId>, address: &str, reason: String) {
         let Some(node) = node.filter(|node| *node != self.own) else {
-            if self.strangers.spend() {
+            if self.anonymous_log.spend() {
                 tracing::warn!(address, reason, "peer connection refused");
             }
             return;
         };
         let peer = self.peers.entry(node).or_default();
-        if peer.info.refusal.as_ref() != Some(&reason) && peer.log.spend() {
+        if peer.info.rejection.as_ref() != Some(&reason) && peer.log.spend() {
             tracing::warn!(peer = %node, address, reason, "peer connection refused");
         }
-        peer.info.refusal = Some(reason);
+        peer.info.rejection = Some(reason);
     }
 
     #[cfg(test)]
-    pub(super) fn link_to(&self, node: NodeId) -> Option<Arc<Link>> {
+    pub(super) fn link_to(&self, node: NodeId) -> Option<Arc<PeerLink>> {
         self.peers.get(&node)?.link().cloned()
     }
 
@@ -176,7 +176,7 @@ impl Table {
 }
 
 impl Peer {
-    fn link(&self) -> Option<&Arc<Link>> {
+    fn link(&self) -> Option<&Arc<PeerLink>> {
         self.links.iter().flatten().next()
     }
 }

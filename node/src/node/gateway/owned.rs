@@ -5,10 +5,10 @@
 
 use bytes::Bytes;
 use quorumscope_core::entry::Proposal;
-use quorumscope_core::machine::session::{Fingerprint, Owner, Payload, SessionAnswer};
+use quorumscope_core::machine::session::{Fingerprint, Owner, Payload, SessionResponse};
 use quorumscope_core::types::{ClientId, LogIndex, MonoTime, RequestNumber};
 
-use super::{Gateway, OWNED, PendingRequest, client_of, home};
+use super::{Gateway, OWNED, PendingRequest, client_of, gateway_of};
 use crate::node::handle::{Caller, Session};
 use crate::node::propose::{ProposeError, ProposeResponse};
 
@@ -19,7 +19,7 @@ impl Session {
     /// Resolves this session ID for `owner`. A session without an owner is returned unchanged.
     #[must_use]
     pub fn of(self, owner: Owner) -> Self {
-        match home(self.client) {
+        match gateway_of(self.client) {
             Some(node) if self.client.0 & OWNED != 0 => {
                 Self { client: ClientId(client_of(node, owner.bind(self.client.0)).0 | OWNED), ..self }
             }
@@ -45,7 +45,7 @@ impl Gateway {
 
     pub(crate) fn close_session(&mut self, now: MonoTime, session: Session, caller: Caller<()>) {
         if self.waiting.contains_key(&(session.client, LAST_NUMBER)) {
-            return drop(caller.send(Err(ProposeError::Waits)));
+            return drop(caller.send(Err(ProposeError::AlreadyPending)));
         }
         self.submit(
             now,
@@ -69,19 +69,19 @@ pub(super) fn own_result(
     placed: ProposeResponse,
     proposal: Option<&Proposal>,
 ) -> Result<ProposeResponse, ProposeError> {
-    let Some(SessionAnswer::Bound { request, result }) = placed.result.as_deref().and_then(SessionAnswer::decode)
+    let Some(SessionResponse::Bound { request, result }) = placed.result.as_deref().and_then(SessionResponse::decode)
     else {
         return Ok(placed);
     };
     if command_of(proposal).is_none_or(|command| Fingerprint::of(&command) != request) {
         return Err(ProposeError::NumberReused);
     }
-    Ok(ProposeResponse { result: Some(SessionAnswer::Result(result).encode()), ..placed })
+    Ok(ProposeResponse { result: Some(SessionResponse::Result(result).encode()), ..placed })
 }
 
 pub(super) fn closed(placed: ProposeResponse) -> Result<(), ProposeError> {
-    match placed.result.as_deref().and_then(SessionAnswer::decode) {
-        Some(SessionAnswer::Closed) => Ok(()),
+    match placed.result.as_deref().and_then(SessionResponse::decode) {
+        Some(SessionResponse::Closed) => Ok(()),
         Some(_) | None => Err(ProposeError::NoSession),
     }
 }

@@ -7,7 +7,7 @@ use tokio::sync::oneshot;
 
 use super::*;
 
-type Result = oneshot::Receiver<std::result::Result<Executed, ProposeError>>;
+type Result = oneshot::Receiver<std::result::Result<ExecuteResponse, ProposeError>>;
 
 struct Cluster {
     gateway: Gateway,
@@ -26,7 +26,7 @@ impl Cluster {
         }
     }
 
-    fn set(&mut self, value: impl ToString, session: Option<InSession>) -> Result {
+    fn set(&mut self, value: impl ToString, session: Option<SessionRequest>) -> Result {
         let (caller, result) = oneshot::channel();
         let command = Operation::Set { key: "x".into(), value: value.to_string() }.encode();
         self.gateway.execute(MonoTime(0), command, session, caller);
@@ -37,7 +37,7 @@ impl Cluster {
         for Proposal { client, number, payload, .. } in proposals {
             self.index = self.index.next();
             let result = self.machine.apply(self.index, self.time, client, number, &payload).encode();
-            self.gateway.answer((client, number), &Outcome::Applied { index: self.index, result }, |_| None);
+            self.gateway.on_response((client, number), &Outcome::Applied { index: self.index, result }, |_| None);
         }
     }
 
@@ -50,9 +50,9 @@ impl Cluster {
         assert_eq!(self.gateway.bytes, 0);
     }
 
-    fn answer_all(&mut self, outcome: &Outcome) {
+    fn respond_all(&mut self, outcome: &Outcome) {
         for proposal in self.gateway.take_proposals(MonoTime(0)) {
-            self.gateway.answer((proposal.client, proposal.number), outcome, |_| None);
+            self.gateway.on_response((proposal.client, proposal.number), outcome, |_| None);
         }
     }
 }
@@ -87,13 +87,13 @@ fn gateway_reopens_expired_session() {
 fn lost_session_open_rejects_backlog() {
     let mut cluster = Cluster::new();
     let mut unproposed = cluster.set(1, None);
-    cluster.answer_all(&Outcome::Unknown);
-    assert!(unproposed.try_recv().unwrap().unwrap_err().is_refusal());
+    cluster.respond_all(&Outcome::Unknown);
+    assert!(unproposed.try_recv().unwrap().unwrap_err().is_rejection());
     let _opens = cluster.set(2, None);
     cluster.settle();
     let mut proposed = cluster.set(3, None);
-    cluster.answer_all(&Outcome::Unknown);
-    assert!(!proposed.try_recv().unwrap().unwrap_err().is_refusal());
+    cluster.respond_all(&Outcome::Unknown);
+    assert!(!proposed.try_recv().unwrap().unwrap_err().is_rejection());
 }
 
 /// A duplicate is applied only once, and the rejection of a resubmission is reported as an unknown outcome.
@@ -102,14 +102,14 @@ fn resubmitted_command_executes_once() {
     let mut cluster = Cluster::new();
     let _opens = cluster.set(1, None);
     cluster.settle();
-    let (once, mut refused) = (cluster.set(2, None), cluster.set(3, None));
+    let (once, mut rejected) = (cluster.set(2, None), cluster.set(3, None));
     let mut first = cluster.gateway.take_proposals(MonoTime(0));
     let last = first.pop().unwrap();
-    assert_eq!(cluster.gateway.repeat(MonoTime(2), TimeDelta(1)).len(), 2);
+    assert_eq!(cluster.gateway.resubmit(MonoTime(2), TimeDelta(1)).len(), 2);
     cluster.commit([first.clone(), first].concat());
     assert_eq!(previous(once).as_deref(), Some("1"));
-    cluster.gateway.answer((last.client, last.number), &Outcome::Overloaded, |_| None);
-    assert_eq!(refused.try_recv().unwrap(), Err(ProposeError::TimedOut));
+    cluster.gateway.on_response((last.client, last.number), &Outcome::Overloaded, |_| None);
+    assert_eq!(rejected.try_recv().unwrap(), Err(ProposeError::TimedOut));
 }
 
 #[test]
@@ -119,8 +119,8 @@ fn retry_replaces_in_flight_attempt() {
     cluster.gateway.open_session(MonoTime(0), None, caller);
     cluster.settle();
     let session = opened.try_recv().unwrap().unwrap();
-    assert!(session.is_valid() && home(session.client) == Some(NodeId(1)));
-    let request = Some(InSession { session, number: RequestNumber(2), acknowledged: RequestNumber(1) });
+    assert!(session.is_valid() && gateway_of(session.client) == Some(NodeId(1)));
+    let request = Some(SessionRequest { session, number: RequestNumber(2), acknowledged: RequestNumber(1) });
     let (mut first, second) = (cluster.set(1, request), cluster.set(1, request));
     cluster.settle();
     assert_eq!(first.try_recv().unwrap(), Err(ProposeError::TimedOut));
@@ -135,18 +135,18 @@ fn session_rejects_other_owner_and_reused_number() {
     cluster.settle();
     let name = opened.try_recv().unwrap().unwrap();
     let by =
-        |owner| Some(InSession { session: name.of(owner), number: RequestNumber(2), acknowledged: RequestNumber(1) });
+        |owner| Some(SessionRequest { session: name.of(owner), number: RequestNumber(2), acknowledged: RequestNumber(1) });
     let (first, mut meanwhile) = (cluster.set(1, by(owner)), cluster.set(2, by(owner)));
     cluster.settle();
     assert_eq!((previous(first), meanwhile.try_recv().unwrap()), (None, Err(ProposeError::NumberReused)));
-    let mut refusal = |value, place| {
-        let mut result = cluster.set(value, place);
+    let mut rejection = |value, in_session| {
+        let mut result = cluster.set(value, in_session);
         cluster.settle();
         result.try_recv().unwrap().err()
     };
-    assert_eq!(refusal(1, by(owner)), None);
-    assert_eq!(refusal(2, by(owner)), Some(ProposeError::NumberReused));
-    assert_eq!(refusal(1, by(Owner::named("reader"))), Some(ProposeError::NoSession));
+    assert_eq!(rejection(1, by(owner)), None);
+    assert_eq!(rejection(2, by(owner)), Some(ProposeError::NumberReused));
+    assert_eq!(rejection(1, by(Owner::named("reader"))), Some(ProposeError::NoSession));
 
     for (owner, expected) in [(Owner::named("reader"), Err(ProposeError::NoSession)), (owner, Ok(()))] {
         let (caller, mut closed) = oneshot::channel();
@@ -162,7 +162,7 @@ fn pending_requests_are_bounded_and_expire() {
     let mut cluster = Cluster::new();
     let mut results: Vec<_> = (0..MAX_REQUESTS).map(|value| cluster.set(value, None)).collect();
     assert!(cluster.gateway.is_full());
-    cluster.gateway.expire(MonoTime(1) + FORGET_AFTER);
+    cluster.gateway.expire(MonoTime(1) + PENDING_TIMEOUT);
     assert_eq!((cluster.gateway.len(), cluster.gateway.bytes), (0, 0));
     assert_eq!(results[0].try_recv().unwrap(), Err(ProposeError::TimedOut));
 }

@@ -13,12 +13,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorumscope_core::crypto::{Identity, Signature, SignatureCheck, Signer, Statement, Verifier as _};
-use quorumscope_core::executor::Frozen;
+use quorumscope_core::executor::FrozenState;
 use quorumscope_core::machine::kv::KeyValue;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::ReadConsistency;
-use quorumscope_core::quorum::Byzantine;
+use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::replica::Certificate;
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
 use quorumscope_core::types::{LogIndex, NodeId};
@@ -30,37 +30,37 @@ use super::{Epoch, Notice, Request};
 use crate::node::event_loop::EventLoop;
 use crate::node::handle::{BARRIER_KEY, Control, Handle};
 use crate::node::propose::ProposeError;
-use crate::node::protocols::Native;
-use crate::node::signatures::Members;
+use crate::node::protocols::NativeProtocol;
+use crate::node::signatures::MemberKeys;
 use crate::setup::backup::{self, Signatures};
 use crate::setup::config::ProtocolKind;
 
 /// Maximum number of attempts. A round fails only if a checkpoint, an epoch change or a disconnect interrupts it.
-const ROUNDS: u32 = 8;
+const MAX_ROUNDS: u32 = 8;
 
 /// A round's timeout: this base duration, plus this multiple of the time the replica took to build its own copy.
-const WAIT: (Duration, u32) = (Duration::from_secs(10), 4);
+const ROUND_TIMEOUT: (Duration, u32) = (Duration::from_secs(10), 4);
 
 /// Identifies the state that a backup contains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct State {
+pub(crate) struct BackupTarget {
     epoch: u64,
     index: LogIndex,
 }
 
 /// Pending signature requests, both incoming and outgoing.
 #[derive(Debug, Default)]
-pub(super) struct Signing {
+pub(super) struct SigningState {
     /// Requests from peers. The `Job` is set once this replica has applied the requested index.
-    asked: VecDeque<(NodeId, State, Option<Job>)>,
+    requested: VecDeque<(NodeId, BackupTarget, Option<Job>)>,
     /// Cloned by the thread that is rebuilding a state for a peer, so the reference count shows whether one is running.
     busy: Arc<()>,
     /// This replica's own request, the voters that have not responded, and the channel for their responses.
-    own: Option<(State, Vec<NodeId>, Answers)>,
+    own: Option<(BackupTarget, Vec<NodeId>, SignatureSender)>,
 }
 
 /// Carries each voter's signature, or `None` if the voter declines.
-type Answers = mpsc::Sender<(NodeId, Option<Signature>)>;
+type SignatureSender = mpsc::Sender<(NodeId, Option<Signature>)>;
 
 /// The inputs that a background thread needs to rebuild and sign a state.
 #[derive(Debug)]
@@ -69,7 +69,7 @@ struct Job {
     cluster: u64,
     epoch: u64,
     meta: SnapshotMeta,
-    frozen: Frozen<Sessions<KeyValue>>,
+    frozen: FrozenState<Sessions<KeyValue>>,
     signer: Arc<dyn Signer>,
 }
 
@@ -79,24 +79,24 @@ pub(crate) struct Round {
     node: NodeId,
     epoch: Epoch,
     job: Job,
-    members: Arc<Members>,
+    members: Arc<MemberKeys>,
     /// The number of voters that the request was sent to.
-    asked: usize,
-    answers: mpsc::Receiver<(NodeId, Option<Signature>)>,
+    requested: usize,
+    responses: mpsc::Receiver<(NodeId, Option<Signature>)>,
 }
 
-impl Signing {
-    pub(super) fn on_asked(&mut self, from: NodeId, state: State) {
-        self.asked.retain(|(asker, ..)| *asker != from);
-        self.asked.push_back((from, state, None));
+impl SigningState {
+    pub(super) fn on_sign_request(&mut self, from: NodeId, state: BackupTarget) {
+        self.requested.retain(|(caller, ..)| *caller != from);
+        self.requested.push_back((from, state, None));
     }
 
     /// Only a voter's first response is forwarded, so the channel cannot overflow.
-    pub(super) fn on_signed(&mut self, from: NodeId, state: State, signature: Option<Signature>) {
-        if let Some((_, silent, answers)) = self.own.as_mut().filter(|(own, ..)| *own == state)
-            && let Some(place) = silent.iter().position(|voter| *voter == from)
+    pub(super) fn on_signed(&mut self, from: NodeId, state: BackupTarget, signature: Option<Signature>) {
+        if let Some((_, silent, responses)) = self.own.as_mut().filter(|(own, ..)| *own == state)
+            && let Some(index) = silent.iter().position(|voter| *voter == from)
         {
-            _ = answers.try_send((silent.swap_remove(place), signature));
+            _ = responses.try_send((silent.swap_remove(index), signature));
         }
     }
 }
@@ -111,9 +111,9 @@ impl Job {
     }
 }
 
-impl<P: Native> EventLoop<P> {
+impl<P: NativeProtocol> EventLoop<P> {
     /// Returns `None` unless this replica is a voter in `epoch` and can rebuild the state at `index`.
-    fn job(&self, State { epoch, index }: State) -> Option<Job> {
+    fn job(&self, BackupTarget { epoch, index }: BackupTarget) -> Option<Job> {
         let (proofs, members) = self.executor.protocol().epochs()?;
         let (cluster, signer) = self.signer.clone().filter(|_| members.is_voter(self.node))?;
         let (meta, frozen) = self.executor.freeze_at(index).filter(|_| proofs.len() as u64 == epoch)?;
@@ -124,26 +124,26 @@ impl<P: Native> EventLoop<P> {
     /// Asks the voters to sign the applied state.
     pub(super) fn begin_round(&mut self) -> Option<Round> {
         let epoch = self.epoch()?;
-        let state = State { epoch: epoch.number(), index: self.executor.applied() };
+        let state = BackupTarget { epoch: epoch.number(), index: self.executor.applied() };
         let (job, peers, question) = (self.job(state)?, self.peers.as_ref()?, Notice::Sign(state).packet());
         let others = epoch.members.voters.iter().copied().filter(|voter| *voter != self.node);
         let silent: Vec<_> = others.filter(|voter| peers.send(*voter, question.clone())).collect();
-        let (replica, asked) = (self.replica.as_mut()?, silent.len());
-        let (sender, answers) = mpsc::channel(asked.max(1));
+        let (replica, requested) = (self.replica.as_mut()?, silent.len());
+        let (sender, responses) = mpsc::channel(requested.max(1));
         replica.signing.own = Some((state, silent, sender));
-        Some(Round { node: self.node, epoch, job, members: Arc::clone(replica.keyring.members()), asked, answers })
+        Some(Round { node: self.node, epoch, job, members: Arc::clone(replica.keyring.members()), requested, responses })
     }
 
     /// Serves signature requests from peers. Each state is frozen as early as possible, before a
     /// checkpoint replaces it.
     pub(in crate::node) fn sign_for_peers(&mut self) {
-        let Some(replica) = self.replica.as_mut().filter(|replica| !replica.signing.asked.is_empty()) else { return };
-        let (mut asked, mut idle) = (std::mem::take(&mut replica.signing.asked), None);
+        let Some(replica) = self.replica.as_mut().filter(|replica| !replica.signing.requested.is_empty()) else { return };
+        let (mut requested, mut idle) = (std::mem::take(&mut replica.signing.requested), None);
         if Arc::strong_count(&replica.signing.busy) == 1 {
             idle = Some(Arc::clone(&replica.signing.busy));
         }
         let epoch = self.executor.protocol().epochs().map_or(0, |(proofs, _)| proofs.len() as u64);
-        asked.retain_mut(|(from, state, job)| {
+        requested.retain_mut(|(from, state, job)| {
             let Some(peers) = &self.peers else { return false };
             if job.is_none() {
                 if (state.epoch, state.index) > (epoch, self.executor.applied()) {
@@ -155,18 +155,18 @@ impl<P: Native> EventLoop<P> {
                 return true;
             }
             let (from, state, job, peers) = (*from, *state, job.take(), peers.clone());
-            let answer = move |signature| _ = peers.send(from, Notice::Signed(state, signature).packet());
+            let response = move |signature| _ = peers.send(from, Notice::Signed(state, signature).packet());
             match job.and_then(|job| Some((job, idle.take()?))) {
                 Some((job, busy)) => drop(tokio::task::spawn_blocking(move || {
-                    answer(job.run().map(|(.., signature)| signature));
+                    response(job.run().map(|(.., signature)| signature));
                     drop(busy);
                 })),
-                None => answer(None),
+                None => response(None),
             }
             false
         });
         if let Some(replica) = &mut self.replica {
-            replica.signing.asked = asked;
+            replica.signing.requested = requested;
         }
     }
 }
@@ -174,17 +174,17 @@ impl<P: Native> EventLoop<P> {
 impl Round {
     /// Returns the backup file, or `None` if no quorum signs in time.
     async fn finish(self) -> Option<Bytes> {
-        let Self { node, epoch, job, members, mut asked, mut answers } = self;
+        let Self { node, epoch, job, members, mut requested, mut responses } = self;
         let (protocol, cluster, began) = (job.protocol, job.cluster, Instant::now());
-        let quorum = Byzantine::of(&epoch.members.voters, false);
+        let quorum = ByzantineQuorum::of(&epoch.members.voters, false);
         let (snapshot, statement, own) = tokio::task::spawn_blocking(move || job.run()).await.ok()??;
-        let (mut signatures, deadline) = (vec![(node, own)], Instant::now() + WAIT.0 + WAIT.1 * began.elapsed());
+        let (mut signatures, deadline) = (vec![(node, own)], Instant::now() + ROUND_TIMEOUT.0 + ROUND_TIMEOUT.1 * began.elapsed());
         while !quorum.is_quorum(signatures.iter().map(|(voter, _)| *voter)) {
-            if signatures.len() + asked < quorum.needed() as usize {
+            if signatures.len() + requested < quorum.needed() as usize {
                 return None;
             }
-            let (voter, signature) = tokio::time::timeout_at(deadline, answers.recv()).await.ok()??;
-            asked -= 1;
+            let (voter, signature) = tokio::time::timeout_at(deadline, responses.recv()).await.ok()??;
+            requested -= 1;
             let Some(signature) = signature else { continue };
             match members.verify(&[SignatureCheck {
                 by: Identity::Node(voter),
@@ -204,9 +204,9 @@ impl Round {
 impl Handle {
     /// Returns a signed backup file with every write acknowledged before the call, or `None` if no quorum signed.
     pub(crate) async fn signed_backup(&self) -> Result<Option<Bytes>, ProposeError> {
-        for _ in 0..ROUNDS {
+        for _ in 0..MAX_ROUNDS {
             self.read(BARRIER_KEY.into(), ReadConsistency::Index).await?;
-            if let Some(round) = self.ask(|answer| Control::Replica(Request::Backup(answer))).await
+            if let Some(round) = self.call(|response| Control::Replica(Request::Backup(response))).await
                 && let Some(file) = round.finish().await
             {
                 return Ok(Some(file));

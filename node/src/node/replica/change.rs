@@ -15,7 +15,7 @@ use quorumscope_core::types::{NodeId, RequestNumber};
 use super::Request;
 use crate::node::event_loop::EventLoop;
 use crate::node::handle::{Control, Handle};
-use crate::node::protocols::Native;
+use crate::node::protocols::NativeProtocol;
 use crate::setup::keys::SecretKey;
 
 /// A membership change for PBFT, `HotStuff` or the hybrid protocol.
@@ -33,9 +33,9 @@ pub struct VoterChange {
 
 /// A `Signer` that returns a precomputed signature. Used to put the operator's signature into a bundle.
 #[derive(Debug)]
-struct Received(Signature);
+struct PrecomputedSigner(Signature);
 
-impl Signer for Received {
+impl Signer for PrecomputedSigner {
     fn identity(&self) -> Identity {
         Identity::Client(OPERATOR)
     }
@@ -56,14 +56,14 @@ impl VoterChange {
         serde_json::json!({ "add": names(&self.add), "remove": names(&self.remove), "operator": operator })
     }
 
-    pub(crate) fn request(&self) -> epoch::Request {
+    pub(crate) fn request(&self) -> epoch::ChangeRequest {
         let change = MembershipChange { promote: self.add.clone(), remove: self.remove.clone(), ..Default::default() };
-        epoch::Request { epoch: self.epoch, change }
+        epoch::ChangeRequest { epoch: self.epoch, change }
     }
 
     /// Builds the operator's bundle. Does not verify `signature`.
     pub(crate) fn bundle(&self, cluster: u64, signature: Signature) -> Arc<Bundle> {
-        Arc::new(self.request().signed(cluster, RequestNumber(self.number), &Received(signature)))
+        Arc::new(self.request().signed(cluster, RequestNumber(self.number), &PrecomputedSigner(signature)))
     }
 }
 
@@ -71,11 +71,11 @@ impl Handle {
     /// Submits the operator's bundle to all voters. Returns whether its signature is valid, or
     /// `None` if the node is not running.
     pub(crate) async fn submit_change(&self, bundle: Arc<Bundle>) -> Option<bool> {
-        self.ask(|answer| Control::Replica(Request::Change(bundle, answer))).await
+        self.call(|response| Control::Replica(Request::Change(bundle, response))).await
     }
 }
 
-impl<P: Native> EventLoop<P> {
+impl<P: NativeProtocol> EventLoop<P> {
     /// Verifies the bundle first: the executor trusts local bundles, and peers would blame this
     /// node for an invalid one.
     pub(super) fn submit_change(&mut self, bundle: Arc<Bundle>) -> bool {

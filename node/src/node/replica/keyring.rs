@@ -19,7 +19,7 @@ use bytes::Bytes;
 use quorumscope_core::crypto::Identity;
 use quorumscope_core::types::{ClientId, MonoTime, NodeId, TimeDelta};
 
-use crate::node::signatures::Members;
+use crate::node::signatures::MemberKeys;
 use crate::setup::config::{NodeConfig, Role};
 use crate::setup::tls::Issuer;
 
@@ -29,11 +29,11 @@ type Certificates = Vec<(NodeId, Bytes)>;
 const FILE: &str = "certificates";
 
 /// Interval for resending the certificates, since packets can be lost.
-const REPEAT_EVERY: TimeDelta = TimeDelta::from_secs(5);
+const RESEND_INTERVAL: TimeDelta = TimeDelta::from_secs(5);
 
 #[derive(Debug)]
 pub(super) struct Keyring {
-    members: Arc<Members>,
+    members: Arc<MemberKeys>,
     /// `None` if `ca.crt` is unreadable, in which case the peer transport fails to start.
     issuer: Option<Issuer>,
     /// The initial members, whose keys are in every configuration file.
@@ -43,13 +43,13 @@ pub(super) struct Keyring {
     /// The number of certificates in the file. The writing thread holds a clone while it runs.
     saved: Arc<AtomicUsize>,
     /// The peers that were connected when the certificates were last sent.
-    told: Vec<NodeId>,
-    next_repeat: MonoTime,
+    sent_to: Vec<NodeId>,
+    next_resend: MonoTime,
 }
 
 impl Keyring {
     /// Loads the stored certificates. A corrupt file is ignored, because peers resend its contents.
-    pub(super) fn load(config: &NodeConfig, members: Arc<Members>) -> Self {
+    pub(super) fn load(config: &NodeConfig, members: Arc<MemberKeys>) -> Self {
         let issuer = Issuer::of(config).ok();
         let operator = issuer.as_ref().and_then(Issuer::key);
         if operator.is_none_or(|key| members.register(Identity::Client(ClientId::OPERATOR), key).is_err()) {
@@ -63,8 +63,8 @@ impl Keyring {
             certificates: BTreeMap::new(),
             file: config.node.data.join(FILE),
             saved: Arc::default(),
-            told: Vec::new(),
-            next_repeat: MonoTime(0),
+            sent_to: Vec::new(),
+            next_resend: MonoTime(0),
         };
         let stored = std::fs::read(&keyring.file).ok().and_then(|bytes| postcard::from_bytes(&bytes).ok());
         keyring.learn(stored.unwrap_or_default());
@@ -72,7 +72,7 @@ impl Keyring {
         keyring
     }
 
-    pub(super) fn members(&self) -> &Arc<Members> {
+    pub(super) fn members(&self) -> &Arc<MemberKeys> {
         &self.members
     }
 
@@ -89,7 +89,7 @@ impl Keyring {
             }
             tracing::info!(peer = %node, "learned the key of a replica");
             self.certificates.insert(node, certificate);
-            self.next_repeat = MonoTime(0);
+            self.next_resend = MonoTime(0);
         }
     }
 
@@ -103,13 +103,13 @@ impl Keyring {
             return None;
         }
         let all: Vec<_> = self.certificates.clone().into_iter().collect();
-        if now >= self.next_repeat {
-            self.next_repeat = now + REPEAT_EVERY;
-            self.told.clear();
+        if now >= self.next_resend {
+            self.next_resend = now + RESEND_INTERVAL;
+            self.sent_to.clear();
             self.save(&all);
         }
-        let told = std::mem::replace(&mut self.told, connected());
-        Some((self.told.iter().copied().filter(|peer| !told.contains(peer)).collect(), all))
+        let sent_to = std::mem::replace(&mut self.sent_to, connected());
+        Some((self.sent_to.iter().copied().filter(|peer| !sent_to.contains(peer)).collect(), all))
     }
 
     /// Saves the certificates in the background. A failed write is retried at the next resend.
@@ -131,7 +131,7 @@ fn write(file: &Path, all: &[(NodeId, Bytes)]) -> io::Result<()> {
     out.write_all(&postcard::to_allocvec(all).map_err(io::Error::other)?)?;
     out.sync_all()?;
     std::fs::rename(&unfinished, file)?;
-    file.parent().map_or(Ok(()), |folder| std::fs::File::open(folder)?.sync_all())
+    file.parent().map_or(Ok(()), |dir| std::fs::File::open(dir)?.sync_all())
 }
 
 #[cfg(test)]
@@ -142,11 +142,11 @@ mod tests {
     use super::*;
     use crate::node::settings;
     use crate::setup::config::ProtocolKind;
-    use crate::setup::keys::{self, Plan};
+    use crate::setup::keys::{self, ClusterPlan};
 
     /// The configurations of n1 and of n2, which joins later.
     fn pair(dir: &Path) -> [NodeConfig; 2] {
-        let first = keys::generate(dir, &Plan { nodes: 1, protocol: ProtocolKind::Pbft, ..Plan::default() }).unwrap();
+        let first = keys::generate(dir, &ClusterPlan { nodes: 1, protocol: ProtocolKind::Pbft, ..ClusterPlan::default() }).unwrap();
         [&first[0], &keys::add(dir, None, None, None).unwrap()].map(|file| NodeConfig::load_with(file, []).unwrap())
     }
 
@@ -178,8 +178,8 @@ mod tests {
 
         keyring.learn(vec![(n2, certificate(&new))]);
         assert!(verifies(&keyring, n2, &new) && !verifies(&load(), n2, &new));
-        let mut told = |connected: &[NodeId]| keyring.due(MonoTime(1), || connected.to_vec()).unwrap().0;
-        assert_eq!([told(&[n2]), told(&[n2, n3]), told(&[n2, n3])], [vec![n2], vec![n3], vec![]]);
+        let mut sent_to = |connected: &[NodeId]| keyring.due(MonoTime(1), || connected.to_vec()).unwrap().0;
+        assert_eq!([sent_to(&[n2]), sent_to(&[n2, n3]), sent_to(&[n2, n3])], [vec![n2], vec![n3], vec![]]);
         while Arc::strong_count(&keyring.saved) > 1 {
             tokio::task::yield_now().await;
         }

@@ -22,8 +22,8 @@ use tokio::sync::oneshot;
 use super::event_loop::EventLoop;
 use super::handle::{Control, Handle};
 use super::packet::Packet;
-use super::protocols::Native;
-use super::signatures::Members;
+use super::protocols::NativeProtocol;
+use super::signatures::MemberKeys;
 use crate::setup::config::{NodeConfig, ProtocolKind};
 use keyring::Keyring;
 
@@ -32,7 +32,7 @@ use keyring::Keyring;
 pub(crate) struct Replica {
     protocol: ProtocolKind,
     keyring: Keyring,
-    signing: backup::Signing,
+    signing: backup::SigningState,
 }
 
 /// A replica's current epoch.
@@ -58,16 +58,16 @@ pub(crate) enum Notice {
     /// The DER certificates of nodes that joined after the cluster was created.
     Certificates(Vec<(NodeId, bytes::Bytes)>),
     /// Requests a signature over this state, for a backup.
-    Sign(backup::State),
+    Sign(backup::BackupTarget),
     /// The response to `Sign`. The signature is `None` if the sender no longer has that state.
-    Signed(backup::State, Option<quorumscope_core::crypto::Signature>),
+    Signed(backup::BackupTarget, Option<quorumscope_core::crypto::Signature>),
 }
 
 impl Replica {
     /// Also adds the keys stored in the data directory to `members`.
-    pub(crate) fn new(config: &NodeConfig, members: Arc<Members>) -> Self {
+    pub(crate) fn new(config: &NodeConfig, members: Arc<MemberKeys>) -> Self {
         let (protocol, keyring) = (config.cluster.protocol, Keyring::load(config, members));
-        Self { protocol, keyring, signing: backup::Signing::default() }
+        Self { protocol, keyring, signing: backup::SigningState::default() }
     }
 }
 
@@ -80,18 +80,18 @@ impl Epoch {
 impl Handle {
     /// Returns the current epoch, or `None` if the node has stopped or its protocol has no epochs.
     pub(crate) async fn epoch(&self) -> Option<Epoch> {
-        self.ask(|answer| Control::Replica(Request::Epoch(answer))).await
+        self.call(|response| Control::Replica(Request::Epoch(response))).await
     }
 }
 
-impl<P: Native> EventLoop<P> {
+impl<P: NativeProtocol> EventLoop<P> {
     /// The membership of the current epoch or, for protocols without epochs, as of the applied index.
     pub(super) fn members(&self) -> &Membership {
         self.executor.protocol().epochs().map_or_else(|| self.executor.members(), |(_, members)| members)
     }
 
     /// Whether the protocol is Byzantine and `node` is not a voter: it has not joined yet or was removed.
-    pub(super) fn is_outsider(&self, node: NodeId) -> bool {
+    pub(super) fn is_non_voter(&self, node: NodeId) -> bool {
         self.replica.is_some() && !self.members().is_voter(node)
     }
 
@@ -103,27 +103,27 @@ impl<P: Native> EventLoop<P> {
     /// If the node cannot serve the request, it drops the response channel.
     pub(super) fn on_replica_request(&mut self, request: Request) {
         match request {
-            Request::Epoch(answer) => {
+            Request::Epoch(response) => {
                 if let Some(epoch) = self.epoch() {
-                    drop(answer.send(epoch));
+                    drop(response.send(epoch));
                 }
             }
             Request::Change(..) | Request::Backup(_) if self.work.paused => {}
-            Request::Change(bundle, answer) => _ = answer.send(self.submit_change(bundle)),
-            Request::Backup(answer) => {
+            Request::Change(bundle, response) => _ = response.send(self.submit_change(bundle)),
+            Request::Backup(response) => {
                 if let Some(round) = self.begin_round() {
-                    drop(answer.send(round));
+                    drop(response.send(round));
                 }
             }
         }
     }
 
     pub(super) fn on_notice(&mut self, from: NodeId, notice: Notice) {
-        let is_voter = !self.is_outsider(from);
+        let is_voter = !self.is_non_voter(from);
         let Some(replica) = &mut self.replica else { return };
         match notice {
             Notice::Certificates(certificates) => replica.keyring.learn(certificates),
-            Notice::Sign(state) if is_voter => replica.signing.on_asked(from, state),
+            Notice::Sign(state) if is_voter => replica.signing.on_sign_request(from, state),
             Notice::Sign(_) => {}
             Notice::Signed(state, signature) => replica.signing.on_signed(from, state, signature),
         }

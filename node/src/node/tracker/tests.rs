@@ -4,14 +4,14 @@ use super::*;
 
 const PEER: NodeId = NodeId(2);
 
-fn at(term: u64, round: u64) -> Moment {
-    Moment { term: Term(term), round }
+fn at(term: u64, round: u64) -> ResponseOrder {
+    ResponseOrder { term: Term(term), round }
 }
 
 /// Installing a snapshot does not count as catching up.
 #[test]
 fn catch_up_target_rises_until_log_is_current() {
-    let mut tracker = Tracker::default();
+    let mut tracker = ProgressTracker::default();
     assert_eq!(tracker.catching_up_to(LogIndex(7)), Some(LogIndex(7)));
     tracker.on_commit(LogIndex(136), false, LogIndex(136));
     assert!(tracker.catching_up_to(LogIndex(136)).is_some());
@@ -24,7 +24,7 @@ fn catch_up_target_rises_until_log_is_current() {
 
 #[test]
 fn lagging_replica_must_catch_up_again() {
-    let mut tracker = Tracker::default();
+    let mut tracker = ProgressTracker::default();
     tracker.on_commit(LogIndex(5), true, LogIndex(5));
     assert_eq!(tracker.catching_up_to(LogIndex(5)), None);
     tracker.on_commit(LogIndex(90), true, LogIndex(5));
@@ -33,7 +33,7 @@ fn lagging_replica_must_catch_up_again() {
 
 #[test]
 fn stale_or_other_term_rejection_reports_no_loss() {
-    let mut tracker = Tracker::default();
+    let mut tracker = ProgressTracker::default();
     assert_eq!(tracker.on_holds_at_most(PEER, at(1, 9), LogIndex(0)), None);
     tracker.on_holds(PEER, at(2, 5), LogIndex(37));
     for (moment, held) in [(at(2, 5), 3), (at(2, 4), 3), (at(1, 9), 3), (at(3, 9), 3), (at(2, 6), 37)] {
@@ -45,13 +45,13 @@ fn stale_or_other_term_rejection_reports_no_loss() {
 
 #[test]
 fn loss_is_reported_once_and_remembered() {
-    let mut tracker = Tracker::default();
+    let mut tracker = ProgressTracker::default();
     tracker.on_holds(PEER, at(2, 5), LogIndex(37));
-    let loss = Loss { node: PEER, acknowledged: LogIndex(37), held: LogIndex(3), lacks: true };
+    let loss = LogLoss { node: PEER, acknowledged: LogIndex(37), held: LogIndex(3), is_missing: true };
     assert_eq!(tracker.on_holds_at_most(PEER, at(2, 6), LogIndex(3)), Some(loss));
     assert_eq!(tracker.on_holds_at_most(PEER, at(2, 7), LogIndex(3)), None);
     tracker.on_holds(PEER, at(2, 8), LogIndex(36));
     assert_eq!(tracker.losses(), [loss]);
     tracker.on_holds(PEER, at(2, 9), LogIndex(37));
-    assert_eq!(tracker.losses(), [Loss { lacks: false, ..loss }]);
+    assert_eq!(tracker.losses(), [LogLoss { is_missing: false, ..loss }]);
 }

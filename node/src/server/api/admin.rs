@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use hyper::body::Incoming;
 use quorumscope_core::membership::{Membership, MembershipChange};
-use quorumscope_core::protocol::{ChangeRefusal, OperatorAnswer, Role, TransferRefusal};
+use quorumscope_core::protocol::{ChangeRejection, OperatorResponse, Role, TransferRejection};
 use quorumscope_core::types::NodeId;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use utoipa::ToSchema;
@@ -17,16 +17,16 @@ use super::body::{self, Response};
 use super::problem::Problem;
 use super::route::Admin;
 use super::status::MemberLists;
-use super::{Api, auth, shell};
+use super::{Api, auth, pipeline};
 use crate::net::peers::Peers;
-use crate::node::observed::Observed;
+use crate::node::observed::Observation;
 use crate::node::propose::ProposeError;
 use crate::setup::config::NodeConfig;
 use crate::setup::token::{Capability, Operation};
 use crate::storage::disk::{Disk, DiskFaults};
 
 /// Interval at which a handler polls for the completion of its operation.
-const POLL: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Backups have their own timeout, because copying a large state can exceed the request timeout.
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(300);
@@ -39,42 +39,42 @@ pub(super) const FAULTS: &str = r#"{"cut":["n2"],"disk_delay_ms":0}"#;
 
 /// A node ID, such as `n1`.
 #[derive(ToSchema)]
-#[schema(as = Node, value_type = String, pattern = "^n[1-9][0-9]{0,8}$")]
-pub(super) struct Named(pub(super) NodeId);
+#[schema(as = CheckContext, value_type = String, pattern = "^n[1-9][0-9]{0,8}$")]
+pub(super) struct NodeName(pub(super) NodeId);
 
 #[derive(Default, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct Members {
+pub(super) struct MembersRequest {
     /// Nodes to add as learners.
-    add: Vec<Named>,
+    add: Vec<NodeName>,
     /// Learners to promote to voters.
-    promote: Vec<Named>,
-    remove: Vec<Named>,
+    promote: Vec<NodeName>,
+    remove: Vec<NodeName>,
     /// Nodes to add as observers.
-    observe: Vec<Named>,
+    observe: Vec<NodeName>,
     /// Voters to demote to learners.
-    demote: Vec<Named>,
-    operator: Option<super::voters::Operator>,
+    demote: Vec<NodeName>,
+    operator: Option<super::voters::OperatorSignature>,
 }
 
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Transfer {
-    to: Named,
+pub(super) struct TransferRequest {
+    to: NodeName,
 }
 
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Format {
+pub(super) struct FormatRequest {
     #[schema(maximum = 255)]
     pub(super) level: u8,
 }
 
 #[derive(Default, Deserialize, Serialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct Faults {
+pub(super) struct FaultsRequest {
     /// The node drops its messages to these peers.
-    cut: Vec<Named>,
+    cut: Vec<NodeName>,
     #[schema(maximum = 60_000)]
     disk_delay_ms: u64,
     disk_hangs: bool,
@@ -101,7 +101,7 @@ pub(super) struct MembersResponse {
 
 #[derive(Serialize, ToSchema)]
 pub(super) struct TransferResponse {
-    leader: Named,
+    leader: NodeName,
     term: u64,
 }
 
@@ -117,57 +117,57 @@ pub(super) struct FormatResponse {
     pub(super) level: u8,
 }
 
-impl Serialize for Named {
+impl Serialize for NodeName {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(&self.0)
     }
 }
 
-impl<'de> Deserialize<'de> for Named {
+impl<'de> Deserialize<'de> for NodeName {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         String::deserialize(deserializer)?.parse().map(Self).map_err(serde::de::Error::custom)
     }
 }
 
-fn ids(named: &[Named]) -> Vec<NodeId> {
+fn ids(named: &[NodeName]) -> Vec<NodeId> {
     named.iter().map(|named| named.0).collect()
 }
 
 impl Api {
     pub(super) async fn administer(&self, by: &Capability, route: Admin, body: Incoming) -> Result<Response, Problem> {
         auth::permit(by, Operation::Admin, "")?;
-        let answer = match route {
+        let response = match route {
             Admin::Members => self.change(self.read_json(body, r#"{"add":["n4"],"remove":["n1"]}"#).await?).await,
             Admin::Transfer => self.transfer(self.read_json(body, r#"{"to":"n2"}"#).await?).await,
             Admin::Snapshot => self.snapshot().await,
             Admin::Backup => self.backup().await,
             Admin::Format => self.format(self.read_json(body, r#"{"level":5}"#).await?).await,
         };
-        shell::audit(by, route, answer)
+        pipeline::audit(by, route, response)
     }
 
-    async fn change(&self, asked: Members) -> Result<Response, Problem> {
+    async fn change(&self, requested: MembersRequest) -> Result<Response, Problem> {
         let change = MembershipChange {
-            add: ids(&asked.add),
-            promote: ids(&asked.promote),
-            remove: ids(&asked.remove),
-            observe: ids(&asked.observe),
-            demote: ids(&asked.demote),
+            add: ids(&requested.add),
+            promote: ids(&requested.promote),
+            remove: ids(&requested.remove),
+            observe: ids(&requested.observe),
+            demote: ids(&requested.demote),
             edge: Vec::new(),
         };
         if self.context.config.cluster.protocol.is_byzantine() {
-            return self.change_voters(change, asked.operator).await;
+            return self.change_voters(change, requested.operator).await;
         }
-        if asked.operator.is_some() {
+        if requested.operator.is_some() {
             return Err(self.unsupported("signed membership changes; omit `operator`"));
         }
-        let index = match self.in_time(self.context.node.change_members(change.clone())).await? {
-            Some(OperatorAnswer::ChangeAccepted { index, .. }) => index,
-            Some(OperatorAnswer::ChangeRefused(refusal)) => return Err(refused(refusal)),
-            _ => return Err(self.not_taken("membership changes").await),
+        let index = match self.with_timeout(self.context.node.change_members(change.clone())).await? {
+            Some(OperatorResponse::ChangeAccepted { index, .. }) => index,
+            Some(OperatorResponse::ChangeRefused(rejection)) => return Err(rejected(rejection)),
+            _ => return Err(self.no_response("membership changes").await),
         };
         let now = self.until(|now| now.status.applied >= index && !now.members.is_joint()).await?;
-        if !holds(&now.members, &change) {
+        if !is_applied(&now.members, &change) {
             // Either another leader overwrote the entry, or a later membership change reverted it.
             return Err(ProposeError::LeadershipLost.into());
         }
@@ -175,20 +175,20 @@ impl Api {
         Ok(body::json(&MembersResponse { members, index: Some(index.0), epoch: None, pending: None }))
     }
 
-    async fn transfer(&self, Transfer { to: Named(to) }: Transfer) -> Result<Response, Problem> {
-        let refusal = match self.in_time(self.context.node.transfer(to)).await? {
-            Some(OperatorAnswer::TransferBegan { .. }) => None,
-            Some(OperatorAnswer::TransferRefused(refusal)) => Some(refusal),
-            _ => return Err(self.not_taken("leadership transfers").await),
+    async fn transfer(&self, TransferRequest { to: NodeName(to) }: TransferRequest) -> Result<Response, Problem> {
+        let rejection = match self.with_timeout(self.context.node.transfer(to)).await? {
+            Some(OperatorResponse::TransferBegan { .. }) => None,
+            Some(OperatorResponse::TransferRefused(rejection)) => Some(rejection),
+            _ => return Err(self.no_response("leadership transfers").await),
         };
-        match refusal {
-            None | Some(TransferRefusal::LeadsAlready) => {}
-            Some(TransferRefusal::NotLeader) => return Err(Problem::not_leader(self.observe().await?.status.leader)),
-            Some(TransferRefusal::NotAVoter) => {
+        match rejection {
+            None | Some(TransferRejection::LeadsAlready) => {}
+            Some(TransferRejection::NotLeader) => return Err(Problem::not_leader(self.observe().await?.status.leader)),
+            Some(TransferRejection::NotAVoter) => {
                 return Err(Problem::conflict("refused", format!("{to} is not a voter; choose a voter")));
             }
-            Some(TransferRefusal::UnderWay(other)) if other == to => {}
-            Some(TransferRefusal::UnderWay(other)) => {
+            Some(TransferRejection::UnderWay(other)) if other == to => {}
+            Some(TransferRejection::UnderWay(other)) => {
                 return Err(Problem::conflict(
                     "refused",
                     format!("a leadership transfer to {other} is in progress; try again later"),
@@ -196,7 +196,7 @@ impl Api {
             }
         }
         let now = self.until(|now| now.status.leader == Some(to)).await?;
-        Ok(body::json(&TransferResponse { leader: Named(to), term: now.status.term.0 }))
+        Ok(body::json(&TransferResponse { leader: NodeName(to), term: now.status.term.0 }))
     }
 
     async fn snapshot(&self) -> Result<Response, Problem> {
@@ -205,7 +205,7 @@ impl Api {
         let applied = now.status.applied;
         // Raft ignores the request while an older snapshot is in progress, so retry when that one completes.
         while now.snapshot_index < applied {
-            if !self.in_time(self.context.node.take_snapshot()).await? {
+            if !self.with_timeout(self.context.node.take_snapshot()).await? {
                 return Err(Problem::stopped());
             }
             let older = now.snapshot_index;
@@ -231,24 +231,24 @@ impl Api {
         Ok(body::full(body::BYTES, bytes))
     }
 
-    async fn format(&self, Format { level }: Format) -> Result<Response, Problem> {
+    async fn format(&self, FormatRequest { level }: FormatRequest) -> Result<Response, Problem> {
         let (now, config) = (self.observe().await?, &self.context.config);
         if !config.cluster.protocol.is_byzantine() && now.status.role != Role::Leader {
             return Err(Problem::not_leader(now.status.leader));
         }
         check_format(level, self.context.disk.usage().format, &now.members, config, &self.context.peers)?;
-        let executed = self.in_time(self.context.node.raise_format(level)).await??;
+        let executed = self.with_timeout(self.context.node.upgrade_format(level)).await??;
         Ok(body::json(&FormatResponse { index: executed.index.0, level }))
     }
 
-    async fn until(&self, done: impl Fn(&Observed) -> bool) -> Result<Observed, Problem> {
-        self.in_time(async {
+    async fn until(&self, done: impl Fn(&Observation) -> bool) -> Result<Observation, Problem> {
+        self.with_timeout(async {
             loop {
                 let now = self.context.node.observe().await.ok_or(ProposeError::Stopped)?;
                 if done(&now) {
                     return Ok(now);
                 }
-                tokio::time::sleep(POLL).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         })
         .await?
@@ -260,9 +260,9 @@ impl Api {
 
     /// Builds the error for a request that got no response from the event loop: either the node has stopped, or the
     /// protocol does not support `feature`.
-    async fn not_taken(&self, feature: &str) -> Problem {
+    async fn no_response(&self, feature: &str) -> Problem {
         match self.observe().await {
-            Ok(now) if now.broken.is_none() => self.unsupported(feature),
+            Ok(now) if now.fatal.is_none() => self.unsupported(feature),
             _ => Problem::stopped(),
         }
     }
@@ -275,40 +275,40 @@ impl Api {
     }
 }
 
-pub(super) fn inject(config: &NodeConfig, peers: &Peers, disks: &[Disk], asked: &Faults) -> Result<Response, Problem> {
+pub(super) fn inject(config: &NodeConfig, peers: &Peers, disks: &[Disk], requested: &FaultsRequest) -> Result<Response, Problem> {
     if !config.node.allow_faults {
         return Err(Problem::forbidden(
             "fault injection is disabled on this node; set node.allow_faults on a test cluster",
         ));
     }
-    let Faults { disk_delay_ms, disk_hangs, disk_full, .. } = *asked;
+    let FaultsRequest { disk_delay_ms, disk_hangs, disk_full, .. } = *requested;
     if disk_delay_ms > MAX_DISK_DELAY_MS {
         return Err(Problem::malformed(format!("disk_delay_ms must be at most {MAX_DISK_DELAY_MS}")));
     }
-    let (cut, delay) = (ids(&asked.cut), Duration::from_millis(disk_delay_ms));
+    let (cut, delay) = (ids(&requested.cut), Duration::from_millis(disk_delay_ms));
     peers.set_cut(&cut);
     disks.iter().for_each(|disk| disk.set_faults(DiskFaults { delay, hangs: disk_hangs, full: disk_full }));
-    Ok(body::json(asked))
+    Ok(body::json(requested))
 }
 
-fn refused(refusal: ChangeRefusal) -> Problem {
-    match refusal {
-        ChangeRefusal::NotLeader { leader } => Problem::not_leader(leader),
-        ChangeRefusal::Pending { .. } => {
+fn rejected(rejection: ChangeRejection) -> Problem {
+    match rejection {
+        ChangeRejection::NotLeader { leader } => Problem::not_leader(leader),
+        ChangeRejection::Pending { .. } => {
             Problem::unavailable("not-yet", "another membership change is in progress; try again")
         }
-        ChangeRefusal::NothingCommittedInTerm => {
+        ChangeRejection::NothingCommittedInTerm => {
             Problem::unavailable("not-yet", "the leader was just elected; try again")
         }
-        ChangeRefusal::NotCaughtUp(node) => Problem::unavailable(
+        ChangeRejection::NotCaughtUp(node) => Problem::unavailable(
             "not-yet",
             format!("{node} has not caught up; check that it is running, and try again"),
         ),
-        ChangeRefusal::Invalid(invalid) => Problem::conflict("refused", invalid.to_string()),
+        ChangeRejection::Invalid(invalid) => Problem::conflict("refused", invalid.to_string()),
     }
 }
 
-fn holds(members: &Membership, change: &MembershipChange) -> bool {
+fn is_applied(members: &Membership, change: &MembershipChange) -> bool {
     change.add.iter().all(|node| members.contains(*node))
         && change.promote.iter().all(|node| members.is_voter(*node))
         && change.remove.iter().all(|node| !members.contains(*node))
@@ -326,17 +326,17 @@ pub(super) fn check_format(
 ) -> Result<(), Problem> {
     let refuse = |detail: String| Err(Problem::conflict("refused", detail));
     if level < current {
-        return refuse(format!("the cluster uses format {current}, and the format cannot be downgraded"));
+        return reject(format!("the cluster uses format {current}, and the format cannot be downgraded"));
     }
     let peers = peers.list();
     for member in members.members() {
         let offered = match peers.iter().find(|peer| peer.node == member && peer.connected) {
             _ if member == config.node.id => config.offered_format(),
             Some(peer) => peer.max_format.unwrap_or(current),
-            None => return refuse(format!("{member} is not connected; start it or remove it first")),
+            None => return reject(format!("{member} is not connected; start it or remove it first")),
         };
         if offered < level {
-            return refuse(format!("{member} supports formats up to {offered}; upgrade it first"));
+            return reject(format!("{member} supports formats up to {offered}; upgrade it first"));
         }
     }
     Ok(())

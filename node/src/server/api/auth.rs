@@ -14,9 +14,9 @@ use quorumscope_core::crypto::Signature;
 
 use super::kv;
 use super::problem::Problem;
-use super::shell::Api;
+use super::pipeline::Api;
 use crate::net::peers::Peers;
-use crate::node::handle::InSession;
+use crate::node::handle::SessionRequest;
 use crate::os::lock;
 use crate::setup::config::{NodeConfig, Signer};
 use crate::setup::keys;
@@ -25,16 +25,16 @@ use crate::setup::token::{Capability, Operation, TokenError};
 /// Capacity of the cache of verified tokens. The cache is cleared when it is full.
 const CACHED_TOKENS: usize = 1_024;
 
-/// Maximum difference between `Signed-At` and the current time, in either direction. A replay within this window only
+/// Maximum difference between `RequestSignature-At` and the current time, in either direction. A replay within this window only
 /// opens another empty session.
 const SIGNED_AT_TOLERANCE_S: u64 = 60;
 
 /// Cache of verified tokens. The map uses a keyed hash, so lookup timing reveals nothing about other tokens.
 #[derive(Default)]
-pub(super) struct Tokens(Mutex<HashMap<Box<[u8]>, Arc<Capability>>>);
+pub(super) struct TokenCache(Mutex<HashMap<Box<[u8]>, Arc<Capability>>>);
 
 /// A request signature that has not been verified yet.
-pub(super) struct Signed<'a> {
+pub(super) struct RequestSignature<'a> {
     cluster: u64,
     signer: &'a Signer,
     signature: Signature,
@@ -46,7 +46,7 @@ impl<S> Api<S> {
     }
 }
 
-impl Tokens {
+impl TokenCache {
     pub(super) fn authenticate(
         &self,
         config: &NodeConfig,
@@ -92,20 +92,20 @@ pub(super) fn permit(capability: &Capability, operation: Operation, key: &str) -
 
 /// Returns the message that a client must sign for `POST /raft/propose`.
 #[must_use]
-pub fn proposal_message(cluster: u64, place: InSession, body: &[u8]) -> Vec<u8> {
-    let (session, number, acknowledged) = (kv::session_name(place.session), place.number.0, place.acknowledged.0);
+pub fn proposal_message(cluster: u64, in_session: SessionRequest, body: &[u8]) -> Vec<u8> {
+    let (session, number, acknowledged) = (kv::session_name(in_session.session), in_session.number.0, in_session.acknowledged.0);
     let head = format!("quorumscope proposal 1\n{cluster:016x}\n{session}\n{number}\n{acknowledged}\n");
     [head.as_bytes(), body].concat()
 }
 
 /// Returns the message that a client must sign for `POST /sessions`. `unix_s` is the Unix time in seconds, as sent in
-/// the `Signed-At` header.
+/// the `RequestSignature-At` header.
 #[must_use]
 pub fn session_message(cluster: u64, unix_s: u64) -> Vec<u8> {
     format!("quorumscope session 1\n{cluster:016x}\n{unix_s}\n").into_bytes()
 }
 
-impl<'a> Signed<'a> {
+impl<'a> RequestSignature<'a> {
     /// Parses the `Signed-By: SUBJECT:SIGNATURE` header, if present.
     pub(super) fn of(head: &Parts, config: &'a NodeConfig) -> Result<Option<Self>, Problem> {
         let Some(value) = head.headers.get("signed-by") else {
@@ -118,19 +118,19 @@ impl<'a> Signed<'a> {
             let signature = Signature(BASE64.decode(signature).ok()?.try_into().ok()?);
             Some(Self { cluster: config.cluster.id, signer, signature })
         };
-        read().map(Some).ok_or_else(refusal)
+        read().map(Some).ok_or_else(bad_signature)
     }
 
     /// Verifies the signature of a proposal and returns the signer's permissions.
-    pub(super) fn verify_proposal(&self, place: Option<InSession>, body: &[u8]) -> Result<Capability, Problem> {
-        let place = place.ok_or_else(|| Problem::malformed("a signed proposal needs Session and Request-Number"))?;
-        self.verify(&proposal_message(self.cluster, place, body))?;
+    pub(super) fn verify_proposal(&self, in_session: Option<SessionRequest>, body: &[u8]) -> Result<Capability, Problem> {
+        let in_session = in_session.ok_or_else(|| Problem::malformed("a signed proposal needs Session and Request-Number"))?;
+        self.verify(&proposal_message(self.cluster, in_session, body))?;
         let Signer { subject, allow: operations, prefixes, .. } = self.signer.clone();
         Ok(Capability { subject, operations, prefixes, expires_s: u64::MAX, cluster: self.cluster })
     }
 
     /// Verifies the signature of a request to open a session and returns the signer's subject.
-    pub(super) fn verify_opening(&self, signed_at: Option<u64>, peers: &Peers) -> Result<&'a str, Problem> {
+    pub(super) fn verify_open_session(&self, signed_at: Option<u64>, peers: &Peers) -> Result<&'a str, Problem> {
         let recent = signed_at.filter(|at| at.abs_diff(now_s(peers)) <= SIGNED_AT_TOLERANCE_S);
         let stale = || Problem::unauthorized("Signed-At must be the current unix time in seconds; check the clock");
         self.verify(&session_message(self.cluster, recent.ok_or_else(stale)?))?;
@@ -138,11 +138,11 @@ impl<'a> Signed<'a> {
     }
 
     fn verify(&self, message: &[u8]) -> Result<(), Problem> {
-        if keys::verify(&self.signer.key, message, &self.signature) { Ok(()) } else { Err(refusal()) }
+        if keys::verify(&self.signer.key, message, &self.signature) { Ok(()) } else { Err(bad_signature()) }
     }
 }
 
-fn refusal() -> Problem {
+fn bad_signature() -> Problem {
     Problem::unauthorized(
         "Signed-By must be SIGNER:SIGNATURE, with a signer of this cluster and its signature of this request",
     )

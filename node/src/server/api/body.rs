@@ -21,7 +21,7 @@ use serde_json::json;
 
 use super::endpoint::quotable;
 use super::problem::Problem;
-use super::shell::Api;
+use super::pipeline::Api;
 
 /// An HTTP response whose body is either fully buffered or an event stream.
 pub(super) type Response = hyper::Response<Either<Full<Bytes>, UnsyncBoxBody<Bytes, Infallible>>>;
@@ -54,15 +54,15 @@ impl Budget {
     }
 
     /// Reserves `bytes`, or fails if that would exceed the limit.
-    pub(super) fn take(&self, bytes: usize) -> Result<Charge, Problem> {
+    pub(super) fn reserve(&self, bytes: usize) -> Result<Charge, Problem> {
         if bytes > SMALL_BYTES && self.used.load(Relaxed) + bytes > self.limit {
             return Err(Problem::busy("too many large request bodies are in flight; try again later"));
         }
-        Ok(self.overdraw(bytes))
+        Ok(self.force_reserve(bytes))
     }
 
     /// Reserves `bytes` even if that exceeds the limit, because the response to a committed write must be sent.
-    pub(super) fn overdraw(&self, bytes: usize) -> Charge {
+    pub(super) fn force_reserve(&self, bytes: usize) -> Charge {
         Charge((bytes > SMALL_BYTES).then(|| {
             self.used.fetch_add(bytes, Relaxed);
             (self.used.clone(), bytes)
@@ -114,7 +114,7 @@ impl Budget {
                 }
                 bytes.extend_from_slice(data);
                 drop(charge);
-                charge = self.take(bytes.capacity())?;
+                charge = self.reserve(bytes.capacity())?;
             }
             Ok((bytes, charge))
         };

@@ -21,8 +21,8 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::setup::config::ClientConfig;
 use crate::setup::tls::{self, TlsConnector};
 pub use connection::Connection;
-pub use keys::{Condition, Entry, Page, Written};
-pub use watch::{Change, Effect, Watch};
+pub use keys::{Condition, Entry, Page, WriteResponse};
+pub use watch::{WatchEvent, WatchEventKind, Watch};
 
 /// Timeout for establishing a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -35,11 +35,11 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(6);
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Delay before retrying a failed attempt.
-const PAUSE: Duration = Duration::from_millis(50);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Maximum response size. The largest response is a federation's agent list, which exceeds even a maximum-size value
 /// with every byte JSON-escaped.
-const MAX_ANSWER_BYTES: usize = 32 << 20;
+const MAX_RESPONSE_BYTES: usize = 32 << 20;
 
 /// A snapshot's length fits into 32 bits.
 const MAX_BACKUP_BYTES: usize = u32::MAX as usize;
@@ -52,7 +52,7 @@ pub enum ClientError {
     Config(String),
     /// The cluster rejected the request. Retrying will not help.
     #[error("{detail}")]
-    Refused {
+    Rejected {
         /// The HTTP status.
         status: u16,
         /// Stable error code, such as `forbidden`.
@@ -81,11 +81,11 @@ pub struct Client {
     authorization: Option<HeaderValue>,
     tls: Option<TlsConnector>,
     ca: Option<std::path::PathBuf>,
-    patience: Duration,
+    timeout: Duration,
     /// Base URL for the next attempt: a configured endpoint, or the leader named in a redirect.
     target: String,
     /// Number of failovers so far. Selects the next endpoint in round-robin order.
-    turns: usize,
+    failovers: usize,
     connection: Option<Connection>,
     /// The session ID and the last request number used in it.
     session: Option<(String, u64)>,
@@ -105,11 +105,11 @@ struct Call<'a> {
     body: Bytes,
     session: Option<(String, u64)>,
     condition: Option<(HeaderName, String)>,
-    kind: Kind,
+    kind: CallKind,
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Kind {
+enum CallKind {
     /// Changes neither keys nor membership.
     Read,
     Backup,
@@ -126,11 +126,11 @@ struct TransportError {
 }
 
 impl Client {
-    /// Creates a client that retries each request for up to `patience`. The connection is opened on the first request.
+    /// Creates a client that retries each request for up to `timeout`. The connection is opened on the first request.
     ///
     /// # Errors
     /// Fails if no endpoint is configured, an endpoint is invalid, or the token or CA certificate cannot be read.
-    pub fn new(config: &ClientConfig, patience: Duration) -> Result<Self, ClientError> {
+    pub fn new(config: &ClientConfig, timeout: Duration) -> Result<Self, ClientError> {
         let bad = |problem: &dyn ToString| ClientError::Config(problem.to_string());
         let endpoints =
             config.endpoints.iter().map(|url| crate::setup::config::base_url(url).map_err(|error| bad(&error)));
@@ -143,7 +143,7 @@ impl Client {
         let bearer = config.token().map_err(|error| bad(&error))?.map(|token| format!("Bearer {token}").try_into());
         let authorization = bearer.transpose().map_err(|_| bad(&"the token file must contain exactly one line"))?;
         let ca = config.ca.clone();
-        Ok(Self { endpoints, authorization, tls, ca, patience, target, turns: 0, connection: None, session: None })
+        Ok(Self { endpoints, authorization, tls, ca, timeout, target, failovers: 0, connection: None, session: None })
     }
 
     /// Path of the configured `ca.crt`. `config generate` writes the operator's other files to the same directory.
@@ -158,14 +158,14 @@ impl Client {
     pub fn with_endpoints(&self, mut endpoints: Vec<String>) -> Option<Self> {
         endpoints.retain(|url| url.starts_with("https:") || !self.target.starts_with("https:"));
         let (target, authorization, tls) = (endpoints.first()?.clone(), self.authorization.clone(), self.tls.clone());
-        let (ca, patience) = (self.ca.clone(), self.patience);
-        Some(Self { endpoints, authorization, tls, ca, patience, target, turns: 0, connection: None, session: None })
+        let (ca, timeout) = (self.ca.clone(), self.timeout);
+        Some(Self { endpoints, authorization, tls, ca, timeout, target, failovers: 0, connection: None, session: None })
     }
 
     /// Total time for which the client retries a request.
     #[must_use]
-    pub fn patience(&self) -> Duration {
-        self.patience
+    pub fn timeout(&self) -> Duration {
+        self.timeout
     }
 
     /// The configured base URLs.
@@ -179,7 +179,7 @@ impl Client {
     /// # Errors
     /// Same as [`Self::set`]. A request with an unknown outcome is not retried.
     pub async fn post(&mut self, path: &str, body: &Value) -> Result<Value, ClientError> {
-        parse(&self.call(&Call { body: body.to_string().into(), ..Call::new(Kind::Admin, Method::POST, path) }).await?)
+        parse(&self.call(&Call { body: body.to_string().into(), ..Call::new(CallKind::Admin, Method::POST, path) }).await?)
     }
 
     /// Sends a request that is safe to retry and returns the JSON response.
@@ -187,7 +187,7 @@ impl Client {
     /// # Errors
     /// Same as [`Self::set`].
     pub async fn request(&mut self, method: Method, path: &str, body: impl Into<Bytes>) -> Result<Value, ClientError> {
-        let kind = if method == Method::GET { Kind::Read } else { Kind::Write };
+        let kind = if method == Method::GET { CallKind::Read } else { CallKind::Write };
         parse(&self.call(&Call { body: body.into(), ..Call::new(kind, method, path) }).await?)
     }
 
@@ -196,7 +196,7 @@ impl Client {
     /// # Errors
     /// Same as [`Self::get`].
     pub async fn backup(&mut self) -> Result<Bytes, ClientError> {
-        self.call(&Call::new(Kind::Backup, Method::GET, "/raft/backup")).await
+        self.call(&Call::new(CallKind::Backup, Method::GET, "/raft/backup")).await
     }
 
     /// Fetches `/raft/status` from the node at the base URL `endpoint`, without retrying.
@@ -206,17 +206,17 @@ impl Client {
     pub async fn status_of(&self, endpoint: &str) -> Result<Value, String> {
         let ask = async {
             let mut connection = Connection::open(endpoint, self.tls.as_ref()).await?;
-            connection.send(Request::get("/raft/status"), Bytes::new(), MAX_ANSWER_BYTES).await
+            connection.send(Request::get("/raft/status"), Bytes::new(), MAX_RESPONSE_BYTES).await
         };
-        let answer = timeout(CONNECT_TIMEOUT.min(self.patience), ask)
+        let response = timeout(CONNECT_TIMEOUT.min(self.timeout), ask)
             .await
             .map_err(|_| "the request timed out")?
             .map_err(|e| e.to_string())?;
-        if answer.status() == StatusCode::NOT_FOUND {
+        if response.status() == StatusCode::NOT_FOUND {
             return Err("it has no /raft/status; upgrade it, or try `federation status` or `shards show`".into());
         }
-        let status = serde_json::from_slice(answer.body()).ok().filter(|_| answer.status().is_success());
-        status.ok_or_else(|| format!("it returned {}", answer.status()))
+        let status = serde_json::from_slice(response.body()).ok().filter(|_| response.status().is_success());
+        status.ok_or_else(|| format!("it returned {}", response.status()))
     }
 
     /// Closes the client's session, which lets the cluster free the cached response to the last write (including the
@@ -225,13 +225,13 @@ impl Client {
     pub async fn close(&mut self) {
         if let Some((session, _)) = self.session.take() {
             let target = format!("/sessions/{session}");
-            drop(timeout(CONNECT_TIMEOUT, self.attempt(&Call::new(Kind::Read, Method::DELETE, &target))).await);
+            drop(timeout(CONNECT_TIMEOUT, self.attempt(&Call::new(CallKind::Read, Method::DELETE, &target))).await);
         }
     }
 
     async fn write(&mut self, mut call: Call<'_>) -> Result<Response<Bytes>, ClientError> {
         #[derive(Deserialize)]
-        struct Opened {
+        struct SessionBody {
             session: String,
         }
         loop {
@@ -239,15 +239,15 @@ impl Client {
             let (session, last) = match self.session.take() {
                 Some(session) => session,
                 None => {
-                    (parse::<Opened>(&self.call(&Call::new(Kind::Read, Method::POST, "/sessions")).await?)?.session, 1)
+                    (parse::<SessionBody>(&self.call(&Call::new(CallKind::Read, Method::POST, "/sessions")).await?)?.session, 1)
                 }
             };
             self.session = Some((session, last + 1));
             call.session = self.session.clone();
             match self.exchange(&call).await {
                 // The session has expired and no attempt was applied, so retry in a new session.
-                Err(ClientError::Refused { code, .. }) if code == "no-session" && !is_new => self.session = None,
-                answer => return answer,
+                Err(ClientError::Rejected { code, .. }) if code == "no-session" && !is_new => self.session = None,
+                response => return response,
             }
         }
     }
@@ -257,20 +257,20 @@ impl Client {
     }
 
     async fn exchange(&mut self, call: &Call<'_>) -> Result<Response<Bytes>, ClientError> {
-        let deadline = Instant::now() + self.patience;
+        let deadline = Instant::now() + self.timeout;
         let (mut in_doubt, mut redirected, mut told) = (false, false, None);
         loop {
             let (unknown, reason, leader) = match self.attempt(call).await {
-                Ok(answer) if answer.status().is_success() => return Ok(answer),
-                Ok(answer) => {
-                    let (status, mut problem) = (answer.status(), parse::<Problem>(answer.body()).unwrap_or_default());
+                Ok(response) if response.status().is_success() => return Ok(response),
+                Ok(response) => {
+                    let (status, mut problem) = (response.status(), parse::<Problem>(response.body()).unwrap_or_default());
                     if problem.detail.is_empty() {
                         problem.detail = format!("{} returned {status}", self.target);
                     }
                     let Problem { code, detail, leader_api } = problem;
                     match status.as_u16() {
                         // The server's error message refers to a command, which would be misleading for a read.
-                        504 if matches!(call.kind, Kind::Read | Kind::Backup) => {
+                        504 if matches!(call.kind, CallKind::Read | CallKind::Backup) => {
                             let detail = format!("{} timed out waiting for a quorum", self.target);
                             told = Some(detail.clone());
                             (false, detail, None)
@@ -281,17 +281,17 @@ impl Client {
                         }
                         // The session caches these two results, so they are also the outcome of any earlier attempt.
                         412 => return Err(ClientError::ConditionFailed(detail)),
-                        status if code == "no-key" => return Err(ClientError::Refused { status, code, detail }),
+                        status if code == "no-key" => return Err(ClientError::Rejected { status, code, detail }),
                         _ if in_doubt => return Err(ClientError::Unknown(detail)),
-                        status => return Err(ClientError::Refused { status, code, detail }),
+                        status => return Err(ClientError::Rejected { status, code, detail }),
                     }
                 }
                 Err(TransportError { was_sent, reason }) => (was_sent, format!("{}: {reason}", self.target), None),
             };
-            in_doubt |= unknown && matches!(call.kind, Kind::Write | Kind::Admin);
+            in_doubt |= unknown && matches!(call.kind, CallKind::Write | CallKind::Admin);
             // Two nodes may briefly redirect to each other, so consecutive redirects do not all skip the retry delay.
-            redirected = self.move_on(leader) && !redirected;
-            if Instant::now() >= deadline && !redirected || in_doubt && call.kind == Kind::Admin {
+            redirected = self.fail_over(leader) && !redirected;
+            if Instant::now() >= deadline && !redirected || in_doubt && call.kind == CallKind::Admin {
                 // Prefer an error response from a live node to a connection error from a dead one.
                 return Err(match in_doubt {
                     true => ClientError::Unknown(reason),
@@ -299,18 +299,18 @@ impl Client {
                 });
             }
             if !redirected {
-                sleep(PAUSE).await;
+                sleep(RETRY_DELAY).await;
             }
         }
     }
 
     /// Switches to `leader` if given, otherwise to the next endpoint. Returns whether it switched to the leader.
     /// Redirects from TLS to plain HTTP are ignored, because they would expose the token.
-    fn move_on(&mut self, leader: Option<String>) -> bool {
+    fn fail_over(&mut self, leader: Option<String>) -> bool {
         let leader = leader.filter(|leader| leader.starts_with("https:") || !self.target.starts_with("https:"));
         let follows = leader.is_some();
-        self.turns += usize::from(!follows);
-        let next = leader.unwrap_or_else(|| self.endpoints[self.turns % self.endpoints.len()].clone());
+        self.failovers += usize::from(!follows);
+        let next = leader.unwrap_or_else(|| self.endpoints[self.failovers % self.endpoints.len()].clone());
         if next != self.target {
             (self.target, self.connection) = (next, None);
         }
@@ -334,18 +334,18 @@ impl Client {
             request = request.header(name, value);
         }
         let (time, bytes) = match call.kind {
-            Kind::Backup => (BACKUP_TIMEOUT, MAX_BACKUP_BYTES),
-            Kind::Admin => (self.patience.max(ATTEMPT_TIMEOUT), MAX_ANSWER_BYTES),
-            Kind::Read | Kind::Write => (ATTEMPT_TIMEOUT.min(self.patience), MAX_ANSWER_BYTES),
+            CallKind::Backup => (BACKUP_TIMEOUT, MAX_BACKUP_BYTES),
+            CallKind::Admin => (self.timeout.max(ATTEMPT_TIMEOUT), MAX_RESPONSE_BYTES),
+            CallKind::Read | CallKind::Write => (ATTEMPT_TIMEOUT.min(self.timeout), MAX_RESPONSE_BYTES),
         };
-        let answer = within(time, true, connection.send(request, call.body.clone(), bytes)).await?;
+        let response = within(time, true, connection.send(request, call.body.clone(), bytes)).await?;
         self.connection = Some(connection);
-        Ok(answer)
+        Ok(response)
     }
 }
 
 impl<'a> Call<'a> {
-    fn new(kind: Kind, method: Method, target: &'a str) -> Self {
+    fn new(kind: CallKind, method: Method, target: &'a str) -> Self {
         Self { method, target, body: Bytes::new(), session: None, condition: None, kind }
     }
 }
@@ -359,10 +359,10 @@ async fn within<T>(
     done.map_err(|error| TransportError { was_sent, reason: error.to_string() })
 }
 
-fn parse<T: DeserializeOwned>(answer: &[u8]) -> Result<T, ClientError> {
-    serde_json::from_slice(answer).map_err(|_| stranger())
+fn parse<T: DeserializeOwned>(response: &[u8]) -> Result<T, ClientError> {
+    serde_json::from_slice(response).map_err(|_| unexpected_response())
 }
 
-fn stranger() -> ClientError {
+fn unexpected_response() -> ClientError {
     ClientError::Unknown("the endpoint's response does not look like a node's".into())
 }

@@ -4,16 +4,16 @@
 //! disagreement prevents the node from reaching a quorum.
 
 use super::health::{Check, Health};
-use crate::net::peers::{ClockReport, Finding};
+use crate::net::peers::{ClockReport, ClockFinding};
 
 /// Maximum number of findings listed in the check's detail message.
-const NAMED: usize = 4;
+const MAX_LISTED: usize = 4;
 
 pub(super) fn check(report: &ClockReport) -> Check {
-    let texts: Vec<_> = report.findings.iter().take(NAMED).map(|(_, text)| text.as_str()).collect();
+    let texts: Vec<_> = report.findings.iter().take(MAX_LISTED).map(|(_, text)| text.as_str()).collect();
     match report.findings.first() {
-        Some((Finding::Opposed, _)) => Health::Critical.because(texts.join(". ")),
-        Some((Finding::Lead | Finding::Skew(_), _)) => Health::Warning.because(texts.join(". ")),
+        Some((ClockFinding::Opposed, _)) => Health::Critical.because(texts.join(". ")),
+        Some((ClockFinding::Lead | ClockFinding::Skew(_), _)) => Health::Warning.because(texts.join(". ")),
         // The `connectivity` check reports this condition.
         None if report.survey.is_none() => Health::Healthy.because("the node has no clock readings from a majority"),
         None => Health::Healthy.because("the clocks agree"),

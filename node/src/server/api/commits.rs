@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use hyper::StatusCode;
 use hyper::http::request::Parts;
-use quorumscope_core::machine::kv::Effect;
+use quorumscope_core::machine::kv::ChangeKind;
 use quorumscope_core::types::{LogIndex, Term};
 use serde::Serialize;
 
@@ -18,7 +18,7 @@ use super::keys::fields::Fields;
 use super::keys::{Backend as _, is_reserved};
 use super::problem::Problem;
 use super::route::{header, parameter};
-use super::{Api, Store, streams};
+use super::{Api, KvService, streams};
 use crate::node::handle::{Commit, Commits};
 use crate::setup::token::{Capability, Operation};
 
@@ -36,15 +36,15 @@ impl Api {
             return Err(Problem::forbidden("this token has neither the get nor the admin permission"));
         }
         let invalid = |_| Problem::malformed("after must be a log index");
-        let asked = parameter(head, "after")?.map(|text| text.parse().map_err(invalid)).transpose()?;
-        let asked = header(head, "last-event-id")?.or(asked).map(LogIndex);
-        let (seat, node) = (self.streams.seat(&by)?, self.context.node.clone());
+        let requested = parameter(head, "after")?.map(|text| text.parse().map_err(invalid)).transpose()?;
+        let requested = header(head, "last-event-id")?.or(requested).map(LogIndex);
+        let (permit, node) = (self.streams.acquire(&by)?, self.context.node.clone());
         // Fails if the cluster's disk format keeps no change history.
-        Store::begin(self, (), None).await?;
+        KvService::begin(self, (), None).await?;
         let applied = self.observe().await?.status.applied;
-        let after = asked.unwrap_or(applied);
+        let after = requested.unwrap_or(applied);
         let first = if after < applied {
-            let commits = self.in_time(node.commits_after(after)).await?.ok_or_else(Problem::stopped)?;
+            let commits = self.with_timeout(node.commits_after(after)).await?.ok_or_else(Problem::stopped)?;
             commits.map_err(|gone| Problem::new(StatusCode::GONE, "compacted", gone.to_string()))?
         } else {
             Commits { effects: Vec::new(), through: after }
@@ -55,7 +55,7 @@ impl Api {
             Some((commits, (node, through)))
         });
         let events = stream::iter([first]).chain(rest).flat_map(move |run| stream::iter(events(run, &by)));
-        Ok(seat.respond(self.peers.clone(), after, events))
+        Ok(permit.respond(self.peers.clone(), after, events))
     }
 }
 
@@ -69,10 +69,10 @@ fn events(Commits { mut effects, through }: Commits, by: &Capability) -> impl It
     let events = std::iter::from_fn(move || {
         let Commit { index, term, change, ttl } = effects.next()?;
         let key = Fields::of(&change.key);
-        let effect = match &change.effect {
-            Effect::Set(value) => ("set", key.with_value(value, ttl)),
-            Effect::Deleted => ("delete", key),
-            Effect::Expired => ("expire", key),
+        let effect = match &change.kind {
+            ChangeKind::Set(value) => ("set", key.with_value(value, ttl)),
+            ChangeKind::Deleted => ("delete", key),
+            ChangeKind::Expired => ("expire", key),
         };
         let id = if effects.peek().is_some_and(|next| next.index == index) { index.previous() } else { index };
         Some(streams::event(id, &Event { index, term, effect: [effect].into() }))

@@ -36,7 +36,7 @@ const STALL_SWEEPS: u32 = 10;
 const LINGER: Duration = Duration::from_secs(1);
 
 /// Delay after a failed `accept`, which gives closed connections time to release their file descriptors.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(20);
 
 /// Phase: the connection is new, or part of a request head has arrived.
 const HEAD: u8 = 0;
@@ -76,7 +76,7 @@ impl Activity {
     }
 
     /// Ages the connection by one sweep. Returns whether it has timed out.
-    fn grow_older(&self, idle_sweeps: u32) -> bool {
+    fn tick(&self, idle_sweeps: u32) -> bool {
         let age = self.age.fetch_add(1, Relaxed);
         let stalled = self.blocked.load(Relaxed) > 0 && self.blocked.fetch_add(1, Relaxed) > STALL_SWEEPS;
         let phase = self.phase.load(Relaxed);
@@ -85,7 +85,7 @@ impl Activity {
 }
 
 /// Caps the connection limit `wanted` so that enough file descriptors remain for the log and for peer connections.
-pub(super) fn allowed(wanted: usize) -> usize {
+pub(super) fn connection_limit(wanted: usize) -> usize {
     #[cfg(unix)]
     if let Some(files) = rustix::process::getrlimit(rustix::process::Resource::Nofile).current {
         return wanted.min(usize::try_from(files.saturating_sub(256).max(files / 2)).unwrap_or(wanted));
@@ -93,26 +93,26 @@ pub(super) fn allowed(wanted: usize) -> usize {
     wanted
 }
 
-struct Open {
+struct OpenConnection {
     serial: u64,
     activity: Arc<Activity>,
     task: AbortHandle,
 }
 
 #[derive(Default)]
-struct Table(HashMap<task::Id, Open>);
+struct ConnectionTable(HashMap<task::Id, OpenConnection>);
 
-impl Table {
+impl ConnectionTable {
     fn sweep(&mut self, limits: &Limits) {
         let idle_sweeps = (limits.idle.div_duration_f32(limits.stall) * STALL_SWEEPS as f32) as u32;
-        for (_, open) in self.0.extract_if(|_, open| open.activity.grow_older(idle_sweeps)) {
+        for (_, open) in self.0.extract_if(|_, open| open.activity.tick(idle_sweeps)) {
             open.task.abort();
         }
     }
 
     /// Evicts up to 1/16 of the connections, which amortizes the scan over many accepts during a flood. Authenticated
     /// connections are evicted only if no others remain, and never while a handler is running.
-    fn make_room(&mut self) {
+    fn evict(&mut self) {
         let choose = |trusted: bool| -> Vec<_> {
             let may_go = |activity: &Activity| {
                 activity.trusted.load(Relaxed) == trusted && !(trusted && activity.phase.load(Relaxed) == WORKING)
@@ -136,7 +136,7 @@ pub(super) async fn accept(
     api: Service,
     limits: Limits,
 ) -> Infallible {
-    let (mut tasks, mut table, mut serial) = (JoinSet::new(), Table::default(), 0);
+    let (mut tasks, mut table, mut serial) = (JoinSet::new(), ConnectionTable::default(), 0);
     let mut sweeps = tokio::time::interval(limits.stall / STALL_SWEEPS);
     sweeps.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut failure = None;
@@ -155,7 +155,7 @@ pub(super) async fn accept(
             accepted = listener.accept() => match accepted {
                 Ok((stream, _)) => {
                     if table.0.len() >= limits.connections {
-                        table.make_room();
+                        table.evict();
                         // Yield so that the aborted tasks release their file descriptors.
                         task::yield_now().await;
                     }
@@ -163,14 +163,14 @@ pub(super) async fn accept(
                         let activity = Arc::new(Activity::default());
                         let task = tasks.spawn(connect(stream, tls.clone(), api.clone(), activity.clone()));
                         serial += 1;
-                        table.0.insert(task.id(), Open { serial, activity, task });
+                        table.0.insert(task.id(), OpenConnection { serial, activity, task });
                     }
                 }
                 Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
                 Err(error) => {
                     failure = Some(error);
-                    table.make_room();
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
+                    table.evict();
+                    tokio::time::sleep(ACCEPT_BACKOFF).await;
                 }
             },
         }
@@ -182,24 +182,24 @@ async fn connect(stream: TcpStream, tls: Option<TlsAcceptor>, api: Service, acti
     if stream.set_nodelay(true).is_err() || !matches!(stream.peek(&mut [0]).await, Ok(1)) {
         return;
     }
-    let Some(tls) = tls else { return Box::pin(converse(stream, &api, &activity)).await };
+    let Some(tls) = tls else { return Box::pin(serve_http(stream, &api, &activity)).await };
     if let Ok(stream) = Box::pin(tls.accept(stream)).await {
-        Box::pin(converse(stream, &api, &activity)).await;
+        Box::pin(serve_http(stream, &api, &activity)).await;
     }
 }
 
-async fn converse(mut stream: impl AsyncRead + AsyncWrite + Unpin, api: &Service, activity: &Activity) {
+async fn serve_http(mut stream: impl AsyncRead + AsyncWrite + Unpin, api: &Service, activity: &Activity) {
     let service = service_fn(|request| async {
         activity.enter(WORKING);
         let response = match api {
-            Service::Store(api) => api.answer(activity, request).await,
-            Service::Shards(api) => Box::pin(api.answer(activity, request)).await,
-            Service::Federation(api) => Box::pin(api.answer(activity, request)).await,
+            Service::Store(api) => api.handle(activity, request).await,
+            Service::Shards(api) => Box::pin(api.handle(activity, request)).await,
+            Service::Federation(api) => Box::pin(api.handle(activity, request)).await,
         };
         activity.enter(IDLE);
         Ok::<_, Infallible>(response)
     });
-    let watched = TokioIo::new(Watched { stream: &mut stream, activity });
+    let watched = TokioIo::new(TrackedStream { stream: &mut stream, activity });
     let mut http = http1::Builder::new();
     // One `writev` sends head and body, and hyper keeps no copy of a large body.
     http.writev(true).max_buf_size(BUFFER_BYTES).header_read_timeout(None);
@@ -211,31 +211,31 @@ async fn converse(mut stream: impl AsyncRead + AsyncWrite + Unpin, api: &Service
 }
 
 /// Stream wrapper that records read and write progress for the timeout sweep.
-struct Watched<'a, S> {
+struct TrackedStream<'a, S> {
     stream: &'a mut S,
     activity: &'a Activity,
 }
 
-impl<S> Watched<'_, S> {
-    fn note_blocked<T>(&self, poll: Poll<T>) -> Poll<T> {
+impl<S> TrackedStream<'_, S> {
+    fn record_blocked<T>(&self, poll: Poll<T>) -> Poll<T> {
         if poll.is_pending() {
             self.activity.blocked.fetch_max(1, Relaxed);
         }
         poll
     }
 
-    fn note_write<T>(&self, poll: Poll<T>) -> Poll<T> {
+    fn record_write<T>(&self, poll: Poll<T>) -> Poll<T> {
         if poll.is_ready() {
             self.activity.blocked.store(0, Relaxed);
             if self.activity.phase.load(Relaxed) == IDLE {
                 self.activity.enter(IDLE);
             }
         }
-        self.note_blocked(poll)
+        self.record_blocked(poll)
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Watched<'_, S> {
+impl<S: AsyncRead + Unpin> AsyncRead for TrackedStream<'_, S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let poll = Pin::new(&mut self.stream).poll_read(cx, buffer);
         if poll.is_ready() && self.activity.phase.load(Relaxed) == IDLE {
@@ -245,10 +245,10 @@ impl<S: AsyncRead + Unpin> AsyncRead for Watched<'_, S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Watched<'_, S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for TrackedStream<'_, S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let poll = Pin::new(&mut self.stream).poll_write(cx, bytes);
-        self.note_write(poll)
+        self.record_write(poll)
     }
 
     fn poll_write_vectored(
@@ -257,7 +257,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Watched<'_, S> {
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let poll = Pin::new(&mut self.stream).poll_write_vectored(cx, slices);
-        self.note_write(poll)
+        self.record_write(poll)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -270,11 +270,11 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Watched<'_, S> {
         if poll.is_ready() {
             self.activity.blocked.store(0, Relaxed);
         }
-        self.note_blocked(poll)
+        self.record_blocked(poll)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let poll = Pin::new(&mut self.stream).poll_shutdown(cx);
-        self.note_blocked(poll)
+        self.record_blocked(poll)
     }
 }

@@ -14,7 +14,7 @@ use super::problem::Problem;
 
 /// Headers that change the meaning of a request, in addition to those starting with `if-`. A test checks that this list
 /// covers every header declared in a route table.
-const BINDING: [&str; 13] = [
+const SEMANTIC_HEADERS: [&str; 13] = [
     "session",
     "request-number",
     "acknowledged",
@@ -72,17 +72,17 @@ impl<R: Copy> Endpoint<R> {
 
     /// Matches `path` against the template and returns the path parameter, or `""` if the template has none. Only
     /// `{key}` may contain `/`.
-    pub(super) fn fill<'a>(&self, path: &'a str) -> Option<&'a str> {
+    pub(super) fn match_path<'a>(&self, path: &'a str) -> Option<&'a str> {
         let Some((before, rest)) = self.path.split_once('{') else { return (self.path == path).then_some("") };
         let (name, after) = rest.split_once('}')?;
         path.strip_prefix(before)?.strip_suffix(after).filter(|value| name == "key" || !value.contains('/'))
     }
 
     /// Rejects undeclared or duplicate query parameters, and likewise headers for which `is_binding` holds.
-    pub(super) fn admit(&self, head: &Parts) -> Result<(), Problem> {
+    pub(super) fn validate(&self, head: &Parts) -> Result<(), Problem> {
         for (at, (name, _)) in pairs(head).enumerate() {
             if !self.query.contains(&name) {
-                return Err(self.refuses("query parameter", name, self.query));
+                return Err(self.unsupported("query parameter", name, self.query));
             }
             if pairs(head).take(at).any(|(earlier, _)| earlier == name) {
                 return Err(Problem::malformed(format!("the query parameter {name} is repeated; send it once")));
@@ -91,9 +91,9 @@ impl<R: Copy> Endpoint<R> {
         let has_repeats = head.headers.len() > head.headers.keys_len();
         for (name, value) in &head.headers {
             let text = name.as_str();
-            let is_binding = is_binding(text) && !(text == "content-encoding" && value == "identity");
+            let is_binding = is_semantic(text) && !(text == "content-encoding" && value == "identity");
             if is_binding && !self.headers.contains(&text) {
-                return Err(self.refuses("header", text, self.headers));
+                return Err(self.unsupported("header", text, self.headers));
             }
             // Repeated lines of a list-valued header form a single list (RFC 9110 §5.3).
             let is_single = is_binding && !matches!(text, "if-match" | "if-none-match");
@@ -104,15 +104,15 @@ impl<R: Copy> Endpoint<R> {
         Ok(())
     }
 
-    fn refuses(&self, kind: &str, name: &str, taken: &[&str]) -> Problem {
+    fn unsupported(&self, kind: &str, name: &str, taken: &[&str]) -> Problem {
         let found = quotable(name).map_or(format!("this {kind}"), |name| format!("the {kind} {name}"));
         let advice = if taken.is_empty() { "omit it".into() } else { format!("it accepts {}", taken.join(", ")) };
         Problem::malformed(format!("{} {} does not accept {found}; {advice}", self.method, self.path))
     }
 }
 
-pub(super) fn is_binding(header: &str) -> bool {
-    header.starts_with("if-") || BINDING.contains(&header)
+pub(super) fn is_semantic(header: &str) -> bool {
+    header.starts_with("if-") || SEMANTIC_HEADERS.contains(&header)
 }
 
 /// Returns a client-supplied parameter or field name if it is safe to echo in an error message.
@@ -127,7 +127,7 @@ pub(super) fn find<'a, R: Copy>(
     method: &Method,
     path: &'a str,
 ) -> Option<(&'static Endpoint<R>, &'a str)> {
-    table.iter().filter(|it| it.method == method.as_str()).find_map(|it| Some((it, it.fill(path)?)))
+    table.iter().filter(|it| it.method == method.as_str()).find_map(|it| Some((it, it.match_path(path)?)))
 }
 
 fn pairs(head: &Parts) -> impl Iterator<Item = (&str, &str)> {

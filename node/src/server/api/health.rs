@@ -1,6 +1,6 @@
-//! The `/health` and `/ready` endpoints.
+//! The `/health` and `/ready_response` endpoints.
 //!
-//! Each check is a function of one `Reading`, and the worst result determines the node's health. Checks never send
+//! Each check is a function of one `ReplicaReading`, and the worst result determines the node's health. Checks never send
 //! messages or write to disk. On a node with several groups, each check reports the worst group.
 //! docs/how-to/monitoring.md lists the thresholds.
 
@@ -21,7 +21,7 @@ use super::openapi::uniform_object;
 use super::problem::Problem;
 use super::{clock, losses, status};
 use crate::net::peers::Peers;
-use crate::node::observed::{Observed, Reading};
+use crate::node::observed::{Observation, ReplicaReading};
 use crate::setup::config::NodeConfig;
 use crate::storage::writer::SLOW_DISK;
 
@@ -29,7 +29,7 @@ use crate::storage::writer::SLOW_DISK;
 const MAX_LAG: u64 = 10_000;
 
 /// The disk is considered hung if a write has been pending for this long.
-const HANGING_DISK: Duration = Duration::from_secs(5);
+const DISK_HANG_THRESHOLD: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
@@ -43,7 +43,7 @@ pub(super) enum Health {
 pub(super) struct Check {
     status: Health,
     detail: String,
-    /// Whether this finding fails `/ready`.
+    /// Whether this finding fails `/ready_response`.
     #[serde(skip)]
     blocks: bool,
 }
@@ -62,30 +62,30 @@ pub(super) struct Readiness {
     ready: bool,
 }
 
-/// Node-wide inputs to a check, in addition to the replica's `Reading`.
-pub(super) struct Node<'a> {
+/// Node-wide inputs to a check, in addition to the replica's `ReplicaReading`.
+pub(super) struct CheckContext<'a> {
     pub(super) config: &'a NodeConfig,
     pub(super) peers: &'a Peers,
 }
 
 /// A health check definition. If several rows share a name, the worst result is reported.
-struct Row {
+struct CheckSpec {
     name: &'static str,
-    check: fn(&Node<'_>, &Reading) -> Check,
-    /// Whether a critical result fails `/ready`.
+    check: fn(&CheckContext<'_>, &ReplicaReading) -> Check,
+    /// Whether a critical result fails `/ready_response`.
     gates_ready: bool,
 }
 
-/// Low disk space does not fail `/ready`, because the node still serves reads and deletes.
+/// Low disk space does not fail `/ready_response`, because the node still serves reads and deletes.
 #[rustfmt::skip]
-const CHECKS: &[Row] = &[
-    Row { name: "consensus", check: |node, reading| consensus(node.config.node.id, &reading.now), gates_ready: true },
-    Row { name: "connectivity", check: reaches_quorum, gates_ready: true },
-    Row { name: "replication", check: |_, reading| replication(&reading.now), gates_ready: false },
-    Row { name: "replication", check: losses::check, gates_ready: false },
-    Row { name: "capacity", check: |_, reading| super::capacity::check(reading), gates_ready: false },
-    Row { name: "capacity", check: |_, reading| disk_wait(reading.now.disk_wait), gates_ready: true },
-    Row { name: "clock", check: |node, _| clock::check(&node.peers.clock_report()), gates_ready: true },
+const CHECKS: &[CheckSpec] = &[
+    CheckSpec { name: "consensus", check: |node, reading| consensus(node.config.node.id, &reading.now), gates_ready: true },
+    CheckSpec { name: "connectivity", check: reaches_quorum, gates_ready: true },
+    CheckSpec { name: "replication", check: |_, reading| replication(&reading.now), gates_ready: false },
+    CheckSpec { name: "replication", check: losses::check, gates_ready: false },
+    CheckSpec { name: "capacity", check: |_, reading| super::capacity::check(reading), gates_ready: false },
+    CheckSpec { name: "capacity", check: |_, reading| disk_wait(reading.now.disk_wait), gates_ready: true },
+    CheckSpec { name: "clock", check: |node, _| clock::check(&node.peers.clock_report()), gates_ready: true },
 ];
 
 /// The worst result under each name, and the first reason why the node is not ready.
@@ -102,7 +102,7 @@ impl Health {
 }
 
 impl Check {
-    /// Makes this result fail `/ready`.
+    /// Makes this result fail `/ready_response`.
     pub(super) fn blocking(self) -> Self {
         Self { blocks: true, ..self }
     }
@@ -114,8 +114,8 @@ impl Check {
 
 impl Checks {
     /// Runs all checks on each replica's reading.
-    pub(super) fn of(config: &NodeConfig, peers: &Peers, readings: &[Reading]) -> Self {
-        let (mut checks, node) = (Self::default(), Node { config, peers });
+    pub(super) fn of(config: &NodeConfig, peers: &Peers, readings: &[ReplicaReading]) -> Self {
+        let (mut checks, node) = (Self::default(), CheckContext { config, peers });
         for (row, reading) in CHECKS.iter().flat_map(|row| readings.iter().map(move |reading| (row, reading))) {
             let mut check = (row.check)(&node, reading);
             if let Some(group) = &reading.group {
@@ -137,7 +137,7 @@ impl Checks {
     }
 
     /// Builds the response to `GET /ready`.
-    pub(super) fn ready(self) -> Result<Response, Problem> {
+    pub(super) fn ready_response(self) -> Result<Response, Problem> {
         match self.not_ready {
             Some(reason) => Err(Problem::unavailable("not-ready", reason)),
             None => Ok(body::json(&Readiness { ready: true })),
@@ -146,7 +146,7 @@ impl Checks {
 }
 
 /// Builds the response to `GET /health`. `checks` is `None` if the node's event loop is unresponsive.
-pub(super) fn page(checks: Option<Checks>) -> Response {
+pub(super) fn health_response(checks: Option<Checks>) -> Response {
     let (health, detail) = match checks {
         Some(_) => (Health::Healthy, "the node has no replica"),
         None => (Health::Critical, "the node is not responding"),
@@ -169,11 +169,11 @@ fn always_true() -> ObjectBuilder {
     ObjectBuilder::new().schema_type(Type::Boolean).enum_values(Some([true]))
 }
 
-fn consensus(own: NodeId, now: &Observed) -> Check {
+fn consensus(own: NodeId, now: &Observation) -> Check {
     match now.status.leader {
-        _ if now.broken.is_some() => Health::Critical.because("the node has stopped; see its log for the reason"),
+        _ if now.fatal.is_some() => Health::Critical.because("the node has stopped; see its log for the reason"),
         _ if !now.members.contains(own) => Health::Critical.because("the node is not a member of the cluster"),
-        None if now.others_are_led => Health::Warning.because(
+        None if now.peers_have_leader => Health::Warning.because(
             "only this node has left the view; it still executes commands, and will vote again after the \
                 next view change",
         ),
@@ -184,7 +184,7 @@ fn consensus(own: NodeId, now: &Observed) -> Check {
 }
 
 /// Checks for a quorum of usable voters. A connected follower that rejects all entries does not count.
-fn reaches_quorum(node: &Node<'_>, reading: &Reading) -> Check {
+fn reaches_quorum(node: &CheckContext<'_>, reading: &ReplicaReading) -> Check {
     let (members, findings) = (&reading.now.members, losses::findings(node, reading));
     let check = connectivity(node.config, node.peers, members);
     let Some(first) = findings.iter().find(|it| it.stalls).filter(|_| check.status < Health::Critical) else {
@@ -224,7 +224,7 @@ pub(super) fn connectivity(config: &NodeConfig, peers: &Peers, members: &Members
 
 fn disk_wait(wait: Duration) -> Check {
     let health = match wait {
-        _ if wait >= HANGING_DISK => Health::Critical,
+        _ if wait >= DISK_HANG_THRESHOLD => Health::Critical,
         _ if wait >= SLOW_DISK => Health::Warning,
         _ => Health::Healthy,
     };
@@ -233,7 +233,7 @@ fn disk_wait(wait: Duration) -> Check {
 
 /// Checks replication lag. Only a leader can report follower lag. The result is critical if the local log is far ahead
 /// of the commit index.
-fn replication(now: &Observed) -> Check {
+fn replication(now: &Observation) -> Check {
     let status = &now.status;
     let uncommitted = now.last_index.0.saturating_sub(status.commit.0);
     let lags =
@@ -253,6 +253,6 @@ fn replication(now: &Observed) -> Check {
     }
 }
 
-fn apply_lag(now: &Observed) -> u64 {
+fn apply_lag(now: &Observation) -> u64 {
     now.status.commit.0.saturating_sub(now.status.applied.0)
 }

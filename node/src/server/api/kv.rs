@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use hyper::body::Incoming;
 use hyper::http::request::Parts;
-use quorumscope_core::machine::kv::{Action, Changes, Condition, Cursor, List, Page, Update};
+use quorumscope_core::machine::kv::{Action, ChangeBatch, Condition, Cursor, ListRequest, Page, Update};
 use quorumscope_core::machine::session::Owner;
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::types::{ClientId, LogIndex, RequestNumber};
@@ -14,16 +14,16 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa::openapi::ObjectBuilder;
 
-use super::auth::Signed;
+use super::auth::RequestSignature;
 use super::body::{self, Response};
 use super::connections::Activity;
-use super::keys::{Backend, Found, MAX_VALUE_BYTES, Place, Updated, fields, permitted, spec, ttl_of};
+use super::keys::{Backend, GetOutcome, MAX_VALUE_BYTES, ServedAt, UpdateOutcome, fields, permitted, spec, ttl_of};
 use super::openapi::pattern;
 use super::problem::Problem;
 use super::route::header;
-use super::{Api, Store};
-use crate::node::handle::{InSession, Session};
-use crate::node::observed::Observed;
+use super::{Api, KvService};
+use crate::node::handle::{SessionRequest, Session};
+use crate::node::observed::Observation;
 use crate::node::propose::ProposeError;
 use crate::setup::token::{Capability, Operation};
 
@@ -59,70 +59,70 @@ pub(super) struct SessionResponse {
     pub(super) session: String,
 }
 
-impl Backend for Store {
+impl Backend for KvService {
     type Scope = ();
 
-    async fn update(api: &Api, (): (), by: &Capability, head: &Parts, update: Update) -> Result<Updated, Problem> {
-        let done = api.in_time(api.context.node.update(update, session_of(head)?.map(|place| of(by, place)))).await??;
-        Ok(Updated { place: Place::Log(done.index, done.term), written: done.written, previous: done.previous })
+    async fn update(api: &Api, (): (), by: &Capability, head: &Parts, update: Update) -> Result<UpdateOutcome, Problem> {
+        let done = api.with_timeout(api.context.node.update(update, session_of(head)?.map(|in_session| scope_to_owner(by, in_session)))).await??;
+        Ok(UpdateOutcome { served_at: ServedAt::Log(done.index, done.term), written: done.written, previous: done.previous })
     }
 
-    async fn get(api: &Api, (): (), key: String, how: ReadConsistency) -> Result<Found, Problem> {
-        let found = api.in_time(api.context.node.get(key, how)).await??;
-        Ok(Found { place: Place::Log(found.index, found.term), item: found.item })
+    async fn get(api: &Api, (): (), key: String, consistency: ReadConsistency) -> Result<GetOutcome, Problem> {
+        let found = api.with_timeout(api.context.node.get(key, consistency)).await??;
+        Ok(GetOutcome { served_at: ServedAt::Log(found.index, found.term), item: found.item })
     }
 
-    async fn list(api: &Api, (): (), list: List, how: ReadConsistency) -> Result<(Page, Cursor), Problem> {
-        let listed = api.in_time(api.context.node.list(list, how)).await??;
+    async fn list(api: &Api, (): (), list: ListRequest, consistency: ReadConsistency) -> Result<(Page, Cursor), Problem> {
+        let listed = api.with_timeout(api.context.node.list(list, consistency)).await??;
         Ok((listed.page, listed.cursor))
     }
 
     async fn begin(api: &Api, (): (), after: Option<Cursor>) -> Result<Cursor, Problem> {
-        if api.is_outsider(&api.observe().await?) {
+        if api.is_non_voter(&api.observe().await?) {
             return Err(ProposeError::NoVote.into());
         }
         let after = match after {
             Some(after) => after,
-            None => api.in_time(api.context.node.cursor()).await??,
+            None => api.with_timeout(api.context.node.cursor()).await??,
         };
-        api.in_time(api.context.node.check_cursor(&after)).await?.ok_or_else(Problem::stopped)??;
+        api.with_timeout(api.context.node.check_cursor(&after)).await?.ok_or_else(Problem::stopped)??;
         Ok(after)
     }
 
-    async fn changes(api: &Api, (): (), prefix: &str, after: &Cursor) -> Option<Changes> {
+    async fn changes(api: &Api, (): (), prefix: &str, after: &Cursor) -> Option<ChangeBatch> {
         api.context.node.changes(prefix, after).await?.ok()
     }
 
-    async fn is_led(api: &Api, (): ()) -> bool {
-        api.context.node.observe().await.is_some_and(|now| now.status.leader.is_some() && !api.is_outsider(&now))
+    async fn has_leader(api: &Api, (): ()) -> bool {
+        api.context.node.observe().await.is_some_and(|now| now.status.leader.is_some() && !api.is_non_voter(&now))
     }
 }
 
 impl Api {
     /// Returns whether this node is a non-voter under a Byzantine protocol. Such a node receives no changes.
-    fn is_outsider(&self, now: &Observed) -> bool {
+    fn is_non_voter(&self, now: &Observation) -> bool {
         self.config.cluster.protocol.is_byzantine() && !now.members.is_voter(self.config.node.id)
     }
 
     pub(super) async fn open_session(&self, activity: &Activity, head: &Parts) -> Result<Response, Problem> {
         let signed_at = header(head, "signed-at")?;
-        let owner = match Signed::of(head, &self.context.config)? {
-            Some(signed) => Owner::named(signed.verify_opening(signed_at, &self.peers)?),
+        let owner = match RequestSignature::of(head, &self.context.config)? {
+            Some(signed) => Owner::named(signed.verify_open_session(signed_at, &self.peers)?),
             None => Owner::named(&self.authenticate(&head.headers)?.subject),
         };
         activity.trust();
-        let session = self.in_time(self.context.node.open_session_for(owner)).await??;
+        let session = self.with_timeout(self.context.node.open_session_for(owner)).await??;
         Ok(body::json(&SessionResponse { session: session_name(session) }))
     }
 
     pub(super) async fn close_session(&self, by: &Capability, name: &str) -> Result<Response, Problem> {
-        let session = Some(named(name)?.0).filter(Session::is_valid).ok_or(ProposeError::NoSession)?;
-        self.in_time(self.context.node.close_session(session.of(Owner::named(&by.subject)))).await??;
+        let session = Some(parse_session(name)?.0).filter(Session::is_valid).ok_or(ProposeError::NoSession)?;
+        self.with_timeout(self.context.node.close_session(session.of(Owner::named(&by.subject)))).await??;
         Ok(body::json(&SessionResponse { session: name.into() }))
     }
 
     pub(super) async fn propose(&self, activity: &Activity, head: &Parts, body: Incoming) -> Result<Response, Problem> {
-        let (capability, session, (bytes, _charge)) = if let Some(signed) = Signed::of(head, &self.context.config)? {
+        let (capability, session, (bytes, _charge)) = if let Some(signed) = RequestSignature::of(head, &self.context.config)? {
             let (session, read) = (session_of(head)?, self.read(body, MAX_PROPOSAL_BYTES, &self.unverified).await?);
             (signed.verify_proposal(session, &read.0)?.into(), session, read)
         } else {
@@ -144,7 +144,7 @@ impl Api {
             Command::Get { key } => {
                 // A session would cache the value on every node. Only signed gets need that, as replay protection.
                 let session =
-                    session.filter(|_| head.headers.contains_key("signed-by")).map(|place| of(&capability, place));
+                    session.filter(|_| head.headers.contains_key("signed-by")).map(|in_session| scope_to_owner(&capability, in_session));
                 return self.order_get(permitted(&capability, Operation::Get, key)?, session).await;
             }
         };
@@ -152,15 +152,15 @@ impl Api {
         self.update((), &capability, head, update).await
     }
 
-    async fn order_get(&self, key: String, session: Option<InSession>) -> Result<Response, Problem> {
-        let found = self.in_time(self.context.node.get_in_log(key, session)).await??;
-        let (answer, value) = (Place::Log(found.index, found.term).fields(), found.item.map(|item| item.value));
-        let answer = match &value {
-            Some(value) => answer.with_value(value, None),
-            None => answer.without_value(),
+    async fn order_get(&self, key: String, session: Option<SessionRequest>) -> Result<Response, Problem> {
+        let found = self.with_timeout(self.context.node.get_in_log(key, session)).await??;
+        let (response, value) = (ServedAt::Log(found.index, found.term).fields(), found.item.map(|item| item.value));
+        let response = match &value {
+            Some(value) => response.with_value(value, None),
+            None => response.without_value(),
         };
-        let bytes = fields::encode(&answer, value.as_ref().map_or(0, |value| value.len()));
-        let charge = self.bodies.take(bytes.capacity())?;
+        let bytes = fields::encode(&response, value.as_ref().map_or(0, |value| value.len()));
+        let charge = self.bodies.reserve(bytes.capacity())?;
         Ok(fields::respond(bytes, charge))
     }
 }
@@ -174,9 +174,9 @@ pub(super) fn session_schema() -> ObjectBuilder {
     pattern("^[0-9a-f]{32}$")
 }
 
-pub(super) struct Named(pub(super) Session);
+pub(super) struct SessionName(pub(super) Session);
 
-impl FromStr for Named {
+impl FromStr for SessionName {
     type Err = ();
 
     fn from_str(text: &str) -> Result<Self, ()> {
@@ -187,16 +187,16 @@ impl FromStr for Named {
 }
 
 /// Parses a session ID from a path parameter.
-pub(super) fn named(name: &str) -> Result<Named, Problem> {
+pub(super) fn parse_session(name: &str) -> Result<SessionName, Problem> {
     name.parse().map_err(|()| Problem::malformed("a session id must be 32 hex digits, as returned by `POST /sessions`"))
 }
 
 /// Scopes the session to the token's subject, so that one subject cannot use another's session.
-fn of(by: &Capability, place: InSession) -> InSession {
-    InSession { session: place.session.of(Owner::named(&by.subject)), ..place }
+fn scope_to_owner(by: &Capability, in_session: SessionRequest) -> SessionRequest {
+    SessionRequest { session: in_session.session.of(Owner::named(&by.subject)), ..in_session }
 }
 
-fn session_of(head: &Parts) -> Result<Option<InSession>, Problem> {
+fn session_of(head: &Parts) -> Result<Option<SessionRequest>, Problem> {
     match request_of(head)? {
         Some(request) if !request.session.is_valid() => Err(ProposeError::NoSession.into()),
         request => Ok(request),
@@ -204,12 +204,12 @@ fn session_of(head: &Parts) -> Result<Option<InSession>, Problem> {
 }
 
 /// Parses the `Session`, `Request-Number` and `Acknowledged` headers.
-pub(super) fn request_of(head: &Parts) -> Result<Option<InSession>, Problem> {
+pub(super) fn request_of(head: &Parts) -> Result<Option<SessionRequest>, Problem> {
     match (header(head, "session")?, header(head, "request-number")?, header::<u64>(head, "acknowledged")?) {
         (None, None, None) => Ok(None),
-        (Some(Named(session)), Some(number @ 2..=MAX_NUMBER), acknowledged) if acknowledged < Some(number) => {
+        (Some(SessionName(session)), Some(number @ 2..=MAX_NUMBER), acknowledged) if acknowledged < Some(number) => {
             let (number, acknowledged) = (RequestNumber(number), RequestNumber(acknowledged.unwrap_or(0)));
-            Ok(Some(InSession { session, number, acknowledged }))
+            Ok(Some(SessionRequest { session, number, acknowledged }))
         }
         _ => Err(Problem::malformed(
             "send Session with a Request-Number of at least 2; Acknowledged must be below that number",

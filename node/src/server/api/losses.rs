@@ -7,12 +7,12 @@
 use quorumscope_core::protocol::Role;
 use quorumscope_core::types::NodeId;
 
-use super::health::{Check, Health, Node};
-use crate::node::observed::Reading;
-use crate::node::tracker::Loss;
+use super::health::{Check, Health, CheckContext};
+use crate::node::observed::ReplicaReading;
+use crate::node::tracker::LogLoss;
 use crate::setup::advice;
 
-pub(super) struct Finding {
+pub(super) struct LossFinding {
     pub(super) node: NodeId,
     pub(super) detail: String,
     /// True if this node is the leader and cannot count the member toward a quorum. Always false under Byzantine
@@ -21,21 +21,21 @@ pub(super) struct Finding {
     pub(super) stalls: bool,
 }
 
-pub(super) fn findings(Node { config, peers }: &Node<'_>, Reading { now, .. }: &Reading) -> Vec<Finding> {
+pub(super) fn findings(CheckContext { config, peers }: &CheckContext<'_>, ReplicaReading { now, .. }: &ReplicaReading) -> Vec<LossFinding> {
     let leads = now.status.role == Role::Leader && !config.cluster.protocol.is_byzantine();
-    let refused = peers.list().into_iter().filter(|peer| peer.is_old_copy && !peer.connected);
-    let refused = refused.map(|peer| (peer.node, "has started from an old or copied data directory".to_owned(), true));
-    let lost = now.losses.iter().map(|&Loss { node, acknowledged, held, lacks }| {
+    let rejected = peers.list().into_iter().filter(|peer| peer.is_old_copy && !peer.connected);
+    let rejected = rejected.map(|peer| (peer.node, "has started from an old or copied data directory".to_owned(), true));
+    let lost = now.losses.iter().map(|&LogLoss { node, acknowledged, held, is_missing: lacks }| {
         (node, format!("has lost entries: it acknowledged index {acknowledged}, and later held at most {held}"), lacks)
     });
     let finding = |(node, fact, lacks)| {
         let detail = format!("{node} {fact}; {}", advice::remedy(&config.cluster, node));
-        Finding { node, detail, stalls: leads && lacks }
+        LossFinding { node, detail, stalls: leads && lacks }
     };
-    refused.chain(lost).filter(|(node, ..)| now.members.contains(*node)).map(finding).collect()
+    rejected.chain(lost).filter(|(node, ..)| now.members.contains(*node)).map(finding).collect()
 }
 
-pub(super) fn check(node: &Node<'_>, reading: &Reading) -> Check {
+pub(super) fn check(node: &CheckContext<'_>, reading: &ReplicaReading) -> Check {
     let findings = findings(node, reading);
     let detail = Vec::from_iter(findings.iter().map(|finding| finding.detail.as_str())).join(". ");
     match findings.iter().map(|finding| finding.stalls).max() {

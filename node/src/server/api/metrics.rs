@@ -25,7 +25,7 @@ impl Metrics {
     }
 
     /// Converts a `Problem` to a response and counts the error. Redirects and failed `/ready` probes are not counted.
-    pub(super) fn refuse(&self, problem: Problem, peers: &Peers, target: &Uri) -> Response {
+    pub(super) fn reject(&self, problem: Problem, peers: &Peers, target: &Uri) -> Response {
         let response = problem.into_response(peers, target);
         let count = STATUSES.iter().zip(&self.errors).find(|(status, _)| response.status() == **status);
         if let Some((_, count)) = count.filter(|_| target.path() != "/ready") {
@@ -35,7 +35,7 @@ impl Metrics {
     }
 
     /// Builds the response to `GET /metrics` from `all` plus the error counters.
-    pub(super) fn page(&self, mut all: Vec<Metric>) -> Response {
+    pub(super) fn to_response(&self, mut all: Vec<Metric>) -> Response {
         let counts =
             STATUSES.iter().zip(&self.errors).map(|(status, it)| (status.to_string(), it.load(Relaxed) as f64));
         let errors = Value::Counters("status", counts.collect());

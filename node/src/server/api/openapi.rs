@@ -20,7 +20,7 @@ use utoipa::openapi::{
 use super::body::{BYTES, JSON};
 use super::endpoint::Endpoint;
 use super::problem::{PROBLEM_JSON, ProblemDetails};
-use super::shell::{COMMON, Common, Routes};
+use super::pipeline::{COMMON, CommonRoute, Routes};
 
 /// The description of one operation, and the components that it refers to.
 pub(super) struct Spec {
@@ -136,7 +136,7 @@ pub(super) fn document<S: Routes>(
     title: &str,
     description: &str,
     own: fn(S::Route) -> Spec,
-    common: fn(Common) -> Spec,
+    common: fn(CommonRoute) -> Spec,
 ) -> String {
     let licence = env!("CARGO_PKG_LICENSE");
     let licence = LicenseBuilder::new().name(licence).identifier(Some(licence)).build();
@@ -268,7 +268,7 @@ pub(super) fn unsigned() -> ObjectBuilder {
 }
 
 pub(super) fn integer(range: RangeInclusive<u64>) -> ObjectBuilder {
-    unsigned().minimum(Some(*range.start())).maximum(Some(*range.end()))
+    unsigned().minimum(Some(*range.start())).maximum(Some(*range.delete()))
 }
 
 /// Returns the schema of an object whose properties are all required and share one schema.

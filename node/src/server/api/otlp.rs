@@ -14,7 +14,7 @@ use serde_json::{Value as Json, json};
 use tokio::sync::mpsc;
 
 use super::client::Connection;
-use super::shell::{Api, Routes};
+use super::pipeline::{Api, Routes};
 use crate::node::observed::{LATENCY_BOUNDS_US, TraceSpan};
 use crate::os::clock::unix_now_us;
 use crate::server::telemetry::metrics::{Metric, Value, seconds};
@@ -30,7 +30,7 @@ const BATCHES_PER_METRICS: u64 = 20;
 const MAX_BATCH: usize = 512;
 
 /// Timeout for an export, and also the backoff after a failed one.
-const PATIENCE: Duration = Duration::from_secs(5);
+const EXPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// OTLP enum values: cumulative temporality, the internal span kind, and the two span status codes.
 const CUMULATIVE: u8 = 2;
@@ -55,12 +55,12 @@ pub(super) async fn export<S: Routes>(api: &Api<S>, mut spans: Option<mpsc::Rece
     let mut exporter = Exporter { config: &api.config, endpoint, started_us, ids, spans_sent: 0 };
     let (mut failing, mut round) = (false, 0);
     loop {
-        tokio::time::sleep(if failing { PATIENCE } else { SPAN_INTERVAL }).await;
+        tokio::time::sleep(if failing { EXPORT_TIMEOUT } else { SPAN_INTERVAL }).await;
         let waiting = spans.as_ref().map_or(0, mpsc::Receiver::len);
         let mut batch: Vec<_> = (0..waiting).map_while(|_| spans.as_mut()?.try_recv().ok()).collect();
         batch.truncate(MAX_BATCH);
         let metrics = if failing || round % BATCHES_PER_METRICS == 0 { S::measure(api).await.ok() } else { None };
-        let sent = tokio::time::timeout(PATIENCE, exporter.send(&batch, metrics));
+        let sent = tokio::time::timeout(EXPORT_TIMEOUT, exporter.send(&batch, metrics));
         let error = sent.await.unwrap_or_else(|_| Err("the request timed out".into())).err();
         match &error {
             Some(error) if !failing => tracing::warn!(error, "the OTLP collector fails; telemetry is dropped"),
@@ -132,9 +132,9 @@ impl Exporter<'_> {
 
 async fn post(connection: &mut Connection, path: &str, body: &Json) -> Result<(), String> {
     let request = Request::post(path).header(CONTENT_TYPE, "application/json");
-    let answer =
+    let response =
         connection.send(request, body.to_string().into(), 64 << 10).await.map_err(|error| error.to_string())?;
-    if answer.status().is_success() { Ok(()) } else { Err(format!("{path} returned {}", answer.status())) }
+    if response.status().is_success() { Ok(()) } else { Err(format!("{path} returned {}", response.status())) }
 }
 
 /// Encodes one metric with the data points of all groups that report it.

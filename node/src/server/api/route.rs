@@ -11,9 +11,9 @@ use super::endpoint::{Endpoint, op};
 pub(super) use super::endpoint::{header, parameter};
 use super::keys::Request;
 use super::problem::Problem;
-use super::shell::Routes;
-use super::{Api, Store, spec};
-use crate::node::observed::Reading;
+use super::pipeline::Routes;
+use super::{Api, KvService, spec};
+use crate::node::observed::ReplicaReading;
 use crate::server::telemetry::metrics::Metric;
 
 #[derive(Clone, Copy, Debug)]
@@ -64,10 +64,10 @@ const OPERATIONS: &[Endpoint<Route>] = &[
     op("POST", "/raft/format", Route::Admin(Admin::Format)).body(),
 ];
 
-impl Routes for Store {
+impl Routes for KvService {
     type Route = Route;
 
-    const SORT: &str = "an ordinary cluster";
+    const CLUSTER_KIND: &str = "an ordinary cluster";
     const OPERATIONS: &[Endpoint<Route>] = OPERATIONS;
 
     fn document() -> &'static str {
@@ -94,7 +94,7 @@ impl Routes for Store {
         }
     }
 
-    async fn readings(api: &Api) -> Result<Vec<Reading>, Problem> {
+    async fn readings(api: &Api) -> Result<Vec<ReplicaReading>, Problem> {
         Ok(vec![api.context.reading(api.observe().await?)])
     }
 

@@ -10,13 +10,13 @@ use super::keys::spec as keys;
 use super::kv::{self, MAX_NUMBER};
 use super::openapi::{self, Spec, header, integer, path, query, reference, response, string, unsigned};
 use super::route::{Admin, Route};
-use super::shell::Common;
-use super::{Store, admin, health, status};
+use super::pipeline::CommonRoute;
+use super::{KvService, admin, health, status};
 
 pub(super) static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
     let description = "A replicated key-value store. After a 504 the outcome of a request is unknown. After any \
         other error the request had no effect.";
-    openapi::document::<Store>("Quorumscope node", description, describe, common)
+    openapi::document::<KvService>("Quorumscope node", description, describe, common)
 });
 
 fn describe(route: Route) -> Spec {
@@ -57,10 +57,10 @@ fn describe(route: Route) -> Spec {
                 "Requires `admin`. PBFT, HotStuff and the hybrid accept only `add`, which adds voters, and `remove`, \
                  and they require `operator`.",
             )
-            .request::<admin::Members>(),
+            .request::<admin::MembersRequest>(),
         Route::Admin(Admin::Transfer) => Spec::new("transfer", "Transfer leadership")
             .description("Requires `admin`.")
-            .request::<admin::Transfer>()
+            .request::<admin::TransferRequest>()
             .returns::<admin::TransferResponse>("The target is the leader.")
             .errors(&[307, 403, 409, 503, 504]),
         Route::Admin(Admin::Snapshot) => Spec::new("snapshot", "Take a snapshot on this node")
@@ -95,36 +95,36 @@ pub(super) fn backup() -> Spec {
 pub(super) fn raise_format() -> Spec {
     Spec::new("raiseFormat", "Upgrade the disk format of all nodes")
         .description("Requires `admin`. Every member must be connected and support the level. This is irreversible.")
-        .request::<admin::Format>()
+        .request::<admin::FormatRequest>()
         .returns::<admin::FormatResponse>("The new level is committed.")
         .errors(&[307, 403, 409, 429, 503, 504])
 }
 
-pub(super) fn common(route: Common) -> Spec {
+pub(super) fn common(route: CommonRoute) -> Spec {
     match route {
-        Common::Status => Spec::new("status", "Get this node's view of the cluster")
+        CommonRoute::Status => Spec::new("status", "Get this node's view of the cluster")
             .public()
             .returns::<status::ReplicaStatus>("The status.")
             .errors(&[503]),
-        Common::Health => Spec::new("health", "Run the health checks")
+        CommonRoute::Health => Spec::new("health", "Run the health checks")
             .public()
             .returns::<health::HealthReport>("No check is critical.")
             .response(503, response("A check is critical.", JSON, reference::<health::HealthReport>())),
-        Common::Ready => Spec::new("ready", "Check whether the node can serve clients")
+        CommonRoute::Ready => Spec::new("ready", "Check whether the node can serve clients")
             .public()
             .returns::<health::Readiness>("The node is ready.")
             .errors(&[503]),
-        Common::Metrics => Spec::new("metrics", "Get the Prometheus metrics")
+        CommonRoute::Metrics => Spec::new("metrics", "Get the Prometheus metrics")
             .public()
             .response(200, response("The Prometheus text format, version 0.0.4.", "text/plain", string()))
             .errors(&[503]),
-        Common::Document => Spec::new("document", "Get this document")
+        CommonRoute::Document => Spec::new("document", "Get this document")
             .public()
             .response(200, response("An OpenAPI 3.1 document.", JSON, ObjectBuilder::new())),
-        Common::Faults => Spec::new("setFaults", "Replace this node's injected faults")
+        CommonRoute::Faults => Spec::new("setFaults", "Replace this node's injected faults")
             .description("Requires `admin` and the setting `node.allow_faults`.")
-            .request::<admin::Faults>()
-            .returns::<admin::Faults>("The active faults.")
+            .request::<admin::FaultsRequest>()
+            .returns::<admin::FaultsRequest>("The active faults.")
             .errors(&[403, 503]),
     }
 }

@@ -19,12 +19,12 @@ use utoipa::openapi::{ObjectBuilder, Type};
 
 use super::admin::Named;
 use super::body::{self, Response};
-use super::health::Node;
+use super::health::CheckContext;
 use super::openapi::one_of;
 use super::problem::Problem;
 use super::{Api, losses};
 use crate::net::peers::Peers;
-use crate::node::observed::Reading;
+use crate::node::observed::ReplicaReading;
 use crate::setup::config::NodeConfig;
 
 #[derive(Serialize, ToSchema)]
@@ -140,10 +140,10 @@ impl MemberLists {
 }
 
 /// Builds the response to `GET /raft/status`. `readings` is empty on a non-voting federation node.
-pub(super) fn page(config: &NodeConfig, links: &Peers, readings: &[Reading]) -> Response {
+pub(super) fn raft_status(config: &NodeConfig, links: &Peers, readings: &[ReplicaReading]) -> Response {
     let mut lost = BTreeMap::new();
     for reading in readings {
-        for finding in losses::findings(&Node { config, peers: links }, reading) {
+        for finding in losses::findings(&CheckContext { config, peers: links }, reading) {
             let group = reading.group.as_ref().map(|group| format!("{group}: ")).unwrap_or_default();
             let entry = DataLoss { node: Named(finding.node), detail: group + &finding.detail };
             lost.entry(finding.node).or_insert(entry);
@@ -162,7 +162,7 @@ pub(super) fn page(config: &NodeConfig, links: &Peers, readings: &[Reading]) -> 
     })
 }
 
-fn replica(node: NodeInfo, links: &Peers, Reading { now, disk, .. }: &Reading) -> ReplicaStatus {
+fn replica(node: NodeInfo, links: &Peers, ReplicaReading { now, disk, .. }: &ReplicaReading) -> ReplicaStatus {
     let status = &now.status;
     let peers = links.list().into_iter().map(|peer| {
         let progress = status.progress.iter().find(|progress| progress.node == peer.node);
@@ -217,7 +217,7 @@ impl Api {
             phase: if let Some(Detail::Hybrid(replica)) = detail { Some(replica.phase) } else { None },
             threat_level: now.threat(),
             replicas: voters,
-            tolerates: quorum::faulty(voters),
+            tolerates: quorum::max_faulty(voters),
             forged_messages: now.counters.forged,
             convictions: convictions.collect(),
         }))

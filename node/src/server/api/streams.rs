@@ -32,35 +32,35 @@ type Counts = Arc<Mutex<HashMap<String, usize>>>;
 /// Counts open streams per token subject and enforces the limits.
 pub(super) struct Streams {
     open: Counts,
-    in_all: usize,
-    of_subject: usize,
+    max_total: usize,
+    max_per_subject: usize,
 }
 
 /// Permit for one open stream. It is released on drop.
-pub(super) struct Seat {
+pub(super) struct StreamPermit {
     open: Counts,
     holder: Arc<Capability>,
 }
 
 impl Streams {
     pub(super) fn new(in_all: usize, of_subject: usize) -> Self {
-        Self { open: Counts::default(), in_all, of_subject }
+        Self { open: Counts::default(), max_total: in_all, max_per_subject: of_subject }
     }
 
-    pub(super) fn seat(&self, holder: &Arc<Capability>) -> Result<Seat, Problem> {
-        let (mut open, limit) = (lock(&self.open), self.of_subject);
+    pub(super) fn acquire(&self, holder: &Arc<Capability>) -> Result<StreamPermit, Problem> {
+        let (mut open, limit) = (lock(&self.open), self.max_per_subject);
         if open.get(&holder.subject).is_some_and(|count| *count >= limit) {
             return Err(Problem::busy(format!("this subject has {limit} event streams at this node; close one")));
         }
-        if open.values().sum::<usize>() >= self.in_all {
+        if open.values().sum::<usize>() >= self.max_total {
             return Err(Problem::busy("too many event streams are open; try another node"));
         }
         *open.entry(holder.subject.clone()).or_default() += 1;
-        Ok(Seat { open: self.open.clone(), holder: holder.clone() })
+        Ok(StreamPermit { open: self.open.clone(), holder: holder.clone() })
     }
 }
 
-impl Seat {
+impl StreamPermit {
     /// Builds a streaming response that sends the position `start`, then `events` until they end or the token expires.
     pub(super) fn respond(
         self,
@@ -69,10 +69,10 @@ impl Seat {
         events: impl Stream<Item = Bytes> + Send + 'static,
     ) -> Response {
         let events = Box::pin(stream::iter([position(start)]).chain(events));
-        let frames = stream::unfold((self, peers, events), |(seat, peers, mut events)| async {
+        let frames = stream::unfold((self, peers, events), |(permit, peers, mut events)| async {
             let bytes = tokio::time::timeout(KEEP_ALIVE, events.next()).await.unwrap_or(Some(":\n\n".into()))?;
-            auth::check_expiry(&seat.holder, &peers).ok()?;
-            Some((Ok(Frame::data(bytes)), (seat, peers, events)))
+            auth::check_expiry(&permit.holder, &peers).ok()?;
+            Some((Ok(Frame::data(bytes)), (permit, peers, events)))
         });
         let mut response = Response::new(Either::Right(StreamBody::new(frames).boxed_unsync()));
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/event-stream"));
@@ -81,7 +81,7 @@ impl Seat {
     }
 }
 
-impl Drop for Seat {
+impl Drop for StreamPermit {
     fn drop(&mut self) {
         let mut open = lock(&self.open);
         if let Some((subject, count @ 2..)) = open.remove_entry(&self.holder.subject) {

@@ -31,7 +31,7 @@ const POLL: (Duration, u32) = (Duration::from_millis(10), 50);
 /// The signature of `ca.key` on the membership change that ends `epoch`. `quorumscope admin` creates it.
 #[derive(Deserialize, Serialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Operator {
+pub(super) struct OperatorSignature {
     #[schema(maximum = 18_446_744_073_709_551_615_u64)]
     epoch: u64,
     #[schema(maximum = 18_446_744_073_709_551_615_u64)]
@@ -43,18 +43,18 @@ pub(super) struct Operator {
 impl Api {
     pub(super) async fn change_voters(
         &self,
-        asked: MembershipChange,
-        operator: Option<Operator>,
+        requested: MembershipChange,
+        operator: Option<OperatorSignature>,
     ) -> Result<Response, Problem> {
         let (config, node) = (&self.context.config, &self.context.node);
-        let (sort, MembershipChange { add, promote, remove, observe, demote, .. }) = (config.cluster.sort(), asked);
+        let (kind, MembershipChange { add, promote, remove, observe, demote, .. }) = (config.cluster.kind(), requested);
         if !(promote.is_empty() && observe.is_empty() && demote.is_empty()) {
-            let detail = format!("{sort} has only voters; use `add` and `remove`");
+            let detail = format!("{kind} has only voters; use `add` and `remove`");
             return Err(Problem::conflict("unsupported", detail));
         }
-        let Some(Operator { epoch, number, signature }) = operator else {
+        let Some(OperatorSignature { epoch, number, signature }) = operator else {
             let detail =
-                format!("{sort} needs the operator's signature; use `admin add` or `admin remove` with ca.key");
+                format!("{kind} needs the operator's signature; use `admin add` or `admin remove` with ca.key");
             return Err(Problem::forbidden(detail));
         };
         let (change, mut now) = (VoterChange { add, remove, epoch, number }, self.as_voter().await?);
@@ -67,21 +67,21 @@ impl Api {
             [&first].into_iter().chain(now.proofs.iter().map(|proof| &proof.members)).cloned().collect()
         };
         let earlier = history(&now).into_iter().take(epoch as usize + 1).collect::<Vec<_>>();
-        let next = change::judge(&change.request(), epoch, earlier.last().unwrap_or(&first));
+        let next = change::validate(&change.request(), epoch, earlier.last().unwrap_or(&first));
         let next = next.map_err(|invalid| match invalid {
-            change::InvalidChange::IsNoVoter(node) => refused(format!("{node} is not a member")),
-            invalid => refused(invalid.to_string()),
+            change::InvalidChange::IsNoVoter(node) => rejected(format!("{node} is not a member")),
+            invalid => rejected(invalid.to_string()),
         })?;
         if now.number() == epoch {
             check(&change, &earlier, &next, config.node.id, &self.context.peers.list())?;
         }
         let bundle = change.bundle(config.cluster.id, signature);
         let done = async {
-            for look in (0..).map(|look: u32| look % POLL.1) {
+            for poll in (0..).map(|poll: u32| poll % POLL.1) {
                 if now.number() > epoch {
                     break;
                 }
-                if look == 0 && !node.submit_change(bundle.clone()).await.ok_or_else(Problem::stopped)? {
+                if poll == 0 && !node.submit_change(bundle.clone()).await.ok_or_else(Problem::stopped)? {
                     let detail = "the change is not signed by this cluster's authority; use its ca.key";
                     return Err(Problem::forbidden(detail));
                 }
@@ -90,10 +90,10 @@ impl Api {
             }
             Ok(now)
         };
-        let now = self.in_time(done).await??;
+        let now = self.with_timeout(done).await??;
         // This check also passes for a retry of a change that has already completed.
         if history(&now).get(epoch as usize + 1) != Some(&next) {
-            return Err(refused(format!(
+            return Err(rejected(format!(
                 "another membership change has ended epoch {epoch}; check the voters and try again"
             )));
         }
@@ -113,7 +113,7 @@ impl Api {
     }
 }
 
-fn refused(detail: String) -> Problem {
+fn rejected(detail: String) -> Problem {
     Problem::conflict("refused", detail)
 }
 
@@ -128,7 +128,7 @@ fn check(
 ) -> Result<(), Problem> {
     let runs = |node: &NodeId| *node == own || peers.iter().any(|peer| peer.node == *node && peer.connected);
     if let Some(node) = change.add.iter().find(|node| earlier.iter().any(|members| members.is_voter(**node))) {
-        return Err(refused(format!(
+        return Err(rejected(format!(
             "{node} was permanently removed; create a node with a new id with `config add-node`"
         )));
     }
@@ -138,7 +138,7 @@ fn check(
     }
     // A live quorum is not enough: HotStuff never commits if one in every three leaders is dead.
     let mut absent = next.voters.iter().filter(|voter| !runs(voter));
-    if let Some(node) = absent.nth(quorum::faulty(next.voters.len() as u32) as usize) {
+    if let Some(node) = absent.nth(quorum::max_faulty(next.voters.len() as u32) as usize) {
         return wait(format!("the new voter set could not tolerate {node} being down; start or replace it first"));
     }
     Ok(())
@@ -153,18 +153,18 @@ mod tests {
     }
 
     /// Runs `check` on n1 with voters n1 to n4. n2, n3 and the new node n5 are up; n4 is down.
-    fn judged(add: &[u32], remove: &[u32]) -> Result<(), &'static str> {
+    fn run_check(add: &[u32], remove: &[u32]) -> Result<(), &'static str> {
         let peer = |node: u32| PeerInfo { node: NodeId(node), connected: node != 4, ..PeerInfo::default() };
         let change = VoterChange { add: ids(add), remove: ids(remove), epoch: 0, number: 1 };
         let first = Membership::of(ids(&[1, 2, 3, 4]));
-        let next = change::judge(&change.request(), 0, &first).unwrap();
+        let next = change::validate(&change.request(), 0, &first).unwrap();
         check(&change, &[first], &next, NodeId(1), &[2, 3, 4, 5].map(peer)).map_err(|problem| problem.code())
     }
 
     /// A membership change must not leave more dead voters than the new membership tolerates.
     #[test]
     fn change_rejects_too_many_dead_voters() {
-        assert_eq!([judged(&[5], &[4]), judged(&[5], &[]), judged(&[], &[4])], [Ok(()); 3]);
-        assert_eq!([judged(&[], &[3]), judged(&[6], &[4])], [Err("not-yet"); 2]);
+        assert_eq!([run_check(&[5], &[4]), run_check(&[5], &[]), run_check(&[], &[4])], [Ok(()); 3]);
+        assert_eq!([run_check(&[], &[3]), run_check(&[6], &[4])], [Err("not-yet"); 2]);
     }
 }

@@ -9,27 +9,27 @@ use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::{hotstuff, hybrid, paxos, pbft, raft};
 use quorumscope_core::quorum::{Majority, QuorumSystem as _};
-use quorumscope_core::snapshot::{Base, Snapshot, SnapshotMeta};
+use quorumscope_core::snapshot::{LogBase, Snapshot, SnapshotMeta};
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 use super::Daemon;
 use crate::groups::{federation, shards};
 use crate::node::{DaemonError, settings};
-use crate::setup::backup::groups::Saved;
-use crate::setup::backup::{self, RESTORED_ABOVE};
+use crate::setup::backup::groups::GroupsBackup;
+use crate::setup::backup::{self, RESTORE_INDEX_GAP};
 use crate::setup::config::{NodeConfig, ProtocolKind, Role};
 use crate::storage::disk::{DiskStore, StorableState};
 use crate::storage::store::StoreError;
 
 /// The state salvaged from a retired node.
 #[derive(Clone, Debug)]
-pub struct Retired {
+pub struct RetiredState {
     /// A backup with all of the node's log entries applied, whether committed or not.
     pub backup: Bytes,
     /// Index and term of the node's last log entry. Restore from the survivor with the highest term, breaking ties by
     /// the highest index.
-    pub last: Base,
+    pub last: LogBase,
     /// The other surviving voters. Each must be retired before the new cluster starts.
     pub survivors: Vec<NodeId>,
 }
@@ -54,7 +54,7 @@ impl Daemon {
             return shards::init(config, count);
         }
         if config.cluster.backup.is_some() && config.cluster.protocol.is_byzantine() {
-            return super::founding::format(config, None);
+            return super::bootstrap::format(config, None);
         }
         match config.cluster.protocol {
             ProtocolKind::Raft => format::<raft::HardState>(config, None),
@@ -71,7 +71,7 @@ impl Daemon {
     /// Fails if the backup is unreadable or is not the one named in the configuration, or if the directory cannot be
     /// formatted.
     pub fn restore(config: &NodeConfig, backup: &[u8]) -> Result<(), DaemonError> {
-        backup::check_sort(backup, config.cluster.sort()).map_err(DaemonError::input)?;
+        backup::check_kind(backup, config.cluster.kind()).map_err(DaemonError::input)?;
         // A matching name also proves that a signed backup is the one whose signatures were verified. Nodes that
         // started from different states, or under the old cluster's ID, would silently diverge.
         if config.cluster.backup != Some(backup::name(backup).map_err(DaemonError::input)?) {
@@ -79,29 +79,29 @@ impl Daemon {
                 "this cluster was not generated for this backup; create a new one with `config generate --backup`";
             return Err(DaemonError::input(advice));
         }
-        if !config.cluster.is_founder(config.node.id) {
+        if !config.cluster.is_initial_member(config.node.id) {
             return Err(DaemonError::input(
                 "this node joins a running cluster and copies its state; format it without a backup",
             ));
         }
-        if let Some(saved) = Saved::decode(backup).map_err(DaemonError::input)? {
+        if let Some(saved) = GroupsBackup::decode(backup).map_err(DaemonError::input)? {
             saved.check_shape(config.cluster.shards, &config.cluster.regions).map_err(DaemonError::input)?;
             return match saved {
-                Saved::Shards { groups, .. } => shards::restore(config, &groups),
-                Saved::Federation { parts, .. } => federation::backup::restore(config, &parts),
+                GroupsBackup::Shards { groups, .. } => shards::restore(config, &groups),
+                GroupsBackup::Federation { parts, .. } => federation::backup::restore(config, &parts),
             };
         }
         let (_, old) = backup::decode(backup).map_err(DaemonError::input)?;
-        let index = LogIndex(old.meta.index.0.saturating_add(RESTORED_ABOVE));
+        let index = LogIndex(old.meta.index.0.saturating_add(RESTORE_INDEX_GAP));
         let (digest, data) = kv::restored(&old, index, config.cluster.revision_floor()).map_err(DaemonError::input)?;
         let meta =
-            SnapshotMeta { index, term: Term(0), membership: settings::first_members(config), digest, ..old.meta };
+            SnapshotMeta { index, term: Term(0), membership: settings::initial_members(config), digest, ..old.meta };
         let first = Some(Snapshot { meta, data: data.into() });
         match config.cluster.protocol {
             ProtocolKind::Raft => format::<raft::HardState>(config, first),
             ProtocolKind::Paxos => format::<paxos::HardState>(config, first),
             ProtocolKind::Pbft | ProtocolKind::HotStuff | ProtocolKind::Hybrid => {
-                super::founding::format(config, first)
+                super::bootstrap::format(config, first)
             }
         }
     }
@@ -111,10 +111,10 @@ impl Daemon {
     ///
     /// # Errors
     /// Fails if a majority remains without the `lost` nodes, or if the store cannot be read.
-    pub fn retire(config: &NodeConfig, lost: &[NodeId]) -> Result<Retired, DaemonError> {
+    pub fn retire(config: &NodeConfig, lost: &[NodeId]) -> Result<RetiredState, DaemonError> {
         if config.cluster.agents.is_some() || config.cluster.shards.is_some() {
-            let sort = config.cluster.sort();
-            return Err(DaemonError::Input(format!("a node of {sort} cannot be retired; restore a backup instead")));
+            let kind = config.cluster.kind();
+            return Err(DaemonError::Input(format!("a node of {kind} cannot be retired; restore a backup instead")));
         }
         if config.cluster.protocol != ProtocolKind::Raft {
             return Err(DaemonError::input("only a raft node can be retired; restore a backup instead"));
@@ -124,7 +124,7 @@ impl Daemon {
             Err(StoreError::Retired) => {}
             Err(StoreError::Damaged(damage)) => {
                 let advice = "retire another survivor, or restore a backup";
-                return Err(DaemonError::Input(format!("the store is damaged: {}; {advice}", damage.what)));
+                return Err(DaemonError::Input(format!("the store is damaged: {}; {advice}", damage.detail)));
             }
             Err(error) => return Err(error.into()),
         }
@@ -133,15 +133,15 @@ impl Daemon {
         let survives = |node: &NodeId| membership.is_voter(*node) && *node != config.node.id && !lost.contains(node);
         let survivors = membership.members().filter(survives).collect();
         let snapshot = apply_all(&image, membership)?;
-        Ok(Retired { last: snapshot.meta.base(), backup: backup::encode(ProtocolKind::Raft, &snapshot), survivors })
+        Ok(RetiredState { last: snapshot.meta.base(), backup: backup::encode(ProtocolKind::Raft, &snapshot), survivors })
     }
 }
 
 fn format<H: StorableState>(config: &NodeConfig, snapshot: Option<Snapshot>) -> Result<(), DaemonError> {
     let image = DiskImage::<H> {
-        base: snapshot.as_ref().map_or(Base::NONE, |snapshot| snapshot.meta.base()),
+        base: snapshot.as_ref().map_or(LogBase::NONE, |snapshot| snapshot.meta.base()),
         snapshot: snapshot.map(Arc::new),
-        ..DiskImage::formatted(config.cluster.id, config.node.id, settings::first_members(config))
+        ..DiskImage::formatted(config.cluster.id, config.node.id, settings::initial_members(config))
     };
     Ok(DiskStore::init(&settings::disk(config), &image)?)
 }
@@ -150,7 +150,7 @@ fn last_members(config: &NodeConfig, image: &DiskImage<raft::HardState>) -> Memb
     let changes = image.log.iter().filter(|entry| entry.kind == EntryKind::Configuration);
     let logged = changes.rev().find_map(|entry| Membership::decode(&entry.payload));
     let earlier = || image.snapshot.as_ref().map(|snapshot| snapshot.meta.membership.clone());
-    logged.or_else(earlier).unwrap_or_else(|| settings::first_members(config))
+    logged.or_else(earlier).unwrap_or_else(|| settings::initial_members(config))
 }
 
 /// Checks that no majority remains without the `lost` nodes. A dead majority is indistinguishable from a partitioned
@@ -169,16 +169,16 @@ fn check_lost(members: &Membership, node: NodeId, lost: &[NodeId]) -> Result<(),
 /// Applies the entire log, because the survivor may hold entries that were committed without its knowledge.
 fn apply_all(image: &DiskImage<raft::HardState>, membership: Membership) -> Result<Snapshot, DaemonError> {
     let mut machine = Sessions::<KeyValue>::default();
-    let mut last = (Base::NONE, Default::default());
+    let mut last = (LogBase::NONE, Default::default());
     if let Some(snapshot) = &image.snapshot {
         snapshot.data.load().and_then(|data| machine.restore(&data)).map_err(DaemonError::input)?;
         last = (snapshot.meta.base(), snapshot.meta.log_time);
     }
     for entry in image.entries(last.0.index.next(), image.last_index()) {
         machine.apply_entry(entry.borrowed());
-        last = (Base { index: entry.index, term: entry.term }, entry.log_time);
+        last = (LogBase { index: entry.index, term: entry.term }, entry.log_time);
     }
-    let ((Base { index, term }, log_time), digest) = (last, machine.snapshot_digest());
+    let ((LogBase { index, term }, log_time), digest) = (last, machine.snapshot_digest());
     let meta = SnapshotMeta { index, term, log_time, membership, digest, subscription: None };
     Ok(Snapshot { meta, data: machine.snapshot().into() })
 }

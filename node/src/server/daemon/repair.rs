@@ -20,22 +20,22 @@ use crate::storage::store::StoreError;
 
 /// Initial and maximum delay between rounds of requests to all peers. The delay doubles each round, because producing
 /// an image is expensive for a peer.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(30));
+const BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(30));
 
-const PART_WITHIN: Duration = Duration::from_secs(10);
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Requests images from peers until one repairs the store.
-pub(super) async fn from_a_peer(config: &NodeConfig, damage: &Damage) -> Result<(), DaemonError> {
+pub(super) async fn from_peer(config: &NodeConfig, damage: &Damage) -> Result<(), DaemonError> {
     if config.cluster.members.len() == 1 {
-        return Err(StoreError::Unusable(format!("{}, and the node has no peer", damage.what)).into());
+        return Err(StoreError::Unusable(format!("{}, and the node has no peer", damage.detail)).into());
     }
     let otherwise = crate::setup::advice::remedy(&config.cluster, config.node.id);
-    tracing::error!(damage = damage.what, otherwise, "the store is damaged; waiting for a peer that can repair it");
+    tracing::error!(damage = damage.detail, otherwise, "the store is damaged; waiting for a peer that can repair it");
     let (peers, mut packets) = Peers::start(config, Incarnation(0)).await?;
-    let mut pause = PAUSES.0;
+    let mut pause = BACKOFF.0;
     loop {
         tokio::time::sleep(pause).await;
-        pause = PAUSES.1.min(2 * pause);
+        pause = BACKOFF.1.min(2 * pause);
         for peer in peers.list().into_iter().filter(|peer| peer.connected).map(|peer| peer.node) {
             let Some(image) = fetch(&peers, &mut packets, peer).await else { continue };
             match DiskStore::<raft::HardState>::repair(&settings::disk(config), image) {
@@ -46,7 +46,7 @@ pub(super) async fn from_a_peer(config: &NodeConfig, damage: &Damage) -> Result<
                     while packets.recv().await.is_some() {}
                     return Ok(());
                 }
-                Err(refused @ StoreError::Refused(_)) => tracing::warn!(%peer, "{refused}"),
+                Err(rejected @ StoreError::RepairRejected(_)) => tracing::warn!(%peer, "{rejected}"),
                 Err(error) => return Err(error.into()),
             }
         }
@@ -72,7 +72,7 @@ async fn fetch(
                 }
             }
         };
-        let (made, total, data) = tokio::time::timeout(PART_WITHIN, part).await.ok()??;
+        let (made, total, data) = tokio::time::timeout(CHUNK_TIMEOUT, part).await.ok()??;
         if *first.get_or_insert(made) != made || data.is_empty() {
             return None;
         }

@@ -7,9 +7,9 @@ use quorumscope_core::record::{Body, Endpoint, NodeState, NodeStatus, Record};
 use quorumscope_core::types::{NodeId, RecordId};
 use quorumscope_core::wire::{Frame, Problem};
 
-use super::{Lifecycle, Owner};
+use super::{Lifecycle, HostLoop};
 
-impl Owner {
+impl HostLoop {
     pub(super) fn record_cuts(&mut self) {
         self.cut_tabs();
         let cut = self.shown_cuts();

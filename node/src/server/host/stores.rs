@@ -24,22 +24,22 @@ const SEGMENT_BYTES: u64 = 4 << 20;
 const CLUSTER_FILE: &str = "cluster";
 
 /// A node's storage, which persists across its restarts.
-pub(super) struct Kept {
+pub(super) struct NodeStorage {
     pub(super) memory: MemoryStore<HardState>,
-    folder: Option<DiskSettings>,
+    dir: Option<DiskSettings>,
     /// The running node's disk. `delay` is the latency injected into each write.
     disk: Disk,
     delay: Duration,
 }
 
 /// A store opened for one run of a node. The incarnation has already been incremented.
-pub(super) struct Opened {
+pub(super) struct OpenStore {
     memory: MemoryStore<HardState>,
     disk: Option<DiskStore<HardState>>,
 }
 
 /// Loads or creates the cluster ID and the nodes' stores.
-pub(super) fn prepare(data: Option<&Path>, nodes: &[NodeId], voters: &[NodeId]) -> Result<(u64, Vec<Kept>), HostError> {
+pub(super) fn prepare(data: Option<&Path>, nodes: &[NodeId], voters: &[NodeId]) -> Result<(u64, Vec<NodeStorage>), HostError> {
     let shape = format!("--nodes {} --spares {}", voters.len(), nodes.len() - voters.len());
     let file = data.map(|data| data.join(CLUSTER_FILE));
     let unusable = |problem: String| HostError::Data(data.unwrap_or(Path::new("")).into(), problem);
@@ -62,11 +62,11 @@ pub(super) fn prepare(data: Option<&Path>, nodes: &[NodeId], voters: &[NodeId]) 
         let image = DiskImage::formatted(id, node, Membership::of(voters.to_vec()));
         let identity = Identity { cluster: id, node, key: [0; 32], protocol: "raft".into() };
         let settings = |data: &Path| DiskSettings::new(data.join(node.to_string()), identity);
-        let folder = data.map(settings).map(|usual| DiskSettings { segment_bytes: SEGMENT_BYTES, ..usual });
-        if let (Some(folder), None) = (&folder, &found) {
-            DiskStore::init(folder, &image).map_err(|error| unusable(error.to_string()))?;
+        let dir = data.map(settings).map(|usual| DiskSettings { segment_bytes: SEGMENT_BYTES, ..usual });
+        if let (Some(dir), None) = (&dir, &found) {
+            DiskStore::init(dir, &image).map_err(|error| unusable(error.to_string()))?;
         }
-        stores.push(Kept { memory: MemoryStore::new(image), folder, disk: Disk::default(), delay: Duration::ZERO });
+        stores.push(NodeStorage { memory: MemoryStore::new(image), dir, disk: Disk::default(), delay: Duration::ZERO });
     }
     if let (Some(file), None) = (&file, &found) {
         let write = || std::fs::write(file, format!("{id:016x} {shape}\n"));
@@ -75,40 +75,40 @@ pub(super) fn prepare(data: Option<&Path>, nodes: &[NodeId], voters: &[NodeId]) 
     Ok((id, stores))
 }
 
-impl Kept {
+impl NodeStorage {
     /// Opens the store for a node start, loading it from disk if there is a data directory.
-    pub(super) fn open(&mut self) -> Result<Opened, StoreError> {
-        let mut disk = self.folder.clone().map(DiskStore::new);
+    pub(super) fn open(&mut self) -> Result<OpenStore, StoreError> {
+        let mut disk = self.dir.clone().map(DiskStore::new);
         match &mut disk {
             Some(disk) => self.memory = MemoryStore::new(disk.open()?),
             None => drop(self.memory.open()?),
         }
-        let opened = Opened { memory: self.memory.clone(), disk };
+        let opened = OpenStore { memory: self.memory.clone(), disk };
         self.disk = opened.disk();
-        self.slow(self.delay);
+        self.set_delay(self.delay);
         Ok(opened)
     }
 
     /// Injects a delay into each write; the setting survives node restarts. A delay of an hour or more hangs the disk.
-    pub(super) fn slow(&mut self, delay: Duration) {
+    pub(super) fn set_delay(&mut self, delay: Duration) {
         self.delay = delay;
         let hangs = delay >= Duration::from_secs(3_600);
         self.disk.set_faults(DiskFaults { delay: if hangs { Duration::ZERO } else { delay }, hangs, full: false });
     }
 
     /// Clears injected disk faults, so that a blocked write completes and the node can shut down.
-    pub(super) fn release(&self) {
+    pub(super) fn clear_faults(&self) {
         self.disk.set_faults(DiskFaults::default());
     }
 }
 
-impl Drop for Kept {
+impl Drop for NodeStorage {
     fn drop(&mut self) {
-        self.release();
+        self.clear_faults();
     }
 }
 
-impl Store<HardState> for Opened {
+impl Store<HardState> for OpenStore {
     fn open(&mut self) -> Result<DiskImage<HardState>, StoreError> {
         Ok(self.memory.image())
     }

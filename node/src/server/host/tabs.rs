@@ -1,11 +1,11 @@
 //! Lets browser tabs join the host's cluster as nodes.
 //!
 //! `quorumscope_live::host` decides which tabs are admitted and which of them vote. This module supplies its I/O
-//! (socket, clock and state file) and forwards the tabs' records to the live view. `desk` serves the presenter, and
+//! (socket, clock and state file) and forwards the tabs' records to the live view. `presenter` serves the presenter, and
 //! `commands` handles commands from the live view.
 
 mod commands;
-mod desk;
+mod presenter;
 
 use std::collections::BTreeMap;
 use std::io::{self, Write as _};
@@ -17,18 +17,18 @@ use quorumscope_core::crypto::PublicKey;
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{NodeId, TimeDelta};
 use quorumscope_core::wire::Frame;
-use quorumscope_live::host::{Host, Kept, Settings};
-use quorumscope_live::message::Terms;
+use quorumscope_live::host::{Host, HostState, Settings};
+use quorumscope_live::message::ClusterParams;
 use quorumscope_live::policy::Mode;
 use quorumscope_live::trust::{Entropy, Key};
 use tokio::sync::oneshot;
 use tokio::time::{Interval, MissedTickBehavior};
 
-pub use desk::{Presenter, qr_code};
+pub use presenter::{Presenter, qr_code};
 
-use super::{HostError, Lifecycle, Owner};
+use super::{HostError, Lifecycle, HostLoop};
 use crate::net::socket::{self, Socket};
-use crate::os::entropy::{NoEntropy, random_secret, random_seed};
+use crate::os::entropy::{EntropyError, random_secret, random_seed};
 
 /// Interval between periodic updates of the tab host.
 const TICK: Duration = Duration::from_millis(100);
@@ -45,9 +45,9 @@ pub struct TabSettings {
     /// Determines which nodes are voters.
     pub mode: Mode,
     /// Maximum number of tabs.
-    pub places: usize,
+    pub max_tabs: usize,
     /// How long an invitation remains valid.
-    pub invitation_lasts: TimeDelta,
+    pub invitation_ttl: TimeDelta,
     /// The relay's address for the host and the native nodes, such as `http://127.0.0.1:8080`.
     pub relay: String,
     /// The relay's address for browsers.
@@ -60,7 +60,7 @@ pub struct TabSettings {
 #[derive(Debug)]
 pub struct Tabs {
     settings: TabSettings,
-    kept: Kept,
+    state: HostState,
     token: Option<String>,
 }
 
@@ -83,25 +83,25 @@ impl Tabs {
             Some((file, Err(error))) if error.kind() != io::ErrorKind::NotFound => {
                 return Err(unusable(file, error.to_string()));
             }
-            Some(_) | None => Kept::new(random_secret()?),
+            Some(_) | None => HostState::new(random_secret()?),
         };
-        Ok(Self { settings, kept, token })
+        Ok(Self { settings, state: kept, token })
     }
 
     /// Returns the token with which the host opens a room on the relay.
     #[must_use]
     pub fn token(&self) -> String {
-        self.token.clone().unwrap_or_else(|| self.kept.own_token())
+        self.token.clone().unwrap_or_else(|| self.state.own_token())
     }
 
     /// Returns the host's public key. A daemon accepts tabs only if its configuration contains this key.
     #[must_use]
     pub fn key(&self) -> PublicKey {
-        self.kept.key()
+        self.state.key()
     }
 }
 
-pub(super) struct Hosted {
+pub(super) struct TabHost {
     host: Host,
     settings: TabSettings,
     socket: Socket<Option<Bytes>>,
@@ -110,11 +110,11 @@ pub(super) struct Hosted {
     /// The native nodes shown in the live view.
     natives: Vec<NodeId>,
     /// State not yet written to the state file. No frames are sent until it has been written.
-    unwritten: Option<Kept>,
+    unwritten: Option<HostState>,
     /// The error that currently prevents tabs from joining, if any.
-    trouble: Option<String>,
+    error: Option<String>,
     ticks: Interval,
-    desk: desk::Desk,
+    presenter: presenter::PresenterChannels,
 }
 
 pub(super) enum Event {
@@ -124,18 +124,18 @@ pub(super) enum Event {
 }
 
 /// Waits for the next tab event. Never completes if `hosted` is `None`.
-pub(super) async fn next(hosted: Option<&mut Hosted>) -> Event {
+pub(super) async fn next(hosted: Option<&mut TabHost>) -> Event {
     let Some(hosted) = hosted else { return std::future::pending().await };
     tokio::select! {
         Some(frame) = hosted.socket.events.recv() => Event::Frame(frame),
-        Some((wish, refuse)) = hosted.desk.wishes.recv() => Event::PresenterCommand(wish, refuse),
+        Some((command, refuse)) = hosted.presenter.commands.recv() => Event::PresenterCommand(command, refuse),
         _ = hosted.ticks.tick() => Event::Tick,
     }
 }
 
-impl Hosted {
+impl TabHost {
     /// Connects one of the host's own nodes to the tabs through the relay.
-    pub(super) fn connect(&self, node: NodeId) -> Result<crate::node::tabs::Tabs, NoEntropy> {
+    pub(super) fn connect(&self, node: NodeId) -> Result<crate::node::tabs::Tabs, EntropyError> {
         let key = self.keys.get(&node).cloned().map_or_else(|| random_secret().map(Key::new), Ok)?;
         crate::node::tabs::Tabs::connect(&self.settings.relay, self.host.room(), key)
     }
@@ -149,9 +149,9 @@ impl Hosted {
     }
 }
 
-impl Owner {
+impl HostLoop {
     /// Starts admitting tabs. `daemons` lists the native nodes if they run in other processes.
-    pub(super) fn open_to(
+    pub(super) fn admit_tabs(
         &mut self,
         tabs: Tabs,
         daemons: Option<Vec<(NodeId, PublicKey)>>,
@@ -159,7 +159,7 @@ impl Owner {
         let (token, keys, config) = (tabs.token(), self.new_keys()?, &self.settings.config);
         let after_natives = NodeId(self.cluster.nodes.last().map_or(1, |last| last.0.saturating_add(1)));
         let settings = Settings {
-            terms: Terms {
+            terms: ClusterParams {
                 cluster: self.cluster.id,
                 first_voters: self.cluster.voters.clone(),
                 first_tab: if daemons.is_some() { after_natives.max(FIRST_TAB_OF_DAEMONS) } else { after_natives },
@@ -168,25 +168,25 @@ impl Owner {
                 is_class: tabs.settings.mode != Mode::Natives,
             },
             mode: tabs.settings.mode,
-            places: tabs.settings.places,
-            invitation_lasts: tabs.settings.invitation_lasts,
+            max_tabs: tabs.settings.max_tabs,
+            invitation_ttl: tabs.settings.invitation_ttl,
             has_daemons: daemons.is_some(),
             natives: daemons.unwrap_or_else(|| public(&keys)),
         };
-        let mut host = Host::new(settings, &tabs.kept, &token, Entropy::new(random_secret()?), self.clock.now());
-        let (desk, presenter) = desk::open(host.invitation().link(&tabs.settings.public_relay));
+        let mut host = Host::new(settings, &tabs.state, &token, Entropy::new(random_secret()?), self.clock.now());
+        let (desk, presenter) = presenter::open(host.invitation().link(&tabs.settings.public_relay));
         let mut ticks = tokio::time::interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let hosted = self.tabs.insert(Hosted {
+        let hosted = self.tabs.insert(TabHost {
             socket: socket::to_switch(&tabs.settings.relay, random_seed()?),
             natives: self.cluster.nodes.clone(),
-            unwritten: host.flush().kept,
-            trouble: None,
+            unwritten: host.flush().state,
+            error: None,
             settings: tabs.settings,
             host,
             keys,
             ticks,
-            desk,
+            presenter: desk,
         });
         hosted.write().map(|()| presenter)
     }
@@ -199,10 +199,10 @@ impl Owner {
                 let more = std::iter::from_fn(|| hosted.socket.events.try_recv().ok()).take(FRAMES_PER_TURN);
                 [frame].into_iter().chain(more).for_each(|frame| hosted.host.on_frame(frame.as_deref()));
             }
-            Event::PresenterCommand(wish, refuse) => self.on_wish(&wish, refuse).await,
+            Event::PresenterCommand(command, refuse) => self.on_presenter_command(&command, refuse).await,
             Event::Tick => {
-                self.dismiss_founder().await;
-                self.show_overview();
+                self.stop_bootstrap_node().await;
+                self.publish_overview();
             }
         }
     }
@@ -212,12 +212,12 @@ impl Owner {
         self.set_tab_time();
         let Some(hosted) = &mut self.tabs else { return };
         let output = hosted.host.flush();
-        hosted.unwritten = output.kept.or(hosted.unwritten.take());
+        hosted.unwritten = output.state.or(hosted.unwritten.take());
         match hosted.write() {
             Ok(()) => output.frames.into_iter().for_each(|frame| _ = hosted.socket.send(frame)),
-            Err(error) => hosted.trouble = Some(error.to_string()),
+            Err(error) => hosted.error = Some(error.to_string()),
         }
-        hosted.trouble = output.refusal.map(|refusal| refusal.to_string()).or(hosted.trouble.take());
+        hosted.error = output.rejection.map(|rejection| rejection.to_string()).or(hosted.error.take());
         let nodes = [&hosted.natives, hosted.host.shown()].concat();
         if nodes != self.cluster.nodes {
             self.publish();
@@ -227,7 +227,7 @@ impl Owner {
         }
         self.unpublished.extend(output.records);
         output.notes.into_iter().for_each(|(tab, body)| _ = self.record(Some(tab), None, body));
-        output.answers.into_iter().filter(|it| it.client == super::CLIENT).for_each(|answer| self.on_answer(answer));
+        output.responses.into_iter().filter(|it| it.client == super::CLIENT).for_each(|response| self.on_response(response));
     }
 
     /// Returns the tab host if `node` is a tab.
@@ -258,7 +258,7 @@ impl Owner {
 
     /// In class mode, stops the native bootstrap node once a tab leads a membership that excludes it. Until then, the
     /// tabs may still need its log.
-    async fn dismiss_founder(&mut self) {
+    async fn stop_bootstrap_node(&mut self) {
         let Some(hosted) = self.tabs.as_mut().filter(|it| it.settings.mode != Mode::Natives && !it.natives.is_empty())
         else {
             return;
@@ -276,7 +276,7 @@ impl Owner {
         self.kill_all().await;
         let voters = self.cluster.voters.clone();
         let (id, stores) = super::stores::prepare(None, &voters, &voters)?;
-        let owned = stores.into_iter().map(|store| super::Owned { store, state: Lifecycle::Down });
+        let owned = stores.into_iter().map(|store| super::HostedNode { store, state: Lifecycle::Down });
         self.nodes = voters.iter().copied().zip(owned).collect();
         self.client = quorumscope_live::client::Client::new(super::CLIENT, voters.clone());
         (self.cluster.id, self.cluster.nodes, self.last_cut) = (id, voters.clone(), None);
@@ -292,7 +292,7 @@ impl Owner {
         voters.into_iter().try_for_each(|node| self.start(node))
     }
 
-    fn new_keys(&self) -> Result<BTreeMap<NodeId, Key>, NoEntropy> {
+    fn new_keys(&self) -> Result<BTreeMap<NodeId, Key>, EntropyError> {
         self.nodes.keys().map(|node| Ok((*node, Key::new(random_secret()?)))).collect()
     }
 }
@@ -303,7 +303,7 @@ fn public(keys: &BTreeMap<NodeId, Key>) -> Vec<(NodeId, PublicKey)> {
 
 /// Replaces the state file atomically and durably. The file is readable only by its owner, because it contains the
 /// host's secret key.
-fn replace(file: &Path, kept: &Kept) -> io::Result<()> {
+fn replace(file: &Path, kept: &HostState) -> io::Result<()> {
     let draft = file.with_added_extension("new");
     let mut options = std::fs::File::options();
     #[cfg(unix)]
@@ -312,6 +312,6 @@ fn replace(file: &Path, kept: &Kept) -> io::Result<()> {
     written.write_all(&serde_json::to_vec(kept)?)?;
     written.sync_all()?;
     std::fs::rename(draft, file)?;
-    std::fs::File::open(file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new(".")))?
+    std::fs::File::open(file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new(".")))?
         .sync_all()
 }

@@ -17,10 +17,10 @@ const VARIABLE: &str = "QUORUMSCOPE_LOG";
 /// Initializes logging to standard error. `QUORUMSCOPE_LOG` sets the log level: `off`, `error`, `warn`, `info` (the
 /// default), `debug` or `trace`. Subsequent calls have no effect.
 pub fn init_logs() {
-    let asked = std::env::var(VARIABLE).ok().filter(|level| !level.is_empty()).map(|level| level.parse());
-    let level = if let Some(Ok(level)) = asked { level } else { LevelFilter::INFO };
+    let requested = std::env::var(VARIABLE).ok().filter(|level| !level.is_empty()).map(|level| level.parse());
+    let level = if let Some(Ok(level)) = requested { level } else { LevelFilter::INFO };
     let is_first = tracing::subscriber::set_global_default(json_lines(level, std::io::stderr)).is_ok();
-    if is_first && matches!(asked, Some(Err(_))) {
+    if is_first && matches!(requested, Some(Err(_))) {
         tracing::warn!("{VARIABLE} must be off, error, warn, info, debug or trace; using info");
     }
 }

@@ -17,7 +17,7 @@ use quorumscope_core::protocol::Role;
 use quorumscope_core::record::Detail;
 
 use crate::net::peers::{ClockReport, Peers};
-use crate::node::observed::{Counters, LATENCY_BOUNDS_US, Observed, Reading};
+use crate::node::observed::{Counters, LATENCY_BOUNDS_US, Observation, ReplicaReading};
 use crate::node::signatures;
 use crate::os::lock;
 
@@ -53,17 +53,17 @@ pub(crate) enum Value {
 pub(crate) type Row = (&'static str, &'static str, &'static str, Value);
 
 /// The two most recent timestamped samples of a replica's counters, older first.
-type Earlier = [(Instant, Counters); 2];
+type Samples = [(Instant, Counters); 2];
 
 /// Collects metrics. Keeps two earlier counter samples per group to compute the sliding-window gauges.
 pub(crate) struct Meter {
     started: Instant,
-    earlier: Mutex<BTreeMap<Option<String>, Earlier>>,
+    samples: Mutex<BTreeMap<Option<String>, Samples>>,
 }
 
 /// Commit latency and throughput over the recent window.
 #[derive(Debug, PartialEq)]
-struct Recent {
+struct RecentStats {
     mean_s: f64,
     p99_s: f64,
     per_second: f64,
@@ -71,31 +71,31 @@ struct Recent {
 
 impl Meter {
     pub(crate) fn new() -> Self {
-        Self { started: Instant::now(), earlier: Mutex::default() }
+        Self { started: Instant::now(), samples: Mutex::default() }
     }
 
     /// All metrics of a key-value node.
-    pub(crate) fn read(&self, peers: &Peers, reading: Reading) -> Vec<Metric> {
+    pub(crate) fn read(&self, peers: &Peers, reading: ReplicaReading) -> Vec<Metric> {
         let mut metrics = Metric::all(None, byzantine(&reading.now));
         metrics.extend(self.replicas(peers, &[reading]));
         metrics
     }
 
     /// Returns the metrics common to all kinds of node.
-    pub(crate) fn replicas(&self, peers: &Peers, readings: &[Reading]) -> Vec<Metric> {
+    pub(crate) fn replicas(&self, peers: &Peers, readings: &[ReplicaReading]) -> Vec<Metric> {
         let clocks = Metric::all(None, clocks(&peers.clock_report()));
         let peers = peers.list().into_iter().map(|peer| (peer.node.to_string(), f64::from(peer.connected)));
         let links =
             ("consensus.peer.connected", "", "1 if the peer is connected.", Value::Gauges("peer", peers.collect()));
-        let rows = |reading: &Reading| {
+        let rows = |reading: &ReplicaReading| {
             let recent = self.recent(Instant::now(), reading.group.clone(), &reading.now.counters);
             Metric::all(reading.group.as_deref(), replica(reading, &recent))
         };
         readings.iter().flat_map(rows).chain(Metric::all(None, [links])).chain(clocks).collect()
     }
 
-    fn recent(&self, at: Instant, group: Option<String>, now: &Counters) -> Recent {
-        let mut groups = lock(&self.earlier);
+    fn recent(&self, at: Instant, group: Option<String>, now: &Counters) -> RecentStats {
+        let mut groups = lock(&self.samples);
         let earlier = groups.entry(group).or_insert_with(|| [(); 2].map(|()| (self.started, Counters::default())));
         if at.duration_since(earlier[1].0) >= WINDOW {
             earlier[0] = std::mem::replace(&mut earlier[1], (at, now.clone()));
@@ -104,14 +104,14 @@ impl Meter {
         let counts = now.latency.iter().zip(then.latency).map(|(now, then)| now.saturating_sub(then));
         let total: u64 = counts.clone().sum();
         if total == 0 {
-            return Recent { mean_s: 0.0, p99_s: 0.0, per_second: 0.0 };
+            return RecentStats { mean_s: 0.0, p99_s: 0.0, per_second: 0.0 };
         }
         let mut seen = 0;
         let bucket = counts.take_while(|count| {
             seen += count;
             seen * 100 < total * 99
         });
-        Recent {
+        RecentStats {
             mean_s: seconds(now.latency_us.saturating_sub(then.latency_us)) / total as f64,
             p99_s: seconds(LATENCY_BOUNDS_US[bucket.count().min(LATENCY_BOUNDS_US.len() - 1)]),
             per_second: total as f64 / at.duration_since(*since).as_secs_f64().max(0.001),
@@ -120,8 +120,8 @@ impl Meter {
 }
 
 #[rustfmt::skip]
-fn replica(Reading { now, disk, .. }: &Reading, recent: &Recent) -> Vec<Row> {
-    let (is_full, is_stalled) = (!disk.has_room(), disk.is_stalled());
+fn replica(ReplicaReading { now, disk, .. }: &ReplicaReading, recent: &RecentStats) -> Vec<Row> {
+    let (is_full, is_stalled) = (!disk.has_free_space(), disk.is_stalled());
     let (status, totals, disk) = (&now.status, &now.counters, disk.usage());
     let roles = ROLES.map(|role| (role.name().to_owned(), f64::from(role == status.role)));
     let lags = status.progress.iter().map(|peer| (peer.node.to_string(), status.commit.0.saturating_sub(peer.matched.0) as f64));
@@ -153,7 +153,7 @@ fn replica(Reading { now, disk, .. }: &Reading, recent: &Recent) -> Vec<Row> {
         ("consensus.disk.sync", "s", "Time spent in those syncs.", Value::Counter(seconds(disk.sync_micros))),
         ("consensus.disk.wait", "s", "The age of the oldest unfinished write.", Value::Gauge(now.disk_wait.as_secs_f64())),
         ("consensus.disk.free", "By", "Free space in the data directory's file system.", gauge(disk.free_bytes)),
-        ("consensus.disk.room", "By", "Disk space that the node can still use before it rejects new data.", gauge(disk.room_bytes)),
+        ("consensus.disk.room", "By", "Disk space that the node can still use before it rejects new data.", gauge(disk.available_bytes)),
         ("consensus.disk.full", "", "1 if the node rejects writes that add data, and 2 if a write is blocked on a full disk.", gauge(u64::from(is_full) + u64::from(is_stalled))),
         ("consensus.disk.log", "By", "The size of the log's files.", gauge(disk.log_bytes)),
         ("consensus.disk.snapshot", "By", "The size of the snapshot files.", gauge(disk.snapshot_bytes)),
@@ -172,7 +172,7 @@ fn clocks(ClockReport { survey, jumps, .. }: &ClockReport) -> Vec<Row> {
 }
 
 #[rustfmt::skip]
-fn byzantine(now: &Observed) -> Vec<Row> {
+fn byzantine(now: &Observation) -> Vec<Row> {
     let (totals, convicted) = (&now.counters, now.status.detail.as_deref().map_or(&[][..], Detail::convictions).len() as u64);
     vec![
         ("consensus.byzantine.failures", "", "Messages dropped for a bad signature.", counter(totals.forged)),
@@ -322,9 +322,9 @@ a_seconds_count{group="g1"} 3
         let recent = |windows: u32, counters: &Counters| meter.recent(meter.started + windows * WINDOW, None, counters);
         let mut counters = Counters { latency_us: 1_000_000, ..Counters::default() };
         (counters.latency[0], counters.latency[3], counters.latency[12]) = (98, 1, 1);
-        assert_eq!(recent(1, &counters), Recent { mean_s: 0.01, p99_s: 0.001, per_second: 10.0 });
+        assert_eq!(recent(1, &counters), RecentStats { mean_s: 0.01, p99_s: 0.001, per_second: 10.0 });
         (counters.latency[14], counters.latency_us) = (1, 9_000_000);
-        assert_eq!(recent(2, &counters), Recent { mean_s: 8.0, p99_s: 5.0, per_second: 0.1 });
-        assert_eq!(recent(3, &counters), Recent { mean_s: 0.0, p99_s: 0.0, per_second: 0.0 });
+        assert_eq!(recent(2, &counters), RecentStats { mean_s: 8.0, p99_s: 5.0, per_second: 0.1 });
+        assert_eq!(recent(3, &counters), RecentStats { mean_s: 0.0, p99_s: 0.0, per_second: 0.0 });
     }
 }

@@ -9,11 +9,11 @@ use serde::{Deserialize, Serialize};
 
 use super::{BackupError, Layout};
 use crate::setup::config::Regions;
-use crate::setup::sort::ClusterKind;
+use crate::setup::kind::ClusterKind;
 
 /// The contents of a multi-group backup file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Saved {
+pub enum GroupsBackup {
     /// A sharded cluster, without its local keys.
     Shards {
         /// The number of global and sharded keys.
@@ -24,7 +24,7 @@ pub enum Saved {
     /// A federation.
     Federation {
         /// At most one part per level.
-        parts: Vec<Part>,
+        parts: Vec<LevelBackup>,
         /// Regions known to the gateway but missing from the file, each with the base URLs of its nodes.
         lacking: Vec<(String, Vec<String>)>,
     },
@@ -32,7 +32,7 @@ pub enum Saved {
 
 /// The backup of one level of a federation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Part {
+pub struct LevelBackup {
     /// The level that this part belongs to.
     pub level: Level,
     /// The number of agents on this level.
@@ -52,12 +52,12 @@ pub enum Level {
     Region(String),
 }
 
-impl Saved {
+impl GroupsBackup {
     /// Encodes the backup file.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        let sort = if matches!(self, Self::Shards { .. }) { ClusterKind::Shards } else { ClusterKind::Federation };
-        super::seal(Layout::Groups, &(sort.name(), self))
+        let kind = if matches!(self, Self::Shards { .. }) { ClusterKind::Shards } else { ClusterKind::Federation };
+        super::seal(Layout::Groups, &(kind.name(), self))
     }
 
     /// Decodes a backup file. Returns `None` for the backup of a single-group cluster.
@@ -67,10 +67,10 @@ impl Saved {
     pub fn decode(bytes: &[u8]) -> Result<Option<Self>, BackupError> {
         match super::open(bytes)? {
             (ClusterKind::Keys(_), _) => Ok(None),
-            (sort, rest) => match (sort, postcard::from_bytes(rest)) {
+            (kind, rest) => match (kind, postcard::from_bytes(rest)) {
                 (ClusterKind::Shards, Ok(saved @ Self::Shards { .. }))
                 | (ClusterKind::Federation, Ok(saved @ Self::Federation { .. })) => Ok(Some(saved)),
-                _ => Err(BackupError::Damaged),
+                _ => Err(BackupError::Corrupt),
             },
         }
     }
@@ -111,7 +111,7 @@ impl Saved {
 }
 
 /// Formats a summary such as "12 keys of 4 shards, without local keys".
-impl std::fmt::Display for Saved {
+impl std::fmt::Display for GroupsBackup {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let counted = |count: u64, noun: &str| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
         match self {
@@ -120,7 +120,7 @@ impl std::fmt::Display for Saved {
                 write!(f, "{} of {shards}, without local keys", counted(*keys, "key"))
             }
             Self::Federation { parts, lacking } => {
-                let held = parts.iter().map(|Part { level, agents, .. }| match level {
+                let held = parts.iter().map(|LevelBackup { level, agents, .. }| match level {
                     Level::Whole => counted(*agents, "agent"),
                     Level::Global => counted(*agents, "global agent"),
                     Level::Region(name) => format!("{} of {name}", counted(*agents, "agent")),

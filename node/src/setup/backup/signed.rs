@@ -2,10 +2,10 @@
 //!
 //! Neither the replica that made the file nor the file's storage is trusted, so a quorum of voters signs the state,
 //! each computing it from its own log. The file also contains the proofs of all epochs, which form a chain from the
-//! initial voters to the signers. It contains no keys: the initial voters and all keys come from a [`Trust`].
+//! initial voters to the signers. It contains no keys: the initial voters and all keys come from a [`TrustAnchor`].
 //!
 //! Caveats: the signatures do not prove that a backup is the latest. The keys of a quorum of *former* voters can forge
-//! a backup (a long-range attack). Setting [`Trust::voters`] prevents this.
+//! a backup (a long-range attack). Setting [`TrustAnchor::voters`] prevents this.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quorumscope_core::crypto::{Domain, Ed25519Ring, Family, Identity, SignatureCheck, Statement, Verifier as _};
 use quorumscope_core::membership::Membership;
-use quorumscope_core::quorum::Byzantine;
+use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::replica::epoch::EpochProof;
 use quorumscope_core::replica::{Certificate, Checkpoint};
 use quorumscope_core::snapshot::Snapshot;
@@ -28,7 +28,7 @@ const BACKUP: u8 = 64;
 
 /// The trust anchor for verifying a backup, supplied by the operator.
 #[derive(Clone, Debug)]
-pub struct Trust {
+pub struct TrustAnchor {
     /// The cluster's ID, initial voters and node keys.
     pub cluster: Cluster,
     /// The expected voters at the time of the backup. If `None`, they are taken from the backup's epoch proofs.
@@ -37,7 +37,7 @@ pub struct Trust {
 
 /// The result of verifying a backup's signatures.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Verified {
+pub struct VerifiedBackup {
     /// The voters at the time of the backup.
     pub voters: Vec<NodeId>,
     /// The quorum of voters that signed.
@@ -53,7 +53,7 @@ pub(crate) struct Signatures {
     pub(crate) certificate: Certificate,
 }
 
-impl Trust {
+impl TrustAnchor {
     /// Reads the `[cluster]` section of a `cluster.toml` or `node.toml`.
     ///
     /// # Errors
@@ -89,8 +89,8 @@ impl Signatures {
         &self,
         protocol: ProtocolKind,
         snapshot: &Snapshot,
-        Trust { cluster, voters: expected }: &Trust,
-    ) -> Result<Verified, BackupError> {
+        TrustAnchor { cluster, voters: expected }: &TrustAnchor,
+    ) -> Result<VerifiedBackup, BackupError> {
         if self.cluster != cluster.id {
             return Err(BackupError::Foreign { found: self.cluster, trusted: cluster.id });
         }
@@ -98,7 +98,7 @@ impl Signatures {
         // A restored cluster starts in epoch 1 with its initial voters. That epoch has no signed proof.
         let unsigned = usize::from(cluster.backup.is_some());
         for (epoch, proof) in (0..).zip(&self.proofs).skip(unsigned) {
-            if !proof.follows(epoch, &Byzantine::of(&voters, false), true) {
+            if !proof.follows(epoch, &ByzantineQuorum::of(&voters, false), true) {
                 return Err(BackupError::Forged);
             }
             proof.claims(&domain(protocol, cluster.id, proof.epoch), &mut claims);
@@ -106,7 +106,7 @@ impl Signatures {
         }
         let is_whole =
             snapshot.meta.subscription.is_none() && snapshot.meta.membership == Membership::of(voters.clone());
-        if protocol != cluster.protocol || !is_whole || !self.certificate.is_enough(&Byzantine::of(&voters, false)) {
+        if protocol != cluster.protocol || !is_whole || !self.certificate.is_quorum(&ByzantineQuorum::of(&voters, false)) {
             return Err(BackupError::Forged);
         }
         let statement = statement(protocol, cluster.id, self.proofs.len() as u64, snapshot);
@@ -118,7 +118,7 @@ impl Signatures {
         if !expected.as_ref().is_none_or(agrees) {
             return Err(BackupError::OtherVoters);
         }
-        Ok(Verified { voters, signers: self.certificate.voters().collect() })
+        Ok(VerifiedBackup { voters, signers: self.certificate.voters().collect() })
     }
 }
 

@@ -11,7 +11,7 @@ use quorumscope_core::types::{Digest, LogIndex, Sequence, Term, WallTime};
 
 use super::*;
 use crate::setup::config::ProtocolKind::{HotStuff, Paxos, Pbft, Raft};
-use crate::setup::keys::{self, Plan, SecretKey};
+use crate::setup::keys::{self, ClusterPlan, SecretKey};
 
 fn ids(nodes: &[u32]) -> Vec<NodeId> {
     nodes.iter().copied().map(NodeId).collect()
@@ -27,15 +27,15 @@ fn snapshot(voters: &[u32]) -> Snapshot {
 /// The keys of a PBFT cluster with initial voters n1 to n4 and joining nodes n5 and n6.
 struct Keys {
     dir: tempfile::TempDir,
-    trust: Trust,
+    trust: TrustAnchor,
 }
 
 impl Keys {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        keys::generate(dir.path(), &Plan { nodes: 4, protocol: Pbft, ..Plan::default() }).unwrap();
+        keys::generate(dir.path(), &ClusterPlan { nodes: 4, protocol: Pbft, ..ClusterPlan::default() }).unwrap();
         (0..2).for_each(|_| drop(keys::add(dir.path(), None, None, None).unwrap()));
-        Self { trust: Trust::load(&dir.path().join("cluster.toml")).unwrap(), dir }
+        Self { trust: TrustAnchor::load(&dir.path().join("cluster.toml")).unwrap(), dir }
     }
 
     fn sign(&self, by: &[u32], statement: &Statement) -> Certificate {
@@ -86,7 +86,7 @@ fn decode_rejects_bit_flips_and_truncation() {
             let expected = match at {
                 0..8 => BackupError::NotABackup,
                 8 => BackupError::Version(flipped[8]),
-                _ => BackupError::Damaged,
+                _ => BackupError::Corrupt,
             };
             assert_eq!(decode(&flipped), Err(expected));
             assert!(decode(&bytes[..at]).is_err());
@@ -99,7 +99,7 @@ fn restore_requires_compatible_cluster_kind() {
     for backup in ClusterKind::ALL {
         let bytes = seal(layout_of(backup), &backup.name());
         let fitting =
-            ClusterKind::ALL.into_iter().filter(|cluster| check_sort(&bytes, *cluster).is_ok()).map(ClusterKind::name);
+            ClusterKind::ALL.into_iter().filter(|cluster| check_kind(&bytes, *cluster).is_ok()).map(ClusterKind::name);
         let expected = match backup.name() {
             "raft" | "paxos" => vec!["raft", "paxos"],
             "pbft" | "hotstuff" | "hybrid" => vec!["pbft", "hotstuff", "hybrid"],
@@ -153,7 +153,7 @@ fn signers_must_be_quorum_of_proven_epoch() {
     assert_eq!(keys.verify(&sound), Ok(ids(third)));
     let unsigned =
         Arc::new(EpochProof { certificate: chain[0].certificate.clone(), ..(*keys.proof(1, &[4], &[])).clone() });
-    for (why, forged) in [
+    for (reason, forged) in [
         ("too few", keys.backup(&[], FIRST, &[1, 2])),
         ("a node that has no vote yet", keys.backup(&[], FIRST, &[1, 2, 5])),
         ("a removed voter", keys.backup(&chain, third, &[1, 2, 3])),
@@ -162,9 +162,9 @@ fn signers_must_be_quorum_of_proven_epoch() {
         ("one voter elects itself", keys.backup(&[keys.proof(1, &[4], &[4])], &[4], &[4])),
         ("the signatures of another proof", keys.backup(&[unsigned], &[4], &[4])),
     ] {
-        assert_eq!(keys.verify(&forged), Err(BackupError::Forged), "{why}");
+        assert_eq!(keys.verify(&forged), Err(BackupError::Forged), "{reason}");
     }
-    let older = Trust::load(&keys.dir.path().join("n1/node.toml")).unwrap();
+    let older = TrustAnchor::load(&keys.dir.path().join("n1/node.toml")).unwrap();
     assert_eq!(verify(&sound, Some(&older)), Err(BackupError::UnknownSigner(NodeId(5))));
 }
 

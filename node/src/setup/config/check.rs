@@ -8,7 +8,7 @@ use super::{NodeConfig, ProtocolKind, Role};
 use crate::storage::disk::OLDEST_FORMAT;
 
 /// A key such as `cluster.member.2.id`, and the problem with its value.
-type Mistake = (String, String);
+type InvalidSetting = (String, String);
 
 /// A longer delay would keep more messages in flight than a peer's queue holds.
 pub(crate) const MAX_LATENCY: Duration = Duration::from_secs(1);
@@ -16,14 +16,14 @@ pub(crate) const MAX_LATENCY: Duration = Duration::from_secs(1);
 /// The zone is sent in the hello, whose size is limited.
 pub(crate) const MAX_ZONE_BYTES: usize = 64;
 
-pub(super) fn all(config: &NodeConfig) -> Result<(), Mistake> {
+pub(super) fn all(config: &NodeConfig) -> Result<(), InvalidSetting> {
     members(config)?;
     identity(config)?;
     let fits = config.cluster.agents.is_none() || config.cluster.protocol == ProtocolKind::Raft;
     require(fits, "cluster.protocol", "a federation requires raft; change the protocol, or remove [cluster.agents]")?;
     let cluster = &config.cluster;
     let is_plain = cluster.agents.is_none() && cluster.members.iter().all(|member| member.role != Role::Observer);
-    shards_fit(cluster.shards, cluster.protocol, is_plain).map_err(|why| ("cluster.shards".into(), why))?;
+    check_shards(cluster.shards, cluster.protocol, is_plain).map_err(|reason| ("cluster.shards".into(), reason))?;
     regions(config)?;
     numbers(config)?;
     super::ignored::first(config).map_or(Ok(()), Err)?;
@@ -41,7 +41,7 @@ pub(super) fn all(config: &NodeConfig) -> Result<(), Mistake> {
 }
 
 /// Validates the shard count. `is_plain` means that the cluster has no observers and no agents.
-pub(crate) fn shards_fit(shards: Option<u16>, protocol: ProtocolKind, is_plain: bool) -> Result<(), String> {
+pub(crate) fn check_shards(shards: Option<u16>, protocol: ProtocolKind, is_plain: bool) -> Result<(), String> {
     match shards {
         Some(shards) if !(1..=MAX_SHARDS).contains(&shards) => Err(format!("choose 1 to {MAX_SHARDS} shards")),
         Some(_) if protocol != ProtocolKind::Raft || !is_plain => {
@@ -52,11 +52,11 @@ pub(crate) fn shards_fit(shards: Option<u16>, protocol: ProtocolKind, is_plain: 
     }
 }
 
-fn require(holds: bool, key: &str, problem: impl Into<String>) -> Result<(), Mistake> {
+fn require(holds: bool, key: &str, problem: impl Into<String>) -> Result<(), InvalidSetting> {
     if holds { Ok(()) } else { Err((key.to_owned(), problem.into())) }
 }
 
-fn members(config: &NodeConfig) -> Result<(), Mistake> {
+fn members(config: &NodeConfig) -> Result<(), InvalidSetting> {
     let members = &config.cluster.members;
     for (index, member) in members.iter().enumerate() {
         let key = |name| format!("cluster.member.{index}.{name}");
@@ -84,10 +84,10 @@ fn members(config: &NodeConfig) -> Result<(), Mistake> {
     Ok(())
 }
 
-fn regions(NodeConfig { cluster, .. }: &NodeConfig) -> Result<(), Mistake> {
+fn regions(NodeConfig { cluster, .. }: &NodeConfig) -> Result<(), InvalidSetting> {
     cluster.regions.check(cluster.agents.is_some()).map_err(|problem| ("cluster.regions".to_owned(), problem))?;
     let votes = |gateway| cluster.member(gateway).is_some_and(|member| member.role == Role::Voter);
-    let whole = cluster.regions.gateways().all(|gateway| votes(gateway) && !cluster.voters_behind(gateway).is_empty());
+    let whole = cluster.regions.gateways().all(|gateway| votes(gateway) && !cluster.region_voters(gateway).is_empty());
     require(
         whole,
         "cluster.regions",
@@ -95,7 +95,7 @@ fn regions(NodeConfig { cluster, .. }: &NodeConfig) -> Result<(), Mistake> {
     )
 }
 
-fn identity(config: &NodeConfig) -> Result<(), Mistake> {
+fn identity(config: &NodeConfig) -> Result<(), InvalidSetting> {
     let node = &config.node;
     let Some(own) = config.cluster.member(node.id) else {
         return require(false, "node.id", format!("{} is not a member; add a [[cluster.member]] for it", node.id));
@@ -107,7 +107,7 @@ fn identity(config: &NodeConfig) -> Result<(), Mistake> {
     require(apart, "node.listen_api", "listen_api equals listen_peer; give each its own port")
 }
 
-fn numbers(config: &NodeConfig) -> Result<(), Mistake> {
+fn numbers(config: &NodeConfig) -> Result<(), InvalidSetting> {
     let (node, consensus) = (&config.node, &config.consensus);
     let zeros = [
         ("node.segment_bytes", node.segment_bytes == Some(0)),

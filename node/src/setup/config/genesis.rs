@@ -1,7 +1,7 @@
 //! Derives a federation's genesis from the `[cluster]` section.
 
 use quorumscope_federation::join::{Applicant, Genesis, Permissions};
-use quorumscope_federation::types::{Kind, Profile, Resources, Zone};
+use quorumscope_federation::types::{NodeKind, NodeProfile, Resources, Zone};
 
 use super::{Capacity, Cluster, Member, Role};
 
@@ -25,7 +25,7 @@ pub(crate) fn applicant(
     Capacity { cpu_milli, memory_mib }: Capacity,
     permissions: Permissions,
 ) -> Applicant {
-    let kind = if member.role == Role::Voter { Kind::Voter } else { Kind::Observer };
+    let kind = if member.role == Role::Voter { NodeKind::Voter } else { NodeKind::Observer };
     let (zone, capacity) = (zone(member.zone.as_deref().unwrap_or_default()), Resources { cpu_milli, memory_mib });
-    Applicant { node: member.id, key: member.key, profile: Profile { zone, kind, capacity }, permissions }
+    Applicant { node: member.id, key: member.key, profile: NodeProfile { zone, kind, capacity }, permissions }
 }

@@ -22,7 +22,7 @@ pub(super) fn first(config: &NodeConfig) -> Option<(String, String)> {
             format!("the role observer has no effect: {protocol} sends nothing to observers; run voters only");
         return Some((format!("cluster.member.{at}.role"), problem));
     }
-    let sort = match (cluster.shards, cluster.agents) {
+    let kind = match (cluster.shards, cluster.agents) {
         (Some(_), _) => "a sharded node".into(),
         (None, Some(_)) => "a federation's node".into(),
         (None, None) => format!("a {protocol} node"),
@@ -62,26 +62,26 @@ pub(super) fn first(config: &NodeConfig) -> Option<(String, String)> {
             "does not emulate latency without a zone",
         ),
     ];
-    let (key, _, why) = all.into_iter().find(|(_, is_ignored, _)| *is_ignored)?;
-    Some((key.into(), format!("{key} has no effect: {sort} {why}; remove it")))
+    let (key, _, reason) = all.into_iter().find(|(_, is_ignored, _)| *is_ignored)?;
+    Some((key.into(), format!("{key} has no effect: {kind} {reason}; remove it")))
 }
 
 #[cfg(test)]
 #[test]
 fn config_rejects_exactly_the_ineffective_settings() {
-    use crate::setup::keys::{self, Plan};
+    use crate::setup::keys::{self, ClusterPlan};
 
     let agents = Some(super::Capacity { cpu_milli: 1, memory_mib: 1 });
-    let of = |protocol| Plan { protocol, ..Plan::default() };
+    let of = |protocol| ClusterPlan { protocol, ..ClusterPlan::default() };
     let groups: &[&str] = &["relay.url", "sample_one_in", "signers"];
-    let sorts: [(Plan, &[&str]); 7] = [
+    let sorts: [(ClusterPlan, &[&str]); 7] = [
         (of(ProtocolKind::Raft), &[]),
         (of(ProtocolKind::Paxos), &[]),
         (of(ProtocolKind::Pbft), &["snapshot_threshold", "snapshot_bytes"]),
         (of(ProtocolKind::Hybrid), &["snapshot_threshold", "snapshot_bytes"]),
         (of(ProtocolKind::HotStuff), &["snapshot_threshold", "snapshot_bytes", "heartbeat"]),
-        (Plan { shards: Some(2), ..Plan::default() }, groups),
-        (Plan { agents, ..Plan::default() }, groups),
+        (ClusterPlan { shards: Some(2), ..ClusterPlan::default() }, groups),
+        (ClusterPlan { agents, ..ClusterPlan::default() }, groups),
     ];
     let settings: [(&str, &[(&str, &str)]); 8] = [
         ("relay.url", &[("RELAY_URL", "ws://a:1"), ("RELAY_TOKEN_FILE", "token")]),
@@ -95,14 +95,14 @@ fn config_rejects_exactly_the_ineffective_settings() {
     ];
     for (plan, ignored) in sorts {
         let dir = tempfile::tempdir().unwrap();
-        let path = keys::generate(dir.path(), &Plan { nodes: 1, ..plan }).unwrap().remove(0);
+        let path = keys::generate(dir.path(), &ClusterPlan { nodes: 1, ..plan }).unwrap().remove(0);
         for (at, (key, variables)) in settings.into_iter().enumerate() {
             let named = variables.iter().map(|(name, value)| (format!("QUORUMSCOPE_{name}"), (*value).to_owned()));
             let error = NodeConfig::load_with(&path, named).err();
             assert_eq!(error.is_some(), at >= 6 || ignored.contains(&key), "{key}: {error:?}");
             assert!(error.is_none_or(|it| it.place.ends_with(variables[0].0) && it.problem.contains("has no effect")));
         }
-        let observer = Plan { observers: 1, protocol: plan.protocol, ..Plan::default() };
+        let observer = ClusterPlan { observers: 1, protocol: plan.protocol, ..ClusterPlan::default() };
         assert_eq!(keys::generate(&dir.path().join("more"), &observer).is_err(), plan.protocol.is_byzantine());
         let signers =
             format!("signers = [{{ subject = 'b', key = '{}', allow = [], prefixes = [] }}]", "ab".repeat(32));

@@ -75,8 +75,8 @@ impl<'a> Source<'a> {
 
     /// Resolves relative paths against the file's directory.
     pub(super) fn resolve<'p>(&self, paths: impl Iterator<Item = &'p mut PathBuf>) {
-        let folder = self.path.parent().unwrap_or(Path::new(""));
-        paths.for_each(|path| *path = folder.join(&path));
+        let dir = self.path.parent().unwrap_or(Path::new(""));
+        paths.for_each(|path| *path = dir.join(&path));
     }
 
     /// Builds an error located at a key such as `cluster.member.2.id` or, if the key is absent, at its nearest parent.

@@ -76,16 +76,16 @@ impl Regions {
 impl Cluster {
     /// Returns a copy with the members of `node`'s federation in `members` and the rest in `others`.
     pub(crate) fn seen_by(&self, node: NodeId) -> Self {
-        let (members, others) = self.everyone().cloned().partition(|it| self.regions.same_federation(node, it.id));
+        let (members, others) = self.all_members().cloned().partition(|it| self.regions.same_federation(node, it.id));
         Self { members, others, ..self.clone() }
     }
 
     /// Returns a copy with the nodes of all federations in `members`.
     pub(crate) fn whole(&self) -> Self {
-        Self { members: self.everyone().cloned().collect(), others: Vec::new(), ..self.clone() }
+        Self { members: self.all_members().cloned().collect(), others: Vec::new(), ..self.clone() }
     }
 
-    pub(crate) fn everyone(&self) -> impl Iterator<Item = &Member> {
+    pub(crate) fn all_members(&self) -> impl Iterator<Item = &Member> {
         self.members.iter().chain(&self.others)
     }
 
@@ -95,7 +95,7 @@ impl Cluster {
     }
 
     /// The initial voters of this gateway's region.
-    pub(crate) fn voters_behind(&self, gateway: NodeId) -> Vec<NodeId> {
+    pub(crate) fn region_voters(&self, gateway: NodeId) -> Vec<NodeId> {
         self.seen_by(NodeId(gateway.0 + self.regions.0.len() as u32)).with_role(Role::Voter)
     }
 }

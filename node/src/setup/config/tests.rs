@@ -1,11 +1,11 @@
 //! Tests of loading generated configuration files and of the error messages for invalid ones.
 
 use super::*;
-use crate::setup::keys::{self, Plan};
+use crate::setup::keys::{self, ClusterPlan};
 
 fn generated() -> (tempfile::TempDir, PathBuf) {
     let dir = tempfile::tempdir().unwrap();
-    let path = keys::generate(dir.path(), &Plan::default()).unwrap().remove(0);
+    let path = keys::generate(dir.path(), &ClusterPlan::default()).unwrap().remove(0);
     (dir, path)
 }
 

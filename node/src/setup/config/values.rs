@@ -9,7 +9,7 @@ use quorumscope_core::types::{NodeId, TimeDelta};
 use serde::de::{Deserialize, Deserializer, Error};
 
 /// The maximum duration, ten years, chosen so that time arithmetic cannot overflow.
-const LONGEST: Duration = Duration::from_secs(3_650 * 86_400);
+const MAX_DURATION: Duration = Duration::from_secs(3_650 * 86_400);
 
 /// Parses a duration in the same syntax as [`TimeDelta`].
 ///
@@ -17,7 +17,7 @@ const LONGEST: Duration = Duration::from_secs(3_650 * 86_400);
 /// Fails if the text is malformed or the duration exceeds ten years.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let duration = Duration::from_micros(text.parse::<TimeDelta>().map_err(|error| error.to_string())?.0);
-    if duration > LONGEST {
+    if duration > MAX_DURATION {
         return Err(format!("{text} is too long; the maximum is 3650d"));
     }
     Ok(duration)
@@ -42,7 +42,7 @@ fn parsed<'de, D: Deserializer<'de>, T, E: Display>(
     parse(&String::deserialize(from)?).map_err(Error::custom)
 }
 
-pub(super) fn yes() -> bool {
+pub(super) fn default_true() -> bool {
     true
 }
 

@@ -10,16 +10,16 @@ fn load(path: &Path) -> NodeConfig {
     NodeConfig::load_with(path, []).unwrap()
 }
 
-fn in_regions(names: &[&str]) -> Plan {
+fn in_regions(names: &[&str]) -> ClusterPlan {
     let regions = Regions(names.iter().map(|name| (*name).into()).collect());
-    Plan { regions, agents: Some(Capacity { cpu_milli: 1, memory_mib: 1 }), ..Plan::default() }
+    ClusterPlan { regions, agents: Some(Capacity { cpu_milli: 1, memory_mib: 1 }), ..ClusterPlan::default() }
 }
 
 #[test]
 fn regional_node_dials_own_region_and_gateways() {
     let dir = tempfile::tempdir().unwrap();
     let hosts = ["eu.example", "us.example", "ap.example"].map(String::from).into();
-    let files = generate(dir.path(), &Plan { nodes: 2, hosts, ..in_regions(&["eu", "us", "ap"]) }).unwrap();
+    let files = generate(dir.path(), &ClusterPlan { nodes: 2, hosts, ..in_regions(&["eu", "us", "ap"]) }).unwrap();
     let dialled = |file| load(file).cluster.dialled().map(|member| member.id.0).collect::<Vec<_>>();
     assert_eq!((files.len(), dialled(&files[1]), dialled(&files[4])), (9, vec![1, 2, 3], vec![5, 8, 1, 2, 3]));
     assert!(matches!(add(dir.path(), Some("b.example"), None, None), Err(KeysError::Input(_))));
@@ -35,7 +35,7 @@ fn generate_assigns_host_ports_zone_and_role() {
     let dir = tempfile::tempdir().unwrap();
     let (hosts, zones) = (["a.example", "10.0.0.2", "fd00::3"].map(String::from), ["x", "y"].map(String::from));
     let latency = Some(Duration::from_millis(40));
-    let plan = Plan { nodes: 2, observers: 1, hosts: hosts.into(), zones: zones.into(), latency, ..Plan::default() };
+    let plan = ClusterPlan { nodes: 2, observers: 1, hosts: hosts.into(), zones: zones.into(), latency, ..ClusterPlan::default() };
     let config = load(&generate(dir.path(), &plan).unwrap()[2]);
     let own = config.cluster.member(NodeId(3)).unwrap();
     assert_eq!((own.peer.as_str(), own.api.as_str()), ("[fd00::3]:7203", "https://[fd00::3]:7103"));
@@ -50,7 +50,7 @@ fn generate_assigns_host_ports_zone_and_role() {
 fn secret_files_are_readable_only_by_owner() {
     use std::os::unix::fs::PermissionsExt as _;
     let dir = tempfile::tempdir().unwrap();
-    generate(dir.path(), &Plan::default()).unwrap();
+    generate(dir.path(), &ClusterPlan::default()).unwrap();
     for name in ["ca.key", "token.key", "admin.token", "n2/node.key"] {
         assert_eq!(dir.path().join(name).metadata().unwrap().permissions().mode() & 0o777, 0o600, "{name}");
     }
@@ -59,16 +59,16 @@ fn secret_files_are_readable_only_by_owner() {
 #[test]
 fn existing_file_or_invalid_plan_writes_nothing() {
     let dir = tempfile::tempdir().unwrap();
-    let plan = Plan::default;
+    let plan = ClusterPlan::default;
     for wrong in [
-        Plan { nodes: 0, ..plan() },
-        Plan { nodes: u16::MAX, observers: u16::MAX, ..plan() },
-        Plan { port: 65_433, ..plan() },
-        Plan { hosts: vec!["a:1".into()], ..plan() },
-        Plan { hosts: vec!["0.0.0.0".into()], ..plan() },
-        Plan { hosts: vec!["a".into(), "b".into()], ..plan() },
-        Plan { latency: Some(Duration::from_millis(1)), ..plan() },
-        Plan { agents: None, ..in_regions(&["eu", "us", "ap"]) },
+        ClusterPlan { nodes: 0, ..plan() },
+        ClusterPlan { nodes: u16::MAX, observers: u16::MAX, ..plan() },
+        ClusterPlan { port: 65_433, ..plan() },
+        ClusterPlan { hosts: vec!["a:1".into()], ..plan() },
+        ClusterPlan { hosts: vec!["0.0.0.0".into()], ..plan() },
+        ClusterPlan { hosts: vec!["a".into(), "b".into()], ..plan() },
+        ClusterPlan { latency: Some(Duration::from_millis(1)), ..plan() },
+        ClusterPlan { agents: None, ..in_regions(&["eu", "us", "ap"]) },
         in_regions(&["eu", "us"]),
         in_regions(&["eu", "us", "us"]),
         in_regions(&["eu", "us", "n1"]),
@@ -85,12 +85,12 @@ fn existing_file_or_invalid_plan_writes_nothing() {
 #[test]
 fn add_never_reuses_node_id() {
     let dir = tempfile::tempdir().unwrap();
-    generate(dir.path(), &Plan::default()).unwrap();
+    generate(dir.path(), &ClusterPlan::default()).unwrap();
     std::fs::remove_dir_all(add(dir.path(), None, None, None).unwrap().parent().unwrap()).unwrap();
     let config = load(&add(dir.path(), None, Some("z"), None).unwrap());
     assert_eq!((config.node.id, config.node.listen_peer.port()), (NodeId(5), 7205));
     assert_eq!(config.cluster.with_role(Role::Joining), [4, 5].map(NodeId));
-    assert!(tls::peer_ends(&config).is_ok());
+    assert!(tls::peer_tls(&config).is_ok());
     assert_eq!(ClientConfig::load(dir.path().join("client.toml")).unwrap().endpoints[4], "http://127.0.0.1:7105");
     assert_eq!(node_files(dir.path()).unwrap().len(), 4);
 }
@@ -98,7 +98,7 @@ fn add_never_reuses_node_id() {
 #[test]
 fn admin_and_issued_tokens_verify() {
     let dir = tempfile::tempdir().unwrap();
-    let config = load(&generate(dir.path(), &Plan::default()).unwrap()[0]);
+    let config = load(&generate(dir.path(), &ClusterPlan::default()).unwrap()[0]);
     let verify =
         |token: &str| Capability::verify(token, &config.federation.security.token_key, config.cluster.id, now_s());
     let admin = ClientConfig::load(dir.path().join("client.toml")).unwrap().token().unwrap().unwrap();
@@ -110,8 +110,8 @@ fn admin_and_issued_tokens_verify() {
 #[test]
 fn startup_rejects_certificate_of_other_node_or_ca() {
     let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let config = load(&generate(dir.path(), &Plan::default()).unwrap()[0]);
-    generate(other.path(), &Plan::default()).unwrap();
+    let config = load(&generate(dir.path(), &ClusterPlan::default()).unwrap()[0]);
+    generate(other.path(), &ClusterPlan::default()).unwrap();
     for (file, says) in [
         (dir.path().join("n2/node.crt"), "does not name n1."),
         (other.path().join("n1/node.crt"), "UnknownIssuer"),
@@ -119,7 +119,7 @@ fn startup_rejects_certificate_of_other_node_or_ca() {
     ] {
         let mut config = config.clone();
         config.federation.tls.certificate = file;
-        let error = tls::peer_ends(&config).err().unwrap();
+        let error = tls::peer_tls(&config).err().unwrap();
         assert!(error.problem.contains(says), "{error}");
     }
 }
@@ -127,7 +127,7 @@ fn startup_rejects_certificate_of_other_node_or_ca() {
 #[tokio::test]
 async fn rest_client_verifies_host_name() {
     let dir = tempfile::tempdir().unwrap();
-    let plan = Plan { hosts: vec!["db.example".into()], ..Plan::default() };
+    let plan = ClusterPlan { hosts: vec!["db.example".into()], ..ClusterPlan::default() };
     let acceptor = tls::api_acceptor(&load(&generate(dir.path(), &plan).unwrap()[0])).unwrap().unwrap();
     let connector = tls::connector(&dir.path().join("ca.crt")).unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

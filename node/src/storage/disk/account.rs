@@ -12,7 +12,7 @@ const MARGIN_BYTES: (u64, u64) = (8 << 20, 64 << 20);
 
 /// Worst-case space amplification of a command: two copies in the log and two in the next snapshot. Including the space
 /// reserved for further copies, its claim can be twice that.
-const COST: u64 = 4;
+const AMPLIFICATION: u64 = 4;
 
 /// The space reserved for one store, in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -24,7 +24,7 @@ pub(super) struct Reservation {
     /// The estimated size of the next snapshot file, plus the data that the log rewrites until then.
     pub(super) next: u64,
     /// The size of a snapshot that did not fit. Used as a lower bound for `next`.
-    pub(super) refused: u64,
+    pub(super) rejected: u64,
     /// Commands that were admitted but are not in the log yet.
     pub(super) admitted: u64,
 }
@@ -38,47 +38,47 @@ pub(super) struct Space {
 
 /// Space accounting for all stores on one file system. Assumes enough space until the first measurement.
 #[derive(Debug, Default)]
-pub(super) struct Account {
+pub(super) struct SpaceAccount {
     /// The last measurement and the budget derived from it.
     measured: Option<(Space, u64)>,
-    claims: BTreeMap<u64, Reservation>,
-    /// The sum of all claims. Each store contributes the larger of `next` and `refused` to `next`.
+    reservations: BTreeMap<u64, Reservation>,
+    /// The sum of all claims. Each store contributes the larger of `next` and `rejected` to `next`.
     total: Reservation,
     low: bool,
 }
 
-impl Account {
+impl SpaceAccount {
     /// Records a measurement. `own` is the total size of the stores' files.
     pub(super) fn on_measured(&mut self, space: Space, own: u64) {
         self.measured = Some((space, space.free.saturating_add(own)));
-        self.judge();
+        self.update_low();
     }
 
     /// Updates a store's claim.
-    pub(super) fn claim(&mut self, store: u64, change: impl FnOnce(&mut Reservation)) {
-        let claim = self.claims.entry(store).or_default();
-        let old = *claim;
-        change(claim);
-        let (new, total) = (*claim, &mut self.total);
+    pub(super) fn set_reservation(&mut self, store: u64, change: impl FnOnce(&mut Reservation)) {
+        let reservation = self.reservations.entry(store).or_default();
+        let old = *reservation;
+        change(reservation);
+        let (new, total) = (*reservation, &mut self.total);
         total.files = total.files - old.files + new.files;
         total.log = total.log - old.log + new.log;
-        total.next = total.next - old.next.max(old.refused) + new.next.max(new.refused);
+        total.next = total.next - old.next.max(old.rejected) + new.next.max(new.rejected);
         total.admitted = total.admitted - old.admitted + new.admitted;
-        self.judge();
+        self.update_low();
     }
 
     /// Removes a closed store. From the next measurement on, its files count as another program's.
     pub(super) fn close(&mut self, store: u64) {
-        self.claim(store, |claim| *claim = Reservation::default());
-        self.claims.remove(&store);
+        self.set_reservation(store, |reservation| *reservation = Reservation::default());
+        self.reservations.remove(&store);
     }
 
     /// Returns whether a command that adds `bytes` may be proposed, and reserves the space if so.
     pub(super) fn admit(&mut self, store: u64, bytes: u64) -> bool {
-        let cost = (2 * self.total.admitted).saturating_add(bytes).saturating_mul(COST);
+        let cost = (2 * self.total.admitted).saturating_add(bytes).saturating_mul(AMPLIFICATION);
         let fits = !self.low && cost <= self.slack().saturating_add(self.margin() / 2);
         if fits {
-            self.claim(store, |claim| claim.admitted += bytes);
+            self.set_reservation(store, |reservation| reservation.admitted += bytes);
         }
         fits
     }
@@ -110,12 +110,12 @@ impl Account {
 
     /// The space that a store needs for its next snapshot.
     pub(super) fn next(&self, store: u64) -> u64 {
-        self.claims.get(&store).map_or(0, |claim| claim.next.max(claim.refused))
+        self.reservations.get(&store).map_or(0, |reservation| reservation.next.max(reservation.rejected))
     }
 
     /// How many more bytes the stores may use before the node rejects new data.
     pub(super) fn slack(&self) -> u64 {
-        self.budget().saturating_sub(self.claimed())
+        self.budget().saturating_sub(self.reserved())
     }
 
     pub(super) fn margin(&self) -> u64 {
@@ -131,22 +131,22 @@ impl Account {
         self.measured.map_or(u64::MAX, |(_, budget)| budget)
     }
 
-    fn claimed(&self) -> u64 {
+    fn reserved(&self) -> u64 {
         self.total.files.saturating_add(self.total.next).saturating_add(self.margin())
     }
 
     fn stores(&self) -> u64 {
-        self.claims.len().max(1) as u64
+        self.reservations.len().max(1) as u64
     }
 
     /// Updates `low`, with hysteresis so that the state does not flap.
     ///
     /// The stores never use the last free bytes while they have slack. Very little free space therefore means that
     /// another program is filling the disk, and the stores keep their spare files for deletes.
-    fn judge(&mut self) {
+    fn update_low(&mut self) {
         let margin = self.margin();
         let (slack, free) = if self.low { (margin / 4, margin / 4) } else { (0, margin / 8) };
-        self.low = self.budget() < self.claimed().saturating_add(slack) || self.free() < free;
+        self.low = self.budget() < self.reserved().saturating_add(slack) || self.free() < free;
     }
 }
 
@@ -157,14 +157,14 @@ mod tests {
     const MIB: u64 = 1 << 20;
 
     /// An empty 100 MiB disk, which has a margin of 8 MiB.
-    fn account() -> Account {
-        let mut account = Account::default();
+    fn account() -> SpaceAccount {
+        let mut account = SpaceAccount::default();
         account.on_measured(Space { size: 100 * MIB, free: 100 * MIB }, 0);
         account
     }
 
-    fn hold(account: &mut Account, store: u64, mib: u64) {
-        account.claim(store, |claim| (claim.files, claim.next) = (mib * MIB, mib * MIB));
+    fn hold(account: &mut SpaceAccount, store: u64, mib: u64) {
+        account.set_reservation(store, |reservation| (reservation.files, reservation.next) = (mib * MIB, mib * MIB));
     }
 
     #[test]
@@ -182,7 +182,7 @@ mod tests {
     fn admission_counts_unwritten_commands() {
         let mut account = account();
         assert_eq!((0..100).filter(|_| account.admit(1, MIB)).count(), 12);
-        account.claim(1, |claim| claim.admitted = 0);
+        account.set_reservation(1, |reservation| reservation.admitted = 0);
         assert!(account.admit(1, MIB));
     }
 
@@ -201,7 +201,7 @@ mod tests {
         let mut account = account();
         hold(&mut account, 1, 20);
         assert!(account.fits(79 * MIB) && !account.fits(80 * MIB));
-        account.claim(1, |claim| claim.refused = 80 * MIB);
+        account.set_reservation(1, |reservation| reservation.rejected = 80 * MIB);
         assert!(account.is_low());
     }
 

@@ -13,13 +13,13 @@ use quorumscope_core::machine::stream::{Sink, collect, length_of};
 use quorumscope_core::snapshot::{Blob, Snapshot};
 use quorumscope_core::types::{Digest, LogIndex};
 
-use super::folder::{BLOCK, Folder};
+use super::directory::{BLOCK, Directory};
 use super::frame::SnapshotFile;
 use super::gauges::Gauges;
 use super::slots::Slots;
-use super::stored::{Outline, Stored};
+use super::stored::{PartChecksums, StoredSnapshot};
 use super::volume::{RESERVE, Volume};
-use super::{DiskSettings, Doing, io_error, is_full};
+use super::{DiskSettings, IoContext, io_error, is_full};
 use crate::os::lock;
 use crate::storage::store::StoreError;
 
@@ -30,15 +30,15 @@ pub(super) const LOG: &str = "log-";
 pub(super) const SNAPSHOT: &str = "snapshot-";
 
 /// Large files are synced after each piece of this size, so a log sync waits for at most one piece.
-const PIECE: usize = 512 << 10;
+const SYNC_CHUNK_BYTES: usize = 512 << 10;
 /// Maximum number of segments kept for reuse. The keeper deletes the rest.
-const SPARES: usize = 4;
+const MAX_SPARES: usize = 4;
 /// Initial segment size on a disk without slack. These segments grow as they are written.
 const SMALL_SEGMENT: u64 = 64 << 10;
 /// Maximum number of staged snapshot files, which no log frame references yet.
-const STAGED: usize = 4;
+const MAX_STAGED: usize = 4;
 /// A large snapshot is left uncompressed if the slack is at least this multiple of its size.
-const AMPLE: u64 = 4;
+const AMPLE_SLACK_FACTOR: u64 = 4;
 
 /// The file name of a segment or snapshot.
 pub(super) fn name(kind: &str, number: u64) -> String {
@@ -54,15 +54,15 @@ pub(super) fn numbered(listing: &[(String, u64)], kind: &str) -> Vec<(u64, u64)>
 }
 
 /// A callback that receives the pieces of a file in order.
-type Pieces<'a> = &'a mut dyn FnMut(&[u8]) -> io::Result<()>;
+type ChunkSink<'a> = &'a mut dyn FnMut(&[u8]) -> io::Result<()>;
 
-/// Forwards the output of `write` to `out` in pieces of [`PIECE`] bytes, stopping at the first error.
-fn in_pieces(write: &dyn Fn(Sink<'_>), out: Pieces<'_>) -> io::Result<()> {
+/// Forwards the output of `write` to `out` in pieces of [`SYNC_CHUNK_BYTES`] bytes, stopping at the first error.
+fn in_chunks(write: &dyn Fn(Sink<'_>), out: ChunkSink<'_>) -> io::Result<()> {
     let (mut piece, mut result) = (Vec::new(), Ok(()));
     write(&mut |mut bytes| {
-        while result.is_ok() && piece.len() + bytes.len() > PIECE {
+        while result.is_ok() && piece.len() + bytes.len() > SYNC_CHUNK_BYTES {
             let rest;
-            (rest, bytes) = bytes.split_at(PIECE - piece.len());
+            (rest, bytes) = bytes.split_at(SYNC_CHUNK_BYTES - piece.len());
             piece.extend_from_slice(rest);
             result = out(&piece);
             piece.clear();
@@ -85,7 +85,7 @@ pub(super) struct Segment {
 
 /// File bookkeeping shared between threads. Its lock is never held during I/O.
 #[derive(Default)]
-pub(super) struct Shelf {
+pub(super) struct Inventory {
     /// Empty segments whose directory entries are durable, in order.
     pub(super) spares: VecDeque<Segment>,
     /// Segments that the log no longer needs.
@@ -101,9 +101,9 @@ pub(super) struct Shelf {
     failure: Option<StoreError>,
 }
 
-impl Shelf {
+impl Inventory {
     /// Total size of the snapshots that occupy disk space but that the log does not reference yet.
-    pub(super) fn placed_bytes(&self) -> u64 {
+    pub(super) fn staged_bytes(&self) -> u64 {
         self.staging + self.staged.iter().map(|(.., file)| file.stored).sum::<u64>()
     }
 
@@ -117,7 +117,7 @@ impl Shelf {
 
 /// An open data directory.
 pub(super) struct Files {
-    pub(super) folder: Arc<dyn Folder>,
+    pub(super) dir: Arc<dyn Directory>,
     pub(super) volume: Arc<Volume>,
     /// The store's ID in the volume's account.
     pub(super) number: u64,
@@ -125,64 +125,64 @@ pub(super) struct Files {
     pub(super) segment_bytes: u64,
     /// Snapshots of at least this size are kept only on disk, not in memory.
     large_bytes: u64,
-    pub(super) shelf: Mutex<Shelf>,
+    pub(super) inventory: Mutex<Inventory>,
     pub(super) slots: Mutex<Slots>,
     /// The number of the last synced frame.
     pub(super) synced: AtomicU64,
     /// The store's secret, which identifies it in the shared log. `None` if it does not use a shared log.
-    pub(super) shares_as: Option<u64>,
+    pub(super) shared_id: Option<u64>,
     pub(super) closed: AtomicBool,
     /// Whether startup has completed.
-    pub(super) runs: AtomicBool,
+    pub(super) is_started: AtomicBool,
     /// The size of the reserve file.
     pub(super) reserve: Mutex<u64>,
 }
 
 impl Files {
     pub(super) fn new(
-        folder: Arc<dyn Folder>,
+        dir: Arc<dyn Directory>,
         (volume, number): (Arc<Volume>, u64),
         gauges: Arc<Gauges>,
         slots: Slots,
         settings: &DiskSettings,
     ) -> Self {
         gauges.format.store(slots.label.format, Relaxed);
-        let listing = folder.list().unwrap_or_default();
+        let listing = dir.list().unwrap_or_default();
         let reserve = listing.iter().find(|(name, _)| name == RESERVE).map_or(0, |(_, length)| *length);
         Self {
-            folder,
+            dir,
             volume,
             number,
             gauges,
             segment_bytes: settings.segment_bytes.max(1).next_multiple_of(BLOCK as u64),
             large_bytes: settings.large_snapshot_bytes,
-            shelf: Mutex::default(),
+            inventory: Mutex::default(),
             synced: AtomicU64::new(slots.label.synced),
-            shares_as: slots.label.shares.then_some(slots.label.secret),
+            shared_id: slots.label.shares.then_some(slots.label.secret),
             slots: Mutex::new(slots),
             closed: AtomicBool::new(false),
-            runs: AtomicBool::new(false),
+            is_started: AtomicBool::new(false),
             reserve: Mutex::new(reserve),
         }
     }
 
     /// Runs `work` unless the store has already failed, and records any error, so a failed sync is never retried.
     pub(super) fn guarded<T>(&self, work: impl FnOnce() -> Result<T, StoreError>) -> Result<T, StoreError> {
-        let failure = lock(&self.shelf).failure.clone();
+        let failure = lock(&self.inventory).failure.clone();
         failure.map_or_else(work, Err).inspect_err(|error| {
-            lock(&self.shelf).failure.get_or_insert_with(|| error.clone());
+            lock(&self.inventory).failure.get_or_insert_with(|| error.clone());
         })
     }
 
     pub(super) fn remove(&self, name: &str) -> io::Result<()> {
-        self.volume.steadily(|| self.folder.remove(name))
+        self.volume.with_space_lock(|| self.dir.remove(name))
     }
 
     /// Creates a file atomically: writes and syncs a temporary file, renames it and syncs the directory. Only a
     /// `needed` file may use reserved space.
-    fn put(&self, name: &str, needed: bool, fill: impl FnOnce(Pieces<'_>) -> io::Result<()>) -> io::Result<()> {
+    fn write_atomic(&self, name: &str, needed: bool, fill: impl FnOnce(ChunkSink<'_>) -> io::Result<()>) -> io::Result<()> {
         let temporary = format!("{name}.tmp");
-        let file = self.folder.open(&temporary, true)?;
+        let file = self.dir.open(&temporary, true)?;
         let mut offset = 0;
         let written = fill(&mut |piece| {
             if self.closed.load(Relaxed) {
@@ -193,9 +193,9 @@ impl Files {
             file.sync()
         });
         drop(file);
-        let renamed = written.and_then(|()| self.volume.steadily(|| self.folder.rename(&temporary, name)));
+        let renamed = written.and_then(|()| self.volume.with_space_lock(|| self.dir.rename(&temporary, name)));
         renamed.inspect_err(|_| drop(self.remove(&temporary)))?;
-        self.folder.sync().inspect_err(|_| drop(self.remove(name)))
+        self.dir.sync().inspect_err(|_| drop(self.remove(name)))
     }
 
     /// Writes a snapshot file for a later log write to reference.
@@ -208,17 +208,17 @@ impl Files {
         let length = length_of(write);
         let (file, data) = if self.streams(length) {
             let (file, outline) = self.write_snapshot(length, write, false)?;
-            let stored = Stored::open(self, name(SNAPSHOT, file.number), outline);
+            let stored = StoredSnapshot::open(self, name(SNAPSHOT, file.number), outline);
             (file, stored.map(|stored| Blob::of(length as usize, stored)))
         } else {
             let data = collect(write);
             (self.write_small_snapshot(&data, false)?, Ok(data.into()))
         };
-        let mut shelf = lock(&self.shelf);
-        shelf.staged.push((index, digest, file));
-        if shelf.staged.len() > STAGED {
-            let (_, _, oldest) = shelf.staged.remove(0);
-            shelf.trash.push(name(SNAPSHOT, oldest.number));
+        let mut inventory = lock(&self.inventory);
+        inventory.staged.push((index, digest, file));
+        if inventory.staged.len() > MAX_STAGED {
+            let (_, _, oldest) = inventory.staged.remove(0);
+            inventory.trash.push(name(SNAPSHOT, oldest.number));
         }
         data
     }
@@ -226,18 +226,18 @@ impl Files {
     /// Returns a durable file for the snapshot: the staged one if it exists, otherwise a newly written one.
     pub(super) fn file_of(&self, snapshot: &Snapshot) -> Result<SnapshotFile, StoreError> {
         let (meta, mut found) = (&snapshot.meta, None);
-        let mut shelf = lock(&self.shelf);
-        for staged @ (index, digest, file) in std::mem::take(&mut shelf.staged) {
+        let mut inventory = lock(&self.inventory);
+        for staged @ (index, digest, file) in std::mem::take(&mut inventory.staged) {
             if found.is_none() && (index, digest, file.length) == (meta.index, meta.digest, snapshot.data.len() as u64)
             {
                 found = Some(file);
             } else if index <= meta.index {
-                shelf.trash.push(name(SNAPSHOT, file.number));
+                inventory.trash.push(name(SNAPSHOT, file.number));
             } else {
-                shelf.staged.push(staged);
+                inventory.staged.push(staged);
             }
         }
-        drop(shelf);
+        drop(inventory);
         let (data, length) = (&snapshot.data, snapshot.data.len() as u64);
         found.map(Ok).unwrap_or_else(|| match data.in_memory().filter(|_| !self.streams(length)) {
             Some(bytes) => self.write_small_snapshot(&bytes, true),
@@ -246,20 +246,20 @@ impl Files {
     }
 
     /// Backs a large snapshot's data with its file instead of memory, if their checksums match.
-    pub(super) fn stand_in(self: &Arc<Self>, file: &SnapshotFile, data: &Blob) -> Result<(), StoreError> {
+    pub(super) fn back_with_file(self: &Arc<Self>, file: &SnapshotFile, data: &Blob) -> Result<(), StoreError> {
         let is_large = !file.compressed && file.length >= self.large_bytes;
         let Some(bytes) = data.in_memory().filter(|_| is_large) else { return Ok(()) };
-        let mut outline = Outline::default();
+        let mut outline = PartChecksums::default();
         outline.add(&bytes);
         if outline.checksum == file.checksum {
-            data.keep_in(Stored::open(self, name(SNAPSHOT, file.number), outline)?);
+            data.set_stored_copy(StoredSnapshot::open(self, name(SNAPSHOT, file.number), outline)?);
         }
         Ok(())
     }
 
     /// Whether to stream a snapshot to disk uncompressed. Compression saves space but needs all data in memory.
     fn streams(&self, length: u64) -> bool {
-        length >= self.large_bytes && self.account(|account| account.slack()) / AMPLE >= length
+        length >= self.large_bytes && self.account(|account| account.slack()) / AMPLE_SLACK_FACTOR >= length
     }
 
     /// Writes a snapshot from memory, compressed if the format allows it.
@@ -277,32 +277,32 @@ impl Files {
         length: u64,
         write: &dyn Fn(Sink<'_>),
         waits: bool,
-    ) -> Result<(SnapshotFile, Outline), StoreError> {
+    ) -> Result<(SnapshotFile, PartChecksums), StoreError> {
         let number = {
-            let mut shelf = lock(&self.shelf);
-            shelf.last_snapshot += 1;
-            shelf.last_snapshot
+            let mut inventory = lock(&self.inventory);
+            inventory.last_snapshot += 1;
+            inventory.last_snapshot
         };
         let name = name(SNAPSHOT, number);
-        let place = || self.place(&name, length, write).doing("writing", &name);
-        let outline = if waits { self.patiently(place) } else { place() }?;
+        let try_write = || self.write_reserved(&name, length, write).context("writing", &name);
+        let outline = if waits { self.retry_while_full(try_write) } else { try_write() }?;
         Ok((SnapshotFile { number, stored: length, length, checksum: outline.checksum, compressed: false }, outline))
     }
 
     /// Writes a snapshot using the reserved space. Fails up front if it cannot fit, because a full disk blocks the log.
-    fn place(&self, file: &str, length: u64, write: &dyn Fn(Sink<'_>)) -> io::Result<Outline> {
+    fn write_reserved(&self, file: &str, length: u64, write: &dyn Fn(Sink<'_>)) -> io::Result<PartChecksums> {
         let fits = || self.account(|account| account.fits(length));
-        lock(&self.shelf).staging += length;
+        lock(&self.inventory).staging += length;
         let put = || {
             if !fits() && !self.measure().map(|()| fits())? {
                 return Err(io::ErrorKind::StorageFull.into());
             }
-            if self.folder.space()?.free < length + self.account(|account| account.margin()) {
+            if self.dir.space()?.free < length + self.account(|account| account.margin()) {
                 self.release(length)?;
             }
-            let mut outline = Outline::default();
-            self.put(file, true, |store| {
-                in_pieces(write, &mut |piece| {
+            let mut outline = PartChecksums::default();
+            self.write_atomic(file, true, |store| {
+                in_chunks(write, &mut |piece| {
                     outline.add(piece);
                     store(piece)
                 })?;
@@ -312,20 +312,20 @@ impl Files {
             Ok(outline)
         };
         let result = put();
-        let refused = result.as_ref().is_err_and(is_full);
-        self.claim(|claim| claim.refused = if refused { length } else { 0 });
-        let mut shelf = lock(&self.shelf);
-        shelf.staging -= length;
-        if refused {
+        let rejected = result.as_ref().is_err_and(is_full);
+        self.set_reservation(|claim| claim.rejected = if rejected { length } else { 0 });
+        let mut inventory = lock(&self.inventory);
+        inventory.staging -= length;
+        if rejected {
             // Staged snapshots may never be referenced, so free them. A write that needs one recreates its file.
-            let staged = std::mem::take(&mut shelf.staged);
-            shelf.trash.extend(staged.iter().map(|(.., file)| name(SNAPSHOT, file.number)));
+            let staged = std::mem::take(&mut inventory.staged);
+            inventory.trash.extend(staged.iter().map(|(.., file)| name(SNAPSHOT, file.number)));
         }
         result
     }
 
     /// Records the last synced frame in the slots, if it has changed.
-    pub(super) fn prove(&self) -> Result<(), StoreError> {
+    pub(super) fn record_synced(&self) -> Result<(), StoreError> {
         let mut slots = lock(&self.slots);
         self.guarded(|| {
             let synced = self.synced.load(Relaxed);
@@ -340,36 +340,36 @@ impl Files {
     }
 
     /// Runs one round of the keeper's maintenance. A full disk postpones the work; any other error fails the store.
-    pub(super) fn tend(&self) -> Result<(), StoreError> {
-        self.prove()?;
-        let measure = || if self.measures() { self.measure() } else { Ok(()) };
-        let chores = || self.tidy().and_then(|()| measure()).and_then(|()| self.hold_reserve());
-        self.guarded(|| match chores().and_then(|()| self.keep_a_spare()) {
+    pub(super) fn maintain(&self) -> Result<(), StoreError> {
+        self.record_synced()?;
+        let measure = || if self.is_measurer() { self.measure() } else { Ok(()) };
+        let chores = || self.clean_up().and_then(|()| measure()).and_then(|()| self.hold_reserve());
+        self.guarded(|| match chores().and_then(|()| self.ensure_spare()) {
             Err(error) if !is_full(&error) => Err(io_error("preparing", "the next segment", &error)),
             Ok(()) | Err(_) => Ok(()),
         })
     }
 
     /// Deletes the trash, and recycles or deletes obsolete segments.
-    pub(super) fn tidy(&self) -> io::Result<()> {
+    pub(super) fn clean_up(&self) -> io::Result<()> {
         let allowance = self.account(|account| account.allowance());
-        lock(&self.shelf).limit_spares(allowance.saturating_mul(2));
-        let trash = std::mem::take(&mut lock(&self.shelf).trash);
+        lock(&self.inventory).limit_spares(allowance.saturating_mul(2));
+        let trash = std::mem::take(&mut lock(&self.inventory).trash);
         trash.iter().try_for_each(|name| self.remove(name))?;
-        let obsolete = std::mem::take(&mut lock(&self.shelf).obsolete);
+        let obsolete = std::mem::take(&mut lock(&self.inventory).obsolete);
         for segment in obsolete {
-            let (old, spares) = (name(LOG, segment.number), lock(&self.shelf).spares.len());
+            let (old, spares) = (name(LOG, segment.number), lock(&self.inventory).spares.len());
             let is_affordable = segment.length.saturating_mul(spares as u64 + 1) <= allowance;
-            if spares >= SPARES || segment.length < self.segment_bytes || !is_affordable {
+            if spares >= MAX_SPARES || segment.length < self.segment_bytes || !is_affordable {
                 self.remove(&old)?;
                 continue;
             }
             let number = self.next_segment();
-            match self.volume.steadily(|| self.folder.rename(&old, &name(LOG, number))) {
+            match self.volume.with_space_lock(|| self.dir.rename(&old, &name(LOG, number))) {
                 Err(error) if is_full(&error) => self.remove(&old)?,
                 renamed => {
-                    renamed.and_then(|()| self.folder.sync())?;
-                    lock(&self.shelf).spares.push_back(Segment { number, highest: LogIndex::ZERO, ..segment });
+                    renamed.and_then(|()| self.dir.sync())?;
+                    lock(&self.inventory).spares.push_back(Segment { number, highest: LogIndex::ZERO, ..segment });
                 }
             }
         }
@@ -377,35 +377,35 @@ impl Files {
     }
 
     /// Preallocates a zeroed segment if there is no spare. The first segments are small, so a new store starts quickly.
-    pub(super) fn keep_a_spare(&self) -> io::Result<()> {
-        let shelf = lock(&self.shelf);
-        let (has_one, last) = (!shelf.spares.is_empty(), shelf.last_segment);
-        drop(shelf);
+    pub(super) fn ensure_spare(&self) -> io::Result<()> {
+        let inventory = lock(&self.inventory);
+        let (has_one, last) = (!inventory.spares.is_empty(), inventory.last_segment);
+        drop(inventory);
         // Leave space for the snapshot that would compact the log. Without a spare, the current segment grows.
         let (allowance, margin) = self.account(|account| (account.allowance(), account.margin()));
         let affordable = if last == 0 { u64::MAX } else { SMALL_SEGMENT.max(allowance - allowance % SMALL_SEGMENT) };
         let length = self.segment_bytes.min(SMALL_SEGMENT << (2 * (last + 1).min(16))).min(affordable);
-        if has_one || last > 0 && self.folder.space()?.free < length + margin / 2 {
+        if has_one || last > 0 && self.dir.space()?.free < length + margin / 2 {
             return Ok(());
         }
-        let (number, zeros) = (self.next_segment(), vec![0; PIECE.min(length as usize)]);
-        let pieces = (0..length).step_by(PIECE).map(|offset| &zeros[..PIECE.min((length - offset) as usize)]);
-        self.put(&name(LOG, number), false, |store| pieces.into_iter().try_for_each(store))?;
-        lock(&self.shelf).spares.push_back(Segment { number, length, highest: LogIndex::ZERO });
+        let (number, zeros) = (self.next_segment(), vec![0; SYNC_CHUNK_BYTES.min(length as usize)]);
+        let pieces = (0..length).step_by(SYNC_CHUNK_BYTES).map(|offset| &zeros[..SYNC_CHUNK_BYTES.min((length - offset) as usize)]);
+        self.write_atomic(&name(LOG, number), false, |store| pieces.into_iter().try_for_each(store))?;
+        lock(&self.inventory).spares.push_back(Segment { number, length, highest: LogIndex::ZERO });
         Ok(())
     }
 
     /// Creates a zero-length segment, for when the log must switch segments and has no spare.
     pub(super) fn empty_segment(&self) -> io::Result<Segment> {
         let number = self.next_segment();
-        self.folder.open(&name(LOG, number), true)?.sync()?;
-        self.folder.sync()?;
+        self.dir.open(&name(LOG, number), true)?.sync()?;
+        self.dir.sync()?;
         Ok(Segment { number, length: 0, highest: LogIndex::ZERO })
     }
 
     fn next_segment(&self) -> u64 {
-        let mut shelf = lock(&self.shelf);
-        shelf.last_segment += 1;
-        shelf.last_segment
+        let mut inventory = lock(&self.inventory);
+        inventory.last_segment += 1;
+        inventory.last_segment
     }
 }

@@ -10,11 +10,11 @@
 use std::sync::Arc;
 
 use quorumscope_core::entry::Entries;
-use quorumscope_core::snapshot::{Base, SnapshotMeta};
+use quorumscope_core::snapshot::{LogBase, SnapshotMeta};
 use quorumscope_core::types::Incarnation;
 use serde::{Deserialize, Serialize};
 
-use super::folder::BLOCK;
+use super::directory::BLOCK;
 use crate::storage::store::StoreError;
 
 const HEADER: usize = 16;
@@ -41,8 +41,8 @@ pub(super) struct Position {
     /// The frame number, starting at 1 and strictly increasing.
     pub(super) number: u64,
     pub(super) incarnation: Incarnation,
-    pub(super) base: Base,
-    pub(super) last: Base,
+    pub(super) base: LogBase,
+    pub(super) last: LogBase,
     pub(super) snapshot: Option<Arc<(SnapshotMeta, SnapshotFile)>>,
 }
 

@@ -9,7 +9,7 @@ use quorumscope_core::snapshot::Blob;
 use quorumscope_core::types::{Digest, LogIndex};
 
 use super::files::Files;
-use super::shared::Mark;
+use super::shared::FrameMark;
 use crate::os::lock;
 use crate::storage::store::StoreError;
 
@@ -19,11 +19,11 @@ pub struct Disk(pub(super) Arc<Gauges>);
 
 /// Disk statistics of a store. The first store of a [`SharedLog`](crate::SharedLog) includes the shared log's.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Usage {
+pub struct DiskUsage {
     /// Free space on the file system, measured at most a second ago.
     pub free_bytes: u64,
     /// How many more bytes the stores on this file system may use before the node rejects new data.
-    pub room_bytes: u64,
+    pub available_bytes: u64,
     /// Bytes used in the live log segments.
     pub log_bytes: u64,
     /// The size of the current snapshot file.
@@ -86,7 +86,7 @@ impl Disk {
 
     /// Whether the node may accept commands that add data.
     #[must_use]
-    pub fn has_room(&self) -> bool {
+    pub fn has_free_space(&self) -> bool {
         !self.is_blocked() && self.files().is_none_or(|files| !files.account(|account| account.is_low()))
     }
 
@@ -120,13 +120,13 @@ impl Disk {
 
     /// The store's last frame, or `None` if its appends may not use a shared log. They must not
     /// bypass an injected fault.
-    pub(crate) fn mark(&self) -> Option<Mark> {
+    pub(crate) fn mark(&self) -> Option<FrameMark> {
         let files = self.files().filter(|_| !self.is_stalled() && *lock(&self.0.faults) == DiskFaults::default())?;
-        Some(Mark { store: files.shares_as?, frame: files.synced.load(Relaxed) })
+        Some(FrameMark { store: files.shared_id?, frame: files.synced.load(Relaxed) })
     }
 
     /// Adds a shared log's statistics to this store's, so that totals over a node's groups are correct.
-    pub(super) fn count_too(&self, log: &Self) {
+    pub(super) fn include_stats(&self, log: &Self) {
         self.0.counted.get_or_init(|| log.clone());
     }
 
@@ -140,13 +140,13 @@ impl Disk {
 
     /// Returns the current statistics.
     #[must_use]
-    pub fn usage(&self) -> Usage {
+    pub fn usage(&self) -> DiskUsage {
         let space = self.files().map(|files| files.account(|account| (account.free(), account.slack())));
         let (free_bytes, slack) = space.unwrap_or_default();
         let shared = self.0.counted.get().map(Self::usage).unwrap_or_default();
-        Usage {
+        DiskUsage {
             free_bytes,
-            room_bytes: if self.has_room() { slack } else { 0 },
+            available_bytes: if self.has_free_space() { slack } else { 0 },
             log_bytes: self.0.log_bytes.load(Relaxed) + shared.log_bytes,
             snapshot_bytes: self.0.snapshot_bytes.load(Relaxed),
             syncs: self.0.syncs.load(Relaxed) + shared.syncs,

@@ -7,15 +7,15 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use quorumscope_core::entry::Entries;
-use quorumscope_core::snapshot::{Base, Snapshot};
-use quorumscope_core::storage::{DiskImage, Gap, Write};
+use quorumscope_core::snapshot::{LogBase, Snapshot};
+use quorumscope_core::storage::{DiskImage, LogGap, Write};
 use quorumscope_core::types::LogIndex;
 
 use super::files::{Files, LOG, SNAPSHOT, Segment, name};
-use super::folder::File;
+use super::directory::File;
 use super::frame::{Frame, Position, Seed};
 use super::repair::as_raft;
-use super::{Doing, SYNCING, StorableState, is_full};
+use super::{IoContext, SYNCING, StorableState, is_full};
 use crate::os::lock;
 use crate::storage::store::StoreError;
 
@@ -34,7 +34,7 @@ const HISTORY_BYTES: u64 = 4 << 20;
 const COPIES: u64 = 3;
 
 /// The end of the log, where the next frame is written.
-pub(super) struct End {
+pub(super) struct LogEnd {
     /// Earlier segments that may still be needed, in order.
     pub(super) earlier: Vec<Segment>,
     pub(super) segment: Segment,
@@ -46,13 +46,13 @@ pub(super) struct End {
 pub(super) struct Log<H> {
     pub(super) files: Arc<Files>,
     /// Whether the keeper has new work.
-    pub(super) chores: bool,
+    pub(super) needs_maintenance: bool,
     file: Box<dyn File>,
     secret: u64,
-    end: End,
+    end: LogEnd,
     hard: H,
     /// The first entry of each term after the base.
-    terms: Vec<Base>,
+    terms: Vec<LogBase>,
     buffer: Vec<u8>,
     /// For each frame since the snapshot, its last index and entry bytes; and the sum of those bytes.
     unsaved: (VecDeque<(LogIndex, u64)>, u64),
@@ -65,29 +65,29 @@ impl<H: StorableState> Log<H> {
     /// onward and depends on the frames up to `follows`.
     pub(super) fn start(
         files: Arc<Files>,
-        end: End,
+        end: LogEnd,
         image: &DiskImage<H>,
         from: LogIndex,
         follows: u64,
     ) -> Result<Self, StoreError> {
         let (secret, name) = (lock(&files.slots).label.secret, name(LOG, end.segment.number));
-        let file = files.folder.open(&name, false).doing("opening", &name)?;
+        let file = files.dir.open(&name, false).context("opening", &name)?;
         let hard = image.hard.clone();
         let (chores, terms, buffer, unsaved, opening) = Default::default();
-        let mut log = Self { files, chores, file, secret, end, hard, terms, buffer, unsaved, opening };
+        let mut log = Self { files, needs_maintenance: chores, file, secret, end, hard, terms, buffer, unsaved, opening };
         let position = &mut log.end.position;
         (position.incarnation, position.base, position.last) = (image.incarnation, image.base, image.base);
         log.extend(&image.log.iter().cloned().collect())?;
         match (&image.snapshot, &log.end.position.snapshot) {
-            (Some(snapshot), None) => _ = log.name_snapshot(snapshot)?,
-            (Some(snapshot), Some(named)) => log.files.stand_in(&named.1, &snapshot.data)?,
+            (Some(snapshot), None) => _ = log.set_snapshot(snapshot)?,
+            (Some(snapshot), Some(named)) => log.files.back_with_file(&named.1, &snapshot.data)?,
             (None, _) => {}
         }
         image.log.iter().for_each(|entry| log.count(&Arc::clone(entry).into()));
         // A Byzantine hard state contains whole batches. Avoid rewriting it, or a restart could fail on a full disk.
         let repeats = from < LogIndex::MAX || follows < log.end.position.number || as_raft(&log.hard).is_some();
         let entries = image.log.iter().filter(|entry| entry.index >= from).cloned().collect();
-        log.switch(false)?;
+        log.roll_segment(false)?;
         log.append(follows, (!repeats).then(Vec::new), entries)?;
         Ok(log)
     }
@@ -97,24 +97,24 @@ impl<H: StorableState> Log<H> {
         let (mut changes, mut replaced) = (Vec::new(), Vec::new());
         let mut entries = Entries::new();
         for write in batch {
-            self.cut(write)?;
+            self.trim(write)?;
             self.extend(&write.append)?;
             entries.append(write.append.clone());
             if let Some(hard) = &write.hard {
-                self.hard.absorb(hard.clone());
+                self.hard.merge(hard.clone());
                 changes.push(hard.clone());
             }
             if let Some(snapshot) = &write.snapshot {
-                replaced.extend(self.name_snapshot(snapshot)?);
+                replaced.extend(self.set_snapshot(snapshot)?);
             }
         }
         self.count(&entries);
-        self.switch(batch.iter().any(|write| write.snapshot.is_some()))?;
+        self.roll_segment(batch.iter().any(|write| write.snapshot.is_some()))?;
         // Raft's term and vote are in every frame, so they can be recovered from the frames after a hole.
         self.append(self.end.position.number, as_raft(&self.hard).is_none().then_some(changes), entries)?;
         if !replaced.is_empty() {
-            lock(&self.files.shelf).trash.extend(replaced);
-            self.chores = true;
+            lock(&self.files.inventory).trash.extend(replaced);
+            self.needs_maintenance = true;
         }
         Ok(())
     }
@@ -127,21 +127,21 @@ impl<H: StorableState> Log<H> {
     }
 
     /// Points the position at a durable file for the snapshot. Returns the name of the file that it replaces.
-    fn name_snapshot(&mut self, snapshot: &Snapshot) -> Result<Option<String>, StoreError> {
+    fn set_snapshot(&mut self, snapshot: &Snapshot) -> Result<Option<String>, StoreError> {
         let named = &mut self.end.position.snapshot;
         let length = snapshot.data.len() as u64;
         if let Some((_, file)) = named.as_deref().filter(|(meta, file)| *meta == snapshot.meta && file.length == length)
         {
-            return self.files.stand_in(file, &snapshot.data).map(|()| None);
+            return self.files.back_with_file(file, &snapshot.data).map(|()| None);
         }
         let file = self.files.file_of(snapshot)?;
-        self.files.stand_in(&file, &snapshot.data)?;
+        self.files.back_with_file(&file, &snapshot.data)?;
         Ok(named.replace(Arc::new((snapshot.meta.clone(), file))).map(|old| name(SNAPSHOT, old.1.number)))
     }
 
     /// Writes and syncs one frame. If `changes` is `None`, the frame contains the full hard state.
     fn append(&mut self, follows: u64, changes: Option<Vec<H>>, entries: Entries) -> Result<(), StoreError> {
-        let End { segment, offset, position, .. } = &mut self.end;
+        let LogEnd { segment, offset, position, .. } = &mut self.end;
         position.number += 1;
         segment.highest = entries.iter().map(|entry| entry.index).fold(segment.highest, Ord::max);
         let (hard, changes) = match changes.filter(|_| *offset > 0) {
@@ -152,28 +152,28 @@ impl<H: StorableState> Log<H> {
         let bytes = Seed::new(self.secret, segment.number).seal(&frame, std::mem::take(&mut self.buffer))?;
         let failed = |doing, error| super::io_error(doing, &name(LOG, segment.number), &error);
         let write = || self.files.write(&*self.file, *offset, &bytes).map_err(|error| failed("writing", error));
-        self.files.patiently(write)?;
+        self.files.retry_while_full(write)?;
         self.file.sync().map_err(|error| failed(SYNCING, error))?;
         self.files.synced.store(position.number, Relaxed);
         *offset += bytes.len() as u64;
         if bytes.capacity() <= BUFFER_BYTES {
             self.buffer = bytes;
         }
-        self.settle(frame.entries.iter().map(|entry| entry.payload.len() as u64).sum());
+        self.release_obsolete(frame.entries.iter().map(|entry| entry.payload.len() as u64).sum());
         Ok(())
     }
 
     /// Releases obsolete segments and updates the store's space claim. `written` is the payload size of the last
     /// frame's entries.
-    fn settle(&mut self, written: u64) {
-        let (End { earlier, segment, offset, position }, files) = (&mut self.end, &self.files);
+    fn release_obsolete(&mut self, written: u64) {
+        let (LogEnd { earlier, segment, offset, position }, files) = (&mut self.end, &self.files);
         let (saved, stored) = position.snapshot.as_ref().map_or_else(Default::default, |it| (it.0.index, it.1.stored));
         // Entries covered by a snapshot are only kept for slow followers, and they are still in memory.
         let covered = if files.account(|account| account.is_tight()) { saved } else { LogIndex::ZERO };
         let obsolete = earlier.iter().take_while(|old| old.highest <= covered.max(position.base.index)).count();
         if obsolete > 0 {
-            lock(&files.shelf).obsolete.extend(earlier.drain(..obsolete));
-            self.chores = true;
+            lock(&files.inventory).obsolete.extend(earlier.drain(..obsolete));
+            self.needs_maintenance = true;
         }
         while let Some((_, bytes)) = self.unsaved.0.pop_front_if(|(last, _)| *last <= saved) {
             self.unsaved.1 -= bytes;
@@ -182,7 +182,7 @@ impl<H: StorableState> Log<H> {
         files.gauges.log_bytes.store(before + *offset, Relaxed);
         files.gauges.snapshot_bytes.store(stored, Relaxed);
         let copies = if as_raft(&self.hard).is_some() { 0 } else { COPIES * unsaved };
-        files.claim(|claim| {
+        files.set_reservation(|claim| {
             claim.files = before + segment.length.max(*offset) + stored + files.start_bytes();
             claim.log = before + *offset + copies;
             claim.next = stored + unsaved + unsaved.min(HISTORY_BYTES) + copies;
@@ -194,8 +194,8 @@ impl<H: StorableState> Log<H> {
     ///
     /// If space is tight, a frame that references a new snapshot starts a segment, because only
     /// whole segments can be freed.
-    fn switch(&mut self, names_snapshot: bool) -> Result<(), StoreError> {
-        let (End { earlier, segment, offset, .. }, files) = (&mut self.end, &self.files);
+    fn roll_segment(&mut self, names_snapshot: bool) -> Result<(), StoreError> {
+        let (LogEnd { earlier, segment, offset, .. }, files) = (&mut self.end, &self.files);
         // Each segment starts with the full hard state. Do not let a large one fill segment after segment by itself.
         let is_filled = *offset >= segment.length.min(files.segment_bytes).max(2 * self.opening);
         if !is_filled && !names_snapshot {
@@ -206,34 +206,34 @@ impl<H: StorableState> Log<H> {
         if !frees && (!is_filled || is_tight && as_raft(&self.hard).is_none()) {
             return Ok(());
         }
-        let mut shelf = lock(&files.shelf);
-        shelf.limit_spares(allowance.saturating_mul(2));
+        let mut inventory = lock(&files.inventory);
+        inventory.limit_spares(allowance.saturating_mul(2));
         // The keeper may have finished preparing a segment after the log moved past its number.
-        while let Some(passed) = shelf.spares.pop_front_if(|spare| spare.number < segment.number) {
-            shelf.trash.push(name(LOG, passed.number));
+        while let Some(passed) = inventory.spares.pop_front_if(|spare| spare.number < segment.number) {
+            inventory.trash.push(name(LOG, passed.number));
         }
-        let spare = shelf.spares.pop_front();
-        drop(shelf);
+        let spare = inventory.spares.pop_front();
+        drop(inventory);
         let spare = match spare.map(Ok).or_else(|| frees.then(|| files.empty_segment())) {
             None => return Ok(()),
             Some(Err(error)) if is_full(&error) => return Ok(()),
-            Some(spare) => spare.doing("creating", "a segment")?,
+            Some(spare) => spare.context("creating", "a segment")?,
         };
         let name = name(LOG, spare.number);
-        self.file = files.folder.open(&name, false).doing("opening", &name)?;
+        self.file = files.dir.open(&name, false).context("opening", &name)?;
         earlier.push(Segment { length: segment.length.max(*offset), ..*segment });
-        (*segment, *offset, self.chores) = (spare, 0, true);
+        (*segment, *offset, self.needs_maintenance) = (spare, 0, true);
         self.opening = postcard::experimental::serialized_size(&self.hard).unwrap_or_default() as u64;
         Ok(())
     }
 
     /// Compacts and truncates as [`DiskImage::apply`] does.
-    fn cut(&mut self, write: &Write<H>) -> Result<(), Gap> {
+    fn trim(&mut self, write: &Write<H>) -> Result<(), LogGap> {
         let Position { base, last, .. } = &mut self.end.position;
-        let term_at = |terms: &[Base], index| terms.iter().rfind(|first| first.index <= index).map(|first| first.term);
+        let term_at = |terms: &[LogBase], index| terms.iter().rfind(|first| first.index <= index).map(|first| first.term);
         if let Some(compact) = write.compact.filter(|compact| compact != base) {
             if compact.index >= LogIndex::MAX {
-                return Err(Gap { expected: LogIndex::MAX, found: compact.index });
+                return Err(LogGap { expected: LogIndex::MAX, found: compact.index });
             }
             let inside = base.index < compact.index && compact.index <= last.index;
             if inside && term_at(&self.terms, compact.index) == Some(compact.term) {
@@ -247,18 +247,18 @@ impl<H: StorableState> Log<H> {
         if let Some(from) = write.truncate {
             let index = from.previous().min(last.index).max(base.index);
             self.terms.truncate(self.terms.partition_point(|first| first.index <= index));
-            *last = Base { index, term: term_at(&self.terms, index).unwrap_or(base.term) };
+            *last = LogBase { index, term: term_at(&self.terms, index).unwrap_or(base.term) };
         }
         Ok(())
     }
 
-    fn extend(&mut self, entries: &Entries) -> Result<(), Gap> {
+    fn extend(&mut self, entries: &Entries) -> Result<(), LogGap> {
         let last = &mut self.end.position.last;
         for entry in entries.iter() {
             if entry.index != last.index.next() {
-                return Err(Gap { expected: last.index.next(), found: entry.index });
+                return Err(LogGap { expected: last.index.next(), found: entry.index });
             }
-            *last = Base { index: entry.index, term: entry.term };
+            *last = LogBase { index: entry.index, term: entry.term };
             if self.terms.last().is_none_or(|first| first.term != entry.term) {
                 self.terms.push(*last);
             }

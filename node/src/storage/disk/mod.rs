@@ -9,12 +9,12 @@
 //! - `gauges` is the handle for other threads.
 //! - `repair` decides whether a peer's image may replace a corrupt log.
 //! - `shared` opens the stores of several groups together with their shared log.
-//! - `folder` is the only module that calls the file system.
+//! - `dir` is the only module that calls the file system.
 
 mod account;
-mod ahead;
+mod read_ahead;
 mod files;
-mod folder;
+mod directory;
 mod frame;
 mod gauges;
 mod log;
@@ -41,18 +41,18 @@ use quorumscope_core::types::{LogIndex, NodeId};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-pub use gauges::{Disk, DiskFaults, Usage};
-pub use repair::{Damage, Refusal, repair};
-pub(crate) use shared::{Mark, Record, append};
-pub use shared::{Opened, SharedLog};
+pub use gauges::{Disk, DiskFaults, DiskUsage};
+pub use repair::{Damage, RepairRejection, repair};
+pub(crate) use shared::{FrameMark, Record, append};
+pub use shared::{OpenedStore, SharedLog};
 
 use crate::os::lock;
 use crate::storage::store::{Store, StoreError};
 use files::{Files, LOG, SNAPSHOT, name, numbered};
-use folder::{Folder, Lock, RealFolder};
-use log::{End, Log};
+use directory::{Directory, Lock, RealDirectory};
+use log::{LogEnd, Log};
 use recover::Recovered;
-use slots::{Label, SLOTS, Slots, UNFINISHED};
+use slots::{SlotData, SLOTS, Slots, UNFINISHED};
 
 /// The oldest on-disk format that this release reads. Formats 1 to 3 were used only before the first release.
 pub const OLDEST_FORMAT: u8 = 4;
@@ -63,7 +63,7 @@ pub const NEWEST_FORMAT: u8 = 5;
 const SYNCING: &str = "syncing";
 
 /// Interval at which the keeper updates the slots and measures free space.
-const KEEPER_PERIOD: Duration = Duration::from_secs(1);
+const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A hard state that a [`DiskStore`] can persist. Implemented by the hard state of every protocol.
 pub trait StorableState: Hard + Serialize + DeserializeOwned + Send + 'static {}
@@ -85,7 +85,7 @@ pub struct Identity {
 
 impl Identity {
     /// Describes how this identity differs from `expected`, for an error message.
-    fn unlike(&self, expected: &Self) -> String {
+    fn mismatch(&self, expected: &Self) -> String {
         let describe = |it: &Self| format!("{} of the {} cluster {:016x}", it.node, it.protocol, it.cluster);
         match (describe(self), describe(expected)) {
             (found, expected) if found == expected => format!("{found} with another key"),
@@ -98,7 +98,7 @@ impl Identity {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiskSettings {
     /// The data directory.
-    pub folder: PathBuf,
+    pub dir: PathBuf,
     /// The store's owner.
     pub identity: Identity,
     /// The size of a log segment in bytes.
@@ -112,9 +112,9 @@ pub struct DiskSettings {
 impl DiskSettings {
     /// Creates default settings: 64 MiB segments, a large-snapshot threshold of 16 MiB and the newest format.
     #[must_use]
-    pub fn new(folder: impl Into<PathBuf>, identity: Identity) -> Self {
+    pub fn new(dir: impl Into<PathBuf>, identity: Identity) -> Self {
         let (segment_bytes, large_snapshot_bytes) = (64 << 20, 16 << 20);
-        Self { folder: folder.into(), identity, segment_bytes, large_snapshot_bytes, max_format: NEWEST_FORMAT }
+        Self { dir: dir.into(), identity, segment_bytes, large_snapshot_bytes, max_format: NEWEST_FORMAT }
     }
 
     fn newest(&self) -> u8 {
@@ -125,16 +125,16 @@ impl DiskSettings {
 /// A store backed by a directory. Holds the directory's lock from [`Store::open`] until it is dropped.
 pub struct DiskStore<H> {
     settings: DiskSettings,
-    folder: Arc<dyn Folder>,
+    dir: Arc<dyn Directory>,
     disk: Disk,
-    open: Option<Open<H>>,
+    open: Option<OpenLog<H>>,
     /// Whether the store is opened through a [`SharedLog`].
-    shares: bool,
+    is_shared: bool,
 }
 
-struct Open<H> {
+struct OpenLog<H> {
     log: Log<H>,
-    keeper: Option<JoinHandle<()>>,
+    maintenance: Option<JoinHandle<()>>,
     _lock: Lock,
 }
 
@@ -142,8 +142,8 @@ impl<H: StorableState> DiskStore<H> {
     /// Creates a store. Does not access the directory until [`Store::open`].
     #[must_use]
     pub fn new(settings: DiskSettings) -> Self {
-        let folder = Arc::new(RealFolder(settings.folder.clone()));
-        Self { folder, settings, disk: Disk::default(), open: None, shares: false }
+        let dir = Arc::new(RealDirectory(settings.dir.clone()));
+        Self { dir, settings, disk: Disk::default(), open: None, is_shared: false }
     }
 
     /// Atomically initializes a directory with `image`, in format `max_format`. A crash leaves a
@@ -152,7 +152,7 @@ impl<H: StorableState> DiskStore<H> {
     /// # Errors
     /// Fails if the directory already contains a store or is not writable, or if the image belongs to another node.
     pub fn init(settings: &DiskSettings, image: &DiskImage<H>) -> Result<(), StoreError> {
-        Self::new(settings.clone()).format(image, draw_secret()?)
+        Self::new(settings.clone()).format(image, generate_secret()?)
     }
 
     /// Marks a store as retired, so that it can never start again, and returns its contents. Idempotent.
@@ -166,56 +166,56 @@ impl<H: StorableState> DiskStore<H> {
     /// A random ID that changes each time the store is formatted. Zero until the store is open.
     #[must_use]
     pub fn id(&self) -> u32 {
-        let digest = |open: &Open<H>| Hash256::of(&lock(&open.log.files.slots).label.secret.to_le_bytes());
+        let digest = |open: &OpenLog<H>| Hash256::of(&lock(&open.log.files.slots).label.secret.to_le_bytes());
         self.open.as_ref().and_then(|open| digest(open).0.first_chunk().copied()).map_or(0, u32::from_le_bytes)
     }
 
     fn lock(&self) -> Result<(Lock, Vec<(String, u64)>), StoreError> {
-        let lock = match self.folder.lock() {
+        let lock = match self.dir.lock() {
             Err(error) if error.kind() == ErrorKind::NotFound => return Err(StoreError::NotFormatted),
-            lock => lock.doing("locking", "the data directory")?.ok_or(StoreError::Locked)?,
+            lock => lock.context("locking", "the data directory")?.ok_or(StoreError::Locked)?,
         };
         // The previous process may have crashed between a rename and the directory sync.
-        self.folder.sync().doing(SYNCING, "the data directory")?;
-        Ok((lock, self.folder.list().doing("listing", "the data directory")?))
+        self.dir.sync().context(SYNCING, "the data directory")?;
+        Ok((lock, self.dir.list().context("listing", "the data directory")?))
     }
 
     fn files(&self, slots: Slots) -> Result<Arc<Files>, StoreError> {
-        let volume = self.folder.volume().doing("finding", "the data directory's file system")?;
-        let (folder, gauges) = (self.folder.clone(), self.disk.0.clone());
-        Ok(volume.join(|number| Files::new(folder, (volume.clone(), number), gauges, slots, &self.settings)))
+        let volume = self.dir.volume().context("finding", "the data directory's file system")?;
+        let (dir, gauges) = (self.dir.clone(), self.disk.0.clone());
+        Ok(volume.join(|number| Files::new(dir, (volume.clone(), number), gauges, slots, &self.settings)))
     }
 
     fn format(&self, image: &DiskImage<H>, secret: u64) -> Result<(), StoreError> {
         let identity = self.settings.identity.clone();
         image.belongs_to(identity.cluster, identity.node)?;
-        let members = image.first_members().ok_or(StoreError::NotFormatted)?.clone();
-        self.folder.make().doing("creating", "the data directory")?;
+        let members = image.initial_members().ok_or(StoreError::NotFormatted)?.clone();
+        self.dir.create().context("creating", "the data directory")?;
         let (_lock, listing) = self.lock()?;
-        if holds_store(&listing) {
+        if contains_store(&listing) {
             return Err(StoreError::Formatted);
         }
         for (name, _) in listing.iter().filter(|(name, _)| is_data(name)) {
-            self.folder.remove(name).doing("removing", name)?;
+            self.dir.remove(name).context("removing", name)?;
         }
         let format = self.settings.newest();
-        let label = Label { format, count: 0, synced: 1, retired: false, secret, identity, members, shares: false };
-        let files = self.files(Slots::create(&*self.folder, label)?)?;
-        self.folder.sync().doing(SYNCING, "the data directory")?;
-        files.keep_a_spare().doing("writing", "the first segment")?;
-        let segment = lock(&files.shelf).spares.pop_front().ok_or_else(closed)?;
-        let end = End { earlier: Vec::new(), segment, offset: 0, position: frame::Position::default() };
+        let label = SlotData { format, count: 0, synced: 1, retired: false, secret, identity, members, shares: false };
+        let files = self.files(Slots::create(&*self.dir, label)?)?;
+        self.dir.sync().context(SYNCING, "the data directory")?;
+        files.ensure_spare().context("writing", "the first segment")?;
+        let segment = lock(&files.inventory).spares.pop_front().ok_or_else(closed)?;
+        let end = LogEnd { earlier: Vec::new(), segment, offset: 0, position: frame::Position::default() };
         Log::start(files, end, image, LogIndex::ZERO, 0)?;
-        self.folder.rename(UNFINISHED, SLOTS).and_then(|()| self.folder.sync()).doing("naming", SLOTS)
+        self.dir.rename(UNFINISHED, SLOTS).and_then(|()| self.dir.sync()).context("naming", SLOTS)
     }
 
     fn slots(&self, listing: &[(String, u64)]) -> Result<Slots, StoreError> {
         if listing.iter().any(|(name, _)| name == SLOTS) {
-            let slots = Slots::read(&*self.folder, &self.settings)?;
+            let slots = Slots::read(&*self.dir, &self.settings)?;
             // Writing a frame without first replaying the shared log would invalidate the entries there.
-            let is_whole = self.shares || !slots.label.shares;
+            let is_whole = self.is_shared || !slots.label.shares;
             if is_whole { Ok(slots) } else { Err(StoreError::Foreign("a node of many groups".into())) }
-        } else if holds_store(listing) {
+        } else if contains_store(listing) {
             Err(StoreError::Unusable(format!("the file `{SLOTS}` is missing")))
         } else {
             Err(StoreError::NotFormatted)
@@ -227,7 +227,7 @@ impl<H: StorableState> DiskStore<H> {
         let mut slots = self.slots(&listing)?;
         slots.label.retired = true;
         slots.write_both()?;
-        recover::recover(&*self.folder, &listing, &slots.label)?.image
+        recover::recover(&*self.dir, &listing, &slots.label)?.image
     }
 
     /// Recovers the store, lets `decide` modify the result, and persists it under the next incarnation.
@@ -241,8 +241,8 @@ impl<H: StorableState> DiskStore<H> {
         if slots.label.retired {
             return Err(StoreError::Retired);
         }
-        slots.label.shares = self.shares;
-        let mut recovered = recover::recover(&*self.folder, &listing, &slots.label)?;
+        slots.label.shares = self.is_shared;
+        let mut recovered = recover::recover(&*self.dir, &listing, &slots.label)?;
         let last_named = recovered.end.position.snapshot.as_ref().map_or(0, |named| named.1.number);
         decide(&mut recovered)?;
         let Recovered { image, end, spares, repeat: (from, follows) } = recovered;
@@ -250,45 +250,45 @@ impl<H: StorableState> DiskStore<H> {
         image.incarnation.0 = end.position.incarnation.0.saturating_add(1);
 
         for (name, _) in listing.iter().filter(|(name, _)| is_data(name) && name.ends_with(".tmp")) {
-            self.folder.remove(name).doing("removing", name)?;
+            self.dir.remove(name).context("removing", name)?;
         }
         let (files, snapshots) = (self.files(slots)?, numbered(&listing, SNAPSHOT));
         let named = end.position.snapshot.as_ref().map(|named| named.1.number);
-        let mut shelf = lock(&files.shelf);
-        shelf.last_segment = spares.back().unwrap_or(&end.segment).number;
-        shelf.last_snapshot = snapshots.last().map_or(0, |(number, _)| *number).max(last_named);
-        shelf.spares = spares;
-        shelf.trash =
+        let mut inventory = lock(&files.inventory);
+        inventory.last_segment = spares.back().unwrap_or(&end.segment).number;
+        inventory.last_snapshot = snapshots.last().map_or(0, |(number, _)| *number).max(last_named);
+        inventory.spares = spares;
+        inventory.trash =
             snapshots.iter().filter(|file| Some(file.0) != named).map(|file| name(SNAPSHOT, file.0)).collect();
-        drop(shelf);
+        drop(inventory);
 
-        files.measure().doing("measuring", "free space")?;
+        files.measure().context("measuring", "free space")?;
         let log = Log::start(files.clone(), end, &image, from, follows)?;
         let mut slots = lock(&files.slots);
         slots.label.synced = files.synced.load(Relaxed);
         slots.write_both()?;
-        files.runs.store(true, Relaxed);
+        files.is_started.store(true, Relaxed);
         self.disk.0.abandoned.store(false, Relaxed);
-        files.hold_reserve().doing("holding", "the reserve")?;
+        files.hold_reserve().context("holding", "the reserve")?;
         *lock(&self.disk.0.files) = Some(Arc::downgrade(&files));
-        self.open = Some(Open { log, keeper: None, _lock: folder_lock });
+        self.open = Some(OpenLog { log, maintenance: None, _lock: folder_lock });
         Ok(image)
     }
 
-    fn start_keeper(&mut self) -> Result<(), StoreError> {
+    fn start_maintenance(&mut self) -> Result<(), StoreError> {
         let open = self.opened()?;
         let files = open.log.files.clone();
         // If the keeper fails, the next write reports the error.
         let keep = move || {
-            while !files.closed.load(Relaxed) && files.tend().is_ok() {
-                thread::park_timeout(KEEPER_PERIOD);
+            while !files.closed.load(Relaxed) && files.maintain().is_ok() {
+                thread::park_timeout(MAINTENANCE_INTERVAL);
             }
         };
-        open.keeper = Some(thread::Builder::new().name("keeper".into()).spawn(keep).doing("starting", "a thread")?);
+        open.maintenance = Some(thread::Builder::new().name("keeper".into()).spawn(keep).context("starting", "a thread")?);
         Ok(())
     }
 
-    fn opened(&mut self) -> Result<&mut Open<H>, StoreError> {
+    fn opened(&mut self) -> Result<&mut OpenLog<H>, StoreError> {
         self.open.as_mut().ok_or_else(closed)
     }
 }
@@ -298,12 +298,12 @@ impl DiskStore<raft::HardState> {
     /// leaves the store either unchanged or repaired. An intact store keeps its contents.
     ///
     /// # Errors
-    /// [`StoreError::Refused`] if the image is not safe to use. Otherwise as for [`Store::open`].
+    /// [`StoreError::RepairRejected`] if the image is not safe to use. Otherwise as for [`Store::open`].
     pub fn repair(settings: &DiskSettings, peer: DiskImage<raft::HardState>) -> Result<(), StoreError> {
-        Self::new(settings.clone()).take_over(peer)
+        Self::new(settings.clone()).repair_from(peer)
     }
 
-    fn take_over(mut self, peer: DiskImage<raft::HardState>) -> Result<(), StoreError> {
+    fn repair_from(mut self, peer: DiskImage<raft::HardState>) -> Result<(), StoreError> {
         let decide = |found: &mut Recovered<_>| {
             if let Err(StoreError::Damaged(damage)) = &found.image {
                 found.image = Ok(repair(damage, peer)?);
@@ -318,14 +318,14 @@ impl DiskStore<raft::HardState> {
 impl<H: StorableState> Store<H> for DiskStore<H> {
     fn open(&mut self) -> Result<DiskImage<H>, StoreError> {
         let image = self.start(|_| Ok(()))?;
-        self.start_keeper().map(|()| image)
+        self.start_maintenance().map(|()| image)
     }
 
     fn write(&mut self, batch: &[Write<H>]) -> Result<(), StoreError> {
-        let Open { log, keeper, .. } = self.open.as_mut().ok_or_else(closed)?;
+        let OpenLog { log, maintenance: keeper, .. } = self.open.as_mut().ok_or_else(closed)?;
         let files = log.files.clone();
         self.disk.write(|| files.guarded(|| log.write(batch)))?;
-        if let Some(keeper) = keeper.as_ref().filter(|_| std::mem::take(&mut log.chores)) {
+        if let Some(keeper) = keeper.as_ref().filter(|_| std::mem::take(&mut log.needs_maintenance)) {
             keeper.thread().unpark();
         }
         Ok(())
@@ -334,8 +334,8 @@ impl<H: StorableState> Store<H> for DiskStore<H> {
     fn idle(&mut self) -> Result<(), StoreError> {
         let files = &self.opened()?.log.files;
         // Any admitted command that has not been written by now was rejected later on.
-        files.claim(|claim| claim.admitted = 0);
-        files.prove()
+        files.set_reservation(|claim| claim.admitted = 0);
+        files.record_synced()
     }
 
     fn set_format(&mut self, level: u8) -> Result<(), StoreError> {
@@ -348,7 +348,7 @@ impl<H: StorableState> Store<H> for DiskStore<H> {
         files.guarded(|| {
             if level > slots.label.format {
                 slots.label.format = level;
-                files.patiently(|| slots.write_both())?;
+                files.retry_while_full(|| slots.write_both())?;
                 files.gauges.format.store(level, Relaxed);
             }
             Ok(())
@@ -360,11 +360,11 @@ impl<H: StorableState> Store<H> for DiskStore<H> {
     }
 }
 
-impl<H> Drop for Open<H> {
+impl<H> Drop for OpenLog<H> {
     fn drop(&mut self) {
         self.log.files.closed.store(true, Relaxed);
         self.log.files.account(|account| account.close(self.log.files.number));
-        if let Some(keeper) = self.keeper.take() {
+        if let Some(keeper) = self.maintenance.take() {
             keeper.thread().unpark();
             let _ = keeper.join();
         }
@@ -377,12 +377,12 @@ fn is_data(name: &str) -> bool {
 
 /// Whether the directory contains a store. Data files without slots count as a corrupt store, unless an interrupted
 /// `init` left them.
-fn holds_store(listing: &[(String, u64)]) -> bool {
+fn contains_store(listing: &[(String, u64)]) -> bool {
     let has = |wanted: fn(&str) -> bool| listing.iter().any(|(name, _)| wanted(name));
     has(|name| name == SLOTS) || has(is_data) && !has(|name| name == UNFINISHED)
 }
 
-fn draw_secret() -> Result<u64, StoreError> {
+fn generate_secret() -> Result<u64, StoreError> {
     getrandom::u64().map_err(|error| StoreError::Io(format!("generating a secret: {error}")))
 }
 
@@ -401,12 +401,12 @@ fn is_full(error: &io::Error) -> bool {
 }
 
 /// Adds the failed operation and its target to an I/O error.
-trait Doing<T> {
-    fn doing(self, doing: &str, what: &str) -> Result<T, StoreError>;
+trait IoContext<T> {
+    fn context(self, doing: &str, what: &str) -> Result<T, StoreError>;
 }
 
-impl<T> Doing<T> for io::Result<T> {
-    fn doing(self, doing: &str, what: &str) -> Result<T, StoreError> {
+impl<T> IoContext<T> for io::Result<T> {
+    fn context(self, doing: &str, what: &str) -> Result<T, StoreError> {
         self.map_err(|error| io_error(doing, what, &error))
     }
 }

@@ -13,23 +13,23 @@ use std::sync::Arc;
 
 use quorumscope_core::entry::Entry;
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
-use quorumscope_core::storage::{DiskImage, Format};
+use quorumscope_core::storage::{DiskImage, StoreIdentity};
 use quorumscope_core::types::LogIndex;
 
 use super::files::{LOG, SNAPSHOT, Segment, name, numbered};
-use super::folder::{BLOCK, Folder, aligned};
+use super::directory::{BLOCK, Directory, aligned};
 use super::frame::{Frame, Position, Seed, SnapshotFile};
-use super::log::End;
+use super::log::LogEnd;
 use super::repair::{Damage, as_raft};
-use super::slots::Label;
-use super::{Doing, StorableState, io_error};
+use super::slots::SlotData;
+use super::{IoContext, StorableState, io_error};
 use crate::storage::store::StoreError;
 
 /// The result of recovery.
 pub(super) struct Recovered<H> {
     /// The recovered contents, or the reason that they are incomplete.
     pub(super) image: Result<DiskImage<H>, StoreError>,
-    pub(super) end: End,
+    pub(super) end: LogEnd,
     /// The segments after the last frame.
     pub(super) spares: VecDeque<Segment>,
     /// For the start frame: the first index to rewrite, and the last frame that it depends on.
@@ -57,13 +57,13 @@ struct Replay<H> {
 
 /// Replays all segments and loads the snapshot.
 pub(super) fn recover<H: StorableState>(
-    folder: &dyn Folder,
+    dir: &dyn Directory,
     listing: &[(String, u64)],
-    label: &Label,
+    label: &SlotData,
 ) -> Result<Recovered<H>, StoreError> {
     let (mut replay, mut segments, mut buffer) = (Replay::<H>::default(), Vec::new(), Vec::new());
     for (number, length) in numbered(listing, LOG) {
-        let highest = replay.segment(folder, label.secret, number, length, &mut buffer)?;
+        let highest = replay.segment(dir, label.secret, number, length, &mut buffer)?;
         segments.push(Segment { number, length, highest });
     }
     drop(buffer);
@@ -83,22 +83,22 @@ pub(super) fn recover<H: StorableState>(
     } else {
         (LogIndex::MAX, replay.position.number)
     };
-    let end = End { earlier: segments, segment, offset, position: replay.position.clone() };
-    Ok(Recovered { image: replay.finish(folder, label), end, spares, repeat })
+    let end = LogEnd { earlier: segments, segment, offset, position: replay.position.clone() };
+    Ok(Recovered { image: replay.finish(dir, label), end, spares, repeat })
 }
 
 impl<H: StorableState> Replay<H> {
     /// Replays one segment. Returns the highest index of its entries.
     fn segment(
         &mut self,
-        folder: &dyn Folder,
+        dir: &dyn Directory,
         secret: u64,
         number: u64,
         length: u64,
         buffer: &mut Vec<u8>,
     ) -> Result<LogIndex, StoreError> {
         let (name, seed) = (name(LOG, number), Seed::new(secret, number));
-        let file = folder.open(&name, false).doing("opening", &name)?;
+        let file = dir.open(&name, false).context("opening", &name)?;
         let bytes = aligned(buffer, length as usize);
         let mut unreadable = None;
         if file.read(0, bytes).is_err() {
@@ -140,7 +140,7 @@ impl<H: StorableState> Replay<H> {
         self.position = frame.position;
         self.hard = frame.hard.or(self.hard.take());
         if let Some(hard) = &mut self.hard {
-            frame.changes.into_iter().for_each(|change| hard.absorb(change));
+            frame.changes.into_iter().for_each(|change| hard.merge(change));
         }
         for entry in frame.entries.shared() {
             self.end_at(entry.index.previous());
@@ -163,18 +163,18 @@ impl<H: StorableState> Replay<H> {
         }
     }
 
-    fn finish(mut self, folder: &dyn Folder, label: &Label) -> Result<DiskImage<H>, StoreError> {
+    fn finish(mut self, dir: &dyn Directory, label: &SlotData) -> Result<DiskImage<H>, StoreError> {
         let Position { incarnation, mut base, last, snapshot: named, .. } = self.position.clone();
         let (cluster, node) = (label.identity.cluster, label.identity.node);
         let raft = self.hard.as_ref().and_then(as_raft).cloned();
         let damaged = |what: String| match &raft {
             Some(raft) => {
-                StoreError::Damaged(Damage { what, cluster, node, term: raft.current_term, vote: raft.voted_for, last })
+                StoreError::Damaged(Damage { detail: what, cluster, node, term: raft.current_term, vote: raft.voted_for, last })
             }
             None => StoreError::Unusable(what),
         };
         let snapshot = match named.as_deref() {
-            Some((meta, file)) => Some(read_snapshot(folder, meta, file)?.map_err(damaged)?),
+            Some((meta, file)) => Some(read_snapshot(dir, meta, file)?.map_err(damaged)?),
             None => None,
         };
         // Raft and Paxos retain some entries covered by the snapshot, for slow followers. Losing those is harmless.
@@ -188,21 +188,21 @@ impl<H: StorableState> Replay<H> {
         let Some(hard) = self.hard.filter(|_| missing <= base.index) else {
             return Err(damaged(self.hole.unwrap_or_else(|| "entries are missing".into())));
         };
-        let format = Some(Arc::new(Format { cluster, node, members: label.members.clone() }));
+        let format = Some(Arc::new(StoreIdentity { cluster, node, members: label.members.clone() }));
         Ok(DiskImage { format, incarnation, hard, log: self.log.into(), base, snapshot })
     }
 }
 
 /// Loads a snapshot. The inner error describes a missing or corrupt file.
 fn read_snapshot(
-    folder: &dyn Folder,
+    dir: &dyn Directory,
     meta: &SnapshotMeta,
     described: &SnapshotFile,
 ) -> Result<Result<Arc<Snapshot>, String>, StoreError> {
     let name = name(SNAPSHOT, described.number);
-    let file = match folder.open(&name, false) {
+    let file = match dir.open(&name, false) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Err(format!("{name} is missing"))),
-        file => file.doing("opening", &name)?,
+        file => file.context("opening", &name)?,
     };
     let mut bytes = vec![0; described.stored as usize];
     if let Err(error) = file.read(0, &mut bytes) {

@@ -9,15 +9,15 @@ use std::sync::Arc;
 
 use quorumscope_core::entry::EntryKind;
 use quorumscope_core::protocols::raft::HardState;
-use quorumscope_core::snapshot::Base;
-use quorumscope_core::storage::{DiskImage, Format};
+use quorumscope_core::snapshot::LogBase;
+use quorumscope_core::storage::{DiskImage, StoreIdentity};
 use quorumscope_core::types::{Incarnation, NodeId, Term};
 
 /// The state of a Raft node with a corrupt store, recovered from the frames after the hole.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Damage {
     /// A description of which file is corrupt, and where.
-    pub what: String,
+    pub detail: String,
     /// The cluster ID.
     pub cluster: u64,
     /// The node ID.
@@ -27,15 +27,15 @@ pub struct Damage {
     /// The candidate that the node voted for in that term, if any.
     pub vote: Option<NodeId>,
     /// The index and term of the node's last log entry.
-    pub last: Base,
+    pub last: LogBase,
 }
 
 /// The reason that an image cannot repair a store. Another peer, or the same peer later, may have a usable one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum RepairRejection {
     /// The peer's log is behind, so it may lack an entry that this node acknowledged.
     #[error("the peer's log ends at index {} of term {}, behind this node's", .0.index.0, .0.term.0)]
-    Behind(Base),
+    Behind(LogBase),
     /// The image is not from another node of this cluster.
     #[error("the image is not from another node of this cluster")]
     Foreign,
@@ -50,22 +50,22 @@ pub enum Refusal {
 ///
 /// # Errors
 /// Fails if the peer's image is not safe to use.
-pub fn repair(damage: &Damage, peer: DiskImage<HardState>) -> Result<DiskImage<HardState>, Refusal> {
+pub fn repair(damage: &Damage, peer: DiskImage<HardState>) -> Result<DiskImage<HardState>, RepairRejection> {
     let format = peer.format.as_deref().filter(|peer| peer.cluster == damage.cluster && peer.node != damage.node);
-    let format = Format { node: damage.node, ..format.ok_or(Refusal::Foreign)?.clone() };
+    let format = StoreIdentity { node: damage.node, ..format.ok_or(RepairRejection::Foreign)?.clone() };
     let meta = peer.snapshot.as_ref().map(|snapshot| &snapshot.meta);
     let mut entries = peer.log.iter().zip(1..);
     let whole = meta
-        .map_or(peer.base == Base::NONE, |meta| meta.subscription.is_none() && meta.index >= peer.base.index)
+        .map_or(peer.base == LogBase::NONE, |meta| meta.subscription.is_none() && meta.index >= peer.base.index)
         && entries.all(|(entry, n)| {
             entry.index.0.checked_sub(n) == Some(peer.base.index.0) && entry.kind != EntryKind::Elided
         });
     if !whole {
-        return Err(Refusal::Incomplete);
+        return Err(RepairRejection::Incomplete);
     }
-    let last = peer.log.last().map_or(peer.base, |entry| Base { index: entry.index, term: entry.term });
+    let last = peer.log.last().map_or(peer.base, |entry| LogBase { index: entry.index, term: entry.term });
     if (last.term, last.index) < (damage.last.term, damage.last.index) {
-        return Err(Refusal::Behind(last));
+        return Err(RepairRejection::Behind(last));
     }
     let current_term = damage.term.max(peer.hard.current_term);
     let hard = HardState { current_term, voted_for: damage.vote.filter(|_| current_term == damage.term) };

@@ -20,14 +20,14 @@ use super::{DiskSettings, DiskStore, Identity};
 use crate::storage::store::StoreError;
 
 /// The shared log's directory, a sibling of the groups' directories.
-const FOLDER: &str = "shared";
+const DIR: &str = "shared";
 
 /// Groups copy their entries out of the shared log after each segment. Small segments keep that pause short.
 const SEGMENT_BYTES: u64 = 4 << 20;
 
 /// The last frame of a group's own store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Mark {
+pub(crate) struct FrameMark {
     /// The store's secret. It changes with each formatting, which invalidates the records of a previous store.
     pub(crate) store: u64,
     pub(crate) frame: u64,
@@ -36,12 +36,12 @@ pub(crate) struct Mark {
 /// Entries that continue a group's log after frame `after` and after any earlier records for the same frame.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Record {
-    pub(crate) after: Mark,
+    pub(crate) after: FrameMark,
     pub(crate) entries: Entries,
 }
 
 /// An open store and its recovered contents.
-pub type Opened = (DiskStore<HardState>, DiskImage<HardState>);
+pub type OpenedStore = (DiskStore<HardState>, DiskImage<HardState>);
 
 /// The log shared by all groups of a node. Pass it to `Groups::new`.
 pub struct SharedLog {
@@ -59,22 +59,22 @@ impl SharedLog {
     /// # Errors
     /// As for [`Store::open`](crate::Store::open), for any of the stores.
     /// [`StoreError::NotFormatted`] if `groups` is empty.
-    pub fn open(groups: impl IntoIterator<Item = DiskSettings>) -> Result<(Self, Vec<Opened>), StoreError> {
+    pub fn open(groups: impl IntoIterator<Item = DiskSettings>) -> Result<(Self, Vec<OpenedStore>), StoreError> {
         let stores: Vec<_> = groups.into_iter().map(DiskStore::new).collect();
         let first = &stores.first().ok_or(StoreError::NotFormatted)?.settings;
         let log = DiskStore::new(DiskSettings {
-            folder: first.folder.with_file_name(FOLDER),
+            dir: first.dir.with_file_name(DIR),
             identity: Identity { protocol: "shared log".into(), ..first.identity.clone() },
             segment_bytes: first.segment_bytes.min(SEGMENT_BYTES),
             // The shared log needs no newer format, so it opens under any `max_format`.
             max_format: super::OLDEST_FORMAT,
             ..*first
         });
-        let (mut log, mut groups) = Self::start(log, stores, super::draw_secret()?)?;
-        log.store.start_keeper()?;
-        groups.iter_mut().try_for_each(|(store, _)| store.start_keeper())?;
+        let (mut log, mut groups) = Self::start(log, stores, super::generate_secret()?)?;
+        log.store.start_maintenance()?;
+        groups.iter_mut().try_for_each(|(store, _)| store.start_maintenance())?;
         if let Some((first, _)) = groups.first() {
-            first.disk.count_too(&log.store.disk);
+            first.disk.include_stats(&log.store.disk);
         }
         Ok((log, groups))
     }
@@ -89,10 +89,10 @@ impl SharedLog {
         mut log: DiskStore<HardState>,
         mut stores: Vec<DiskStore<HardState>>,
         secret: u64,
-    ) -> Result<(Self, Vec<Opened>), StoreError> {
+    ) -> Result<(Self, Vec<OpenedStore>), StoreError> {
         let (mut secrets, mut is_needed) = (Vec::new(), false);
         for store in &mut stores {
-            store.shares = true;
+            store.is_shared = true;
             let (_lock, listing) = store.lock()?;
             let label = store.slots(&listing)?.label;
             is_needed |= label.shares;
@@ -100,7 +100,7 @@ impl SharedLog {
         }
         let image = match log.start(|_| Ok(())) {
             Err(StoreError::NotFormatted) if is_needed => {
-                return Err(StoreError::Unusable(format!("the directory `{FOLDER}` is missing or empty")));
+                return Err(StoreError::Unusable(format!("the directory `{DIR}` is missing or empty")));
             }
             Err(StoreError::NotFormatted) => {
                 let Identity { cluster, node, .. } = log.settings.identity;
@@ -112,7 +112,7 @@ impl SharedLog {
         let records = records(&image)?;
         let start = |(mut store, secret): (DiskStore<HardState>, u64)| {
             let own = records.iter().filter(|record| record.after.store == secret);
-            store.start(|found| take_in(found, own)).map(|image| (store, image))
+            store.start(|found| merge_records(found, own)).map(|image| (store, image))
         };
         let groups = stores.into_iter().zip(secrets).map(start).collect::<Result<_, _>>()?;
         Ok((Self { store: log, last: image.last_index() }, groups))
@@ -122,12 +122,12 @@ impl SharedLog {
 fn records(image: &DiskImage<HardState>) -> Result<Vec<Record>, StoreError> {
     let decode = |entry: &Arc<Entry>| postcard::from_bytes::<Vec<Record>>(&entry.payload);
     let decoded = image.log.iter().map(decode).collect::<Result<Vec<_>, _>>();
-    let unknown = |_| StoreError::Unusable(format!("the directory `{FOLDER}` contains a record of an unknown kind"));
+    let unknown = |_| StoreError::Unusable(format!("the directory `{DIR}` contains a record of an unknown kind"));
     Ok(decoded.map_err(unknown)?.into_iter().flatten().collect())
 }
 
 /// Appends the live records to the recovered log, so that the start frame includes their entries.
-fn take_in<'a>(found: &mut Recovered<HardState>, records: impl Iterator<Item = &'a Record>) -> Result<(), StoreError> {
+fn merge_records<'a>(found: &mut Recovered<HardState>, records: impl Iterator<Item = &'a Record>) -> Result<(), StoreError> {
     let Ok(image) = &mut found.image else { return Ok(()) };
     let last = found.end.position.number;
     for Record { after, entries } in records {
@@ -136,14 +136,14 @@ fn take_in<'a>(found: &mut Recovered<HardState>, records: impl Iterator<Item = &
         }
         if let Some(first) = entries.first().filter(|_| after.frame == last) {
             found.repeat.0 = found.repeat.0.min(first.index);
-            let ticket = WriteId { incarnation: Incarnation(0), sequence: 0 };
-            storage::change_log(&mut image.base, &mut image.log, &append(ticket, entries.clone()))?;
+            let write_id = WriteId { incarnation: Incarnation(0), sequence: 0 };
+            storage::change_log(&mut image.base, &mut image.log, &append(write_id, entries.clone()))?;
         }
     }
     Ok(())
 }
 
 /// Builds a write that only appends entries.
-pub(crate) fn append(ticket: WriteId, append: Entries) -> Write<HardState> {
-    Write { ticket, hard: None, truncate: None, append, snapshot: None, compact: None }
+pub(crate) fn append(write_id: WriteId, append: Entries) -> Write<HardState> {
+    Write { ticket: write_id, hard: None, truncate: None, append, snapshot: None, compact: None }
 }

@@ -6,9 +6,9 @@
 use quorumscope_core::membership::Membership;
 use serde::{Deserialize, Serialize};
 
-use super::folder::{BLOCK, File, Folder};
+use super::directory::{BLOCK, File, Directory};
 use super::frame::Seed;
-use super::{DiskSettings, Doing, Identity, OLDEST_FORMAT, SYNCING};
+use super::{DiskSettings, IoContext, Identity, OLDEST_FORMAT, SYNCING};
 use crate::storage::store::StoreError;
 
 pub(super) const SLOTS: &str = "slots";
@@ -16,11 +16,11 @@ pub(super) const SLOTS: &str = "slots";
 pub(super) const UNFINISHED: &str = "slots.tmp";
 
 /// Set in the format byte if the store uses a shared log.
-const SHARES: u8 = 0x80;
+const SHARED_FLAG: u8 = 0x80;
 
 /// The contents of one slot.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Label {
+pub(super) struct SlotData {
     /// The format version. It is the first byte in every format, so that any release can reject a store that it
     /// cannot read.
     pub(super) format: u8,
@@ -41,29 +41,29 @@ pub(super) struct Label {
 /// The open `slots` file.
 pub(super) struct Slots {
     file: Box<dyn File>,
-    pub(super) label: Label,
+    pub(super) label: SlotData,
     /// The slot to write next.
     next: usize,
 }
 
 impl Slots {
     /// Writes both slots under the name [`UNFINISHED`].
-    pub(super) fn create(folder: &dyn Folder, label: Label) -> Result<Self, StoreError> {
-        let mut slots = Self { file: folder.open(UNFINISHED, true).doing("creating", UNFINISHED)?, label, next: 0 };
+    pub(super) fn create(dir: &dyn Directory, label: SlotData) -> Result<Self, StoreError> {
+        let mut slots = Self { file: dir.open(UNFINISHED, true).context("creating", UNFINISHED)?, label, next: 0 };
         slots.write_both()?;
         Ok(slots)
     }
 
     /// Reads the newer slot and checks that the store belongs to this node and has a supported format.
-    pub(super) fn read(folder: &dyn Folder, settings: &DiskSettings) -> Result<Self, StoreError> {
-        let file = folder.open(SLOTS, false).doing("opening", SLOTS)?;
+    pub(super) fn read(dir: &dyn Directory, settings: &DiskSettings) -> Result<Self, StoreError> {
+        let file = dir.open(SLOTS, false).context("opening", SLOTS)?;
         let (mut labels, mut unreadable) = (Vec::new(), Ok(()));
         for slot in 0..2 {
             let mut block = [0; BLOCK];
             if let Err(error) = file.read((slot * BLOCK) as u64, &mut block) {
                 unreadable = Err(error);
             } else if let Some((body @ [first, ..], _)) = Seed::SLOTS.unseal(&block) {
-                let (format, shares) = (first & !SHARES, first & SHARES != 0);
+                let (format, shares) = (first & !SHARED_FLAG, first & SHARED_FLAG != 0);
                 if format < OLDEST_FORMAT {
                     return Err(StoreError::OlderFormat { found: format, oldest: OLDEST_FORMAT });
                 }
@@ -71,16 +71,16 @@ impl Slots {
                     return Err(StoreError::NewerFormat { found: format, known: settings.newest() });
                 }
                 labels
-                    .extend(postcard::from_bytes::<Label>(body).map(|label| (slot, Label { format, shares, ..label })));
+                    .extend(postcard::from_bytes::<SlotData>(body).map(|label| (slot, SlotData { format, shares, ..label })));
             }
         }
         let both = labels.len() == 2;
         let Some((slot, label)) = labels.into_iter().max_by_key(|(_, label)| label.count) else {
-            unreadable.doing("reading", SLOTS)?;
+            unreadable.context("reading", SLOTS)?;
             return Err(StoreError::Unusable("both slots are damaged".into()));
         };
         if label.identity != settings.identity {
-            return Err(StoreError::Foreign(label.identity.unlike(&settings.identity)));
+            return Err(StoreError::Foreign(label.identity.mismatch(&settings.identity)));
         }
         // If both slots are valid, the newer one may be only in the page cache. The older is
         // durable, so overwrite it last.
@@ -90,15 +90,15 @@ impl Slots {
     /// Makes the label durable in one slot.
     pub(super) fn write(&mut self) -> Result<(), StoreError> {
         self.label.count += 1;
-        let format = self.label.format | if self.label.shares { SHARES } else { 0 };
-        let block = Seed::SLOTS.seal(&Label { format, ..self.label.clone() }, Vec::new())?;
+        let format = self.label.format | if self.label.shares { SHARED_FLAG } else { 0 };
+        let block = Seed::SLOTS.seal(&SlotData { format, ..self.label.clone() }, Vec::new())?;
         if block.len() > BLOCK {
             return Err(StoreError::Io(
                 "the initial membership does not fit in a slot; start with fewer members".into(),
             ));
         }
-        self.file.write((self.next * BLOCK) as u64, &block).doing("writing", SLOTS)?;
-        self.file.sync().doing(SYNCING, SLOTS)?;
+        self.file.write((self.next * BLOCK) as u64, &block).context("writing", SLOTS)?;
+        self.file.sync().context(SYNCING, SLOTS)?;
         self.next = 1 - self.next;
         Ok(())
     }

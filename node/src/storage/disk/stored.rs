@@ -9,10 +9,10 @@ use std::time::Instant;
 use bytes::Bytes;
 use quorumscope_core::snapshot::Source;
 
-use super::Doing;
-use super::ahead::Ahead;
+use super::IoContext;
+use super::read_ahead::ReadAhead;
 use super::files::Files;
-use super::folder::File;
+use super::directory::File;
 use crate::os::lock;
 use crate::storage::store::StoreError;
 
@@ -21,7 +21,7 @@ const PART_BYTES: usize = 1 << 20;
 
 /// Computes the checksums of a file and its parts incrementally, from input of any size.
 #[derive(Default)]
-pub(super) struct Outline {
+pub(super) struct PartChecksums {
     pub(super) length: usize,
     /// CRC32C of the file.
     pub(super) checksum: u32,
@@ -30,7 +30,7 @@ pub(super) struct Outline {
     first: Vec<u8>,
 }
 
-impl Outline {
+impl PartChecksums {
     pub(super) fn add(&mut self, mut bytes: &[u8]) {
         self.checksum = crc32c::crc32c_append(self.checksum, bytes);
         while !bytes.is_empty() {
@@ -48,29 +48,29 @@ impl Outline {
 }
 
 /// An uncompressed snapshot file. Stays readable after the keeper has unlinked it.
-pub(super) struct Stored {
+pub(super) struct StoredSnapshot {
     name: String,
     file: Mutex<Box<dyn File>>,
     length: usize,
     checksums: Vec<u32>,
     first: Bytes,
     /// The cached parts, and whether a reader thread is running.
-    ahead: Mutex<(Ahead, bool)>,
+    cache: Mutex<(ReadAhead, bool)>,
     files: Weak<Files>,
 }
 
-impl Stored {
-    pub(super) fn open(files: &Arc<Files>, name: String, outline: Outline) -> Result<Arc<Self>, StoreError> {
-        let file = Mutex::new(files.folder.open(&name, false).doing("opening", &name)?);
-        let Outline { length, parts: checksums, first, .. } = outline;
+impl StoredSnapshot {
+    pub(super) fn open(files: &Arc<Files>, name: String, outline: PartChecksums) -> Result<Arc<Self>, StoreError> {
+        let file = Mutex::new(files.dir.open(&name, false).context("opening", &name)?);
+        let PartChecksums { length, parts: checksums, first, .. } = outline;
         let (first, ahead, files) = (first.into(), Mutex::default(), Arc::downgrade(files));
-        Ok(Arc::new(Self { name, file, length, checksums, first, ahead, files }))
+        Ok(Arc::new(Self { name, file, length, checksums, first, cache: ahead, files }))
     }
 
     fn read_part(&self, number: usize) -> Option<Bytes> {
         let (checksum, start) = (*self.checksums.get(number)?, number * PART_BYTES);
         let mut bytes = vec![0; PART_BYTES.min(self.length - start)];
-        let error = match lock(&self.file).read(start as u64, &mut bytes).doing("reading", &self.name) {
+        let error = match lock(&self.file).read(start as u64, &mut bytes).context("reading", &self.name) {
             Ok(()) if crc32c::crc32c(&bytes) == checksum => return Some(bytes.into()),
             Ok(()) => StoreError::Io(format!("{} does not match its checksum", self.name)),
             Err(error) => error,
@@ -81,28 +81,28 @@ impl Stored {
     fn read_ahead(&self) {
         let mut read = None;
         loop {
-            let mut state = lock(&self.ahead);
+            let mut state = lock(&self.cache);
             let (ahead, is_reading) = &mut *state;
             if let Some((number, bytes)) = read {
                 ahead.on_read(number, bytes);
             }
-            let Some(number) = ahead.unread() else { return *is_reading = false };
+            let Some(number) = ahead.next_unread() else { return *is_reading = false };
             drop(state);
             read = Some((number, self.read_part(number)));
         }
     }
 }
 
-impl Source for Stored {
+impl Source for StoredSnapshot {
     fn read(&self, offset: usize) -> Option<Bytes> {
         Some(self.read_part(offset / PART_BYTES)?.slice(offset % PART_BYTES..))
     }
 
     fn try_read(self: Arc<Self>, offset: usize) -> Option<Bytes> {
-        let (asked, mut state) = (offset / PART_BYTES, lock(&self.ahead));
+        let (asked, mut state) = (offset / PART_BYTES, lock(&self.cache));
         let (ahead, is_reading) = &mut *state;
-        let part = ahead.ask(Instant::now(), asked, self.checksums.len());
-        if !*is_reading && ahead.unread().is_some() {
+        let part = ahead.request(Instant::now(), asked, self.checksums.len());
+        if !*is_reading && ahead.next_unread().is_some() {
             let (reader, thread) = (Arc::clone(&self), std::thread::Builder::new().name("reader".into()));
             // If the thread cannot be spawned, the next call retries.
             *is_reading = thread.spawn(move || reader.read_ahead()).is_ok();

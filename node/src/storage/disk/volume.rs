@@ -9,10 +9,10 @@ use std::io;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, Weak};
 
-use super::account::{Account, Reservation};
+use super::account::{SpaceAccount, Reservation};
 use super::files::{Files, LOG, name};
-use super::folder::{BLOCK, File};
-use super::{Doing, is_full};
+use super::directory::{BLOCK, File};
+use super::{IoContext, is_full};
 use crate::os::lock;
 use crate::storage::store::StoreError;
 
@@ -24,11 +24,11 @@ const START_BYTES: u64 = 16 * BLOCK as u64;
 /// One file system.
 #[derive(Debug, Default)]
 pub(super) struct Volume {
-    pub(super) account: Mutex<Account>,
+    pub(super) account: Mutex<SpaceAccount>,
     stores: Mutex<Vec<Weak<Files>>>,
     last_store: AtomicU64,
     /// Held during renames, deletes and allocations, so that a measurement counts each file exactly once.
-    steady: Mutex<()>,
+    space_lock: Mutex<()>,
 }
 
 impl Volume {
@@ -47,8 +47,8 @@ impl Volume {
         files
     }
 
-    pub(super) fn steadily<T>(&self, change: impl FnOnce() -> T) -> T {
-        let _steady = lock(&self.steady);
+    pub(super) fn with_space_lock<T>(&self, change: impl FnOnce() -> T) -> T {
+        let _steady = lock(&self.space_lock);
         change()
     }
 
@@ -58,12 +58,12 @@ impl Volume {
 }
 
 impl Files {
-    pub(super) fn account<T>(&self, look: impl FnOnce(&mut Account) -> T) -> T {
-        look(&mut lock(&self.volume.account))
+    pub(super) fn account<T>(&self, access: impl FnOnce(&mut SpaceAccount) -> T) -> T {
+        access(&mut lock(&self.volume.account))
     }
 
-    pub(super) fn claim(&self, change: impl FnOnce(&mut Reservation)) {
-        self.account(|account| account.claim(self.number, change));
+    pub(super) fn set_reservation(&self, change: impl FnOnce(&mut Reservation)) {
+        self.account(|account| account.set_reservation(self.number, change));
     }
 
     /// The space reserved for the next startup.
@@ -74,24 +74,24 @@ impl Files {
     /// Measures the file system and the directories of all stores on it.
     pub(super) fn measure(&self) -> io::Result<()> {
         let stores = self.volume.stores();
-        self.volume.steadily(|| {
+        self.volume.with_space_lock(|| {
             // A directory that cannot be listed counts as another program's.
-            let files = stores.iter().flat_map(|store| store.folder.list().unwrap_or_default());
+            let files = stores.iter().flat_map(|store| store.dir.list().unwrap_or_default());
             let own = files.map(|(_, length)| length).sum();
-            let space = self.folder.space()?;
+            let space = self.dir.space()?;
             self.account(|account| account.on_measured(space, own));
             Ok(())
         })
     }
 
     /// Whether this store's keeper is the one that measures the volume for all stores.
-    pub(super) fn measures(&self) -> bool {
+    pub(super) fn is_measurer(&self) -> bool {
         self.volume.stores().first().is_none_or(|first| first.number == self.number)
     }
 
     /// Resizes the reserve file to track the next snapshot's size, so that other programs cannot take that space.
     pub(super) fn hold_reserve(&self) -> io::Result<()> {
-        let placed = lock(&self.shelf).placed_bytes();
+        let placed = lock(&self.inventory).staged_bytes();
         let (next, share, allowance, margin) =
             self.account(|account| (account.next(self.number), account.share(), account.allowance(), account.margin()));
         let least = self.start_bytes();
@@ -103,7 +103,7 @@ impl Files {
         if *held >= wanted {
             return Ok(());
         }
-        let free = self.folder.space()?.free;
+        let free = self.dir.space()?.free;
         let length = wanted.min(*held + free.saturating_sub(margin / 2)).max(least.min(*held + free));
         // If the file system cannot preallocate, the reserve exists only in the accounting.
         if length > *held && self.resize_reserve(&mut held, length).is_err() {
@@ -114,9 +114,9 @@ impl Files {
     }
 
     fn resize_reserve(&self, held: &mut u64, length: u64) -> io::Result<()> {
-        self.volume.steadily(|| {
-            let file = self.folder.open(RESERVE, true)?;
-            if length > *held { file.allocate(length) } else { file.shorten(length) }
+        self.volume.with_space_lock(|| {
+            let file = self.dir.open(RESERVE, true)?;
+            if length > *held { file.allocate(length) } else { file.truncate(length) }
         })?;
         *held = length;
         Ok(())
@@ -124,28 +124,28 @@ impl Files {
 
     /// Frees up to `bytes` of the reserve. Returns whether it freed any.
     pub(super) fn release(&self, bytes: u64) -> io::Result<bool> {
-        let least = if self.runs.load(Relaxed) { self.start_bytes() } else { 0 };
+        let least = if self.is_started.load(Relaxed) { self.start_bytes() } else { 0 };
         let mut held = lock(&self.reserve);
         let length = held.saturating_sub(bytes.next_multiple_of(BLOCK as u64)).max(least);
         if length < *held { self.resize_reserve(&mut held, length).map(|()| true) } else { Ok(false) }
     }
 
     /// Deletes the files that the store does not need. Returns whether there were any.
-    fn shed(&self) -> io::Result<bool> {
-        let mut shelf = lock(&self.shelf);
-        let (mut names, obsolete) = (std::mem::take(&mut shelf.trash), std::mem::take(&mut shelf.obsolete));
-        names.extend(obsolete.into_iter().chain(shelf.spares.drain(..)).map(|segment| name(LOG, segment.number)));
-        drop(shelf);
+    fn delete_spares(&self) -> io::Result<bool> {
+        let mut inventory = lock(&self.inventory);
+        let (mut names, obsolete) = (std::mem::take(&mut inventory.trash), std::mem::take(&mut inventory.obsolete));
+        names.extend(obsolete.into_iter().chain(inventory.spares.drain(..)).map(|segment| name(LOG, segment.number)));
+        drop(inventory);
         names.iter().try_for_each(|name| self.remove(name))?;
         Ok(!names.is_empty())
     }
 
     /// Frees some space on the file system, trying this store before the others. Returns whether it freed any.
-    fn make_room(&self, bytes: u64) -> io::Result<bool> {
+    fn free_space(&self, bytes: u64) -> io::Result<bool> {
         self.measure()?;
         let mut stores = self.volume.stores();
         stores.sort_by_key(|store| store.number != self.number);
-        let freed = stores.iter().map(|store| store.shed()).chain(stores.iter().map(|store| store.release(bytes)));
+        let freed = stores.iter().map(|store| store.delete_spares()).chain(stores.iter().map(|store| store.release(bytes)));
         freed.into_iter().find(|freed| !matches!(freed, Ok(false))).unwrap_or(Ok(false))
     }
 
@@ -154,25 +154,25 @@ impl Files {
         // Terminates, because each iteration deletes files or shrinks a reserve.
         loop {
             match file.write(offset, bytes) {
-                Err(error) if is_full(&error) && self.make_room(bytes.len() as u64)? => {}
+                Err(error) if is_full(&error) && self.free_space(bytes.len() as u64)? => {}
                 // Retry once: a keeper may have been deleting a file concurrently.
-                Err(error) if is_full(&error) => return self.volume.steadily(|| file.write(offset, bytes)),
+                Err(error) if is_full(&error) => return self.volume.with_space_lock(|| file.write(offset, bytes)),
                 result => return result,
             }
         }
     }
 
     /// Retries `work` while the disk is full. Does not retry during startup or after the node has stopped.
-    pub(super) fn patiently<T>(&self, mut work: impl FnMut() -> Result<T, StoreError>) -> Result<T, StoreError> {
+    pub(super) fn retry_while_full<T>(&self, mut work: impl FnMut() -> Result<T, StoreError>) -> Result<T, StoreError> {
         let (stalled, mut result) = (&self.gauges.stalled, work());
         while let Err(StoreError::Full(what)) = &result
-            && self.runs.load(Relaxed)
+            && self.is_started.load(Relaxed)
             && !self.gauges.abandoned.load(Relaxed)
         {
             if !stalled.swap(true, Relaxed) {
                 tracing::error!(error = what, "the disk is full; the node acknowledges nothing until it has room");
             }
-            self.folder.pause().and_then(|()| self.measure()).doing("waiting for", "room")?;
+            self.dir.pause().and_then(|()| self.measure()).context("waiting for", "room")?;
             result = work();
         }
         if result.is_ok() && stalled.swap(false, Relaxed) {

@@ -23,7 +23,7 @@ const LAST: Time = Time(15_000_000);
 /// The time at which each event first occurred in a run, and the run's final state.
 #[derive(Default)]
 struct Outcome {
-    lie: Option<Time>,
+    attack: Option<Time>,
     sign: Option<Time>,
     low: Option<Time>,
     medium: Option<Time>,
@@ -78,7 +78,7 @@ fn attack(protocol: ProtocolName, trick: Attack, seed: u64) -> Outcome {
                 *place = Some(now);
             }
         };
-        first(&mut outcome.lie, lies);
+        first(&mut outcome.attack, lies);
         first(&mut outcome.sign, coverage.forged);
         first(&mut outcome.low, coverage.threat_low);
         first(&mut outcome.medium, coverage.threat_medium);
@@ -98,9 +98,9 @@ fn attack(protocol: ProtocolName, trick: Attack, seed: u64) -> Outcome {
 }
 
 /// Formats the median delay from the attack's start to an event, and the share of attacked runs in which it occurred.
-fn since_the_lie(runs: &[Outcome], what: fn(&Outcome) -> Option<Time>) -> String {
-    let lied = runs.iter().filter(|run| run.lie.is_some()).count();
-    let gap = |run: &Outcome| Some(what(run)?.0.saturating_sub(run.lie?.0));
+fn since_attack(runs: &[Outcome], what: fn(&Outcome) -> Option<Time>) -> String {
+    let lied = runs.iter().filter(|run| run.attack.is_some()).count();
+    let gap = |run: &Outcome| Some(what(run)?.0.saturating_sub(run.attack?.0));
     let mut gaps: Vec<u64> = runs.iter().filter_map(gap).collect();
     gaps.sort_unstable();
     match gaps.get(gaps.len() / 2) {
@@ -132,15 +132,15 @@ fn table(protocol: ProtocolName, runs: u64) {
         let all: Vec<Outcome> = (0..runs).map(|seed| attack(protocol, trick, seed)).collect();
         let mut cells = vec![
             named(protocol, trick),
-            percent(&all, |run| run.lie.is_some()),
-            since_the_lie(&all, |run| run.sign),
-            since_the_lie(&all, |run| run.evidence),
-            since_the_lie(&all, |run| run.convicted),
+            percent(&all, |run| run.attack.is_some()),
+            since_attack(&all, |run| run.sign),
+            since_attack(&all, |run| run.evidence),
+            since_attack(&all, |run| run.convicted),
         ];
         if is_hybrid {
             let levels: [fn(&Outcome) -> Option<Time>; 5] =
                 [|run| run.low, |run| run.medium, |run| run.high, |run| run.switched, |run| run.returned];
-            cells.extend(levels.map(|level| since_the_lie(&all, level)));
+            cells.extend(levels.map(|level| since_attack(&all, level)));
         }
         cells.extend([percent(&all, |run| run.is_served), percent(&all, |run| run.is_safe)]);
         println!("| {} |", cells.join(" | "));

@@ -9,8 +9,8 @@ use std::hint::black_box;
 
 use quorumscope_bench::{computed, median};
 use quorumscope_core::crypto::{
-    BATCH_FROM, Domain, Ed25519Ring, Ed25519Signer, Family, Hash256, Identity, SignatureCheck, Signer, Statement,
-    Verified, Verifier,
+    MIN_BATCH_SIZE, Domain, Ed25519Ring, Ed25519Signer, Family, Hash256, Identity, SignatureCheck, Signer, Statement,
+    SignatureCache, Verifier,
 };
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::keys::{Keys, Scheme};
@@ -72,14 +72,14 @@ fn main() {
         claims.iter().for_each(|claim| ring.verify(std::slice::from_ref(claim)).expect("it holds"));
     };
     measure("Ed25519 verify alone", 1, || alone(&claims[..1]));
-    println!("batches from {BATCH_FROM} on; a claim of a batch, and one by one");
+    println!("batches from {MIN_BATCH_SIZE} on; a claim of a batch, and one by one");
     for count in [2, 3, 4, 6, 8, 16, 64, 256] {
         let together = nanoseconds(count, || ring.verify(black_box(&claims[..count])).expect("they hold"));
         let singly = nanoseconds(count, || alone(&claims[..count]));
         let of_one = nanoseconds(count, || ring.verify(black_box(&one_signers[..count])).expect("they hold"));
         println!("{:<40} {together:>10.0} {singly:>10.0}   of one signer {of_one:>6.0}", format!("  {count}"));
     }
-    let mut memory = Verified::new(claims.len());
+    let mut memory = SignatureCache::new(claims.len());
     memory.check(&ring, &claims).expect("they hold");
     measure("found in the memory", claims.len(), || memory.check(&ring, &claims).expect("they hold"));
 

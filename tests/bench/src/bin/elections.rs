@@ -14,7 +14,7 @@ const RUNS: u64 = 10_000;
 const NODES: u32 = 5;
 
 /// By this time a stable leader exists, for every seed.
-const CALM: Time = Time(3_000_000);
+const STABLE_AT: Time = Time(3_000_000);
 
 fn scenario(seed: u64, until: Time, steps: Vec<Step>) -> Scenario {
     let mut scenario = Scenario::new(ProtocolName::Raft, NODES, seed);
@@ -31,7 +31,7 @@ fn begin(scenario: &Scenario) -> Run {
 
 /// Returns the virtual time from a leader's crash until the next leader is elected.
 fn without_leader(seed: u64) -> TimeDelta {
-    let at = Time(CALM.0 + Rng::new(seed, 1).below(1_000_000));
+    let at = Time(STABLE_AT.0 + Rng::new(seed, 1).below(1_000_000));
     let crash = Step::new(at, StepCommand::Crash(vec![Selector::Leader]));
     let mut run = begin(&scenario(seed, Time(at.0 + 60_000_000), vec![crash]));
     run.run_until(Time(at.0 - 1));
@@ -47,14 +47,14 @@ fn without_leader(seed: u64) -> TimeDelta {
 fn is_disturbed(seed: u64) -> bool {
     let (lonely, rest) = (vec![Selector::Bound("lonely".into())], vec![Selector::Rest]);
     let (from, to) = if seed.is_multiple_of(2) { (rest, lonely) } else { (lonely, rest) };
-    let mut cut = Step::new(CALM, StepCommand::Cut(Links::one_way(from, to)));
+    let mut cut = Step::new(STABLE_AT, StepCommand::Cut(Links::one_way(from, to)));
     cut.bind = vec![("lonely".into(), Selector::AnyFollower)];
-    let heal = Step::new(Time(CALM.0 + 5_000_000), StepCommand::Heal);
-    let until = Time(CALM.0 + 7_000_000);
+    let heal = Step::new(Time(STABLE_AT.0 + 5_000_000), StepCommand::Heal);
+    let until = Time(STABLE_AT.0 + 7_000_000);
     let mut run = begin(&scenario(seed, until, vec![cut, heal]));
-    run.run_until(Time(CALM.0 - 1));
+    run.run_until(Time(STABLE_AT.0 - 1));
     let reign = |run: &Run| -> (Option<NodeId>, Vec<u64>) {
-        let term = |node: u32| run.simulation().node(NodeId(node)).map_or(0, |face| face.status.term.0);
+        let term = |node: u32| run.simulation().node(NodeId(node)).map_or(0, |state| state.status.term.0);
         (run.leader(), (1..=NODES).map(term).collect())
     };
     let before = reign(&run);

@@ -8,32 +8,32 @@
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, Time, TimeDelta};
 use quorumscope_lab::scenario::{ProtocolName, Run, Scenario, Selector, Step, StepCommand};
-use quorumscope_lab::sim::{ClientSetup, HANGS, Workload};
+use quorumscope_lab::sim::{ClientSetup, HUNG_LATENCY, Workload};
 
 const RUNS: u64 = 1_000;
 
 /// By this time a stable leader exists, for every seed.
-const CALM: Time = Time(3_000_000);
+const STABLE_AT: Time = Time(3_000_000);
 
 /// The run fails if no client is served within this time after the disk hangs.
-const PATIENCE: TimeDelta = TimeDelta::from_secs(30);
+const TIMEOUT: TimeDelta = TimeDelta::from_secs(30);
 
-fn without_answers(nodes: u32, seed: u64) -> TimeDelta {
-    let at = Time(CALM.0 + Rng::new(seed, 1).below(1_000_000));
+fn outage(nodes: u32, seed: u64) -> TimeDelta {
+    let at = Time(STABLE_AT.0 + Rng::new(seed, 1).below(1_000_000));
     let mut scenario = Scenario::new(ProtocolName::Raft, nodes, seed);
     scenario.network.latency = (TimeDelta::from_millis(5), TimeDelta::from_millis(15));
-    scenario.until = at + PATIENCE;
+    scenario.until = at + TIMEOUT;
     let workload = Workload::of(10_000, 4, (TimeDelta::from_millis(5), TimeDelta::from_millis(50)));
     scenario.clients =
-        (1..=3).map(|id| ClientSetup { workload: Some(workload), ..ClientSetup::by_hand(ClientId(id)) }).collect();
-    let hang = StepCommand::Disk { node: vec![Selector::Leader], latency: (HANGS, HANGS) };
+        (1..=3).map(|id| ClientSetup { workload: Some(workload), ..ClientSetup::manual(ClientId(id)) }).collect();
+    let hang = StepCommand::Disk { node: vec![Selector::Leader], latency: (HUNG_LATENCY, HUNG_LATENCY) };
     scenario.steps = vec![Step::new(at, hang)];
     let mut run = Run::new(&scenario).expect("default settings can run");
     run.set_recording(false);
     run.run_until(at);
     assert!(run.error().is_none(), "seed {seed}: nobody led before the disk hung");
     loop {
-        if let Some(heard) = run.simulation().history().heard_since(at).flatten().min() {
+        if let Some(heard) = run.simulation().history().notified_since(at).flatten().min() {
             return TimeDelta(heard.0 - at.0);
         }
         assert!(run.step(), "{nodes} nodes, seed {seed}: no client is served any more");
@@ -43,7 +43,7 @@ fn without_answers(nodes: u32, seed: u64) -> TimeDelta {
 fn main() {
     let runs = std::env::args().nth(1).map_or(RUNS, |word| word.parse().expect("a number of runs"));
     for nodes in [3, 5] {
-        let mut gaps: Vec<TimeDelta> = (0..runs).map(|seed| without_answers(nodes, seed)).collect();
+        let mut gaps: Vec<TimeDelta> = (0..runs).map(|seed| outage(nodes, seed)).collect();
         gaps.sort_unstable();
         let at = |percent: usize| gaps[(gaps.len() * percent / 100).min(gaps.len() - 1)].0 as f64 / 1_000.0;
         let (p50, p99, longest) = (at(50), at(99), at(100));

@@ -6,7 +6,7 @@
 
 use quorumscope_core::protocols::raft::{Rule, RuleKind};
 use quorumscope_lab::check::property;
-use quorumscope_lab::explore::{explore, hunt};
+use quorumscope_lab::explore::{explore, targeted_search};
 use quorumscope_lab::scenario::ProtocolName;
 use quorumscope_lab::scenario::profile::{SHORTEST_RUN, generate};
 
@@ -14,15 +14,15 @@ use quorumscope_lab::scenario::profile::{SHORTEST_RUN, generate};
 const RANGES: u64 = 5;
 /// The size of each seed range.
 const SEEDS: u64 = 20_000;
-/// The cluster size. Byzantine protocols use `NODES_WITH_LIARS` instead.
+/// The cluster size. Byzantine protocols use `BYZANTINE_NODES` instead.
 const NODES: u32 = 5;
-const NODES_WITH_LIARS: u32 = 4;
+const BYZANTINE_NODES: u32 = 4;
 
 /// Returns the number of seeds tried until the first violation with `rule` disabled, and the violated property.
 fn first_in(rule: Rule, range: u64, seeds: u64) -> Option<(u64, String)> {
-    let plan = hunt::plan(rule);
+    let plan = targeted_search::plan(rule);
     let protocol = ProtocolName::of_rule(rule);
-    let nodes = if protocol.signs() { NODES_WITH_LIARS } else { NODES };
+    let nodes = if protocol.signs() { BYZANTINE_NODES } else { NODES };
     (0..seeds).find_map(|tried| {
         let seed = range * SEEDS + tried;
         let scenario = generate(protocol, nodes, seed, &plan, SHORTEST_RUN, &[rule]);

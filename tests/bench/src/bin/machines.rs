@@ -11,7 +11,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use quorumscope_bench::median;
 use quorumscope_core::machine::StateMachine;
-use quorumscope_core::machine::cluster::{self, Cluster};
+use quorumscope_core::machine::cluster::{self, ClusterMachine};
 use quorumscope_core::machine::kv::{KeyValue, Operation};
 use quorumscope_core::machine::session::{Payload, Sessions};
 use quorumscope_core::machine::workflow::{self, Workflow};
@@ -125,7 +125,7 @@ fn main() {
     println!("kv set with a ttl    {:>8.0} ns", apply::<KeyValue>(samples, &all, &mortal));
     println!("kv set in a session  {:>8.0} ns", apply_in_session(samples, &sets));
     println!("workflow update      {:>8.0} ns", apply::<Workflow>(samples, &cases, &updates));
-    println!("cluster allocate     {:>8.0} ns", apply::<Cluster>(samples, &members, &leases));
+    println!("cluster allocate     {:>8.0} ns", apply::<ClusterMachine>(samples, &members, &leases));
     for (name, commands) in [("snapshot", &all), ("snapshot with ttls", &mortal)] {
         let (out, back, bytes) = snapshot(samples, commands);
         println!("kv {name:<18}{out:>8.3} ms, restore {back:.3} ms, {bytes} bytes");

@@ -30,7 +30,7 @@ const SAMPLES: usize = 5;
 const VOTERS: u32 = 3;
 
 /// A leader and the pending replies of its simulated peers.
-struct Led {
+struct LeaderHarness {
     node: Executor<Raft, Tally>,
     inputs: VecDeque<Input<Message>>,
     late: Vec<Input<Message>>,
@@ -40,7 +40,7 @@ struct Led {
     sent_to_observers: u64,
 }
 
-impl Led {
+impl LeaderHarness {
     fn new(observers: u32, every: usize) -> Result<Self> {
         let voters: Vec<_> = (1..=VOTERS).map(NodeId).collect();
         let config = Config { max_entries_per_append: 512, ..Config::new(voters, AllOn) };
@@ -70,7 +70,7 @@ impl Led {
         while let Some(input) = self.inputs.pop_front() {
             let route = |output| {
                 let Output::Send(to, message) = output else { return };
-                let Some(answer) = answer(message) else { return };
+                let Some(answer) = reply_to(message) else { return };
                 let input = Input::Receive { from: to, message: answer };
                 let observes = to.0 > VOTERS;
                 self.sent_to_observers += u64::from(observes);
@@ -100,7 +100,7 @@ impl Led {
 }
 
 /// The reply of a peer that grants every vote and accepts every append.
-fn answer(message: Message) -> Option<Message> {
+fn reply_to(message: Message) -> Option<Message> {
     match message {
         Message::PreVote(request) => {
             Some(Message::PreVoteReply(RequestVoteReply { term: request.term, vote_granted: true }))
@@ -136,7 +136,7 @@ fn main() -> Result<()> {
             for every in [1, SLOW] {
                 let mut best = (f64::INFINITY, 0.0);
                 for _ in 0..SAMPLES {
-                    let found = Led::new(observers, every)?.sample(batch);
+                    let found = LeaderHarness::new(observers, every)?.sample(batch);
                     best = if found.0 < best.0 { found } else { best };
                 }
                 line += &format!(" {:>11.0} ({:>6.2})", best.0, best.1);

@@ -15,7 +15,7 @@ fn main() {
         for seed in 0..100 {
             let ids: Vec<_> = (1..=nodes).map(NodeId).collect();
             let workload = Workload::of(u32::MAX, 5, (TimeDelta(0), TimeDelta(50_000)));
-            let client = |id| ClientSetup { workload: Some(workload), ..ClientSetup::by_hand(ClientId(id)) };
+            let client = |id| ClientSetup { workload: Some(workload), ..ClientSetup::manual(ClientId(id)) };
             let mut simulation = Simulation::new(Setup {
                 name: "speed".into(),
                 protocol: ProtocolName::Raft,

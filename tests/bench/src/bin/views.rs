@@ -18,7 +18,7 @@ const MINUTES: u64 = 10;
 const LINK: TimeDelta = TimeDelta::from_millis(10);
 
 /// By this time the cluster is in a steady state.
-const CALM: Time = Time(3_000_000);
+const STABLE_AT: Time = Time(3_000_000);
 
 fn scenario(protocol: ProtocolName, nodes: u32, seed: u64, clients: u64, steps: Vec<Step>) -> Scenario {
     let mut scenario = Scenario::new(protocol, nodes, seed);
@@ -26,7 +26,7 @@ fn scenario(protocol: ProtocolName, nodes: u32, seed: u64, clients: u64, steps: 
     scenario.signer = Scheme::Cheap;
     let asks = |client| ClientSetup {
         workload: Some(Workload::of(u32::MAX, 16, (TimeDelta(0), LINK))),
-        ..ClientSetup::by_hand(ClientId(client))
+        ..ClientSetup::manual(ClientId(client))
     };
     scenario.clients = (1..=clients).map(asks).collect();
     scenario.steps = steps;
@@ -45,13 +45,13 @@ fn crash(at: Time, nodes: &[u32]) -> Step {
 
 /// Returns the virtual time from the first request timeout to the next commit.
 fn view_change(seed: u64) -> TimeDelta {
-    let at = Time(CALM.0 + Rng::new(seed, 1).below(1_000_000));
+    let at = Time(STABLE_AT.0 + Rng::new(seed, 1).below(1_000_000));
     let mut scenario = scenario(ProtocolName::Pbft, 4, seed, 3, vec![crash(at, &[1])]);
     scenario.until = Time(at.0 + 60_000_000);
     let mut run = begin(&scenario);
     run.run_until(at);
     let has_left =
-        |run: &Run| (2..=4).any(|node| run.simulation().node(NodeId(node)).is_some_and(|face| face.status.term.0 > 0));
+        |run: &Run| (2..=4).any(|node| run.simulation().node(NodeId(node)).is_some_and(|state| state.status.term.0 > 0));
     assert!(!has_left(&run), "seed {seed}: somebody has left the first view before the crash");
     while !has_left(&run) {
         assert!(run.step(), "seed {seed}: nobody leaves the view within a minute");

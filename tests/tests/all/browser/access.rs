@@ -52,7 +52,7 @@ async fn is_usable(page: &Page, what: &str) {
     assert!(found.is_empty(), "{what}: {found:#?}");
 }
 
-async fn look_through(page: &Page, server: &Server) {
+async fn audit_views(page: &Page, server: &Server) {
     open_at(page, server, "leader-lost", 0.8).await;
     is_usable(page, "ring and log").await;
     page.click_node("n2").await;
@@ -82,12 +82,12 @@ async fn look_through(page: &Page, server: &Server) {
 
 #[test]
 fn axe_passes_in_dark_theme() {
-    browse(Screen::WIDE, look_through);
+    browse(Screen::WIDE, audit_views);
 }
 
 #[test]
 fn axe_passes_in_light_theme() {
-    browse(Screen::WIDE.light(), look_through);
+    browse(Screen::WIDE.light(), audit_views);
 }
 
 #[test]

@@ -1,18 +1,18 @@
 //! Tests that the page shows and controls native nodes behind the relay.
 
 use super::cluster::text;
-use super::page::{Page, Seen};
+use super::page::{Page, PageState};
 use super::process::Server;
-use super::story::{on_panel, other_leader, propose};
+use super::analysis::{on_panel, other_leader, propose};
 use super::{Screen, browse_live, shape};
 
-fn logs_agree(seen: &Seen) -> bool {
+fn logs_agree(seen: &PageState) -> bool {
     seen.log.windows(2).all(|pair| pair[0] == pair[1])
 }
 
 async fn attach(page: &Page, server: &Server) {
     let picture = |stage: &'static str| {
-        let name = format!("{}-live-{stage}", page.look.name());
+        let name = format!("{}-live-{stage}", page.screen.name());
         async move { page.screenshot(&name).await }
     };
     page.open(&server.live).await;
@@ -87,9 +87,9 @@ fn live_page_validates_and_remembers_token() {
         page.write("live-link", &format!("{address}&token=wrong")).await;
         page.screenshot("wide-dark-live-door").await;
         page.click("join").await;
-        let refused = page.until("the refusal", |seen| seen.notices.iter().any(|notice| notice.bad)).await;
-        assert_eq!(refused.notices.len(), 1, "{:?}", refused.notices);
-        assert!(refused.notices[0].text.contains("token"), "{:?}", refused.notices);
+        let rejected = page.until("the refusal", |seen| seen.notices.iter().any(|notice| notice.bad)).await;
+        assert_eq!(rejected.notices.len(), 1, "{:?}", rejected.notices);
+        assert!(rejected.notices[0].text.contains("token"), "{:?}", rejected.notices);
         page.screenshot("wide-dark-live-refused").await;
 
         page.write("live-link", &format!("live cluster  {}", server.live)).await;

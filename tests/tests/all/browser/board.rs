@@ -26,7 +26,7 @@ const NOT_PROVEN: &str = r#"
 "#;
 
 #[derive(Debug, Deserialize)]
-struct Seen {
+struct BoardState {
     node: String,
     says: String,
     groups: Vec<String>,
@@ -34,7 +34,7 @@ struct Seen {
     counts: Vec<String>,
 }
 
-async fn grids(page: &Page) -> Vec<Seen> {
+async fn grids(page: &Page) -> Vec<BoardState> {
     page.read(GRIDS).await
 }
 
@@ -46,9 +46,9 @@ async fn blocks(page: &Page) -> Vec<String> {
     .await
 }
 
-async fn tell(page: &Page, server: &Server) {
+async fn walk_through(page: &Page, server: &Server) {
     let picture = |stage: &'static str| {
-        let name = format!("{}-board-{stage}", page.look.name());
+        let name = format!("{}-board-{stage}", page.screen.name());
         async move {
             page.screenshot(&name).await;
             fits_sideways(page).await;
@@ -60,7 +60,7 @@ async fn tell(page: &Page, server: &Server) {
     assert_eq!(growing.len(), 4);
     assert!(growing.iter().any(|grid| grid.counts.iter().any(|count| count == "1/3" || count == "2/3")), "{growing:?}");
     picture("votes").await;
-    if !page.look.is_phone() {
+    if !page.screen.is_phone() {
         step_until(page, NOT_PROVEN).await;
         picture("told").await;
     }
@@ -85,7 +85,7 @@ async fn tell(page: &Page, server: &Server) {
     picture("votes-alone").await;
     page.click_on("[data-testid=grid-n3] [role=button]").await;
     page.wait_for("return document.querySelector('[data-testid=grid-n3] [aria-pressed=true]') !== null").await;
-    if page.look.is_phone() {
+    if page.screen.is_phone() {
         page.read::<Option<bool>>("document.querySelector('.panel.open .sheet-close')?.click(); return null").await;
     }
 
@@ -113,13 +113,13 @@ async fn deceive(page: &Page, server: &Server) {
     open_at(page, server, "pbft-silent-primary", 0.2).await;
     page.click_node("n3").await;
     page.click_on("[data-testid=deceive] summary").await;
-    page.screenshot(&format!("{}-board-tricks", page.look.name())).await;
+    page.screenshot(&format!("{}-board-tricks", page.screen.name())).await;
     page.click_on("[data-testid=lie-withhold]").await;
     page.wait_for("return document.querySelector('[data-testid=liar-n3]') !== null").await;
     assert_eq!(page.read::<Vec<String>>(masks).await, ["liar-n3"]);
     let name = named(page, "[data-node=n3]").await;
     assert!(name.contains("backup, lies"), "{name}");
-    page.screenshot(&format!("{}-board-liar", page.look.name())).await;
+    page.screenshot(&format!("{}-board-liar", page.screen.name())).await;
     page.click("undo").await;
     page.wait_for("return document.querySelector('.mask') === null").await;
 
@@ -133,7 +133,7 @@ async fn deceive(page: &Page, server: &Server) {
 /// The page shows the hybrid's current instance, its replicas' threat levels, and when they switched.
 async fn threaten(page: &Page, server: &Server) {
     let picture = |stage: &'static str| {
-        let name = format!("{}-hybrid-{stage}", page.look.name());
+        let name = format!("{}-hybrid-{stage}", page.screen.name());
         async move {
             page.screenshot(&name).await;
             fits_sideways(page).await;
@@ -157,14 +157,14 @@ async fn threaten(page: &Page, server: &Server) {
     page.click_node(&threatened).await;
     let why = text(page, "[data-testid=threat]").await;
     assert!(why.starts_with("high: 6 suspicious events on the link from n1"), "{why}");
-    page.screenshot(&format!("{}-hybrid-inspector", page.look.name())).await;
-    if page.look.is_phone() {
+    page.screenshot(&format!("{}-hybrid-inspector", page.screen.name())).await;
+    if page.screen.is_phone() {
         page.read::<Option<bool>>("document.querySelector('.panel.open .sheet-close')?.click(); return null").await;
     }
     go_to(page, 5.0).await;
     page.wait_for("return document.querySelector('[data-testid=mark-switch]') !== null").await;
-    let told = text(page, "[data-testid=mark-switch] title").await;
-    assert!(told.contains("switched to PBFT"), "{told}");
+    let description = text(page, "[data-testid=mark-switch] title").await;
+    assert!(description.contains("switched to PBFT"), "{description}");
     assert!(grids(page).await.iter().any(|grid| grid.says.starts_with("PBFT: view ")));
     picture("pbft").await;
 }
@@ -184,7 +184,7 @@ async fn convict(page: &Page, server: &Server) {
     let sealed =
         "return [...document.querySelectorAll('[data-testid^=\"convicted-\"]')].map(seal => seal.dataset.testid)";
     let picture = |stage: &'static str| {
-        let name = format!("{}-convicted-{stage}", page.look.name());
+        let name = format!("{}-convicted-{stage}", page.screen.name());
         async move {
             page.screenshot(&name).await;
             fits_sideways(page).await;
@@ -211,7 +211,7 @@ async fn convict(page: &Page, server: &Server) {
     let verdict = text(page, "[data-testid=verdict]").await;
     assert!(verdict.contains(sentence) && verdict.contains("known to ") && verdict.contains(" ms: "), "{verdict}");
     picture("inspector").await;
-    if page.look.is_phone() {
+    if page.screen.is_phone() {
         page.read::<Option<bool>>("document.querySelector('.panel.open .sheet-close')?.click(); return null").await;
     }
 
@@ -269,10 +269,10 @@ fn node_menu_makes_node_byzantine() {
 
 #[test]
 fn board_shows_quorums_and_block_chain() {
-    browse(Screen::WIDE, tell);
+    browse(Screen::WIDE, walk_through);
 }
 
 #[test]
 fn board_fits_phone_with_reduced_motion() {
-    browse(Screen::PHONE.light().still(), tell);
+    browse(Screen::PHONE.light().still(), walk_through);
 }

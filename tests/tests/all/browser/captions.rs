@@ -1,7 +1,7 @@
 //! Tests that notices and hints are accurate and do not cover the content.
 
 use fantoccini::key::Key;
-use quorumscope_lab::trace::face::MessageKind;
+use quorumscope_lab::trace::view_model::MessageKind;
 
 use super::cluster::{go_to, open_at, open_details, text};
 use super::page::Page;
@@ -33,7 +33,7 @@ async fn say_something(page: &Page) {
 
 async fn keep_off(page: &Page, server: &Server) {
     let picture = |name: &'static str| {
-        let name = format!("{}-caption-{name}", page.look.name());
+        let name = format!("{}-caption-{name}", page.screen.name());
         async move {
             page.screenshot(&name).await;
             fits_sideways(page).await;
@@ -170,8 +170,8 @@ fn future_message_is_shown_as_unsent() {
         let later =
             "return document.querySelector('[data-testid=not-on-its-way]').textContent.includes('will be sent at')";
         page.wait_for(later).await;
-        let said = text(page, "[data-testid=not-on-its-way]").await;
-        assert!(said.starts_with("Not sent yet: it will be sent at "), "{said}");
+        let displayed = text(page, "[data-testid=not-on-its-way]").await;
+        assert!(displayed.starts_with("Not sent yet: it will be sent at "), "{displayed}");
         assert_eq!(text(page, "[data-testid=why]").await, "", "what has not happened has no reason yet");
         page.screenshot("wide-dark-lanes-not-sent").await;
     });
@@ -209,8 +209,8 @@ fn membership_form_rejects_removing_all_voters() {
             page.choose(&format!("wanted-{node}"), "remove").await;
         }
         page.click("ask-change").await;
-        let refused = page.until("a refusal", |seen| seen.notices.iter().any(|notice| notice.bad)).await;
-        assert!(refused.notices[0].text.contains("would leave no voter"), "{:?}", refused.notices);
+        let rejected = page.until("a refusal", |seen| seen.notices.iter().any(|notice| notice.bad)).await;
+        assert!(rejected.notices[0].text.contains("would leave no voter"), "{:?}", rejected.notices);
         assert_eq!(
             page.read::<String>("return document.querySelector('[data-testid=wanted-n3]').value").await,
             "remove"
@@ -229,8 +229,8 @@ fn help_lists_fault_marks_and_message_kinds() {
         page.wait_for("return document.querySelector('[data-testid=mark-fault]') !== null").await;
         go_to(page, 1.6).await;
         page.wait_for("return document.querySelector('[data-testid=mark-lie]') !== null").await;
-        let told = text(page, "[data-testid=mark-lie] title").await;
-        assert!(told.contains("n1 is now Byzantine"), "{told}");
+        let description = text(page, "[data-testid=mark-lie] title").await;
+        assert!(description.contains("n1 is now Byzantine"), "{description}");
         page.screenshot("wide-light-lie-mark").await;
         page.press('?').await;
         page.until("the help", |seen| seen.help).await;
@@ -252,10 +252,10 @@ fn help_lists_fault_marks_and_message_kinds() {
 async fn in_full(page: &Page, server: &Server) {
     const VALUE: &str = "0123456789012345678901234567890123456789";
     page.open(&server.laboratory()).await;
-    page.choose("speed", super::story::TENTH).await;
+    page.choose("speed", super::analysis::TENTH).await;
     page.click("play").await;
     page.until("a leader", |seen| seen.leader().is_some()).await;
-    super::story::propose(page, "x", VALUE).await;
+    super::analysis::propose(page, "x", VALUE).await;
     page.until("it is committed", |seen| seen.committed(VALUE) >= 3).await;
     page.click("play").await;
     page.until("a pause", |seen| !seen.playing).await;
@@ -273,10 +273,10 @@ async fn in_full(page: &Page, server: &Server) {
     .await;
     let cut = "return [...document.querySelectorAll('.inspect .title, .clients b')].filter(line => line.scrollWidth > line.clientWidth + 1).length";
     assert_eq!(page.read::<usize>(cut).await, 0, "nothing of it is cut");
-    if page.look.is_phone() {
+    if page.screen.is_phone() {
         page.wait_for("return document.querySelector('.panel.inspect.open')?.getAnimations().length === 0").await;
     }
-    page.screenshot(&format!("{}-long-value", page.look.name())).await;
+    page.screenshot(&format!("{}-long-value", page.screen.name())).await;
     fits_sideways(page).await;
 }
 
@@ -298,7 +298,7 @@ async fn choose_victims(page: &Page, server: &Server) {
     page.wait_for("return document.querySelector('[data-testid=lie-menu]').parentElement.open").await;
     page.click_on("[data-victims=withhold] input[value=n3]").await;
     page.click_on("[data-victims=withhold] input[value=n4]").await;
-    page.screenshot(&format!("{}-victims", page.look.name())).await;
+    page.screenshot(&format!("{}-victims", page.screen.name())).await;
     fits_sideways(page).await;
     page.click("lie-withhold").await;
     page.wait_for("return document.querySelector('[data-testid=lies]') !== null").await;

@@ -4,10 +4,10 @@ use std::time::Instant;
 
 use fantoccini::key::Key;
 
-use super::page::{PATIENCE, Page};
+use super::page::{TIMEOUT, Page};
 use super::process::Server;
 use super::shape::fits_sideways;
-use super::story::on_panel;
+use super::analysis::on_panel;
 use super::{Screen, browse};
 
 /// Reads each node's membership role, in order.
@@ -40,7 +40,7 @@ pub async fn go_to(page: &Page, seconds: f64) {
     // which has not reached this time yet.
     let there = |seen: f64| (seen - seconds).abs() < 0.01;
     let begun = Instant::now();
-    while begun.elapsed() < PATIENCE {
+    while begun.elapsed() < TIMEOUT {
         while page.seen().await.end < seconds {
             let before = page.seen().await.end;
             // A step beyond the end requests more of the run.
@@ -86,9 +86,9 @@ pub async fn open_details(page: &Page, name: &str) {
 }
 
 /// A joint configuration is drawn with both halves, and the leader's inspector names them.
-async fn tell_of_members(page: &Page, server: &Server) {
+async fn check_members(page: &Page, server: &Server) {
     let picture = |stage: &'static str| {
-        let name = format!("{}-members-{stage}", page.look.name());
+        let name = format!("{}-members-{stage}", page.screen.name());
         async move { page.screenshot(&name).await }
     };
     open_at(page, server, "members", 1.4).await;
@@ -116,7 +116,7 @@ async fn tell_of_members(page: &Page, server: &Server) {
 
 #[test]
 fn joint_configuration_shows_old_and_new_voters() {
-    browse(Screen::WIDE, tell_of_members);
+    browse(Screen::WIDE, check_members);
 }
 
 #[test]
@@ -290,9 +290,9 @@ fn other_state_machine_accepts_text_commands() {
 }
 
 /// Shows a joint configuration and a snapshot in flight on a phone, on the stage and in the sheet.
-async fn tell_on_a_phone(page: &Page, server: &Server) {
+async fn check_on_phone(page: &Page, server: &Server) {
     let picture = |stage: &'static str| {
-        let name = format!("{}-{stage}", page.look.name());
+        let name = format!("{}-{stage}", page.screen.name());
         async move {
             page.screenshot(&name).await;
             fits_sideways(page).await;
@@ -312,5 +312,5 @@ async fn tell_on_a_phone(page: &Page, server: &Server) {
 
 #[test]
 fn membership_and_snapshots_are_shown_on_phone() {
-    browse(Screen::PHONE.light(), tell_on_a_phone);
+    browse(Screen::PHONE.light(), check_on_phone);
 }

@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use fantoccini::key::Key;
 
 use super::process::{Server, built_page};
-use super::story::other_leader;
+use super::analysis::other_leader;
 use super::{Screen, browse};
 
 #[test]

@@ -172,7 +172,7 @@ fn help_sheet_takes_focus() {
 fn shortcuts_work_after_leaving_form_controls() {
     browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
-        page.choose("speed", super::story::TENTH).await;
+        page.choose("speed", super::analysis::TENTH).await;
         page.press(' ').await;
         page.until("it plays", |seen| seen.playing).await;
         page.press(' ').await;

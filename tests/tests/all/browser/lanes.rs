@@ -10,7 +10,7 @@ use super::shape::fits_sideways;
 use super::{Screen, browse};
 
 /// Reads the diagram's lanes, message count, lost messages, steps and node events.
-const SEE: &str = r#"
+const READ_STATE: &str = r#"
     const all = (selector) => [...document.querySelectorAll(selector)];
     return {
         lanes: all('.lane-name .name').map(name => name.textContent),
@@ -23,7 +23,7 @@ const SEE: &str = r#"
 "#;
 
 #[derive(Debug, Deserialize)]
-struct Seen {
+struct LanesState {
     lanes: Vec<String>,
     flights: usize,
     lost: usize,
@@ -32,11 +32,11 @@ struct Seen {
     selected: String,
 }
 
-async fn see(page: &Page) -> Seen {
-    page.read(SEE).await
+async fn lanes_state(page: &Page) -> LanesState {
+    page.read(READ_STATE).await
 }
 
-async fn lanes_at(page: &Page, server: &Server, scenario: &str, seconds: f64) -> Seen {
+async fn lanes_at(page: &Page, server: &Server, scenario: &str, seconds: f64) -> LanesState {
     open_at(page, server, scenario, seconds).await;
     page.click("views-lanes").await;
     page.wait_for("return document.querySelector('[data-testid=lanes]') !== null").await;
@@ -44,12 +44,12 @@ async fn lanes_at(page: &Page, server: &Server, scenario: &str, seconds: f64) ->
         page.click("lanes-axis").await;
     }
     page.wait_for("return document.querySelector('.lanes .cursor') !== null").await;
-    see(page).await
+    lanes_state(page).await
 }
 
-async fn tell(page: &Page, server: &Server) {
+async fn walk_through(page: &Page, server: &Server) {
     let picture = |stage: &'static str| {
-        let name = format!("{}-lanes-{stage}", page.look.name());
+        let name = format!("{}-lanes-{stage}", page.screen.name());
         async move {
             page.screenshot(&name).await;
             fits_sideways(page).await;
@@ -67,17 +67,17 @@ async fn tell(page: &Page, server: &Server) {
     // A click on a line selects the message, and the inspector describes it.
     page.read::<()>("document.querySelector('.flight .reach').dispatchEvent(new MouseEvent('click', { bubbles: true })); return null").await;
     page.wait_for("return document.querySelector('.flight.selected') !== null").await;
-    let first = see(page).await.selected;
+    let first = lanes_state(page).await.selected;
     assert!(text(page, "[data-testid=lanes-told]").await == first && first.contains(" to "), "{first}");
     page.wait_for("return document.querySelector('[data-testid=why]') !== null").await;
 
     go_to(page, 1.02).await;
-    let crashed = see(page).await;
+    let crashed = lanes_state(page).await;
     assert!(crashed.states.iter().any(|state| state == "n1 down"), "{crashed:?}");
     picture("crash").await;
     go_to(page, 1.1).await;
     page.wait_for("return document.querySelectorAll('.flight.lost').length > 0").await;
-    assert!(see(page).await.lost > 0, "what is sent to a node that is down ends in a cross");
+    assert!(lanes_state(page).await.lost > 0, "what is sent to a node that is down ends in a cross");
 
     for (scenario, at, step, name) in [
         ("hybrid-under-attack", 0.56, "acknowledge", "hybrid"),
@@ -96,12 +96,12 @@ async fn tell(page: &Page, server: &Server) {
 
 #[test]
 fn lanes_show_events_for_every_protocol() {
-    browse(Screen::WIDE, tell);
+    browse(Screen::WIDE, walk_through);
 }
 
 #[test]
 fn lanes_fit_phone_with_reduced_motion() {
-    browse(Screen::PHONE.light().still(), tell);
+    browse(Screen::PHONE.light().still(), walk_through);
 }
 
 #[test]
@@ -115,14 +115,14 @@ fn lanes_support_keyboard_navigation_and_links() {
         super::keyboard::tab_to(page, "lanes").await;
         page.press(Key::Up.into()).await;
         page.wait_for("return document.querySelector('.flight.selected') !== null").await;
-        let first = see(page).await.selected;
+        let first = lanes_state(page).await.selected;
         page.press(Key::Up.into()).await;
         page.wait_for(&format!("return document.querySelector('.flight.selected title').textContent !== {first:?}"))
             .await;
         page.press(Key::Down.into()).await;
         page.wait_for(&format!("return document.querySelector('.flight.selected title').textContent === {first:?}"))
             .await;
-        let before = see(page).await.flights;
+        let before = lanes_state(page).await.flights;
         // Three steps reach the second request, at half a second.
         for _ in 0..3 {
             page.press('[').await;
@@ -138,7 +138,7 @@ fn lanes_support_keyboard_navigation_and_links() {
         let link = page.address().await;
         page.open(&link).await;
         page.wait_for("return document.querySelector('[data-testid=lanes]') !== null").await;
-        assert_eq!(see(page).await.flights, before);
+        assert_eq!(lanes_state(page).await.flights, before);
     });
 }
 

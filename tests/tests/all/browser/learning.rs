@@ -62,7 +62,7 @@ async fn lead_through(page: &Page, address: &str) {
         page.press(Key::PageDown.into()).await;
         on_page(page, "pbft-normal-case", number, "answered").await;
         assert!(page.read::<bool>(FITS).await, "the answer of page {number}");
-        page.screenshot(&format!("learning-{}-{number}", page.look.name())).await;
+        page.screenshot(&format!("learning-{}-{number}", page.screen.name())).await;
         page.press(Key::PageDown.into()).await;
     }
     on_page(page, "pbft-view-change", 0, "asked").await;

@@ -5,7 +5,7 @@ use fantoccini::key::Key;
 use super::cluster::{open_at, text};
 use super::page::Page;
 use super::process::Server;
-use super::room::sees_all;
+use super::viewport::assert_all_visible;
 use super::{Screen, browse};
 
 /// Finds texts too small to read from the last row, with their size. A projector shows 720 lines, so 20 pixels are
@@ -33,7 +33,7 @@ async fn is_large(page: &Page, what: &str) {
 }
 
 async fn lecture(page: &Page, server: &Server) {
-    let theme = if page.look.dark { "dark" } else { "light" };
+    let theme = if page.screen.dark { "dark" } else { "light" };
     open_at(page, server, "leader-lost", 0.8).await;
     page.press('l').await;
     page.wait_for("return document.querySelector('.app.lecture') !== null").await;
@@ -47,7 +47,7 @@ async fn lecture(page: &Page, server: &Server) {
         page.screenshot(&format!("lecture-{theme}-{view}")).await;
     }
     page.press('1').await;
-    sees_all(page, "the ring in a lecture").await;
+    assert_all_visible(page, "the ring in a lecture").await;
     page.press('i').await;
     page.wait_for("return document.querySelector('.panel.inspect.open') !== null").await;
     is_large(page, "the inspector").await;
@@ -87,8 +87,8 @@ fn presenter_jumps_between_marks_and_blanks_screen() {
         // Playback may arrive before the test first polls.
         let first =
             page.until("it stands at the first mark", |seen| !seen.playing && seen.seconds > begun.seconds).await;
-        let said = text(page, "[data-testid=hint]").await;
-        assert!(said.contains("candidate"), "what happened: {said}");
+        let displayed = text(page, "[data-testid=hint]").await;
+        assert!(displayed.contains("candidate"), "what happened: {displayed}");
         page.screenshot("lecture-first-mark").await;
 
         // A second press during playback jumps straight to the target.
@@ -133,7 +133,7 @@ fn link_carries_plain_text_note_and_lecture_mode() {
         assert!(text(page, "[data-testid=shared-note]").await.contains(NOTE));
         assert!(page.read::<bool>("return document.querySelector('.from-link img, .from-link b') === null").await);
         page.screenshot("lecture-note").await;
-        sees_all(page, "with a note").await;
+        assert_all_visible(page, "with a note").await;
         page.click("note-close").await;
         page.wait_for("return document.querySelector('[data-testid=shared-note]') === null").await;
     });

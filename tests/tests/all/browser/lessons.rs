@@ -21,15 +21,15 @@ async fn inspect(page: &Page, node: &str) {
 
 /// Closes the sheet that covers the stage on a phone.
 async fn back_to_the_stage(page: &Page) {
-    if page.look.is_phone() {
+    if page.screen.is_phone() {
         page.click_on(".panel.open .sheet-close").await;
         page.wait_for("return document.querySelectorAll('.panel.open').length === 0").await;
     }
 }
 
-async fn tell(page: &Page, server: &Server) {
+async fn walk_through(page: &Page, server: &Server) {
     let picture = |stage: &'static str| {
-        let name = format!("{}-lesson-{stage}", page.look.name());
+        let name = format!("{}-lesson-{stage}", page.screen.name());
         async move {
             page.screenshot(&name).await;
             fits_sideways(page).await;
@@ -86,12 +86,12 @@ async fn tell(page: &Page, server: &Server) {
 /// Covers edges, zones, preferred leaders and early responses.
 #[test]
 fn feature_scenarios_match_their_descriptions() {
-    browse(Screen::WIDE, tell);
+    browse(Screen::WIDE, walk_through);
 }
 
 #[test]
 fn feature_scenarios_match_descriptions_on_phone() {
-    browse(Screen::PHONE.light().still(), tell);
+    browse(Screen::PHONE.light().still(), walk_through);
 }
 
 #[test]

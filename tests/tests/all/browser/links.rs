@@ -4,8 +4,8 @@ use quorumscope_lab::scenario::share;
 use serde_json::json;
 
 use super::cluster::text;
-use super::page::{Page, Seen};
-use super::story::{TENTH, propose};
+use super::page::{Page, PageState};
+use super::analysis::{TENTH, propose};
 use super::{Screen, browse};
 
 /// Plays until a leader is elected, submits a request, crashes the leader, and pauses shortly afterwards.
@@ -146,7 +146,7 @@ fn pending_run_shows_progress_without_verdict() {
 }
 
 /// Whether `address` opens at the position of `seen`.
-fn names(address: &str, seen: &Seen) -> bool {
+fn names(address: &str, seen: &PageState) -> bool {
     let Ok(link) = share::decode(address) else { return false };
     let time = link.cursor.0 as f64 / 1_000_000.0;
     (time - seen.seconds).abs() < 0.001
@@ -154,7 +154,7 @@ fn names(address: &str, seen: &Seen) -> bool {
 }
 
 /// The record at the cursor. The total depends on how far the run has been computed.
-fn record(seen: &Seen) -> Option<&str> {
+fn record(seen: &PageState) -> Option<&str> {
     seen.position.split(" of ").next()
 }
 

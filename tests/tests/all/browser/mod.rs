@@ -9,7 +9,7 @@
 //!
 //! A test runs at most once per screen size. The phone uses the other theme.
 //!
-//! Only Chromium is covered. Start reading at `story`, which tests a first visit.
+//! Only Chromium is covered. Start reading at `analysis`, which tests a first visit.
 
 mod access;
 mod attached;
@@ -28,13 +28,13 @@ mod page;
 mod pair;
 mod paxos;
 mod process;
-mod room;
+mod viewport;
 mod shape;
 mod start;
-mod story;
+mod analysis;
 mod traces;
 mod voters;
-mod why;
+mod explanations;
 
 use std::future::Future;
 use std::panic::{AssertUnwindSafe, resume_unwind};
@@ -90,21 +90,21 @@ impl Screen {
 }
 
 /// Runs a test in its own browser. At most one other runs concurrently.
-fn browse(look: Screen, test: impl AsyncFnOnce(&Page, &Server)) {
-    run(look, Server::start, test);
+fn browse(screen: Screen, test: impl AsyncFnOnce(&Page, &Server)) {
+    run(screen, Server::start, test);
 }
 
 /// Runs a test in its own browser, with three native nodes behind the page.
-fn browse_live(look: Screen, test: impl AsyncFnOnce(&Page, &Server)) {
-    run(look, Server::cluster, test);
+fn browse_live(screen: Screen, test: impl AsyncFnOnce(&Page, &Server)) {
+    run(screen, Server::cluster, test);
 }
 
-fn run(look: Screen, serve: fn() -> Server, test: impl AsyncFnOnce(&Page, &Server)) {
+fn run(screen: Screen, serve: fn() -> Server, test: impl AsyncFnOnce(&Page, &Server)) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime starts");
     runtime.block_on(async {
         let _turn = TURNS.acquire().await.expect("the semaphore is never closed");
         let server = serve();
-        let page = Page::start(look).await;
+        let page = Page::start(screen).await;
         let outcome = guarded(async {
             page.prepare().await;
             test(&page, &server).await;
@@ -112,7 +112,7 @@ fn run(look: Screen, serve: fn() -> Server, test: impl AsyncFnOnce(&Page, &Serve
         })
         .await;
         let complaints = match &outcome {
-            Ok(()) => page.complaints().await,
+            Ok(()) => page.console_errors().await,
             Err(_) => {
                 let name = std::thread::current().name().unwrap_or("test").replace("::", "-");
                 guarded(page.screenshot(&format!("failed-{name}"))).await.unwrap_or_default();

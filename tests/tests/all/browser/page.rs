@@ -23,13 +23,13 @@ use super::Screen;
 use super::process::{Driver, target};
 
 /// The timeout of each wait.
-pub const PATIENCE: Duration = Duration::from_secs(25);
+pub const TIMEOUT: Duration = Duration::from_secs(25);
 
 /// The polling interval.
-pub const GLANCE: Duration = Duration::from_millis(40);
+pub const POLL_INTERVAL: Duration = Duration::from_millis(40);
 
 /// Reads the displayed cluster state and time.
-const SEE: &str = r#"
+const READ_STATE: &str = r#"
     const all = (selector) => [...document.querySelectorAll(selector)];
     const text = (id) => document.querySelector(`[data-testid="${id}"]`)?.textContent ?? "";
     const slider = document.querySelector('[data-testid="timeline"]');
@@ -53,8 +53,8 @@ const SEE: &str = r#"
 
 /// A snapshot of the displayed state.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
-pub struct Seen {
-    pub nodes: Vec<Node>,
+pub struct PageState {
+    pub nodes: Vec<ShownNode>,
     /// One row per node, one string per entry.
     pub log: Vec<Vec<String>>,
     pub operations: Vec<String>,
@@ -74,7 +74,7 @@ pub struct Seen {
 
 /// A node on the stage.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
-pub struct Node {
+pub struct ShownNode {
     pub id: String,
     pub role: String,
     pub term: u64,
@@ -88,20 +88,20 @@ pub struct Notice {
     pub bad: bool,
 }
 
-impl Seen {
+impl PageState {
     /// The live leader of the highest term.
-    pub fn leader(&self) -> Option<&Node> {
-        let leads = |node: &&Node| node.role == "leader" && node.status == "up";
+    pub fn leader(&self) -> Option<&ShownNode> {
+        let leads = |node: &&ShownNode| node.role == "leader" && node.status == "up";
         self.nodes.iter().filter(leads).max_by_key(|node| node.term)
     }
 
     /// The node of this name.
-    pub fn node(&self, id: &str) -> &Node {
+    pub fn node(&self, id: &str) -> &ShownNode {
         self.nodes.iter().find(|node| node.id == id).unwrap_or_else(|| panic!("{id} is not shown: {self:?}"))
     }
 
     /// The state that depends only on the run's time. Excludes focus, theme and transient elements.
-    pub fn moment(&self) -> (&[Node], &[Vec<String>], &[String], &str) {
+    pub fn moment(&self) -> (&[ShownNode], &[Vec<String>], &[String], &str) {
         (&self.nodes, &self.log, &self.operations, &self.time)
     }
 
@@ -114,14 +114,14 @@ impl Seen {
 
 /// A browser session that shows the page.
 pub struct Page {
-    pub look: Screen,
+    pub screen: Screen,
     client: Client,
     _driver: Arc<Driver>,
 }
 
 impl Page {
     /// Starts a browser with a fresh profile.
-    pub async fn start(look: Screen) -> Self {
+    pub async fn start(screen: Screen) -> Self {
         let arguments = [
             "--headless",
             "--no-sandbox",
@@ -140,7 +140,7 @@ impl Page {
         // wrapper script: the driver would kill the script and leave the browser running.
         let folders = std::env::var_os("PATH").unwrap_or_default();
         let mut shells =
-            std::env::split_paths(&folders).map(|folder| folder.join("../lib/chromium/chromium-headless-shell"));
+            std::env::split_paths(&folders).map(|dir| dir.join("../lib/chromium/chromium-headless-shell"));
         if let Some(shell) = shells.find(|shell| shell.is_file()) {
             capabilities["goog:chromeOptions"]["binary"] = json!(shell);
         }
@@ -151,17 +151,17 @@ impl Page {
             .connect(&driver.url)
             .await
             .expect("chromedriver starts a Chromium");
-        Self { look, client, _driver: driver }
+        Self { screen, client, _driver: driver }
     }
 
     /// Applies the window size and the system preferences.
     pub async fn prepare(&self) {
-        let (width, height) = self.look.size;
+        let (width, height) = self.screen.size;
         let metrics =
-            json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": self.look.is_phone() });
+            json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": self.screen.is_phone() });
         self.devtools("Emulation.setDeviceMetricsOverride", metrics).await;
-        let motion = if self.look.still { "reduce" } else { "no-preference" };
-        let theme = if self.look.dark { "dark" } else { "light" };
+        let motion = if self.screen.still { "reduce" } else { "no-preference" };
+        let theme = if self.screen.dark { "dark" } else { "light" };
         let features = json!([
             { "name": "prefers-color-scheme", "value": theme },
             { "name": "prefers-reduced-motion", "value": motion },
@@ -210,14 +210,14 @@ impl Page {
     pub async fn until_address(&self, what: &str, holds: impl Fn(&str) -> bool) {
         let begun = Instant::now();
         while !holds(&self.address().await) {
-            assert!(begun.elapsed() < PATIENCE, "{what}: not so within {PATIENCE:?}");
-            tokio::time::sleep(GLANCE).await;
+            assert!(begun.elapsed() < TIMEOUT, "{what}: not so within {TIMEOUT:?}");
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Reads the displayed state. No glossary mark may show its brackets, in a text or in an attribute.
-    pub async fn seen(&self) -> Seen {
-        let seen: Seen = self.read(SEE).await;
+    pub async fn seen(&self) -> PageState {
+        let seen: PageState = self.read(READ_STATE).await;
         assert_eq!(seen.leak, None, "a glossary mark is shown");
         seen
     }
@@ -229,15 +229,15 @@ impl Page {
     }
 
     /// Polls until the displayed state meets a condition.
-    pub async fn until(&self, what: &str, holds: impl Fn(&Seen) -> bool) -> Seen {
+    pub async fn until(&self, what: &str, holds: impl Fn(&PageState) -> bool) -> PageState {
         let begun = Instant::now();
         loop {
             let seen = self.seen().await;
             if holds(&seen) {
                 return seen;
             }
-            assert!(begun.elapsed() < PATIENCE, "{what}: not seen within {PATIENCE:?}, but {seen:#?}");
-            tokio::time::sleep(GLANCE).await;
+            assert!(begun.elapsed() < TIMEOUT, "{what}: not seen within {TIMEOUT:?}, but {seen:#?}");
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -245,8 +245,8 @@ impl Page {
     pub async fn wait_for(&self, script: &str) {
         let begun = Instant::now();
         while !self.read::<bool>(script).await {
-            assert!(begun.elapsed() < PATIENCE, "not so within {PATIENCE:?}: {script}");
-            tokio::time::sleep(GLANCE).await;
+            assert!(begun.elapsed() < TIMEOUT, "not so within {TIMEOUT:?}: {script}");
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -255,7 +255,7 @@ impl Page {
         let selector = format!("[data-testid=\"{name}\"]");
         // The panels of a live cluster change their height all the time, so a pointer can miss. A key cannot.
         if self.read("return document.querySelector('[data-testid=live]:not(.gone)') !== null").await {
-            return self.patiently(&selector, async |element| element.send_keys(&Key::Enter).await).await;
+            return self.with_retry(&selector, async |element| element.send_keys(&Key::Enter).await).await;
         }
         self.click_on(&selector).await;
     }
@@ -277,11 +277,11 @@ impl Page {
 
     /// Clicks the first element that matches the selector, as soon as nothing covers it.
     pub async fn click_on(&self, selector: &str) {
-        self.patiently(selector, async |element| element.click().await).await;
+        self.with_retry(selector, async |element| element.click().await).await;
     }
 
     /// Acts on the first element that matches the selector. Retries while it is moving, covered or missing.
-    async fn patiently(&self, selector: &str, act: impl AsyncFn(Element) -> Result<(), CmdError>) {
+    async fn with_retry(&self, selector: &str, act: impl AsyncFn(Element) -> Result<(), CmdError>) {
         let begun = Instant::now();
         loop {
             let done = match self.client.find(Locator::Css(selector)).await {
@@ -289,8 +289,8 @@ impl Page {
                 Err(error) => Err(error),
             };
             let Err(error) = done else { return };
-            assert!(begun.elapsed() < PATIENCE, "{selector} cannot be used: {error}");
-            tokio::time::sleep(GLANCE).await;
+            assert!(begun.elapsed() < TIMEOUT, "{selector} cannot be used: {error}");
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -364,7 +364,7 @@ impl Page {
     /// Replaces the text of a field.
     pub async fn write(&self, name: &str, text: &str) {
         let selector = format!("[data-testid=\"{name}\"]");
-        self.patiently(&selector, async |field| {
+        self.with_retry(&selector, async |field| {
             field.clear().await?;
             field.send_keys(text).await
         })
@@ -376,14 +376,14 @@ impl Page {
         if !self.seen().await.playing {
             self.wait_for("return document.getAnimations().length === 0").await;
         }
-        let folder = target().join("screenshots");
-        std::fs::create_dir_all(&folder).unwrap();
+        let dir = target().join("screenshots");
+        std::fs::create_dir_all(&dir).unwrap();
         let picture = self.client.screenshot().await.unwrap();
-        std::fs::write(folder.join(format!("{name}.png")), picture).unwrap();
+        std::fs::write(dir.join(format!("{name}.png")), picture).unwrap();
     }
 
     /// Errors and warnings on the console since the last call.
-    pub async fn complaints(&self) -> Vec<String> {
+    pub async fn console_errors(&self) -> Vec<String> {
         let entries = self.driver("se/log", json!({ "type": "browser" })).await;
         let entries = entries.as_array().cloned().unwrap_or_default();
         let bad = |entry: &Value| matches!(entry["level"].as_str(), Some("SEVERE" | "WARNING"));

@@ -18,7 +18,7 @@ async fn recover(page: &Page, server: &Server) {
     assert_eq!(page.read::<String>(STATE).await, "chosen, not yet learned");
     assert_eq!(last_cell(page, "n2").await, "x=1 @1.n1");
     assert_eq!(last_cell(page, "n5").await, "");
-    page.screenshot(&format!("{}-paxos-chosen", page.look.name())).await;
+    page.screenshot(&format!("{}-paxos-chosen", page.screen.name())).await;
     fits_sideways(page).await;
 
     go_to(page, 0.3).await;

@@ -13,12 +13,12 @@ use std::time::Duration;
 use crate::native::binary;
 
 /// The timeout for a process's expected output.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A child process that is killed on drop.
-struct Owned(Child);
+struct OwnedProcess(Child);
 
-impl Owned {
+impl OwnedProcess {
     fn start(command: &mut Command) -> (Self, ChildStdout) {
         let started = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::inherit()).spawn();
         let mut child = started.unwrap_or_else(|error| panic!("cannot start {:?}: {error}", command.get_program()));
@@ -27,7 +27,7 @@ impl Owned {
     }
 }
 
-impl Drop for Owned {
+impl Drop for OwnedProcess {
     fn drop(&mut self) {
         // The process may have exited already.
         let _ = self.0.kill();
@@ -53,7 +53,7 @@ impl Lines {
     /// Returns the rest of the first line that contains this text.
     fn after(&self, text: &str) -> String {
         loop {
-            match self.0.recv_timeout(PATIENCE) {
+            match self.0.recv_timeout(TIMEOUT) {
                 Ok(line) => {
                     if let Some((_, rest)) = line.split_once(text) {
                         return rest.trim().to_owned();
@@ -69,7 +69,7 @@ impl Lines {
 pub struct Driver {
     /// The driver's listening address.
     pub url: String,
-    _process: Owned,
+    _process: OwnedProcess,
 }
 
 /// The running driver, if any test holds one.
@@ -82,7 +82,7 @@ impl Driver {
         if let Some(driver) = running.upgrade() {
             return driver;
         }
-        let (process, output) = Owned::start(Command::new("chromedriver").arg("--port=0"));
+        let (process, output) = OwnedProcess::start(Command::new("chromedriver").arg("--port=0"));
         let port = Lines::of(output).after("started successfully on port ");
         let driver =
             Arc::new(Self { url: format!("http://127.0.0.1:{}", port.trim_end_matches('.')), _process: process });
@@ -97,7 +97,7 @@ pub struct Server {
     pub page: String,
     /// The address that attaches to the native nodes.
     pub live: String,
-    _process: Owned,
+    _process: OwnedProcess,
 }
 
 impl Server {
@@ -118,7 +118,7 @@ impl Server {
 
     fn with_nodes(nodes: &str) -> Self {
         let page = built_page();
-        let (process, output) = Owned::start(
+        let (process, output) = OwnedProcess::start(
             Command::new(binary()).args(["serve", "--listen", "127.0.0.1:0", "--nodes", nodes, "--web-dir"]).arg(page),
         );
         let lines = Lines::of(output);
@@ -137,8 +137,8 @@ pub fn target() -> PathBuf {
 
 /// The directory to serve.
 pub fn built_page() -> PathBuf {
-    let folder = std::env::var_os("QUORUMSCOPE_PAGE").map_or_else(|| workspace().join("dist"), PathBuf::from);
-    let index = folder.join("index.html");
-    assert!(index.is_file(), "there is no page in {}: build it with `cargo xtask page`", folder.display());
-    folder
+    let dir = std::env::var_os("QUORUMSCOPE_PAGE").map_or_else(|| workspace().join("dist"), PathBuf::from);
+    let index = dir.join("index.html");
+    assert!(index.is_file(), "there is no page in {}: build it with `cargo xtask page`", dir.display());
+    dir
 }

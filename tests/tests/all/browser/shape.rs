@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 
 use super::page::Page;
-use super::story::TENTH;
+use super::analysis::TENTH;
 use super::{Screen, browse};
 
 /// Finds the elements that overflow their box.
@@ -36,7 +36,7 @@ struct Overflow {
 /// The page fits its window and nothing scrolls horizontally. A panel may scroll vertically.
 pub async fn fits_sideways(page: &Page) -> Vec<String> {
     let window: (u32, u32) = page.read("return [innerWidth, innerHeight]").await;
-    assert_eq!(window, page.look.size, "the window has the wanted size");
+    assert_eq!(window, page.screen.size, "the window has the wanted size");
     scrolls_nowhere(page).await
 }
 
@@ -52,7 +52,7 @@ pub async fn scrolls_nowhere(page: &Page) -> Vec<String> {
 /// On a wide window, nothing scrolls at the start of a visit.
 pub async fn fits(page: &Page) {
     let down = fits_sideways(page).await;
-    assert!(page.look.is_phone() || down.is_empty(), "these scroll: {down:?}");
+    assert!(page.screen.is_phone() || down.is_empty(), "these scroll: {down:?}");
 }
 
 #[test]
@@ -139,7 +139,7 @@ fn partition_tool_splits_selected_nodes_and_heals() {
         page.screenshot("wide-dark-partition-choosing").await;
         page.click("split").await;
         page.click("play").await;
-        super::story::other_leader(page, &leader).await;
+        super::analysis::other_leader(page, &leader).await;
         page.click("play").await;
         page.until("a pause", |seen| !seen.playing).await;
         page.screenshot("wide-dark-partition").await;

@@ -16,9 +16,9 @@ fn wasm_load_failure_shows_themed_error() {
         page.devtools("Network.setBlockedURLs", json!({ "urls": ["*.wasm"] })).await;
         page.visit(&server.page).await;
         page.wait_for(SAID).await;
-        let said = text(page, "#not-there").await;
-        assert!(said.contains("has not started") && said.contains("Error: "), "{said}");
-        assert!(said.contains("reload the page") && said.contains("WebAssembly"), "{said}");
+        let displayed = text(page, "#not-there").await;
+        assert!(displayed.contains("has not started") && displayed.contains("Error: "), "{displayed}");
+        assert!(displayed.contains("reload the page") && displayed.contains("WebAssembly"), "{displayed}");
         // The background must not be dark before the program chooses the theme.
         assert_eq!(page.seen().await.theme, "light");
         let ground: String = page.read("return getComputedStyle(document.body).backgroundColor").await;

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::cluster::open_at;
-use super::page::{GLANCE, Notice, PATIENCE, Page};
+use super::page::{POLL_INTERVAL, Notice, TIMEOUT, Page};
 use super::process::target;
 use super::{Screen, browse, browse_live};
 
@@ -20,24 +20,24 @@ async fn drop_file(page: &Page, name: &str, content: &str) {
 
 /// Saves the displayed run, and reads the file as the command line does.
 async fn save(page: &Page, name: &str) -> String {
-    let folder = target().join(format!("tmp/downloads-{}-{name}", std::process::id()));
-    std::fs::create_dir_all(&folder).unwrap();
-    let allow = json!({ "behavior": "allow", "downloadPath": folder });
+    let dir = target().join(format!("tmp/downloads-{}-{name}", std::process::id()));
+    std::fs::create_dir_all(&dir).unwrap();
+    let allow = json!({ "behavior": "allow", "downloadPath": dir });
     page.devtools("Browser.setDownloadBehavior", allow).await;
     page.click("share").await;
     page.click("save-trace").await;
     let ended = |notice: &Notice| notice.bad || notice.text.contains(name);
     let seen = page.until("it is saved", |seen| seen.notices.iter().any(ended)).await;
     assert!(seen.notices.iter().all(|notice| !notice.bad), "{:?}", seen.notices);
-    let file = folder.join(name);
+    let file = dir.join(name);
     let arrives = async {
         while !file.is_file() {
-            tokio::time::sleep(GLANCE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
-    tokio::time::timeout(PATIENCE, arrives).await.expect("the browser writes the file");
+    tokio::time::timeout(TIMEOUT, arrives).await.expect("the browser writes the file");
     let trace = std::fs::read_to_string(&file).unwrap();
-    std::fs::remove_dir_all(&folder).unwrap();
+    std::fs::remove_dir_all(&dir).unwrap();
     quorumscope_lab::trace::file::read(&trace).expect("the command line reads it too");
     trace
 }
@@ -60,8 +60,8 @@ fn saved_trace_reopens_and_reruns() {
 
         page.open(&server.laboratory()).await;
         drop_file(page, "broken.qs-trace", &trace.replacen("\"at\"", "\"when\"", 1)).await;
-        let refused = page.until("it is refused", |seen| seen.notices.iter().any(|notice| notice.bad)).await;
-        assert!(refused.notices[0].text.starts_with("broken.qs-trace, line 2: "), "{:?}", refused.notices);
+        let rejected = page.until("it is refused", |seen| seen.notices.iter().any(|notice| notice.bad)).await;
+        assert!(rejected.notices[0].text.starts_with("broken.qs-trace, line 2: "), "{:?}", rejected.notices);
 
         drop_file(page, "yesterday.qs-trace", &trace).await;
         shows(page, "yesterday.qs-trace").await;
@@ -126,13 +126,13 @@ fn trace_module_load_retries_and_latest_request_wins() {
             page.devtools("Network.setBlockedURLs", json!({ "urls": [missing] })).await;
             page.click("share").await;
             page.click("save-trace").await;
-            let said = |text: &str| text.contains("could not be loaded") && text.contains("try again");
-            page.until("it says so", |seen| seen.notices.iter().any(|notice| notice.bad && said(&notice.text))).await;
+            let displayed = |text: &str| text.contains("could not be loaded") && text.contains("try again");
+            page.until("it says so", |seen| seen.notices.iter().any(|notice| notice.bad && displayed(&notice.text))).await;
             page.click("notice-close").await;
         }
         page.devtools("Network.setBlockedURLs", json!({ "urls": [] })).await;
         // The browser has logged the error too, so drain the console.
-        page.complaints().await;
+        page.console_errors().await;
         let trace = save(page, "leader-election.qs-trace").await;
 
         // Simulate a file that loads slowly, as a large one does.

@@ -7,20 +7,20 @@ use super::keyboard::tab_to;
 use super::page::Page;
 use super::process::Server;
 use super::shape::fits_sideways;
-use super::story::on_panel;
+use super::analysis::on_panel;
 use super::{Screen, browse};
 
 async fn close_sheet(page: &Page) {
-    if page.look.is_phone() {
+    if page.screen.is_phone() {
         page.read::<Option<bool>>("document.querySelector('.panel.open .sheet-close')?.click(); return null").await;
         page.wait_for("return document.querySelector('.panel.inspect').getAnimations().length === 0").await;
     }
 }
 
 /// The ring, lanes, board, inspector and timeline show the voters before, during and after a membership change.
-async fn tell(page: &Page, server: &Server, protocol: &'static str) {
+async fn walk_through(page: &Page, server: &Server, protocol: &'static str) {
     let picture = |stage: &'static str| {
-        let name = format!("{}-voters-{protocol}-{stage}", page.look.name());
+        let name = format!("{}-voters-{protocol}-{stage}", page.screen.name());
         async move {
             page.screenshot(&name).await;
             fits_sideways(page).await;
@@ -74,28 +74,28 @@ async fn tell(page: &Page, server: &Server, protocol: &'static str) {
 
 #[test]
 fn all_views_show_pbft_membership_change() {
-    browse(Screen::WIDE, async |page, server| tell(page, server, "pbft").await);
+    browse(Screen::WIDE, async |page, server| walk_through(page, server, "pbft").await);
 }
 
 #[test]
 fn all_views_show_hotstuff_membership_change() {
-    browse(Screen::WIDE.light(), async |page, server| tell(page, server, "hotstuff").await);
+    browse(Screen::WIDE.light(), async |page, server| walk_through(page, server, "hotstuff").await);
 }
 
 #[test]
 fn phone_shows_membership_change() {
-    browse(Screen::PHONE, async |page, server| tell(page, server, "pbft").await);
+    browse(Screen::PHONE, async |page, server| walk_through(page, server, "pbft").await);
 }
 
 #[test]
 fn phone_shows_membership_change_in_light_theme() {
-    browse(Screen::PHONE.light(), async |page, server| tell(page, server, "hotstuff").await);
+    browse(Screen::PHONE.light(), async |page, server| walk_through(page, server, "hotstuff").await);
 }
 
 /// The hybrid defers a membership change under threat, and reports that. Each view then shows it as in other protocols.
-async fn tell_of_the_hybrid(page: &Page, server: &Server) {
+async fn check_hybrid(page: &Page, server: &Server) {
     let picture = |stage: &'static str| {
-        let name = format!("{}-voters-hybrid-{stage}", page.look.name());
+        let name = format!("{}-voters-hybrid-{stage}", page.screen.name());
         async move {
             page.screenshot(&name).await;
             fits_sideways(page).await;
@@ -105,8 +105,8 @@ async fn tell_of_the_hybrid(page: &Page, server: &Server) {
     assert_eq!(parts(page).await, ["voter", "voter", "voter", "voter", "spare"]);
     assert!(named(page, "[data-node=n5]").await.starts_with("n5, standby, no vote"));
     page.click_node("n2").await;
-    let told = text(page, ".inspect .lines").await;
-    assert!(told.contains("a membership change waits for two-round mode"), "{told}");
+    let description = text(page, ".inspect .lines").await;
+    assert!(description.contains("a membership change waits for two-round mode"), "{description}");
     picture("1-waits").await;
     close_sheet(page).await;
 
@@ -120,7 +120,7 @@ async fn tell_of_the_hybrid(page: &Page, server: &Server) {
     let flag = text(page, "[data-testid=mark-epoch] title").await;
     assert!(flag.contains("begins epoch 1 with voters n2, n3, n4, n5; up to 1 may be faulty"), "{flag}");
     let band = text(page, ".strip svg").await;
-    assert!(page.look.is_phone() || band.contains("epoch 1, term "), "{band}");
+    assert!(page.screen.is_phone() || band.contains("epoch 1, term "), "{band}");
     picture("2-after").await;
     page.click_node("n5").await;
     let values = text(page, ".upper .values").await;
@@ -148,12 +148,12 @@ async fn tell_of_the_hybrid(page: &Page, server: &Server) {
 
 #[test]
 fn all_views_show_hybrid_membership_change() {
-    browse(Screen::WIDE, tell_of_the_hybrid);
+    browse(Screen::WIDE, check_hybrid);
 }
 
 #[test]
 fn phone_shows_hybrid_membership_change() {
-    browse(Screen::PHONE.light(), tell_of_the_hybrid);
+    browse(Screen::PHONE.light(), check_hybrid);
 }
 
 /// In a custom run, the operator adds and removes voters with the mouse.
@@ -162,7 +162,7 @@ async fn change(page: &Page, server: &Server, protocol: &'static str) {
     open_details(page, "own-run").await;
     page.choose("own-protocol", protocol).await;
     page.wait_for("return document.querySelector('[data-testid=own-profile]') === null").await;
-    let look = page.look.name();
+    let look = page.screen.name();
     page.screenshot(&format!("{look}-own-{protocol}")).await;
     page.click("own-start").await;
     page.until("five nodes of another run", |seen| seen.nodes.len() == 5).await;
@@ -233,10 +233,10 @@ fn keyboard_adds_voter_and_makes_node_byzantine() {
         page.press(Key::Enter.into()).await;
         page.wait_for("return document.querySelector('[data-testid=deceive][open]') !== null").await;
         tab_to(page, "lie-silent").await;
-        let told: String = page
+        let description: String = page
             .read("return document.getElementById(document.activeElement.getAttribute('aria-describedby')).textContent")
             .await;
-        assert_eq!(told, "it sends no messages");
+        assert_eq!(description, "it sends no messages");
         page.press(Key::Enter.into()).await;
         page.wait_for("return document.querySelector('[data-testid=liar-n2]') !== null").await;
         page.wait_for(
@@ -271,9 +271,9 @@ fn inspector_shows_attack_and_start_time() {
 }
 
 /// With more Byzantine nodes than PBFT tolerates, two honest replicas differ at one index, and every view shows it.
-async fn part_ways(page: &Page, server: &Server) {
+async fn diverge(page: &Page, server: &Server) {
     let picture = |stage: &'static str| {
-        let name = format!("{}-two-liars-{stage}", page.look.name());
+        let name = format!("{}-two-liars-{stage}", page.screen.name());
         async move {
             page.screenshot(&name).await;
             fits_sideways(page).await;
@@ -297,7 +297,7 @@ async fn part_ways(page: &Page, server: &Server) {
 
 #[test]
 fn agreement_violation_shows_conflicting_values() {
-    browse(Screen::WIDE, part_ways);
+    browse(Screen::WIDE, diverge);
 }
 
 #[test]
@@ -357,8 +357,8 @@ fn replica_in_stale_view_is_not_leader() {
 fn expectations_render_as_sentences() {
     browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "pbft-members", 5.0).await;
-        let told = text(page, "[data-testid=checks]").await;
-        assert!(told.contains("At 1900 ms: according to n1, n2, n3, the voters are n1, n2, n3, n4."), "{told}");
-        assert!(!told.contains('{') && !told.contains('['), "{told}");
+        let description = text(page, "[data-testid=checks]").await;
+        assert!(description.contains("At 1900 ms: according to n1, n2, n3, the voters are n1, n2, n3, n4."), "{description}");
+        assert!(!description.contains('{') && !description.contains('['), "{description}");
     });
 }

@@ -6,11 +6,11 @@ use quorumscope_core::types::{MonoTime, NodeId, RecordId, Time};
 use quorumscope_core::wire::{Frame, Records, Role};
 use quorumscope_node::Daemon;
 use quorumscope_node::config::NodeConfig;
-use quorumscope_node::keys::{self, Plan};
+use quorumscope_node::keys::{self, ClusterPlan};
 use tokio::net::TcpListener;
 use tokio_tungstenite::tungstenite::Message;
 
-use super::harness::{Hub, Watcher, Wire, tokens, within};
+use super::harness::{TestRelay, Watcher, TestConnection, tokens, within};
 
 const N1: NodeId = NodeId(1);
 
@@ -20,7 +20,7 @@ const TEN_MINUTES: Time = Time(600_000_000);
 /// The configuration of n1 in a new cluster of three.
 fn first_node(directory: &std::path::Path) -> NodeConfig {
     // Below the ephemeral ports of Linux and macOS, and used by no other test.
-    let files = keys::generate(directory, &Plan { port: 11_600, ..Plan::default() }).unwrap();
+    let files = keys::generate(directory, &ClusterPlan { port: 11_600, ..ClusterPlan::default() }).unwrap();
     NodeConfig::load_with(&files[0], []).unwrap()
 }
 
@@ -66,8 +66,8 @@ async fn relay_replaces_implausible_record_times() {
     let mut cluster = Daemon::describe(&first_node(directory.path()));
     let uptime = Time(3_600_000_000);
     cluster.epoch_unix_us -= uptime.0;
-    let hub = Hub::watching(Some(cluster)).await;
-    let mut node = Wire::join(&hub.peer(), Role::Node(N1), &tokens().node).await;
+    let hub = TestRelay::watching(Some(cluster)).await;
+    let mut node = TestConnection::join(&hub.peer(), Role::Node(N1), &tokens().node).await;
     let mut watcher = Watcher::observer(&hub).await;
 
     let record = |(sequence, at)| {
@@ -90,14 +90,14 @@ async fn relay_replaces_implausible_record_times() {
 async fn relay_keeps_record_times_until_epoch_is_known() {
     let directory = tempfile::tempdir().unwrap();
     let cluster = Daemon::describe(&first_node(directory.path()));
-    let hub = Hub::watching(None).await;
-    let mut node = Wire::join(&hub.peer(), Role::Node(N1), &tokens().node).await;
+    let hub = TestRelay::watching(None).await;
+    let mut node = TestConnection::join(&hub.peer(), Role::Node(N1), &tokens().node).await;
     let mut watcher = Watcher::observer(&hub).await;
 
     let (id, at) = (RecordId { origin: N1, sequence: 1 }, Time(1_000));
     let record = Record { id, cause: None, at, node: Some(N1), mono: MonoTime(0), body: Body::DeadlineReached };
     node.send(&Frame::Records(Records { round: None, at, records: vec![record] })).await;
-    let mut host = Wire::join(&hub.peer(), Role::Host, &tokens().host).await;
+    let mut host = TestConnection::join(&hub.peer(), Role::Host, &tokens().host).await;
     host.send(&Frame::Cluster(cluster)).await;
     watcher.until_record("the record", |record| record.id == id).await;
 

@@ -3,27 +3,27 @@
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::record::{Body, Command};
 use quorumscope_core::types::{NodeId, TimeDelta};
-use quorumscope_core::wire::Code;
-use quorumscope_lab::sim::HANGS;
+use quorumscope_core::wire::ErrorCode;
+use quorumscope_lab::sim::HUNG_LATENCY;
 use quorumscope_lab::view::Liveness;
 use quorumscope_node::config::NodeConfig;
-use quorumscope_node::keys::{self, Plan};
+use quorumscope_node::keys::{self, ClusterPlan};
 use quorumscope_node::{Daemon, Host, HostSettings};
 
-use super::harness::{Hub, Watcher, tokens, within};
+use super::harness::{TestRelay, Watcher, tokens, within};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cluster_with_data_dir_survives_restart() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let start =
-        |hub: &Hub, nodes| Host::start(HostSettings { data: Some(folder.path().into()), ..hub.settings(nodes, 0) });
-    let hub = Hub::start().await;
+        |hub: &TestRelay, nodes| Host::start(HostSettings { data: Some(dir.path().into()), ..hub.settings(nodes, 0) });
+    let hub = TestRelay::start().await;
     let host = start(&hub, 3).unwrap();
     let mut watcher = Watcher::controller(&hub).await;
     let leader = watcher.elect().await;
     watcher.set("kept").await;
     // A crash releases the directory even while a write hangs.
-    watcher.command(Command::Disk { node: leader, latency: (HANGS, HANGS) }).await.unwrap();
+    watcher.command(Command::Disk { node: leader, latency: (HUNG_LATENCY, HUNG_LATENCY) }).await.unwrap();
     watcher.command(Command::Snapshot(leader)).await.unwrap();
     watcher.command(Command::Crash(leader)).await.unwrap();
     watcher.command(Command::Disk { node: leader, latency: (TimeDelta(0), TimeDelta(0)) }).await.unwrap();
@@ -31,7 +31,7 @@ async fn cluster_with_data_dir_survives_restart() {
     host.stop().await;
     hub.stop().await;
 
-    let hub = Hub::start().await;
+    let hub = TestRelay::start().await;
     assert!(start(&hub, 5).unwrap_err().to_string().contains("--nodes 3 --spares 0"));
     let host = start(&hub, 3).unwrap();
     let mut watcher = Watcher::controller(&hub).await;
@@ -44,15 +44,15 @@ async fn cluster_with_data_dir_survives_restart() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn watched_daemons_are_read_only() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     // Below the ephemeral ports of Linux and macOS, and used by no other test.
-    let files = keys::generate(folder.path(), &Plan { port: 11_400, ..Plan::default() }).unwrap();
+    let files = keys::generate(dir.path(), &ClusterPlan { port: 11_400, ..ClusterPlan::default() }).unwrap();
     let configs: Vec<_> = files.iter().map(|file| NodeConfig::load_with(file, []).unwrap()).collect();
-    let hub = Hub::watching(Some(Daemon::describe(&configs[0]))).await;
-    std::fs::write(folder.path().join("relay.token"), tokens().node).unwrap();
+    let hub = TestRelay::watching(Some(Daemon::describe(&configs[0]))).await;
+    std::fs::write(dir.path().join("relay.token"), tokens().node).unwrap();
     let mut daemons = Vec::new();
     for mut config in configs {
-        (config.relay.url, config.relay.token_file) = (Some(hub.peer()), Some(folder.path().join("relay.token")));
+        (config.relay.url, config.relay.token_file) = (Some(hub.peer()), Some(dir.path().join("relay.token")));
         config.node.segment_bytes = Some(1 << 20);
         Daemon::init(&config).unwrap();
         daemons.push(Daemon::start(config).await.unwrap());
@@ -85,7 +85,7 @@ async fn watched_daemons_are_read_only() {
     })
     .await;
     watcher.until_record("the backup", |record| matches!(record.body, Body::BackupBegan { .. })).await;
-    assert_eq!(watcher.command(Command::Crash(NodeId(1))).await.unwrap_err().code, Code::NoHost);
+    assert_eq!(watcher.command(Command::Crash(NodeId(1))).await.unwrap_err().code, ErrorCode::NoHost);
     daemons.remove(0).stop().await;
     watcher.until("n1 is gone", |view| view.nodes[&NodeId(1)].liveness == Liveness::Crashed).await;
     hub.stop().await;

@@ -12,7 +12,7 @@ use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::protocols::raft::{AllOn, Config};
 use quorumscope_core::record::{Command, Record, Role as NodeRole, Verdict};
 use quorumscope_core::types::NodeId;
-use quorumscope_core::wire::{Cluster, Frame, Hello, Problem, Role};
+use quorumscope_core::wire::{ClusterInfo, Frame, Hello, Problem, Role};
 use quorumscope_lab::view::{Liveness, View};
 use quorumscope_node::{Host, HostSettings};
 use quorumscope_relay::{LIVE_PATH, PEER_PATH, Relay, RoomSettings, Settings, Tokens};
@@ -23,25 +23,25 @@ use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::{MaybeTlsStream, WebSocketStream};
 
 /// Far beyond what any step takes on a loaded machine.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The room of every test.
 pub const ROOM: &str = "main";
 
 /// A running relay.
-pub struct Hub {
+pub struct TestRelay {
     pub address: SocketAddr,
     stop: Option<oneshot::Sender<()>>,
     running: JoinHandle<()>,
 }
 
-impl Hub {
+impl TestRelay {
     pub async fn start() -> Self {
         Self::watching(None).await
     }
 
     /// A relay whose room shows this cluster of daemons, if there is one.
-    pub async fn watching(cluster: Option<Cluster>) -> Self {
+    pub async fn watching(cluster: Option<ClusterInfo>) -> Self {
         let settings = Settings {
             listen: "127.0.0.1:0".parse().unwrap(),
             page: None,
@@ -99,14 +99,14 @@ pub fn tokens() -> Tokens {
 }
 
 pub async fn within<T>(what: &str, doing: impl Future<Output = T>) -> T {
-    let done = tokio::time::timeout(PATIENCE, doing).await;
-    done.unwrap_or_else(|_| panic!("{what}: not within {PATIENCE:?}"))
+    let done = tokio::time::timeout(TIMEOUT, doing).await;
+    done.unwrap_or_else(|_| panic!("{what}: not within {TIMEOUT:?}"))
 }
 
 /// One connection, as a browser or a node would make it.
-pub struct Wire(pub WebSocketStream<MaybeTlsStream<TcpStream>>);
+pub struct TestConnection(pub WebSocketStream<MaybeTlsStream<TcpStream>>);
 
-impl Wire {
+impl TestConnection {
     pub async fn connect(url: &str) -> Self {
         Self(within("connect", tokio_tungstenite::connect_async(url)).await.unwrap().0)
     }
@@ -135,7 +135,7 @@ impl Wire {
     }
 
     /// Reads until the connection closes, and returns the problem that the relay reported.
-    pub async fn farewell(&mut self) -> Option<Problem> {
+    pub async fn close_reason(&mut self) -> Option<Problem> {
         let mut last = None;
         while let Some(frame) = self.next().await {
             if let Frame::Problem(problem) = frame {
@@ -148,23 +148,23 @@ impl Wire {
 
 /// An observer or controller that folds the received frames into a view.
 pub struct Watcher {
-    pub wire: Wire,
+    pub wire: TestConnection,
     pub view: View,
-    pub cluster: Option<Cluster>,
+    pub cluster: Option<ClusterInfo>,
     pub records: Vec<Record>,
     commands: u64,
 }
 
 impl Watcher {
-    pub async fn controller(hub: &Hub) -> Self {
-        Self::over(Wire::join(&hub.live(), Role::Controller, &tokens().controller).await)
+    pub async fn controller(hub: &TestRelay) -> Self {
+        Self::over(TestConnection::join(&hub.live(), Role::Controller, &tokens().controller).await)
     }
 
-    pub async fn observer(hub: &Hub) -> Self {
-        Self::over(Wire::join(&hub.live(), Role::Observer, &tokens().observer).await)
+    pub async fn observer(hub: &TestRelay) -> Self {
+        Self::over(TestConnection::join(&hub.live(), Role::Observer, &tokens().observer).await)
     }
 
-    pub fn over(wire: Wire) -> Self {
+    pub fn over(wire: TestConnection) -> Self {
         Self { wire, view: View::default(), cluster: None, records: Vec::new(), commands: 0 }
     }
 
@@ -245,7 +245,7 @@ impl Watcher {
         self.command(Command::Propose { to: None, operation: operation.encode() }).await.unwrap();
         self.until(&format!("{text} is done"), |view| {
             let mut operations = view.clients.values().flat_map(|client| &client.operations);
-            operations.any(|seen| seen.operation == text && matches!(seen.told, Some((_, Verdict::Ok, _))))
+            operations.any(|seen| seen.operation == text && matches!(seen.completion, Some((_, Verdict::Ok, _))))
         })
         .await;
     }

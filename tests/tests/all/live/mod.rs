@@ -11,14 +11,14 @@ mod switch;
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::record::{Body, Command, DropReason};
 use quorumscope_core::types::{LogIndex, NodeId};
-use quorumscope_core::wire::Code;
+use quorumscope_core::wire::ErrorCode;
 use quorumscope_lab::view::Liveness;
 
-use harness::{Hub, Watcher};
+use harness::{TestRelay, Watcher};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn killed_leader_is_replaced_and_rejoins() {
-    let hub = Hub::start().await;
+    let hub = TestRelay::start().await;
     let host = hub.host(3);
     let mut watcher = Watcher::controller(&hub).await;
     let first = watcher.elect().await;
@@ -34,7 +34,7 @@ async fn killed_leader_is_replaced_and_rejoins() {
     watcher.set("2").await;
 
     let again = watcher.command(Command::Crash(first)).await.unwrap_err();
-    assert_eq!(again.code, Code::WrongState);
+    assert_eq!(again.code, ErrorCode::WrongState);
     watcher.command(Command::Restart(first)).await.unwrap();
     watcher.until("the restart", |view| view.nodes[&first].liveness == Liveness::Up).await;
     assert_eq!(watcher.view.nodes[&first].incarnation.0, 2);
@@ -57,7 +57,7 @@ async fn killed_leader_is_replaced_and_rejoins() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn late_observer_receives_current_node_status() {
-    let hub = Hub::start().await;
+    let hub = TestRelay::start().await;
     let host = hub.host(3);
     let mut early = Watcher::controller(&hub).await;
     early.elect().await;
@@ -65,9 +65,9 @@ async fn late_observer_receives_current_node_status() {
     let mut late = Watcher::observer(&hub).await;
     late.agree_with(&host, 3).await;
     assert_eq!(late.cluster.as_ref().map(|cluster| cluster.nodes.len()), Some(3));
-    let refused = late.wire.send(&quorumscope_core::wire::Frame::Command { number: 1, command: Command::Heal });
-    refused.await;
-    assert_eq!(late.wire.farewell().await.map(|problem| problem.code), Some(Code::NotAllowed));
+    let rejected = late.wire.send(&quorumscope_core::wire::Frame::Command { number: 1, command: Command::Heal });
+    rejected.await;
+    assert_eq!(late.wire.close_reason().await.map(|problem| problem.code), Some(ErrorCode::NotAllowed));
     early.set("2").await;
     host.stop().await;
     hub.stop().await;
@@ -75,7 +75,7 @@ async fn late_observer_receives_current_node_status() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn partitioned_leader_is_replaced_and_rejoins() {
-    let hub = Hub::start().await;
+    let hub = TestRelay::start().await;
     let host = hub.host(3);
     let mut watcher = Watcher::controller(&hub).await;
     let first = watcher.elect().await;
@@ -102,7 +102,7 @@ async fn partitioned_leader_is_replaced_and_rejoins() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn paused_leader_steps_down_on_resume() {
-    let hub = Hub::start().await;
+    let hub = TestRelay::start().await;
     let host = hub.host(3);
     let mut watcher = Watcher::controller(&hub).await;
     let first = watcher.elect().await;
@@ -121,22 +121,22 @@ async fn paused_leader_steps_down_on_resume() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn invalid_commands_return_error_codes() {
-    let hub = Hub::start().await;
+    let hub = TestRelay::start().await;
     let mut alone = Watcher::controller(&hub).await;
     let nobody = alone.command(Command::Heal).await.unwrap_err();
-    assert_eq!(nobody.code, Code::NoHost);
+    assert_eq!(nobody.code, ErrorCode::NoHost);
     let host = hub.host(3);
     let mut watcher = Watcher::controller(&hub).await;
     watcher.elect().await;
     let operation = Operation::Get { key: "x".into() }.encode();
     for (command, code) in [
-        (Command::Crash(NodeId(9)), Code::UnknownNode),
-        (Command::Restart(NodeId(1)), Code::WrongState),
-        (Command::Resume(NodeId(1)), Code::WrongState),
-        (Command::Loss { ppm: 5 }, Code::NotSupported),
-        (Command::Propose { to: Some(NodeId(9)), operation }, Code::UnknownNode),
-        (Command::Propose { to: None, operation: vec![255, 255].into() }, Code::Malformed),
-        (Command::Partition(vec![vec![NodeId(7)]]), Code::UnknownNode),
+        (Command::Crash(NodeId(9)), ErrorCode::UnknownNode),
+        (Command::Restart(NodeId(1)), ErrorCode::WrongState),
+        (Command::Resume(NodeId(1)), ErrorCode::WrongState),
+        (Command::Loss { ppm: 5 }, ErrorCode::NotSupported),
+        (Command::Propose { to: Some(NodeId(9)), operation }, ErrorCode::UnknownNode),
+        (Command::Propose { to: None, operation: vec![255, 255].into() }, ErrorCode::Malformed),
+        (Command::Partition(vec![vec![NodeId(7)]]), ErrorCode::UnknownNode),
     ] {
         assert_eq!(watcher.command(command.clone()).await.unwrap_err().code, code, "{command:?}");
     }

@@ -3,25 +3,25 @@
 use std::time::Duration;
 
 use quorumscope_core::membership::MembershipChange;
-use quorumscope_core::protocol::OperatorAnswer;
+use quorumscope_core::protocol::OperatorResponse;
 use quorumscope_core::protocols::raft::{AllOn, Config};
 use quorumscope_core::record::Role as NodeRole;
 use quorumscope_core::types::{NodeId, Term};
 use quorumscope_core::wire::{Hello, Role};
-use quorumscope_node::{Address, Clock, MemoryStore, Node, NodeSettings};
+use quorumscope_node::{RelayAddress, Clock, MemoryStore, Node, NodeSettings};
 
-use super::harness::{Hub, ROOM, tokens, within};
+use super::harness::{TestRelay, ROOM, tokens, within};
 
 const CLUSTER: u64 = 9;
 
-fn start(hub: &Hub, node: NodeId) -> Node {
+fn start(hub: &TestRelay, node: NodeId) -> Node {
     let (role, token) = (Role::Node(node), tokens().node);
     let hello = Hello { role, room: ROOM.into(), token, cluster: Some(CLUSTER) };
     let settings = NodeSettings {
         node,
         cluster: CLUSTER,
         config: Config::new((1..=3).map(NodeId).collect(), AllOn),
-        relay: Some(Address { url: hub.peer(), hello }),
+        relay: Some(RelayAddress { url: hub.peer(), hello }),
         seed: u64::from(node.0),
         clock: Clock::since_epoch(0),
     };
@@ -64,7 +64,7 @@ async fn stop_leader(mut nodes: Vec<(NodeId, Node)>) {
 /// Another node leads as soon as the leader has stopped, without an election timeout.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn shutdown_transfers_leadership() {
-    let hub = Hub::start().await;
+    let hub = TestRelay::start().await;
     stop_leader((1..=3).map(NodeId).map(|node| (node, start(&hub, node))).collect()).await;
     hub.stop().await;
 }
@@ -72,12 +72,12 @@ async fn shutdown_transfers_leadership() {
 /// An observer has the whole log but no vote, so leadership must not be transferred to it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn shutdown_transfer_skips_observers() {
-    let hub = Hub::start().await;
+    let hub = TestRelay::start().await;
     let nodes: Vec<(NodeId, Node)> = (1..=4).map(NodeId).map(|node| (node, start(&hub, node))).collect();
     let (place, _) = within("a leader", leader(&nodes, 2)).await;
     let change = MembershipChange { observe: vec![NodeId(4)], ..MembershipChange::default() };
     let answer = nodes[place].1.change_members(change).await;
-    assert!(matches!(answer, Some(OperatorAnswer::ChangeAccepted { .. })), "{answer:?}");
+    assert!(matches!(answer, Some(OperatorResponse::ChangeAccepted { .. })), "{answer:?}");
     stop_leader(nodes).await;
     hub.stop().await;
 }

@@ -6,10 +6,10 @@ use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::record::{Command, Role, Verdict};
 use quorumscope_core::types::{LogIndex, NodeId};
-use quorumscope_core::wire::{Ability, Code, Problem};
+use quorumscope_core::wire::{Capability, ErrorCode, Problem};
 use quorumscope_lab::view::View;
 
-use super::harness::{Hub, Watcher};
+use super::harness::{TestRelay, Watcher};
 
 /// The newest configuration in a node's log, and whether it is committed there.
 fn members(view: &View, node: NodeId) -> Option<(Membership, bool)> {
@@ -40,24 +40,24 @@ fn one(node: NodeId) -> Vec<NodeId> {
 /// Rejected membership changes are reported too.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn removed_voter_rejoins_as_learner_and_is_promoted() {
-    let hub = Hub::start().await;
+    let hub = TestRelay::start().await;
     let host = hub.host(3);
     let mut watcher = Watcher::controller(&hub).await;
     let leader = watcher.elect().await;
     watcher.set("1").await;
-    assert!(watcher.cluster.as_ref().is_some_and(|cluster| cluster.abilities.contains(&Ability::Members)));
+    assert!(watcher.cluster.as_ref().is_some_and(|cluster| cluster.abilities.contains(&Capability::Members)));
     let nodes = [1, 2, 3].map(NodeId);
     let others: Vec<NodeId> = nodes.into_iter().filter(|node| *node != leader).collect();
     let (stays, goes) = (others[0], others[1]);
     let none = MembershipChange::default;
 
-    let refused = change(&mut watcher, stays, MembershipChange { remove: one(goes), ..none() }).await.unwrap_err();
-    assert_eq!(refused.code, Code::WrongState);
-    assert!(refused.text.ends_with(&format!("it is not the leader; send the request to {leader}")), "{refused}");
+    let rejected = change(&mut watcher, stays, MembershipChange { remove: one(goes), ..none() }).await.unwrap_err();
+    assert_eq!(rejected.code, ErrorCode::WrongState);
+    assert!(rejected.text.ends_with(&format!("it is not the leader; send the request to {leader}")), "{rejected}");
     let nonsense = change(&mut watcher, leader, MembershipChange { promote: one(goes), ..none() }).await.unwrap_err();
-    assert_eq!(nonsense.code, Code::WrongState, "{nonsense}");
+    assert_eq!(nonsense.code, ErrorCode::WrongState, "{nonsense}");
     let stranger = change(&mut watcher, leader, MembershipChange { add: one(NodeId(9)), ..none() }).await.unwrap_err();
-    assert_eq!(stranger.code, Code::UnknownNode);
+    assert_eq!(stranger.code, ErrorCode::UnknownNode);
 
     change(&mut watcher, leader, MembershipChange { remove: one(goes), ..none() }).await.unwrap();
     let mut voters = vec![leader, stays];
@@ -68,7 +68,7 @@ async fn removed_voter_rejoins_as_learner_and_is_promoted() {
     watcher.until("it learns", |view| view.nodes[&goes].status.role == Role::Learner).await;
     // The node is not promoted until it has caught up, and the operator is informed.
     while let Err(problem) = change(&mut watcher, leader, MembershipChange { promote: one(goes), ..none() }).await {
-        assert_eq!(problem.code, Code::WrongState, "{problem}");
+        assert_eq!(problem.code, ErrorCode::WrongState, "{problem}");
         tokio::time::sleep(std::time::Duration::from_millis(10)).await;
     }
     settled(&mut watcher, leader, &nodes, &[]).await;
@@ -80,7 +80,7 @@ async fn removed_voter_rejoins_as_learner_and_is_promoted() {
 /// A spare node runs from the start, and is shown as a non-member until it is added.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn spare_node_joins_only_when_added() {
-    let hub = Hub::start().await;
+    let hub = TestRelay::start().await;
     let host = hub.host_with(3, 1);
     let mut watcher = Watcher::controller(&hub).await;
     let (voters, spare) = ([1, 2, 3].map(NodeId), NodeId(4));
@@ -102,7 +102,7 @@ async fn spare_node_joins_only_when_added() {
     change(&mut watcher, leader, MembershipChange { add: one(spare), ..none() }).await.unwrap();
     settled(&mut watcher, leader, &voters, &[spare]).await;
     while let Err(problem) = change(&mut watcher, leader, MembershipChange { promote: one(spare), ..none() }).await {
-        assert_eq!(problem.code, Code::WrongState, "{problem}");
+        assert_eq!(problem.code, ErrorCode::WrongState, "{problem}");
         tokio::time::sleep(std::time::Duration::from_millis(10)).await;
     }
     settled(&mut watcher, leader, &[1, 2, 3, 4].map(NodeId), &[]).await;
@@ -113,7 +113,7 @@ async fn spare_node_joins_only_when_added() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reads_complete_without_log_entries() {
-    let hub = Hub::start().await;
+    let hub = TestRelay::start().await;
     let host = hub.host(3);
     let mut watcher = Watcher::controller(&hub).await;
     let leader = watcher.elect().await;
@@ -130,13 +130,13 @@ async fn reads_complete_without_log_entries() {
                 let mut operations = view.clients.values().flat_map(|client| &client.operations);
                 operations.any(|seen| {
                     seen.operation == asked
-                        && matches!(&seen.told, Some((_, Verdict::Ok, told)) if told.starts_with("1"))
+                        && matches!(&seen.completion, Some((_, Verdict::Ok, told)) if told.starts_with("1"))
                 })
             })
             .await;
         let told =
             watcher.view.clients.values().flat_map(|client| &client.operations).find(|seen| seen.operation == asked);
-        let told = told.and_then(|seen| seen.told.clone()).map(|(_, _, told)| told);
+        let told = told.and_then(|seen| seen.completion.clone()).map(|(_, _, told)| told);
         // A leader whose lease has briefly expired confirms its leadership with the others.
         assert!(
             told.as_deref() == Some(wanted) || how == ReadConsistency::Lease && told.as_deref() == Some("1"),
@@ -148,8 +148,8 @@ async fn reads_complete_without_log_entries() {
     assert_eq!(last(&watcher.view), LogIndex(3));
     let set = Operation::Set { key: "x".into(), value: "2".into() }.encode();
     let how = ReadConsistency::Index;
-    let refused = watcher.command(Command::Read { to: None, how, query: set }).await.unwrap_err();
-    assert_eq!(refused.code, Code::Malformed);
+    let rejected = watcher.command(Command::Read { to: None, how, query: set }).await.unwrap_err();
+    assert_eq!(rejected.code, ErrorCode::Malformed);
     host.stop().await;
     hub.stop().await;
 }

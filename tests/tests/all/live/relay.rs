@@ -4,39 +4,39 @@ use futures_util::SinkExt as _;
 use quorumscope_core::record::{AnyHard, Body, NodeState, NodeStatus, Record};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{Incarnation, MonoTime, NodeId, RecordId, Term, Time};
-use quorumscope_core::wire::{Cluster, Code, Frame, MAX_REQUEST_BYTES, Records, Role, StoreKind, VERSION};
+use quorumscope_core::wire::{ClusterInfo, ErrorCode, Frame, MAX_REQUEST_BYTES, Records, Role, StoreKind, VERSION};
 use quorumscope_core::{protocols::raft, types::ClientId};
 use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
 use tokio_tungstenite::tungstenite::{Error, Message};
 
-use super::harness::{Hub, Watcher, Wire, tokens, within};
+use super::harness::{TestRelay, Watcher, TestConnection, tokens, within};
 
 const N1: NodeId = NodeId(1);
 
 #[tokio::test]
 async fn wrong_token_room_and_endpoint_are_indistinguishable() {
-    let hub = Hub::start().await;
+    let hub = TestRelay::start().await;
     for (url, role, token) in [
         (hub.live(), Role::Controller, "observer"),
         (hub.live(), Role::Observer, ""),
         (hub.live(), Role::Node(N1), "node"),
         (hub.peer(), Role::Host, "controller"),
     ] {
-        let problem = Wire::join(&url, role, token).await.farewell().await;
-        assert_eq!(problem.map(|problem| problem.code), Some(Code::NotAdmitted), "{role:?}");
+        let problem = TestConnection::join(&url, role, token).await.close_reason().await;
+        assert_eq!(problem.map(|problem| problem.code), Some(ErrorCode::NotAdmitted), "{role:?}");
     }
     hub.stop().await;
 }
 
 #[tokio::test]
 async fn relay_rejects_foreign_origin_and_dns_rebinding() {
-    let hub = Hub::start().await;
+    let hub = TestRelay::start().await;
     for (name, value) in [("Origin", "http://evil.example"), ("Origin", "null"), ("Host", "evil.example:80")] {
         for url in [hub.live(), hub.peer()] {
             let mut request = url.into_client_request().unwrap();
             request.headers_mut().insert(name, value.parse().unwrap());
-            let refused = within("an answer", tokio_tungstenite::connect_async(request)).await;
-            let Err(Error::Http(answer)) = refused else { panic!("{name}: {value} was let in") };
+            let rejected = within("an answer", tokio_tungstenite::connect_async(request)).await;
+            let Err(Error::Http(answer)) = rejected else { panic!("{name}: {value} was let in") };
             assert_eq!(answer.status(), 403);
         }
     }
@@ -48,32 +48,32 @@ async fn relay_rejects_foreign_origin_and_dns_rebinding() {
 
 #[tokio::test]
 async fn invalid_frame_closes_only_its_connection() {
-    let hub = Hub::start().await;
+    let hub = TestRelay::start().await;
     let mut host = fake_host(&hub).await;
     let mut watcher = Watcher::observer(&hub).await;
     let mut rng = Rng::new(5, 5);
     for round in 0..50 {
         let mut wire = if round % 2 == 0 {
-            Wire::connect(&hub.peer()).await
+            TestConnection::connect(&hub.peer()).await
         } else {
-            Wire::join(&hub.live(), Role::Controller, &tokens().controller).await
+            TestConnection::join(&hub.live(), Role::Controller, &tokens().controller).await
         };
         // Random bytes after our version byte. They must not form a short frame that a client may send unsolicited.
         let mut bytes = vec![VERSION, 0xFF];
         bytes.extend((0..rng.below(100)).map(|_| rng.bits() as u8));
         within("send", wire.0.send(Message::Binary(bytes.into()))).await.unwrap();
-        assert_eq!(wire.farewell().await.map(|problem| problem.code), Some(Code::Malformed));
+        assert_eq!(wire.close_reason().await.map(|problem| problem.code), Some(ErrorCode::Malformed));
     }
-    let mut text = Wire::join(&hub.live(), Role::Controller, &tokens().controller).await;
+    let mut text = TestConnection::join(&hub.live(), Role::Controller, &tokens().controller).await;
     within("send", text.0.send(Message::Text("hello".into()))).await.unwrap();
-    assert_eq!(text.farewell().await.map(|problem| problem.code), Some(Code::Malformed));
-    let mut old = Wire::connect(&hub.live()).await;
+    assert_eq!(text.close_reason().await.map(|problem| problem.code), Some(ErrorCode::Malformed));
+    let mut old = TestConnection::connect(&hub.live()).await;
     within("send", old.0.send(Message::Binary(vec![VERSION + 1, 0].into()))).await.unwrap();
-    assert_eq!(old.farewell().await.map(|problem| problem.code), Some(Code::WrongVersion));
-    let mut large = Wire::join(&hub.live(), Role::Controller, &tokens().controller).await;
+    assert_eq!(old.close_reason().await.map(|problem| problem.code), Some(ErrorCode::WrongVersion));
+    let mut large = TestConnection::join(&hub.live(), Role::Controller, &tokens().controller).await;
     // The relay may hang up before all of it is sent.
     let _ = within("send", large.0.send(Message::Binary(vec![VERSION; MAX_REQUEST_BYTES + 1].into()))).await;
-    large.farewell().await;
+    large.close_reason().await;
 
     host.send(&records(None, vec![record(NodeId(0), None, 1, Body::Ended)])).await;
     watcher.until("the others are served", |view| view.ended).await;
@@ -82,23 +82,23 @@ async fn invalid_frame_closes_only_its_connection() {
 
 #[tokio::test]
 async fn relay_reports_rate_limit() {
-    let hub = Hub::start().await;
-    let mut wire = Wire::join(&hub.live(), Role::Observer, &tokens().observer).await;
+    let hub = TestRelay::start().await;
+    let mut wire = TestConnection::join(&hub.live(), Role::Observer, &tokens().observer).await;
     for _ in 0..1_000 {
         if wire.0.feed(Message::Binary(Frame::Resync { round: 0 }.encode())).await.is_err() {
             break;
         }
     }
     let _ = within("send", wire.0.flush()).await;
-    assert_eq!(wire.farewell().await.map(|problem| problem.code), Some(Code::TooFast));
+    assert_eq!(wire.close_reason().await.map(|problem| problem.code), Some(ErrorCode::TooFast));
     hub.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn slow_observer_resyncs_without_blocking_others() {
-    let hub = Hub::start().await;
+    let hub = TestRelay::start().await;
     let _host = fake_host(&hub).await;
-    let mut node = Wire::join(&hub.peer(), Role::Node(N1), &tokens().node).await;
+    let mut node = TestConnection::join(&hub.peer(), Role::Node(N1), &tokens().node).await;
     let mut slow = Watcher::observer(&hub).await;
     slow.until("it is in", |view| view.nodes.contains_key(&N1)).await;
     let mut fast = Watcher::observer(&hub).await;
@@ -137,9 +137,9 @@ async fn slow_observer_resyncs_without_blocking_others() {
 
 #[tokio::test]
 async fn relay_bounces_undeliverable_and_rejects_spoofed_records() {
-    let hub = Hub::start().await;
+    let hub = TestRelay::start().await;
     let _host = fake_host(&hub).await;
-    let mut node = Wire::join(&hub.peer(), Role::Node(N1), &tokens().node).await;
+    let mut node = TestConnection::join(&hub.peer(), Role::Node(N1), &tokens().node).await;
     let id = RecordId { origin: N1, sequence: 3 };
     let envelope =
         quorumscope_core::wire::Envelope { from: N1, to: NodeId(2), id, cause: None, message: Vec::new().into() };
@@ -152,21 +152,21 @@ async fn relay_bounces_undeliverable_and_rejects_spoofed_records() {
         }
     }
     node.send(&records(None, vec![record(NodeId(2), Some(NodeId(2)), 1, Body::Paused)])).await;
-    assert_eq!(node.farewell().await.map(|problem| problem.code), Some(Code::NotAllowed));
+    assert_eq!(node.close_reason().await.map(|problem| problem.code), Some(ErrorCode::NotAllowed));
     hub.stop().await;
 }
 
 #[tokio::test]
 async fn duplicate_node_is_rejected_while_first_is_connected() {
-    let hub = Hub::start().await;
-    let mut first = Wire::join(&hub.peer(), Role::Node(N1), &tokens().node).await;
+    let hub = TestRelay::start().await;
+    let mut first = TestConnection::join(&hub.peer(), Role::Node(N1), &tokens().node).await;
     assert_eq!(first.next().await, Some(Frame::Welcome(Role::Node(N1))));
-    let second = Wire::join(&hub.peer(), Role::Node(N1), &tokens().node).await.farewell().await;
-    assert_eq!(second.map(|problem| problem.code), Some(Code::Taken));
+    let second = TestConnection::join(&hub.peer(), Role::Node(N1), &tokens().node).await.close_reason().await;
+    assert_eq!(second.map(|problem| problem.code), Some(ErrorCode::Taken));
     drop(first);
     within("the name is free", async {
         loop {
-            let mut third = Wire::join(&hub.peer(), Role::Node(N1), &tokens().node).await;
+            let mut third = TestConnection::join(&hub.peer(), Role::Node(N1), &tokens().node).await;
             if let Some(Frame::Welcome(_)) = third.next().await {
                 break;
             }
@@ -176,9 +176,9 @@ async fn duplicate_node_is_rejected_while_first_is_connected() {
     hub.stop().await;
 }
 
-async fn fake_host(hub: &Hub) -> Wire {
-    let mut host = Wire::join(&hub.peer(), Role::Host, &tokens().host).await;
-    let cluster = Cluster {
+async fn fake_host(hub: &TestRelay) -> TestConnection {
+    let mut host = TestConnection::join(&hub.peer(), Role::Host, &tokens().host).await;
+    let cluster = ClusterInfo {
         id: 1,
         name: "test".into(),
         protocol: "raft".into(),
@@ -210,7 +210,7 @@ fn state() -> Body {
         status: NodeStatus::default(),
         hard,
         log: Vec::new(),
-        base: quorumscope_core::snapshot::Base::NONE,
+        base: quorumscope_core::snapshot::LogBase::NONE,
         snapshot: None,
         new_disk: false,
     };

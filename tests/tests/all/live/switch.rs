@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use futures_util::{SinkExt as _, StreamExt as _};
 use quorumscope_core::types::NodeId;
-use quorumscope_live::frame::{self, Down, Entrance, Lane, Refusal, Up};
+use quorumscope_live::frame::{self, DownFrame, Registration, Lane, RelayRejection, UpFrame};
 use quorumscope_live::trust::{Address, Credential, Grant, Key, Rights, Room};
 use quorumscope_relay::{Relay, Settings, Switch, SwitchSettings};
 use tokio::sync::oneshot;
 use tokio_tungstenite::tungstenite::Message;
 
-use super::harness::{Wire, within};
+use super::harness::{TestConnection, within};
 
 const TOKEN: &str = "the relay's token";
 const N4: Address = Address::Node(NodeId(4));
@@ -30,37 +30,37 @@ fn key(byte: u8) -> Key {
     Key::new([byte; 32])
 }
 
-struct Party(Wire);
+struct Party(TestConnection);
 
 impl Party {
     /// Enters the room of key 1, and returns the relay's response.
-    async fn enter(url: &str, token: &str, (credential, key): (Credential, Key), start: u64) -> (Self, Down) {
-        let mut party = Self(Wire::connect(url).await);
+    async fn enter(url: &str, token: &str, (credential, key): (Credential, Key), start: u64) -> (Self, DownFrame) {
+        let mut party = Self(TestConnection::connect(url).await);
         let challenge = match party.next().await {
-            Down::Challenge(challenge) => challenge,
-            refusal => return (party, refusal),
+            DownFrame::Challenge(challenge) => challenge,
+            rejection => return (party, rejection),
         };
         let room = Room::new(token, &self::key(1).public());
-        party.send(&Up::Enter(Box::new(Entrance::new(&challenge, room, credential, start, &key)))).await;
+        party.send(&UpFrame::Enter(Box::new(Registration::new(&challenge, room, credential, start, &key)))).await;
         let answer = party.next().await;
         (party, answer)
     }
 
     async fn of(url: &str, who: (Credential, Key)) -> Self {
         let (address, (party, answer)) = (who.0.address(), Self::enter(url, TOKEN, who, 5).await);
-        assert_eq!(answer, Down::Entered(address));
+        assert_eq!(answer, DownFrame::Entered(address));
         party
     }
 
-    async fn send(&mut self, frame: &Up) {
+    async fn send(&mut self, frame: &UpFrame) {
         self.0.0.send(Message::Binary(frame::encode(frame))).await.unwrap();
     }
 
-    async fn say(&mut self, to: Address, text: &'static str) {
-        self.send(&Up::Send { to, lane: Lane::Control, packet: text.into() }).await;
+    async fn send_packet(&mut self, to: Address, text: &'static str) {
+        self.send(&UpFrame::Send { to, lane: Lane::Control, packet: text.into() }).await;
     }
 
-    async fn next(&mut self) -> Down {
+    async fn next(&mut self) -> DownFrame {
         frame::decode(&within("a frame", self.0.0.next()).await.unwrap().unwrap().into_data()).unwrap()
     }
 }
@@ -82,28 +82,28 @@ fn guest(byte: u8) -> (Credential, Key) {
 #[tokio::test]
 async fn relay_reports_distinct_close_reasons() {
     let (url, stop) = switch(8).await;
-    assert_eq!(Party::enter(&url, "another token", host(), 1).await.1, Down::Refused(Refusal::NotAdmitted));
-    assert_eq!(Party::enter(&url, TOKEN, (node().0, key(9)), 1).await.1, Down::Refused(Refusal::NotAdmitted));
+    assert_eq!(Party::enter(&url, "another token", host(), 1).await.1, DownFrame::Refused(RelayRejection::NotAdmitted));
+    assert_eq!(Party::enter(&url, TOKEN, (node().0, key(9)), 1).await.1, DownFrame::Refused(RelayRejection::NotAdmitted));
     let mut host = Party::of(&url, host()).await;
     drop(stop);
-    assert_eq!(host.next().await, Down::Refused(Refusal::Stopping));
+    assert_eq!(host.next().await, DownFrame::Refused(RelayRejection::Stopping));
 
     let (url, _stop) = switch(1).await;
     let _first = Party::of(&url, guest(8)).await;
-    assert_eq!(Party::enter(&url, TOKEN, guest(9), 1).await.1, Down::Refused(Refusal::Full));
+    assert_eq!(Party::enter(&url, TOKEN, guest(9), 1).await.1, DownFrame::Refused(RelayRejection::Full));
 }
 
 #[tokio::test]
 async fn only_newer_incarnation_replaces_connection() {
     let (url, _stop) = switch(8).await;
     let (mut host, mut frozen) = (Party::of(&url, host()).await, Party::of(&url, node()).await);
-    assert_eq!(Party::enter(&url, TOKEN, node(), 4).await.1, Down::Refused(Refusal::Replaced));
+    assert_eq!(Party::enter(&url, TOKEN, node(), 4).await.1, DownFrame::Refused(RelayRejection::Replaced));
     let (mut next, _) = Party::enter(&url, TOKEN, node(), 6).await;
-    assert_eq!(frozen.next().await, Down::Refused(Refusal::Replaced));
-    next.say(Address::Host, "here").await;
-    assert_eq!(host.next().await, Down::Deliver { from: N4, packet: "here".into() }, "the node has not left");
+    assert_eq!(frozen.next().await, DownFrame::Refused(RelayRejection::Replaced));
+    next.send_packet(Address::Host, "here").await;
+    assert_eq!(host.next().await, DownFrame::Deliver { from: N4, packet: "here".into() }, "the node has not left");
     drop(next);
-    assert_eq!(host.next().await, Down::Gone(N4));
+    assert_eq!(host.next().await, DownFrame::Gone(N4));
 }
 
 #[tokio::test]
@@ -111,18 +111,18 @@ async fn guest_is_rate_limited_and_reaches_only_host() {
     let (url, _stop) = switch(8).await;
     let (mut host, mut node) = (Party::of(&url, host()).await, Party::of(&url, node()).await);
     let (mut stranger, mut flooder) = (Party::of(&url, guest(8)).await, Party::of(&url, guest(9)).await);
-    stranger.say(N4, "not for a node").await;
-    stranger.send(&Up::Broadcast("not for all".into())).await;
-    assert_eq!(stranger.next().await, Down::Refused(Refusal::Malformed));
-    host.say(N4, "first").await;
-    assert_eq!(node.next().await, Down::Deliver { from: Address::Host, packet: "first".into() });
+    stranger.send_packet(N4, "not for a node").await;
+    stranger.send(&UpFrame::Broadcast("not for all".into())).await;
+    assert_eq!(stranger.next().await, DownFrame::Refused(RelayRejection::Malformed));
+    host.send_packet(N4, "first").await;
+    assert_eq!(node.next().await, DownFrame::Deliver { from: Address::Host, packet: "first".into() });
 
-    let frame = Message::Binary(frame::encode(&Up::Send { to: N4, lane: Lane::Control, packet: "again".into() }));
+    let frame = Message::Binary(frame::encode(&UpFrame::Send { to: N4, lane: Lane::Control, packet: "again".into() }));
     for _ in 0..200 {
         flooder.0.0.feed(frame.clone()).await.unwrap();
     }
     flooder.0.0.flush().await.unwrap();
-    assert_eq!(flooder.next().await, Down::Refused(Refusal::TooFast));
+    assert_eq!(flooder.next().await, DownFrame::Refused(RelayRejection::TooFast));
 }
 
 #[tokio::test]
@@ -132,15 +132,15 @@ async fn stalled_follower_does_not_block_bulletins() {
     let mut follower = Party::of(&url, guest(9)).await;
     // Far more than the stalled follower's socket and queue hold.
     for number in 0..600_u32 {
-        let bulletin = number.to_le_bytes().repeat(frame::PART_BYTES / 4);
-        host.send(&Up::Broadcast(bulletin.clone().into())).await;
+        let bulletin = number.to_le_bytes().repeat(frame::FRAGMENT_BYTES / 4);
+        host.send(&UpFrame::Broadcast(bulletin.clone().into())).await;
         assert_eq!(
             [host.next().await, follower.next().await],
-            [(); 2].map(|()| Down::Broadcast(bulletin.clone().into()))
+            [(); 2].map(|()| DownFrame::Broadcast(bulletin.clone().into()))
         );
         if number % 50 == 0 {
-            follower.send(&Up::Ping).await;
-            assert_eq!(follower.next().await, Down::Pong);
+            follower.send(&UpFrame::Ping).await;
+            assert_eq!(follower.next().await, DownFrame::Pong);
         }
     }
 }

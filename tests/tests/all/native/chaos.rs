@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_lab::check::linearizable::Verdict;
-use quorumscope_tests::chaos::clients::{Client, Recorder, Style};
+use quorumscope_tests::chaos::clients::{Client, Recorder, ClientStyle};
 use quorumscope_tests::chaos::{self, Fault, Settings};
 use quorumscope_tests::cluster::Cluster;
 use quorumscope_tests::eventually;
@@ -18,8 +18,8 @@ fn faults_preserve_linearizability_and_durability() {
     let report =
         chaos::run(&Settings { binary: &binary(), protocol: "raft", seed: 1, length, hold, stale_reads: false });
     println!("{report}");
-    assert_eq!(report.rounds, Fault::deck("raft", true).len());
-    assert!(report.answered > report.rounds * 3, "the clients got no answers");
+    assert_eq!(report.rounds, Fault::fault_list("raft", true).len());
+    assert!(report.completed > report.rounds * 3, "the clients got no answers");
 }
 
 #[test]
@@ -28,14 +28,14 @@ fn range_moves_preserve_counter_and_watch_events() {
     let (length, hold, protocol) = (Duration::ZERO, Duration::from_millis(400), chaos::SHARDS);
     let report = chaos::run(&Settings { binary: &binary(), protocol, seed: 1, length, hold, stale_reads: false });
     println!("{report}");
-    assert_eq!(report.rounds, Fault::deck(protocol, true).len());
+    assert_eq!(report.rounds, Fault::fault_list(protocol, true).len());
 }
 
 #[test]
 fn linearizability_check_rejects_stale_reads() {
     let cluster = Cluster::launch(raft());
     let (recorder, key) = (Recorder::default(), String::from("x"));
-    let mut client = Client::new(&cluster, 1, Style { session: false, reads: "stale" }, 1);
+    let mut client = Client::new(&cluster, 1, ClientStyle { session: false, reads: "stale" }, 1);
     // n3 receives nothing from now on, so it falls behind.
     [1, 2].into_iter().for_each(|node| cluster.inject(node, &json!({ "cut": ["n3"] })));
     eventually("a write is acknowledged", || {

@@ -4,33 +4,33 @@ use std::fs;
 
 use quorumscope_tests::cluster::{Cluster, number};
 use quorumscope_tests::eventually;
-use quorumscope_tests::federation::{Caller, agent, ask};
+use quorumscope_tests::federation::{AgentClient, agent, send_request};
 use serde_json::{Value, json};
 
-use super::federation::{insist, launch};
+use super::federation::{retry, launch};
 
 /// The number 1, as the counter reads it.
 const ONE: &str = "\u{1}\0\0\0\0\0\0\0";
 
 fn mailbox(cluster: &Cluster, name: &str) -> Value {
-    ask(cluster, &format!("GET /federation/mailboxes/{name}"), &Value::Null)
+    send_request(cluster, &format!("GET /federation/mailboxes/{name}"), &Value::Null)
 }
 
 /// An agent's count after it has run all its effects.
 fn count(cluster: &Cluster, name: &str) -> Value {
     eventually("the mailbox is empty", || (mailbox(cluster, name)["waiting"] == 0).then_some(()));
     // A write follows all accepted records, and an empty one changes no count.
-    ask(cluster, &format!("POST /federation/agents/{name}/call"), &json!({}))["number"].clone()
+    send_request(cluster, &format!("POST /federation/agents/{name}/call"), &json!({}))["number"].clone()
 }
 
 #[test]
 fn effects_run_exactly_once_despite_host_crashes() {
     let mut cluster = launch(3);
-    fs::write(cluster.site.folder.join("own.wat"), include_str!("../../../../core/federation/agents/relay.wat"))
+    fs::write(cluster.sandbox.dir.join("own.wat"), include_str!("../../../../core/federation/agents/relay.wat"))
         .unwrap();
-    insist(&cluster, "agent run own.wat");
-    insist(&cluster, "agent run counter");
-    let mut relay = Caller::new(&cluster, "own", "s", 0);
+    retry(&cluster, "agent run own.wat");
+    retry(&cluster, "agent run counter");
+    let mut relay = AgentClient::new(&cluster, "own", "s", 0);
     // The relay sends itself 20 effects for each request, so effects are in flight at the kill.
     let request = json!({ "text": format!("{} counter,lamp {ONE}", ["own"; 20].join(",")) });
     for name in ["own", "counter"] {
@@ -53,7 +53,7 @@ fn effects_run_exactly_once_despite_host_crashes() {
     while let Some(effects) = mailbox(&cluster, "lamp")["effects"].as_array().filter(|effects| !effects.is_empty()) {
         assert_eq!(mailbox(&cluster, "lamp")["effects"][0], effects[0], "an effect stays until it is acknowledged");
         got.extend(effects.iter().map(|it| ["number", "epoch", "record"].map(|key| it[key].as_u64().unwrap())));
-        ask(&cluster, "POST /federation/mailboxes/lamp/acknowledge", &json!({ "number": got[got.len() - 1][0] }));
+        send_request(&cluster, "POST /federation/mailboxes/lamp/acknowledge", &json!({ "number": got[got.len() - 1][0] }));
     }
     assert_eq!(got.len(), 120);
     assert!(got.is_sorted_by(|one, next| one[0] < next[0] && one[1] <= next[1] && one[2] < next[2]), "{got:?}");
@@ -64,32 +64,32 @@ fn effects_run_exactly_once_despite_host_crashes() {
 #[test]
 fn full_mailbox_applies_backpressure() {
     let mut cluster = launch(1);
-    insist(&cluster, "agent run relay");
-    let mut relay = Caller::new(&cluster, "relay", "s", 0);
+    retry(&cluster, "agent run relay");
+    let mut relay = AgentClient::new(&cluster, "relay", "s", 0);
     // Each of these effects sends 8 times 60 kB to an agent that does not exist. The sixth does not fit.
     let flood = format!("{} {} {}", ["relay"; 6].join(","), ["late"; 8].join(","), "x".repeat(60_000));
     relay.call(json!({ "text": flood }));
     eventually("the list shows the wait", || {
-        insist(&cluster, "agent list").contains("1, waits for late").then_some(())
+        retry(&cluster, "agent list").contains("1, waits for late").then_some(())
     });
-    assert!(insist(&cluster, "agent mailboxes").lines().any(|row| row.starts_with("late") && row.contains("40, full")));
-    let refused = cluster.insist("POST /federation/agents/relay/call", "", r#"{"text":"late x"}"#);
-    assert!(refused.status == 422 && refused.text("detail").unwrap().contains("is full"), "{refused:?}");
+    assert!(retry(&cluster, "agent mailboxes").lines().any(|row| row.starts_with("late") && row.contains("40, full")));
+    let rejected = cluster.retry("POST /federation/agents/relay/call", "", r#"{"text":"late x"}"#);
+    assert!(rejected.status == 422 && rejected.text("detail").unwrap().contains("is full"), "{rejected:?}");
 
-    insist(&cluster, "agent run relay --name late");
+    retry(&cluster, "agent run relay --name late");
     assert_eq!([count(&cluster, "relay"), count(&cluster, "late")], [7, 48]);
     relay.call(json!({ "text": "late no/name x" }));
-    eventually("the list shows the fault", || insist(&cluster, "agent list").contains("0, 1 failed").then_some(()));
+    eventually("the list shows the fault", || retry(&cluster, "agent list").contains("0, 1 failed").then_some(()));
 
     let acknowledge = |cluster: &Cluster, name: &str| {
-        cluster.insist(&format!("POST /federation/mailboxes/{name}/acknowledge"), "", r#"{"number":1}"#).status
+        cluster.retry(&format!("POST /federation/mailboxes/{name}/acknowledge"), "", r#"{"number":1}"#).status
     };
     assert_eq!(acknowledge(&cluster, "late"), 409, "an agent's effects are not a device's");
     relay.call(json!({ "text": "unplaced x" }));
     let unplaced = r#"{"name":"unplaced","program":"counter","cpu_milli":1000000}"#;
-    cluster.insist("POST /federation/agents", "", unplaced);
+    cluster.retry("POST /federation/agents", "", unplaced);
     assert_eq!(acknowledge(&cluster, "unplaced"), 409, "an agent without a host keeps its effects too");
     cluster.token = cluster.run("config token --dir cluster --subject lamp --allow get --prefix lamp").trim().into();
-    let read = |path: &str| cluster.insist(&format!("GET /federation/mailboxes{path}"), "", "").status;
+    let read = |path: &str| cluster.retry(&format!("GET /federation/mailboxes{path}"), "", "").status;
     assert_eq!([read("/lamp"), read("/late"), read(""), acknowledge(&cluster, "lamp")], [200, 403, 403, 403]);
 }

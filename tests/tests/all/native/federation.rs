@@ -4,7 +4,7 @@ use std::fs;
 
 use quorumscope_tests::cluster::{Cluster, number};
 use quorumscope_tests::eventually;
-use quorumscope_tests::federation::{self, Caller, agent, status};
+use quorumscope_tests::federation::{self, AgentClient, agent, status};
 use serde_json::{Value, json};
 
 use super::binary;
@@ -14,7 +14,7 @@ use super::monitoring::{await_health, await_series};
 pub(super) fn launch(nodes: u16) -> Cluster {
     let plan = federation::plan(&binary(), nodes, "").with("NODE_SEGMENT_BYTES", 1 << 20);
     let cluster = Cluster::launch(plan.with("CONSENSUS_SNAPSHOT_THRESHOLD", 16));
-    fs::write(cluster.site.folder.join("own.wat"), include_str!("../../../../core/federation/agents/counter.wat"))
+    fs::write(cluster.sandbox.dir.join("own.wat"), include_str!("../../../../core/federation/agents/counter.wat"))
         .unwrap();
     cluster
 }
@@ -24,7 +24,7 @@ fn host(cluster: &Cluster, name: &str) -> u16 {
 }
 
 /// Runs a command that is safe to repeat.
-pub(super) fn insist(cluster: &Cluster, command: &str) -> String {
+pub(super) fn retry(cluster: &Cluster, command: &str) -> String {
     eventually(&format!("`{command}` succeeds"), || cluster.try_run(command).ok())
 }
 
@@ -36,13 +36,13 @@ pub(super) fn move_to(cluster: &Cluster, name: &str, node: u16) {
 }
 
 pub(super) fn invite(cluster: &Cluster, options: &str) -> String {
-    insist(cluster, format!("federation invite {options}").trim())
+    retry(cluster, format!("federation invite {options}").trim())
 }
 
 /// The first bootstrap address does not answer.
 fn join(cluster: &Cluster, node: u16, invitation: &str) -> Result<String, String> {
-    fs::write(cluster.site.folder.join("invitation"), invitation).unwrap();
-    let [dead, living] = [9, 1].map(|node| format!("--bootstrap http://127.0.0.1:{}", cluster.site.port + node));
+    fs::write(cluster.sandbox.dir.join("invitation"), invitation).unwrap();
+    let [dead, living] = [9, 1].map(|node| format!("--bootstrap http://127.0.0.1:{}", cluster.sandbox.port + node));
     let config = format!("--config cluster/n{node}/node.toml --timeout 60s");
     cluster.try_run(&format!("federation join {config} --invitation invitation {dead} {living}"))
 }
@@ -51,17 +51,17 @@ fn join(cluster: &Cluster, node: u16, invitation: &str) -> Result<String, String
 pub(super) fn write_doubling_counter(cluster: &Cluster) {
     let counter = include_str!("../../../../core/federation/agents/counter.wat");
     let doubling = counter.replace("(i64.load (i32.const 16))", "(i64.shl (i64.load (i32.const 16)) (i64.const 1))");
-    fs::write(cluster.site.folder.join("doubling.wat"), doubling).unwrap();
+    fs::write(cluster.sandbox.dir.join("doubling.wat"), doubling).unwrap();
 }
 
 #[test]
 fn agent_state_survives_program_update() {
     let cluster = launch(1);
-    insist(&cluster, "agent run counter");
+    retry(&cluster, "agent run counter");
     assert_eq!(cluster.try_run("agent call counter --number 5 --timeout 60s").unwrap().trim(), "5");
     assert!(cluster.try_run("agent call counter 5 --timeout 60s").unwrap_err().contains("`--number 5`"));
     write_doubling_counter(&cluster);
-    insist(&cluster, "agent upgrade counter doubling.wat");
+    retry(&cluster, "agent upgrade counter doubling.wat");
     assert_eq!(cluster.try_run("agent call counter --number 1 --timeout 60s").unwrap().trim(), "7");
 }
 
@@ -69,9 +69,9 @@ fn agent_state_survives_program_update() {
 #[test]
 fn agent_survives_migration_kill_and_full_restart() {
     let mut cluster = launch(3);
-    insist(&cluster, "agent run own.wat --replicas 2");
-    insist(&cluster, "agent run queue");
-    let (mut counter, mut queue) = (Caller::new(&cluster, "own", "s", 0), Caller::new(&cluster, "queue", "s", 1));
+    retry(&cluster, "agent run own.wat --replicas 2");
+    retry(&cluster, "agent run queue");
+    let (mut counter, mut queue) = (AgentClient::new(&cluster, "own", "s", 0), AgentClient::new(&cluster, "queue", "s", 1));
     // The queue's state needs several loads.
     let job = |number: usize| format!("{number:09}").repeat(7_000);
     for number in 0..20 {
@@ -82,7 +82,7 @@ fn agent_survives_migration_kill_and_full_restart() {
         move_to(&cluster, name, host(&cluster, name) % 3 + 1);
     }
     let before = counter.increment();
-    eventually("`why` names the holder", || insist(&cluster, "agent why own").contains("holder").then_some(()));
+    eventually("`why` names the holder", || retry(&cluster, "agent why own").contains("holder").then_some(()));
 
     let killed = host(&cluster, "own");
     cluster.kill(&[killed]);
@@ -93,8 +93,8 @@ fn agent_survives_migration_kill_and_full_restart() {
     cluster.start_all();
     assert_eq!(counter.increment()["number"], 23);
     assert_eq!(cluster.run("agent call own --number 7 --timeout 60s"), "30\n");
-    assert_eq!(insist(&cluster, "agent call own --number 7 --read"), "37\n");
-    assert_eq!(insist(&cluster, "agent call own --read"), "30\n");
+    assert_eq!(retry(&cluster, "agent call own --number 7 --read"), "37\n");
+    assert_eq!(retry(&cluster, "agent call own --read"), "30\n");
     (0..20).for_each(|number| assert!(queue.call(json!({ "text": "-" }))["text"] == job(number), "job {number}"));
 
     let _ = cluster.try_run("agent delete own --timeout 60s");
@@ -105,9 +105,9 @@ fn agent_survives_migration_kill_and_full_restart() {
 #[test]
 fn agents_move_off_node_with_hung_disk() {
     let cluster = launch(3);
-    insist(&cluster, "agent run counter");
+    retry(&cluster, "agent run counter");
     let slow = host(&cluster, "counter");
-    let mut counter = Caller::new(&cluster, "counter", "s", slow.into());
+    let mut counter = AgentClient::new(&cluster, "counter", "s", slow.into());
     cluster.inject(slow, &json!({ "disk_hangs": true }));
     eventually("another node answers", || (number(&counter.increment()["host"]) != Some(slow)).then_some(()));
     await_health(&cluster, slow, 503, &[("consensus", "critical")]);
@@ -117,8 +117,8 @@ fn agents_move_off_node_with_hung_disk() {
 #[test]
 fn agent_survives_host_departure_and_quarantine() {
     let mut cluster = launch(1);
-    insist(&cluster, "agent run own.wat");
-    let mut counter = Caller::new(&cluster, "own", "s", 0);
+    retry(&cluster, "agent run own.wat");
+    let mut counter = AgentClient::new(&cluster, "own", "s", 0);
     for (node, command, health) in [(2, "leave", "left"), (3, "quarantine", "quarantined")] {
         cluster.run("config add-node --dir cluster --zone b");
         join(&cluster, node, &invite(&cluster, "")).unwrap();
@@ -126,7 +126,7 @@ fn agent_survives_host_departure_and_quarantine() {
         move_to(&cluster, "own", node);
         counter.increment();
         eventually("a node without a vote redirects", || {
-            let reply = cluster.connect(node, quorumscope_tests::PATIENCE).ask("GET /federation/status", "");
+            let reply = cluster.connect(node, quorumscope_tests::TIMEOUT).request("GET /federation/status", "");
             reply.ok().filter(|reply| reply.status == 307)
         });
 
@@ -134,7 +134,7 @@ fn agent_survives_host_departure_and_quarantine() {
         move_to(&cluster, "own", node);
         await_series(&cluster, node, &[("consensus_federation_copies", 1.0..=1.0)]);
 
-        insist(&cluster, &format!("federation {command} n{node}"));
+        retry(&cluster, &format!("federation {command} n{node}"));
         assert!(!cluster.await_exit(node).success());
         assert!(cluster.log(node).contains("join the machine as a new node"));
         assert_eq!(counter.increment()["host"], "n1");
@@ -143,7 +143,7 @@ fn agent_survives_host_departure_and_quarantine() {
         cluster.run(&format!("federation {command} n{node} --timeout 60s"));
     }
     let last_voter = cluster.try_run("federation quarantine n1 --timeout 60s");
-    assert!(last_voter.is_err_and(|refusal| refusal.contains("lose their majority")));
+    assert!(last_voter.is_err_and(|rejection| rejection.contains("lose their majority")));
 }
 
 #[test]
@@ -165,10 +165,10 @@ fn invalid_invitations_get_distinct_errors() {
         (good, "this token was already used by n2"),
         (invite(&cluster, "--no-host"), "the token does not grant the requested permissions"),
     ] {
-        let refusal = eventually("the outcome is known", || {
+        let rejection = eventually("the outcome is known", || {
             Some(join(&cluster, 3, &invitation).unwrap_err()).filter(|error| !error.contains("outcome is unknown"))
         });
-        assert!(refusal.starts_with(&format!("quorumscope: {sentence}")) && refusal.lines().count() == 1, "{refusal}");
+        assert!(rejection.starts_with(&format!("quorumscope: {sentence}")) && rejection.lines().count() == 1, "{rejection}");
     }
     assert_eq!(status(&cluster)["nodes"].as_array().map(Vec::len), Some(2));
     assert!(entries() < before + 5, "a stranger must not fill the log");
@@ -177,29 +177,29 @@ fn invalid_invitations_get_distinct_errors() {
 #[test]
 fn token_is_scoped_to_own_agents_and_sessions() {
     let mut cluster = launch(1);
-    ["app-1", "other"].iter().for_each(|name| drop(insist(&cluster, &format!("agent run counter --name {name}"))));
-    Caller::new(&cluster, "app-1", "s", 0).increment();
+    ["app-1", "other"].iter().for_each(|name| drop(retry(&cluster, &format!("agent run counter --name {name}"))));
+    AgentClient::new(&cluster, "app-1", "s", 0).increment();
     cluster.token = cluster.run("config token --dir cluster --subject app --allow set --prefix app-").trim().into();
-    let answer: Value = Caller::new(&cluster, "app-1", "s", 0).call(json!({ "number": 1 }));
+    let answer: Value = AgentClient::new(&cluster, "app-1", "s", 0).call(json!({ "number": 1 }));
     assert_eq!(answer["number"], 2, "the administrator's session of this name is another one");
     let earlier = r#"{"number":1,"session":{"id":"s","number":0}}"#;
-    let earlier = cluster.insist("POST /federation/agents/app-1/call", "", earlier);
+    let earlier = cluster.retry("POST /federation/agents/app-1/call", "", earlier);
     assert_eq!((earlier.status, earlier.text("code").as_deref()), (409, Some("forgotten")));
     // The id of `other` is a2. The token learns nothing about it.
     for (known, unknown, status) in [("other", "nobody", 403), ("a2", "a3", 404)] {
         for request in ["GET /federation/agents/ID", "POST /federation/agents/ID/call"] {
-            let [known, unknown] = [known, unknown].map(|id| cluster.insist(&request.replace("ID", id), "", "{}"));
+            let [known, unknown] = [known, unknown].map(|id| cluster.retry(&request.replace("ID", id), "", "{}"));
             assert_eq!((known.status, &known), (status, &unknown), "{request}");
         }
     }
-    assert_eq!(cluster.insist("GET /federation/agents/a1", "", "").text("name").as_deref(), Some("app-1"));
+    assert_eq!(cluster.retry("GET /federation/agents/a1", "", "").text("name").as_deref(), Some("app-1"));
     for (request, body) in [
         ("POST /federation/agents/app-1/call", r#"{"read":true}"#),
         ("POST /federation/agents/app-1/migrate", "{}"),
         ("POST /federation/invitations", "{}"),
     ] {
-        assert_eq!(cluster.insist(request, "", body).status, 403, "{request}");
+        assert_eq!(cluster.retry(request, "", body).status, 403, "{request}");
     }
     cluster.token.clear();
-    assert_eq!(cluster.insist("GET /federation/status", "", "").status, 401);
+    assert_eq!(cluster.retry("GET /federation/status", "", "").status, 401);
 }

@@ -4,38 +4,38 @@ use std::fs;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 
-use quorumscope_tests::cluster::{Cluster, Plan, number};
-use quorumscope_tests::federation::{self, Caller, ask};
-use quorumscope_tests::{PATIENCE, eventually};
+use quorumscope_tests::cluster::{Cluster, ClusterPlan, number};
+use quorumscope_tests::federation::{self, AgentClient, send_request};
+use quorumscope_tests::{TIMEOUT, eventually};
 use serde_json::{Value, json};
 
-use super::federation::{insist, invite, launch};
+use super::federation::{retry, invite, launch};
 use super::{binary, raft, session};
 
 fn sharded() -> Cluster {
-    let plan = Plan { shards: Some(3), ..raft() };
+    let plan = ClusterPlan { shards: Some(3), ..raft() };
     Cluster::launch(plan.with("NODE_SEGMENT_BYTES", 65_536).with("CONSENSUS_SNAPSHOT_THRESHOLD", 24))
 }
 
 fn put(cluster: &Cluster, key: &str, value: &str) -> u64 {
-    let reply = cluster.insist(&format!("PUT /kv/{key}"), "", value);
+    let reply = cluster.retry(&format!("PUT /kv/{key}"), "", value);
     reply.json()["revision"].as_u64().unwrap_or_else(|| panic!("{reply:?}"))
 }
 
 fn get(cluster: &Cluster, path: &str) -> Option<String> {
-    cluster.insist(&format!("GET {path}"), "", "").text("value")
+    cluster.retry(&format!("GET {path}"), "", "").text("value")
 }
 
 /// Stops every node, and restores the file `saved` into a cluster of this plan.
-fn succeed(old: &mut Cluster, plan: Plan) -> Cluster {
-    old.kill(&old.awake());
-    Cluster::restore(plan, &old.site.folder.join("saved"))
+fn succeed(old: &mut Cluster, plan: ClusterPlan) -> Cluster {
+    old.kill(&old.active());
+    Cluster::restore(plan, &old.sandbox.dir.join("saved"))
 }
 
-fn refuses(cluster: &Cluster, options: &str, sentence: &str) {
+fn assert_rejects(cluster: &Cluster, options: &str, sentence: &str) {
     let error = cluster.try_run(&format!("config generate --dir other {options}")).unwrap_err();
     assert!(error.contains(sentence) && error.lines().count() == 1, "{error}");
-    assert!(!cluster.site.folder.join("other").exists());
+    assert!(!cluster.sandbox.dir.join("other").exists());
 }
 
 #[test]
@@ -44,51 +44,51 @@ fn backup_during_range_moves_restores_each_key_once() {
     let keys: Vec<_> = (0..30).map(|number| format!("k{number}")).collect();
     keys.iter().for_each(|key| _ = put(&old, key, key));
     let headers = session(&old);
-    let first = old.insist("PUT /kv/abc", &headers, "first").json();
-    old.insist("PUT /global/abc", "", "global");
+    let first = old.retry("PUT /kv/abc", &headers, "first").json();
+    old.retry("PUT /global/abc", "", "global");
     eventually("n1 has a local key", || {
-        old.connect(1, PATIENCE).ask("PUT /local/abc", "local").ok().filter(|reply| reply.status == 200)
+        old.connect(1, TIMEOUT).request("PUT /local/abc", "local").ok().filter(|reply| reply.status == 200)
     });
-    insist(&old, "shards split 9000");
-    let (mut mover, done) = (old.connect(1, PATIENCE), &AtomicBool::new(false));
-    let told = thread::scope(|scope| {
+    retry(&old, "shards split 9000");
+    let (mut mover, done) = (old.connect(1, TIMEOUT), &AtomicBool::new(false));
+    let output = thread::scope(|scope| {
         scope.spawn(move || {
             for to in ["g2", "g3", "g1"].into_iter().cycle().take(300).take_while(|_| !done.load(Relaxed)) {
-                drop(mover.ask("POST /shards/move", &json!({ "slot": 9_000, "to": to }).to_string()));
+                drop(mover.request("POST /shards/move", &json!({ "slot": 9_000, "to": to }).to_string()));
             }
         });
         put(&old, "abc", "second");
-        let told = insist(&old, "admin backup saved");
+        let output = retry(&old, "admin backup saved");
         done.store(true, Relaxed);
-        told
+        output
     });
-    assert!(told.contains("32 keys of 3 shards, without local keys"), "{told}");
+    assert!(output.contains("32 keys of 3 shards, without local keys"), "{output}");
     let lost = put(&old, "abc", "after the backup");
 
-    let bytes = fs::read(old.site.folder.join("saved")).unwrap();
-    fs::write(old.site.folder.join("cut"), &bytes[..bytes.len() - 1]).unwrap();
-    refuses(&old, "--shards 3 --backup cut", "damaged or incomplete");
-    refuses(&old, "--shards 2 --backup saved", "--shards 3");
-    refuses(&old, "--federation --backup saved", "comes from a sharded cluster");
-    refuses(&old, "--backup saved", "comes from a sharded cluster");
+    let bytes = fs::read(old.sandbox.dir.join("saved")).unwrap();
+    fs::write(old.sandbox.dir.join("cut"), &bytes[..bytes.len() - 1]).unwrap();
+    assert_rejects(&old, "--shards 3 --backup cut", "damaged or incomplete");
+    assert_rejects(&old, "--shards 2 --backup saved", "--shards 3");
+    assert_rejects(&old, "--federation --backup saved", "comes from a sharded cluster");
+    assert_rejects(&old, "--backup saved", "comes from a sharded cluster");
 
-    let plan = Plan { nodes: 1, ..old.plan.clone() };
+    let plan = ClusterPlan { nodes: 1, ..old.plan.clone() };
     let mut new = succeed(&mut old, plan);
     keys.iter().for_each(|key| assert_eq!(get(&new, &format!("/kv/{key}")).as_ref(), Some(key)));
-    let map = new.insist("GET /shards", "", "").json();
+    let map = new.retry("GET /shards", "", "").json();
     let held: u64 = map["groups"].as_array().unwrap().iter().filter_map(|group| group["keys"].as_u64()).sum();
     assert_eq!((held, &map["moves"], map["ranges"].as_array().unwrap().len()), (32, &json!(0), 4));
-    assert_eq!(new.insist("PUT /kv/abc", &headers, "first").json(), first, "a retry gets the first answer");
+    assert_eq!(new.retry("PUT /kv/abc", &headers, "first").json(), first, "a retry gets the first answer");
     let values = ["/kv/abc", "/global/abc", "/local/abc"].map(|path| get(&new, path));
     assert_eq!(values, [Some("second".into()), Some("global".into()), None]);
     assert!(put(&new, "abc", "third") > lost, "a revision repeats");
 
     // The logs of a restored cluster do not begin at the first index, so a new node needs snapshots.
     add(&mut new, 2);
-    insist(&new, "admin add n2");
-    insist(&new, "admin remove n1");
+    retry(&new, "admin add n2");
+    retry(&new, "admin remove n1");
     new.kill(&[1]);
-    insist(&new, "shards move 47736 g1");
+    retry(&new, "shards move 47736 g1");
     assert_eq!(get(&new, "/kv/abc").as_deref(), Some("third"));
 }
 
@@ -105,18 +105,18 @@ fn sharded_node_replacement_survives_crashes() {
     let keys: Vec<_> = (0..30).map(|number| format!("k{number}")).collect();
     keys.iter().for_each(|key| _ = put(&cluster, key, key));
     cluster.kill(&[3]);
-    fs::remove_dir_all(cluster.site.folder.join("cluster/n3/data")).unwrap();
+    fs::remove_dir_all(cluster.sandbox.dir.join("cluster/n3/data")).unwrap();
     assert!(cluster.try_run("admin status").is_err());
-    let refused = |cluster: &Cluster, command: &str, sentence: &str| {
+    let rejected = |cluster: &Cluster, command: &str, sentence: &str| {
         eventually(&format!("`{command}` is refused"), || {
             cluster.try_run(&format!("admin {command} --timeout 100ms")).unwrap_err().contains(sentence).then_some(())
         });
     };
-    refused(&cluster, "remove n2", "no majority");
-    refused(&cluster, "remove n9", "not a member");
-    refused(&cluster, "add n4", "not connected");
-    refused(&cluster, "add n4 --observer", "every node of a sharded cluster is a voter");
-    insist(&cluster, "admin remove n3");
+    rejected(&cluster, "remove n2", "no majority");
+    rejected(&cluster, "remove n9", "not a member");
+    rejected(&cluster, "add n4", "not connected");
+    rejected(&cluster, "add n4 --observer", "every node of a sharded cluster is a voter");
+    retry(&cluster, "admin remove n3");
 
     add(&mut cluster, 4);
     // n4 cannot catch up while its disks hang. Nothing repeats the request after its restart.
@@ -125,7 +125,7 @@ fn sharded_node_replacement_survives_crashes() {
     let mut requests = Vec::new();
     let leader = eventually("n4 is a learner", || {
         let leader = number(&cluster.status(1)?["leader"])?;
-        let mut request = cluster.connect(leader, PATIENCE);
+        let mut request = cluster.connect(leader, TIMEOUT);
         request.send("POST /raft/members", "", r#"{"add":["n4"]}"#).ok()?;
         requests.truncate(8);
         requests.insert(0, request);
@@ -139,8 +139,8 @@ fn sharded_node_replacement_survives_crashes() {
         let votes = |node| cluster.status(node).is_some_and(|status| status["voters"] == json!(["n1", "n2", "n4"]));
         [1, 2, 4].into_iter().all(votes).then_some(())
     });
-    assert_eq!(insist(&cluster, "admin promote n4").trim(), "voters: n1, n2, n4");
-    insist(&cluster, "admin status");
+    assert_eq!(retry(&cluster, "admin promote n4").trim(), "voters: n1, n2, n4");
+    retry(&cluster, "admin status");
 
     // n2 and n4 are a majority of a group only if n4 votes and n3 does not.
     cluster.kill(&[1]);
@@ -154,42 +154,42 @@ fn sharded_node_replacement_survives_crashes() {
 #[test]
 fn federation_restore_recovers_all_agents() {
     let mut old = launch(3);
-    insist(&old, "agent run own.wat --replicas 2");
-    insist(&old, "agent run relay");
-    let (mut counter, mut relay) = (Caller::new(&old, "own", "s", 0), Caller::new(&old, "relay", "s", 1));
+    retry(&old, "agent run own.wat --replicas 2");
+    retry(&old, "agent run relay");
+    let (mut counter, mut relay) = (AgentClient::new(&old, "own", "s", 0), AgentClient::new(&old, "relay", "s", 1));
     (0..3).for_each(|_| drop(counter.increment()));
     ["jobs +wash", "lamp on"].into_iter().for_each(|text| drop(relay.call(json!({ "text": text }))));
-    let told = thread::scope(|scope| {
+    let output = thread::scope(|scope| {
         let mut mover = old.command("agent migrate own");
         scope.spawn(move || mover.output());
-        insist(&old, "admin backup saved")
+        retry(&old, "admin backup saved")
     });
-    assert!(told.contains("2 agents"), "{told}");
+    assert!(output.contains("2 agents"), "{output}");
     relay.call(json!({ "text": "lamp lost" }));
-    let lamp = |cluster: &Cluster| ask(cluster, "GET /federation/mailboxes/lamp", &Value::Null)["effects"].clone();
+    let lamp = |cluster: &Cluster| send_request(cluster, "GET /federation/mailboxes/lamp", &Value::Null)["effects"].clone();
     let seen = lamp(&old)[1]["number"].as_u64().unwrap();
-    refuses(&old, "--shards 2 --backup saved", "comes from a federation");
-    refuses(&old, "--federation --regions a,b,c --backup saved", "omit --regions");
+    assert_rejects(&old, "--shards 2 --backup saved", "comes from a federation");
+    assert_rejects(&old, "--federation --regions a,b,c --backup saved", "omit --regions");
 
-    let plan = Plan { nodes: 2, ..old.plan.clone() };
+    let plan = ClusterPlan { nodes: 2, ..old.plan.clone() };
     let new = succeed(&mut old, plan);
-    let call = |agent: &str, body: Value| ask(&new, &format!("POST /federation/agents/{agent}/call"), &body);
+    let call = |agent: &str, body: Value| send_request(&new, &format!("POST /federation/agents/{agent}/call"), &body);
     let numbered = |number: u64| json!({ "number": 1, "session": { "id": "s", "number": number } });
     assert_eq!([3, 4].map(|number| call("own", numbered(number))["number"].clone()), [3, 4]);
-    Caller::new(&new, "relay", "t", 0).call(json!({ "text": "lamp off" }));
+    AgentClient::new(&new, "relay", "t", 0).call(json!({ "text": "lamp off" }));
     let effects = lamp(&new);
     assert_eq!([&effects[0]["text"], &effects[1]["text"], &effects[2]], [&json!("on"), &json!("off"), &Value::Null]);
     assert!(effects[1]["number"].as_u64() > Some(seen), "the lamp would skip this effect");
-    insist(&new, "agent run queue --name jobs");
-    let mut jobs = Caller::new(&new, "jobs", "s", 0);
+    retry(&new, "agent run queue --name jobs");
+    let mut jobs = AgentClient::new(&new, "jobs", "s", 0);
     eventually("the waiting effect runs", || (jobs.call(json!({ "text": "-" }))["text"] == "wash").then_some(()));
 }
 
 #[test]
 fn corrupt_voter_is_replaced_as_error_advises() {
     let mut cluster = Cluster::launch(federation::plan(&binary(), 3, "").with("NODE_SEGMENT_BYTES", 1 << 20));
-    insist(&cluster, "agent run cache");
-    let (mut cache, data) = (Caller::new(&cluster, "cache", "s", 0), cluster.site.folder.join("cluster/n3/data"));
+    retry(&cluster, "agent run cache");
+    let (mut cache, data) = (AgentClient::new(&cluster, "cache", "s", 0), cluster.sandbox.dir.join("cluster/n3/data"));
     // A record is in the shared log, in its group's own store, or in both.
     let find = |store: &str, text: &str| {
         fs::read_dir(data.join(store)).unwrap().find_map(|file| {
@@ -213,17 +213,17 @@ fn corrupt_voter_is_replaced_as_error_advises() {
         !cluster.await_exit(3).success() && cluster.log(3).contains("`federation demote n3`, `federation leave n3`")
     );
 
-    insist(&cluster, "federation demote n3");
-    insist(&cluster, "federation leave n3");
+    retry(&cluster, "federation demote n3");
+    retry(&cluster, "federation leave n3");
     cluster.run("config add-node --dir cluster");
-    fs::write(cluster.site.folder.join("invitation"), invite(&cluster, "")).unwrap();
-    insist(&cluster, "federation join --config cluster/n4/node.toml --invitation invitation");
+    fs::write(cluster.sandbox.dir.join("invitation"), invite(&cluster, "")).unwrap();
+    retry(&cluster, "federation join --config cluster/n4/node.toml --invitation invitation");
     eventually("a promotion waits for the start", || {
-        let reply = cluster.connect(1, PATIENCE).ask("POST /federation/promote", r#"{"node":"n4"}"#).ok()?;
+        let reply = cluster.connect(1, TIMEOUT).request("POST /federation/promote", r#"{"node":"n4"}"#).ok()?;
         (reply.text("code")? == "not-yet").then_some(())
     });
     cluster.start(4);
-    insist(&cluster, "federation promote n4");
+    retry(&cluster, "federation promote n4");
     cluster.kill(&[1]);
     assert_eq!(cache.call(json!({ "text": "a" }))["text"], "damaged");
 }
@@ -231,10 +231,10 @@ fn corrupt_voter_is_replaced_as_error_advises() {
 #[test]
 fn backup_includes_global_and_regional_agents() {
     let mut old = Cluster::launch(federation::regions(&binary(), "").with("NODE_SEGMENT_BYTES", 1 << 20));
-    insist(&old, "agent run counter --name own --config cluster/client-eu.toml");
-    insist(&old, "agent run counter --name visits --global");
+    retry(&old, "agent run counter --name own --config cluster/client-eu.toml");
+    retry(&old, "agent run counter --name visits --global");
     let callers = |cluster: &Cluster, session| {
-        [Caller::through(cluster, &[4], "own", session), Caller::through(cluster, &[1, 2], "visits", session)]
+        [AgentClient::through(cluster, &[4], "own", session), AgentClient::through(cluster, &[1, 2], "visits", session)]
     };
     callers(&old, "s").iter_mut().for_each(|caller| drop(caller.increment()));
     // A gateway has no successor, so a restore is the remedy for its disk.
@@ -243,9 +243,9 @@ fn backup_includes_global_and_regional_agents() {
         let error = old.try_run("admin backup saved --timeout 100ms").unwrap_err();
         error.contains("--skip-region ap").then_some(())
     });
-    let told = insist(&old, "admin backup saved --skip-region ap");
-    assert!(told.contains("1 global agent, 1 agent of eu, 0 agents of us, without ap"), "{told}");
-    refuses(&old, "--federation --backup saved", "--regions that include eu,us");
+    let output = retry(&old, "admin backup saved --skip-region ap");
+    assert!(output.contains("1 global agent, 1 agent of eu, 0 agents of us, without ap"), "{output}");
+    assert_rejects(&old, "--federation --backup saved", "--regions that include eu,us");
 
     let plan = old.plan.clone();
     let new = succeed(&mut old, plan);

@@ -1,14 +1,14 @@
 //! Tests of the requests that the REST interfaces of a federation and of a sharded cluster reject.
 
-use quorumscope_tests::PATIENCE;
-use quorumscope_tests::cluster::{Cluster, Plan};
-use quorumscope_tests::federation::{self, ask};
+use quorumscope_tests::TIMEOUT;
+use quorumscope_tests::cluster::{Cluster, ClusterPlan};
+use quorumscope_tests::federation::{self, send_request};
 use quorumscope_tests::http::Connection;
 use serde_json::json;
 
 use super::{binary, raft};
 
-fn launch(mut plan: Plan) -> Cluster {
+fn launch(mut plan: ClusterPlan) -> Cluster {
     plan.overrides.remove("NODE_ALLOW_FAULTS");
     Cluster::launch(plan.with("NODE_SEGMENT_BYTES", 65_536))
 }
@@ -19,7 +19,7 @@ fn launch(mut plan: Plan) -> Cluster {
 fn assert_tokens_are_checked(cluster: &Cluster, open: &[&str], any: &[&str], named: &[&str]) {
     let token = |options: &str| cluster.run(&format!("config token --dir cluster --subject app --allow {options}"));
     let tokens = [String::new(), token("get,set,delete --prefix other"), token("get,set,delete --prefix own")];
-    let document = ask(cluster, "GET /openapi.json", &json!(null));
+    let document = send_request(cluster, "GET /openapi.json", &json!(null));
     for (path, item) in document["paths"].as_object().unwrap() {
         let own: Vec<_> = path.split('/').map(|part| if part.starts_with('{') { "own" } else { part }).collect();
         for method in item.as_object().unwrap().keys().filter(|name| *name != "parameters") {
@@ -27,7 +27,7 @@ fn assert_tokens_are_checked(cluster: &Cluster, open: &[&str], any: &[&str], nam
             // A watch with a valid cursor would never end.
             let line = format!("{request}{}", if path.starts_with("/watch") { "?after=none" } else { "" });
             let refusals = tokens.each_ref().map(|token| {
-                let reply = Connection::new(cluster.site.port + 1, token.trim(), PATIENCE).ask(&line, "{}");
+                let reply = Connection::new(cluster.sandbox.port + 1, token.trim(), TIMEOUT).request(&line, "{}");
                 Some(reply.unwrap().status).filter(|status| matches!(status, 401 | 403))
             });
             let expected = match request.as_str() {
@@ -45,20 +45,20 @@ fn assert_tokens_are_checked(cluster: &Cluster, open: &[&str], any: &[&str], nam
 #[test]
 fn all_federation_routes_require_token() {
     let mut cluster = launch(federation::plan(&binary(), 1, ""));
-    ask(&cluster, "POST /federation/agents", &json!({ "name": "own", "program": "counter" }));
+    send_request(&cluster, "POST /federation/agents", &json!({ "name": "own", "program": "counter" }));
     let (call, acknowledge) = ("POST /federation/agents/own/call", "POST /federation/mailboxes/own/acknowledge");
     let named = ["GET /federation/agents/own", call, "GET /federation/mailboxes/own", acknowledge];
     assert_tokens_are_checked(&cluster, &["POST /federation/join"], &["GET /federation/status"], &named);
-    assert_eq!(cluster.insist("PUT /faults", "", "{}").status, 403, "the configuration allows no faults");
+    assert_eq!(cluster.retry("PUT /faults", "", "{}").status, 403, "the configuration allows no faults");
 
     cluster.token = cluster.run("config token --dir cluster --subject app --allow get --prefix own").trim().into();
     let requests = [(call, r#"{"read":true}"#), (call, "{}"), (acknowledge, r#"{"number":0}"#)];
-    assert_eq!(requests.map(|(request, body)| cluster.insist(request, "", body).status), [200, 403, 403]);
+    assert_eq!(requests.map(|(request, body)| cluster.retry(request, "", body).status), [200, 403, 403]);
 }
 
 #[test]
 fn all_sharded_routes_require_token() {
-    let cluster = launch(Plan { shards: Some(1), nodes: 1, ..raft() });
+    let cluster = launch(ClusterPlan { shards: Some(1), nodes: 1, ..raft() });
     let paths = ["kv", "global", "local"];
     let keys = paths.map(|path| ["GET", "PUT", "PATCH", "DELETE"].map(|method| format!("{method} /{path}/own")));
     let keys: Vec<_> = keys.iter().flatten().map(String::as_str).collect();
@@ -73,7 +73,7 @@ fn all_sharded_routes_require_token() {
 fn federation_rejects_requests_over_limits() {
     let cluster = launch(federation::plan(&binary(), 1, ""));
     let (spawn, call) = ("POST /federation/agents", "POST /federation/agents/own/call");
-    ask(&cluster, spawn, &json!({ "name": "own", "program": "cache" }));
+    send_request(&cluster, spawn, &json!({ "name": "own", "program": "cache" }));
     let padded = |text: &str, bytes: usize| format!("{text}{}", " ".repeat(bytes - text.len()));
     let text = |bytes: usize| json!({ "text": "=".repeat(bytes) }).to_string();
     let agents = |name: &str, count: Option<u32>| json!({ "name": name, "program": "counter", "count": count });
@@ -91,7 +91,7 @@ fn federation_rejects_requests_over_limits() {
         ("POST /federation/programs", "no program".into(), 400, ""),
         ("POST /federation/invitations", r#"{"expires_ms":86400001}"#.into(), 400, "24 hours"),
     ] {
-        let reply = cluster.insist(request, "", &body);
+        let reply = cluster.retry(request, "", &body);
         assert!(reply.status == status && reply.body.contains(detail), "{request}, {} bytes: {reply:?}", body.len());
     }
 }

@@ -12,10 +12,10 @@ use super::raft;
 /// A node does not log short stalls.
 const LONG_FAULT: Duration = Duration::from_millis(500);
 
-fn story(cluster: &Cluster) -> Value {
+fn analysis(cluster: &Cluster) -> Value {
     let mut command = cluster.command("analyze --json");
-    let output = command.args(cluster.nodes().into_iter().map(|node| cluster.site.log(node))).output();
-    serde_json::from_slice(&output.expect("the program starts").stdout).expect("a story")
+    let output = command.args(cluster.nodes().into_iter().map(|node| cluster.sandbox.log(node))).output();
+    serde_json::from_slice(&output.expect("the program starts").stdout).expect("an analysis")
 }
 
 /// Repeats `fault` on the leader until the analysis names `cause`. A chance election can make a fault miss the leader.
@@ -27,14 +27,14 @@ fn names(cause: &str, fault: impl Fn(&mut Cluster, u16)) {
         fault(&mut cluster, leader);
         let index = cluster.set("key", "after");
         cluster.await_applied(leader, index);
-        let story = story(&cluster);
-        assert_eq!(story["checks"][0]["holds"], true, "{story:#}");
-        story["leaders"].as_array().expect("a list").iter().any(|led| {
-            let lane = &story["lanes"][led["leader"].as_u64().expect("a lane") as usize];
+        let analysis = analysis(&cluster);
+        assert_eq!(analysis["checks"][0]["holds"], true, "{analysis:#}");
+        analysis["leaders"].as_array().expect("a list").iter().any(|led| {
+            let lane = &analysis["lanes"][led["leader"].as_u64().expect("a lane") as usize];
             lane["name"] == format!("n{leader}") && led["ending"]["cause"] == cause
         })
     });
-    assert!(named, "no `{cause}` in {:#}", story(&cluster)["leaders"]);
+    assert!(named, "no `{cause}` in {:#}", analysis(&cluster)["leaders"]);
 }
 
 #[test]

@@ -18,7 +18,7 @@ mod voters;
 
 use std::path::{Path, PathBuf};
 
-use quorumscope_tests::cluster::{Cluster, Plan};
+use quorumscope_tests::cluster::{Cluster, ClusterPlan};
 
 /// The program under test: `QUORUMSCOPE_BIN`, or the one in the build directory.
 pub fn binary() -> PathBuf {
@@ -28,8 +28,8 @@ pub fn binary() -> PathBuf {
     binary
 }
 
-fn raft() -> Plan {
-    Plan::new(&binary(), "raft")
+fn raft() -> ClusterPlan {
+    ClusterPlan::new(&binary(), "raft")
 }
 
 /// Writes `count` keys under `prefix` and adds them to `pairs`. Returns the last index.
@@ -42,6 +42,6 @@ fn fill(cluster: &Cluster, prefix: &str, count: usize, pairs: &mut Vec<(String, 
 
 /// Opens a session and returns the headers of its first write.
 fn session(cluster: &Cluster) -> String {
-    let session = cluster.insist("POST /sessions", "", "").text("session").expect("the cluster opens a session");
+    let session = cluster.retry("POST /sessions", "", "").text("session").expect("the cluster opens a session");
     format!("Session: {session}\r\nRequest-Number: 2\r\n")
 }

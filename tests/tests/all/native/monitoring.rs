@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
-use quorumscope_tests::cluster::{Cluster, Plan, number};
-use quorumscope_tests::federation::{self, Caller, agent, ask};
+use quorumscope_tests::cluster::{Cluster, ClusterPlan, number};
+use quorumscope_tests::federation::{self, AgentClient, agent, send_request};
 use quorumscope_tests::http::{Connection, Reply, metric};
-use quorumscope_tests::{PATIENCE, eventually};
+use quorumscope_tests::{TIMEOUT, eventually};
 use serde_json::json;
 
 use super::{binary, raft};
@@ -17,7 +17,7 @@ const SOME: RangeInclusive<f64> = f64::MIN_POSITIVE..=f64::MAX;
 
 /// Neither page needs a token.
 fn get(cluster: &Cluster, node: u16, path: &str) -> Option<Reply> {
-    Connection::new(cluster.site.port + node, "", PATIENCE).ask(&format!("GET {path}"), "").ok()
+    Connection::new(cluster.sandbox.port + node, "", TIMEOUT).request(&format!("GET {path}"), "").ok()
 }
 
 /// Waits until one scrape has each series within its range, and returns that scrape.
@@ -51,15 +51,15 @@ fn assert_well_formed(text: &str) {
 #[test]
 fn federation_monitoring_tracks_migration_and_quorum_loss() {
     let mut cluster = Cluster::launch(federation::plan(&binary(), 3, "").with("NODE_SEGMENT_BYTES", 1 << 20));
-    ask(&cluster, "POST /federation/agents", &json!({ "name": "counter", "program": "counter" }));
+    send_request(&cluster, "POST /federation/agents", &json!({ "name": "counter", "program": "counter" }));
     eventually("a move has ended", || {
         let _ = cluster.try_run("agent migrate counter");
         let text = get(&cluster, 1, "/metrics")?.body;
         metric(&text, r#"consensus_federation_migrations_total{stage="done"}"#).filter(|done| *done > 0.0)
     });
-    let mut at_n1 = cluster.connect(1, PATIENCE);
+    let mut at_n1 = cluster.connect(1, TIMEOUT);
     eventually("n1 passes a call on", || {
-        at_n1.ask("POST /federation/agents/counter/call", "{}").ok().filter(|reply| reply.status == 200)
+        at_n1.request("POST /federation/agents/counter/call", "{}").ok().filter(|reply| reply.status == 200)
     });
     assert_eq!(get(&cluster, 1, "/federation/status").unwrap().status, 401);
     await_health(
@@ -86,10 +86,10 @@ fn federation_monitoring_tracks_migration_and_quorum_loss() {
     let host = eventually("the agent has a host", || number(&agent(&cluster, "counter")["host"]));
     let [watcher, last] = cluster.others(host)[..] else { panic!("there are three voters") };
     cluster.kill(&[host]);
-    Caller::new(&cluster, "counter", "s", 0).call(json!({}));
-    ask(&cluster, "POST /federation/agents", &json!({ "name": "large", "program": "counter", "cpu_milli": 1 << 30 }));
+    AgentClient::new(&cluster, "counter", "s", 0).call(json!({}));
+    send_request(&cluster, "POST /federation/agents", &json!({ "name": "large", "program": "counter", "cpu_milli": 1 << 30 }));
     eventually("a call to the pending agent is refused", || {
-        let reply = cluster.connect(watcher, PATIENCE).ask("POST /federation/agents/large/call", "{}").ok()?;
+        let reply = cluster.connect(watcher, TIMEOUT).request("POST /federation/agents/large/call", "{}").ok()?;
         (reply.status == 503 && reply.text("code")? == "no-host").then_some(())
     });
     let one_lost = [
@@ -128,12 +128,12 @@ fn federation_monitoring_tracks_migration_and_quorum_loss() {
 
 #[test]
 fn shard_monitoring_tracks_writes_and_peer_loss() {
-    let mut cluster = Cluster::launch(Plan { shards: Some(2), ..raft() }.with("NODE_SEGMENT_BYTES", 65_536));
+    let mut cluster = Cluster::launch(ClusterPlan { shards: Some(2), ..raft() }.with("NODE_SEGMENT_BYTES", 65_536));
     // The slot of "abc" is in g2.
-    assert_eq!(cluster.insist("PUT /kv/abc", "", "1").status, 200);
-    let mut at_n1 = cluster.connect(1, PATIENCE);
+    assert_eq!(cluster.retry("PUT /kv/abc", "", "1").status, 200);
+    let mut at_n1 = cluster.connect(1, TIMEOUT);
     for request in ["PUT /local/abc", "GET /local/abc"] {
-        assert_eq!(at_n1.ask(request, "").unwrap().status, 200);
+        assert_eq!(at_n1.request(request, "").unwrap().status, 200);
     }
     await_health(
         &cluster,

@@ -1,12 +1,12 @@
 //! Tests of operations: each protocol keeps its data, a backup restores, and the command line works.
 
-use quorumscope_tests::cluster::{Cluster, Plan};
+use quorumscope_tests::cluster::{Cluster, ClusterPlan};
 use quorumscope_tests::eventually;
 
 use super::{binary, fill, raft, session};
 
 fn survives_sigkill_of_one_and_of_all(protocol: &str) {
-    let mut cluster = Cluster::launch(Plan::new(&binary(), protocol).with_snapshots_every(8));
+    let mut cluster = Cluster::launch(ClusterPlan::new(&binary(), protocol).with_snapshots_every(8));
     let mut pairs = Vec::new();
     fill(&cluster, "first", 10, &mut pairs);
     let leader = cluster.leader();
@@ -26,7 +26,7 @@ fn survives_sigkill_of_one_and_of_all(protocol: &str) {
 #[test]
 fn node_installs_large_snapshot_and_restarts() {
     for protocol in ["raft", "paxos"] {
-        let mut cluster = Cluster::launch(Plan::new(&binary(), protocol).with_snapshots_every(128));
+        let mut cluster = Cluster::launch(ClusterPlan::new(&binary(), protocol).with_snapshots_every(128));
         let (behind, mut pairs) = (cluster.others(cluster.leader())[0], Vec::new());
         cluster.kill(&[behind]);
         for number in 0..260 {
@@ -72,15 +72,15 @@ fn hybrid_survives_node_and_cluster_sigkill() {
 fn restored_cluster_keeps_data_and_sessions() {
     let (mut old, mut pairs) = (Cluster::launch(raft()), Vec::new());
     let headers = session(&old);
-    assert_eq!(old.insist("PUT /kv/once", &headers, "first").status, 200);
+    assert_eq!(old.retry("PUT /kv/once", &headers, "first").status, 200);
     old.set("once", "second");
     let old_index = fill(&old, "kept", 10, &mut pairs);
     eventually("the backup succeeds", || old.try_run("admin backup saved").ok());
     old.set("late", "not in the backup");
     old.kill(&old.nodes());
 
-    let mut new = Cluster::restore(raft(), &old.site.folder.join("saved"));
-    let retry = new.insist("PUT /kv/once", &headers, "first");
+    let mut new = Cluster::restore(raft(), &old.sandbox.dir.join("saved"));
+    let retry = new.retry("PUT /kv/once", &headers, "first");
     assert_eq!((retry.status, retry.text("previous")), (200, None), "the retry gets its first answer: {retry:?}");
     assert_eq!(new.get("once").as_deref(), Some("second"));
     assert_eq!(new.get("late"), None);

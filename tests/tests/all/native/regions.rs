@@ -4,7 +4,7 @@ use std::fs;
 
 use quorumscope_tests::cluster::{Cluster, number};
 use quorumscope_tests::eventually;
-use quorumscope_tests::federation::{self, Caller, processes, region_of};
+use quorumscope_tests::federation::{self, AgentClient, processes, region_of};
 use serde_json::{Value, json};
 
 use super::binary;
@@ -15,11 +15,11 @@ fn within(cluster: &Cluster, region: &str, command: &str) -> Result<String, Stri
 }
 
 /// The command must be safe to repeat.
-fn insist(cluster: &Cluster, region: &str, command: &str) -> String {
+fn retry(cluster: &Cluster, region: &str, command: &str) -> String {
     eventually(&format!("`{command}` succeeds in {region}"), || within(cluster, region, command).ok())
 }
 
-fn refused(cluster: &Cluster, command: &str, sentence: &str) {
+fn await_rejection(cluster: &Cluster, command: &str, sentence: &str) {
     eventually(&format!("`{command}` is refused with `{sentence}`"), || {
         cluster.try_run(command).unwrap_err().contains(sentence).then_some(())
     });
@@ -30,7 +30,7 @@ fn served_in(answer: &Value) -> &'static str {
 }
 
 /// Moves the global agent until a write is answered in this region.
-fn move_to(cluster: &Cluster, global: &mut Caller, region: &str) {
+fn move_to(cluster: &Cluster, global: &mut AgentClient, region: &str) {
     eventually(&format!("the global agent serves in {region}"), || {
         let _ = within(cluster, region, &format!("agent migrate visits --to {region}"));
         (served_in(&global.increment()) == region).then_some(())
@@ -42,35 +42,35 @@ fn move_to(cluster: &Cluster, global: &mut Caller, region: &str) {
 fn agents_survive_outage_of_other_level() {
     let plan = federation::regions(&binary(), "--latency 5ms").with("NODE_SEGMENT_BYTES", 1 << 20);
     let mut cluster = Cluster::launch(plan.with("CONSENSUS_SNAPSHOT_THRESHOLD", 16));
-    fs::write(cluster.site.folder.join("visits.wat"), include_str!("../../../../core/federation/agents/counter.wat"))
+    fs::write(cluster.sandbox.dir.join("visits.wat"), include_str!("../../../../core/federation/agents/counter.wat"))
         .unwrap();
 
     // The voter of us is full, so a global agent runs there on a node that no gateway's configuration lists.
-    insist(&cluster, "us", "agent run counter --name ballast --cpu-milli 4000");
+    retry(&cluster, "us", "agent run counter --name ballast --cpu-milli 4000");
     cluster.run("config add-node --dir cluster --region us");
-    fs::write(cluster.site.folder.join("invitation"), insist(&cluster, "us", "federation invite")).unwrap();
+    fs::write(cluster.sandbox.dir.join("invitation"), retry(&cluster, "us", "federation invite")).unwrap();
     cluster.run("federation join --config cluster/n8/node.toml --invitation invitation --timeout 60s");
     cluster.start(8);
 
-    insist(&cluster, "eu", "agent run counter --name own");
-    insist(&cluster, "ap", "agent run visits.wat --global");
-    let mut own = Caller::through(&cluster, &[4], "own", "s");
-    let mut global = Caller::through(&cluster, &[1, 2, 3], "visits", "s");
+    retry(&cluster, "eu", "agent run counter --name own");
+    retry(&cluster, "ap", "agent run visits.wat --global");
+    let mut own = AgentClient::through(&cluster, &[4], "own", "s");
+    let mut global = AgentClient::through(&cluster, &[1, 2, 3], "visits", "s");
     own.increment();
     move_to(&cluster, &mut global, "us");
     // From here on the gateway of us knows none of its region's voters.
-    ["promote n8", "demote n5"].iter().for_each(|change| drop(insist(&cluster, "us", &format!("federation {change}"))));
+    ["promote n8", "demote n5"].iter().for_each(|change| drop(retry(&cluster, "us", &format!("federation {change}"))));
     move_to(&cluster, &mut global, "eu");
     let count = global.increment()["number"].clone();
     for (region, agent) in [("eu", "visits"), ("us", "g1"), ("ap", "visits")] {
-        assert_eq!(insist(&cluster, region, &format!("agent call {agent} --read")), format!("{count}\n"));
+        assert_eq!(retry(&cluster, region, &format!("agent call {agent} --read")), format!("{count}\n"));
     }
-    refused(&cluster, "agent run counter", "add --global");
-    refused(&cluster, "agent run counter --global --zone mars", "no node of this federation is in this zone");
-    refused(&cluster, "agent run counter --data-node n5 --config cluster/client-eu.toml", "n5 is not a node of this");
-    refused(&cluster, "agent delete visits --config cluster/client-eu.toml", "to delete a global agent, use its id");
-    refused(&cluster, "agent mailboxes", "mailboxes belong to a region");
-    refused(&cluster, "federation quarantine n2", "the regions and their gateways are fixed");
+    await_rejection(&cluster, "agent run counter", "add --global");
+    await_rejection(&cluster, "agent run counter --global --zone mars", "no node of this federation is in this zone");
+    await_rejection(&cluster, "agent run counter --data-node n5 --config cluster/client-eu.toml", "n5 is not a node of this");
+    await_rejection(&cluster, "agent delete visits --config cluster/client-eu.toml", "to delete a global agent, use its id");
+    await_rejection(&cluster, "agent mailboxes", "mailboxes belong to a region");
+    await_rejection(&cluster, "federation quarantine n2", "the regions and their gateways are fixed");
 
     let eu = processes(&cluster, "eu");
     cluster.kill(&eu);
@@ -80,36 +80,36 @@ fn agents_survive_outage_of_other_level() {
         [("federation status", &["n1 eu yes down"][..]), ("agent why visits", &["us holder", "ap holder"])]
     {
         eventually(&format!("`{command}` shows the global level"), || {
-            let output = insist(&cluster, "ap", command).split_whitespace().collect::<Vec<_>>().join(" ");
+            let output = retry(&cluster, "ap", command).split_whitespace().collect::<Vec<_>>().join(" ");
             rows.iter().any(|row| output.contains(row)).then_some(())
         });
     }
-    refused(&cluster, "agent call own --config cluster/client-ap.toml", "no running agent");
+    await_rejection(&cluster, "agent call own --config cluster/client-ap.toml", "no running agent");
 
     // The region returns with its own agent, and gives up the global one.
     eu.iter().for_each(|node| cluster.start(*node));
     own.increment();
     eventually("eu has released the global agent", || {
         move_to(&cluster, &mut global, "us");
-        (!insist(&cluster, "eu", "agent list").contains("g1")).then_some(())
+        (!retry(&cluster, "eu", "agent list").contains("g1")).then_some(())
     });
 
     cluster.kill(&[2, 3]);
     eventually("the last gateway has lost its lease", || (!cluster.has_applied(1, 0)).then_some(()));
     own.increment();
-    insist(&cluster, "eu", "agent run queue");
+    retry(&cluster, "eu", "agent run queue");
     assert_eq!(within(&cluster, "eu", "agent call queue +job --timeout 60s").map(drop), Ok(()));
 
     cluster.start(3);
     global.increment();
-    let read = || insist(&cluster, "eu", "agent call g1 --read");
+    let read = || retry(&cluster, "eu", "agent call g1 --read");
     let before: u64 = read().trim().parse().unwrap();
     super::federation::write_doubling_counter(&cluster);
-    insist(&cluster, "eu", "agent upgrade g1 doubling.wat");
+    retry(&cluster, "eu", "agent upgrade g1 doubling.wat");
     within(&cluster, "eu", "agent call g1 --number 1 --timeout 60s").unwrap();
     assert_eq!(read().trim(), (before + 2).to_string());
     let _ = within(&cluster, "eu", "agent delete g1 --timeout 60s");
     eventually("the global agent is gone", || {
-        (!insist(&cluster, "eu", "agent list --global").contains("g1")).then_some(())
+        (!retry(&cluster, "eu", "agent list --global").contains("g1")).then_some(())
     });
 }

@@ -5,8 +5,8 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use quorumscope_tests::cluster::{Cluster, Plan};
-use quorumscope_tests::{PATIENCE, eventually};
+use quorumscope_tests::cluster::{Cluster, ClusterPlan};
+use quorumscope_tests::{TIMEOUT, eventually};
 use serde_json::{Value, json};
 
 use super::{fill, raft, session};
@@ -18,7 +18,7 @@ const SILENCE: Duration = Duration::from_secs(1);
 fn set_elsewhere(cluster: &Cluster, old: u16, request: &str, value: &str) -> u64 {
     let mut others = cluster.others(old).into_iter().cycle();
     eventually(&format!("a successor of n{old} acknowledges a write"), || {
-        let reply = cluster.connect(others.next()?, SILENCE).ask(request, value).ok()?;
+        let reply = cluster.connect(others.next()?, SILENCE).request(request, value).ok()?;
         reply.json()["index"].as_u64().filter(|_| reply.status == 200)
     })
 }
@@ -26,7 +26,7 @@ fn set_elsewhere(cluster: &Cluster, old: u16, request: &str, value: &str) -> u64
 /// Repeats a membership command until every awake node shows its effect. An election may interrupt an attempt.
 fn change(cluster: &Cluster, command: &str, done: impl Fn(&Value) -> bool) {
     eventually(&format!("`{command}` takes effect"), || {
-        if cluster.awake().iter().all(|node| cluster.status(*node).is_some_and(|status| done(&status))) {
+        if cluster.active().iter().all(|node| cluster.status(*node).is_some_and(|status| done(&status))) {
             return Some(());
         }
         if let Err(error) = cluster.try_run(command) {
@@ -57,7 +57,7 @@ fn crashes_between_snapshots_skip_no_entry() {
             // The bound ends the writer if the test fails.
             for number in (0..10_000).take_while(|_| !stop.load(Ordering::Relaxed)) {
                 let (key, value) = (format!("key/{number}"), number.to_string());
-                match connections[number % 3].ask(&format!("PUT /kv/{key}"), &value) {
+                match connections[number % 3].request(&format!("PUT /kv/{key}"), &value) {
                     Ok(reply) if reply.status == 200 => pairs.push((key, value)),
                     Ok(_) | Err(_) => std::thread::sleep(Duration::from_millis(1)),
                 }
@@ -84,11 +84,11 @@ fn crashes_between_snapshots_skip_no_entry() {
 /// etcd#14370: a cluster of one node acknowledged a write before it was on disk, and a crash lost it.
 #[test]
 fn single_node_acknowledges_only_after_fsync() {
-    let (mut cluster, mut pairs) = (Cluster::launch(Plan { nodes: 1, ..raft() }), Vec::new());
+    let (mut cluster, mut pairs) = (Cluster::launch(ClusterPlan { nodes: 1, ..raft() }), Vec::new());
     cluster.inject(1, &json!({ "disk_delay_ms": 50 }));
     let index = fill(&cluster, "slow", 3, &mut pairs);
     cluster.inject(1, &json!({ "disk_hangs": true }));
-    let reply = cluster.connect(1, SILENCE).ask("PUT /kv/unsynced", "value");
+    let reply = cluster.connect(1, SILENCE).request("PUT /kv/unsynced", "value");
     assert!(!reply.as_ref().is_ok_and(|reply| reply.status == 200), "acknowledged without a disk: {reply:?}");
     cluster.kill(&[1]);
     cluster.start(1);
@@ -100,8 +100,8 @@ fn single_node_acknowledges_only_after_fsync() {
 #[test]
 fn deposed_leader_expires_no_keys_after_disk_stall() {
     let mut cluster = Cluster::launch(raft());
-    assert_eq!(cluster.insist("PUT /kv/lock?ttl_ms=1000", "", "old").status, 200);
-    assert_eq!(cluster.insist("PUT /kv/witness?ttl_ms=1000", "", "old").status, 200);
+    assert_eq!(cluster.retry("PUT /kv/lock?ttl_ms=1000", "", "old").status, 200);
+    assert_eq!(cluster.retry("PUT /kv/witness?ttl_ms=1000", "", "old").status, 200);
     let old = cluster.leader();
     cluster.inject(old, &json!({ "disk_hangs": true }));
     // The write gives the disk something to hang on. The cut keeps the renewal from the old leader.
@@ -128,7 +128,7 @@ fn paused_leader_serves_no_stale_read() {
     let mut readers = ["linearizable", "lease"].map(|how| (how, cluster.connect(old, SILENCE)));
     for (how, connection) in &mut readers {
         // The node accepts the connection before the pause. Any answer will do.
-        let _ = connection.ask(&format!("GET /kv/x?consistency={how}"), "");
+        let _ = connection.request(&format!("GET /kv/x?consistency={how}"), "");
     }
     cluster.pause(old);
     cluster.others(old).into_iter().for_each(|node| cluster.inject(node, &json!({ "cut": [format!("n{old}")] })));
@@ -141,7 +141,7 @@ fn paused_leader_serves_no_stale_read() {
         let reply = connection.receive();
         assert!(!reply.as_ref().is_ok_and(|reply| matches!(reply.status, 200 | 404)), "a {how} read got {reply:?}");
     }
-    let stale = eventually("it answers", || cluster.connect(old, SILENCE).ask("GET /kv/x?consistency=stale", "").ok());
+    let stale = eventually("it answers", || cluster.connect(old, SILENCE).request("GET /kv/x?consistency=stale", "").ok());
     assert_ne!(stale.text("value").as_deref(), Some("new"), "the old leader should have been behind");
 }
 
@@ -166,11 +166,11 @@ fn promotion_survives_log_replay_snapshot_and_upgrade() {
     cluster.plan.overrides.remove("NODE_MAX_FORMAT");
     let index = restart(&mut cluster);
     eventually("the format rises", || {
-        (cluster.insist("POST /raft/format", "", r#"{"level":5}"#).status < 300).then_some(())
+        (cluster.retry("POST /raft/format", "", r#"{"level":5}"#).status < 300).then_some(())
     });
     for node in all {
         eventually("a snapshot holds the promotion", || {
-            cluster.connect(node, PATIENCE).ask("POST /raft/snapshot", "").ok()?;
+            cluster.connect(node, TIMEOUT).request("POST /raft/snapshot", "").ok()?;
             cluster.status(node)?["snapshot_index"].as_u64().filter(|taken| *taken >= index)
         });
     }
@@ -185,7 +185,7 @@ fn wiped_follower_fails_to_start_and_is_replaced() {
     fill(&cluster, "before", 20, &mut pairs);
     let wiped = cluster.others(cluster.leader())[0];
     cluster.kill(&[wiped]);
-    let data = cluster.site.folder.join(format!("cluster/n{wiped}/data"));
+    let data = cluster.sandbox.dir.join(format!("cluster/n{wiped}/data"));
     std::fs::remove_dir_all(&data).and_then(|()| std::fs::create_dir(&data)).expect("the node has a data folder");
     cluster.start(wiped);
     assert_eq!(cluster.await_exit(wiped).code(), Some(3));
@@ -211,7 +211,7 @@ fn transfer_to_crashing_node_terminates() {
     let (target, third) = (cluster.others(old)[0], cluster.others(old)[1]);
     cluster.pause(target);
     cluster.set("x", "the target is behind");
-    let mut transfer = cluster.connect(old, PATIENCE);
+    let mut transfer = cluster.connect(old, TIMEOUT);
     transfer.send("POST /raft/transfer", "", &json!({ "to": format!("n{target}") }).to_string()).expect("it listens");
     cluster.kill(&[target, third]);
     transfer.receive().expect("the transfer gets an answer");
@@ -220,7 +220,7 @@ fn transfer_to_crashing_node_terminates() {
     // The target lacks an entry, so only the old leader can win its vote.
     cluster.start(target);
     eventually("the old leader takes writes again", || {
-        cluster.connect(old, SILENCE).ask("PUT /kv/x", "again").ok().filter(|reply| reply.status == 200)
+        cluster.connect(old, SILENCE).request("PUT /kv/x", "again").ok().filter(|reply| reply.status == 200)
     });
 }
 
@@ -235,7 +235,7 @@ fn leader_with_hung_disk_is_replaced() {
         cluster.set("y", "gives the disk work");
         (cluster.leader() != old).then_some(())
     });
-    let retry = cluster.insist("PUT /kv/x", &headers, "once");
+    let retry = cluster.retry("PUT /kv/x", &headers, "once");
     assert_eq!((retry.status, retry.text("previous")), (200, None), "{retry:?}");
     let index = set_elsewhere(&cluster, old, "PUT /kv/y", "while it hangs");
     cluster.inject(old, &json!({}));

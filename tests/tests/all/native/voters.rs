@@ -4,22 +4,22 @@ use std::fs;
 
 use quorumscope_tests::cluster::{Cluster, number};
 use quorumscope_tests::eventually;
-use quorumscope_tests::federation::{Caller, status};
+use quorumscope_tests::federation::{AgentClient, status};
 use serde_json::json;
 
-use super::federation::{insist, invite, launch, move_to};
+use super::federation::{retry, invite, launch, move_to};
 
 /// The nodes that vote, as the command line prints them.
 fn voters(cluster: &Cluster) -> Vec<String> {
-    let table = insist(cluster, "federation status");
+    let table = retry(cluster, "federation status");
     let rows = table.lines().map(|row| row.split_whitespace().collect::<Vec<_>>());
     rows.filter(|row| row.get(2) == Some(&"yes")).map(|row| row[0].into()).collect()
 }
 
 fn add(cluster: &mut Cluster, node: u16) {
     cluster.run("config add-node --dir cluster --zone b");
-    fs::write(cluster.site.folder.join("invitation"), invite(cluster, "")).unwrap();
-    insist(cluster, &format!("federation join --config cluster/n{node}/node.toml --invitation invitation"));
+    fs::write(cluster.sandbox.dir.join("invitation"), invite(cluster, "")).unwrap();
+    retry(cluster, &format!("federation join --config cluster/n{node}/node.toml --invitation invitation"));
     cluster.start(node);
     cluster.await_applied(node, 0);
 }
@@ -33,13 +33,13 @@ fn restart(cluster: &mut Cluster, nodes: &[u16]) {
 #[test]
 fn agents_survive_replacing_all_initial_voters() {
     let mut cluster = launch(3);
-    insist(&cluster, "agent run own.wat --replicas 2");
-    let mut counter = Caller::new(&cluster, "own", "s", 0);
+    retry(&cluster, "agent run own.wat --replicas 2");
+    let mut counter = AgentClient::new(&cluster, "own", "s", 0);
     // A new voter needs a snapshot.
     (0..20).for_each(|_| drop(counter.increment()));
 
     cluster.kill(&[2]);
-    fs::remove_dir_all(cluster.site.folder.join("cluster/n2/data")).unwrap();
+    fs::remove_dir_all(cluster.sandbox.dir.join("cluster/n2/data")).unwrap();
     cluster.format(2, "--init");
     // Running peers would reject n2 for its start count. After a restart only the log identifies its disk.
     restart(&mut cluster, &[1, 3]);
@@ -47,19 +47,19 @@ fn agents_survive_replacing_all_initial_voters() {
     assert!(!cluster.await_exit(2).success());
     assert!(cluster.log(2).contains("n2 has lost its data directory"));
     eventually("n2 is down", || (status(&cluster)["nodes"][1]["health"] == "down").then_some(()));
-    let refused = |command| {
+    let rejected = |command| {
         eventually("the refusal is known", || {
             Some(cluster.try_run(command).unwrap_err())
                 .filter(|error| error.contains(": n2 ") || error.contains("without"))
         })
     };
-    assert!(refused("federation demote n1").contains("lose their majority"));
-    assert!(refused("federation leave n2").contains("demote it and wait"));
+    assert!(rejected("federation demote n1").contains("lose their majority"));
+    assert!(rejected("federation leave n2").contains("demote it and wait"));
 
     add(&mut cluster, 4);
     counter.add_node(&cluster, 4);
     for command in ["promote n4", "demote n2", "leave n2"] {
-        insist(&cluster, &format!("federation {command}"));
+        retry(&cluster, &format!("federation {command}"));
         counter.increment();
     }
     // n3 and n4 are a majority only if n4 votes and n2 does not.
@@ -68,10 +68,10 @@ fn agents_survive_replacing_all_initial_voters() {
     counter.increment();
 
     // A live voter goes into quarantine, and the dead one loses its vote.
-    insist(&cluster, "federation demote n1");
+    retry(&cluster, "federation demote n1");
     add(&mut cluster, 5);
-    insist(&cluster, "federation promote n5");
-    insist(&cluster, "federation quarantine n3");
+    retry(&cluster, "federation promote n5");
+    retry(&cluster, "federation quarantine n3");
     assert!(!cluster.await_exit(3).success());
     eventually("no founder votes", || (voters(&cluster) == ["n4", "n5"]).then_some(()));
 
@@ -83,15 +83,15 @@ fn agents_survive_replacing_all_initial_voters() {
     counter.increment();
 
     // A live voter loses its vote, and continues as a host.
-    insist(&cluster, "federation promote n6");
-    insist(&cluster, "federation demote n4");
+    retry(&cluster, "federation promote n6");
+    retry(&cluster, "federation demote n4");
     counter.add_node(&cluster, 5);
     move_to(&cluster, "own", 4);
     assert_eq!(counter.increment()["number"], 26);
-    insist(&cluster, "federation leave n4");
+    retry(&cluster, "federation leave n4");
     assert!(!cluster.await_exit(4).success());
     assert_eq!(counter.increment()["number"], 27);
-    insist(&cluster, "agent run own.wat --name second");
+    retry(&cluster, "agent run own.wat --name second");
 }
 
 /// Two voters miss the replacement of all the others.
@@ -104,8 +104,8 @@ fn lagging_voters_discover_replacement_voters() {
     cluster.kill(&[1, 2]);
     for (new, old) in [(6, 3), (7, 4), (8, 5)] {
         add(&mut cluster, new);
-        insist(&cluster, &format!("federation promote n{new}"));
-        insist(&cluster, &format!("federation demote n{old}"));
+        retry(&cluster, &format!("federation promote n{new}"));
+        retry(&cluster, &format!("federation demote n{old}"));
         cluster.kill(&[old]);
     }
     for node in [1, 2] {
@@ -139,12 +139,12 @@ fn voter_is_kept_despite_undetected_peer_failure() {
 #[test]
 fn five_voters_store_maximum_size_program() {
     let cluster = launch(5);
-    let mut program = fs::read(cluster.site.folder.join("own.wat")).unwrap();
+    let mut program = fs::read(cluster.sandbox.dir.join("own.wat")).unwrap();
     program.resize(1 << 20, b' ');
-    fs::write(cluster.site.folder.join("large.wat"), &program).unwrap();
-    insist(&cluster, "agent run large.wat");
-    Caller::new(&cluster, "large", "s", 0).increment();
+    fs::write(cluster.sandbox.dir.join("large.wat"), &program).unwrap();
+    retry(&cluster, "agent run large.wat");
+    AgentClient::new(&cluster, "large", "s", 0).increment();
     program.push(b' ');
-    fs::write(cluster.site.folder.join("large.wat"), &program).unwrap();
+    fs::write(cluster.sandbox.dir.join("large.wat"), &program).unwrap();
     assert!(cluster.try_run("agent run large.wat").is_err_and(|error| error.contains("size limit of 1 MiB")));
 }

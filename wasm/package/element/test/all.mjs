@@ -6,6 +6,6 @@ import "./hosts.mjs";
 import "./loading.mjs";
 import "./sharing.mjs";
 import "./frameworks.mjs";
-import "./story.mjs";
+import "./analysis.mjs";
 import "./map.mjs";
 import "./still.mjs";

@@ -4,16 +4,16 @@
 //! crate chooses the kind of board and its contents; this module is protocol-independent.
 
 use quorumscope_core::types::{NodeId, Term};
-use quorumscope_lab::trace::face::{self, Board, Cell, Column, Grid, Group, Mark, Reached, Table};
+use quorumscope_lab::trace::view_model::{self, Board, Cell, VoteColumn, Grid, VoteGroup, VoteMark, VoteProgress, Table};
 use quorumscope_lab::view::View;
 
-use super::note::{LEADING, MARGIN, SMALL, label, legend, lines, scaled, small, wrap};
+use super::text_fit::{LEADING, MARGIN, SMALL, label, legend, lines, scaled, small, wrap};
 use super::{chain, lanes, logs, wording};
 use crate::scene::board::{CELL, GROUP_GAP, ROW_NAMES, grids_that_fit};
 use crate::scene::geometry::Point;
 use crate::scene::layout::{Anchor, Size};
-use crate::shape::ink::{ACCENT, BAD, FAINT, GOOD, INK, LINE, MUTED, SOFT, SURFACE};
-use crate::shape::{Font, Ink, Paint, Selection, Shape, fill, font, stroke, tint};
+use crate::shape::colour::{ACCENT, BAD, FAINT, GOOD, FOREGROUND, LINE, MUTED, SOFT, SURFACE};
+use crate::shape::{Font, Colour, Paint, Selection, Shape, fill, font, stroke, tint};
 
 /// The row height of a vote grid.
 const ROW: f64 = 16.0;
@@ -29,7 +29,7 @@ pub fn draw(view: &View, width: f64, tall: bool, selection: Option<Selection>) -
     let nodes = view.nodes.len();
     let (across, groups) = grids_that_fit(width - 2.0 * MARGIN, if tall { nodes.div_ceil(2) } else { nodes });
     let columns = (((width - 2.0 * MARGIN) / TABLE_COLUMN) as usize).saturating_sub(1).max(1);
-    Some(match face::board(view, groups.max(columns))? {
+    Some(match view_model::board(view, groups.max(columns))? {
         Board::Grids(all) => grids(&all, width, (across, groups), selection.and_then(Selection::node)),
         Board::Table(table) => self::table(&table, width, columns),
         Board::Tree(_) => chain::draw(view, width),
@@ -67,30 +67,30 @@ fn grids(grids: &[Grid], width: f64, (across, groups): (usize, usize), selected:
     };
     let mut shapes: Vec<Shape> = ordered.enumerate().map(place).collect();
     let sample = |of| Some(Shape::group(mark(of, false, Point::new(-5.0, -5.0), (10.0, 10.0), SOFT)));
-    let mut key = vec![(sample(Mark::Heard), wording::HEARD), (sample(Mark::Awaited), wording::AWAITED)];
+    let mut key = vec![(sample(VoteMark::Received), wording::RECEIVED), (sample(VoteMark::Awaited), wording::AWAITED)];
     if grids.iter().flat_map(|grid| &grid.groups).any(|group| group.batch.is_some()) {
         key.push((None, wording::BATCHES));
     }
-    key.extend([(sample(Mark::Counts), wording::COUNTS), (None, wording::SHORT_OF)]);
+    key.extend([(sample(VoteMark::Counts), wording::COUNTS), (None, wording::SHORT_OF)]);
     let (top, most) = (4.0 + grids.len().div_ceil(across) as f64 * high, if width < 560.0 { 2 } else { 1 });
     shapes.push(legend(key, (MARGIN, top), width, most));
     (shapes, top + most as f64 * LEADING + 4.0)
 }
 
 fn grid(grid: &Grid, width: f64, most: usize, selected: bool) -> Vec<Shape> {
-    let (name, title) = (grid.node.to_string(), font(if grid.up { INK } else { MUTED }, 12.5).bold());
+    let (name, title) = (grid.node.to_string(), font(if grid.up { FOREGROUND } else { MUTED }, 12.5).bold());
     let button = title.width(&name) + 8.0;
     let paint = if selected { fill(SURFACE).stroke(ACCENT, 1.5) } else { Paint::default() };
     let back = Shape::rect(Point::new(-4.0, 0.0), (button, 24.0), 5.0, paint).class("back");
     let owner = vec![
         back.button(Selection::Node(grid.node), name.clone(), selected),
-        label(Point::new(0.0, 12.0), name, title.anchor(Anchor::Start)).silent(),
+        label(Point::new(0.0, 12.0), name, title.anchor(Anchor::Start)).aria_hidden(),
     ];
-    let (words, room) = (if grid.up { &grid.words } else { wording::DOWN }, width - button);
-    let rise = if small(MUTED).width(words) > room { 6.0 } else { 0.0 };
+    let (words, max_width) = (if grid.up { &grid.description } else { wording::DOWN }, width - button);
+    let rise = if small(MUTED).width(words) > max_width { 6.0 } else { 0.0 };
     let mut shapes = vec![
         Shape::group(owner).class("lane-name").selects(Selection::Node(grid.node)),
-        Shape::group(lines(Point::new(button, 12.0 - rise), words, small(MUTED), room, 2)).class("says"),
+        Shape::group(lines(Point::new(button, 12.0 - rise), words, small(MUTED), max_width, 2)).class("says"),
     ];
     let groups = grid.groups.get(grid.groups.len().saturating_sub(most)..).unwrap_or_default();
     if groups.is_empty() {
@@ -101,7 +101,7 @@ fn grid(grid: &Grid, width: f64, most: usize, selected: bool) -> Vec<Shape> {
     let voter = |(row, voter): (usize, &NodeId)| {
         label(Point::new(0.0, GRID_HEAD + (row as f64 + 0.5) * ROW - 1.0), voter.to_string(), small(SOFT))
     };
-    shapes.push(Shape::group(grid.rows.iter().enumerate().map(voter).collect()).silent());
+    shapes.push(Shape::group(grid.rows.iter().enumerate().map(voter).collect()).aria_hidden());
     for (number, of) in groups.iter().enumerate() {
         let left = ROW_NAMES + number as f64 * (3.0 * CELL + GROUP_GAP);
         shapes.push(Shape::placed(Point::new(left, 0.0), 1.0, group(of, &grid.rows)));
@@ -110,18 +110,18 @@ fn grid(grid: &Grid, width: f64, most: usize, selected: bool) -> Vec<Shape> {
 }
 
 /// Draws the votes on one subject, such as a sequence number, as a group three cells wide.
-fn group(group: &Group, voters: &[NodeId]) -> Vec<Shape> {
-    let (ink, sign) = match group.reached {
-        Reached::Open => (SOFT, ""),
-        Reached::Half => (Ink::of(Term(2)), ""),
-        Reached::Done => (GOOD, " ✓"),
+fn group(group: &VoteGroup, voters: &[NodeId]) -> Vec<Shape> {
+    let (colour, sign) = match group.reached {
+        VoteProgress::Open => (SOFT, ""),
+        VoteProgress::Half => (Colour::of(Term(2)), ""),
+        VoteProgress::Done => (GOOD, " ✓"),
     };
-    let (title, width) = (font(ink, SMALL).bold(), 3.0 * CELL);
-    let told = group.batch.map_or_else(|| group.words.clone(), |letter| wording::batch(&group.words, letter));
+    let (title, width) = (font(colour, SMALL).bold(), 3.0 * CELL);
+    let told = group.batch.map_or_else(|| group.description.clone(), |letter| wording::batch(&group.description, letter));
     let at = Point::new(width / 2.0, GRID_HEAD - 26.0);
     let mut head = vec![
         label(at, format!("{}{sign}", group.label), title),
-        Shape::line(Point::new(0.0, at.y + 8.0), Point::new(width, at.y + 8.0), stroke(ink, 1.0)),
+        Shape::line(Point::new(0.0, at.y + 8.0), Point::new(width, at.y + 8.0), stroke(colour, 1.0)),
     ];
     let letter = font(BAD, SMALL).bold().anchor(Anchor::End);
     head.extend(group.batch.map(|of| label(Point::new(width, at.y), of, letter).class("batch")));
@@ -129,8 +129,8 @@ fn group(group: &Group, voters: &[NodeId]) -> Vec<Shape> {
     let indent = (3.0 - group.columns.len() as f64) / 2.0;
     for (place, of) in group.columns.iter().enumerate() {
         // Use the same phase colours as the round panel.
-        let ink = Ink::of(Term(place as u64 + 1));
-        shapes.push(column(of, voters, (indent + place as f64) * CELL, ink));
+        let colour = Colour::of(Term(place as u64 + 1));
+        shapes.push(column(of, voters, (indent + place as f64) * CELL, colour));
     }
     shapes
 }
@@ -140,12 +140,12 @@ pub(super) fn described(shape: Shape, text: String) -> Shape {
     shape.with("role", "img").with("aria-label", text.clone()).title(text)
 }
 
-fn column(column: &Column, voters: &[NodeId], left: f64, ink: Ink) -> Shape {
+fn column(column: &VoteColumn, voters: &[NodeId], left: f64, colour: Colour) -> Shape {
     let middle = left + CELL / 2.0;
-    let mut shapes = vec![label(Point::new(middle, GRID_HEAD - 10.0), column.letter, font(ink, SMALL))];
+    let mut shapes = vec![label(Point::new(middle, GRID_HEAD - 10.0), column.letter, font(colour, SMALL))];
     for (row, of) in column.marks.iter().enumerate() {
         let corner = Point::new(middle - 8.0, GRID_HEAD + row as f64 * ROW);
-        shapes.extend(mark(*of, column.full, corner, (16.0, ROW - 3.5), ink));
+        shapes.extend(mark(*of, column.full, corner, (16.0, ROW - 3.5), colour));
     }
     // Omit the count for a quorum of one, and for a decision from an earlier view, whose votes no longer count.
     if column.needed > 1 {
@@ -154,20 +154,20 @@ fn column(column: &Column, voters: &[NodeId], left: f64, ink: Ink) -> Shape {
         let font = Font { size: SMALL.min(SMALL * (CELL - 1.0) / font.width(&wording::of(column))), ..font };
         shapes.push(label(at, wording::of(column), font).class("count").class_if(column.full, "full"));
     }
-    let heard = voters.iter().zip(&column.marks).filter(|(_, mark)| matches!(mark, Mark::Heard | Mark::Counts));
-    described(Shape::group(shapes), wording::spoken(column, &heard.map(|(voter, _)| *voter).collect::<Vec<_>>()))
+    let heard = voters.iter().zip(&column.marks).filter(|(_, mark)| matches!(mark, VoteMark::Received | VoteMark::Counts));
+    described(Shape::group(shapes), wording::aria_label(column, &heard.map(|(voter, _)| *voter).collect::<Vec<_>>()))
 }
 
 /// Draws one voter's cell. A missing vote is drawn fainter if it is no longer needed (`spare`).
-pub(super) fn mark(mark: Mark, spare: bool, corner: Point, (width, height): (f64, f64), ink: Ink) -> Vec<Shape> {
+pub(super) fn mark(mark: VoteMark, spare: bool, corner: Point, (width, height): (f64, f64), colour: Colour) -> Vec<Shape> {
     let square = |paint| Shape::rect(corner, (width, height), 2.5, paint);
     match mark {
-        Mark::Never => Vec::new(),
-        Mark::Awaited => vec![square(stroke(if spare { LINE } else { FAINT }, 1.2))],
-        Mark::Heard => vec![square(fill(ink).stroke(ink, 1.2)).class("heard")],
-        Mark::Counts => {
+        VoteMark::Never => Vec::new(),
+        VoteMark::Awaited => vec![square(stroke(if spare { LINE } else { FAINT }, 1.2))],
+        VoteMark::Received => vec![square(fill(colour).stroke(colour, 1.2)).class("heard")],
+        VoteMark::Counts => {
             let half = format!("M{corner}L{}L{}Z", corner.moved(width, 0.0), corner.moved(0.0, height));
-            vec![square(stroke(ink, 1.2)), Shape::path(half, fill(ink))]
+            vec![square(stroke(colour, 1.2)), Shape::path(half, fill(colour))]
         }
     }
 }
@@ -180,17 +180,17 @@ fn table(table: &Table, width: f64, fit: usize) -> (Vec<Shape>, f64) {
     let left = |column: usize| MARGIN + TABLE_COLUMN + 14.0 + column as f64 * (TABLE_COLUMN - 4.0);
     let (wide, mut shapes) = (TABLE_COLUMN - 8.0, Vec::new());
     for (number, heading) in table.columns.iter().skip(hidden).enumerate() {
-        let (ink, sign) = match heading.reached {
-            Reached::Open => (MUTED, ""),
-            Reached::Half => (ACCENT, ""),
-            Reached::Done => (GOOD, " ✓"),
+        let (colour, sign) = match heading.reached {
+            VoteProgress::Open => (MUTED, ""),
+            VoteProgress::Half => (ACCENT, ""),
+            VoteProgress::Done => (GOOD, " ✓"),
         };
         let at = Point::new(left(number) + wide / 2.0, 11.0);
-        shapes.push(label(at, wording::instance(&heading.label) + sign, font(ink, SMALL).bold()));
-        shapes.push(Shape::group(lines(at.moved(0.0, 12.5), &heading.state, font(ink, SMALL), wide, 2)).class("state"));
+        shapes.push(label(at, wording::instance(&heading.label) + sign, font(colour, SMALL).bold()));
+        shapes.push(Shape::group(lines(at.moved(0.0, 12.5), &heading.state, font(colour, SMALL), wide, 2)).class("state"));
     }
     for (number, row) in table.rows.iter().enumerate() {
-        let (at, name) = (Point::new(MARGIN, HEAD + (number as f64 + 0.5) * PITCH), small(INK).bold());
+        let (at, name) = (Point::new(MARGIN, HEAD + (number as f64 + 0.5) * PITCH), small(FOREGROUND).bold());
         let text = format!("{}{}", row.node, if row.up { "" } else { " ✕" });
         let indent = name.width(&text) + 4.0;
         let note = small(MUTED).fit(&row.note, left(0) - MARGIN - indent - 2.0);
@@ -207,14 +207,14 @@ fn table(table: &Table, width: f64, fit: usize) -> (Vec<Shape>, f64) {
 }
 
 fn cell(cell: &Cell, at: Point, width: f64) -> Shape {
-    let ink = cell.term.map_or(LINE, lanes::ink);
+    let colour = cell.term.map_or(LINE, lanes::colour);
     let paint = match cell.reached {
-        Reached::Open => stroke(ink, 1.3).dashed(3.0, 3.5),
-        Reached::Half => stroke(ink, 1.5),
-        Reached::Done => tint(ink, 0.25).stroke(ink, 1.5),
+        VoteProgress::Open => stroke(colour, 1.3).dashed(3.0, 3.5),
+        VoteProgress::Half => stroke(colour, 1.5),
+        VoteProgress::Done => tint(colour, 0.25).stroke(colour, 1.5),
     };
-    let font = font(INK, SMALL).mono();
+    let font = font(FOREGROUND, SMALL).mono();
     let text = label(at.moved(width / 2.0, 0.0), font.fit(&cell.text, width - 4.0), font);
     let shapes = vec![Shape::rect(at.moved(0.0, -9.0), (width, 18.0), 3.0, paint), text];
-    described(Shape::group(shapes).class("cell"), cell.words.clone())
+    described(Shape::group(shapes).class("cell"), cell.description.clone())
 }

@@ -3,15 +3,15 @@
 //! Each block shows its commands and its status. An arrow points to its parent, whose quorum certificate (QC) it
 //! carries. A bracket spans the chain of blocks that caused the latest commit.
 
-use quorumscope_lab::trace::face::{self, Block, Board, Tree};
+use quorumscope_lab::trace::view_model::{self, Block, Board, Tree};
 use quorumscope_lab::view::View;
 
-use super::note::{LEADING, MARGIN, SMALL, first_fit, label, legend, small};
+use super::text_fit::{LEADING, MARGIN, SMALL, first_fit, label, legend, small};
 use super::wording;
-use crate::scene::board::{Placed, place};
-use crate::scene::geometry::{Fixed, Point};
+use crate::scene::board::{TreeLayout, place};
+use crate::scene::geometry::{FixedDecimal, Point};
 use crate::scene::glyph;
-use crate::shape::ink::{BACKGROUND, BAD, GOOD, INK, MUTED, SOFT, TERMS, WARN};
+use crate::shape::colour::{BACKGROUND, BAD, GOOD, FOREGROUND, MUTED, SOFT, TERMS, WARN};
 use crate::shape::{Shape, fill, font, stroke, tint};
 
 /// The height above the blocks, which holds the bracket.
@@ -20,7 +20,7 @@ const HEAD: f64 = 30.0;
 const HEIGHT: f64 = 40.0;
 const LANE: f64 = 74.0;
 /// The maximum number of views shown, regardless of the available width.
-const MOST: usize = 12;
+const MAX_VIEWS: usize = 12;
 
 /// Draws the tree and its legend, and returns the shapes and their height.
 pub(super) fn draw(view: &View, width: f64) -> (Vec<Shape>, f64) {
@@ -32,10 +32,10 @@ pub(super) fn draw(view: &View, width: f64) -> (Vec<Shape>, f64) {
 
 pub(super) fn without_legend(view: &View, width: f64) -> (Vec<Shape>, f64) {
     // Always fit four blocks: a three-chain and the block that carries its last QC.
-    let room = width - 2.0 * MARGIN;
-    let gap = (room / 16.0).clamp(20.0, 30.0);
-    let pitch = ((room + gap) / 4.0).min(106.0);
-    let tree = match face::board(view, (((room + gap) / pitch + 0.01) as usize).min(MOST)) {
+    let max_width = width - 2.0 * MARGIN;
+    let gap = (max_width / 16.0).clamp(20.0, 30.0);
+    let pitch = ((max_width + gap) / 4.0).min(106.0);
+    let tree = match view_model::board(view, (((max_width + gap) / pitch + 0.01) as usize).min(MAX_VIEWS)) {
         Some(Board::Tree(tree)) if !tree.blocks.is_empty() => tree,
         Some(_) | None => {
             return (vec![label(Point::new(MARGIN, HEAD + HEIGHT / 2.0), wording::NOTHING, small(MUTED))], HEAD + LANE);
@@ -67,7 +67,7 @@ pub(super) fn without_legend(view: &View, width: f64) -> (Vec<Shape>, f64) {
 
 /// Maps blocks to pixel positions.
 struct Grid {
-    placed: Placed,
+    placed: TreeLayout,
     pitch: f64,
     width: f64,
 }
@@ -87,14 +87,14 @@ fn bracket(tree: &Tree, grid: &Grid, width: f64) -> Option<Shape> {
     let proof = tree.proof.as_ref()?;
     let (from, to) = (grid.corner(proof.first).x, grid.corner(proof.last).x + grid.width);
     let (middle, font) = (f64::midpoint(from, to), font(GOOD, SMALL).bold());
-    let text = first_fit(proof.words.iter().cloned(), font, 2.0 * middle.min(width - middle) - 4.0);
-    let path = format!("M{}v-5H{}v5", Point::new(from, HEAD - 4.0), Fixed(to, 1));
+    let text = first_fit(proof.description.iter().cloned(), font, 2.0 * middle.min(width - middle) - 4.0);
+    let path = format!("M{}v-5H{}v5", Point::new(from, HEAD - 4.0), FixedDecimal(to, 1));
     let shapes = vec![Shape::path(path, stroke(GOOD, 1.5)), label(Point::new(middle, HEAD - 18.0), text, font)];
     Some(Shape::group(shapes).test("chain-of-three"))
 }
 
 fn block(block: &Block, is_locked: bool, corner: Point, width: f64, voters: usize) -> Shape {
-    let (state, ink, paint, by) = match (block.committed.is_empty(), !is_locked, block.certified) {
+    let (state, colour, paint, by) = match (block.committed.is_empty(), !is_locked, block.certified) {
         (false, ..) => (wording::COMMITTED, GOOD, fill(GOOD).stroke(GOOD, 1.6), &block.committed[..]),
         (true, false, _) => (wording::LOCKED, WARN, tint(WARN, 0.22).stroke(WARN, 2.6), &block.locked[..]),
         (true, true, true) => {
@@ -104,7 +104,7 @@ fn block(block: &Block, is_locked: bool, corner: Point, width: f64, voters: usiz
     };
     let on = |plain| if block.committed.is_empty() { plain } else { BACKGROUND };
     let (middle, view) = (corner.moved(width / 2.0, 0.0), block.term.within_instance().0);
-    let command = if block.commands.is_empty() { font(on(MUTED), SMALL) } else { font(on(INK), 12.0).bold().mono() };
+    let command = if block.commands.is_empty() { font(on(MUTED), SMALL) } else { font(on(FOREGROUND), 12.0).bold().mono() };
     let commands = match block.commands.as_slice() {
         [] => wording::EMPTY.into(),
         [only] => command.fit(only, width - 4.0),
@@ -119,9 +119,9 @@ fn block(block: &Block, is_locked: bool, corner: Point, width: f64, voters: usiz
         Shape::rect(corner, (width, HEIGHT), 6.0, if block.twin > 0 { paint.stroke(BAD, 2.4) } else { paint }),
         label(middle.moved(0.0, 11.0), first_fit([format!("view {view}"), view.to_string()], name, width), name),
         label(middle.moved(0.0, 27.0), commands, command).class("commands"),
-        label(middle.moved(0.0, HEIGHT + 10.0), state, font(ink, SMALL).bold()),
+        label(middle.moved(0.0, HEIGHT + 10.0), state, font(colour, SMALL).bold()),
         label(middle.moved(0.0, HEIGHT + 23.0), wording::at(by, voters), plain),
     ];
-    let shape = Shape::group(shapes).class("block").class(state).test("block").title(&block.words);
-    shape.with("role", "listitem").with("aria-label", &block.words).with("data-view", view.to_string())
+    let shape = Shape::group(shapes).class("block").class(state).test("block").title(&block.description);
+    shape.with("role", "listitem").with("aria-label", &block.description).with("data-view", view.to_string())
 }

@@ -1,20 +1,20 @@
 //! Draws the cluster.
 //!
 //! From back to front: partition sides and links, then timers and messages, then clients and nodes with their labels.
-//! Moving shapes therefore never cover a name. A [`Cluster`] holds the state that is constant between two events.
+//! Moving shapes therefore never cover a name. A [`ClusterPicture`] holds the state that is constant between two events.
 
 use quorumscope_core::types::{LogIndex, NodeId};
-use quorumscope_lab::trace::why::committed::Support;
+use quorumscope_lab::trace::explanation::committed::CommitSupport;
 use quorumscope_lab::view::View;
 
 use super::{labels, node};
-use crate::scene::floor::{Floor, PlacementRequest};
+use crate::scene::occupancy::{Occupancy, PlacementRequest};
 use crate::scene::geometry::Point;
 use crate::scene::glyph;
-use crate::scene::layout::{Cast, Layout, RIM, RING_LIMIT, Side};
+use crate::scene::layout::{Participants, Layout, RIM, RING_LIMIT, PartitionSide};
 use crate::scene::ring::{self, LaneShape, LaneState, NodeShape};
-use crate::scene::sides::{self, Verdict};
-use crate::shape::ink::{ACCENT, BACKGROUND, BAD, FAINT, GOOD, LINE, MUTED, SIDES, SOFT, SURFACE};
+use crate::scene::sides::{self, QuorumCheck};
+use crate::shape::colour::{ACCENT, BACKGROUND, BAD, FAINT, GOOD, LINE, MUTED, SIDES, SOFT, SURFACE};
 use crate::shape::{Bounds, Layer, Motion, Paint, Selection, Shape, fill, font, stroke, tint};
 
 /// The optional elements of the picture, which a lesson can show or hide. The default is what the web app shows.
@@ -78,9 +78,9 @@ impl Details {
 
     /// Returns the nodes and clients of `view` that need to be laid out.
     #[must_use]
-    pub fn cast(self, view: &View) -> Cast {
+    pub fn cast(self, view: &View) -> Participants {
         let notes = view.nodes.values().next().map_or(0, |node| view.notes(node).len());
-        Cast {
+        Participants {
             groups: ring::groups(view),
             clients: view.clients.keys().copied().filter(|_| self.clients).collect(),
             lines: 1 + notes + usize::from(self.values),
@@ -90,7 +90,7 @@ impl Details {
 
 /// The items that the user has selected or highlighted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Pointed {
+pub struct Highlights {
     /// The selection.
     pub selection: Option<Selection>,
     /// The nodes selected for one side of a new partition.
@@ -101,19 +101,19 @@ pub struct Pointed {
 
 /// The fully laid out cluster between two events.
 #[derive(Clone, Debug)]
-pub struct Cluster {
+pub struct ClusterPicture {
     /// The positions of nodes and clients.
     pub layout: Layout,
     /// The optional elements to show.
     pub details: Details,
-    pub(super) floor: Floor,
+    pub(super) floor: Occupancy,
     nodes: Vec<(NodeShape, Vec<Shape>)>,
-    verdicts: Vec<Verdict>,
+    verdicts: Vec<QuorumCheck>,
     /// Whether each side of a partition has a caption that says if it has a quorum.
     captioned: bool,
 }
 
-impl Cluster {
+impl ClusterPicture {
     /// Places the labels of `view`. `weakened` means that quorums are one vote too small.
     #[must_use]
     pub fn new(view: &View, layout: Layout, details: Details, weakened: bool) -> Self {
@@ -129,13 +129,13 @@ impl Cluster {
         weakened: bool,
         names: &[(NodeId, String)],
     ) -> Self {
-        let (shapes, mut floor) = (ring::nodes(view, &layout), Floor::default());
+        let (shapes, mut floor) = (ring::nodes(view, &layout), Occupancy::default());
         for (shape, goal) in shapes.iter().filter_map(|shape| Some((shape, layout.goal(shape.id)?))) {
             floor.discs.extend(node::discs(shape, layout.radius).map(|(at, radius)| (goal.moved(at.x, at.y), radius)));
         }
         floor.boxes.extend(layout.clients().map(|(_, at)| Bounds::new(at, 0.0, 0.0).grown(layout.client)));
         let caption =
-            |side: &Side| Bounds { to: Point::new(side.bounds.to.x, side.inside.from.y - 3.0), ..side.bounds };
+            |side: &PartitionSide| Bounds { to: Point::new(side.bounds.to.x, side.inside.from.y - 3.0), ..side.bounds };
         floor.boxes.extend(layout.sides.iter().map(caption));
         let worded = |notes: bool| {
             let mut floor = floor.clone();
@@ -159,14 +159,14 @@ impl Cluster {
 
     /// Draws the background layer: partition sides and links.
     #[must_use]
-    pub fn ground(&self, view: &View, selection: Option<Selection>) -> Vec<Shape> {
+    pub fn background(&self, view: &View, selection: Option<Selection>) -> Vec<Shape> {
         let Layout { sides, settled, .. } = &self.layout;
-        let side = |(index, (side, verdict)): (usize, (&Side, &Verdict))| {
-            let (Bounds { from, to }, ink) = (side.bounds, [SIDES[0], SIDES[1], MUTED][index % 3]);
+        let side = |(index, (side, verdict)): (usize, (&PartitionSide, &QuorumCheck))| {
+            let (Bounds { from, to }, colour) = (side.bounds, [SIDES[0], SIDES[1], MUTED][index % 3]);
             let from = if self.captioned { from } else { Point::new(from.x, side.inside.from.y - 6.0) };
             // A side with a quorum has a solid outline.
-            let paint = tint(ink, 0.07).stroke(ink, 1.4);
-            let paint = if verdict.enough { paint } else { paint.dashed(5.0, 6.0) };
+            let paint = tint(colour, 0.07).stroke(colour, 1.4);
+            let paint = if verdict.has_quorum { paint } else { paint.dashed(5.0, 6.0) };
             Shape::rect(from, (to.x - from.x, to.y - from.y), 16.0, paint).class("hull")
         };
         let mut boxes: Vec<Shape> = sides.iter().zip(&self.verdicts).enumerate().map(side).collect();
@@ -188,12 +188,12 @@ impl Cluster {
         let links = ring::lanes(view, &self.layout).into_iter().filter(is_drawn);
         let links = links.map(|shape| link(&shape, selection == Some(Selection::Link(shape.from, shape.to))));
         let sides = sides.moving(Motion::Opacity(settled * settled));
-        vec![sides.on(Layer::Ground), Shape::group(links.collect()).on(Layer::Ground)]
+        vec![sides.on(Layer::Background), Shape::group(links.collect()).on(Layer::Background)]
     }
 
     /// Draws the clients, the nodes and the captions of the partition sides.
     #[must_use]
-    pub fn nodes(&self, pointed: &Pointed) -> Vec<Shape> {
+    pub fn nodes(&self, pointed: &Highlights) -> Vec<Shape> {
         let (layout, mut shapes) = (&self.layout, Vec::new());
         for (id, at) in layout.clients() {
             let (selection, name) = (Selection::Client(id), id.to_string());
@@ -208,7 +208,7 @@ impl Cluster {
             let text = Shape::text(
                 at.moved(0.0, layout.client * 0.34),
                 &name,
-                font(SOFT, (layout.client * 0.9).max(layout.space.letters)).bold(),
+                font(SOFT, (layout.client * 0.9).max(layout.space.font_size)).bold(),
             )
             .label();
             let mut client = Shape::group(vec![plate, text]).class("client").test(format!("client-{id}"));
@@ -219,15 +219,15 @@ impl Cluster {
         }
         shapes.extend(self.nodes.iter().map(|(shape, words)| node::node(shape, words, layout, self.details, pointed)));
         let sides = layout.sides.iter().zip(&self.verdicts).filter(|_| layout.settled >= 1.0 && self.captioned);
-        let captions = sides.map(|(side, verdict)| labels::of_side(side, verdict, layout.space.letters));
+        let captions = sides.map(|(side, verdict)| labels::of_side(side, verdict, layout.space.font_size));
         shapes.push(Shape::group(captions.collect()).key("sides"));
         shapes
     }
 
     /// Draws a badge with `index` on the disk of each node that stores the entry.
     #[must_use]
-    pub fn copies(&self, index: LogIndex, support: &Support, strength: f64) -> Shape {
-        let ((offset, scale), text) = (node::disk_place(self.layout.radius), index.0.to_string());
+    pub fn copies(&self, index: LogIndex, support: &CommitSupport, strength: f64) -> Shape {
+        let ((offset, scale), text) = (node::disk_position(self.layout.radius), index.0.to_string());
         let half = 6.0 + 3.5 * text.len() as f64;
         let copy = |at: Point| {
             let plate =
@@ -244,7 +244,7 @@ impl Cluster {
     pub fn commit(&self, [what, how]: [&str; 2], by: &[NodeId], strength: f64) -> Option<Shape> {
         let Layout { area, space, .. } = self.layout;
         let middle = by.first().map_or(area.center(), |node| self.layout.home(*node).1);
-        let plain = font(GOOD, space.letters * 0.95).bold();
+        let plain = font(GOOD, space.font_size * 0.95).bold();
         let (width, height) = (plain.width(what).max(plain.width(how)), plain.size * 2.5);
         let with_tick = Bounds::new(middle.moved(-width / 2.0, -24.0 - height / 2.0), width, height + 48.0);
         let has_tick = self.floor.is_free(with_tick, area);
@@ -272,16 +272,16 @@ impl Cluster {
         let Layout { area, space, radius, .. } = self.layout;
         let (at, (_, middle)) = (self.layout.goal(node)?, self.layout.home(node));
         let within = Bounds { from: Point::new(2.0, area.from.y), to: Point::new(space.size.width - 2.0, area.to.y) };
-        let wish = |gap, inward| PlacementRequest { at, reach: radius + RIM + gap, middle, within, inward };
-        let near = [wish(3.0, false), wish(space.letters * 1.3 + 6.0, false), wish(3.0, true)];
-        let free = near.iter().find_map(|wish| {
-            sizes.iter().enumerate().find_map(|(index, size)| Some((index, self.floor.beside(*wish, *size)?)))
+        let request = |gap, inward| PlacementRequest { at, reach: radius + RIM + gap, middle, within, inward };
+        let near = [request(3.0, false), request(space.font_size * 1.3 + 6.0, false), request(3.0, true)];
+        let free = near.iter().find_map(|request| {
+            sizes.iter().enumerate().find_map(|(index, size)| Some((index, self.floor.beside(*request, *size)?)))
         });
         free.or_else(|| {
             let boxes = self.floor.boxes[..self.layout.clients().count()].to_vec();
             let discs = self.layout.nodes().map(|(_, at)| (at, radius + 2.0)).collect();
-            let (floor, size) = (Floor { discs, boxes }, *sizes.last()?);
-            Some((sizes.len() - 1, floor.beside(wish(-6.0, true), size).or_else(|| floor.near(at, size, within))?))
+            let (floor, size) = (Occupancy { discs, boxes }, *sizes.last()?);
+            Some((sizes.len() - 1, floor.beside(request(-6.0, true), size).or_else(|| floor.near(at, size, within))?))
         })
     }
 }

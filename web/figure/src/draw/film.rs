@@ -4,8 +4,8 @@
 //! A renderer without SMIL draws the first frame.
 
 use super::svg::{LAYERS, Sprite, attribute};
-use super::{FrameOptions, Moment, document};
-use crate::scene::geometry::Fixed;
+use super::{FrameOptions, FrameData, document};
+use crate::scene::geometry::FixedDecimal;
 use crate::shape::Motion;
 
 /// Real time between two frames, in milliseconds.
@@ -37,9 +37,9 @@ pub struct Film {
 }
 
 impl Film {
-    pub fn add(&mut self, moment: &Moment<'_>, look: &FrameOptions) {
+    pub fn add(&mut self, moment: &FrameData<'_>, options: &FrameOptions) {
         let mut before = core::mem::take(&mut self.live);
-        for sprite in moment.sprites(look) {
+        for sprite in moment.sprites(options) {
             let same = |other: &Sprite| other.key == sprite.key && other.markup == sprite.markup;
             let motion = sprite.motion;
             let track = match before.iter().position(|track| same(&self.tracks[*track].sprite)) {
@@ -57,7 +57,7 @@ impl Film {
         self.frames += 1;
     }
 
-    pub fn svg(&self, look: &FrameOptions, label: &str) -> String {
+    pub fn svg(&self, options: &FrameOptions, label: &str) -> String {
         let mut body = String::new();
         for layer in LAYERS {
             for track in self.tracks.iter().filter(|track| track.sprite.layer == layer) {
@@ -66,7 +66,7 @@ impl Film {
                 body.extend([&self.visibility(track), &self.motion(track), &track.sprite.markup, "</g>"]);
             }
         }
-        document(look, label, &body)
+        document(options, label, &body)
     }
 
     fn visibility(&self, track: &Track) -> String {
@@ -93,11 +93,11 @@ impl Film {
             return String::new();
         }
         let length = (self.frames + HOLD) as f64;
-        let times: Vec<_> = keys.iter().map(|(frame, _)| Fixed(*frame as f64 / length, 5).to_string()).collect();
+        let times: Vec<_> = keys.iter().map(|(frame, _)| FixedDecimal(*frame as f64 / length, 5).to_string()).collect();
         let values: Vec<_> = keys.iter().map(|(_, value)| value.as_str()).collect();
         format!(
             "<{element} attributeName=\"{attribute}\" dur=\"{}ms\" repeatCount=\"indefinite\" keyTimes=\"{}\" values=\"{}\"/>",
-            Fixed(length * FRAME_MS, 0),
+            FixedDecimal(length * FRAME_MS, 0),
             times.join(";"),
             values.join(";"),
         )

@@ -3,17 +3,17 @@
 //! A label takes the first free position outside the ring. If there is none, it wraps, and then it shrinks. If it still
 //! does not fit, its last lines are omitted; the node's outline and accessible name carry the same information.
 
-use quorumscope_lab::trace::face::Ring;
+use quorumscope_lab::trace::view_model::RingStyle;
 use quorumscope_lab::trace::state::state_of;
 use quorumscope_lab::view::View;
 
 use super::cluster::Details;
-use crate::scene::floor::{Floor, PlacementRequest};
+use crate::scene::occupancy::{Occupancy, PlacementRequest};
 use crate::scene::geometry::Point;
-use crate::scene::layout::{Anchor, Layout, RIM, Side};
+use crate::scene::layout::{Anchor, Layout, RIM, PartitionSide};
 use crate::scene::ring::NodeShape;
-use crate::scene::sides::Verdict;
-use crate::shape::ink::{BAD, GOOD, INK, MUTED, SOFT};
+use crate::scene::sides::QuorumCheck;
+use crate::shape::colour::{BAD, GOOD, FOREGROUND, MUTED, SOFT};
 use crate::shape::{Font, Shape, font};
 
 /// The line height, as a multiple of the font size.
@@ -23,7 +23,7 @@ const LEADING: f64 = 1.22;
 const VALUES: usize = 2;
 
 #[derive(Clone)]
-struct Line {
+struct LabelLine {
     text: String,
     font: Font,
     class: &'static str,
@@ -35,12 +35,12 @@ pub(super) fn of_node(
     (shape, name): (&NodeShape, Option<&str>),
     layout: &Layout,
     (details, notes): (Details, bool),
-    floor: &mut Floor,
+    floor: &mut Occupancy,
 ) -> Vec<Shape> {
-    let mut lines = lines(view, shape, layout.space.letters, details);
-    let named = |name: &str| Line {
+    let mut lines = lines(view, shape, layout.space.font_size, details);
+    let named = |name: &str| LabelLine {
         text: name.into(),
-        font: font(INK, layout.space.letters * 1.3).bold(),
+        font: font(FOREGROUND, layout.space.font_size * 1.3).bold(),
         class: "role chosen",
     };
     lines.splice(..0, name.filter(|name| !name.is_empty()).map(named));
@@ -51,11 +51,11 @@ pub(super) fn of_node(
     let inward = [(true, false, 1.0), (true, false, 0.9), (true, true, 0.9), (true, false, 0.78), (true, true, 0.78)];
     let tried = |count| forms.into_iter().chain(inward).map(move |form| (count, form));
     let found = (1..=lines.len()).rev().flat_map(tried).find_map(|(count, (inward, wrap, scale))| {
-        let lines: Vec<Line> = lines[..count].iter().flat_map(|line| line.set(wrap, scale)).collect();
+        let lines: Vec<LabelLine> = lines[..count].iter().flat_map(|line| line.set(wrap, scale)).collect();
         let width = lines.iter().map(|line| line.font.width(&line.text)).fold(0.0, f64::max);
         let height = lines.iter().map(|line| line.font.size * LEADING).sum();
-        let wish = PlacementRequest { at, reach: layout.radius + RIM + 1.0, middle, within, inward };
-        Some((floor.beside(wish, (width, height))?, lines))
+        let request = PlacementRequest { at, reach: layout.radius + RIM + 1.0, middle, within, inward };
+        Some((floor.beside(request, (width, height))?, lines))
     });
     let Some((bounds, lines)) = found else { return Vec::new() };
     floor.boxes.push(bounds);
@@ -65,7 +65,7 @@ pub(super) fn of_node(
         (false, false) => (bounds.center().x, Anchor::Middle),
     };
     let (mut y, mut named) = (bounds.from.y, false);
-    let text = |Line { text, font, class }| {
+    let text = |LabelLine { text, font, class }| {
         y += font.size * LEADING;
         let at = Point::new(x - at.x, y - font.size * 0.33 - at.y);
         let text = Shape::text(at, text, Font { anchor, halo: layout.sides.is_empty(), ..font }).class(class).label();
@@ -75,33 +75,33 @@ pub(super) fn of_node(
     lines.into_iter().map(text).collect()
 }
 
-fn lines(view: &View, shape: &NodeShape, letters: f64, details: Details) -> Vec<Line> {
+fn lines(view: &View, shape: &NodeShape, letters: f64, details: Details) -> Vec<LabelLine> {
     let mut lines = Vec::new();
-    let mut add = |text, font, class| lines.push(Line { text, font, class });
-    let down = shape.look.ring == Ring::Crossed;
+    let mut add = |text, font, class| lines.push(LabelLine { text, font, class });
+    let down = shape.role_display.ring == RingStyle::Crossed;
     if details.roles || down {
-        let role = match shape.look.ring {
-            _ if down || shape.lies => font(BAD, letters),
-            Ring::Crowned => font(INK, letters).bold(),
-            Ring::Plain | Ring::Dashed | Ring::Small | Ring::Paused | Ring::Crossed => font(MUTED, letters),
+        let role = match shape.role_display.ring {
+            _ if down || shape.is_byzantine => font(BAD, letters),
+            RingStyle::Crowned => font(FOREGROUND, letters).bold(),
+            RingStyle::Plain | RingStyle::Dashed | RingStyle::Small | RingStyle::Paused | RingStyle::Crossed => font(MUTED, letters),
         };
-        add(shape.standing(), role, "role");
+        add(shape.status_label(), role, "role");
     }
     if let Some(differs) = shape.differs.as_ref().filter(|_| details.commits) {
         add(differs.clone(), font(BAD, letters).bold(), "role differs");
     }
     for note in &shape.notes {
-        add(note.clone(), font(if down { MUTED } else { INK }, letters), "role note");
+        add(note.clone(), font(if down { MUTED } else { FOREGROUND }, letters), "role note");
     }
     let state = details.values.then(|| state_of(view, shape.id, |_| None)).flatten();
     for (name, value) in state.iter().flat_map(|(_, rows)| rows).take(VALUES) {
-        let font = font(INK, letters * 1.5).bold();
+        let font = font(FOREGROUND, letters * 1.5).bold();
         add(font.fit(&format!("{name} = {value}"), letters * 11.0), font, "role value");
     }
     lines
 }
 
-impl Line {
+impl LabelLine {
     /// Scales this line. If `wrap` is true, splits a long line at a space near its middle, preferably after a comma.
     fn set(&self, wrap: bool, scale: f64) -> Vec<Self> {
         let (text, font) = (self.text.as_str(), Font { size: self.font.size * scale, ..self.font });
@@ -113,16 +113,16 @@ impl Line {
 }
 
 /// Draws the quorum caption at the top of a side's box, on one or two lines.
-pub(super) fn of_side(side: &Side, verdict: &Verdict, letters: f64) -> Shape {
-    let Verdict { count, words, enough } = verdict;
-    let (room, top) = (side.bounds.to.x - side.bounds.from.x - 12.0, side.bounds.from.y + 3.0);
+pub(super) fn of_side(side: &PartitionSide, verdict: &QuorumCheck, letters: f64) -> Shape {
+    let QuorumCheck { count, label: words, has_quorum: enough } = verdict;
+    let (max_width, top) = (side.bounds.to.x - side.bounds.from.x - 12.0, side.bounds.from.y + 3.0);
     let plain = font(if *enough { GOOD } else { SOFT }, letters * 1.08).bold();
     let lines = match side.inside.from.y - top > letters * 2.7 {
         true => vec![count.clone(), (*words).into()],
         false => vec![format!("{count}: {words}")],
     };
     let line = |(index, text): (usize, String)| {
-        let font = Font { size: plain.size * (room / plain.width(&text)).clamp(0.0, 1.0), ..plain };
+        let font = Font { size: plain.size * (max_width / plain.width(&text)).clamp(0.0, 1.0), ..plain };
         Shape::text(Point::new(side.bounds.center().x, top + letters * 1.25 * (index + 1) as f64), text, font)
     };
     Shape::group(lines.into_iter().enumerate().map(line).collect()).label().test("quorum")

@@ -1,49 +1,49 @@
 //! Draws a space-time diagram: a lane for each client and node, and an arrow for each message. Time runs to the right.
 //!
-//! The output of [`still`] is constant until the time window moves, and the [`cursor`] is drawn on top of it. See
+//! The output of [`static_layer`] is constant until the time window moves, and the [`cursor`] is drawn on top of it. See
 //! `round` for the same lanes with one equal-width column per phase.
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{Term, Time};
-use quorumscope_lab::trace::face::Subjects;
-use quorumscope_lab::trace::lanes::{End, Flight, Lanes, Round, Stretch};
+use quorumscope_lab::trace::view_model::VoteTags;
+use quorumscope_lab::trace::lanes::{FlightEnd, Flight, Lanes, Round, StateInterval};
 use quorumscope_lab::view::{Liveness, View};
 
-use super::note::{SMALL, label, shrunk, small};
+use super::text_fit::{SMALL, label, shrunk, small};
 use super::{message, names, wording};
 use crate::scene::geometry::Point;
-use crate::scene::lanes::{Frame, Line, ROW};
+use crate::scene::lanes::{LanesLayout, MessageLine, ROW};
 use crate::scene::layout::Anchor;
 use crate::scene::motion::Micros;
 use crate::scene::ring::working_hue;
 use crate::scene::{glyph, ruler};
-use crate::shape::ink::{ACCENT, BACKGROUND, BAD, FAINT, GOOD, INK, LINE, MUTED, SOFT, SURFACE, TERMS};
-use crate::shape::{Ink, Layer, Motion, Paint, Selection, Shape, fill, font, stroke, tint};
+use crate::shape::colour::{ACCENT, BACKGROUND, BAD, FAINT, GOOD, FOREGROUND, LINE, MUTED, SOFT, SURFACE, TERMS};
+use crate::shape::{Colour, Layer, Motion, Paint, Selection, Shape, fill, font, stroke, tint};
 
 /// Above this number of messages, only their lines are drawn, without symbols.
 const WITH_SYMBOLS: usize = 260;
 /// The minimum distance between two symbols, in pixels.
 const APART: f64 = 24.0;
 /// The minimum width of a phase for its name to be shown, in pixels.
-const LEAST_NAMED: f64 = 12.0;
+const MIN_NAMED_WIDTH: f64 = 12.0;
 
 /// Draws the whole diagram, with a cursor if `time` is given.
 #[must_use]
-pub fn draw(view: &View, lanes: &Lanes, frame: &Frame, time: Option<Micros>) -> Vec<Shape> {
-    let mut shapes = still(lanes, frame, None);
+pub fn draw(view: &View, lanes: &Lanes, frame: &LanesLayout, time: Option<Micros>) -> Vec<Shape> {
+    let mut shapes = static_layer(lanes, frame, None);
     shapes.extend(time.into_iter().flat_map(|time| cursor(frame, time)));
     shapes.extend(names::names(view, frame, None));
     shapes
 }
 
 /// The colour of a term. Term 0 gets a colour too, because otherwise all of its lines would be grey.
-pub(super) fn ink(term: Term) -> Ink {
+pub(super) fn colour(term: Term) -> Colour {
     TERMS[working_hue(term) as usize]
 }
 
 /// Draws everything that does not depend on the cursor.
 #[must_use]
-pub fn still(lanes: &Lanes, frame: &Frame, selection: Option<Selection>) -> Vec<Shape> {
+pub fn static_layer(lanes: &Lanes, frame: &LanesLayout, selection: Option<Selection>) -> Vec<Shape> {
     let mut ground: Vec<Shape> = Vec::new();
     let rows = frame.rows(&lanes.rounds);
     let ends = |round: &Round| (x(frame, Some(round.span().0)), x(frame, round.span().1));
@@ -57,22 +57,22 @@ pub fn still(lanes: &Lanes, frame: &Frame, selection: Option<Selection>) -> Vec<
         ground.extend(phases(*row, round, frame, (left, right)));
     }
     ground.extend(axis(frame));
-    ground.extend(lanes.stretches.iter().filter_map(|part| stretch(part, frame)));
+    ground.extend(lanes.intervals.iter().filter_map(|part| stretch(part, frame)));
     let is_chosen = |flight: &Flight| selection == Some(Selection::Message(flight.key.0, flight.key.1));
-    let subjects = Subjects::of(lanes.flights.iter().map(|flight| &flight.face));
+    let subjects = VoteTags::of(lanes.flights.iter().map(|flight| &flight.display));
     let (mut arrows, mut symbols, mut taken) = (Vec::new(), Vec::new(), Vec::<Point>::new());
     for flight in &lanes.flights {
         let Some(line) = frame.visible(flight) else { continue };
-        let (face, ink) = (&flight.face, flight.face.term.map_or(SOFT, ink));
-        arrows.push(arrow(flight, line, ink, is_chosen(flight)));
+        let (display, colour) = (&flight.display, flight.display.term.map_or(SOFT, colour));
+        arrows.push(arrow(flight, line, colour, is_chosen(flight)));
         let is_free = |at: &Point| at.x > frame.gutter + 9.0 && taken.iter().all(|other| other.distance(*at) > APART);
-        let wanted = !face.letter.is_empty() && lanes.flights.len() <= WITH_SYMBOLS;
+        let wanted = !display.letter.is_empty() && lanes.flights.len() <= WITH_SYMBOLS;
         let mut places = [0.4, 0.65, 0.2].into_iter().map(|share| line.from.towards(line.to, share));
         if let Some(at) = places.find(|at| wanted && is_free(at)) {
             // Only label a vote with its subject if votes conflict.
-            let tag = subjects.tag(face).filter(|tag| tag.ends_with(char::is_uppercase));
+            let tag = subjects.tag(display).filter(|tag| tag.ends_with(char::is_uppercase));
             let tag = tag.map(|tag| Shape::placed(at.moved(-4.0, -2.0), 1.0, vec![message::tag(tag)]));
-            let symbol = Shape::group([message::symbol(face, ink, at, 0.6)].into_iter().chain(tag).collect());
+            let symbol = Shape::group([message::symbol(display, colour, at, 0.6)].into_iter().chain(tag).collect());
             symbols.push(symbol.class("letter").selects(Selection::Message(flight.key.0, flight.key.1)));
             taken.push(at);
         }
@@ -84,16 +84,16 @@ pub fn still(lanes: &Lanes, frame: &Frame, selection: Option<Selection>) -> Vec<
         let mark = Shape::group(vec![Shape::circle(at, 5.3, fill(BACKGROUND).stroke(GOOD, 1.3)), sign]);
         symbols.push(mark.class("learned").title(wording::learned(*node, *index)));
     }
-    if lanes.left_out > 0 {
+    if lanes.omitted > 0 {
         let at = Point::new(frame.size.width - 12.0, frame.ends.1 - 3.0);
-        symbols.push(Shape::text(at, wording::left_out(lanes.left_out), font(BAD, 11.0).anchor(Anchor::End).halo()));
+        symbols.push(Shape::text(at, wording::left_out(lanes.omitted), font(BAD, 11.0).anchor(Anchor::End).halo()));
     }
-    [ground, arrows, symbols].map(|shapes| Shape::group(shapes).on(Layer::Ground)).into()
+    [ground, arrows, symbols].map(|shapes| Shape::group(shapes).on(Layer::Background)).into()
 }
 
 /// Draws the cursor and an overlay that dims everything after it.
 #[must_use]
-pub fn cursor(frame: &Frame, time: Micros) -> Vec<Shape> {
+pub fn cursor(frame: &LanesLayout, time: Micros) -> Vec<Shape> {
     let (top, bottom) = (Point::new(0.0, frame.ends.0 - 16.0), Point::new(0.0, frame.ends.1));
     let veil = Shape::rect(top, (frame.size.width, bottom.y - top.y), 0.0, tint(BACKGROUND, 0.62)).class("future");
     let line = Shape::line(top, bottom, stroke(ACCENT, 1.4)).class("cursor");
@@ -102,12 +102,12 @@ pub fn cursor(frame: &Frame, time: Micros) -> Vec<Shape> {
 }
 
 /// The x coordinate of `time`, clamped to the window. `None` means the end of the window.
-fn x(frame: &Frame, time: Option<Time>) -> f64 {
+fn x(frame: &LanesLayout, time: Option<Time>) -> f64 {
     let (from, to) = frame.window();
     frame.x(time.map_or(to, |time| (time.0 as f64).max(from).min(to)))
 }
 
-fn axis(frame: &Frame) -> Vec<Shape> {
+fn axis(frame: &LanesLayout) -> Vec<Shape> {
     let mut shapes = Vec::new();
     for y in frame.lanes().iter().filter(|lane| matches!(lane, Endpoint::Client(_))).filter_map(|lane| frame.y(*lane)) {
         let [from, to] = [Some(Time(0)), None].map(|time| Point::new(x(frame, time), y));
@@ -129,7 +129,7 @@ fn axis(frame: &Frame) -> Vec<Shape> {
 ///
 /// The first and last label may extend into the x range `free` around the round. A label that still does not fit
 /// appears only in the tooltip.
-fn phases(row: usize, round: &Round, frame: &Frame, free: (f64, f64)) -> Vec<Shape> {
+fn phases(row: usize, round: &Round, frame: &LanesLayout, free: (f64, f64)) -> Vec<Shape> {
     let (top, font) = (frame.head + row as f64 * ROW, small(SOFT));
     let mut shapes = Vec::new();
     for (place, phase) in round.phases.iter().enumerate() {
@@ -141,7 +141,7 @@ fn phases(row: usize, round: &Round, frame: &Frame, free: (f64, f64)) -> Vec<Sha
         let to = if place + 1 == round.phases.len() { free.1 - 1.5 } else { left + width };
         let font = shrunk(&text, font, to - from);
         let start = (left + 3.0).min(to - font.width(&text));
-        let text = if start >= from && width >= LEAST_NAMED { text } else { String::new() };
+        let text = if start >= from && width >= MIN_NAMED_WIDTH { text } else { String::new() };
         let mut step = vec![
             Shape::rect(Point::new(left, top), (width, ROW - 3.0), 3.0, fill(SURFACE)),
             label(Point::new(start, top + ROW / 2.0 - 1.5), text, font),
@@ -155,37 +155,37 @@ fn phases(row: usize, round: &Round, frame: &Frame, free: (f64, f64)) -> Vec<Sha
     shapes
 }
 
-fn stretch(stretch: &Stretch, frame: &Frame) -> Option<Shape> {
+fn stretch(stretch: &StateInterval, frame: &LanesLayout) -> Option<Shape> {
     let y = frame.y(Endpoint::Node(stretch.node))?;
     let [from, to] = [Some(stretch.from), stretch.to].map(|time| Point::new(x(frame, time), y));
-    let (state, ink) = (stretch.state, ink(stretch.state.term));
+    let (state, colour) = (stretch.state, colour(stretch.state.term));
     let (name, paint) = match state.liveness {
-        Liveness::Up if state.leads => ("leads", stroke(ink, 3.0)),
+        Liveness::Up if state.leads => ("leads", stroke(colour, 3.0)),
         Liveness::Up => ("up", stroke(LINE, 1.4)),
         Liveness::Paused => ("paused", stroke(LINE, 1.4).dashed(3.0, 5.0)),
         Liveness::Down | Liveness::Crashed | Liveness::Broken => ("down", stroke(FAINT, 1.4).dashed(0.5, 6.0)),
     };
-    let lies = state.lies && state.liveness == Liveness::Up;
+    let lies = state.is_byzantine && state.liveness == Liveness::Up;
     let line = Shape::line(from, to, if lies { stroke(BAD, 1.8).dashed(7.0, 5.0) } else { paint });
     let sign = match state.liveness {
         Liveness::Crashed | Liveness::Broken => Some(Shape::path(glyph::cross(from, 4.5), stroke(BAD, 2.3))),
-        Liveness::Paused => Some(Shape::path(format!("M{from}m0-5v10m4.5-10v10"), stroke(INK, 2.2))),
-        Liveness::Up if state.leads => Some(Shape::glyph(glyph::CROWN, from.moved(7.0, -8.0), 0.55, fill(ink))),
+        Liveness::Paused => Some(Shape::path(format!("M{from}m0-5v10m4.5-10v10"), stroke(FOREGROUND, 2.2))),
+        Liveness::Up if state.leads => Some(Shape::glyph(glyph::CROWN, from.moved(7.0, -8.0), 0.55, fill(colour))),
         Liveness::Up | Liveness::Down => None,
     };
     let shape = Shape::group([line].into_iter().chain(sign).collect()).test("stretch");
     Some(shape.with("data-of", stretch.node.to_string()).with("data-state", name))
 }
 
-fn arrow(flight: &Flight, Line { from, to, lost, open }: Line, ink: Ink, chosen: bool) -> Shape {
-    let (ink, width) = if chosen { (ACCENT, 3.0) } else { (ink, 1.2) };
-    let opacity = if flight.face.letter.is_empty() && !chosen { 0.45 } else { 1.0 };
-    let paint = stroke(ink, width).opacity(opacity);
+fn arrow(flight: &Flight, MessageLine { from, to, lost, open }: MessageLine, colour: Colour, chosen: bool) -> Shape {
+    let (colour, width) = if chosen { (ACCENT, 3.0) } else { (colour, 1.2) };
+    let opacity = if flight.display.letter.is_empty() && !chosen { 0.45 } else { 1.0 };
+    let paint = stroke(colour, width).opacity(opacity);
     let mut shapes = vec![Shape::line(from, to, if lost { paint.dashed(3.0, 4.0) } else { paint }).class("line")];
     if lost {
         shapes.push(Shape::path(glyph::cross(to, 3.5), stroke(BAD, 1.8)));
     } else if !open {
-        shapes.push(Shape::path(glyph::tip(from, to), tint(ink, opacity)));
+        shapes.push(Shape::path(glyph::tip(from, to), tint(colour, opacity)));
     }
     selectable(flight, (from, to), shapes, chosen)
 }
@@ -195,7 +195,7 @@ pub(super) fn selectable(flight: &Flight, (from, to): (Point, Point), mut shapes
     shapes.push(Shape::line(from, to, Paint::default()).class("reach"));
     Shape::group(shapes)
         .class("flight")
-        .class_if(matches!(flight.end, End::Lost(..)), "lost")
+        .class_if(matches!(flight.end, FlightEnd::Lost(..)), "lost")
         .class_if(chosen, "selected")
         .test("flight")
         .title(wording::flight(flight))

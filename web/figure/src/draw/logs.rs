@@ -7,37 +7,37 @@
 use quorumscope_core::entry::EntryKind;
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{LogIndex, RecordId};
-use quorumscope_lab::trace::face::{self, EntryClass};
-use quorumscope_lab::trace::members::Part;
+use quorumscope_lab::trace::view_model::{self, EntryClass};
+use quorumscope_lab::trace::members::MemberStatus;
 use quorumscope_lab::view::{MessageView, View};
 
 use super::board::described;
-use super::note::{LEADING, MARGIN, first_fit, label, legend, small, swatch};
+use super::text_fit::{LEADING, MARGIN, first_fit, label, legend, small, swatch};
 use super::{lanes, wording};
-use crate::scene::geometry::{Fixed, Point};
+use crate::scene::geometry::{FixedDecimal, Point};
 use crate::scene::glyph;
 use crate::scene::layout::{Anchor, Size};
 use crate::scene::motion::{Micros, Pace};
-use crate::scene::table::{self, Arriving, Cell, Row, Table};
-use crate::shape::ink::{ACCENT, BACKGROUND, BAD, GOOD, INK, LINE, MUTED, SOFT, SURFACE};
-use crate::shape::{Ink, Layer, Motion, Paint, Selection, Shape, fill, font, stroke, tint};
+use crate::scene::table::{self, IncomingSnapshot, Cell, Row, Table};
+use crate::shape::colour::{ACCENT, BACKGROUND, BAD, GOOD, FOREGROUND, LINE, MUTED, SOFT, SURFACE};
+use crate::shape::{Colour, Layer, Motion, Paint, Selection, Shape, fill, font, stroke, tint};
 
 /// The height of the header row of log indices.
 const HEAD: f64 = 22.0;
 /// The minimum column width.
 const COLUMN: f64 = 64.0;
 /// The maximum width of a snapshot chunk in flight, so that it does not hide much of the table.
-const MOST_CHUNK: f64 = 26.0;
+const MAX_CHUNK_WIDTH: f64 = 26.0;
 /// The row height in the web app, and the maximum row height in a figure.
 const PITCH: (f64, f64) = (25.0, 32.0);
 
 /// The preferred height of the log table at the given width, in pixels.
 #[must_use]
 pub fn height(view: &View, width: f64) -> f64 {
-    HEAD + view.nodes.len() as f64 * PITCH.0 + foot(width)
+    HEAD + view.nodes.len() as f64 * PITCH.0 + footer_height(width)
 }
 
-fn foot(width: f64) -> f64 {
+fn footer_height(width: f64) -> f64 {
     legend_lines(width) as f64 * LEADING + 6.0
 }
 
@@ -46,20 +46,20 @@ fn legend_lines(width: f64) -> usize {
 }
 
 /// A log table and its pixel dimensions.
-struct Sheet {
+struct TableLayout {
     table: Table,
     gutter: f64,
     width: f64,
     pitch: f64,
 }
 
-impl Sheet {
+impl TableLayout {
     fn new(view: &View, size: Size) -> Self {
         let gutter = if size.width < 420.0 { 52.0 } else { 92.0 };
-        let room = size.width - gutter - 6.0;
-        let table = table::table(view, ((room / COLUMN) as u64).clamp(3, 60));
-        let pitch = ((size.height - HEAD - foot(size.width)) / table.rows.len().max(1) as f64).clamp(2.0, PITCH.1);
-        Self { gutter, width: room / table.columns.len() as f64, pitch, table }
+        let max_width = size.width - gutter - 6.0;
+        let table = table::table(view, ((max_width / COLUMN) as u64).clamp(3, 60));
+        let pitch = ((size.height - HEAD - footer_height(size.width)) / table.rows.len().max(1) as f64).clamp(2.0, PITCH.1);
+        Self { gutter, width: max_width / table.columns.len() as f64, pitch, table }
     }
 
     fn corner(&self, row: usize, column: usize) -> Point {
@@ -71,7 +71,7 @@ impl Sheet {
         (self.width * count as f64 - 5.0, self.pitch * 0.82)
     }
 
-    fn letters(&self) -> f64 {
+    fn font_size(&self) -> f64 {
         (self.pitch * 0.68).min(10.5)
     }
 }
@@ -79,13 +79,13 @@ impl Sheet {
 /// Draws the logs of all nodes.
 #[must_use]
 pub fn draw(view: &View, size: Size, selection: Option<Selection>) -> Vec<Shape> {
-    let sheet = Sheet::new(view, size);
+    let sheet = TableLayout::new(view, size);
     let mut shapes = vec![indices(&sheet)];
     for (number, row) in sheet.table.rows.iter().enumerate() {
-        let mut parts = owner(row, &sheet, number);
+        let mut parts = row_header(row, &sheet, number);
         let compacted = row.compacted.0 as usize;
         if compacted > 0 {
-            parts.push(folded(row.compacted.1, sheet.corner(number, 0), sheet.cells(compacted), sheet.letters()));
+            parts.push(folded(row.compacted.1, sheet.corner(number, 0), sheet.cells(compacted), sheet.font_size()));
         }
         let coming = row.arriving.map_or(0..0, |arriving| arriving.after..arriving.after + arriving.cells);
         for (place, content) in row.cells.iter().enumerate().filter(|(place, _)| !coming.contains(place)) {
@@ -98,13 +98,13 @@ pub fn draw(view: &View, size: Size, selection: Option<Selection>) -> Vec<Shape>
     shapes
 }
 
-fn indices(sheet: &Sheet) -> Shape {
+fn indices(sheet: &TableLayout) -> Shape {
     let Table { columns, decided, differs, unknown, .. } = &sheet.table;
     let earlier = columns.first().filter(|first| first.0 > 1).map(|first| wording::earlier(first.previous()));
     let corner = first_fit(earlier.into_iter().chain([wording::INDEX.into()]), small(MUTED), sheet.gutter - MARGIN);
     let mut shapes = vec![label(Point::new(MARGIN, 12.0), corner, small(MUTED))];
     for (column, (index, decided)) in columns.iter().zip(decided).enumerate() {
-        let (sign, ink) = match decided {
+        let (sign, colour) = match decided {
             _ if *differs == Some(*index) => (" ≠", BAD),
             true => (" ✓", GOOD),
             false => ("", MUTED),
@@ -114,26 +114,26 @@ fn indices(sheet: &Sheet) -> Shape {
             let size = (sheet.width - 1.0, sheet.corner(sheet.table.rows.len(), 0).y - 4.0);
             shapes.push(Shape::rect(Point::new(at.x - size.0 / 2.0, 3.0), size, 5.0, tint(GOOD, 0.13)));
         }
-        shapes.push(label(at, format!("{}{sign}", index.0), font(ink, 10.5)));
+        shapes.push(label(at, format!("{}{sign}", index.0), font(colour, 10.5)));
     }
-    Shape::group(shapes).on(Layer::Ground)
+    Shape::group(shapes).on(Layer::Background)
 }
 
 /// Draws a row header: the node's name, its status icon and, if it fits, its commit index.
-fn owner(row: &Row, sheet: &Sheet, number: usize) -> Vec<Shape> {
+fn row_header(row: &Row, sheet: &TableLayout, number: usize) -> Vec<Shape> {
     let at = Point::new(MARGIN, sheet.corner(number, 0).y + sheet.cells(1).1 / 2.0);
-    let idle = !row.up || matches!(row.part, Part::Spare | Part::StandsBy);
-    let name = font(if idle { MUTED } else { INK }, sheet.letters() * 1.17).bold().anchor(Anchor::Start);
+    let idle = !row.up || matches!(row.part, MemberStatus::Spare | MemberStatus::Standby);
+    let name = font(if idle { MUTED } else { FOREGROUND }, sheet.font_size() * 1.17).bold().anchor(Anchor::Start);
     let sign = at.moved(name.width(&row.node.to_string()) + 8.0, 0.0);
     let mut shapes = vec![label(at, row.node.to_string(), name)];
     if row.leads {
-        shapes.push(Shape::glyph(glyph::CROWN, sign, sheet.letters() / 22.0, fill(SOFT)).title(wording::LEADS));
+        shapes.push(Shape::glyph(glyph::CROWN, sign, sheet.font_size() / 22.0, fill(SOFT)).title(wording::LEADS));
     } else if !row.up {
-        shapes.push(Shape::path(glyph::cross(sign, sheet.letters() * 0.3), stroke(BAD, 1.8)));
+        shapes.push(Shape::path(glyph::cross(sign, sheet.font_size() * 0.3), stroke(BAD, 1.8)));
     } else if let Some(part) = wording::part(row.part) {
-        shapes.push(label(sign, part, font(SOFT, sheet.letters())).title(face::part_words(row.part)));
+        shapes.push(label(sign, part, font(SOFT, sheet.font_size())).title(view_model::member_status_label(row.part)));
     }
-    let (right, font) = (sheet.gutter - 8.0, font(MUTED, sheet.letters()).anchor(Anchor::End));
+    let (right, font) = (sheet.gutter - 8.0, font(MUTED, sheet.font_size()).anchor(Anchor::End));
     let commit = first_fit([format!("✓{}", row.commit.0)], font, right - sign.x - 7.0);
     if !commit.is_empty() {
         shapes.push(label(Point::new(right, at.y), commit, font).title(wording::COMMIT_INDEX));
@@ -142,14 +142,14 @@ fn owner(row: &Row, sheet: &Sheet, number: usize) -> Vec<Shape> {
 }
 
 /// Draws diagonal hatching inside a rectangle.
-fn hatch(corner: Point, (width, height): (f64, f64), ink: Ink) -> Shape {
+fn hatch(corner: Point, (width, height): (f64, f64), colour: Colour) -> Shape {
     let mut path = String::new();
     for step in 1..((width + height) / 6.0) as u32 {
         let reach = f64::from(step) * 6.0;
         let (from, to) = ((reach - height).max(0.0), reach.min(width));
         path += &format!("M{}L{}", corner.moved(from, reach - from), corner.moved(to, reach - to));
     }
-    Shape::path(path, stroke(ink, 1.0).opacity(0.45))
+    Shape::path(path, stroke(colour, 1.0).opacity(0.45))
 }
 
 /// Draws the first of `texts` that fits, on an opaque background centred in a rectangle.
@@ -172,14 +172,14 @@ fn folded(through: LogIndex, corner: Point, size: (f64, f64), letters: f64) -> S
 }
 
 /// Draws a snapshot transfer as a progress bar.
-fn arriving(Arriving { cells, transfer, .. }: Arriving, corner: Point, sheet: &Sheet) -> Shape {
+fn arriving(IncomingSnapshot { cells, transfer, .. }: IncomingSnapshot, corner: Point, sheet: &TableLayout) -> Shape {
     let size = sheet.cells(cells);
     let come = (size.0 * (transfer.offset as f64 / transfer.total.max(1) as f64).min(1.0), size.1);
     let mut shapes = vec![Shape::rect(corner, size, 4.0, stroke(MUTED, 1.3).dashed(3.0, 4.0))];
     if transfer.offset > 0 {
         shapes.extend([Shape::rect(corner, come, 4.0, fill(SURFACE).stroke(MUTED, 1.4)), hatch(corner, come, MUTED)]);
     }
-    shapes.extend(plate(wording::arriving(transfer.offset, transfer.total), corner, size, sheet.letters()));
+    shapes.extend(plate(wording::arriving(transfer.offset, transfer.total), corner, size, sheet.font_size()));
     described(Shape::group(shapes).class("compacted arriving").test("arriving"), wording::ARRIVING.into())
 }
 
@@ -190,14 +190,14 @@ pub fn chunks(view: &View, size: Size, time: Micros, pace: Pace) -> Vec<Shape> {
     if !view.nodes.values().flat_map(|node| &node.status.progress).any(|progress| progress.snapshot.is_some()) {
         return Vec::new();
     }
-    let sheet = Sheet::new(view, size);
+    let sheet = TableLayout::new(view, size);
     let row = |of: Endpoint| sheet.table.rows.iter().enumerate().find(|(_, row)| Endpoint::Node(row.node) == of);
-    let draw = |(key, message, chunk): (&(RecordId, u32), &MessageView, face::Chunk)| {
+    let draw = |(key, message, chunk): (&(RecordId, u32), &MessageView, view_model::ChunkRange)| {
         let ((above, sender), (below, receiver)) = (row(message.from)?, row(message.to)?);
         let (arriving, total) = (receiver.arriving?, chunk.total.max(1) as f64);
         let (start, share) = (chunk.offset as f64 / total, chunk.bytes as f64 / total);
         let (whole, source) = (sheet.cells(arriving.cells), sheet.cells((sender.compacted.0 as usize).max(1)).0);
-        let slice = ((whole.0 * share).clamp(6.0, MOST_CHUNK), whole.1);
+        let slice = ((whole.0 * share).clamp(6.0, MAX_CHUNK_WIDTH), whole.1);
         let from = sheet.corner(above, 0).moved((source * start).min(source - slice.0).max(0.0), 0.0);
         let to =
             sheet.corner(below, receiver.compacted.0 as usize + arriving.after).moved(whole.0 * start.min(1.0), 0.0);
@@ -211,18 +211,18 @@ pub fn chunks(view: &View, size: Size, time: Micros, pace: Pace) -> Vec<Shape> {
         let shape = Shape::group(shapes).class("future").test("chunk").key(format!("{}/{}", key.0, key.1));
         Some(shape.on(Layer::Moving).moving(Motion::At(from.towards(to, gone))))
     };
-    let travelling = view.messages.iter().filter_map(|(key, of)| Some((key, of, face::message(&of.content).chunk?)));
+    let travelling = view.messages.iter().filter_map(|(key, of)| Some((key, of, view_model::message(&of.content).chunk?)));
     travelling.filter_map(draw).collect()
 }
 
 fn cell(
     cell: &Cell,
     row: &Row,
-    sheet: &Sheet,
+    sheet: &TableLayout,
     (number, column): (usize, usize),
     selection: Option<Selection>,
 ) -> Shape {
-    let (corner, size, letters) = (sheet.corner(number, column), sheet.cells(1), sheet.letters());
+    let (corner, size, letters) = (sheet.corner(number, column), sheet.cells(1), sheet.font_size());
     let (width, height) = size;
     let mut bars = Vec::new();
     if cell.next {
@@ -234,13 +234,13 @@ fn cell(
     };
     if cell.matched {
         let below = corner.moved(2.0, height + 2.2);
-        bars.push(Shape::path(format!("M{below}h{}", Fixed(width - 4.0, 1)), stroke(SOFT, 1.8)));
+        bars.push(Shape::path(format!("M{below}h{}", FixedDecimal(width - 4.0, 1)), stroke(SOFT, 1.8)));
     }
-    let (look, hue, this) = (face::entry(entry.borrowed()), lanes::ink(entry.term), Selection::Entry(row.node, index));
+    let (look, hue, this) = (view_model::entry(entry.borrowed()), lanes::colour(entry.term), Selection::Entry(row.node, index));
     let (faint, elided) = (!row.up || !cell.durable, entry.kind == EntryKind::Elided);
-    let (paint, ink) = match (cell.committed, faint || elided) {
+    let (paint, colour) = match (cell.committed, faint || elided) {
         (true, false) => (fill(hue).stroke(hue, 1.3), BACKGROUND),
-        (true, true) => (tint(hue, 0.16).stroke(hue, 1.0), INK),
+        (true, true) => (tint(hue, 0.16).stroke(hue, 1.0), FOREGROUND),
         (false, false) => (stroke(hue, 1.4).dashed(3.0, 3.5), hue),
         (false, true) => (stroke(hue, 1.4).dashed(3.0, 3.5).opacity(0.5), hue),
     };
@@ -252,23 +252,23 @@ fn cell(
     bars.push(back.with("data-stop", index.0.to_string()));
     bars.extend(elided.then(|| hatch(corner, size, hue)));
     if look.class == EntryClass::Configuration {
-        bars.push(Shape::line(corner.moved(2.5, 2.0), corner.moved(2.5, height - 2.0), stroke(ink, 1.2)));
+        bars.push(Shape::line(corner.moved(2.5, 2.0), corner.moved(2.5, height - 2.0), stroke(colour, 1.2)));
     }
-    let ring = |ink| Shape::rect(corner.moved(-2.0, -2.0), (width + 4.0, height + 4.0), 5.5, stroke(ink, 2.0));
+    let ring = |colour| Shape::rect(corner.moved(-2.0, -2.0), (width + 4.0, height + 4.0), 5.5, stroke(colour, 2.0));
     bars.extend((selection == Some(this)).then(|| ring(ACCENT)).or_else(|| differs.then(|| ring(BAD))));
-    let (at, what) = (corner.moved(0.0, height / 2.0), font(ink, letters * 0.95).bold().mono().anchor(Anchor::Start));
-    let of = font(ink, letters * 0.86).mono().anchor(Anchor::End);
+    let (at, what) = (corner.moved(0.0, height / 2.0), font(colour, letters * 0.95).bold().mono().anchor(Anchor::Start));
+    let of = font(colour, letters * 0.86).mono().anchor(Anchor::End);
     let texts = vec![
         label(at.moved(5.0, 0.0), what.fit(&look.label, width - 9.0 - of.width(&term.to_string())), what).class("what"),
         label(at.moved(width - 3.0, height * 0.12), term.to_string(), of),
     ];
-    bars.push(Shape::group(texts).silent());
+    bars.push(Shape::group(texts).aria_hidden());
     let shape = Shape::group(bars).class("entry").class(if cell.committed { "committed" } else { "open" });
     shape.class_if(differs, "differs").selects(this).title(format!("{} · term {term} · {state}{other}", look.text))
 }
 
 /// Draws the legend for the styles in use, preceded by a notice if entries are committed without any node knowing yet.
-fn key(sheet: &Sheet, size: Size) -> Vec<Shape> {
+fn key(sheet: &TableLayout, size: Size) -> Vec<Shape> {
     let top = sheet.corner(sheet.table.rows.len(), 0).y + 1.0;
     let (mut shapes, mut left) = (Vec::new(), MARGIN);
     if let Some((first, last)) = sheet.table.unknown {

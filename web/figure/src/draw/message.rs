@@ -1,30 +1,30 @@
 //! Draws message symbols. The message kind determines the outline and letter, and the term determines the colour.
 
-use quorumscope_lab::trace::face::{self, MessageFace, MessageKind};
+use quorumscope_lab::trace::view_model::{self, MessageDisplay, MessageKind};
 
 use crate::scene::geometry::Point;
 use crate::scene::glyph;
 use crate::scene::layout::Anchor;
-use crate::shape::ink::{BACKGROUND, INK, MUTED, SOFT};
-use crate::shape::{Ink, Shape, fill, font, stroke};
+use crate::shape::colour::{BACKGROUND, FOREGROUND, MUTED, SOFT};
+use crate::shape::{Colour, Shape, fill, font, stroke};
 
 /// The radius of a message symbol at full scale, in pixels.
 pub const REACH: f64 = 13.5;
 
 /// The colour of a message: that of its term, or grey for a client message.
 #[must_use]
-pub fn ink(face: &MessageFace) -> Ink {
-    face.term.map_or(SOFT, Ink::of)
+pub fn colour(display: &MessageDisplay) -> Colour {
+    display.term.map_or(SOFT, Colour::of)
 }
 
-/// Draws the symbol of a message in the colour `ink`.
+/// Draws the symbol of a message in the colour `colour`.
 #[must_use]
-pub fn symbol(face: &MessageFace, ink: Ink, at: Point, scale: f64) -> Shape {
-    let letter = face.sign.map_or(face.letter, |sign| sign.text());
-    let shapes = if face.kind == MessageKind::Snapshot {
+pub fn symbol(display: &MessageDisplay, colour: Colour, at: Point, scale: f64) -> Shape {
+    let letter = display.glyph.map_or(display.letter, |sign| sign.text());
+    let shapes = if display.kind == MessageKind::Snapshot {
         chunk(letter)
     } else {
-        outline((face.shape, letter, face.filled), ink)
+        outline((display.shape, letter, display.filled), colour)
     };
     Shape::placed(at, scale, shapes).class("glyph")
 }
@@ -32,7 +32,7 @@ pub fn symbol(face: &MessageFace, ink: Ink, at: Point, scale: f64) -> Shape {
 /// Draws a label with the subject of a vote, next to a symbol at the origin.
 #[must_use]
 pub fn tag(subject: impl Into<String>) -> Shape {
-    Shape::text(Point::new(11.0, 14.0), subject, font(INK, 10.5).bold().mono().halo().anchor(Anchor::Start))
+    Shape::text(Point::new(11.0, 14.0), subject, font(FOREGROUND, 10.5).bold().mono().halo().anchor(Anchor::Start))
         .class("tag")
 }
 
@@ -42,13 +42,13 @@ pub fn sample(kind: MessageKind, at: Point, scale: f64) -> Shape {
     sample_in(kind, MUTED, at, scale)
 }
 
-pub(super) fn sample_in(kind: MessageKind, ink: Ink, at: Point, scale: f64) -> Shape {
-    let (shape, letter, filled) = kind.look();
-    let letter = if kind.is_answer() && !letter.is_empty() { "±" } else { letter };
+pub(super) fn sample_in(kind: MessageKind, colour: Colour, at: Point, scale: f64) -> Shape {
+    let (shape, letter, filled) = kind.appearance();
+    let letter = if kind.is_response() && !letter.is_empty() { "±" } else { letter };
     Shape::placed(
         at,
         scale,
-        if kind == MessageKind::Snapshot { chunk(letter) } else { outline((shape, letter, filled), ink) },
+        if kind == MessageKind::Snapshot { chunk(letter) } else { outline((shape, letter, filled), colour) },
     )
 }
 
@@ -58,23 +58,23 @@ fn chunk(letter: &str) -> Vec<Shape> {
     vec![
         Shape::rect(Point::new(-14.0, -10.0), (28.0, 20.0), 2.0, fill(BACKGROUND).stroke(MUTED, 1.7)),
         Shape::path(hatching, stroke(MUTED, 1.4).opacity(0.45)),
-        Shape::text(Point::new(0.0, 4.2), letter, font(INK, 12.5).bold().halo()),
+        Shape::text(Point::new(0.0, 4.2), letter, font(FOREGROUND, 12.5).bold().halo()),
     ]
 }
 
-fn outline((shape, letter, filled): (face::Shape, &str, bool), ink: Ink) -> Vec<Shape> {
-    let (ground, text) = if filled { (ink, BACKGROUND) } else { (BACKGROUND, ink) };
-    let paint = fill(ground).stroke(ink, 1.9);
+fn outline((shape, letter, filled): (view_model::Shape, &str, bool), colour: Colour) -> Vec<Shape> {
+    let (ground, text) = if filled { (colour, BACKGROUND) } else { (BACKGROUND, colour) };
+    let paint = fill(ground).stroke(colour, 1.9);
     let mut shapes = vec![match shape {
-        face::Shape::Square => Shape::rect(Point::new(-10.5, -10.5), (21.0, 21.0), 4.0, paint),
-        face::Shape::Pill => Shape::rect(Point::new(-13.0, -8.5), (26.0, 17.0), 8.5, paint),
-        face::Shape::Dot => Shape::circle(Point::default(), 4.2, paint),
-        face::Shape::Diamond => Shape::path(glyph::DIAMOND, paint),
-        face::Shape::Triangle => Shape::path(glyph::TRIANGLE, paint),
-        face::Shape::Block => Shape::path(glyph::BLOCK, paint),
+        view_model::Shape::Square => Shape::rect(Point::new(-10.5, -10.5), (21.0, 21.0), 4.0, paint),
+        view_model::Shape::Pill => Shape::rect(Point::new(-13.0, -8.5), (26.0, 17.0), 8.5, paint),
+        view_model::Shape::Dot => Shape::circle(Point::default(), 4.2, paint),
+        view_model::Shape::Diamond => Shape::path(glyph::DIAMOND, paint),
+        view_model::Shape::Triangle => Shape::path(glyph::TRIANGLE, paint),
+        view_model::Shape::Block => Shape::path(glyph::BLOCK, paint),
     }];
     if !letter.is_empty() {
-        let at = Point::new(0.0, if shape == face::Shape::Triangle { 6.5 } else { 4.2 });
+        let at = Point::new(0.0, if shape == view_model::Shape::Triangle { 6.5 } else { 4.2 });
         shapes.push(Shape::text(at, letter, font(text, 12.5).bold()));
     }
     shapes

@@ -14,7 +14,7 @@ pub mod logs;
 pub mod message;
 pub mod names;
 pub mod node;
-mod note;
+mod text_fit;
 mod ring;
 pub mod round;
 #[cfg(test)]
@@ -33,16 +33,16 @@ use quorumscope_lab::view::View;
 use strum::EnumString;
 
 pub(crate) use film::{FRAME_MS, Film};
-pub(crate) use ring::Outlook;
+pub(crate) use ring::RingInputs;
 use svg::{LAYERS, Sprite, escape};
 pub use theme::{Theme, stylesheet};
 
 use crate::Error;
-use crate::scene::geometry::{Fixed, Point};
-use crate::scene::lanes::Frame;
+use crate::scene::geometry::{FixedDecimal, Point};
+use crate::scene::lanes::LanesLayout;
 use crate::scene::layout::{Layout, Size};
 use crate::scene::motion::{Loss, Micros, Pace};
-use crate::shape::ink::{BACKGROUND, LINE};
+use crate::shape::colour::{BACKGROUND, LINE};
 use crate::shape::{Layer, Shape, fill, stroke};
 
 /// A section of a figure.
@@ -164,13 +164,13 @@ impl FrameOptions {
 }
 
 /// The data needed to render one frame.
-pub(crate) struct Moment<'a> {
+pub(crate) struct FrameData<'a> {
     pub view: &'a View,
     pub time: Micros,
     /// Recently dropped messages. Their markers are shown for `linger`.
     pub losses: Vec<Loss>,
     pub linger: Micros,
-    pub outlook: Outlook,
+    pub outlook: RingInputs,
     /// The events in `window`.
     pub lanes: &'a Lanes,
     pub window: (Micros, Micros),
@@ -178,61 +178,61 @@ pub(crate) struct Moment<'a> {
     pub chart: &'a Chart,
 }
 
-impl Moment<'_> {
+impl FrameData<'_> {
     /// Renders this frame as a static SVG document.
-    pub fn svg(&self, look: &FrameOptions) -> String {
-        let (sprites, mut body) = (self.sprites(look), String::new());
+    pub fn svg(&self, options: &FrameOptions) -> String {
+        let (sprites, mut body) = (self.sprites(options), String::new());
         for layer in LAYERS {
             for sprite in sprites.iter().filter(|sprite| sprite.layer == layer) {
                 body.extend(["<g", &svg::attribute(sprite.motion), ">", &sprite.markup, "</g>"]);
             }
         }
         let mut label = format!("{} at {}", self.view.name, self.clock());
-        for node in crate::scene::ring::nodes(self.view, &ring::layout(self.view, look.size(), self.outlook.details)) {
+        for node in crate::scene::ring::nodes(self.view, &ring::layout(self.view, options.size(), self.outlook.details)) {
             label.extend([". ", &node.label()]);
         }
-        document(look, &label, &body)
+        document(options, &label, &body)
     }
 
     fn clock(&self) -> String {
-        format!("{} ms", Fixed(self.time / 1_000.0, 0))
+        format!("{} ms", FixedDecimal(self.time / 1_000.0, 0))
     }
 
-    fn sprites(&self, look: &FrameOptions) -> Vec<Sprite> {
-        let (whole, mut corner) = (look.size(), Point::default());
-        let ground = Shape::rect(corner, (whole.width, whole.height), 0.0, fill(BACKGROUND)).on(Layer::Ground);
-        let mut sprites: Vec<Sprite> = svg::sprites(vec![ground], corner, look.theme).collect();
-        for (panel, size) in look.sized() {
-            let mut shapes = self.panel(panel, size, look);
+    fn sprites(&self, options: &FrameOptions) -> Vec<Sprite> {
+        let (whole, mut corner) = (options.size(), Point::default());
+        let ground = Shape::rect(corner, (whole.width, whole.height), 0.0, fill(BACKGROUND)).on(Layer::Background);
+        let mut sprites: Vec<Sprite> = svg::sprites(vec![ground], corner, options.theme).collect();
+        for (panel, size) in options.sized() {
+            let mut shapes = self.panel(panel, size, options);
             if corner.y > 0.0 {
                 let rule = Shape::line(Point::new(0.0, 0.5), Point::new(size.width, 0.5), stroke(LINE, 0.6));
-                shapes.push(rule.on(Layer::Ground));
+                shapes.push(rule.on(Layer::Background));
             }
-            sprites.extend(svg::sprites(shapes, corner, look.theme));
+            sprites.extend(svg::sprites(shapes, corner, options.theme));
             corner.y += size.height;
         }
         sprites
     }
 
-    fn panel(&self, panel: Panel, size: Size, look: &FrameOptions) -> Vec<Shape> {
+    fn panel(&self, panel: Panel, size: Size, options: &FrameOptions) -> Vec<Shape> {
         let Self { view, time, .. } = *self;
         match panel {
-            Panel::Cluster => ring::shapes(self, size, look),
-            Panel::Logs => [logs::draw(view, size, None), logs::chunks(view, size, time, look.pace)].concat(),
+            Panel::Cluster => ring::shapes(self, size, options),
+            Panel::Logs => [logs::draw(view, size, None), logs::chunks(view, size, time, options.pace)].concat(),
             Panel::Lanes => {
-                let frame = Frame::compact(size, view, self.window);
-                lanes::draw(view, self.lanes, &frame, look.window.is_none().then_some(time))
+                let frame = LanesLayout::compact(size, view, self.window);
+                lanes::draw(view, self.lanes, &frame, options.window.is_none().then_some(time))
             }
-            Panel::Round => round::draw(view, self.chart, size, 0.0, time, look.pace),
+            Panel::Round => round::draw(view, self.chart, size, 0.0, time, options.pace),
             Panel::Board => board::within(view, size),
         }
     }
 }
 
-fn document(look: &FrameOptions, label: &str, body: &str) -> String {
-    let size = look.size();
-    let (width, height) = (Fixed(size.width, 0), Fixed(size.height, 0));
-    let style = if look.theme == Theme::Auto { format!("<style>{}</style>", stylesheet()) } else { String::new() };
+fn document(options: &FrameOptions, label: &str, body: &str) -> String {
+    let size = options.size();
+    let (width, height) = (FixedDecimal(size.width, 0), FixedDecimal(size.height, 0));
+    let style = if options.theme == Theme::Auto { format!("<style>{}</style>", stylesheet()) } else { String::new() };
     format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" class=\"qs\" width=\"{width}\" height=\"{height}\" \
          viewBox=\"0 0 {width} {height}\" role=\"img\" aria-label=\"{}\" font-family=\"{}\" direction=\"ltr\" \

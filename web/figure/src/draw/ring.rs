@@ -1,17 +1,17 @@
 //! The cluster panel of a figure: the cluster with a legend and a clock.
 
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::trace::face;
+use quorumscope_lab::trace::view_model;
 use quorumscope_lab::view::View;
 
-use super::cluster::{Cluster, Details, Pointed};
-use super::traffic::Instant;
-use super::{FrameOptions, Moment, traffic, wording};
+use super::cluster::{ClusterPicture, Details, Highlights};
+use super::traffic::TrafficFrame;
+use super::{FrameOptions, FrameData, traffic, wording};
 use crate::scene::geometry::Point;
-use crate::scene::layout::{Anchor, Cast, Layout, Size, Space};
+use crate::scene::layout::{Anchor, Participants, Layout, Size, Space};
 use crate::scene::ring::hue_in;
 use crate::scene::table;
-use crate::shape::ink::{BAD, MUTED, TERMS};
+use crate::shape::colour::{BAD, MUTED, TERMS};
 use crate::shape::{Selection, Shape, fill, font};
 
 /// The height of the legend below the nodes, in pixels.
@@ -22,7 +22,7 @@ const CLOCK: f64 = 66.0;
 
 /// The inputs of the cluster panel that are not part of the view.
 #[derive(Default)]
-pub(crate) struct Outlook {
+pub(crate) struct RingInputs {
     /// Whether quorums are one vote too small.
     pub weakened: bool,
     /// The optional elements to show.
@@ -33,28 +33,28 @@ pub(crate) struct Outlook {
 }
 
 fn space(size: Size) -> Space {
-    Space { size, reserved: (2.0, LEGEND), letters: 11.5 }
+    Space { size, reserved: (2.0, LEGEND), font_size: 11.5 }
 }
 
 pub(super) fn layout(view: &View, size: Size, details: Details) -> Layout {
     Layout::new(space(size), &details.cast(view))
 }
 
-pub(super) fn shapes(moment: &Moment<'_>, size: Size, look: &FrameOptions) -> Vec<Shape> {
+pub(super) fn shapes(moment: &FrameData<'_>, size: Size, options: &FrameOptions) -> Vec<Shape> {
     let details = moment.outlook.details;
     let (view, cast) = (moment.view, details.cast(moment.view));
     let mut layout = Layout::new(space(size), &cast);
     if let Some((groups, share)) = moment.outlook.coming.clone().filter(|(groups, _)| *groups != cast.groups) {
-        layout = Layout::new(space(size), &Cast { groups, ..cast }).coming_from(&layout, share);
+        layout = Layout::new(space(size), &Participants { groups, ..cast }).coming_from(&layout, share);
     }
-    let cluster = Cluster::new(view, layout, details, moment.outlook.weakened);
-    let selection = look.selected.map(Selection::Node);
-    let now = Instant { time: moment.time, pace: look.pace, losses: &moment.losses, linger: moment.linger, selection };
-    let mut shapes = cluster.ground(view, None);
+    let cluster = ClusterPicture::new(view, layout, details, moment.outlook.weakened);
+    let selection = options.selected.map(Selection::Node);
+    let now = TrafficFrame { time: moment.time, pace: options.pace, losses: &moment.losses, linger: moment.linger, selection };
+    let mut shapes = cluster.background(view, None);
     shapes.extend(cluster.timers(view, moment.time));
     shapes.extend(cluster.messages(view, now));
     shapes.extend(cluster.losses(now));
-    shapes.extend(cluster.nodes(&Pointed { selection, ..Pointed::default() }));
+    shapes.extend(cluster.nodes(&Highlights { selection, ..Highlights::default() }));
     if details.legend || details.commits {
         shapes.extend(legend(view, size));
     }
@@ -66,24 +66,24 @@ pub(super) fn shapes(moment: &Moment<'_>, size: Size, look: &FrameOptions) -> Ve
 /// Draws the first violation if there is one. Otherwise draws as many of the latest terms and in-flight message kinds
 /// as fit.
 fn legend(view: &View, size: Size) -> Vec<Shape> {
-    let (mut at, room) = (Point::new(10.0, size.height - 9.0), size.width - CLOCK);
+    let (mut at, max_width) = (Point::new(10.0, size.height - 9.0), size.width - CLOCK);
     if let Some(violation) = view.violations.first() {
         let font = font(BAD, 12.0).bold().anchor(Anchor::Start);
-        return vec![Shape::text(at, font.fit(&format!("Violated: {}", violation.property), room - 10.0), font)];
+        return vec![Shape::text(at, font.fit(&format!("Violated: {}", violation.property), max_width - 10.0), font)];
     }
     let plain = font(MUTED, 11.0).anchor(Anchor::Start);
     let mut item = |sign: Shape, words: &str| {
         let here = at;
         at.x += plain.width(words) + 29.0;
         let words = Shape::text(Point::new(17.0, 0.0), words, plain).label();
-        (at.x <= room + 12.0).then(|| Shape::placed(here, 1.0, vec![sign, words]))
+        (at.x <= max_width + 12.0).then(|| Shape::placed(here, 1.0, vec![sign, words]))
     };
     let mut shapes = Vec::new();
     for term in table::legend_terms(view, (size.width / 200.0) as usize) {
         let swatch = Shape::rect(Point::new(2.0, -8.5), (9.0, 9.0), 3.0, fill(TERMS[hue_in(view, term) as usize]));
-        shapes.extend(item(swatch, &face::term(view.runs(), view.epoch_of(term), term)));
+        shapes.extend(item(swatch, &view_model::term(view.protocol_name(), view.epoch_of(term), term)));
     }
-    for kind in face::legend(view) {
+    for kind in view_model::legend(view) {
         shapes.extend(item(traffic::sample(view, kind, Point::new(6.0, -4.0), 0.58), wording::kind(view, kind)));
     }
     shapes

@@ -6,27 +6,27 @@ use quorumscope_lab::trace::chart::Charts;
 use quorumscope_lab::trace::timeline::Timeline;
 
 use super::{board, lanes, logs, round};
-use crate::scene::lanes::{Frame, window};
+use crate::scene::lanes::{LanesLayout, window};
 use crate::scene::layout::Size;
 use crate::scene::motion::Pace;
-use crate::shape::{Form, Motion, Shape, faults};
-use crate::{Figure, FrameOptions, Options, Panel, Script};
+use crate::shape::{Geometry, Motion, Shape, faults};
+use crate::{Figure, FrameOptions, Overrides, Panel, Script};
 
 /// The picture size on a desktop, in lecture mode, on a phone, and in a figure.
 const SIZES: [(f64, f64); 4] = [(706.0, 520.0), (666.0, 215.0), (390.0, 480.0), (340.0, 340.0)];
 
 fn played(source: &str, ms: u64) -> Timeline {
-    let scenario = Script::read(source, &Options::default()).expect(source).scenario;
+    let scenario = Script::read(source, &Overrides::default()).expect(source).scenario;
     let (mut run, mut timeline) = (Run::new(&scenario).expect(source), Timeline::new());
-    run.set_forgiving(true);
+    run.set_lenient(true);
     run.run_until(Time(ms * 1_000));
     timeline.push(run.take_records());
     timeline
 }
 
 fn texts(shapes: &[Shape]) -> Vec<String> {
-    let of = |shape: &Shape| match &shape.form {
-        Form::Text(_, text, _) => vec![text.clone()],
+    let of = |shape: &Shape| match &shape.geometry {
+        Geometry::Text(_, text, _) => vec![text.clone()],
         _ => texts(shape.children()),
     };
     shapes.iter().flat_map(of).filter(|text| !text.is_empty()).collect()
@@ -63,7 +63,7 @@ fn labels_are_not_covered_or_clipped() {
             let (votes, high) = board::draw(view, width, false, None).unwrap_or_default();
             for (name, shapes, size) in [
                 ("round", by_phase, size),
-                ("lanes", lanes::draw(view, &in_time, &Frame::compact(size, view, span), Some(time)), size),
+                ("lanes", lanes::draw(view, &in_time, &LanesLayout::compact(size, view, span), Some(time)), size),
                 ("logs", logs::draw(view, table, None), table),
                 ("board", votes, Size { width, height: high }),
             ] {
@@ -97,7 +97,7 @@ fn half_filled_cell_legend_appears_when_needed() {
 #[test]
 fn duelling_proposers_legend_shows_promises_and_rejections() {
     let mut figure =
-        Figure::new(Script::read("paxos-duelling-proposers", &Options::default()).expect("it is built in"))
+        Figure::new(Script::read("paxos-duelling-proposers", &Overrides::default()).expect("it is built in"))
             .expect("it runs");
     while !figure.prepare(Time(300_000)) {}
     let mut frame = |ms: u64| figure.frame(Time(ms * 1_000), &FrameOptions { width: 900.0, ..FrameOptions::default() });
@@ -151,12 +151,12 @@ fn snapshot_chunk_moves_towards_follower_row() {
 #[test]
 fn uncaptioned_figure_opens_with_messages_in_flight() {
     for protocol in ["pbft", "hotstuff", "hybrid"] {
-        let script = Script::read(&format!("protocol = '{protocol}'\n[[client]]\nid = 'c1'"), &Options::default());
+        let script = Script::read(&format!("protocol = '{protocol}'\n[[client]]\nid = 'c1'"), &Overrides::default());
         let mut figure = Figure::new(script.expect(protocol)).expect(protocol);
         while !figure.prepare(figure.script().poster()) {}
         let at = figure.opening();
         assert!(!figure.view(at).messages.is_empty(), "{protocol} at {at:?}");
-        let look = FrameOptions { panels: vec![Panel::Round, Panel::Board], ..FrameOptions::default() };
-        assert!(figure.frame(at, &look).contains(" sent</text>"), "{protocol}");
+        let options = FrameOptions { panels: vec![Panel::Round, Panel::Board], ..FrameOptions::default() };
+        assert!(figure.frame(at, &options).contains(" sent</text>"), "{protocol}");
     }
 }

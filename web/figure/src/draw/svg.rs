@@ -5,9 +5,9 @@
 
 use super::theme::{MONO, Theme};
 use crate::scene::geometry::Point;
-use crate::shape::{Form, Ink, Layer, Motion, Shape};
+use crate::shape::{Geometry, Colour, Layer, Motion, Shape};
 
-pub(super) const LAYERS: [Layer; 3] = [Layer::Ground, Layer::Nodes, Layer::Moving];
+pub(super) const LAYERS: [Layer; 3] = [Layer::Background, Layer::Nodes, Layer::Moving];
 
 #[derive(Clone, Debug)]
 pub(super) struct Sprite {
@@ -39,7 +39,7 @@ fn markup(shape: &Shape, theme: Theme) -> String {
     let mut set = |name: &str, value: &str| attributes.extend([" ", name, "=\"", value, "\""]);
     let name = shape.element(&mut |name, value| set(name, &value));
     for (property, part) in [("fill", shape.paint.fill), ("stroke", shape.paint.stroke)] {
-        if let Some((Ink([name, light, dark, _]), _)) = part {
+        if let Some((Colour([name, light, dark, _]), _)) = part {
             set(property, if theme == Theme::Dark { dark } else { light });
             classes.push(format!("{property}-{name}"));
         }
@@ -51,16 +51,16 @@ fn markup(shape: &Shape, theme: Theme) -> String {
     {
         set(name, &escape(node));
     }
-    let content = match &shape.form {
-        Form::Group { shapes, .. } => shapes.iter().map(|shape| markup(shape, theme)).collect(),
-        Form::Text(_, text, font) => {
+    let content = match &shape.geometry {
+        Geometry::Group { shapes, .. } => shapes.iter().map(|shape| markup(shape, theme)).collect(),
+        Geometry::Text(_, text, font) => {
             if font.mono {
                 set("font-family", MONO);
             }
             escape(text)
         }
-        Form::Circle(..) | Form::Rect(..) | Form::Path(_) if classes.is_empty() => String::new(),
-        Form::Circle(..) | Form::Rect(..) | Form::Path(_) => return format!("<{name}{attributes}/>"),
+        Geometry::Circle(..) | Geometry::Rect(..) | Geometry::Path(_) if classes.is_empty() => String::new(),
+        Geometry::Circle(..) | Geometry::Rect(..) | Geometry::Path(_) => return format!("<{name}{attributes}/>"),
     };
     if content.is_empty() || attributes.is_empty() {
         content

@@ -4,37 +4,37 @@
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::trace::chart::{Chart, Votes};
-use quorumscope_lab::trace::face::{self, Board, Column, Grid, Mark, Reached, Row};
+use quorumscope_lab::trace::chart::{Chart, VoteLocation};
+use quorumscope_lab::trace::view_model::{self, Board, VoteColumn, Grid, VoteMark, VoteProgress, Row};
 use quorumscope_lab::view::View;
 
-use super::note::{MARGIN, SMALL, first_fit, label, lines, scaled, small};
+use super::text_fit::{MARGIN, SMALL, first_fit, label, lines, scaled, small};
 use super::{board, chain, wording};
 use crate::scene::geometry::Point;
 use crate::scene::layout::Anchor;
-use crate::scene::steps::{Aside, Steps, TALLY_ROW, cell};
-use crate::shape::ink::{GOOD, INK, MUTED, SOFT};
-use crate::shape::{Ink, Shape, font};
+use crate::scene::steps::{TallyPosition, RoundLayout, TALLY_ROW, cell};
+use crate::shape::colour::{GOOD, FOREGROUND, MUTED, SOFT};
+use crate::shape::{Colour, Shape, font};
 
 /// The number of a replica's sequence numbers that are searched for the round's votes.
 const POSITIONS: usize = 16;
 /// The width of the node name in front of a tally below the lanes, in pixels.
 const NAME: f64 = 24.0;
 
-pub(super) fn draw(view: &View, chart: &Chart, steps: &Steps) -> Vec<Shape> {
+pub(super) fn draw(view: &View, chart: &Chart, steps: &RoundLayout) -> Vec<Shape> {
     let half = (steps.frame.size.width - MARGIN) / 2.0;
     let width = match steps.aside {
-        Aside::Nowhere => return Vec::new(),
-        Aside::Chain(at, size) => {
+        TallyPosition::Nowhere => return Vec::new(),
+        TallyPosition::Chain(at, size) => {
             let (shapes, height) = chain::without_legend(view, size.width);
             return scaled(shapes, at, (size.height / height).min(1.0));
         }
-        Aside::Beside(_, width) => width,
-        Aside::Below(_) => half - NAME,
+        TallyPosition::Beside(_, width) => width,
+        TallyPosition::Below(_) => half - NAME,
     };
-    let line = if let Aside::Below(_) = steps.aside { 13.0 } else { (steps.frame.pitch() / 2.0).min(13.0) };
+    let line = if let TallyPosition::Below(_) = steps.aside { 13.0 } else { (steps.frame.pitch() / 2.0).min(13.0) };
     let mut key = None;
-    let (heading, tallies): (Vec<Shape>, Vec<(NodeId, Vec<Shape>)>) = match face::board(view, POSITIONS) {
+    let (heading, tallies): (Vec<Shape>, Vec<(NodeId, Vec<Shape>)>) = match view_model::board(view, POSITIONS) {
         Some(Board::Grids(grids)) => {
             key = chart.votes.as_ref().and_then(|votes| half_cell(&grids, votes, width));
             let tallies = grids.iter().map(|grid| (grid.node, votes(view, chart, grid, (width, line))));
@@ -55,14 +55,14 @@ pub(super) fn draw(view: &View, chart: &Chart, steps: &Steps) -> Vec<Shape> {
         shapes.push(Shape::placed(at, 1.0, parts).class_if(is_ahead, "ahead").test(test))
     };
     let names = |node: NodeId| format!("tally-{node}");
-    if let Aside::Below(top) = steps.aside {
+    if let TallyPosition::Below(top) = steps.aside {
         put(Point::new(MARGIN + NAME, top + 7.0), heading, "tallies");
         if let Some(key) = key {
             put(Point::new(MARGIN + NAME + half, top + 7.0), key, "half-cell");
         }
         for (number, (node, mut parts)) in tallies.into_iter().enumerate() {
             let at = Point::new(MARGIN + NAME + (number % 2) as f64 * half, top + 14.0);
-            parts.push(label(Point::new(-5.0, 0.0), node.to_string(), font(INK, 11.0).bold().anchor(Anchor::End)));
+            parts.push(label(Point::new(-5.0, 0.0), node.to_string(), font(FOREGROUND, 11.0).bold().anchor(Anchor::End)));
             put(at.moved(0.0, ((number / 2) as f64 + 0.5) * TALLY_ROW), parts, &names(node));
         }
         return shapes;
@@ -78,7 +78,7 @@ pub(super) fn draw(view: &View, chart: &Chart, steps: &Steps) -> Vec<Shape> {
     }
     for (client, number) in chart.votes.iter().flat_map(|votes| &votes.requests) {
         let operations = view.clients.get(client).map_or(&[][..], |client| &client.operations);
-        let heard = operations.iter().rfind(|operation| operation.number == *number).map(|operation| &operation.heard);
+        let heard = operations.iter().rfind(|operation| operation.number == *number).map(|operation| &operation.replies);
         let is_first = chart.votes.as_ref().and_then(|votes| votes.requests.iter().find(|(of, _)| of == client));
         let best = heard.and_then(|heard| heard.iter().max_by_key(|heard| heard.equal));
         if let Some(best) = best.filter(|_| is_first == Some(&(*client, *number))) {
@@ -91,12 +91,12 @@ pub(super) fn draw(view: &View, chart: &Chart, steps: &Steps) -> Vec<Shape> {
 }
 
 /// Draws the legend for half-filled cells, if any tally has one.
-fn half_cell(grids: &[Grid], votes: &Votes, width: f64) -> Option<Vec<Shape>> {
+fn half_cell(grids: &[Grid], votes: &VoteLocation, width: f64) -> Option<Vec<Shape>> {
     let groups = grids.iter().filter(|grid| grid.up && grid.votes).filter_map(|grid| group(grid, votes));
     let mut columns = groups.flat_map(|group| group.columns.iter().rev().take(votes.phases.len()));
     let text = first_fit([wording::COUNTS.into(), wording::COUNTS_SHORT.into()], small(MUTED), width - 14.0);
-    (!text.is_empty() && columns.any(|column| column.marks.contains(&Mark::Counts))).then(|| {
-        let mut shapes = board::mark(Mark::Counts, false, Point::new(0.0, -5.0), (10.0, 10.0), SOFT);
+    (!text.is_empty() && columns.any(|column| column.marks.contains(&VoteMark::Counts))).then(|| {
+        let mut shapes = board::mark(VoteMark::Counts, false, Point::new(0.0, -5.0), (10.0, 10.0), SOFT);
         shapes.push(label(Point::new(14.0, 0.0), text, small(MUTED)));
         shapes
     })
@@ -121,37 +121,37 @@ fn votes(view: &View, chart: &Chart, grid: &Grid, (width, line): (f64, f64)) -> 
         false => lines(Point::default(), text, small(MUTED), width, 1),
     };
     let Some(votes) = chart.votes.as_ref().filter(|_| grid.up && grid.votes) else {
-        return said(if grid.up { &grid.words } else { wording::DOWN });
+        return said(if grid.up { &grid.description } else { wording::DOWN });
     };
     let group = group(grid, votes);
     // A replica reports no votes for a finished round, or for a view change that it has not requested.
     if group.is_none() && chart.has_reached(grid.node, view.at) {
-        return said(&grid.words);
+        return said(&grid.description);
     }
     let (side, count) = (cell(grid.rows.len()), votes.phases.len());
     let mut shapes = Vec::new();
     for (row, (phase, hue, reached)) in votes.phases.iter().enumerate() {
-        let column: Option<&Column> =
+        let column: Option<&VoteColumn> =
             group.and_then(|group| group.columns.get((group.columns.len() + row).checked_sub(count)?));
-        let (y, ink) = ((row as f64 - (count - 1) as f64 / 2.0) * line, Ink::of(*hue));
+        let (y, colour) = ((row as f64 - (count - 1) as f64 / 2.0) * line, Colour::of(*hue));
         for place in 0..grid.rows.len() {
-            let mark = column.and_then(|column| column.marks.get(place).copied()).unwrap_or(Mark::Awaited);
-            let mark = if mark == Mark::Never { Mark::Awaited } else { mark };
+            let mark = column.and_then(|column| column.marks.get(place).copied()).unwrap_or(VoteMark::Awaited);
+            let mark = if mark == VoteMark::Never { VoteMark::Awaited } else { mark };
             let corner = Point::new(place as f64 * side, y - line / 2.0 + 1.5);
-            shapes.extend(board::mark(mark, false, corner, (side - 2.5, line - 3.0), ink));
+            shapes.extend(board::mark(mark, false, corner, (side - 2.5, line - 3.0), colour));
         }
         let text = column.map_or_else(|| (*phase).into(), |column| wording::tally(phase, reached, column));
         let batch = group.and_then(|group| group.batch).map(|letter| format!(" {letter}")).unwrap_or_default();
-        let font = if column.is_some_and(|column| column.full) { small(ink).bold() } else { small(MUTED) };
+        let font = if column.is_some_and(|column| column.full) { small(colour).bold() } else { small(MUTED) };
         let left = side * grid.rows.len() as f64 + 4.0;
-        let font = if font.width(&text) + font.width(&batch) > width - left { small(font.ink) } else { font };
+        let font = if font.width(&text) + font.width(&batch) > width - left { small(font.colour) } else { font };
         let count = column.map(wording::of).unwrap_or_default();
         shapes.push(label(Point::new(left, y), first_fit([text + &batch, count + &batch], font, width - left), font));
     }
     shapes
 }
 
-fn group<'a>(grid: &'a Grid, votes: &Votes) -> Option<&'a face::Group> {
+fn group<'a>(grid: &'a Grid, votes: &VoteLocation) -> Option<&'a view_model::VoteGroup> {
     // View-change votes name their view. All other votes belong to the replica's current view.
     let is_in_term = grid.term.within_instance() == votes.term.within_instance();
     grid.groups.iter().find(|group| group.label == votes.label && (is_in_term || group.columns.len() == 1))
@@ -163,13 +163,13 @@ fn values(row: &Row, (width, line): (f64, f64)) -> Vec<Shape> {
         return vec![label(Point::default(), wording::DOWN, small(MUTED))];
     };
     let (font, text) = match last.reached {
-        Reached::Done => (small(GOOD), wording::chosen(&last.text)),
-        Reached::Half | Reached::Open => {
-            (small(if last.text.is_empty() { MUTED } else { INK }), wording::accepted(&last.text))
+        VoteProgress::Done => (small(GOOD), wording::chosen(&last.text)),
+        VoteProgress::Half | VoteProgress::Open => {
+            (small(if last.text.is_empty() { MUTED } else { FOREGROUND }), wording::accepted(&last.text))
         }
     };
     vec![
         label(Point::new(0.0, -line / 2.0), small(SOFT).fit(&row.note, width), small(SOFT)),
-        label(Point::new(0.0, line / 2.0), font.fit(&text, width), font).title(&last.words),
+        label(Point::new(0.0, line / 2.0), font.fit(&text, width), font).title(&last.description),
     ]
 }

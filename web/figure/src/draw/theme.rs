@@ -5,7 +5,7 @@
 
 use strum::EnumString;
 
-use crate::shape::ink::{Ink, palette};
+use crate::shape::colour::{Colour, palette};
 
 /// The colour theme of a figure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, EnumString)]
@@ -29,7 +29,7 @@ pub(super) const MONO: &str = "'JetBrains Mono', Menlo, Consolas, monospace";
 pub fn stylesheet() -> String {
     // Renderers without `var()` and `light-dark()` support skip the whole block.
     let mut css = format!("@supports (color:light-dark(red,red)){{.qs{{font-family:var(--qs-font,{FONT})}}");
-    for Ink([name, light, dark, _]) in palette() {
+    for Colour([name, light, dark, _]) in palette() {
         let colour = format!("var(--qs-{name},light-dark({light},{dark}))");
         css += &format!(".qs .fill-{name}{{fill:{colour}}}.qs .stroke-{name}{{stroke:{colour}}}");
     }

@@ -2,15 +2,15 @@
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{LogIndex, NodeId, Time};
-use quorumscope_lab::trace::face::{self, Column, MessageKind, Sign};
-use quorumscope_lab::trace::lanes::{End, Flight};
-use quorumscope_lab::trace::members::Part;
+use quorumscope_lab::trace::view_model::{self, VoteColumn, MessageKind, Glyph};
+use quorumscope_lab::trace::lanes::{FlightEnd, Flight};
+use quorumscope_lab::trace::members::MemberStatus;
 use quorumscope_lab::view::View;
 
-use crate::scene::geometry::Fixed;
+use crate::scene::geometry::FixedDecimal;
 
 pub(super) const NO_ROUND: &str = "No round near this time";
-pub(super) const REFUSED: &str = "refused";
+pub(super) const REJECTED: &str = "refused";
 pub(super) const VOTES_FROM: &str = "← voter";
 pub(super) const COUNTS_SHORT: &str = "from the step before";
 pub(super) const TWO_BATCHES: &str = "solid: batch A, dashed: batch B";
@@ -29,7 +29,7 @@ pub(super) const MATCHED: &str = "matches leader";
 
 pub(super) const DOWN: &str = "not running";
 pub(super) const NOTHING: &str = "nothing has been proposed yet";
-pub(super) const HEARD: &str = "vote received";
+pub(super) const RECEIVED: &str = "vote received";
 pub(super) const COUNTS: &str = "counts from the step before";
 pub(super) const AWAITED: &str = "awaited";
 pub(super) const SHORT_OF: &str = "2/3: two of a quorum of three";
@@ -46,11 +46,11 @@ pub(super) const LOCKED: &str = "locked";
 /// The legend text for a message kind. Paxos rejections and promises share a symbol and differ only in their sign.
 #[must_use]
 pub fn kind(view: &View, kind: MessageKind) -> &'static str {
-    let faces = || view.messages.values().map(|message| face::message(&message.content));
-    let travels = |sign| faces().any(|face| face.kind == kind && face.sign == Some(sign));
-    match kind.words() {
-        "promise" if !travels(Sign::Plus) => "rejection",
-        "promise" if travels(Sign::Minus) => "+ promise, − rejection",
+    let displays = || view.messages.values().map(|message| view_model::message(&message.content));
+    let travels = |sign| displays().any(|display| display.kind == kind && display.glyph == Some(sign));
+    match kind.label() {
+        "promise" if !travels(Glyph::Plus) => "rejection",
+        "promise" if travels(Glyph::Minus) => "+ promise, − rejection",
         words => words,
     }
 }
@@ -58,20 +58,20 @@ pub fn kind(view: &View, kind: MessageKind) -> &'static str {
 /// Describes a message and whether it arrived.
 #[must_use]
 pub fn flight(flight: &Flight) -> String {
-    let Flight { from, to, departed, end, face, .. } = flight;
+    let Flight { from, to, departed, end, display, .. } = flight;
     let became = match end {
-        End::Arrived(time) => format!("arrived at {}", clock(*time)),
-        End::Lost(time, _) => format!("lost at {}", clock(*time)),
-        End::OnItsWay(_) => "has not arrived".into(),
+        FlightEnd::Arrived(time) => format!("arrived at {}", clock(*time)),
+        FlightEnd::Lost(time, _) => format!("lost at {}", clock(*time)),
+        FlightEnd::InFlight(_) => "has not arrived".into(),
     };
     let request = if matches!(from, Endpoint::Client(_)) { "request " } else { "" };
-    format!("{request}{}, {from} to {to}: sent at {}, {became}", face.name, clock(*departed))
+    format!("{request}{}, {from} to {to}: sent at {}, {became}", display.name, clock(*departed))
 }
 
 fn clock(time: Time) -> String {
     match time.0 {
-        ..10_000_000 => format!("{} ms", Fixed(time.0 as f64 / 1_000.0, 1)),
-        _ => format!("{} s", Fixed(time.0 as f64 / 1_000_000.0, 3)),
+        ..10_000_000 => format!("{} ms", FixedDecimal(time.0 as f64 / 1_000.0, 1)),
+        _ => format!("{} s", FixedDecimal(time.0 as f64 / 1_000_000.0, 3)),
     }
 }
 
@@ -92,7 +92,7 @@ pub(super) fn sent(sent: usize, lost: usize) -> [String; 2] {
 }
 
 /// Describes a node's votes in one phase: `reached` once it has a quorum, otherwise the vote count.
-pub(super) fn tally(phase: &str, reached: &str, column: &Column) -> String {
+pub(super) fn tally(phase: &str, reached: &str, column: &VoteColumn) -> String {
     if column.full { format!("✓ {reached}") } else { format!("{phase} {}", of(column)) }
 }
 
@@ -106,8 +106,8 @@ pub(super) fn instance(label: &str) -> String {
 }
 
 /// The votes received out of those needed, or a check mark for a quorum.
-pub(super) fn of(column: &Column) -> String {
-    let (heard, needed) = (column.heard(), column.needed as usize);
+pub(super) fn of(column: &VoteColumn) -> String {
+    let (heard, needed) = (column.received(), column.needed as usize);
     match column.full {
         true if heard < needed => "✓".into(),
         true => format!("✓{heard}"),
@@ -116,7 +116,7 @@ pub(super) fn of(column: &Column) -> String {
 }
 
 /// The accessible description of one column of a vote grid.
-pub(super) fn spoken(column: &Column, by: &[NodeId]) -> String {
+pub(super) fn aria_label(column: &VoteColumn, by: &[NodeId]) -> String {
     let (by, end) =
         (if by.is_empty() { "nobody".into() } else { names(by) }, if column.full { ", quorum reached" } else { "" });
     format!("{}: received from {by}; {} needed{end}", column.name, column.needed)
@@ -145,14 +145,14 @@ fn names(nodes: &[NodeId]) -> String {
 }
 
 /// The badge character for a membership status, if it has one.
-pub(super) fn part(part: Part) -> Option<&'static str> {
+pub(super) fn part(part: MemberStatus) -> Option<&'static str> {
     match part {
-        Part::Voter | Part::Spare | Part::StandsBy | Part::Retired => None,
-        Part::Joining => Some("+"),
-        Part::Leaving => Some("−"),
-        Part::Learner => Some("L"),
-        Part::Observer => Some("O"),
-        Part::Edge => Some("E"),
+        MemberStatus::Voter | MemberStatus::Spare | MemberStatus::Standby | MemberStatus::Retired => None,
+        MemberStatus::Joining => Some("+"),
+        MemberStatus::Leaving => Some("−"),
+        MemberStatus::Learner => Some("L"),
+        MemberStatus::Observer => Some("O"),
+        MemberStatus::Edge => Some("E"),
     }
 }
 

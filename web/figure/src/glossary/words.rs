@@ -2,10 +2,10 @@
 //!
 //! A word with two meanings has two names, such as `Paxos prepare` and `PBFT prepare`.
 
-use super::Word;
+use super::GlossaryEntry;
 
 /// All glossary entries, grouped by protocol.
-pub const WORDS: &[Word] = &[
+pub const WORDS: &[GlossaryEntry] = &[
     // All protocols
     (
         "consensus",

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{Time, TimeDelta};
 use quorumscope_lab::scenario::{Expect, ExpectationResult, ProtocolName, Run, Scenario, When};
-use quorumscope_lab::trace::{narrate, why};
+use quorumscope_lab::trace::{narrate, explanation};
 
 use super::{Error, Lesson, Page, Slide, time};
 use crate::MAX_RECORDS;
@@ -22,7 +22,7 @@ const PLAY_ON: TimeDelta = TimeDelta::from_secs(2);
 
 /// The result of checking one page.
 #[derive(Debug, Default)]
-pub struct Checked {
+pub struct PageCheck {
     /// The choice that came true first.
     pub answer: Option<usize>,
     /// The time at which the page stops.
@@ -33,19 +33,19 @@ pub struct Checked {
     pub problems: Vec<Error>,
 }
 
-fn came(result: &ExpectationResult) -> Option<Time> {
+fn met_at(result: &ExpectationResult) -> Option<Time> {
     result.settled.filter(|_| result.held == Some(true))
 }
 
 impl Lesson {
     /// Runs each page, and checks its text against the run.
-    pub fn check(&self) -> impl Iterator<Item = Checked> {
+    pub fn check(&self) -> impl Iterator<Item = PageCheck> {
         self.file.pages.iter().zip(&self.slides).map(|(page, slide)| self.check_page(page, slide))
     }
 
-    fn check_page(&self, page: &Page, slide: &Slide) -> Checked {
+    fn check_page(&self, page: &Page, slide: &Slide) -> PageCheck {
         let failed =
-            |message: String| Checked { problems: vec![self.file.error(page.at.place, message)], ..Checked::default() };
+            |message: String| PageCheck { problems: vec![self.file.error(page.at.offset, message)], ..PageCheck::default() };
         let choices = page.choices.len();
         // Append each choice again after the page's own claims, to evaluate it at a later instant.
         let later = (slide.deadline.max(slide.until) + PLAY_ON).min(slide.scenario.until);
@@ -55,7 +55,7 @@ impl Lesson {
             Ok(run) => run,
             Err(error) => return failed(error.message),
         };
-        let outcome = |run: &Run| slide.outcome(run.expectations().iter().take(choices).map(came));
+        let outcome = |run: &Run| slide.outcome(run.expectations().iter().take(choices).map(met_at));
         let mut records = Vec::new();
         // An answer can only move the end to an earlier time.
         while let Some(next) = run.next_at().filter(|next| *next <= outcome(&run).1 && !run.finished()) {
@@ -72,24 +72,24 @@ impl Lesson {
         }
         let (answer, end) = outcome(&run);
         let mut checked =
-            Checked { answer, end, lines: lines(&records, slide.scenario.protocol), problems: Vec::new() };
+            PageCheck { answer, end, lines: lines(&records, slide.scenario.protocol), problems: Vec::new() };
         let mut report = |place: usize, message: String| checked.problems.push(self.file.error(place, message));
 
         match answer {
-            None => report(page.ask.place, "none of the choices becomes true".into()),
-            Some(answer) if run.expectations().get(answer).and_then(came) < Some(slide.start) => {
-                report(page.choices[answer].place, "this choice is already true before the page begins".into());
+            None => report(page.question.offset, "none of the choices becomes true".into()),
+            Some(answer) if run.expectations().get(answer).and_then(met_at) < Some(slide.start) => {
+                report(page.choices[answer].offset, "this choice is already true before the page begins".into());
             }
-            Some(answer) => page.unbacked(answer).into_iter().for_each(|word| {
-                report(word.place, format!("no event of this page names \"{}\"; add one that does", word.text));
+            Some(answer) => page.unverified(answer).into_iter().for_each(|word| {
+                report(word.offset, format!("no event of this page names \"{}\"; add one that does", word.text));
             }),
         }
         let backed = page.events.iter().filter(|event| event.has_facts());
         for (event, result) in backed.zip(run.expectations().iter().skip(choices)) {
             match result.held {
                 Some(true) => {}
-                Some(false) => report(event.place, format!("this event does not occur: {}", result.detail)),
-                None => report(event.place, "this event has not occurred when the page stops".into()),
+                Some(false) => report(event.offset, format!("this event does not occur: {}", result.detail)),
+                None => report(event.offset, "this event has not occurred when the page stops".into()),
             }
         }
         let timed = || page.events.iter().filter_map(|event| Some((event, time(&self.file, event.at.as_ref()?).ok()?)));
@@ -97,7 +97,7 @@ impl Lesson {
             let before = timed().map(|(_, other)| other).filter(|other| *other < at).max();
             let since = || checked.lines.iter().filter(|(time, _)| before < Some(*time) && *time <= at);
             for words in event.lines.iter().filter(|words| !since().any(|(_, line)| line.contains(*words))) {
-                report(event.place, format!("no line since the previous event contains \"{words}\""));
+                report(event.offset, format!("no line since the previous event contains \"{words}\""));
             }
         }
         if let Some(answer) = answer.filter(|answer| matches!(slide.claims[*answer].when, When::By(_))) {
@@ -109,7 +109,7 @@ impl Lesson {
                     "this answer does not stay true as the run continues: {}; use \"at\" if it describes one instant",
                     result.detail
                 );
-                report(page.choices[answer].place, message);
+                report(page.choices[answer].offset, message);
             }
         }
         checked
@@ -125,6 +125,6 @@ fn lines(records: &[Record], protocol: ProtocolName) -> Vec<(Time, String)> {
     records
         .iter()
         .filter(is_told)
-        .map(|record| (record.at, plain(&why::explain(record, protocol, lookup).sentence)))
+        .map(|record| (record.at, plain(&explanation::explain(record, protocol, lookup).sentence)))
         .collect()
 }

@@ -13,12 +13,12 @@ mod tests;
 use std::sync::{Arc, OnceLock};
 
 use quorumscope_core::types::Time;
-use quorumscope_lab::scenario::{Expect, Scenario, When, read_span, unknown};
+use quorumscope_lab::scenario::{Expect, Scenario, When, parse_duration, unknown};
 pub use quorumscope_lesson::{Error, Lesson as File, MAX_BYTES, Page, decide};
-use quorumscope_lesson::{Script, Word};
+use quorumscope_lesson::{Script, SpannedString};
 
-pub use check::Checked;
-pub use show::Show;
+pub use check::PageCheck;
+pub use show::PageDisplay;
 
 use crate::scenarios;
 
@@ -116,7 +116,7 @@ pub struct Slide {
     /// The captions, in chronological order.
     pub captions: Vec<(Time, String)>,
     /// The panels and details.
-    pub show: Show,
+    pub show: PageDisplay,
     /// The choices, and then the events that have facts.
     claims: Vec<Expect>,
 }
@@ -144,9 +144,9 @@ fn built_in_scenario(id: &str) -> Result<String, String> {
     scenarios::by_id(id).map(|built| built.toml.into()).ok_or_else(|| unknown("scenario", id, ids()))
 }
 
-fn time(file: &File, word: &Word) -> Result<Time, Error> {
-    let time = read_span(&word.text).map(|span| Time(span.0)).map_err(|message| file.error(word.place, message))?;
-    if time > LONG { Err(file.error(word.place, "a page must end within 600 s")) } else { Ok(time) }
+fn time(file: &File, word: &SpannedString) -> Result<Time, Error> {
+    let time = parse_duration(&word.text).map(|span| Time(span.0)).map_err(|message| file.error(word.offset, message))?;
+    if time > LONG { Err(file.error(word.offset, "a page must end within 600 s")) } else { Ok(time) }
 }
 
 fn slide(file: &File, page: &Page) -> Result<Slide, Error> {
@@ -155,7 +155,7 @@ fn slide(file: &File, page: &Page) -> Result<Slide, Error> {
     let count = page.choices.len() + backed.clone().count();
     page.choices.iter().chain(backed).for_each(|claim| script.expect(claim));
     let mut scenario = Scenario::from_toml(&script.text).map_err(|error| {
-        let place = error.line.map_or(0, |line| script.place(line as usize));
+        let place = error.line.map_or(0, |line| script.offset(line as usize));
         file.error(place, error.message)
     })?;
     let claims = scenario.expect.split_off(scenario.expect.len().saturating_sub(count));
@@ -169,7 +169,7 @@ fn slide(file: &File, page: &Page) -> Result<Slide, Error> {
             When::At(at) | When::By(at) if at >= start => deadline = deadline.max(at),
             When::At(_) | When::By(_) | When::Always => {
                 return Err(file.error(
-                    choice.place,
+                    choice.offset,
                     "a choice needs an \"at\" or \"by\" time no earlier than the start of its page",
                 ));
             }
@@ -179,18 +179,18 @@ fn slide(file: &File, page: &Page) -> Result<Slide, Error> {
     let mut captions = Vec::new();
     for (event, at) in page.events.iter().filter_map(|event| Some((event, event.at.as_ref()?))) {
         let at = time(file, at)?;
-        if !event.say.is_empty() {
-            captions.insert(captions.partition_point(|(other, _)| *other <= at), (at, event.say.clone()));
+        if !event.statement.is_empty() {
+            captions.insert(captions.partition_point(|(other, _)| *other <= at), (at, event.statement.clone()));
         }
     }
     let until = page.until.as_ref().map_or(Ok(start), |until| time(file, until))?;
     let until = captions.last().map_or(until, |(last, _)| until.max(*last));
-    for word in [&page.text, &page.ask, &page.why] {
+    for word in [&page.text, &page.question, &page.explanation] {
         if let Some(name) = crate::glossary::unknown(&word.text).first() {
-            return Err(file.error(word.place, format!("the glossary has no term \"{name}\"; remove its brackets")));
+            return Err(file.error(word.offset, format!("the glossary has no term \"{name}\"; remove its brackets")));
         }
     }
-    let show = Show::read(file, &page.show)?;
+    let show = PageDisplay::read(file, &page.show)?;
     Ok(Slide { scenario, choices: choices.text, start, until, deadline, captions, show, claims })
 }
 

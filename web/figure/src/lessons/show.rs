@@ -1,7 +1,7 @@
 //! The selection of panels and details on a lesson page.
 
 use quorumscope_lab::scenario::unknown;
-use quorumscope_lesson::Word;
+use quorumscope_lesson::SpannedString;
 
 use super::{Error, File};
 use crate::Panel;
@@ -16,7 +16,7 @@ const DETAILS: [&str; 10] =
 
 /// The panels and details that a page shows.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Show {
+pub struct PageDisplay {
     /// The picture: the cluster, lanes or a round.
     pub picture: Panel,
     /// The logs or the board, below the picture.
@@ -29,10 +29,10 @@ pub struct Show {
     pub panels: String,
 }
 
-impl Show {
-    pub(super) fn read(file: &File, words: &[Word]) -> Result<Self, Error> {
+impl PageDisplay {
+    pub(super) fn read(file: &File, words: &[SpannedString]) -> Result<Self, Error> {
         let (known, mut panels) = ([PLACES[0], PLACES[1], &DETAILS].concat(), [None; 2]);
-        for Word { text, place } in words {
+        for SpannedString { text, offset: place } in words {
             if !known.contains(&text.as_str()) {
                 return Err(file.error(*place, unknown("panel or detail", text, known)));
             }

@@ -46,9 +46,9 @@ fn built_in_lessons_match_their_runs() {
 fn verdicts_avoid_bare_values_and_repeated_no() {
     for (lesson, explained) in all().zip(EXPLAINED) {
         for (page, answer) in lesson.file.pages.iter().zip(explained) {
-            let say = page.choices[*answer].say.as_str();
+            let say = page.choices[*answer].statement.as_str();
             let is_value = say.chars().all(|it| it.is_ascii_digit()) || say.chars().all(char::is_lowercase);
-            assert!(!is_value && !matches!(say, "Yes" | "No" | "Nothing" | "Nobody"), "{}: {say}", page.ask.text);
+            assert!(!is_value && !matches!(say, "Yes" | "No" | "Nothing" | "Nobody"), "{}: {say}", page.question.text);
         }
     }
 }

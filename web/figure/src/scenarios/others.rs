@@ -1,9 +1,9 @@
 //! The built-in scenarios that are not in `CLASSICS`.
 
-use super::{Built, shown};
+use super::{BuiltInScenario, shown};
 
 /// The remaining built-in scenarios, in display order.
-pub static OTHERS: [Built; 36] = [
+pub static OTHERS: [BuiltInScenario; 36] = [
     shown(
         "leader-lost",
         "Leader crash",

@@ -3,7 +3,7 @@
 //! Each view has a column, in order. The chain to the newest certified block takes the first lane, and forks take the
 //! lanes below. This module also computes how many vote grids fit side by side.
 
-use quorumscope_lab::trace::face::{Block, Tree};
+use quorumscope_lab::trace::view_model::{Block, Tree};
 
 /// The width of a vote grid cell, in pixels.
 pub const CELL: f64 = 21.0;
@@ -14,7 +14,7 @@ pub const GROUP_GAP: f64 = 10.0;
 
 /// The positions of the blocks of a tree.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Placed {
+pub struct TreeLayout {
     /// The column and lane of each block.
     pub at: Vec<(usize, usize)>,
     /// The number of lanes in use.
@@ -22,12 +22,12 @@ pub struct Placed {
 }
 
 /// The width that a grid needs for names and margins, in pixels.
-const BESIDE: f64 = ROW_NAMES + 14.0;
+const GRID_OVERHEAD: f64 = ROW_NAMES + 14.0;
 
 /// The width needed to show `grids` vote grids in one row, including margins.
 #[must_use]
 pub fn width_of_row(grids: usize) -> f64 {
-    grids as f64 * (BESIDE + 3.0 * CELL + GROUP_GAP) + 25.0
+    grids as f64 * (GRID_OVERHEAD + 3.0 * CELL + GROUP_GAP) + 25.0
 }
 
 /// How many grids fit side by side into `width`, and how many groups of three columns fit into each. Uses as few rows
@@ -35,15 +35,15 @@ pub fn width_of_row(grids: usize) -> f64 {
 #[must_use]
 pub fn grids_that_fit(width: f64, grids: usize) -> (usize, usize) {
     let group = 3.0 * CELL + GROUP_GAP;
-    let most = ((width / (BESIDE + group)).floor() as usize).max(1);
+    let most = ((width / (GRID_OVERHEAD + group)).floor() as usize).max(1);
     let across = grids.div_ceil(grids.div_ceil(most).max(1)).max(1);
-    let groups = ((width / across as f64 - BESIDE) / group).floor().max(1.0) as usize;
+    let groups = ((width / across as f64 - GRID_OVERHEAD) / group).floor().max(1.0) as usize;
     (across, groups.min(8))
 }
 
 /// Assigns a column and a lane to each block.
 #[must_use]
-pub fn place(tree: &Tree) -> Placed {
+pub fn place(tree: &Tree) -> TreeLayout {
     let main = main_chain(&tree.blocks);
     let (mut at, mut ends): (Vec<(usize, usize)>, Vec<usize>) = (Vec::new(), vec![0]);
     let (mut column, mut last) = (0, None);
@@ -66,7 +66,7 @@ pub fn place(tree: &Tree) -> Placed {
         ends[lane] = column + 1;
         at.push((column, lane));
     }
-    Placed { lanes: ends.len(), at }
+    TreeLayout { lanes: ends.len(), at }
 }
 
 /// The main chain: the newest certified block, its ancestors, and one branch of its descendants.
@@ -101,7 +101,7 @@ mod tests {
             committed: Vec::new(),
             locked: Vec::new(),
             high: Vec::new(),
-            words: String::new(),
+            description: String::new(),
         }
     }
 

@@ -22,9 +22,9 @@ pub struct Point {
 /// Formats a number with a fixed count of decimals. Keeps the standard library's float formatting out of the wasm
 /// binary.
 #[derive(Clone, Copy, Debug)]
-pub struct Fixed(pub f64, pub u32);
+pub struct FixedDecimal(pub f64, pub u32);
 
-impl fmt::Display for Fixed {
+impl fmt::Display for FixedDecimal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self(value, decimals) = *self;
         let scale = 10u64.pow(decimals);
@@ -40,7 +40,7 @@ impl fmt::Display for Fixed {
 /// Formats the point as `x y`, as in an SVG path.
 impl fmt::Display for Point {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", Fixed(self.x, 1), Fixed(self.y, 1))
+        write!(f, "{} {}", FixedDecimal(self.x, 1), FixedDecimal(self.y, 1))
     }
 }
 
@@ -156,7 +156,7 @@ mod tests {
     fn fixed_matches_std_formatting() {
         for value in [0.0, 0.04, -0.96, 9.996, 1_234.567, -17.03] {
             for decimals in 0..4 {
-                assert_eq!(Fixed(value, decimals).to_string(), format!("{value:.*}", decimals as usize));
+                assert_eq!(FixedDecimal(value, decimals).to_string(), format!("{value:.*}", decimals as usize));
             }
         }
     }

@@ -5,7 +5,7 @@
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::RecordId;
-use quorumscope_lab::trace::lanes::{End, Flight, Round};
+use quorumscope_lab::trace::lanes::{FlightEnd, Flight, Round};
 use quorumscope_lab::view::View;
 
 use super::geometry::Point;
@@ -34,7 +34,7 @@ pub fn window(time: Micros, span: Micros, began: Micros) -> (Micros, Micros) {
 
 /// The geometry of the diagram.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Frame {
+pub struct LanesLayout {
     /// The size of the whole diagram.
     pub size: Size,
     /// The width of the left margin that holds the lane names, in pixels.
@@ -49,7 +49,7 @@ pub struct Frame {
 
 /// The line that represents a message.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Line {
+pub struct MessageLine {
     /// The point of departure.
     pub from: Point,
     /// The point of arrival or loss, or its known position at the end of the window.
@@ -60,7 +60,7 @@ pub struct Line {
     pub open: bool,
 }
 
-impl Frame {
+impl LanesLayout {
     /// Lays out the lanes of `view` for the given time window.
     #[must_use]
     pub fn new(size: Size, view: &View, (from, to): (Micros, Micros)) -> Self {
@@ -133,29 +133,29 @@ impl Frame {
 
     /// Returns the line for a message, or `None` if its sender or receiver has no lane.
     #[must_use]
-    pub fn line(&self, flight: &Flight) -> Option<Line> {
+    pub fn line(&self, flight: &Flight) -> Option<MessageLine> {
         let (above, below) = (self.y(flight.from)?, self.y(flight.to)?);
         let departed = flight.departed.0 as f64;
         let from = Point::new(self.x(departed), above);
         let at = |time: Micros, share: f64| Point::new(self.x(time), above + (below - above) * share);
         let (to, lost, open) = match flight.end {
-            End::Arrived(at_time) => (at(at_time.0 as f64, 1.0), false, false),
+            FlightEnd::Arrived(at_time) => (at(at_time.0 as f64, 1.0), false, false),
             // The point of loss is unknown, so the line ends halfway.
-            End::Lost(lost, _) => (at((lost.0 as f64).max(departed + self.width_of(7.0)), 0.5), true, false),
-            End::OnItsWay(Some(arrives)) => (at(arrives.0 as f64, 1.0), false, true),
-            End::OnItsWay(None) => (at(self.ruler.to.max(departed), 0.5), false, true),
+            FlightEnd::Lost(lost, _) => (at((lost.0 as f64).max(departed + self.width_of(7.0)), 0.5), true, false),
+            FlightEnd::InFlight(Some(arrives)) => (at(arrives.0 as f64, 1.0), false, true),
+            FlightEnd::InFlight(None) => (at(self.ruler.to.max(departed), 0.5), false, true),
         };
-        Some(Line { from, to, lost, open })
+        Some(MessageLine { from, to, lost, open })
     }
 
     /// Returns the line for a message, clipped to the time window.
     #[must_use]
-    pub fn visible(&self, flight: &Flight) -> Option<Line> {
+    pub fn visible(&self, flight: &Flight) -> Option<MessageLine> {
         let line = self.line(flight)?;
         let (left, right) = (self.x(self.ruler.from), self.x(self.ruler.to));
         let at = |x: f64| line.from.towards(line.to, (x - line.from.x) / (line.to.x - line.from.x).max(0.01));
         let from = if line.from.x < left { at(left) } else { line.from };
-        Some(Line { from, to: if line.to.x > right { at(right) } else { line.to }, ..line })
+        Some(MessageLine { from, to: if line.to.x > right { at(right) } else { line.to }, ..line })
     }
 
     /// Converts a width in pixels to a duration.
@@ -183,7 +183,7 @@ impl Frame {
 /// Returns the message after `chosen` in `flights`, or the one before it if `forward` is false. If no message is
 /// chosen, returns the one nearest to `time` in that direction.
 #[must_use]
-pub fn beside(
+pub fn neighbour(
     flights: &[&Flight],
     chosen: Option<(RecordId, u32)>,
     time: Micros,
@@ -206,22 +206,22 @@ pub fn beside(
 mod tests {
     use quorumscope_core::record::DropReason;
     use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Time};
-    use quorumscope_lab::trace::face;
+    use quorumscope_lab::trace::view_model;
     use quorumscope_lab::trace::lanes::Phase;
     use quorumscope_lab::view::{Content, NodeView};
 
     use super::*;
 
-    fn frame(width: f64) -> Frame {
+    fn frame(width: f64) -> LanesLayout {
         let mut view = View::default();
         view.clients.entry(ClientId(1)).or_default();
         for id in 1..=4 {
             view.nodes.insert(NodeId(id), NodeView::default());
         }
-        Frame::new(Size { width, height: 500.0 }, &view, (100_000.0, 200_000.0))
+        LanesLayout::new(Size { width, height: 500.0 }, &view, (100_000.0, 200_000.0))
     }
 
-    fn flight(end: End) -> Flight {
+    fn flight(end: FlightEnd) -> Flight {
         let content = Content::Request { number: RequestNumber(1), operation: "set x = 1".into() };
         Flight {
             key: (RecordId::default(), 0),
@@ -229,7 +229,7 @@ mod tests {
             to: Endpoint::Node(NodeId(4)),
             departed: Time(120_000),
             end,
-            face: face::message(&content),
+            display: view_model::message(&content),
         }
     }
 
@@ -247,12 +247,12 @@ mod tests {
     fn message_line_connects_lanes_unless_dropped() {
         let frame = frame(860.0);
         let (top, bottom) = (frame.y(Endpoint::Client(ClientId(1))), frame.y(Endpoint::Node(NodeId(4))));
-        let whole = frame.line(&flight(End::Arrived(Time(130_000)))).expect("both have lanes");
+        let whole = frame.line(&flight(FlightEnd::Arrived(Time(130_000)))).expect("both have lanes");
         assert_eq!((Some(whole.from.y), Some(whole.to.y)), (top, bottom));
         assert_eq!((whole.from.x, whole.to.x), (frame.x(120_000.0), frame.x(130_000.0)));
-        let lost = frame.line(&flight(End::Lost(Time(120_000), DropReason::Loss))).expect("both have lanes");
+        let lost = frame.line(&flight(FlightEnd::Lost(Time(120_000), DropReason::Loss))).expect("both have lanes");
         assert!(lost.lost && lost.to.y > whole.from.y && lost.to.y < whole.to.y && lost.to.x > lost.from.x);
-        assert!(frame.line(&flight(End::OnItsWay(None))).expect("both have lanes").open);
+        assert!(frame.line(&flight(FlightEnd::InFlight(None))).expect("both have lanes").open);
     }
 
     #[test]
@@ -283,16 +283,16 @@ mod tests {
         let of = |sequence, departed| Flight {
             key: (RecordId { origin: NodeId(0), sequence }, 0),
             departed: Time(departed),
-            ..flight(End::OnItsWay(None))
+            ..flight(FlightEnd::InFlight(None))
         };
         let flights = [of(1, 10), of(2, 20), of(3, 30)];
         let lanes = flights.each_ref();
         let key = |sequence| Some((RecordId { origin: NodeId(0), sequence }, 0));
-        assert_eq!(beside(&lanes, None, 15.0, true), key(2));
-        assert_eq!(beside(&lanes, None, 15.0, false), key(1));
-        assert_eq!((beside(&lanes, None, 99.0, true), beside(&lanes, None, 0.0, false)), (key(3), key(1)));
-        assert_eq!(beside(&lanes, key(2), 0.0, true), key(3));
-        assert_eq!(beside(&lanes, key(3), 0.0, true), None);
-        assert_eq!(beside(&lanes, key(1), 0.0, false), None);
+        assert_eq!(neighbour(&lanes, None, 15.0, true), key(2));
+        assert_eq!(neighbour(&lanes, None, 15.0, false), key(1));
+        assert_eq!((neighbour(&lanes, None, 99.0, true), neighbour(&lanes, None, 0.0, false)), (key(3), key(1)));
+        assert_eq!(neighbour(&lanes, key(2), 0.0, true), key(3));
+        assert_eq!(neighbour(&lanes, key(3), 0.0, true), None);
+        assert_eq!(neighbour(&lanes, key(1), 0.0, false), None);
     }
 }

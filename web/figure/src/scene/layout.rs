@@ -1,18 +1,18 @@
 //! The positions of nodes and clients.
 //!
 //! A connected cluster is one ring that fills the picture. During a partition, each side is a ring in its own box, with
-//! a gap between the boxes. Clients are placed at the edges. `seating` computes the node positions, and `floor` places
+//! a gap between the boxes. Clients are placed at the edges. `arrange` computes the node positions, and `floor` places
 //! the labels.
 
 use litemap::LiteMap;
-use quorumscope_core::few;
+use quorumscope_core::small_sort;
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{ClientId, NodeId};
 use strum::IntoStaticStr;
 
 use super::geometry::{Lane, Point};
-use super::seating::{self, Need};
+use super::arrange::{self, NodeExtent};
 use crate::shape::Bounds;
 
 /// A size in pixels.
@@ -59,18 +59,18 @@ pub struct Space {
     /// The heights reserved at the top and bottom for a legend or toolbar, in pixels.
     pub reserved: (f64, f64),
     /// The font size of node labels, in pixels.
-    pub letters: f64,
+    pub font_size: f64,
 }
 
 impl From<Size> for Space {
     fn from(size: Size) -> Self {
-        Self { size, reserved: (0.0, 0.0), letters: 12.0 }
+        Self { size, reserved: (0.0, 0.0), font_size: 12.0 }
     }
 }
 
 /// The nodes and clients to lay out.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Cast {
+pub struct Participants {
     /// The sides of a partition, or all nodes as one group.
     pub groups: Vec<Vec<NodeId>>,
     /// The clients.
@@ -81,7 +81,7 @@ pub struct Cast {
 
 /// One side of a partition.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Side {
+pub struct PartitionSide {
     /// The nodes on this side.
     pub nodes: Vec<NodeId>,
     /// The box around this side.
@@ -102,7 +102,7 @@ pub struct Layout {
     /// Half the side length of a client's square.
     pub client: f64,
     /// The sides of the partition, or empty if there is no partition.
-    pub sides: Vec<Side>,
+    pub sides: Vec<PartitionSide>,
     /// The progress of the transition to this layout, from 0 to 1.
     pub settled: f64,
     /// The current and final position of each node.
@@ -128,8 +128,8 @@ const MARGIN: f64 = 5.0;
 impl Layout {
     /// Lays out the nodes and clients of `cast` in `space`.
     #[must_use]
-    pub fn new(space: Space, cast: &Cast) -> Self {
-        let Space { size, reserved: (head, foot), letters } = space;
+    pub fn new(space: Space, cast: &Participants) -> Self {
+        let Space { size, reserved: (head, foot), font_size: letters } = space;
         let (floor, half) = (size.height - foot - MARGIN, letters.max(letters * 2.4 - 18.0).max(13.0));
         let (edge, strip) = match cast.clients.len() {
             0 => (MARGIN, 0.0),
@@ -140,12 +140,12 @@ impl Layout {
         let counts: Vec<usize> = cast.groups.iter().map(Vec::len).collect();
         let share = if counts.iter().sum::<usize>() <= 3 { 0.11 } else { 0.088 };
         let radius = (size.width.min(size.height) * share).clamp(letters * 2.5, letters * 3.9);
-        let (radius, seats) = seating::seat(&counts, area, Need { radius, letters, lines: cast.lines });
+        let (radius, seats) = arrange::arrange(&counts, area, NodeExtent { radius, font_size: letters, lines: cast.lines });
         let (mut nodes, mut sides) = (Vec::new(), Vec::new());
         for (group, seats) in cast.groups.iter().zip(seats) {
-            nodes.extend(group.iter().copied().zip(seats.places.into_iter().map(|place| (place, place))));
+            nodes.extend(group.iter().copied().zip(seats.positions.into_iter().map(|place| (place, place))));
             if cast.groups.len() > 1 {
-                sides.push(Side { nodes: group.clone(), bounds: seats.bounds, inside: seats.inside });
+                sides.push(PartitionSide { nodes: group.clone(), bounds: seats.bounds, inside: seats.inside });
             }
         }
         // Place each client above a side if there is enough space for all of them.
@@ -154,10 +154,10 @@ impl Layout {
         let is_above = cast.clients.len() <= sides.len() && is_one_row && top - area.from.y > 2.0 * half + 16.0;
         let client = |(index, client): (usize, &ClientId)| match sides.get(index).filter(|_| is_above) {
             Some(side) => (*client, Point::new(side.bounds.center().x, (top - 3.5 * half).max(area.from.y + half))),
-            None => (*client, client_place(index, cast.clients.len(), size, (floor, half))),
+            None => (*client, client_position(index, cast.clients.len(), size, (floor, half))),
         };
-        let clients = few::map(cast.clients.iter().enumerate().map(client));
-        Self { space, area, radius, client: half, sides, settled: 1.0, nodes: few::map(nodes), clients }
+        let clients = small_sort::map(cast.clients.iter().enumerate().map(client));
+        Self { space, area, radius, client: half, sides, settled: 1.0, nodes: small_sort::map(nodes), clients }
     }
 
     /// Interpolates from `earlier` (`share` = 0) to this layout (`share` = 1) with smoothstep easing.
@@ -172,8 +172,8 @@ impl Layout {
         let follow = |(client, at): (ClientId, Point)| {
             (client, earlier.clients.get(&client).unwrap_or(&at).towards(at, settled))
         };
-        let clients = few::map(self.clients().map(follow));
-        Self { radius, settled, clients, nodes: few::map(self.nodes.iter().map(glide)), ..self.clone() }
+        let clients = small_sort::map(self.clients().map(follow));
+        Self { radius, settled, clients, nodes: small_sort::map(self.nodes.iter().map(glide)), ..self.clone() }
     }
 
     /// A node's position.
@@ -200,7 +200,7 @@ impl Layout {
 
     /// The side of the partition that contains `node`, if there is a partition.
     #[must_use]
-    pub fn side(&self, node: NodeId) -> Option<&Side> {
+    pub fn side(&self, node: NodeId) -> Option<&PartitionSide> {
         self.sides.iter().find(|side| side.nodes.contains(&node))
     }
 
@@ -227,7 +227,7 @@ impl Layout {
 }
 
 /// Places clients in the two lower corners, and further ones beside or above them.
-fn client_place(index: usize, count: usize, size: Size, (floor, half): (f64, f64)) -> Point {
+fn client_position(index: usize, count: usize, size: Size, (floor, half): (f64, f64)) -> Point {
     let narrow = size.width < NARROW;
     let room = if narrow { size.width / 2.0 - 4.0 * half } else { size.height * 0.7 };
     let along = (index / 2) as f64 * (room / (count.div_ceil(2).max(2) - 1) as f64).min(2.0 * half + 14.0);
@@ -243,7 +243,7 @@ pub(super) mod tests {
     /// A layout with `count` nodes, two clients and no partition.
     pub fn layout(size: Size, count: u32) -> Layout {
         let groups = vec![(1..=count).map(NodeId).collect()];
-        Layout::new(size.into(), &Cast { groups, clients: vec![ClientId(1), ClientId(2)], lines: 1 })
+        Layout::new(size.into(), &Participants { groups, clients: vec![ClientId(1), ClientId(2)], lines: 1 })
     }
 
     #[test]
@@ -280,7 +280,7 @@ pub(super) mod tests {
     fn transition_interpolates_between_layouts() {
         let whole = layout(Size::default(), 3);
         let groups = vec![vec![NodeId(1), NodeId(3)], vec![NodeId(2)]];
-        let apart = Layout::new(whole.space, &Cast { groups, lines: 1, ..Cast::default() });
+        let apart = Layout::new(whole.space, &Participants { groups, lines: 1, ..Participants::default() });
         let gap = |share, other: &Layout| {
             let between = apart.coming_from(&whole, share);
             between.nodes().zip(other.nodes()).map(|((_, a), (_, b))| a.distance(b)).sum::<f64>()

@@ -2,13 +2,13 @@
 //!
 //! These are pure functions of a view, a time and a size, shared by the web app and figures. `geometry` defines curves,
 //! `glyph` defines icons, and `layout` places nodes and clients. `sides` checks each side of a partition for a quorum,
-//! and `floor` places labels. `ring` computes the static shapes and `motion` the moving ones.
+//! and `occupancy` places labels. `ring` computes the static shapes and `motion` the moving ones.
 //!
 //! `table` lays out the logs, `board` the votes, `lanes` the space-time diagram and `steps` a single round. `ruler`
 //! maps time to pixels.
 
 pub mod board;
-pub mod floor;
+pub mod occupancy;
 pub mod geometry;
 pub mod glyph;
 pub mod lanes;
@@ -16,7 +16,7 @@ pub mod layout;
 pub mod motion;
 pub mod ring;
 pub mod ruler;
-pub mod seating;
+pub mod arrange;
 pub mod sides;
 pub mod steps;
 pub mod table;

@@ -10,7 +10,7 @@ use quorumscope_lab::view::{ClockView, Liveness, MessageView, View};
 
 use super::geometry::{Lane, Point};
 use super::layout::Layout;
-use super::seating::GAP;
+use super::arrange::GAP;
 
 /// A cursor time in microseconds. Fractions matter at low playback speeds.
 pub type Micros = f64;
@@ -37,7 +37,7 @@ pub enum Pace {
 
 /// A message in flight and its position.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Travelling<'a> {
+pub struct MovingMessage<'a> {
     /// The record that sent the message, and the number of the copy.
     pub key: (RecordId, u32),
     /// The message.
@@ -52,7 +52,7 @@ pub struct Travelling<'a> {
 
 /// Returns the messages in flight at `time`, in a stable order.
 #[must_use]
-pub fn messages<'a>(view: &'a View, layout: &Layout, time: Micros, pace: Pace) -> Vec<Travelling<'a>> {
+pub fn messages<'a>(view: &'a View, layout: &Layout, time: Micros, pace: Pace) -> Vec<MovingMessage<'a>> {
     let mut travelling = Vec::with_capacity(view.messages.len());
     for (key, message) in &view.messages {
         let Some(lane) = layout.lane(message.from, message.to) else { continue };
@@ -63,7 +63,7 @@ pub fn messages<'a>(view: &'a View, layout: &Layout, time: Micros, pace: Pace) -
             (pixels / lane.from.distance(lane.to).max(1.0)).clamp(least, 0.36)
         };
         let (first, last) = (share(message.from, CLEAR[0]), 1.0 - share(message.to, CLEAR[1]));
-        travelling.push(Travelling {
+        travelling.push(MovingMessage {
             key: *key,
             message,
             at: lane.at(first + (last - first) * progress),

@@ -3,15 +3,15 @@
 //! These are the nodes, with their votes and disks, and the links between them. They change per event, not per frame;
 //! `motion` has the moving shapes.
 
-use quorumscope_core::few;
+use quorumscope_core::small_sort;
 use std::collections::BTreeSet;
 
 use litemap::LiteMap;
 
 use quorumscope_core::record::{Endpoint, Role};
 use quorumscope_core::types::{NodeId, Term};
-use quorumscope_lab::trace::face::{self, Conflict, MessageKind, Ring, RoleFace, Sign, ThreatFace};
-use quorumscope_lab::trace::members::Part;
+use quorumscope_lab::trace::view_model::{self, Conflict, MessageKind, RingStyle, RoleDisplay, Glyph, ThreatDisplay};
+use quorumscope_lab::trace::members::MemberStatus;
 use quorumscope_lab::view::{Content, Liveness, NodeView, View};
 
 use super::geometry::{Lane, Point};
@@ -32,7 +32,7 @@ pub fn hue(term: Term) -> u64 {
 /// The hue of a term in the cluster panel. Byzantine protocols do real work in view 0, so that view is not grey.
 #[must_use]
 pub fn hue_in(view: &View, term: Term) -> u64 {
-    if view.may_lie() { working_hue(term) } else { hue(term) }
+    if view.is_bft() { working_hue(term) } else { hue(term) }
 }
 
 /// The hue of a term in which a node leads, sends or appends. Never grey.
@@ -50,42 +50,42 @@ pub struct NodeShape {
     /// The node's id.
     pub id: NodeId,
     /// The position of the node's centre.
-    pub place: Point,
+    pub position: Point,
     /// Whether the node is up, paused or down.
     pub liveness: Liveness,
     /// The node's protocol role.
     pub role: Role,
     /// The display style and name of the role.
-    pub look: RoleFace,
+    pub role_display: RoleDisplay,
     /// The node's membership status, such as voter or learner.
-    pub part: Part,
+    pub part: MemberStatus,
     /// Whether the node is Byzantine.
-    pub lies: bool,
+    pub is_byzantine: bool,
     /// A description of the node's proven misbehaviour, if any.
     pub verdict: Option<String>,
     /// If honest nodes have committed conflicting entries, a label for this node's entry at that index.
     pub differs: Option<String>,
     /// The node's threat level, if the protocol has one.
-    pub threat: Option<ThreatFace>,
+    pub threat: Option<ThreatDisplay>,
     /// The current term, or the persisted term while the node is down.
     pub term: Term,
     /// The hue of `term`.
     pub hue: u64,
     /// The term as text: `term 3`, `epoch 1, view 0`.
-    pub when: String,
+    pub term_label: String,
     /// Protocol-specific state to display, such as a Paxos acceptor's promise and accepted value.
     pub notes: Vec<String>,
     /// One dot per voter while the node is a candidate or pre-candidate; otherwise empty.
     pub votes: Vec<VoteDot>,
     /// The state of the node's disk.
-    pub disk: Disk,
+    pub disk: DiskState,
 }
 
 impl NodeShape {
     /// Describes the node's role and any additional status: `follower, lies`.
     #[must_use]
-    pub fn standing(&self) -> String {
-        let standing = face::marked(&face::standing(self.look, self.part), self.lies, self.verdict.is_some());
+    pub fn status_label(&self) -> String {
+        let standing = view_model::marked(&view_model::status_label(self.role_display, self.part), self.is_byzantine, self.verdict.is_some());
         match &self.threat {
             Some(threat) if threat.step > 0 => format!("{standing}, threat {}", threat.level),
             Some(_) | None => standing,
@@ -95,8 +95,8 @@ impl NodeShape {
     /// The accessible name for screen readers: `n1, leader, term 2`.
     #[must_use]
     pub fn label(&self) -> String {
-        let when = (self.look.ring != Ring::Crossed).then_some(&self.when);
-        let label = format!("{}, {}", self.id, self.standing());
+        let when = (self.role_display.ring != RingStyle::Crossed).then_some(&self.term_label);
+        let label = format!("{}, {}", self.id, self.status_label());
         when.into_iter().chain(&self.differs).chain(&self.notes).fold(label, |label, more| format!("{label}, {more}"))
     }
 }
@@ -105,18 +105,18 @@ impl NodeShape {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum VoteDot {
     /// The candidate has received the vote.
-    Have,
+    Granted,
     /// The vote was granted, but the response is in flight or waiting for a disk write.
-    Coming,
+    InFlight,
     /// The voter rejected the request.
-    Refused,
+    Rejected,
     /// There is no response yet.
     Open,
 }
 
 /// The state of a node's disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Disk {
+pub enum DiskState {
     /// Everything is synced.
     Synced,
     /// A write is in progress.
@@ -128,30 +128,30 @@ pub enum Disk {
 /// Returns the shapes of all nodes in `view`, ordered by id.
 #[must_use]
 pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
-    let (members, conflict) = (view.members(), broken(view));
+    let (members, conflict) = (view.members(), find_conflict(view));
     let shapes = view.nodes.iter().filter_map(|(id, node)| {
         Some(NodeShape {
             id: *id,
-            place: layout.node(*id)?,
+            position: layout.node(*id)?,
             liveness: node.liveness,
             role: node.status.role,
-            look: view.role_face(node),
-            part: view.part_among(*id, &members),
-            lies: node.lies,
-            verdict: face::verdict(view, *id).map(|verdict| verdict.words),
+            role_display: view.role_display(node),
+            part: view.member_status_in(*id, &members),
+            is_byzantine: node.is_byzantine,
+            verdict: view_model::verdict(view, *id).map(|verdict| verdict.text),
             differs: conflict
                 .as_ref()
                 .and_then(|conflict| Some(format!("≠ entry {}: {}", conflict.index.0, conflict.at(*id)?.label))),
-            threat: face::threat(view, node),
+            threat: view_model::threat(view, node),
             term: node.status.term,
             hue: hue_in(view, node.status.term),
-            when: face::term(view.runs(), node.epoch(), node.status.term),
+            term_label: view_model::term(view.protocol_name(), node.epoch(), node.status.term),
             notes: view.notes(node),
             votes: vote_dots(view, *id, node),
             disk: match node.liveness {
-                Liveness::Down | Liveness::Crashed | Liveness::Broken => Disk::Down,
-                Liveness::Up | Liveness::Paused if node.writing.is_empty() => Disk::Synced,
-                Liveness::Up | Liveness::Paused => Disk::Writing,
+                Liveness::Down | Liveness::Crashed | Liveness::Broken => DiskState::Down,
+                Liveness::Up | Liveness::Paused if node.writing.is_empty() => DiskState::Synced,
+                Liveness::Up | Liveness::Paused => DiskState::Writing,
             },
         })
     });
@@ -161,8 +161,8 @@ pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
 /// Finds a conflict between the committed entries of honest nodes. This scans all logs, so it only runs after a
 /// violation.
 #[must_use]
-pub fn broken(view: &View) -> Option<Conflict> {
-    if view.violations.is_empty() { None } else { face::conflict(view) }
+pub fn find_conflict(view: &View) -> Option<Conflict> {
+    if view.violations.is_empty() { None } else { view_model::conflict(view) }
 }
 
 fn vote_dots(view: &View, candidate: NodeId, node: &NodeView) -> Vec<VoteDot> {
@@ -171,12 +171,12 @@ fn vote_dots(view: &View, candidate: NodeId, node: &NodeView) -> Vec<VoteDot> {
     if !runs || !asks {
         return Vec::new();
     }
-    let known: LiteMap<NodeId, bool> = few::map(node.status.votes.iter().copied());
-    let coming = votes_coming(view, candidate, node.status.role);
+    let known: LiteMap<NodeId, bool> = small_sort::map(node.status.votes.iter().copied());
+    let coming = votes_in_flight(view, candidate, node.status.role);
     let dot = |voter: &NodeId| match known.get(voter) {
-        Some(true) => VoteDot::Have,
-        Some(false) => VoteDot::Refused,
-        None if coming.contains(voter) => VoteDot::Coming,
+        Some(true) => VoteDot::Granted,
+        Some(false) => VoteDot::Rejected,
+        None if coming.contains(voter) => VoteDot::InFlight,
         None => VoteDot::Open,
     };
     let members = view.members_at(node);
@@ -184,11 +184,11 @@ fn vote_dots(view: &View, candidate: NodeId, node: &NodeView) -> Vec<VoteDot> {
 }
 
 /// The voters that have granted a vote in a message that has not arrived yet.
-fn votes_coming(view: &View, candidate: NodeId, role: Role) -> BTreeSet<NodeId> {
+fn votes_in_flight(view: &View, candidate: NodeId, role: Role) -> BTreeSet<NodeId> {
     let wanted = if role == Role::PreCandidate { MessageKind::PreVoteReply } else { MessageKind::VoteReply };
     let grants = |message| {
-        let face = face::peer(message);
-        face.kind == wanted && face.sign == Some(Sign::Plus)
+        let display = view_model::peer(message);
+        display.kind == wanted && display.glyph == Some(Glyph::Plus)
     };
     let mut voters = BTreeSet::new();
     for message in view.messages.values() {
@@ -319,7 +319,7 @@ mod tests {
         view.messages.insert((RecordId::default(), 0), message);
         let layout = layout(Size::default(), 4);
         let shapes = nodes(&view, &layout);
-        assert_eq!(shapes[0].votes, [VoteDot::Have, VoteDot::Refused, VoteDot::Coming, VoteDot::Open]);
+        assert_eq!(shapes[0].votes, [VoteDot::Granted, VoteDot::Rejected, VoteDot::InFlight, VoteDot::Open]);
         assert!(shapes[1].votes.is_empty());
     }
 
@@ -331,8 +331,8 @@ mod tests {
         let layout = layout(Size::default(), 4);
         let shapes = nodes(&view, &layout);
         assert_eq!(shapes[0].votes.len(), 3);
-        let parts: Vec<Part> = shapes.iter().map(|shape| shape.part).collect();
-        assert_eq!(parts, [Part::Voter, Part::Voter, Part::Voter, Part::Spare]);
+        let parts: Vec<MemberStatus> = shapes.iter().map(|shape| shape.part).collect();
+        assert_eq!(parts, [MemberStatus::Voter, MemberStatus::Voter, MemberStatus::Voter, MemberStatus::Spare]);
     }
 
     #[test]

@@ -2,7 +2,7 @@
 //!
 //! The caller chooses the time window.
 
-use super::geometry::Fixed;
+use super::geometry::FixedDecimal;
 use super::motion::Micros;
 
 /// A linear scale from a time window to pixels.
@@ -56,8 +56,8 @@ impl Ruler {
     #[must_use]
     pub fn ticks(&self) -> Vec<Micros> {
         /// The minimum distance between two labels, in pixels.
-        const ROOM: f64 = 74.0;
-        let wanted = (self.to - self.from) * ROOM / (self.width - 2.0 * MARGIN).max(1.0);
+        const TICK_SPACING: f64 = 74.0;
+        let wanted = (self.to - self.from) * TICK_SPACING / (self.width - 2.0 * MARGIN).max(1.0);
         let magnitude = 10u64.pow((wanted as u64).max(1).ilog10()) as f64;
         let step = [1.0, 2.0, 5.0, 10.0]
             .into_iter()
@@ -74,11 +74,11 @@ impl Ruler {
 #[must_use]
 pub fn label(time: Micros, step: Micros) -> String {
     if step >= 100_000.0 {
-        format!("{} s", Fixed(time / 1_000_000.0, 1))
+        format!("{} s", FixedDecimal(time / 1_000_000.0, 1))
     } else if step >= 1_000.0 {
-        format!("{} ms", Fixed(time / 1_000.0, 0))
+        format!("{} ms", FixedDecimal(time / 1_000.0, 0))
     } else {
-        format!("{} ms", Fixed(time / 1_000.0, 2))
+        format!("{} ms", FixedDecimal(time / 1_000.0, 2))
     }
 }
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use quorumscope_core::few;
-use quorumscope_core::quorum::{Byzantine, majority};
+use quorumscope_core::small_sort;
+use quorumscope_core::quorum::{ByzantineQuorum, majority};
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::NodeId;
@@ -33,7 +33,7 @@ pub fn split(view: &View, cut: &BTreeSet<(Endpoint, Endpoint)>) -> Vec<Vec<NodeI
             reached += 1;
             group.extend(left.extract_if(.., |other| !is_cut(member, *other) || !is_cut(*other, member)));
         }
-        few::sort(&mut group, |a, b| a < b);
+        small_sort::sort(&mut group, |a, b| a < b);
         groups.push(group);
     }
     groups
@@ -41,19 +41,19 @@ pub fn split(view: &View, cut: &BTreeSet<(Endpoint, Endpoint)>) -> Vec<Vec<NodeI
 
 /// The result of the quorum check for one side of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Verdict {
+pub struct QuorumCheck {
     /// The number of available voters out of all voters: `3 of 5`.
     pub count: String,
     /// The outcome as text: `a majority`.
-    pub words: &'static str,
+    pub label: &'static str,
     /// Whether the side has enough voters to make progress.
-    pub enough: bool,
+    pub has_quorum: bool,
 }
 
 /// Checks whether `side` has a quorum. Uses the configuration of the side's leader, or else of its node with the most
 /// up-to-date log. Other sides may have a different configuration.
 #[must_use]
-pub fn verdict(view: &View, side: &[NodeId], weakened: bool) -> Verdict {
+pub fn verdict(view: &View, side: &[NodeId], weakened: bool) -> QuorumCheck {
     let nodes = || side.iter().filter_map(|id| view.nodes.get(id));
     let rank = |node: &&NodeView| {
         let up = node.liveness == Liveness::Up;
@@ -62,11 +62,11 @@ pub fn verdict(view: &View, side: &[NodeId], weakened: bool) -> Verdict {
     let members = nodes().max_by_key(rank).map(|node| view.members_at(node)).unwrap_or_default();
     let votes = |id: &&NodeId| {
         side.contains(id)
-            && view.nodes.get(*id).is_some_and(|node| node.liveness == Liveness::Up && !view.has_no_say(node))
+            && view.nodes.get(*id).is_some_and(|node| node.liveness == Liveness::Up && !view.abstains(node))
     };
     let have = |voters: &[NodeId]| voters.iter().filter(votes).count() as u32;
-    let needed = |voters: &[NodeId], weakened: bool| match view.may_lie() {
-        true => Byzantine::of(voters, weakened).needed(),
+    let needed = |voters: &[NodeId], weakened: bool| match view.is_bft() {
+        true => ByzantineQuorum::of(voters, weakened).needed(),
         false => (majority(voters.len() as u32) - u32::from(weakened)).max(1),
     };
     let (new, old) = (&members.voters[..], &members.outgoing[..]);
@@ -79,28 +79,28 @@ pub fn verdict(view: &View, side: &[NodeId], weakened: bool) -> Verdict {
     } else if view.nodes.len() != new.len() {
         count += " voters";
     }
-    let words = match (holds(false), view.may_lie() || members.is_joint()) {
+    let words = match (holds(false), view.is_bft() || members.is_joint()) {
         (true, true) => "a quorum",
         (true, false) => "a majority",
         (false, _) if holds(weakened) => "enough, rule off",
         (false, true) => "no quorum",
         (false, false) => "no majority",
     };
-    Verdict { count, words, enough: holds(weakened) }
+    QuorumCheck { count, label: words, has_quorum: holds(weakened) }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Figure, Options, Script, read_time};
+    use crate::{Figure, Overrides, Script, read_time};
 
     /// Returns the caption of `side` at time `at` in the scenario `source`.
-    fn says(source: &str, at: &str, side: &[u32]) -> String {
-        let mut figure = Figure::new(Script::read(source, &Options::default()).expect(source)).expect(source);
+    fn caption(source: &str, at: &str, side: &[u32]) -> String {
+        let mut figure = Figure::new(Script::read(source, &Overrides::default()).expect(source)).expect(source);
         let (at, weakened) = (read_time(at).expect(at), is_weakened(&figure.script().scenario));
         while !figure.prepare(at) {}
         let side: Vec<NodeId> = side.iter().copied().map(NodeId).collect();
-        let Verdict { count, words, .. } = verdict(figure.view(at), &side, weakened);
+        let QuorumCheck { count, label: words, .. } = verdict(figure.view(at), &side, weakened);
         format!("{count}: {words}")
     }
 
@@ -115,7 +115,7 @@ mod tests {
             ("protocol = 'hotstuff'\nnodes = 4", &[1, 2, 4], "3 of 4: a quorum"),
             ("[rules]\n'raft.majority-quorum' = false", &[1, 2], "2 of 5: enough, rule off"),
         ] {
-            assert_eq!(says(source, "5ms", side), expected);
+            assert_eq!(caption(source, "5ms", side), expected);
         }
     }
 
@@ -123,8 +123,8 @@ mod tests {
     #[test]
     fn joint_verdict_requires_both_majorities() {
         let joint = crate::scenarios::by_name("Joint consensus").expect("it is built in").toml;
-        assert_eq!(says(joint, "1490ms", &[2, 4, 5]), "1 of 3 voters: no majority");
-        assert_eq!(says(joint, "1500ms", &[2, 4, 5]), "1 of 3 old, 3 of 3 new: no quorum");
-        assert_eq!(says(joint, "1500ms", &[1, 2, 4]), "2 of 3 old, 2 of 3 new: a quorum");
+        assert_eq!(caption(joint, "1490ms", &[2, 4, 5]), "1 of 3 voters: no majority");
+        assert_eq!(caption(joint, "1500ms", &[2, 4, 5]), "1 of 3 old, 3 of 3 new: no quorum");
+        assert_eq!(caption(joint, "1500ms", &[1, 2, 4]), "2 of 3 old, 2 of 3 new: a quorum");
     }
 }

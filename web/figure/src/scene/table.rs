@@ -7,14 +7,14 @@
 use std::sync::Arc;
 
 use quorumscope_core::entry::Entry;
-use quorumscope_core::few;
-use quorumscope_core::record::Transfer;
+use quorumscope_core::small_sort;
+use quorumscope_core::record::TransferProgress;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
-use quorumscope_lab::trace::face::Ring;
-use quorumscope_lab::trace::members::Part;
+use quorumscope_lab::trace::view_model::RingStyle;
+use quorumscope_lab::trace::members::MemberStatus;
 use quorumscope_lab::view::{Liveness, NodeView, View};
 
-use super::ring::{broken, hue_in};
+use super::ring::{find_conflict, hue_in};
 
 /// The contents of the log table.
 #[derive(Clone, Debug, PartialEq)]
@@ -41,26 +41,26 @@ pub struct Row {
     /// Whether the node is a leader.
     pub leads: bool,
     /// The node's membership status, such as voter or learner.
-    pub part: Part,
+    pub part: MemberStatus,
     /// The node's commit index.
     pub commit: LogIndex,
     /// The number of columns that a snapshot has replaced, and the snapshot's last index. Those columns have no cells.
     pub compacted: (u64, LogIndex),
     /// A snapshot that is being transferred to the node.
-    pub arriving: Option<Arriving>,
+    pub arriving: Option<IncomingSnapshot>,
     /// One cell per column.
     pub cells: Vec<Cell>,
 }
 
 /// A snapshot transfer in progress, drawn in place of the cells that it will fill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Arriving {
+pub struct IncomingSnapshot {
     /// The number of cells before the snapshot.
     pub after: usize,
     /// The number of cells that the snapshot covers.
     pub cells: usize,
     /// The progress of the transfer, as known to the leader.
-    pub transfer: Transfer,
+    pub transfer: TransferProgress,
 }
 
 /// One index of one node's log.
@@ -102,8 +102,8 @@ pub fn table(view: &View, fit: u64) -> Table {
         Row {
             node: *id,
             up: up(node),
-            leads: node.liveness == Liveness::Up && view.leads(node) && view.role_face(node).ring == Ring::Crowned,
-            part: view.part_among(*id, &members),
+            leads: node.liveness == Liveness::Up && view.leads(node) && view.role_display(node).ring == RingStyle::Crowned,
+            part: view.member_status_in(*id, &members),
             commit: node.status.commit,
             compacted: (compacted as u64, node.base.index),
             arriving: progress.and_then(|progress| arriving(progress.snapshot?, node, columns.get(compacted..)?)),
@@ -112,7 +112,7 @@ pub fn table(view: &View, fit: u64) -> Table {
     });
     Table {
         rows: rows.collect(),
-        differs: broken(view).map(|conflict| conflict.index),
+        differs: find_conflict(view).map(|conflict| conflict.index),
         decided: columns.iter().map(|index| view.decided.contains_key(index)).collect(),
         unknown: unknown(view),
         columns,
@@ -125,10 +125,10 @@ fn unknown(view: &View) -> Option<(LogIndex, LogIndex)> {
     view.decided.last().map(|(last, _)| (known.next(), *last)).filter(|(first, last)| first <= last)
 }
 
-fn arriving(transfer: Transfer, node: &NodeView, columns: &[LogIndex]) -> Option<Arriving> {
+fn arriving(transfer: TransferProgress, node: &NodeView, columns: &[LogIndex]) -> Option<IncomingSnapshot> {
     let after = columns.iter().filter(|index| **index <= node.last_index()).count();
     let cells = columns.iter().skip(after).filter(|index| **index <= transfer.index).count();
-    (cells > 0).then_some(Arriving { after, cells, transfer })
+    (cells > 0).then_some(IncomingSnapshot { after, cells, transfer })
 }
 
 fn up(node: &NodeView) -> bool {
@@ -146,7 +146,7 @@ fn was_committed(view: &View, node: &NodeView, index: LogIndex) -> bool {
 pub fn terms(view: &View) -> Vec<Term> {
     let of_nodes =
         view.nodes.values().flat_map(|node| node.log.iter().map(|entry| entry.term).chain([node.status.term]));
-    few::distinct(of_nodes.filter(|term| hue_in(view, *term) > 0))
+    small_sort::distinct(of_nodes.filter(|term| hue_in(view, *term) > 0))
 }
 
 /// The newest terms with distinct hues. Hues repeat, so an older term is identified by its number alone.
@@ -165,9 +165,9 @@ pub fn legend_terms(view: &View, most: usize) -> Vec<Term> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quorumscope_core::entry::{Class, EntryKind, Tags};
+    use quorumscope_core::entry::{DurabilityClass, EntryKind, Tags};
     use quorumscope_core::record::{Progress, Role};
-    use quorumscope_core::snapshot::Base;
+    use quorumscope_core::snapshot::LogBase;
     use quorumscope_core::types::{ClientId, RequestNumber, WallTime};
 
     #[test]
@@ -190,7 +190,7 @@ mod tests {
                 log_time: WallTime(0),
                 client: ClientId(0),
                 number: RequestNumber(0),
-                class: Class::Critical,
+                class: DurabilityClass::Critical,
                 tags: Tags::new(),
                 payload: bytes::Bytes::new(),
             })
@@ -230,7 +230,7 @@ mod tests {
         let mut view = view(6, 6);
         let node = view.nodes.get_mut(&NodeId(1)).expect("the node");
         node.log.drain(..4);
-        node.base = Base { index: LogIndex(4), term: Term(1) };
+        node.base = LogBase { index: LogIndex(4), term: Term(1) };
         let row = table(&view, 10).rows.remove(0);
         assert_eq!((row.compacted, row.cells.len()), ((4, LogIndex(4)), 6));
         assert_eq!(row.cells[0].entry.as_ref().map(|entry| entry.index), Some(LogIndex(5)));
@@ -240,15 +240,15 @@ mod tests {
     fn incoming_snapshot_covers_missing_entries() {
         let mut view = view(2, 2);
         let mut leader = NodeView { liveness: Liveness::Up, ..NodeView::default() };
-        leader.base = Base { index: LogIndex(6), term: Term(1) };
+        leader.base = LogBase { index: LogIndex(6), term: Term(1) };
         leader.status.role = Role::Leader;
-        let transfer = Transfer { index: LogIndex(6), offset: 40, total: 120 };
+        let transfer = TransferProgress { index: LogIndex(6), offset: 40, total: 120 };
         let (next, matched) = (LogIndex(3), LogIndex(2));
         leader.status.progress =
             vec![Progress { node: NodeId(1), next, matched, probing: false, snapshot: Some(transfer) }];
         view.nodes.insert(NodeId(2), leader);
         let rows = table(&view, 10).rows;
-        assert_eq!(rows[0].arriving, Some(Arriving { after: 2, cells: 4, transfer }));
+        assert_eq!(rows[0].arriving, Some(IncomingSnapshot { after: 2, cells: 4, transfer }));
         assert_eq!(rows[1].arriving, None);
     }
 }

@@ -1,6 +1,6 @@
 //! Bounding boxes, and a check that no label is clipped or covered.
 
-use super::{Font, Footprint, Form, Motion, Shape};
+use super::{Font, Footprint, Geometry, Motion, Shape};
 use crate::scene::geometry::Point;
 use crate::scene::layout::{Anchor, Size};
 
@@ -71,27 +71,27 @@ impl Bounds {
 }
 
 /// A text or a solid shape in absolute coordinates. A circle is stored as a zero-size box with `reach` as its radius.
-struct Placed<'a> {
+struct PlacedShape<'a> {
     bounds: Bounds,
     reach: f64,
     text: Option<&'a str>,
-    claim: Footprint,
+    footprint: Footprint,
 }
 
 /// Returns an error message for each label that is clipped or covered. `taken` holds the bounds of any overlays on top
 /// of the picture.
 #[must_use]
 pub fn faults(shapes: &[Shape], size: Size, taken: &[Bounds]) -> Vec<String> {
-    let solid = |bounds: &Bounds| Placed { bounds: *bounds, reach: 0.0, text: None, claim: Footprint::Solid };
-    let mut all: Vec<Placed<'_>> = taken.iter().map(solid).collect();
+    let solid = |bounds: &Bounds| PlacedShape { bounds: *bounds, reach: 0.0, text: None, footprint: Footprint::Solid };
+    let mut all: Vec<PlacedShape<'_>> = taken.iter().map(solid).collect();
     place(shapes, (Point::default(), 1.0), Footprint::Free, &mut all);
     let mut faults = Vec::new();
     for (index, label) in all.iter().enumerate() {
-        let (Some(text), Footprint::Label) = (label.text, label.claim) else { continue };
+        let (Some(text), Footprint::Label) = (label.text, label.footprint) else { continue };
         if !label.bounds.is_within(size) {
             faults.push(format!("\"{text}\" at {} is cut off", label.bounds.from));
         }
-        let over = all[..index].iter().filter(|other| other.claim != Footprint::Beneath).chain(&all[index + 1..]);
+        let over = all[..index].iter().filter(|other| other.footprint != Footprint::Beneath).chain(&all[index + 1..]);
         for other in over {
             if label.bounds.overlaps(other.bounds) || label.bounds.distance(other.bounds.from) < other.reach {
                 let (what, at) = (other.text.unwrap_or("a shape"), other.bounds.center());
@@ -102,25 +102,25 @@ pub fn faults(shapes: &[Shape], size: Size, taken: &[Bounds]) -> Vec<String> {
     faults
 }
 
-fn place<'a>(shapes: &'a [Shape], (origin, scale): (Point, f64), claim: Footprint, all: &mut Vec<Placed<'a>>) {
+fn place<'a>(shapes: &'a [Shape], (origin, scale): (Point, f64), footprint: Footprint, all: &mut Vec<PlacedShape<'a>>) {
     for shape in shapes {
         let origin = if let Motion::At(at) = shape.motion { origin.moved(at.x * scale, at.y * scale) } else { origin };
         let point = |at: Point| origin.moved(at.x * scale, at.y * scale);
-        let claim = if shape.claim == Footprint::Free { claim } else { shape.claim };
-        let hides = matches!(claim, Footprint::Solid | Footprint::Beneath);
+        let footprint = if shape.footprint == Footprint::Free { footprint } else { shape.footprint };
+        let hides = matches!(footprint, Footprint::Solid | Footprint::Beneath);
         let mut add = |Bounds { from, to }, reach, text| {
-            all.push(Placed { bounds: Bounds { from: point(from), to: point(to) }, reach, text, claim });
+            all.push(PlacedShape { bounds: Bounds { from: point(from), to: point(to) }, reach, text, footprint });
         };
-        match &shape.form {
-            Form::Group { at, scale: inner, shapes, .. } => place(shapes, (point(*at), scale * inner), claim, all),
-            Form::Text(at, text, font) if !text.is_empty() => {
+        match &shape.geometry {
+            Geometry::Group { at, scale: inner, shapes, .. } => place(shapes, (point(*at), scale * inner), footprint, all),
+            Geometry::Text(at, text, font) if !text.is_empty() => {
                 add(Bounds::of_text(*at, text, *font), 0.0, Some(text.as_str()));
             }
-            Form::Circle(at, radius) if hides => add(Bounds::new(*at, 0.0, 0.0), radius * scale, None),
-            Form::Rect(at, (width, height), _) if hides => {
+            Geometry::Circle(at, radius) if hides => add(Bounds::new(*at, 0.0, 0.0), radius * scale, None),
+            Geometry::Rect(at, (width, height), _) if hides => {
                 add(Bounds::new(*at, *width, *height), 0.0, None);
             }
-            Form::Text(..) | Form::Circle(..) | Form::Rect(..) | Form::Path(_) => {}
+            Geometry::Text(..) | Geometry::Circle(..) | Geometry::Rect(..) | Geometry::Path(_) => {}
         }
     }
 }
@@ -128,16 +128,16 @@ fn place<'a>(shapes: &'a [Shape], (origin, scale): (Point, f64), claim: Footprin
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shape::ink::INK;
+    use crate::shape::colour::FOREGROUND;
     use crate::shape::{fill, font};
 
     /// A label is reported if it crosses the edge, or overlaps other text, a solid shape or an overlay.
     #[test]
     fn audit_reports_clipped_and_covered_labels() {
         let (at, size) = (Point::new(50.0, 50.0), Size { width: 100.0, height: 100.0 });
-        let name = |at| Shape::text(at, "n1", font(INK, 12.0));
+        let name = |at| Shape::text(at, "n1", font(FOREGROUND, 12.0));
         let count = |other: Shape, taken: &[Bounds]| faults(&[name(at).label(), other], size, taken).len();
-        let dot = Shape::circle(Point::default(), 4.0, fill(INK));
+        let dot = Shape::circle(Point::default(), 4.0, fill(FOREGROUND));
         assert_eq!(count(dot.clone().moving(Motion::At(at)), &[]), 0);
         assert_eq!(count(dot.clone().solid(), &[]), 0);
         assert_eq!(count(dot.clone().solid().moving(Motion::At(at)), &[]), 1);

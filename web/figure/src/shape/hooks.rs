@@ -34,7 +34,7 @@ impl Selection {
 
 /// The properties of a shape that only the web app uses. Standalone figures use only the key and `data-node`.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Hooks {
+pub struct Interaction {
     /// Identifies the shape among its siblings across frames.
     pub key: Option<String>,
     /// Space-separated CSS classes. Style sheet rules override the shape's paint.
@@ -52,7 +52,7 @@ pub struct Hooks {
 }
 
 impl Shape {
-    fn hook(&mut self) -> &mut Hooks {
+    fn hook(&mut self) -> &mut Interaction {
         self.hooks.get_or_insert_default()
     }
 
@@ -117,7 +117,7 @@ impl Shape {
 
     /// Hides the shape from assistive technology. Use this if a button's accessible name already has the same text.
     #[must_use]
-    pub fn silent(self) -> Self {
+    pub fn aria_hidden(self) -> Self {
         self.with("aria-hidden", "true")
     }
 }

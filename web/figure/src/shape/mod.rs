@@ -6,21 +6,21 @@
 
 mod audit;
 mod hooks;
-pub mod ink;
+pub mod colour;
 mod paint;
 
 pub use audit::{Bounds, faults};
-pub use hooks::{Hooks, Selection};
-pub use ink::Ink;
+pub use hooks::{Interaction, Selection};
+pub use colour::Colour;
 pub use paint::{Font, Paint, fill, font, stroke, tint};
 
-use crate::scene::geometry::{Fixed, Point};
+use crate::scene::geometry::{FixedDecimal, Point};
 
 /// One element of a picture, or a group of them.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Shape {
     /// The geometry.
-    pub form: Form,
+    pub geometry: Geometry,
     /// The fill and stroke. An unpainted shape is only a click target or is styled by CSS, and figures omit it.
     pub paint: Paint,
     /// The one property that changes between frames. Animations interpolate it for top-level shapes.
@@ -28,14 +28,14 @@ pub struct Shape {
     /// The z-order of a top-level shape in SVG output. Animations need it, because shapes appear and disappear.
     pub layer: Layer,
     /// How [`faults`] treats this shape or, for a group, all of its children.
-    pub claim: Footprint,
+    pub footprint: Footprint,
     /// Interactive properties for the web app.
-    pub hooks: Option<Box<Hooks>>,
+    pub hooks: Option<Box<Interaction>>,
 }
 
 /// The geometry of a shape.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Form {
+pub enum Geometry {
     /// Child shapes that are scaled, rotated, and then translated to `at`.
     Group {
         /// The origin.
@@ -74,7 +74,7 @@ pub enum Motion {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Layer {
     /// Backgrounds and links.
-    Ground,
+    Background,
     /// Most shapes.
     Nodes,
     /// Moving shapes, drawn on top.
@@ -101,15 +101,15 @@ impl Motion {
         match self {
             Self::Rest => None,
             Self::At(at) => Some(("transform", format!("translate({at})"))),
-            Self::Opacity(opacity) => Some(("opacity", Fixed(opacity, 2).to_string())),
-            Self::DashOffset(offset) => Some(("stroke-dashoffset", Fixed(offset, 1).to_string())),
+            Self::Opacity(opacity) => Some(("opacity", FixedDecimal(opacity, 2).to_string())),
+            Self::DashOffset(offset) => Some(("stroke-dashoffset", FixedDecimal(offset, 1).to_string())),
         }
     }
 }
 
 impl Shape {
-    fn new(form: Form, paint: Paint) -> Self {
-        Self { form, paint, motion: Motion::Rest, layer: Layer::Nodes, claim: Footprint::Free, hooks: None }
+    fn new(form: Geometry, paint: Paint) -> Self {
+        Self { geometry: form, paint, motion: Motion::Rest, layer: Layer::Nodes, footprint: Footprint::Free, hooks: None }
     }
 
     /// A group in the coordinates of its parent.
@@ -121,31 +121,31 @@ impl Shape {
     /// A group with its own origin and scale.
     #[must_use]
     pub fn placed(at: Point, scale: f64, shapes: Vec<Self>) -> Self {
-        Self::new(Form::Group { at, scale, turn: 0.0, shapes }, Paint::default())
+        Self::new(Geometry::Group { at, scale, turn: 0.0, shapes }, Paint::default())
     }
 
     /// A group with its own origin, rotated clockwise by `turn` degrees.
     #[must_use]
     pub fn turned(at: Point, turn: f64, shapes: Vec<Self>) -> Self {
-        Self::new(Form::Group { at, scale: 1.0, turn, shapes }, Paint::default())
+        Self::new(Geometry::Group { at, scale: 1.0, turn, shapes }, Paint::default())
     }
 
     /// A circle.
     #[must_use]
     pub fn circle(at: Point, radius: f64, paint: Paint) -> Self {
-        Self::new(Form::Circle(at, radius.max(0.0)), paint)
+        Self::new(Geometry::Circle(at, radius.max(0.0)), paint)
     }
 
     /// A rectangle with the corner radius `round`.
     #[must_use]
     pub fn rect(corner: Point, (width, height): (f64, f64), round: f64, paint: Paint) -> Self {
-        Self::new(Form::Rect(corner, (width.max(0.0), height.max(0.0)), round), paint)
+        Self::new(Geometry::Rect(corner, (width.max(0.0), height.max(0.0)), round), paint)
     }
 
     /// An SVG path.
     #[must_use]
     pub fn path(path: impl Into<String>, paint: Paint) -> Self {
-        Self::new(Form::Path(path.into()), paint)
+        Self::new(Geometry::Path(path.into()), paint)
     }
 
     /// A straight line.
@@ -163,7 +163,7 @@ impl Shape {
     /// A line of text with its baseline at `at`.
     #[must_use]
     pub fn text(at: Point, text: impl Into<String>, font: Font) -> Self {
-        Self::new(Form::Text(at, text.into(), font), fill(font.ink))
+        Self::new(Geometry::Text(at, text.into(), font), fill(font.colour))
     }
 
     /// Sets the animated property. A group with its own origin cannot use [`Motion::At`]; wrap it in another group.
@@ -181,57 +181,57 @@ impl Shape {
     /// Marks the shape as a label that must stay legible. See [`Footprint::Label`].
     #[must_use]
     pub fn label(self) -> Self {
-        Self { claim: Footprint::Label, ..self }
+        Self { footprint: Footprint::Label, ..self }
     }
 
     /// Marks the shape as opaque, so that it must not overlap labels. See [`Footprint::Solid`].
     #[must_use]
     pub fn solid(self) -> Self {
-        Self { claim: Footprint::Solid, ..self }
+        Self { footprint: Footprint::Solid, ..self }
     }
 
     /// Marks the shape as one that labels may be painted over. See [`Footprint::Beneath`].
     #[must_use]
     pub fn beneath(self) -> Self {
-        Self { claim: Footprint::Beneath, ..self }
+        Self { footprint: Footprint::Beneath, ..self }
     }
 
     /// The children of a group, or an empty slice for other shapes.
     #[must_use]
     pub fn children(&self) -> &[Self] {
-        if let Form::Group { shapes, .. } = &self.form { shapes } else { &[] }
+        if let Geometry::Group { shapes, .. } = &self.geometry { shapes } else { &[] }
     }
 
     /// Returns the SVG element name, and calls `set` for each attribute except colours, motion and hooks.
     pub fn element(&self, set: &mut dyn FnMut(&'static str, String)) -> &'static str {
         let mut numbers = |numbers: &[(&'static str, f64)]| {
             for (name, value) in numbers.iter().filter(|(_, value)| *value != 0.0) {
-                set(name, Fixed(*value, 1).to_string());
+                set(name, FixedDecimal(*value, 1).to_string());
             }
         };
-        let name = match &self.form {
-            Form::Group { at, scale, turn, .. } => {
+        let name = match &self.geometry {
+            Geometry::Group { at, scale, turn, .. } => {
                 match (*scale == 1.0, *turn == 0.0) {
                     (true, true) if *at == Point::default() => {}
                     (true, true) => set("transform", format!("translate({at})")),
-                    (true, false) => set("transform", format!("translate({at}) rotate({})", Fixed(*turn, 0))),
-                    (false, _) => set("transform", format!("translate({at}) scale({})", Fixed(*scale, 2))),
+                    (true, false) => set("transform", format!("translate({at}) rotate({})", FixedDecimal(*turn, 0))),
+                    (false, _) => set("transform", format!("translate({at}) scale({})", FixedDecimal(*scale, 2))),
                 }
                 "g"
             }
-            Form::Circle(at, radius) => {
+            Geometry::Circle(at, radius) => {
                 numbers(&[("cx", at.x), ("cy", at.y), ("r", *radius)]);
                 "circle"
             }
-            Form::Rect(at, (width, height), round) => {
+            Geometry::Rect(at, (width, height), round) => {
                 numbers(&[("x", at.x), ("y", at.y), ("width", *width), ("height", *height), ("rx", *round)]);
                 "rect"
             }
-            Form::Path(path) => {
+            Geometry::Path(path) => {
                 set("d", path.clone());
                 "path"
             }
-            Form::Text(at, _, font) => {
+            Geometry::Text(at, _, font) => {
                 numbers(&[("x", at.x), ("y", at.y), ("font-size", font.size)]);
                 set("text-anchor", font.anchor.name().into());
                 if font.bold {
@@ -240,7 +240,7 @@ impl Shape {
                 "text"
             }
         };
-        self.paint.measures(set);
+        self.paint.attributes(set);
         name
     }
 }

@@ -1,16 +1,16 @@
 //! Fill, stroke and font styles, and text width estimation.
 
-use super::Ink;
-use crate::scene::geometry::{Fixed, Point};
+use super::Colour;
+use crate::scene::geometry::{FixedDecimal, Point};
 use crate::scene::layout::Anchor;
 
 /// How a shape is filled and stroked. The default paints nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Paint {
     /// The fill colour and opacity.
-    pub fill: Option<(Ink, f64)>,
+    pub fill: Option<(Colour, f64)>,
     /// The stroke colour and width.
-    pub stroke: Option<(Ink, f64)>,
+    pub stroke: Option<(Colour, f64)>,
     /// The lengths of a dash and of a gap.
     pub dashes: Option<(f64, f64)>,
     /// The transparency of the whole shape, from 0 (opaque) to 1 (invisible).
@@ -19,27 +19,27 @@ pub struct Paint {
 
 /// An opaque fill.
 #[must_use]
-pub fn fill(ink: Ink) -> Paint {
-    tint(ink, 1.0)
+pub fn fill(colour: Colour) -> Paint {
+    tint(colour, 1.0)
 }
 
 /// A fill with the given opacity.
 #[must_use]
-pub fn tint(ink: Ink, opacity: f64) -> Paint {
-    Paint { fill: Some((ink, opacity)), ..Paint::default() }
+pub fn tint(colour: Colour, opacity: f64) -> Paint {
+    Paint { fill: Some((colour, opacity)), ..Paint::default() }
 }
 
 /// A stroke of the given width, with no fill.
 #[must_use]
-pub fn stroke(ink: Ink, width: f64) -> Paint {
-    Paint::default().stroke(ink, width)
+pub fn stroke(colour: Colour, width: f64) -> Paint {
+    Paint::default().stroke(colour, width)
 }
 
 impl Paint {
     /// Sets the stroke colour and width.
     #[must_use]
-    pub fn stroke(self, ink: Ink, width: f64) -> Self {
-        Self { stroke: Some((ink, width)), ..self }
+    pub fn stroke(self, colour: Colour, width: f64) -> Self {
+        Self { stroke: Some((colour, width)), ..self }
     }
 
     /// Makes the stroke dashed. The lengths are in pixels.
@@ -55,12 +55,12 @@ impl Paint {
     }
 
     /// Calls `set` for each non-default SVG attribute except colours.
-    pub(super) fn measures(self, set: &mut dyn FnMut(&'static str, String)) {
-        let amount = |part: Option<(Ink, f64)>| part.map_or(1.0, |(_, amount)| amount);
+    pub(super) fn attributes(self, set: &mut dyn FnMut(&'static str, String)) {
+        let amount = |part: Option<(Colour, f64)>| part.map_or(1.0, |(_, amount)| amount);
         let measures =
             [("fill-opacity", amount(self.fill)), ("stroke-width", amount(self.stroke)), ("opacity", 1.0 - self.fade)];
         for (name, value) in measures.into_iter().filter(|(_, value)| *value != 1.0) {
-            set(name, Fixed(value, 2).to_string());
+            set(name, FixedDecimal(value, 2).to_string());
         }
         if let Some((dash, gap)) = self.dashes {
             set("stroke-dasharray", Point::new(dash, gap).to_string());
@@ -72,7 +72,7 @@ impl Paint {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Font {
     /// The text colour.
-    pub ink: Ink,
+    pub colour: Colour,
     /// The font size in pixels.
     pub size: f64,
     /// Whether the text is bold.
@@ -87,8 +87,8 @@ pub struct Font {
 
 /// A regular, centred font of `size` pixels.
 #[must_use]
-pub fn font(ink: Ink, size: f64) -> Font {
-    Font { ink, size, bold: false, mono: false, halo: false, anchor: Anchor::Middle }
+pub fn font(colour: Colour, size: f64) -> Font {
+    Font { colour, size, bold: false, mono: false, halo: false, anchor: Anchor::Middle }
 }
 
 impl Font {
@@ -136,14 +136,14 @@ impl Font {
         self.size * share * if self.bold { 1.13 } else { 1.0 }
     }
 
-    /// Truncates `text` with an ellipsis if it is wider than `room` pixels. Returns an empty string if fewer than two
+    /// Truncates `text` with an ellipsis if it is wider than `max_width` pixels. Returns an empty string if fewer than two
     /// characters would remain.
     #[must_use]
-    pub fn fit(self, text: &str, room: f64) -> String {
-        if self.width(text) <= room {
+    pub fn fit(self, text: &str, max_width: f64) -> String {
+        if self.width(text) <= max_width {
             return text.into();
         }
-        let mut left = room - self.advance('…');
+        let mut left = max_width - self.advance('…');
         let fits = |letter: &char| {
             left -= self.advance(*letter);
             left >= 0.0

@@ -6,7 +6,7 @@
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{RecordId, Time};
 use quorumscope_lab::trace::timeline::Timeline;
-use quorumscope_lab::trace::why;
+use quorumscope_lab::trace::explanation;
 
 use super::ledger::{Ledger, Reply};
 use super::moving::after_event;
@@ -58,14 +58,14 @@ pub(super) fn of_events(cursors: [&Cursor; 2], same: &mut u64) -> Option<Differe
             let timeline = &cursors[side].timeline;
             (from[side]..positions[side]).filter_map(|position| timeline.record(position)).collect::<Vec<_>>()
         });
-        let sentences = [0, 1].map(|side| tell(&cursors[side].timeline, from[side], at, &rest[side], &rest[1 - side]));
+        let sentences = [0, 1].map(|side| describe(&cursors[side].timeline, from[side], at, &rest[side], &rest[1 - side]));
         return Some(Difference { at, sentences, positions });
     }
 }
 
 /// Describes the rest of an event, starting at position `from`. A node's note is more informative than the message or
 /// write that it causes, so prefer a note that the other run lacks.
-fn tell(timeline: &Timeline, from: u64, at: Time, own: &[&Record], other: &[&Record]) -> String {
+fn describe(timeline: &Timeline, from: u64, at: Time, own: &[&Record], other: &[&Record]) -> String {
     let is_new = |record: &&&Record| {
         matches!(record.body, Body::Noted(_)) && !other.iter().any(|other| other.body == record.body)
     };
@@ -79,7 +79,7 @@ fn tell(timeline: &Timeline, from: u64, at: Time, own: &[&Record], other: &[&Rec
 
 fn sentence(timeline: &Timeline, record: &Record) -> String {
     let lookup = |id: RecordId| timeline.find(id).and_then(|found| timeline.record(found));
-    let sentence = why::explain(record, timeline.protocol(), lookup).sentence;
+    let sentence = explanation::explain(record, timeline.protocol(), lookup).sentence;
     match record.body {
         Body::Departed { arrives: Some(arrives), .. } => words::arriving(&sentence, arrives),
         _ => sentence,
@@ -87,20 +87,20 @@ fn sentence(timeline: &Timeline, record: &Record) -> String {
 }
 
 /// Finds the first client response that differs between the runs in content or time.
-pub(super) fn of_answers(cursors: [&Cursor; 2], ledgers: &[Ledger; 2]) -> Option<Difference> {
-    fn gist<'a>(ledger: &'a Ledger, reply: &'a Reply) -> impl PartialEq + 'a {
+pub(super) fn of_responses(cursors: [&Cursor; 2], ledgers: &[Ledger; 2]) -> Option<Difference> {
+    fn comparison_key<'a>(ledger: &'a Ledger, reply: &'a Reply) -> impl PartialEq + 'a {
         let request = ledger.request_of(reply);
         (reply.at, request.client, request.plain(), reply.verdict, &reply.result)
     }
     let both = ledgers[0].replies.iter().zip(&ledgers[1].replies);
-    let same = both.take_while(|(one, other)| gist(&ledgers[0], one) == gist(&ledgers[1], other)).count();
+    let same = both.take_while(|(one, other)| comparison_key(&ledgers[0], one) == comparison_key(&ledgers[1], other)).count();
     let next = [0, 1].map(|side| ledgers[side].replies.get(same));
     let (first, reply) = [0, 1].into_iter().filter_map(|side| Some((side, next[side]?))).min_by_key(|(_, it)| it.at)?;
     let (at, request) = (Some(reply.at).filter(|at| *at <= known(cursors))?, ledgers[first].request_of(reply));
     let sentences = [0, 1].map(|side| match next[side].filter(|reply| reply.at == at) {
         Some(reply) => {
             let request = ledgers[side].request_of(reply);
-            words::told(request.client, &request.operation, reply.verdict, at - request.asked)
+            words::accepted(request.client, &request.operation, reply.verdict, at - request.sent_at)
         }
         None => {
             let mut open = ledgers[side].open_at(at);

@@ -13,7 +13,7 @@ use quorumscope_lab::trace::timeline::Timeline;
 const OPENS_SESSION: &str = "open a session";
 
 /// The suffixes that identify reads without a log entry.
-const BESIDE_LOG: [&str; 3] = [" (read index)", " (lease)", " (stale)"];
+const READ_SUFFIXES: [&str; 3] = [" (read index)", " (lease)", " (stale)"];
 
 /// The totals of a run at one position.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -34,7 +34,7 @@ pub(super) struct Request {
     pub(super) client: ClientId,
     number: RequestNumber,
     pub(super) operation: String,
-    pub(super) asked: Time,
+    pub(super) sent_at: Time,
     position: u64,
 }
 
@@ -63,7 +63,7 @@ pub(super) struct Ledger {
 impl Request {
     /// Returns the operation without its read consistency suffix, because the other protocol may not support that mode.
     pub(super) fn plain(&self) -> &str {
-        BESIDE_LOG.iter().find_map(|how| self.operation.strip_suffix(how)).unwrap_or(&self.operation)
+        READ_SUFFIXES.iter().find_map(|how| self.operation.strip_suffix(how)).unwrap_or(&self.operation)
     }
 }
 
@@ -88,7 +88,7 @@ impl Ledger {
                     if operation != OPENS_SESSION && self.find(*client, *number).is_none() =>
                 {
                     let (client, number, operation) = (*client, *number, operation.clone());
-                    self.requests.push(Request { client, number, operation, asked: record.at, position });
+                    self.requests.push(Request { client, number, operation, sent_at: record.at, position });
                 }
                 Body::Told { client, number, verdict, result } => {
                     let (at, verdict, result) = (record.at, *verdict, result.clone());
@@ -118,7 +118,7 @@ impl Ledger {
     /// Returns the requests that are outstanding at `time`.
     pub(super) fn open_at(&self, time: Time) -> impl Iterator<Item = &Request> {
         let answered = move |index: usize| self.replies.iter().any(|reply| reply.request == index && reply.at <= time);
-        let sent = self.requests.iter().enumerate().take_while(move |(_, request)| request.asked <= time);
+        let sent = self.requests.iter().enumerate().take_while(move |(_, request)| request.sent_at <= time);
         sent.filter(move |(index, _)| !answered(*index)).map(|(_, request)| request)
     }
 
@@ -130,7 +130,7 @@ impl Ledger {
         let mut times: Vec<u64> = replies
             .map(|reply| (reply, self.request_of(reply)))
             .filter(|(reply, request)| reply.verdict == Verdict::Ok && request.plain() == request.operation)
-            .map(|(reply, request)| (reply.at - request.asked).0)
+            .map(|(reply, request)| (reply.at - request.sent_at).0)
             .collect();
         let latency = times.len().checked_sub(1).map(|last| TimeDelta(*times.select_nth_unstable(last / 2).1));
         Tally { messages, bytes, committed: times.len() as u64, latency }

@@ -15,14 +15,14 @@ use quorumscope_core::rules::Rule;
 use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::ProtocolName;
 
-use super::cursor::{Place, instant};
-use super::edits::{Past, UNDO_LIMIT};
+use super::cursor::{CursorPosition, instant};
+use super::edits::{UndoState, UNDO_LIMIT};
 use super::playing::AHEAD;
 use super::{Action, Effect, Model, Notice};
 use crate::document::Document;
 use crate::scene::motion::Micros;
 use crate::shared::Shared;
-use crate::source::{Answer, Request};
+use crate::source::{Response, Request};
 use crate::words::pair as words;
 
 mod difference;
@@ -37,7 +37,7 @@ mod translate;
 pub use difference::Difference;
 use ledger::Ledger;
 pub use ledger::Tally;
-pub use setup::{Change, Setup};
+pub use setup::{ScenarioChange, ScenarioDiff};
 
 /// Limits for the divergence search: how far to simulate beyond the last step, and the latest time to simulate to.
 const SEARCHED: (Micros, Micros) = (5_000_000.0, 60_000_000.0);
@@ -53,7 +53,7 @@ pub enum Side {
 
 /// The run to compare the open run with.
 #[derive(Clone, Debug, PartialEq)]
-pub enum With {
+pub enum CompareWith {
     /// The run before the last action.
     Before,
     /// The same scenario with this rule enabled in run A and disabled in run B.
@@ -64,9 +64,9 @@ pub enum With {
 
 /// An action on a pair.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Pairing {
+pub enum PairAction {
     /// Put a second run beside the open one.
-    Open(With),
+    Open(CompareWith),
     /// Put this scenario beside the open run, which becomes this side.
     Beside(Document, Side),
     /// Show this side in the inspector.
@@ -78,7 +78,7 @@ pub enum Pairing {
 }
 
 /// The scenarios of both runs and the cursor's time, enough to restore them.
-type Pasts = ([Document; 2], Micros);
+type PairUndoState = ([Document; 2], Micros);
 
 /// State that outlives a single comparison.
 #[derive(Default)]
@@ -86,7 +86,7 @@ pub(super) struct Pairs {
     /// The number of comparisons opened so far, used to discard late responses from an earlier second run.
     count: u32,
     /// A comparison request that is deferred until the first run has opened.
-    wish: Option<Pairing>,
+    deferred: Option<PairAction>,
 }
 
 /// The second run of a comparison, and the state shared by both runs.
@@ -96,7 +96,7 @@ pub struct Pair {
     /// The side that the inspector shows.
     pub inspected: Side,
     /// The titles and the differences between the scenarios.
-    pub setup: Shared<Setup>,
+    pub setup: Shared<ScenarioDiff>,
     /// The first difference, if the known records have one.
     pub difference: Option<Shared<Difference>>,
     /// Whether a run has dropped its oldest records before they were compared.
@@ -115,15 +115,15 @@ pub struct Pair {
     /// The moment at which play-to-next-mark stops.
     leg: Option<moving::Moment>,
     /// The run from which the pair was opened.
-    origin: Past,
+    origin: UndoState,
     /// The scenarios before a command that neither run has acknowledged yet.
-    acting: Option<Pasts>,
+    acting: Option<PairUndoState>,
     /// Whether either run has rejected the last command.
-    refused: bool,
+    rejected: bool,
     /// The scenarios before each action.
-    pub(super) undo: Vec<Pasts>,
+    pub(super) undo: Vec<PairUndoState>,
     /// The scenarios that redo restores.
-    pub(super) redo: Vec<Pasts>,
+    pub(super) redo: Vec<PairUndoState>,
 }
 
 impl Side {
@@ -158,13 +158,13 @@ impl Pair {
 
     /// Whether a client of either run has received a response in the known records.
     #[must_use]
-    pub fn has_answers(&self) -> bool {
+    pub fn has_responses(&self) -> bool {
         self.ledgers.iter().any(|ledger| !ledger.replies.is_empty())
     }
 
     /// Whether the runs are compared by what their clients see, because their protocols differ.
     #[must_use]
-    pub fn by_answers(&self) -> bool {
+    pub fn by_responses(&self) -> bool {
         self.setup.tolerance.is_some()
     }
 }
@@ -198,14 +198,14 @@ impl Model {
         effects.extend(self.sent(self.inspected(), more));
         if self.awaited == 0
             && self.opening.is_none()
-            && let Some(wish) = self.pairs.wish.take()
+            && let Some(deferred) = self.pairs.deferred.take()
         {
-            effects.extend(self.pairing(wish));
+            effects.extend(self.pairing(deferred));
         }
         if self.pair.is_some() {
-            effects.extend(self.keep_together());
+            effects.extend(self.sync_other());
         } else if was_paired {
-            effects.push(Effect::Ask(Request::Second { pair: self.pairs.count, request: None }));
+            effects.push(Effect::Send(Request::Second { pair: self.pairs.count, request: None }));
         }
         effects
     }
@@ -213,16 +213,16 @@ impl Model {
     fn route(&mut self, action: Action) -> Vec<Effect> {
         match action {
             Action::Pair(pairing) => self.pairing(pairing),
-            Action::Answered(Answer::Second { pair, answer }) if pair == self.pairs.count => {
-                self.answered_in(Side::B, *answer)
+            Action::Response(Response::Second { pair, response }) if pair == self.pairs.count => {
+                self.on_side_response(Side::B, *response)
             }
-            Action::Answered(answer) if self.pair.is_some() && answer.is_of_a_run() => {
-                self.answered_in(Side::A, answer)
+            Action::Response(response) if self.pair.is_some() && response.is_of_a_run() => {
+                self.on_side_response(Side::A, response)
             }
-            Action::Undo | Action::Redo if self.pair.is_some() => self.travel_both(action == Action::Undo),
+            Action::Undo | Action::Redo if self.pair.is_some() => self.undo_or_redo_both(action == Action::Undo),
             action => {
                 let effects = self.move_both(&action).unwrap_or_else(|| self.reduce(action));
-                let also = self.act_in_other(&effects);
+                let also = self.mirror_command(&effects);
                 let mut effects = self.sent(self.inspected(), effects);
                 effects.extend(also);
                 effects
@@ -237,10 +237,10 @@ impl Model {
     /// Routes a run's requests to its engine.
     fn sent(&self, side: Side, effects: Vec<Effect>) -> Vec<Effect> {
         let address = |effect| match effect {
-            Effect::Ask(request @ (Request::Open { .. } | Request::Until(_) | Request::Act { .. }))
+            Effect::Send(request @ (Request::Open { .. } | Request::Until(_) | Request::Act { .. }))
                 if side == Side::B =>
             {
-                Effect::Ask(Request::Second { pair: self.pairs.count, request: Some(Box::new(request)) })
+                Effect::Send(Request::Second { pair: self.pairs.count, request: Some(Box::new(request)) })
             }
             other => other,
         };
@@ -257,25 +257,25 @@ impl Model {
         self.sent(side, effects)
     }
 
-    /// Applies a `Pairing` action.
-    pub(super) fn pairing(&mut self, pairing: Pairing) -> Vec<Effect> {
+    /// Applies a `PairAction` action.
+    pub(super) fn pairing(&mut self, pairing: PairAction) -> Vec<Effect> {
         match pairing {
-            Pairing::Open(_) | Pairing::Beside(..) if self.pair.is_none() && self.computing().is_some() => {
-                self.pairs.wish = Some(pairing);
+            PairAction::Open(_) | PairAction::Beside(..) if self.pair.is_none() && self.computing().is_some() => {
+                self.pairs.deferred = Some(pairing);
             }
-            Pairing::Open(with) => match self.scenarios_for(&with) {
+            PairAction::Open(with) => match self.scenarios_for(&with) {
                 Ok((scenarios, side)) => return self.begin_pair(scenarios, side),
                 Err(text) => self.notice = Some(Notice { text, bad: true, undo: false }),
             },
-            Pairing::Beside(other, side) => return self.begin_pair(side.order(self.scenario.clone(), other), side),
-            Pairing::Inspect(side) => self.inspect(side),
-            Pairing::ToDifference => {
-                if let Some(moment) = self.pair.as_ref().and_then(|pair| pair.parting(&self.cursor)) {
-                    self.stand_at(moment);
+            PairAction::Beside(other, side) => return self.begin_pair(side.order(self.scenario.clone(), other), side),
+            PairAction::Inspect(side) => self.inspect(side),
+            PairAction::ToDifference => {
+                if let Some(moment) = self.pair.as_ref().and_then(|pair| pair.divergence(&self.cursor)) {
+                    self.pause_at(moment);
                     return self.route(Action::Select(None));
                 }
             }
-            Pairing::Keep(side) => return self.keep_side(side),
+            PairAction::Keep(side) => return self.keep_side(side),
         }
         Vec::new()
     }
@@ -286,8 +286,8 @@ impl Model {
         macro_rules! trade {
             ($($field:ident),+) => { $(swap(&mut self.$field, &mut pair.other.$field);)+ };
         }
-        trade!(cursor, scenario, subscribed, expectations, insight, told, pending, skipped, crashed, commanded);
-        trade!(asked, awaited, goal, finished);
+        trade!(cursor, scenario, subscribed, expectations, insight, narrated, pending, skipped, crashed, last_command);
+        trade!(requested_until, awaited, goal, finished);
         (pair.inspected, pair.followed) = (side, Some((self.cursor.time, self.cursor.shown)));
         (self.selection, self.search, self.leg) = (None, None, None);
         if let super::selection::Tool::Partition(chosen) = &mut self.tool {
@@ -297,12 +297,12 @@ impl Model {
     }
 
     /// Mirrors the inspected run's command to the other run, unless it targets a specific message.
-    fn act_in_other(&mut self, effects: &[Effect]) -> Vec<Effect> {
-        let (Some(pair), [Effect::Ask(Request::Act { command, .. })]) = (&mut self.pair, effects) else {
+    fn mirror_command(&mut self, effects: &[Effect]) -> Vec<Effect> {
+        let (Some(pair), [Effect::Send(Request::Act { command, .. })]) = (&mut self.pair, effects) else {
             return Vec::new();
         };
         // The pair has its own undo history.
-        (self.acting, pair.acting, pair.refused) = (None, Some((pair.scenarios.clone(), self.cursor.time)), false);
+        (self.acting, pair.acting, pair.rejected) = (None, Some((pair.scenarios.clone(), self.cursor.time)), false);
         let alone =
             matches!(command, Command::Hold(_) | Command::Drop(_) | Command::Deliver(_) | Command::Duplicate(_));
         self.notice = Some(Notice { text: words::acted(alone.then_some(pair.inspected)), bad: false, undo: true });
@@ -315,43 +315,43 @@ impl Model {
         self.sent(side, effects)
     }
 
-    fn travel_both(&mut self, back: bool) -> Vec<Effect> {
+    fn undo_or_redo_both(&mut self, back: bool) -> Vec<Effect> {
         let Some(pair) = &mut self.pair else { return Vec::new() };
         let (from, to) = if back { (&mut pair.undo, &mut pair.redo) } else { (&mut pair.redo, &mut pair.undo) };
         let Some((scenarios, time)) = from.pop() else { return Vec::new() };
         to.push((pair.scenarios.clone(), self.cursor.time));
         self.notice = None;
-        self.load_both(scenarios, Place { time, position: None })
+        self.load_both(scenarios, CursorPosition { time, position: None })
     }
 
-    fn answered_in(&mut self, side: Side, answer: Answer) -> Vec<Effect> {
+    fn on_side_response(&mut self, side: Side, response: Response) -> Vec<Effect> {
         let Some(pair) = &mut self.pair else { return Vec::new() };
         let run = if pair.inspected == side { &self.cursor } else { &pair.other.cursor };
-        if matches!(answer, Answer::Opened { .. } | Answer::Acted { .. }) {
+        if matches!(response, Response::Opened { .. } | Response::Acted { .. }) {
             (pair.difference, pair.same, pair.followed) = (None, 0, None);
-        } else if run.known <= self.cursor.time && matches!(answer, Answer::Records { .. }) {
+        } else if run.known <= self.cursor.time && matches!(response, Response::Records { .. }) {
             pair.followed = None;
         }
         let mut problem = None;
-        match &answer {
-            Answer::Acted { .. } => {
+        match &response {
+            Response::Acted { .. } => {
                 if let Some(before) = pair.acting.take() {
                     pair.redo.clear();
                     pair.undo.push(before);
                     pair.undo.drain(..pair.undo.len().saturating_sub(UNDO_LIMIT));
                 }
             }
-            Answer::Refused { reason } => {
-                problem = Some(words::refused((!pair.refused).then_some(side), reason));
-                pair.refused = true;
+            Response::Rejected { reason } => {
+                problem = Some(words::rejected((!pair.rejected).then_some(side), reason));
+                pair.rejected = true;
             }
-            Answer::Failed { reason } | Answer::Finished { problem: Some(reason) } => {
+            Response::Failed { reason } | Response::Finished { problem: Some(reason) } => {
                 problem = Some(words::in_run(side, reason));
             }
             _ => {}
         }
-        let mut answer = Some(answer);
-        let effects = self.in_run(side, &mut |run| answer.take().map_or_else(Vec::new, |answer| run.answered(answer)));
+        let mut response = Some(response);
+        let effects = self.in_run(side, &mut |run| response.take().map_or_else(Vec::new, |response| run.on_response(response)));
         if let Some(text) = problem {
             self.notice = Some(Notice { text, bad: true, undo: false });
         }
@@ -372,13 +372,13 @@ impl Model {
         if scenarios != pair.scenarios
             && let (Some(a), Some(b)) = (scenarios[0].parsed(), scenarios[1].parsed())
         {
-            pair.setup = Shared::new(Setup::of([a, b]));
+            pair.setup = Shared::new(ScenarioDiff::of([a, b]));
             pair.scenarios = scenarios;
         }
-        pair.too_long = !pair.by_answers() && cursors.iter().any(|cursor| cursor.timeline.dropped() > pair.same);
+        pair.too_long = !pair.by_responses() && cursors.iter().any(|cursor| cursor.timeline.dropped() > pair.same);
         if pair.difference.is_none() && !pair.too_long && cursors.iter().all(|cursor| !cursor.timeline.is_empty()) {
-            let found = match pair.by_answers() {
-                true => difference::of_answers(cursors, &pair.ledgers),
+            let found = match pair.by_responses() {
+                true => difference::of_responses(cursors, &pair.ledgers),
                 false => difference::of_events(cursors, &mut pair.same),
             };
             pair.difference = found.map(Shared::new);
@@ -386,14 +386,14 @@ impl Model {
     }
 
     /// Moves the other run to the cursor, updates the metrics, and requests the records that either run lacks.
-    fn keep_together(&mut self) -> Vec<Effect> {
+    fn sync_other(&mut self) -> Vec<Effect> {
         let reached = |leg: &moving::Moment| self.cursor.time >= leg.0 as f64 && self.playing;
         if let Some(leg) = self.pair.as_ref().and_then(|pair| pair.leg).filter(reached) {
-            self.stand_at(leg);
+            self.pause_at(leg);
         }
         let Some(mut pair) = self.pair.take() else { return Vec::new() };
         pair.leg = pair.leg.filter(|_| self.playing);
-        self.show_alike(&mut pair.other);
+        self.sync_display(&mut pair.other);
         let now = Some((self.cursor.time, self.cursor.shown));
         if pair.followed != now && pair.other.awaited == 0 && pair.other.cursor.marks.records > 0 {
             pair.follow(&self.cursor, pair.followed.is_none());
@@ -406,7 +406,7 @@ impl Model {
             let position = |side: usize| cursors[side].position + cursors[side].timeline.dropped();
             pair.tallies = [0, 1].map(|side| pair.ledgers[side].at(position(side)));
         }
-        let mut until = self.asked.max(pair.other.asked);
+        let mut until = self.requested_until.max(pair.other.requested_until);
         if pair.difference.is_none()
             && self.awaited + pair.other.awaited == 0
             && difference::known(cursors) >= instant(until)
@@ -417,15 +417,15 @@ impl Model {
         }
         self.pair = Some(pair);
         let mut ask = |run: &mut Self| {
-            let lacks = run.asked < until && !run.finished;
-            run.asked = until;
-            lacks.then(|| Effect::Ask(Request::Until(instant(until)))).into_iter().collect()
+            let lacks = run.requested_until < until && !run.finished;
+            run.requested_until = until;
+            lacks.then(|| Effect::Send(Request::Until(instant(until)))).into_iter().collect()
         };
         Side::BOTH.into_iter().flat_map(|side| self.in_run(side, &mut ask)).collect()
     }
 
     /// Copies the display settings to the other run.
-    fn show_alike(&self, other: &mut Self) {
+    fn sync_display(&self, other: &mut Self) {
         (other.views, other.has_two, other.span) = (self.views, self.has_two, self.span);
         (other.speed, other.pace, other.lecture) = (self.speed, self.pace, self.lecture);
     }

@@ -4,7 +4,7 @@
 //! pass them in lockstep, so identical runs always show identical pictures.
 
 use super::{Pair, Side};
-use crate::model::cursor::{Cursor, Place, instant};
+use crate::model::cursor::{Cursor, CursorPosition, instant};
 use crate::model::playing::LEAD_MS;
 use crate::model::{Action, Effect, Model};
 use crate::scene::motion::Micros;
@@ -57,12 +57,12 @@ fn now(cursor: &Cursor) -> Moment {
 }
 
 impl Pair {
-    /// Moves the other run to the cursor. `anew` forces a rebuild of its view after its records have changed.
-    pub(super) fn follow(&mut self, cursor: &Cursor, anew: bool) {
+    /// Moves the other run to the cursor. `force` forces a rebuild of its view after its records have changed.
+    pub(super) fn follow(&mut self, cursor: &Cursor, force: bool) {
         let (linger, other) = (self.other.linger(), &mut self.other.cursor);
         let position = position(other, now(cursor));
-        if anew || position != other.position {
-            other.go_back_to(Place { time: cursor.time, position: Some(position) }, linger);
+        if force || position != other.position {
+            other.go_back_to(CursorPosition { time: cursor.time, position: Some(position) }, linger);
         } else {
             other.time = cursor.time.min(other.known);
         }
@@ -87,12 +87,12 @@ impl Model {
                 let moments = cursors.map(|cursor| moment(cursor, position(cursor, before)));
                 moments.into_iter().max().filter(|moment| *moment > (0, 0)).or(Some(passed))
             }
-            Action::NextMark | Action::LeadOn => {
+            Action::NextMark | Action::PlayToMark => {
                 let own = |cursor: &Cursor| {
                     let mark = cursor.marks.marks.iter().find(|mark| mark.position > cursor.position)?;
                     Some(moment(cursor, after_event(cursor, mark.position)))
                 };
-                let parting = pair.parting(&self.cursor).filter(|parting| *parting > passed);
+                let parting = pair.divergence(&self.cursor).filter(|parting| *parting > passed);
                 cursors.into_iter().filter_map(own).chain(parting).min()
             }
             Action::PreviousMark => {
@@ -100,13 +100,13 @@ impl Model {
                     let before = cursor.marks.marks.iter().rev().filter(|mark| mark.position <= cursor.position);
                     before.map(|mark| moment(cursor, after_event(cursor, mark.position))).find(|mark| *mark < passed)
                 };
-                let parting = pair.parting(&self.cursor).filter(|parting| *parting < passed);
+                let parting = pair.divergence(&self.cursor).filter(|parting| *parting < passed);
                 cursors.into_iter().filter_map(own).chain(parting).max()
             }
             _ => None,
         };
         let target = target.filter(|target| target.0 <= known)?;
-        if *action == Action::LeadOn && !(self.playing && pair.leg.is_some()) {
+        if *action == Action::PlayToMark && !(self.playing && pair.leg.is_some()) {
             pair.leg = Some(target);
             let from = target.0 as f64 - self.speed.span(LEAD_MS);
             if from > self.cursor.time {
@@ -114,19 +114,19 @@ impl Model {
             }
             (self.playing, self.leg) = (true, None);
         } else {
-            self.stand_at(target);
+            self.pause_at(target);
         }
-        Some(self.keep_ahead())
+        Some(self.prefetch())
     }
 
     /// Pauses both runs at a moment.
-    pub(super) fn stand_at(&mut self, moment: Moment) {
+    pub(super) fn pause_at(&mut self, moment: Moment) {
         self.halt();
         let linger = self.linger();
         let Some(pair) = &mut self.pair else { return };
         for cursor in [&mut self.cursor, &mut pair.other.cursor] {
             let position = Some(position(cursor, moment));
-            cursor.go_back_to(Place { time: moment.0 as f64, position }, linger);
+            cursor.go_back_to(CursorPosition { time: moment.0 as f64, position }, linger);
         }
         (pair.leg, pair.followed) = (None, Some((self.cursor.time, self.cursor.shown)));
     }
@@ -147,7 +147,7 @@ impl Model {
 
 impl Pair {
     /// The moment of the first difference. `cursor` is that of the inspected run.
-    pub(super) fn parting(&self, cursor: &Cursor) -> Option<Moment> {
+    pub(super) fn divergence(&self, cursor: &Cursor) -> Option<Moment> {
         let difference = self.difference.as_ref()?;
         let cursors = self.inspected.order(cursor, &self.other.cursor);
         let moments = Side::BOTH.map(|side| moment(cursors[side.index()], difference.positions[side.index()]));

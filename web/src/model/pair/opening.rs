@@ -4,30 +4,30 @@ use core::mem::swap;
 
 use quorumscope_lab::scenario::Scenario;
 
-use super::{Pair, Side, With, translate};
+use super::{Pair, Side, CompareWith, translate};
 use crate::document::Document;
-use crate::model::cursor::Place;
-use crate::model::playing::{AHEAD, Goal};
+use crate::model::cursor::CursorPosition;
+use crate::model::playing::{AHEAD, SeekTarget};
 use crate::model::{Effect, Model, Notice};
 use crate::shared::Shared;
-use crate::source::Offers;
+use crate::source::Capabilities;
 use crate::words::pair as words;
 
 impl Model {
     /// The scenarios of a new pair, and the side of the open run.
-    pub(super) fn scenarios_for(&self, with: &With) -> Result<([Document; 2], Side), String> {
+    pub(super) fn scenarios_for(&self, with: &CompareWith) -> Result<([Document; 2], Side), String> {
         let open = self.scenario.parsed().filter(|_| self.offers.past).ok_or(words::NO_SCENARIO)?;
         let own = self.scenario.clone();
         match *with {
-            With::Before => Ok(([self.before().ok_or(words::NO_ACTION)?.clone(), own], Side::B)),
-            With::Rule(rule) => {
+            CompareWith::Before => Ok(([self.before().ok_or(words::NO_ACTION)?.clone(), own], Side::B)),
+            CompareWith::Rule(rule) => {
                 let is_off = open.rules_off.contains(&rule);
                 let other = own.with_rule(rule, is_off).ok_or_else(|| words::no_such_rule(open.protocol, rule))?;
                 let side = if is_off { Side::B } else { Side::A };
                 Ok((side.order(own, other), side))
             }
-            With::Protocol(protocol) if protocol == open.protocol => Err(words::same_protocol(protocol)),
-            With::Protocol(protocol) => Ok(([own, translate::translate(open, protocol)?.into()], Side::A)),
+            CompareWith::Protocol(protocol) if protocol == open.protocol => Err(words::same_protocol(protocol)),
+            CompareWith::Protocol(protocol) => Ok(([own, translate::translate(open, protocol)?.into()], Side::A)),
         }
     }
 
@@ -41,7 +41,7 @@ impl Model {
         let scenarios = [a, b].map(|one| Scenario { until: a.until.max(b.until), ..one.clone() }.into());
         let origin = self.pair.as_ref().map_or_else(|| self.now(), |pair| pair.origin.clone());
         self.end_pair();
-        let mut other = Self::new(Offers::SIMULATION, self.pace);
+        let mut other = Self::new(Capabilities::SIMULATION, self.pace);
         if side == Side::B {
             swap(&mut self.awaited, &mut other.awaited);
         }
@@ -62,7 +62,7 @@ impl Model {
             leg: None,
             origin,
             acting: None,
-            refused: false,
+            rejected: false,
             undo: Vec::new(),
             redo: Vec::new(),
         }));
@@ -71,11 +71,11 @@ impl Model {
     }
 
     /// Reruns both scenarios from the start, up to `place`.
-    pub(super) fn load_both(&mut self, scenarios: [Document; 2], place: Place) -> Vec<Effect> {
+    pub(super) fn load_both(&mut self, scenarios: [Document; 2], place: CursorPosition) -> Vec<Effect> {
         let until = place.time + AHEAD;
         self.playing = false;
         let load = |(side, scenario): (Side, Document)| {
-            self.in_run(side, &mut |run| run.load(scenario.clone(), until, Goal::Place(place)))
+            self.in_run(side, &mut |run| run.load(scenario.clone(), until, SeekTarget::Place(place)))
         };
         Side::BOTH.into_iter().zip(scenarios).flat_map(load).collect()
     }
@@ -83,7 +83,7 @@ impl Model {
     /// Drops the run that is not inspected. The caller must then open a run, because the first engine may hold the
     /// dropped one.
     pub(in crate::model) fn end_pair(&mut self) {
-        self.pairs.wish = None;
+        self.pairs.deferred = None;
         if let Some(pair) = self.pair.take().filter(|pair| pair.inspected == Side::B) {
             self.awaited = pair.other.awaited;
         }
@@ -94,10 +94,10 @@ impl Model {
         let Some(origin) = self.pair.as_ref().map(|pair| pair.origin.clone()) else { return Vec::new() };
         self.end_pair();
         if origin.scenario != self.scenario {
-            self.remember(origin);
+            self.push_undo(origin);
         }
         self.halt();
         (self.notice, self.opening) = (None, Some((self.scenario.name().to_owned(), self.cursor.time)));
-        self.load(self.scenario.clone(), self.cursor.time + AHEAD, Goal::Place(self.cursor.place()))
+        self.load(self.scenario.clone(), self.cursor.time + AHEAD, SeekTarget::Place(self.cursor.place()))
     }
 }

@@ -10,25 +10,25 @@ use crate::words::pair as words;
 
 /// The differences between the two scenarios of a pair.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Setup {
+pub struct ScenarioDiff {
     /// The title of each run.
     pub titles: [String; 2],
     /// For each run, the settings, steps and expectations that the other one lacks.
-    pub only: [Vec<Change>; 2],
+    pub only: [Vec<ScenarioChange>; 2],
     /// How many faults each run tolerates, if the protocols differ.
     pub tolerance: Option<[String; 2]>,
 }
 
 /// A part of one scenario that the other one lacks.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Change {
+pub struct ScenarioChange {
     /// The setting, step or expectation, in scenario file syntax.
     pub text: String,
     /// An explanation of the item, or the reason why the other protocol does not support it.
     pub reason: Option<String>,
 }
 
-impl Setup {
+impl ScenarioDiff {
     /// Compares two scenarios.
     pub(super) fn of(both: [&Scenario; 2]) -> Self {
         let sides = [(both[0], both[1]), (both[1], both[0])];
@@ -82,12 +82,12 @@ fn title((own, other): (&Scenario, &Scenario), steps: &[&Step], other_steps: &[&
     }
 }
 
-fn changes((own, other): (&Scenario, &Scenario), steps: &[&Step]) -> Vec<Change> {
-    let plain = |text: String| Change { text, reason: None };
+fn changes((own, other): (&Scenario, &Scenario), steps: &[&Step]) -> Vec<ScenarioChange> {
+    let plain = |text: String| ScenarioChange { text, reason: None };
     let lines = [own, other].map(settings);
     let settings = only(&lines[0], &lines[1], PartialEq::eq).into_iter().map(|line| {
         let rule = own.rules_off.iter().find(|rule| line.contains(&format!(" {} =", rule.name())));
-        Change { text: line.clone(), reason: rule.map(|rule| words::rule_says(*rule)) }
+        ScenarioChange { text: line.clone(), reason: rule.map(|rule| words::rule_text(*rule)) }
     });
     let steps = steps.iter().map(|step| {
         let reason = match &step.command {
@@ -95,7 +95,7 @@ fn changes((own, other): (&Scenario, &Scenario), steps: &[&Step]) -> Vec<Change>
             Some(command) if names_a_message(command) => Some(words::OWN_MESSAGE.into()),
             Some(_) | None => lacks(other, step),
         };
-        Change { text: words::step(step), reason }
+        ScenarioChange { text: words::step(step), reason }
     });
     let expected = only(&own.expect, &other.expect, PartialEq::eq).into_iter().map(Expect::text);
     settings.chain(steps).chain(expected.map(|text| plain(words::expectation(&text)))).collect()
@@ -118,6 +118,6 @@ fn settings(scenario: &Scenario) -> Vec<String> {
 fn tolerance(scenario: &Scenario) -> String {
     let voters = u32::try_from(scenario.voters.len()).unwrap_or(u32::MAX);
     let signs = scenario.protocol.signs();
-    let faults = if signs { quorum::faulty(voters) } else { voters.saturating_sub(quorum::majority(voters)) };
+    let faults = if signs { quorum::max_faulty(voters) } else { voters.saturating_sub(quorum::majority(voters)) };
     words::tolerance(voters, faults, signs)
 }

@@ -2,7 +2,7 @@
 
 use quorumscope_core::record::{Body, Record, Verdict};
 use quorumscope_core::types::{NodeId, TimeDelta};
-use quorumscope_lab::scenario::share::{self, Link};
+use quorumscope_lab::scenario::share::{self, ShareLink};
 use quorumscope_lab::scenario::{Run, Scenario, StepCommand};
 use quorumscope_lab::view::Liveness;
 
@@ -38,7 +38,7 @@ fn at(scenario: &str, time: Micros) -> Page {
     page
 }
 
-fn does(page: &mut Page, pairing: Pairing) {
+fn does(page: &mut Page, pairing: PairAction) {
     page.run(Action::Pair(pairing));
 }
 
@@ -46,13 +46,13 @@ fn does(page: &mut Page, pairing: Pairing) {
 fn crashed() -> Page {
     let mut page = at(THREE, 650_000.0);
     page.run(Action::Act(Command::Crash(NodeId(1))));
-    does(&mut page, Pairing::Open(With::Before));
+    does(&mut page, PairAction::Open(CompareWith::Before));
     page
 }
 
 fn under(protocol: ProtocolName) -> Page {
     let mut page = at(THREE, 500_000.0);
-    does(&mut page, Pairing::Open(With::Protocol(protocol)));
+    does(&mut page, PairAction::Open(CompareWith::Protocol(protocol)));
     page
 }
 
@@ -71,7 +71,7 @@ fn is_down(run: &Model, node: u32) -> bool {
 /// Runs a scenario on its own and returns its records.
 fn records(scenario: &Document) -> Vec<Record> {
     let mut run = Run::new(scenario.parsed().expect("a scenario")).expect("it runs");
-    run.set_forgiving(true);
+    run.set_lenient(true);
     run.run_to_end();
     run.take_records()
 }
@@ -85,7 +85,7 @@ fn before_and_after_diverge_at_command() {
     assert_eq!(difference.sentences, [words::NOTHING, "n1 crashed. The data on its disk survives."]);
     page.run(Action::Seek(100_000.0));
     assert_eq!(of_both(&page, |run| is_down(run, 1)), [false, false]);
-    does(&mut page, Pairing::ToDifference);
+    does(&mut page, PairAction::ToDifference);
     assert_eq!(of_both(&page, |run| (run.cursor.time, is_down(run, 1))), [(650_000.0, false), (650_000.0, true)]);
 }
 
@@ -126,7 +126,7 @@ fn marks_and_playback_cover_both_runs() {
     }
     assert!(marks.concat().iter().all(|mark| stops.contains(mark)), "{marks:?} {stops:?}");
     page.run(Action::Seek(649_000.0));
-    page.run(Action::LeadOn);
+    page.run(Action::PlayToMark);
     (0..40).for_each(|_| page.run(Action::Frame(16.0)));
     assert_eq!(of_both(&page, |run| run.cursor.time), [650_000.0; 2], "a presenter's leg ends at the next mark");
     page.run(Action::TogglePlay);
@@ -143,7 +143,7 @@ fn command_and_undo_apply_to_both_runs() {
     for side in Side::BOTH {
         let mut page = crashed();
         assert!(!page.model.can_undo());
-        does(&mut page, Pairing::Inspect(side));
+        does(&mut page, PairAction::Inspect(side));
         page.run(Action::Seek(750_000.0));
         let titles = pair(&page).setup.titles.clone();
         page.run(Action::Act(Command::Crash(NodeId(2))));
@@ -173,11 +173,11 @@ fn message_command_affects_only_its_run() {
 fn either_side_can_be_inspected_and_kept() {
     for side in Side::BOTH {
         let mut page = crashed();
-        does(&mut page, Pairing::Inspect(side));
+        does(&mut page, PairAction::Inspect(side));
         page.run(Action::Select(Some(Selection::Node(NodeId(1)))));
         let crashed = page.model.insight.why.iter().any(|why| why.answer.sentence.contains("crashed"));
         assert_eq!(crashed, side == Side::B);
-        does(&mut page, Pairing::Keep(side));
+        does(&mut page, PairAction::Keep(side));
         assert!(page.model.pair.is_none() && page.model.cursor.time == 650_000.0);
         page.run(Action::Act(Command::Crash(NodeId(2))));
         assert_eq!([1, 2].map(|node| is_down(&page.model, node)), [side == Side::B, true]);
@@ -209,7 +209,7 @@ fn metrics_match_independent_runs() {
             let operations = run.cursor.view.clients.values().flat_map(|client| &client.operations);
             let logged = operations.filter(|it| it.operation.starts_with("set") || it.operation == "get x");
             let mut times: Vec<TimeDelta> = logged
-                .filter_map(|it| it.told.as_ref().filter(|told| told.1 == Verdict::Ok).map(|told| told.0 - it.asked))
+                .filter_map(|it| it.completion.as_ref().filter(|told| told.1 == Verdict::Ok).map(|told| told.0 - it.invoked_at))
                 .collect();
             times.sort();
             let expected = Tally {
@@ -230,7 +230,7 @@ fn latency_matches_papers_with_fixed_delays() {
     let scenario = "protocol = 'raft'\nnodes = 3\nuntil = '700ms'\ndisk = '0ms'\n[network]\nlatency = '10ms'\n\
                     [[step]]\nat = '600ms'\npropose = { to = 'leader', set = { key = 'x', value = '1' } }";
     let mut page = at(scenario, 0.0);
-    does(&mut page, Pairing::Open(With::Protocol(ProtocolName::Pbft)));
+    does(&mut page, PairAction::Open(CompareWith::Protocol(ProtocolName::Pbft)));
     page.run(Action::ToEnd);
     // Raft: request, AppendEntries, reply, response. PBFT: request, pre-prepare, prepare, commit, reply.
     assert_eq!(pair(&page).tallies.map(|tally| tally.latency), [Some(TimeDelta(40_000)), Some(TimeDelta(50_000))]);
@@ -246,7 +246,7 @@ fn disabled_rule_diverges_before_violation() {
     let witness = include_str!("../../../../tests/scenarios/witness/up-to-date-check.toml");
     let mut page = at(witness, 0.0);
     let rule = quorumscope_lab::scenario::rule("raft.up-to-date-check").expect("a rule");
-    does(&mut page, Pairing::Open(With::Rule(rule)));
+    does(&mut page, PairAction::Open(CompareWith::Rule(rule)));
     assert_eq!(pair(&page).setup.titles, ["Rule on: raft.up-to-date-check", "Rule off: raft.up-to-date-check"]);
     page.seek(page.model.scenario.parsed().expect("a scenario").until.0 as f64);
     let broken = of_both(&page, |run| run.cursor.view.violations.first().map(|violation| violation.at));
@@ -262,7 +262,7 @@ fn disabled_rule_diverges_before_violation() {
 fn unused_rule_causes_no_divergence() {
     let mut page = at(THREE, 0.0);
     let rule = quorumscope_lab::scenario::rule("raft.up-to-date-check").expect("a rule");
-    does(&mut page, Pairing::Open(With::Rule(rule)));
+    does(&mut page, PairAction::Open(CompareWith::Rule(rule)));
     assert_eq!(pair(&page).difference, None);
     assert!(of_both(&page, |run| run.finished) == [true; 2], "both were searched to their end");
 }
@@ -275,7 +275,7 @@ fn translation_lists_its_changes() {
     let to = translate::translate(&from, ProtocolName::Pbft).expect("it has a translation");
     assert_eq!((to.name.as_str(), to.voters.len(), to.expect.len()), ("Three under PBFT", 4, 1));
     assert!(matches!(to.steps.last().and_then(|step| step.command.as_ref()), Some(StepCommand::Propose { .. })));
-    let setup = Setup::of([&from, &to]);
+    let setup = ScenarioDiff::of([&from, &to]);
     let listed =
         setup.only.each_ref().map(|only| only.iter().map(|it| it.text.as_str()).collect::<Vec<_>>().join("; "));
     for part in ["nodes = 3", "pre_vote = false", "read", "snapshot n1", "expects at 1s: leader n2"] {
@@ -308,9 +308,9 @@ fn built_in_scenarios_translate_or_give_reason() {
 #[test]
 fn rejected_comparison_shows_error_notice() {
     let mut page = at(THREE, 0.0);
-    for with in [With::Before, With::Protocol(ProtocolName::Raft)] {
+    for with in [CompareWith::Before, CompareWith::Protocol(ProtocolName::Raft)] {
         page.model.notice = None;
-        does(&mut page, Pairing::Open(with));
+        does(&mut page, PairAction::Open(with));
         assert!(page.model.pair.is_none() && page.model.notice.as_ref().is_some_and(|notice| notice.bad));
     }
 }
@@ -321,19 +321,19 @@ fn link_restores_pair_until_another_run_opens() {
     page.run(Action::Seek(700_000.0));
     let fragment = link::make(&page.model, true).expect("a link");
     let opened = link::open(&fragment).expect("a link").expect("it opens");
-    let ((other, side), place) = (opened.pair.expect("a pair"), opened.place.expect("a place"));
+    let ((other, side), place) = (opened.pair.expect("a pair"), opened.cursor.expect("a place"));
     assert!(opened.lecture);
     // The second action comes before the first run has opened, as on the page.
     let mut again = Page::open();
     let effects = again.model.update(Action::Return { scenario: opened.scenario, place });
-    does(&mut again, Pairing::Beside(other, side));
-    let mut answers = Vec::new();
+    does(&mut again, PairAction::Beside(other, side));
+    let mut responses = Vec::new();
     for effect in effects {
-        if let Effect::Ask(request) = effect {
-            again.engine.handle(request, &mut |answer| answers.push(answer));
+        if let Effect::Send(request) = effect {
+            again.engine.handle(request, &mut |response| responses.push(response));
         }
     }
-    answers.into_iter().for_each(|answer| again.run(Action::Answered(answer)));
+    responses.into_iter().for_each(|response| again.run(Action::Response(response)));
     let state = |run: &Model| (run.scenario.clone(), run.cursor.place());
     assert_eq!(of_both(&again, state), of_both(&page, state));
     assert_eq!((pair(&again).inspected, pair(&again).tallies), (Side::B, pair(&page).tallies));
@@ -343,7 +343,7 @@ fn link_restores_pair_until_another_run_opens() {
 
     assert!((2..fragment.len()).step_by(7).all(|end| link::open(&fragment[..end]).is_some_and(|it| it.is_err())));
     let scenario = Scenario::from_toml(THREE).expect("a scenario");
-    let odd = share::encode(&Link { layout: "ring\nnodes = 3".into(), ..Link::to(scenario) });
+    let odd = share::encode(&ShareLink { layout: "ring\nnodes = 3".into(), ..ShareLink::to(scenario) });
     let error = link::open(&odd).expect("a link").expect_err("the second scenario has no protocol");
     assert!(error.starts_with("the second scenario in this link cannot run"), "{error}");
 }

@@ -3,11 +3,11 @@
 //! The network, disks, clients and steps are kept if the target protocol supports them, as determined by the scenario
 //! parser. `setup` lists what had to change.
 
-use quorumscope_core::entry::Class;
+use quorumscope_core::entry::DurabilityClass;
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::protocols::{Feature, Settings};
 use quorumscope_lab::scenario::{
-    Commit, Fact, MAX_NODES, MessageTarget, ProtocolName, Scenario, Selector, Step, StepCommand,
+    CommitTarget, Fact, MAX_NODES, MessageTarget, ProtocolName, Scenario, Selector, Step, StepCommand,
 };
 use quorumscope_lab::sim::NodeSetup;
 
@@ -65,9 +65,9 @@ fn setup(from: &Scenario, protocol: ProtocolName) -> Scenario {
             to.voters.push(node);
         }
     }
-    let early = protocol.supports(Feature::EarlyAnswers);
+    let early = protocol.supports(Feature::EarlyAcks);
     for client in &mut to.clients {
-        client.class = if early { client.class } else { Class::Critical };
+        client.class = if early { client.class } else { DurabilityClass::Critical };
         if let Some(workload) = &mut client.workload {
             workload.reads = workload.reads.filter(|how| protocol.reads(*how));
             workload.mixed &= early;
@@ -79,7 +79,7 @@ fn setup(from: &Scenario, protocol: ProtocolName) -> Scenario {
 /// Adapts a command to `protocol`: an unsupported read goes through the log, and an unsupported early response becomes
 /// a normal write. Returns `None` for a command that targets a message of the original run.
 fn adapted(command: StepCommand, protocol: ProtocolName) -> Option<StepCommand> {
-    let early = protocol.supports(Feature::EarlyAnswers);
+    let early = protocol.supports(Feature::EarlyAcks);
     Some(match command {
         _ if names_a_message(&command) => return None,
         StepCommand::Read { to, how, query } if !protocol.reads(how) => StepCommand::Propose { to, operation: query },
@@ -117,7 +117,7 @@ fn check(scenario: &Scenario) -> Result<(), String> {
 fn is_common(fact: &Fact) -> bool {
     match fact {
         Fact::Linearizable | Fact::Live | Fact::AllAnswered | Fact::AppliedEqual | Fact::Invariant(None) => true,
-        Fact::Committed(commit) | Fact::NotCommitted(commit) => matches!(commit, Commit::Operation(_)),
+        Fact::Committed(commit) | Fact::NotCommitted(commit) => matches!(commit, CommitTarget::Operation(_)),
         Fact::State { on, .. } => on.iter().all(|node| !matches!(node, Selector::Bound(_))),
         _ => false,
     }

@@ -3,11 +3,11 @@
 use quorumscope_core::rules::Rule;
 
 /// A rule, its description and its citation. The citation is empty if no paper states the rule.
-pub type Said = (Rule, &'static str, &'static str);
+pub type RuleText = (Rule, &'static str, &'static str);
 
 /// The rules by topic. Within a protocol, the best known come first.
 #[rustfmt::skip]
-pub const TOPICS: &[(&str, &[Said])] = &[
+pub const TOPICS: &[(&str, &[RuleText])] = &[
     ("Elections", &[
         (Rule::MajorityQuorum, "A leader and a commit need more than half of the voters.", "Raft §5.2, §5.3"),
         (Rule::OneVotePerTerm, "A node votes for at most one candidate per term.", "Raft §5.2"),

@@ -10,29 +10,29 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
 use quorumscope_core::machine::kv::{
-    Action, HISTORY_BYTES, History, Item, List, Note, NoteKind, RESTORED_ABOVE, SAVED_HISTORY_BYTES, SavedHistory,
+    Action, HISTORY_BYTES, History, Item, ListRequest, HistoryEvent, HistoryEventKind, RESTORE_REVISION_GAP, SAVED_HISTORY_BYTES, SavedHistory,
     Update,
 };
 use quorumscope_core::paged::PagedMap;
 use quorumscope_core::types::{TimeDelta, WallTime};
 use serde::{Deserialize, Serialize};
 
-use super::{Place, Store, size, within};
-use crate::shard::{Answer, Chunk, Range, Settings, Slot, Value, Written};
+use super::{SlotKey, Store, size, within};
+use crate::shard::{ShardResponse, Chunk, Range, Settings, Slot, Value, WriteResult};
 
 /// The groups split the history budget of an unsharded store, but into at most this many shares, so that each history
 /// can still hold several large values.
-const LEAST_SHARE: u16 = 8;
+const MAX_HISTORY_SHARES: u16 = 8;
 
 /// A store's history and deadlines, with their indexes.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Recent {
     history: History,
-    deadlines: PagedMap<Place, WallTime>,
+    deadlines: PagedMap<SlotKey, WallTime>,
     /// For each group from which a range was received, that group's revision at the latest such move.
     sources: BTreeMap<u16, u64>,
     /// The deadlines of the served keys, earliest first.
-    due: BTreeSet<(WallTime, Place)>,
+    due: BTreeSet<(WallTime, SlotKey)>,
     /// An index in key order. Built lazily by the first list request.
     sorted: OnceLock<BTreeSet<(String, Slot)>>,
     /// The log time of the entry that is being applied.
@@ -43,7 +43,7 @@ pub(super) struct Recent {
 #[derive(Serialize, Deserialize)]
 pub(in crate::shard) struct Trailer {
     history: SavedHistory,
-    deadlines: Vec<(Place, WallTime)>,
+    deadlines: Vec<(SlotKey, WallTime)>,
     sources: BTreeMap<u16, u64>,
 }
 
@@ -63,31 +63,31 @@ impl Recent {
 
 impl Store {
     /// Returns the item for a key, whether or not the group serves its slot.
-    pub fn item(&self, place: &(Slot, String)) -> Option<Item> {
-        let Value { bytes, revision } = self.keys.get(place)?.clone();
-        Some(Item { value: bytes, revision, expires: self.deadline(place) })
+    pub fn item(&self, slot_key: &(Slot, String)) -> Option<Item> {
+        let Value { bytes, revision } = self.keys.get(slot_key)?.clone();
+        Some(Item { value: bytes, revision, expires: self.deadline(slot_key) })
     }
 
     /// After a restore, raises the revision above any that the old cluster may have issued, and clears the history.
     /// `highest` is the highest revision of any group in the backup. For `floor`, see
     /// [`restored`](quorumscope_core::machine::kv::restored).
     pub fn restart_revisions(&mut self, highest: u64, floor: u64) {
-        self.revision = highest.max(self.revision).saturating_add(RESTORED_ABOVE).max(floor);
+        self.revision = highest.max(self.revision).saturating_add(RESTORE_REVISION_GAP).max(floor);
         (self.recent.history, self.recent.sources) = (History::after(self.revision), BTreeMap::new());
     }
 
-    pub(in crate::shard) fn read(&self, key: String) -> Answer {
+    pub(in crate::shard) fn read(&self, key: String) -> ShardResponse {
         let slot = Slot::of(&key);
-        if self.serves(slot) { Answer::Item(self.item(&(slot, key))) } else { Answer::NotHere }
+        if self.serves(slot) { ShardResponse::Item(self.item(&(slot, key))) } else { ShardResponse::NotHere }
     }
 
     /// Advances log time and deletes the keys that have expired.
     pub(in crate::shard) fn advance(&mut self, log_time: WallTime, settings: &Settings) {
         self.recent.now = log_time;
         while self.next_expiry().is_some_and(|at| at <= log_time)
-            && let Some((_, place)) = self.recent.due.pop_first()
+            && let Some((_, slot_key)) = self.recent.due.pop_first()
         {
-            self.remove(&place, NoteKind::Expired, settings);
+            self.remove(&slot_key, HistoryEventKind::Expired, settings);
         }
     }
 
@@ -104,7 +104,7 @@ impl Store {
     }
 
     /// Iterates in key order over the served keys that match the list's prefix, from its start position.
-    pub(in crate::shard) fn sorted(&self, list: &List) -> impl Iterator<Item = (&str, Item)> {
+    pub(in crate::shard) fn sorted(&self, list: &ListRequest) -> impl Iterator<Item = (&str, Item)> {
         let all = self.recent.sorted.get_or_init(|| self.keys.keys().map(|(slot, key)| (key.clone(), *slot)).collect());
         let start = match list.start() {
             Bound::Excluded(key) => Bound::Excluded((key.to_owned(), Slot(u32::MAX))),
@@ -118,74 +118,74 @@ impl Store {
     pub(in crate::shard) fn trailer(&self, settings: &Settings) -> Trailer {
         Trailer {
             history: self.history().save(share(SAVED_HISTORY_BYTES, settings)),
-            deadlines: self.recent.deadlines.iter().map(|(place, at)| (place.clone(), *at)).collect(),
+            deadlines: self.recent.deadlines.iter().map(|(slot_key, at)| (slot_key.clone(), *at)).collect(),
             sources: self.recent.sources.clone(),
         }
     }
 
-    pub(in crate::shard) fn take_trailer(&mut self, Trailer { history, deadlines, sources }: Trailer) {
+    pub(in crate::shard) fn apply_trailer(&mut self, Trailer { history, deadlines, sources }: Trailer) {
         (self.recent.history, self.recent.sources) = (history.into(), sources);
-        deadlines.into_iter().for_each(|(place, at)| self.set_deadline(&place, Some(at)));
+        deadlines.into_iter().for_each(|(slot_key, at)| self.set_deadline(&slot_key, Some(at)));
     }
 
-    pub(super) fn deadline(&self, place: &Place) -> Option<WallTime> {
-        self.recent.deadlines.get(place).copied()
+    pub(super) fn deadline(&self, slot_key: &SlotKey) -> Option<WallTime> {
+        self.recent.deadlines.get(slot_key).copied()
     }
 
     /// Imports a chunk's deadlines. After the last chunk, records the move in the history, so that watchers see the
     /// source's changes to the range before the target's.
     pub(super) fn take_deadlines(&mut self, chunk: &Chunk, settings: &Settings) {
         self.recent.sorted.take();
-        chunk.keys.iter().zip(&chunk.deadlines).for_each(|((place, _), at)| self.set_deadline(place, *at));
+        chunk.keys.iter().zip(&chunk.deadlines).for_each(|((slot_key, _), at)| self.set_deadline(slot_key, *at));
         if chunk.next.is_none() {
             self.revision = self.revision.max(chunk.revision) + 1;
             self.recent.sources.insert(chunk.source, chunk.revision);
-            self.note(NoteKind::Arrived { from: chunk.source, through: chunk.revision }, "", &[], settings);
+            self.record_event(HistoryEventKind::Arrived { from: chunk.source, through: chunk.revision }, "", &[], settings);
         }
     }
 
     /// Atomically evaluates the update's condition and applies its action.
-    pub(super) fn change(&mut self, slot: Slot, update: Update, settings: &Settings) -> Written {
+    pub(super) fn change(&mut self, slot: Slot, update: Update, settings: &Settings) -> WriteResult {
         let Update { key, action, condition } = update;
-        let place = (slot, key);
-        let held = self.keys.get(&place);
-        let (current, old) = (held.map(|value| value.revision), held.map_or(0, |value| size(&place, value)));
-        if let Some(refusal) = action.refusal(&condition, current) {
-            return refusal;
+        let slot_key = (slot, key);
+        let held = self.keys.get(&slot_key);
+        let (current, old) = (held.map(|value| value.revision), held.map_or(0, |value| size(&slot_key, value)));
+        if let Some(rejection) = action.rejection(&condition, current) {
+            return rejection;
         }
         match action {
-            Action::Delete => self.remove(&place, NoteKind::Deleted, settings),
+            Action::Delete => self.remove(&slot_key, HistoryEventKind::Deleted, settings),
             Action::Set { ttl: Some(TimeDelta(0)), .. } | Action::Renew { ttl: TimeDelta(0) } => {
-                self.remove(&place, NoteKind::Expired, settings);
+                self.remove(&slot_key, HistoryEventKind::Expired, settings);
             }
             Action::Renew { ttl } => {
-                self.set_deadline(&place, Some(self.recent.now + ttl));
-                return Written::Done { revision: current.unwrap_or_default(), existed: true };
+                self.set_deadline(&slot_key, Some(self.recent.now + ttl));
+                return WriteResult::Done { revision: current.unwrap_or_default(), existed: true };
             }
             Action::Set { value, ttl } => {
                 let value = Value { bytes: value, revision: self.revision + 1 };
-                let new = size(&place, &value);
+                let new = size(&slot_key, &value);
                 if new > old && self.bytes - old + new > settings.group_bytes {
-                    return Written::Full;
+                    return WriteResult::Full;
                 }
                 (self.revision, self.bytes) = (value.revision, self.bytes - old + new);
-                self.note(NoteKind::Set, &place.1, &value.bytes, settings);
-                self.set_deadline(&place, ttl.map(|ttl| self.recent.now + ttl));
+                self.record_event(HistoryEventKind::Set, &slot_key.1, &value.bytes, settings);
+                self.set_deadline(&slot_key, ttl.map(|ttl| self.recent.now + ttl));
                 if let (None, Some(sorted)) = (current, self.recent.sorted.get_mut()) {
-                    sorted.insert((place.1.clone(), slot));
+                    sorted.insert((slot_key.1.clone(), slot));
                 }
-                self.keys.insert(place, value);
+                self.keys.insert(slot_key, value);
             }
         }
-        Written::Done { revision: self.revision, existed: current.is_some() }
+        WriteResult::Done { revision: self.revision, existed: current.is_some() }
     }
 
     /// Updates the expiry queue after the group has started or stopped serving `range`.
-    pub(super) fn replan(&mut self, range: Range) {
+    pub(super) fn reschedule(&mut self, range: Range) {
         let serves = self.serves(range.start);
         let Recent { deadlines, due, .. } = &mut self.recent;
-        for (place, at) in within(deadlines, range) {
-            let planned = (*at, place.clone());
+        for (slot_key, at) in within(deadlines, range) {
+            let planned = (*at, slot_key.clone());
             if serves {
                 due.insert(planned)
             } else {
@@ -197,38 +197,38 @@ impl Store {
     /// Removes the deadlines of a dropped range and invalidates the key index.
     pub(super) fn forget(&mut self, range: Range) {
         self.recent.sorted.take();
-        let places: Vec<_> = within(&self.recent.deadlines, range).map(|(place, _)| place.clone()).collect();
-        places.iter().for_each(|place| _ = self.recent.deadlines.remove(place));
+        let places: Vec<_> = within(&self.recent.deadlines, range).map(|(slot_key, _)| slot_key.clone()).collect();
+        places.iter().for_each(|slot_key| _ = self.recent.deadlines.remove(slot_key));
     }
 
     /// Deletes a key. Consumes a revision even if the key is absent, because the response reports one.
-    fn remove(&mut self, place: &Place, kind: NoteKind, settings: &Settings) {
+    fn remove(&mut self, slot_key: &SlotKey, kind: HistoryEventKind, settings: &Settings) {
         self.revision += 1;
-        let Some(value) = self.keys.remove(place) else { return };
-        self.bytes = self.bytes.saturating_sub(size(place, &value));
-        self.set_deadline(place, None);
-        self.note(kind, &place.1, &[], settings);
+        let Some(value) = self.keys.remove(slot_key) else { return };
+        self.bytes = self.bytes.saturating_sub(size(slot_key, &value));
+        self.set_deadline(slot_key, None);
+        self.record_event(kind, &slot_key.1, &[], settings);
         if let Some(sorted) = self.recent.sorted.get_mut() {
-            sorted.remove(&(place.1.clone(), place.0));
+            sorted.remove(&(slot_key.1.clone(), slot_key.0));
         }
     }
 
-    fn set_deadline(&mut self, place: &Place, at: Option<WallTime>) {
-        if let Some(before) = self.recent.deadlines.remove(place) {
-            self.recent.due.remove(&(before, place.clone()));
+    fn set_deadline(&mut self, slot_key: &SlotKey, at: Option<WallTime>) {
+        if let Some(before) = self.recent.deadlines.remove(slot_key) {
+            self.recent.due.remove(&(before, slot_key.clone()));
         }
         let Some(at) = at else { return };
-        self.recent.deadlines.insert(place.clone(), at);
-        if self.serves(place.0) {
-            self.recent.due.insert((at, place.clone()));
+        self.recent.deadlines.insert(slot_key.clone(), at);
+        if self.serves(slot_key.0) {
+            self.recent.due.insert((at, slot_key.clone()));
         }
     }
 
-    fn note(&mut self, kind: NoteKind, key: &str, value: &[u8], settings: &Settings) {
-        self.recent.history.push(Note { revision: self.revision, kind, key, value }, share(HISTORY_BYTES, settings));
+    fn record_event(&mut self, kind: HistoryEventKind, key: &str, value: &[u8], settings: &Settings) {
+        self.recent.history.push(HistoryEvent { revision: self.revision, kind, key, value }, share(HISTORY_BYTES, settings));
     }
 }
 
 fn share(bytes: usize, settings: &Settings) -> usize {
-    bytes / usize::from(settings.shards.clamp(1, LEAST_SHARE))
+    bytes / usize::from(settings.shards.clamp(1, MAX_HISTORY_SHARES))
 }

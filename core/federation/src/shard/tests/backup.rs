@@ -16,7 +16,7 @@ fn history(keys: &[String]) -> Vec<Moment> {
     keys.iter().for_each(|key| drop(groups.write(key, 1, None)));
     let mut note = |groups: &mut Groups| {
         let place = moments.len() % keys.len();
-        if matches!(groups.write(&keys[place], lengths[place] + 1, None), Answer::Written(_)) {
+        if matches!(groups.write(&keys[place], lengths[place] + 1, None), ShardResponse::Written(_)) {
             lengths[place] += 1;
         }
         moments.push(Moment { groups: groups.groups.clone(), index: groups.index, lengths: lengths.clone() });
@@ -30,12 +30,12 @@ fn history(keys: &[String]) -> Vec<Moment> {
         for step in 0.. {
             note(&mut groups);
             let now = MonoTime(if refused_at == Some(step) { 60_000_000 } else { 0 });
-            let Some((_, id, question)) = mover.question(now) else { break };
-            let answer = match question {
-                Question::Query(query) => groups.of(id).query(query),
-                Question::Command(command) => groups.execute(id, command),
+            let Some((_, id, request)) = mover.next_request(now) else { break };
+            let response = match request {
+                ShardRequest::Query(query) => groups.of(id).query(query),
+                ShardRequest::Command(command) => groups.execute(id, command),
             };
-            mover.on_answer(MonoTime(0), answer);
+            mover.on_response(MonoTime(0), response);
         }
         assert_eq!(groups.map().group_of(Slot(0)) == GroupId::Shard(to), refused_at.is_none());
     }

@@ -47,7 +47,7 @@ fn above_the_prime(below: u8, sign: bool) -> [u8; 32] {
 
 /// A mutation applied after signing.
 #[derive(Clone, Copy, Debug)]
-enum Change {
+enum Mutation {
     Nothing,
     AddOrder,
     Flip(u16),
@@ -66,19 +66,19 @@ struct Recipe {
     r_torsion: usize,
     r_encoding: Encoding,
     message: u8,
-    change: Change,
+    change: Mutation,
 }
 
 #[derive(Debug)]
-struct Made {
+struct Crafted {
     key: PublicKey,
     message: Vec<u8>,
     signature: Signature,
 }
 
-impl Made {
-    fn signed<'a>(&'a self, key: &'a Key) -> Signed<'a> {
-        Signed { key, message: &self.message, signature: &self.signature }
+impl Crafted {
+    fn signed<'a>(&'a self, key: &'a Key) -> SignedMessage<'a> {
+        SignedMessage { key, message: &self.message, signature: &self.signature }
     }
 }
 
@@ -91,10 +91,10 @@ impl Recipe {
         r_torsion: 0,
         r_encoding: Encoding::Canonical,
         message: 1,
-        change: Change::Nothing,
+        change: Mutation::Nothing,
     };
 
-    fn make(self) -> Made {
+    fn make(self) -> Crafted {
         let (secret, nonce) = (Scalar::from(self.secret), Scalar::from(self.nonce));
         let key = self.key_encoding.bytes(EdwardsPoint::mul_base(&secret) + EIGHT_TORSION[self.key_torsion]);
         let r = self.r_encoding.bytes(EdwardsPoint::mul_base(&nonce) + EIGHT_TORSION[self.r_torsion]);
@@ -105,12 +105,12 @@ impl Recipe {
         bytes[..32].copy_from_slice(&r);
         bytes[32..].copy_from_slice(s.as_bytes());
         match self.change {
-            Change::Nothing => {}
-            Change::AddOrder => add_order(&mut bytes),
-            Change::Flip(bit) => bytes[usize::from(bit / 8)] ^= 1 << (bit % 8),
-            Change::OtherMessage => message.push(0),
+            Mutation::Nothing => {}
+            Mutation::AddOrder => add_order(&mut bytes),
+            Mutation::Flip(bit) => bytes[usize::from(bit / 8)] ^= 1 << (bit % 8),
+            Mutation::OtherMessage => message.push(0),
         }
-        Made { key: PublicKey(key), message, signature: Signature(bytes) }
+        Crafted { key: PublicKey(key), message, signature: Signature(bytes) }
     }
 }
 
@@ -123,18 +123,18 @@ fn add_order(signature: &mut [u8; 64]) {
     }
 }
 
-fn ours_alone(made: &Made) -> bool {
+fn ours_alone(made: &Crafted) -> bool {
     let Some(key) = Key::new(made.key) else { return false };
-    made.signed(&key).holds()
+    made.signed(&key).verify()
 }
 
-fn ours_together(made: &[Made]) -> bool {
+fn ours_together(made: &[Crafted]) -> bool {
     let Some(keys) = made.iter().map(|made| Key::new(made.key)).collect::<Option<Vec<_>>>() else { return false };
     let batch: Vec<_> = made.iter().zip(&keys).map(|(made, key)| made.signed(key)).collect();
-    all_hold(&batch)
+    verify_batch(&batch)
 }
 
-fn theirs(made: &Made) -> bool {
+fn theirs(made: &Crafted) -> bool {
     TheirKey::try_from(made.key.0)
         .is_ok_and(|key| key.verify(&TheirSignature::from(made.signature.0), &made.message).is_ok())
 }
@@ -151,10 +151,10 @@ fn recipe() -> impl Strategy<Value = Recipe> {
     let scalar = || prop_oneof![1 => Just(0), 4 => 1..9u64];
     let torsion = || prop_oneof![2 => Just(0), 1 => 0..8usize];
     let change = prop_oneof![
-        20 => Just(Change::Nothing),
-        1 => Just(Change::AddOrder),
-        1 => (0..512u16).prop_map(Change::Flip),
-        1 => Just(Change::OtherMessage),
+        20 => Just(Mutation::Nothing),
+        1 => Just(Mutation::AddOrder),
+        1 => (0..512u16).prop_map(Mutation::Flip),
+        1 => Just(Mutation::OtherMessage),
     ];
     (scalar(), torsion(), encoding(), scalar(), torsion(), encoding(), 0..3u8, change).prop_map(
         |(secret, key_torsion, key_encoding, nonce, r_torsion, r_encoding, message, change)| Recipe {
@@ -206,7 +206,7 @@ fn cofactored_signatures_verify_alone_and_in_batch() {
 
 #[test]
 fn non_canonical_scalar_is_rejected() {
-    let twin = Recipe { change: Change::AddOrder, ..Recipe::HONEST }.make();
+    let twin = Recipe { change: Mutation::AddOrder, ..Recipe::HONEST }.make();
     assert!(!ours_alone(&twin) && !ours_together(&[Recipe::HONEST.make(), twin]));
 }
 
@@ -224,9 +224,9 @@ fn batch_rejects_cancelling_forgeries() {
 #[test]
 fn batch_coefficients_depend_on_exactly_the_batch() {
     let key = Key::new(Recipe::HONEST.make().key).unwrap();
-    let seed_of = |made: &[Made]| {
+    let seed_of = |made: &[Crafted]| {
         let batch: Vec<_> = made.iter().map(|made| made.signed(&key)).collect();
-        let parts: Vec<_> = batch.iter().filter_map(Signed::parts).collect();
+        let parts: Vec<_> = batch.iter().filter_map(SignedMessage::equation).collect();
         seed(&batch, &parts)
     };
     let honest = || [Recipe::HONEST.make(), Recipe { nonce: 12, ..Recipe::HONEST }.make()];

@@ -14,14 +14,14 @@ use crate::rng::Rng;
 use crate::sweep;
 use crate::types::{Digest, LogIndex, NodeId, Sequence, Term, WallTime};
 
-struct Liar {
+struct ByzantineNode {
     rng: Rng,
     /// The blocks generated so far. Later messages may request or certify them.
     blocks: Vec<Arc<Block>>,
     batches: Vec<Batch>,
 }
 
-impl Liar {
+impl ByzantineNode {
     fn number(&mut self) -> u64 {
         match self.rng.below(12) {
             0 => u64::MAX,
@@ -148,16 +148,16 @@ fn arbitrary_messages_never_panic_or_exhaust_memory() {
         (2..=4).for_each(|other| cluster.crash(other));
         cluster.node_mut(n(1)).hook.may_halt = false;
         let batches = (0..4).map(|number| batch(&cluster, number)).collect();
-        let mut liar = Liar { rng: Rng::new(seed, 3), blocks: Vec::new(), batches };
+        let mut byzantine = ByzantineNode { rng: Rng::new(seed, 3), blocks: Vec::new(), batches };
         for number in 0..250 {
-            let (from, message) = (n(liar.rng.below(6) as u32), liar.message());
+            let (from, message) = (n(byzantine.rng.below(6) as u32), byzantine.message());
             let replica = cluster.instance(1);
             let mut claims = Vec::new();
             replica.claims(from, &message, &mut claims);
             cluster.step(n(1), Input::Receive { from, message });
             if number % 10 == 0 {
-                cluster.run_micros(liar.rng.below(50_000));
-                cluster.ask_all(1, number + 1);
+                cluster.run_micros(byzantine.rng.below(50_000));
+                cluster.submit_to_all(1, number + 1);
             }
             let replica = cluster.instance(1);
             let kept = [replica.votes.len(), replica.pacemaker.len()];
@@ -165,7 +165,7 @@ fn arbitrary_messages_never_panic_or_exhaust_memory() {
             assert!(replica.sync.len() <= 24 + 64, "a chain that is fetched: {}", replica.sync.len());
             assert!(replica.own.len() <= 16 && replica.snapshots.votes.len() <= 4 * 4);
         }
-        whole += u32::from(cluster.node(1).broken().is_none());
+        whole += u32::from(cluster.node(1).fatal_error().is_none());
     }
     assert!(whole > 100 || !sweep::is_whole(), "unverified messages may stop a replica, and {whole} ran on");
 }
@@ -173,10 +173,10 @@ fn arbitrary_messages_never_panic_or_exhaust_memory() {
 #[test]
 fn spurious_inputs_are_ignored() {
     let mut cluster = start(4, 1);
-    let ticket = crate::types::WriteId { incarnation: crate::types::Incarnation(9), sequence: 1_000 };
+    let write_id = crate::types::WriteId { incarnation: crate::types::Incarnation(9), sequence: 1_000 };
     let data = bytes::Bytes::from_static(b"state");
     let inputs = [
-        Input::Written(ticket),
+        Input::Written(write_id),
         Input::snapshot_taken(LogIndex(7), Digest(1), data),
         Input::Applied { through: LogIndex(0), results: Vec::new() },
         Input::DeadlineReached,

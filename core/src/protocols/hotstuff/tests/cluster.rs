@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::super::{Config, Event, HotStuff, Message};
-use crate::replica::epoch::{Envelope as _, Epochs, Seen};
+use crate::replica::epoch::{Envelope as _, Epochs, ClassifiedRef};
 use crate::replica::testing::cluster::{self, Network};
 pub(super) use crate::replica::testing::cluster::{n, switched};
 use crate::replica::testing::{CLUSTER, TestKeys};
@@ -13,7 +13,7 @@ use crate::types::{Term, TimeDelta};
 
 pub(super) type Cluster = cluster::Cluster<Epochs<HotStuff<Switches>>>;
 
-pub(super) const CALM: Network = Network { loss_ppm: 0, twice_ppm: 0, delay: (1_000, 3_000), sync: (100, 500) };
+pub(super) const CALM: Network = Network { loss_ppm: 0, duplicate_ppm: 0, delay: (1_000, 3_000), sync: (100, 500) };
 pub(super) const STORM: Network = Network { loss_ppm: 100_000, delay: (100, 400_000), sync: (100, 60_000), ..CALM };
 
 pub(super) fn start(nodes: u32, seed: u64) -> Cluster {
@@ -40,7 +40,7 @@ pub(super) fn small(config: &mut Config<Switches>) {
 
 /// The epoch of a message, and the message without its envelope.
 pub(super) fn unwrapped(message: &Message) -> (u64, &Message) {
-    if let Seen::Later(epoch, message) = message.see() { (epoch, message) } else { (0, message) }
+    if let ClassifiedRef::Later(epoch, message) = message.see() { (epoch, message) } else { (0, message) }
 }
 
 impl Cluster {
@@ -75,7 +75,7 @@ impl Cluster {
     pub(super) fn finish(&mut self, millis: u64) {
         self.run(millis);
         self.check();
-        assert_eq!(self.unanswered(), 0, "seed {}", self.seed);
+        assert_eq!(self.incomplete(), 0, "seed {}", self.seed);
     }
 
     /// Heals all faults except Byzantine behaviour, then calls [`Self::finish`].
@@ -87,9 +87,9 @@ impl Cluster {
     }
 
     /// Sends the given requests from client 1, one every `millis` milliseconds.
-    pub(super) fn ask_each(&mut self, numbers: impl Iterator<Item = u64>, millis: u64) {
+    pub(super) fn request_from_each(&mut self, numbers: impl Iterator<Item = u64>, millis: u64) {
         for number in numbers {
-            self.ask_all(1, number);
+            self.submit_to_all(1, number);
             self.run(millis);
         }
     }

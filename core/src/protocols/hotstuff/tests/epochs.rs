@@ -23,7 +23,7 @@ impl Cluster {
     /// Asserts that `nodes` are the voters of `epoch`, have started that epoch, and have the same state.
     #[track_caller]
     fn assert_are_in(&self, epoch: u64, nodes: &[u32]) {
-        assert_eq!((self.voters(), self.is_in(epoch), self.is_level()), (ids(nodes), true, true));
+        assert_eq!((self.voters(), self.is_in(epoch), self.has_converged()), (ids(nodes), true, true));
     }
 
     fn began_without_state(&self, node: u32) -> usize {
@@ -48,7 +48,7 @@ impl Cluster {
 /// A cluster of four voters that have executed twenty requests, plus `spares` non-member nodes.
 fn four_and(spares: u32, seed: u64) -> Cluster {
     let mut cluster = start_with(4, seed, |config| config.settings.checkpoint_interval = 8).with_new_nodes(spares);
-    cluster.ask_each(1..=20, 20);
+    cluster.request_from_each(1..=20, 20);
     cluster
 }
 
@@ -59,15 +59,15 @@ fn replaced_voter_set_tolerates_one_silent_replica() {
         cluster.change(1, 0, &[5], &[1]);
         cluster.run(300);
         cluster.assert_are_in(1, &[2, 3, 4, 5]);
-        assert_eq!((cluster.unanswered(), cluster.epoch(1)), (0, 1), "the one that has left knows it");
+        assert_eq!((cluster.incomplete(), cluster.epoch(1)), (0, 1), "the one that has left knows it");
         let end = cluster.node(1).applied();
         cluster.crash(silent);
-        cluster.ask_each(21..=40, 20);
+        cluster.request_from_each(21..=40, 20);
         cluster.run(3_000);
         for number in sweep::seeds(41..201) {
-            cluster.ask_all(1, number);
+            cluster.submit_to_all(1, number);
             cluster.run(2_000);
-            assert_eq!(cluster.unanswered(), 0, "n{silent} is silent: request {number}");
+            assert_eq!(cluster.incomplete(), 0, "n{silent} is silent: request {number}");
         }
         cluster.check_order();
         assert_eq!(cluster.ends()[&0], end);
@@ -81,19 +81,19 @@ fn cluster_grows_and_shrinks() {
     let mut cluster = four_and(3, 3);
     cluster.change(1, 0, &[5, 6, 7], &[]);
     cluster.run(400);
-    cluster.ask_each(21..=30, 20);
+    cluster.request_from_each(21..=30, 20);
     cluster.run(400);
     cluster.assert_are_in(1, &[1, 2, 3, 4, 5, 6, 7]);
     cluster.crash(1);
     cluster.crash(7);
-    cluster.ask_each(31..=40, 20);
+    cluster.request_from_each(31..=40, 20);
     cluster.run(4_000);
-    assert_eq!(cluster.unanswered(), 0, "two of seven may be silent");
+    assert_eq!(cluster.incomplete(), 0, "two of seven may be silent");
     cluster.change(2, 1, &[], &[1, 6, 7]);
     cluster.run(4_000);
-    cluster.ask_each(41..=50, 20);
+    cluster.request_from_each(41..=50, 20);
     cluster.run(400);
-    assert_eq!(cluster.unanswered(), 0);
+    assert_eq!(cluster.incomplete(), 0);
     cluster.assert_are_in(2, &[2, 3, 4, 5]);
     cluster.restart(1);
     cluster.restart(7);
@@ -107,7 +107,7 @@ fn all_voters_are_replaced_at_once() {
     let mut cluster = four_and(4, 4);
     cluster.change(1, 0, &[5, 6, 7, 8], &[1, 2, 3, 4]);
     cluster.run(500);
-    assert_eq!(cluster.unanswered(), 0);
+    assert_eq!(cluster.incomplete(), 0);
     cluster.assert_are_in(1, &[5, 6, 7, 8]);
     for node in 5..=8 {
         assert_eq!(cluster.began_without_state(node), 1);
@@ -115,9 +115,9 @@ fn all_voters_are_replaced_at_once() {
     }
     (1..=4).for_each(|node| cluster.crash(node));
     cluster.crash(6);
-    cluster.ask_each(21..=60, 20);
+    cluster.request_from_each(21..=60, 20);
     cluster.run(4_000);
-    assert_eq!(cluster.unanswered(), 0);
+    assert_eq!(cluster.incomplete(), 0);
     cluster.check_order();
 }
 
@@ -133,9 +133,9 @@ fn one_of_two_concurrent_changes_wins() {
         let voters = cluster.replica(3).members().voters.clone();
         let (first, second) = (vec![n(2), n(3), n(4), n(5)], vec![n(1), n(3), n(4), n(6)]);
         assert!(voters == first || voters == second, "seed {seed}: {voters:?}");
-        cluster.ask_each(21..=25, 20);
+        cluster.request_from_each(21..=25, 20);
         cluster.run(3_000);
-        assert_eq!((cluster.unanswered(), cluster.epoch(3)), (0, 1), "seed {seed}: a late copy changes nothing");
+        assert_eq!((cluster.incomplete(), cluster.epoch(3)), (0, 1), "seed {seed}: a late copy changes nothing");
         cluster.check_order();
     }
 }
@@ -145,9 +145,9 @@ fn invalid_membership_change_is_void() {
     let mut cluster = four_and(0, 5);
     cluster.change(1, 0, &[], &[9]);
     cluster.change(2, 7, &[5], &[1]);
-    cluster.ask_each(21..=30, 20);
+    cluster.request_from_each(21..=30, 20);
     cluster.run(300);
-    assert_eq!((cluster.unanswered(), cluster.epoch(1)), (0, 0));
+    assert_eq!((cluster.incomplete(), cluster.epoch(1)), (0, 0));
     let void = |reason| cluster.epoch_events(1, |event| *event == epoch::Event::ChangeVoid { reason });
     assert_eq!(void(InvalidChange::IsNoVoter(n(9))), 1);
     assert_eq!(void(InvalidChange::OtherEpoch { meant: 7, now: 0 }), 1);
@@ -160,10 +160,10 @@ fn only_operator_can_change_membership() {
         let rules = switched(Rule::EpochChangeByOperatorOnly, on);
         let mut cluster = start_with(4, 6, |config| config.rules = rules).with_new_nodes(1);
         cluster.submit(change_by(ClientId(9), 0, 1, swap(&[5], &[1])));
-        cluster.ask_each(1..=10, 20);
+        cluster.request_from_each(1..=10, 20);
         cluster.run(500);
         assert_eq!(cluster.epoch(2), u64::from(!on));
-        assert_eq!(cluster.unanswered(), usize::from(on));
+        assert_eq!(cluster.incomplete(), usize::from(on));
     }
 }
 
@@ -178,7 +178,7 @@ fn requests_after_epoch_end_execute_once_in_next() {
         })
         .with_new_nodes(1);
         for number in 1..=20 {
-            cluster.ask_all(1 + number % 4, number);
+            cluster.submit_to_all(1 + number % 4, number);
             if number == 10 {
                 cluster.change(1, 0, &[5], &[1]);
                 cluster.lose(|_, _, message| matches!(message, Message::Epoch(_)));
@@ -189,7 +189,7 @@ fn requests_after_epoch_end_execute_once_in_next() {
         cluster.run(200);
         cluster.tamper = None;
         cluster.run(2_000);
-        cluster.ask_each(21..=30, 20);
+        cluster.request_from_each(21..=30, 20);
         cluster.run(5_000);
         cluster
     };
@@ -197,7 +197,7 @@ fn requests_after_epoch_end_execute_once_in_next() {
     for seed in sweep::seeds(0..60) {
         let cluster = run(seed, true);
         cluster.check_order();
-        assert_eq!((cluster.unanswered(), cluster.applied.len()), (0, 31), "seed {seed}: each once");
+        assert_eq!((cluster.incomplete(), cluster.applied.len()), (0, 31), "seed {seed}: each once");
         cluster.assert_are_in(1, &[2, 3, 4, 5]);
         let end = cluster.ends()[&0];
         let change = cluster.applied.values().find(|entry| entry.client == OPERATOR).expect("it was executed");
@@ -218,10 +218,10 @@ fn epoch_link_requires_quorum_signatures() {
             config.rules = switched(Rule::EpochLinkOfQuorum, on);
         })
         .with_new_nodes(1);
-        cluster.let_lie(vec![n(2)]);
-        cluster.ask_each(1..=10, 20);
+        cluster.make_byzantine(vec![n(2)]);
+        cluster.request_from_each(1..=10, 20);
         cluster.change(1, 0, &[5], &[1]);
-        cluster.ask_each(11..=20, 20);
+        cluster.request_from_each(11..=20, 20);
         cluster.run(8_000);
         cluster
     };
@@ -229,7 +229,7 @@ fn epoch_link_requires_quorum_signatures() {
     for seed in sweep::seeds(0..30) {
         let cluster = run(seed, true);
         cluster.check_order();
-        assert_eq!(cluster.unanswered(), 0, "seed {seed}");
+        assert_eq!(cluster.incomplete(), 0, "seed {seed}");
         assert!([1, 3, 4, 5].iter().all(|node| cluster.epoch(*node) == 1) && !led(&cluster), "seed {seed}");
     }
     assert!((0..30).any(|seed| led(&run(seed, false))), "with the rule off somebody follows");
@@ -242,14 +242,14 @@ fn crash_during_membership_change_is_safe_and_live() {
         let mut cluster =
             start_with(4, u64::from(steps), |config| config.settings.checkpoint_interval = 4).with_new_nodes(1);
         cluster.network.sync = (100, 4_000);
-        cluster.ask_each(1..=3, 20);
+        cluster.request_from_each(1..=3, 20);
         cluster.crash_after = Some((n(node), steps));
         cluster.crash(4);
         cluster.change(1, 0, &[5], &[1]);
-        cluster.ask_each(4..=8, 40);
+        cluster.request_from_each(4..=8, 40);
         cluster.run(4_000);
         cluster.check_order();
-        assert_eq!(cluster.unanswered(), 0, "n{node} after {steps} steps");
+        assert_eq!(cluster.incomplete(), 0, "n{node} after {steps} steps");
         assert!([1, 2, 3, 5].iter().all(|other| cluster.epoch(*other) == 1), "n{node} after {steps} steps");
     }
 }
@@ -264,21 +264,21 @@ fn new_voter_votes_but_waits_for_state_to_execute() {
     cluster.change(1, 0, &[5], &[1]);
     cluster.run(500);
     assert_eq!((cluster.epoch(2), cluster.epoch(5)), (1, 0), "two of four new voters cannot go on");
-    cluster.ask_all(1, 21);
+    cluster.submit_to_all(1, 21);
     cluster.run(2_000);
-    assert_eq!(cluster.unanswered(), 1);
+    assert_eq!(cluster.incomplete(), 1);
     cluster.lose(|_, _, message| matches!(unwrapped(message).1, Message::Chunk(_)));
     cluster.cut.clear();
     cluster.run(4_000);
-    assert_eq!((cluster.epoch(5), cluster.unanswered()), (1, 0), "three of four have voted");
+    assert_eq!((cluster.epoch(5), cluster.incomplete()), (1, 0), "three of four have voted");
     assert_eq!(cluster.node(5).applied(), LogIndex::ZERO);
-    cluster.ask_each(22..=120, 20);
+    cluster.request_from_each(22..=120, 20);
     cluster.run(1_000);
-    assert_eq!(cluster.unanswered(), 0);
+    assert_eq!(cluster.incomplete(), 0);
     assert_eq!(cluster.node(5).applied(), LogIndex::ZERO);
     cluster.tamper = None;
     cluster.run(4_000);
-    cluster.ask_each(121..=125, 20);
+    cluster.request_from_each(121..=125, 20);
     cluster.run(400);
     assert_eq!(cluster.node(5).machine().digest(), cluster.node(2).machine().digest());
     cluster.check_order();

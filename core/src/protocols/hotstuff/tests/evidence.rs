@@ -4,11 +4,11 @@ use proptest::prelude::*;
 
 use super::super::Message;
 use super::cluster::Cluster;
-use super::{liars, random};
+use super::{byzantine, random};
 use crate::protocols::hotstuff::accuse::attestations_in_hotstuff;
 use crate::replica::evidence::Offence;
 use crate::replica::evidence::tests::{Gathered, Tally};
-use crate::replica::testing::cluster::liars_of;
+use crate::replica::testing::cluster::pick_byzantine;
 use crate::replica::testing::costly_seeds;
 use crate::sweep;
 
@@ -30,12 +30,12 @@ fn only_byzantine_replicas_are_convicted() {
     let (mut tally, mut decided) = (Tally::default(), 0);
     for seed in sweep::seeds(0..100) {
         let nodes = if seed % 3 == 2 { 7 } else { 4 };
-        let (cluster, liars) = (liars::run(nodes, seed), liars_of(nodes, seed));
-        gather(&cluster).judge(&cluster.config.domain(), &liars, seed, &mut tally);
-        for node in cluster.voters().into_iter().filter(|node| !liars.contains(node)) {
+        let (cluster, byzantine_nodes) = (byzantine::run(nodes, seed), pick_byzantine(nodes, seed));
+        gather(&cluster).judge(&cluster.config.domain(), &byzantine_nodes, seed, &mut tally);
+        for node in cluster.voters().into_iter().filter(|node| !byzantine_nodes.contains(node)) {
             let recorded = cluster.node(node.0).machine().convicted();
             assert_eq!(cluster.instance(node.0).accuser.convictions(), recorded, "seed {seed}");
-            assert!(recorded.iter().all(|conviction| liars.contains(&conviction.culprit)), "seed {seed}: {recorded:?}");
+            assert!(recorded.iter().all(|conviction| byzantine_nodes.contains(&conviction.culprit)), "seed {seed}: {recorded:?}");
             decided += recorded.len();
         }
     }
@@ -51,8 +51,8 @@ proptest! {
     #[test]
     fn honest_statements_never_form_evidence(seed in any::<u64>(), seven in 0..4u32, lying in any::<bool>()) {
         let nodes = if seven == 0 { 7 } else { 4 };
-        let cluster = if lying { liars::run(nodes, seed) } else { random::run(nodes, seed) };
-        let liars = if lying { liars_of(nodes, seed) } else { Vec::new() };
-        gather(&cluster).judge(&cluster.config.domain(), &liars, seed, &mut Tally::default());
+        let cluster = if lying { byzantine::run(nodes, seed) } else { random::run(nodes, seed) };
+        let byzantine_nodes = if lying { pick_byzantine(nodes, seed) } else { Vec::new() };
+        gather(&cluster).judge(&cluster.config.domain(), &byzantine_nodes, seed, &mut Tally::default());
     }
 }

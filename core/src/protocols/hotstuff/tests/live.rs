@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::super::{Event, HotStuff, Message};
 use super::cluster::{Cluster, STORM, n, start, start_with};
 use crate::entry::EntryKind;
-use crate::executor::testing::Journal;
+use crate::executor::testing::RecordingMachine;
 use crate::executor::{self, Output};
 use crate::protocol::{Input, Outcome};
 use crate::replica::testing::{bundle, sample};
@@ -24,9 +24,9 @@ fn commits_with_any_f_silent_leaders() {
             cluster.crash(*silent);
         }
         for number in sweep::seeds(1..101) {
-            cluster.ask_all(1, number);
+            cluster.submit_to_all(1, number);
             cluster.run(2_000);
-            assert_eq!(cluster.unanswered(), 0, "{silent:?} of {nodes} silent: request {number}");
+            assert_eq!(cluster.incomplete(), 0, "{silent:?} of {nodes} silent: request {number}");
         }
         cluster.check();
         assert_eq!(cluster.applied.len(), sweep::seeds(1..101).count(), "{silent:?} of {nodes}: each once");
@@ -37,7 +37,7 @@ fn commits_with_any_f_silent_leaders() {
 fn fault_free_latency_is_bounded() {
     let mut cluster = start(4, 1);
     for number in 1..=50 {
-        cluster.ask_all(1, number);
+        cluster.submit_to_all(1, number);
         cluster.wait_for(49, Cluster::all_done);
         cluster.run(170);
     }
@@ -47,9 +47,9 @@ fn fault_free_latency_is_bounded() {
 #[test]
 fn idle_cluster_sends_no_messages() {
     let mut cluster = start(4, 1);
-    cluster.ask_all(1, 1);
+    cluster.submit_to_all(1, 1);
     cluster.run(1_000);
-    assert_eq!(cluster.unanswered(), 0);
+    assert_eq!(cluster.incomplete(), 0);
     cluster.sent.clear();
     cluster.run(60_000);
     assert_eq!(cluster.sent.len(), 0);
@@ -64,7 +64,7 @@ fn timeout_messages_are_bounded_without_quorum() {
     for down in [3, 4] {
         cluster.crash(down);
     }
-    cluster.ask_all(1, 1);
+    cluster.submit_to_all(1, 1);
     cluster.run(60_000);
     let timeouts = cluster.messages().filter(|message| matches!(message, Message::Timeout(_))).count();
     assert!((10..1_000).contains(&timeouts), "{timeouts}");
@@ -77,7 +77,7 @@ fn requests_complete_after_network_heals() {
         let mut cluster = start(nodes, seed);
         cluster.network = STORM;
         for number in 1..=20 {
-            cluster.ask_all(1 + number % 3, number);
+            cluster.submit_to_all(1 + number % 3, number);
             cluster.run(300);
         }
         cluster.heal_and_finish(10_000);
@@ -94,16 +94,16 @@ fn lagging_replica_fetches_blocks_or_snapshot() {
                 config.settings.checkpoint_interval = 8;
                 config.settings.max_blocks = 40;
             });
-            cluster.ask_all(1, 1);
+            cluster.submit_to_all(1, 1);
             cluster.run(500);
             cluster.crash(4);
-            cluster.ask_each(2..2 + missed, 150);
+            cluster.request_from_each(2..2 + missed, 150);
             cluster.restart(4);
             cluster.run(100);
             if seed % 2 == 1 {
                 cluster.restart(4);
             }
-            cluster.ask_all(1, 1_000);
+            cluster.submit_to_all(1, 1_000);
             cluster.finish(5_000);
             let (own, others) = (cluster.instance(4), cluster.instance(1));
             assert_eq!(own.log().last_index(), others.log().last_index(), "seed {seed}");
@@ -122,7 +122,7 @@ fn log_and_block_tree_stay_bounded() {
         config.settings.max_blocks = 40;
     });
     for number in 1..=200 {
-        cluster.ask_all(1, number);
+        cluster.submit_to_all(1, number);
         cluster.run(50);
         for node in cluster.nodes.values() {
             assert!(node.protocol().instance().log().iter().count() <= 24);
@@ -136,9 +136,9 @@ fn log_and_block_tree_stay_bounded() {
 fn clusters_of_any_size_make_progress() {
     for nodes in (1..=10).filter(|nodes| *nodes <= 5 || sweep::is_whole()) {
         let mut cluster = start(nodes, 1);
-        cluster.ask_each(1..=10, 200);
+        cluster.request_from_each(1..=10, 200);
         cluster.check();
-        assert_eq!(cluster.unanswered(), 0, "{nodes}");
+        assert_eq!(cluster.incomplete(), 0, "{nodes}");
     }
 }
 
@@ -165,12 +165,12 @@ fn idle_cluster_commits_tick_on_expiry() {
 #[test]
 fn immediate_executor_replies_to_all_requests() {
     let config = start(4, 1).config;
-    let mut cluster = executor::Cluster::<HotStuff<_>, _>::new(&config, &config.voters, &Journal::default());
+    let mut cluster = executor::MemoryCluster::<HotStuff<_>, _>::new(&config, &config.voters, &RecordingMachine::default());
     let ask = |node: &_| cluster.step(*node, Input::Requests(vec![bundle(1, &[1, 2], 8)])).unwrap();
-    let answer = |output| match output {
-        Output::Answer(_, number, Outcome::Replied(reply)) => (reply.by, number),
+    let response = |output| match output {
+        Output::Response(_, number, Outcome::Replied(reply)) => (reply.by, number),
         other => panic!("{other:?}"),
     };
-    let answers: BTreeSet<_> = config.voters.iter().flat_map(ask).map(answer).collect();
-    assert_eq!(answers.len(), 8, "two answers of each of four");
+    let responses: BTreeSet<_> = config.voters.iter().flat_map(ask).map(response).collect();
+    assert_eq!(responses.len(), 8, "two answers of each of four");
 }

@@ -1,16 +1,16 @@
 //! HotStuff tests: properties from the paper and from DiemBFT v4, and known bugs of other implementations.
 //!
-//! Most tests run the shared test cluster. `paper`, `beside`, `catch_up` and `traps` pass messages from `craft` to a
+//! Most tests run the shared test cluster. `paper`, `forks`, `catch_up` and `traps` pass messages from `craft` to a
 //! single replica.
 
 mod arbitrary;
-mod beside;
+mod forks;
 mod catch_up;
 mod cluster;
 mod craft;
 mod epochs;
 mod evidence;
-mod liars;
+mod byzantine;
 mod live;
 mod paper;
 mod random;

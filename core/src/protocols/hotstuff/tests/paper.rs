@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::super::{Event, IgnoreReason, Message, QuorumCertificate, VoteRefusal};
+use super::super::{Event, IgnoreReason, Message, QuorumCertificate, VoteRejection};
 use super::cluster::{Cluster, n, start, start_with, switched};
 use super::craft::{
     ALONE, alone, batch, block, certificate_of, certified, certified_as, chain, committed, genesis, given_up, leader,
@@ -17,7 +17,7 @@ fn without(rule: Rule, off: bool) -> Cluster {
     alone(|config| config.rules = switched(rule, !off))
 }
 
-fn refusals(cluster: &Cluster) -> Vec<VoteRefusal> {
+fn rejections(cluster: &Cluster) -> Vec<VoteRejection> {
     let of = |event| match event {
         Event::VoteRefused { reason, .. } => Some(reason),
         _ => None,
@@ -35,8 +35,8 @@ fn vote_rejects_block_conflicting_with_lock() {
         let entered_by = given_up(&cluster, 4, 0);
         propose(&mut cluster, &other, Some(entered_by));
         assert_eq!(votes(&cluster).contains(&(5, other.hash())), off);
-        let refused = VoteRefusal::Unsafe { justify: Term(0), lock: Term(1) };
-        assert_eq!(refusals(&cluster).contains(&refused), !off);
+        let rejected = VoteRejection::Unsafe { justify: Term(0), lock: Term(1) };
+        assert_eq!(rejections(&cluster).contains(&rejected), !off);
     }
 }
 
@@ -116,8 +116,8 @@ fn qc_view_must_match_block_view() {
     let first = chain(&mut cluster, &[1]).remove(0);
     let lie = certified_as(&cluster, 7, first.hash(), &[2, 3, 4]);
     cluster.deliver(n(2), n(ALONE), Message::Certificate(lie));
-    let refused = Event::Ignored { from: n(2), reason: IgnoreReason::CertificateOfAnotherView };
-    assert_eq!((cluster.count(ALONE, |event| *event == refused), cluster.instance(ALONE).view()), (1, Term(1)));
+    let rejected = Event::Ignored { from: n(2), reason: IgnoreReason::CertificateOfAnotherView };
+    assert_eq!((cluster.count(ALONE, |event| *event == rejected), cluster.instance(ALONE).view()), (1, Term(1)));
 }
 
 /// Certificates nested in another message must be verified too.
@@ -189,14 +189,14 @@ fn vote_rejects_log_time_far_from_clock() {
 #[test]
 fn replica_does_not_vote_after_view_timeout() {
     let mut cluster = alone(|_| {});
-    cluster.ask_all(1, 1);
+    cluster.submit_to_all(1, 1);
     cluster.run(200);
     let timed_out = |message: &Message| matches!(message, Message::Timeout(timeout) if timeout.view == Term(1));
     assert!(cluster.messages().any(timed_out));
     let late = block(1, &genesis(), batch(&cluster, 1));
     propose(&mut cluster, &late, None);
     assert_eq!(votes(&cluster), []);
-    assert!(refusals(&cluster).contains(&VoteRefusal::Voted { voted: Term(1) }));
+    assert!(rejections(&cluster).contains(&VoteRejection::Voted { voted: Term(1) }));
 }
 
 /// A leader fails after receiving votes. The next leader rebuilds the QC from the votes in the timeouts.
@@ -207,7 +207,7 @@ fn votes_in_timeouts_complete_silent_leaders_qc() {
         let mut blocks = chain(&mut cluster, &[1, 2, 3]);
         let last = blocks.pop().expect("three");
         let high = certified(&cluster, &blocks[1]);
-        cluster.ask_all(2, 1);
+        cluster.submit_to_all(2, 1);
         cluster.run(10);
         for other in [2, 3, 4] {
             let vote = vote(&cluster, other, 3, last.hash());
@@ -232,9 +232,9 @@ fn liveness_requires_votes_in_timeouts() {
         let mut cluster = start_with(4, 3, |config| config.rules = switched(Rule::HotStuffVotesInTimeouts, !off));
         cluster.crash(4);
         cluster.lose(|from, to, message| (from, to) == (n(1), n(2)) && matches!(message, Message::Vote(_)));
-        cluster.ask_all(1, 1);
+        cluster.submit_to_all(1, 1);
         cluster.run(20_000);
-        assert_eq!(cluster.unanswered() > 0, off);
+        assert_eq!(cluster.incomplete() > 0, off);
     }
 }
 
@@ -248,9 +248,9 @@ fn view_synchronization_requires_timeout_certificates() {
         // Only one replica gets a request, so only its timer runs.
         cluster.request(n(3), &bundle(9, &[1], 1));
         cluster.run(10_000);
-        cluster.ask_all(1, 1);
+        cluster.submit_to_all(1, 1);
         cluster.run(20_000);
-        assert_eq!(cluster.unanswered() > 0, off);
+        assert_eq!(cluster.incomplete() > 0, off);
     }
 }
 
@@ -260,8 +260,8 @@ fn liveness_requires_capped_view_timeout() {
     for off in [false, true] {
         let mut cluster = start_with(4, 3, |config| config.rules = switched(Rule::HotStuffTimerIsCapped, !off));
         cluster.crash(2);
-        cluster.ask_each(1..=40, 1_000);
-        assert_eq!(cluster.unanswered() > 0, off);
+        cluster.request_from_each(1..=40, 1_000);
+        assert_eq!(cluster.incomplete() > 0, off);
     }
 }
 
@@ -270,7 +270,7 @@ fn leader_proposes_once_per_view_across_restart() {
     let mut cluster = alone(|_| {});
     chain(&mut cluster, &[1, 2, 3]);
     let before = cluster.sent.len();
-    cluster.ask_all(2, 1);
+    cluster.submit_to_all(2, 1);
     let third = {
         let blocks = cluster.instance(ALONE).blocks();
         certified(&cluster, blocks.iter().find(|block| block.view() == Term(3)).expect("proposed"))
@@ -278,7 +278,7 @@ fn leader_proposes_once_per_view_across_restart() {
     cluster.deliver(n(leader(3)), n(ALONE), Message::Certificate(third));
     cluster.run(3);
     cluster.restart(ALONE);
-    cluster.ask_all(2, 2);
+    cluster.submit_to_all(2, 2);
     cluster.run(20);
     let proposed = |message: &Message| match message {
         Message::Proposal(proposal) => Some(proposal.block.hash()),
@@ -306,11 +306,11 @@ fn each_view_takes_2n_minus_1_messages() {
     for nodes in sample([4, 7, 10].into_iter()) {
         let mut cluster = start(nodes, 1);
         for number in 1..=400 {
-            cluster.ask_all(1 + number % 8, number);
+            cluster.submit_to_all(1 + number % 8, number);
             cluster.run(2);
         }
         cluster.run(100);
-        assert_eq!(cluster.unanswered(), 0);
+        assert_eq!(cluster.incomplete(), 0);
         let mut counts = std::collections::BTreeMap::<u64, [u32; 3]>::new();
         for message in cluster.messages() {
             let (view, kind) = match message {
@@ -340,8 +340,8 @@ fn votes_are_bounded_and_view_jump_needs_proof() {
     }
     let replica = cluster.instance(ALONE);
     assert_eq!((replica.votes.len(), replica.pacemaker.len(), replica.view()), (2, 0, Term(1)));
-    let refused = Event::Ignored { from: n(2), reason: IgnoreReason::Malformed };
-    assert_eq!(cluster.count(ALONE, |event| *event == refused), 198);
+    let rejected = Event::Ignored { from: n(2), reason: IgnoreReason::Malformed };
+    assert_eq!(cluster.count(ALONE, |event| *event == rejected), 198);
     let proven = timeout(&cluster, 2, 40, &high, Some(given_up(&cluster, 39, 1)), None);
     cluster.deliver(n(2), n(ALONE), proven);
     assert_eq!(cluster.instance(ALONE).view(), Term(40), "one message with its proof is enough");
@@ -355,7 +355,7 @@ fn replica_missing_certified_block_still_times_out() {
     let lost = block(2, &certified(&cluster, &block(1, &genesis(), batch(&cluster, 1))), batch(&cluster, 2));
     let unknown = certified(&cluster, &lost);
     cluster.deliver(n(3), n(ALONE), Message::Certificate(Arc::clone(&unknown)));
-    cluster.ask_all(1, 1);
+    cluster.submit_to_all(1, 1);
     cluster.run(300);
     let told = |message: &Message| match message {
         Message::Timeout(timeout) => Some((timeout.view, timeout.high.view)),

@@ -22,7 +22,7 @@ impl Cluster {
             }
             for _ in 0..self.rng.below(4) {
                 number += 1;
-                self.ask_all(1 + number % 5, number);
+                self.submit_to_all(1 + number % 5, number);
             }
             each_round(self);
             let node = self.any_node();
@@ -72,10 +72,10 @@ fn crash_at_any_step_is_safe_and_live() {
         cluster.crash_after = Some((n(node), steps));
         cluster.network.sync = (100, 4_000);
         cluster.crash(4);
-        cluster.ask_each(1..=6, 40);
+        cluster.request_from_each(1..=6, 40);
         cluster.run(4_000);
         cluster.check();
-        assert_eq!(cluster.unanswered(), 0, "n{node} after {steps} steps");
+        assert_eq!(cluster.incomplete(), 0, "n{node} after {steps} steps");
     }
 }
 
@@ -85,7 +85,7 @@ fn full_cluster_crash_loses_no_acknowledged_request() {
         let mut cluster = start(4, seed);
         for round in 0..4 {
             for number in 1..=5 {
-                cluster.ask_all(1 + number, round * 5 + number);
+                cluster.submit_to_all(1 + number, round * 5 + number);
             }
             cluster.pause(60);
             (1..=4).for_each(|node| cluster.restart(node));
@@ -99,8 +99,8 @@ fn commits_with_real_signatures() {
     for (nodes, silent) in sample([(4, &[2][..]), (7, &[3, 4])].into_iter()) {
         let mut cluster = start_with(nodes, 1, |config| config.signers = Arc::new(RealKeys)).with_real_keys();
         silent.iter().for_each(|silent| cluster.crash(*silent));
-        cluster.ask_each(1..=12, 400);
+        cluster.request_from_each(1..=12, 400);
         cluster.check();
-        assert_eq!((cluster.unanswered(), cluster.forged), (0, 0));
+        assert_eq!((cluster.incomplete(), cluster.forged), (0, 0));
     }
 }

@@ -18,8 +18,8 @@ fn block_fetch_aborts_beyond_tree_limit() {
     let blocks = chain(&cluster, 200);
     cluster.deliver(n(2), n(ALONE), Message::Certificate(certified(&cluster, &blocks[199])));
     let mut longest = 0;
-    for answer in blocks.rchunks(ANSWER) {
-        cluster.deliver(n(2), n(ALONE), Message::Blocks(answer.iter().rev().cloned().collect()));
+    for response in blocks.rchunks(ANSWER) {
+        cluster.deliver(n(2), n(ALONE), Message::Blocks(response.iter().rev().cloned().collect()));
         longest = longest.max(cluster.instance(ALONE).sync.len());
     }
     assert!((KEPT..=KEPT + ANSWER).contains(&longest), "{longest} blocks were kept");

@@ -7,21 +7,21 @@
 
 use std::sync::Arc;
 
-use super::event::{Event, Ignored};
+use super::event::{Event, IgnoreReason};
 use super::link::ChainLink;
 use super::message::{Decided, Message, StatusReport};
-use super::{Effects, PER_ANSWER, Rounds};
+use super::{Effects, MAX_LINKS_PER_RESPONSE, Rounds};
 use crate::crypto::Hash256;
 use crate::replica::Bundle;
 use crate::rules::Rules;
 use crate::types::{NodeId, Now, Sequence, TimeDelta};
 
 /// The maximum number of bundles forwarded to the leader in one retransmission.
-const RELAYED_AGAIN: usize = 16;
+const MAX_RELAYED_BUNDLES: usize = 16;
 
 impl<R: Rules> Rounds<R> {
     /// Whether this replica is waiting for messages from its peers.
-    pub(super) fn waits(&self) -> bool {
+    pub(super) fn is_waiting(&self) -> bool {
         let behind = self.committed < self.low() || self.snapshots.fetching().is_some();
         let unfinished = self.chain.last() > self.committed || !self.kernel.pool.is_empty();
         if self.is_silent() {
@@ -31,8 +31,8 @@ impl<R: Rules> Rounds<R> {
     }
 
     /// Broadcasts a status report, and retransmits messages that peers may have missed.
-    pub(super) fn ask_around(&mut self, now: Now, out: &mut Effects) {
-        if self.waits() {
+    pub(super) fn poll_peers(&mut self, now: Now, out: &mut Effects) {
+        if self.is_waiting() {
             out.note(|| Event::AskedForMissing { committed: self.committed }.into());
         }
         let report = StatusReport {
@@ -44,16 +44,16 @@ impl<R: Rules> Rounds<R> {
         };
         self.broadcast(&Message::StatusReport(report), None, out);
         if self.wished > self.term && !self.is_silent() {
-            self.say_wishes(out);
+            self.broadcast_wishes(out);
         }
         self.cast_vote(now, out);
         self.fetch_links(out);
         if self.leads() && self.rooted {
             self.heartbeat(None, out);
         }
-        self.say_checkpoint_again(out);
-        self.relay(self.kernel.pool.waiting().take(RELAYED_AGAIN).cloned().collect(), out);
-        self.go_on_with_transfer(out);
+        self.resend_checkpoint(out);
+        self.relay(self.kernel.pool.waiting().take(MAX_RELAYED_BUNDLES).cloned().collect(), out);
+        self.continue_transfer(out);
     }
 
     /// Forwards requests to the leader, unless this replica is the leader.
@@ -72,22 +72,22 @@ impl<R: Rules> Rounds<R> {
     pub(super) fn on_status_report(&mut self, now: Now, from: NodeId, report: &StatusReport, out: &mut Effects) {
         let StatusReport { term, active, stable, committed, last } = *report;
         if committed >= Sequence::MAX || last >= Sequence::MAX {
-            return self.ignore(from, Ignored::Malformed, out);
+            return self.ignore(from, IgnoreReason::Malformed, out);
         }
         if committed > self.committed || term > self.term {
-            self.timers.hurry(now);
+            self.timers.poll_soon(now);
         }
-        let (place, voters, pause) = (self.place_of(from), self.quorum.voters().len(), self.pause());
-        if !place.is_some_and(|place| self.answered.may(place, voters, now, pause)) {
-            return self.ignore(from, Ignored::NotNeeded, out);
+        let (index, voters, pause) = (self.index_of(from), self.quorum.voters().len(), self.pause());
+        if !index.is_some_and(|index| self.response_limiter.allow(index, voters, now, pause)) {
+            return self.ignore(from, IgnoreReason::NotNeeded, out);
         }
         if term < self.term && !self.active {
-            self.say_wishes(out);
+            self.broadcast_wishes(out);
         }
         if let Some(lead) = self.lead.clone().filter(|lead| self.active && (lead.term, active) > (term, true)) {
-            out.send(from, Message::Lead(lead), self.kernel.persist.promise());
+            out.send(from, Message::Lead(lead), self.kernel.persist.barrier());
         } else if let Some(lead) = self.lead.clone().filter(|lead| self.active && lead.term == term && !active) {
-            out.send(from, Message::Lead(lead), self.kernel.persist.promise());
+            out.send(from, Message::Lead(lead), self.kernel.persist.barrier());
         }
         let gone = self.chain.hash_at(committed).is_none() && committed < self.low();
         if let Some(proof) = self.stable.clone().filter(|_| gone || stable < self.low()) {
@@ -107,7 +107,7 @@ impl<R: Rules> Rounds<R> {
             if committed.mark.sequence <= after || self.chain.hash_at(after).is_none() {
                 continue;
             }
-            if count > PER_ANSWER || bytes > limit {
+            if count > MAX_LINKS_PER_RESPONSE || bytes > limit {
                 return;
             }
             let through = committed.mark.sequence;
@@ -126,7 +126,7 @@ impl<R: Rules> Rounds<R> {
         let Decided { links, committed } = decided;
         let high = self.low().0.saturating_add(self.window());
         if committed.mark.sequence <= self.committed || committed.mark.sequence.0 > high {
-            return self.ignore(from, Ignored::NotNeeded, out);
+            return self.ignore(from, IgnoreReason::NotNeeded, out);
         }
         let own_term = self.on(crate::rules::Rule::HybridCommitOwnTerm);
         let linked = links
@@ -139,18 +139,18 @@ impl<R: Rules> Rounds<R> {
         let proven = links.last().is_some_and(|last| last.hash() == committed.mark.hash)
             && committed.is_enough(&self.quorum, own_term);
         if !linked || !continues || !proven {
-            return self.ignore(from, Ignored::Malformed, out);
+            return self.ignore(from, IgnoreReason::Malformed, out);
         }
-        self.go_on_with(&rest);
+        self.replace_uncommitted(&rest);
         out.note(|| Event::CaughtUp { sequence: committed.mark.sequence, from }.into());
         self.commit(&committed, out);
         self.root(now, out);
     }
 
     pub(super) fn on_fetch_links(&mut self, now: Now, from: NodeId, hash: Hash256, after: Sequence, out: &mut Effects) {
-        let (place, voters, pause) = (self.place_of(from), self.quorum.voters().len(), self.pause());
-        if !place.is_some_and(|place| self.bodies.may(place, voters, now, pause)) {
-            return self.ignore(from, Ignored::NotNeeded, out);
+        let (index, voters, pause) = (self.index_of(from), self.quorum.voters().len(), self.pause());
+        if !index.is_some_and(|index| self.bodies.allow(index, voters, now, pause)) {
+            return self.ignore(from, IgnoreReason::NotNeeded, out);
         }
         if let Some(path) = self.chain.path(hash, after) {
             out.send(from, Message::Links(path), None);

@@ -18,12 +18,12 @@ pub(super) struct Chain {
     base_hash: Hash256,
     links: VecDeque<Arc<ChainLink>>,
     /// Links that were truncated after they were acknowledged.
-    kept: Vec<Arc<ChainLink>>,
+    retained: Vec<Arc<ChainLink>>,
 }
 
 impl Chain {
     pub(super) fn after(base: Sequence, base_hash: Hash256) -> Self {
-        Self { base, base_hash, links: VecDeque::new(), kept: Vec::new() }
+        Self { base, base_hash, links: VecDeque::new(), retained: Vec::new() }
     }
 
     /// The sequence number of the last link.
@@ -36,12 +36,12 @@ impl Chain {
         self.links.back().map_or(self.base_hash, |link| link.hash())
     }
 
-    fn place(&self, sequence: Sequence) -> Option<usize> {
+    fn position(&self, sequence: Sequence) -> Option<usize> {
         usize::try_from(sequence.0.checked_sub(self.base.0 + 1)?).ok()
     }
 
     pub(super) fn get(&self, sequence: Sequence) -> Option<&Arc<ChainLink>> {
-        self.links.get(self.place(sequence)?)
+        self.links.get(self.position(sequence)?)
     }
 
     /// The hash of the history up to `sequence`, if the chain covers it.
@@ -65,32 +65,32 @@ impl Chain {
 
     /// Removes the links after `after`. Retains and returns the removed links up to `acknowledged`.
     pub(super) fn truncate(&mut self, after: Sequence, acknowledged: Option<Sequence>) -> Vec<Arc<ChainLink>> {
-        let from = self.place(after.next()).unwrap_or(0).min(self.links.len());
+        let from = self.position(after.next()).unwrap_or(0).min(self.links.len());
         let removed: Vec<Arc<ChainLink>> = self.links.drain(from..).collect();
         let worth = |link: &&Arc<ChainLink>| acknowledged.is_some_and(|through| link.sequence() <= through);
-        let kept: Vec<Arc<ChainLink>> = removed.into_iter().filter(|link| worth(&link)).collect();
-        self.kept.extend(kept.iter().cloned());
-        kept
+        let retained: Vec<Arc<ChainLink>> = removed.into_iter().filter(|link| worth(&link)).collect();
+        self.retained.extend(retained.iter().cloned());
+        retained
     }
 
     /// Restores a retained link during recovery.
-    pub(super) fn keep(&mut self, link: Arc<ChainLink>) {
-        self.kept.push(link);
+    pub(super) fn restore_retained(&mut self, link: Arc<ChainLink>) {
+        self.retained.push(link);
     }
 
     /// Drops the retained links up to `committed`, because a conflicting history can no longer be chosen there.
     pub(super) fn settle(&mut self, committed: Sequence) {
-        self.kept.retain(|link| link.sequence() > committed);
+        self.retained.retain(|link| link.sequence() > committed);
     }
 
     /// Drops the links up to `through`. If the chain's hash there is not `hash`, resets the chain to an empty one with
     /// that base.
-    pub(super) fn forget(&mut self, through: Sequence, hash: Hash256) {
+    pub(super) fn drop_through(&mut self, through: Sequence, hash: Hash256) {
         if through <= self.base {
             return;
         }
         if self.hash_at(through) == Some(hash) {
-            let count = self.place(through).map_or(0, |place| place + 1);
+            let count = self.position(through).map_or(0, |index| index + 1);
             self.links.drain(..count.min(self.links.len()));
         } else {
             self.links.clear();
@@ -101,24 +101,24 @@ impl Chain {
 
     /// The links after `after`, in order.
     pub(super) fn following(&self, after: Sequence) -> impl Iterator<Item = &Arc<ChainLink>> {
-        let from = self.place(after.next()).unwrap_or(0).min(self.links.len());
+        let from = self.position(after.next()).unwrap_or(0).min(self.links.len());
         self.links.range(from..)
     }
 
     /// The number of links, including truncated ones that are retained.
     #[cfg(test)]
     pub(super) fn held(&self) -> usize {
-        self.links.len() + self.kept.len()
+        self.links.len() + self.retained.len()
     }
 
     /// All links, including truncated ones that are retained.
     #[cfg(test)]
     pub(super) fn all(&self) -> impl Iterator<Item = &Arc<ChainLink>> {
-        self.kept.iter().chain(&self.links)
+        self.retained.iter().chain(&self.links)
     }
 
     fn find(&self, hash: Hash256) -> Option<&Arc<ChainLink>> {
-        self.kept.iter().chain(&self.links).find(|link| link.hash() == hash)
+        self.retained.iter().chain(&self.links).find(|link| link.hash() == hash)
     }
 
     /// The links after `after` that lead to `hash`, including truncated ones. `None` if one is missing.
@@ -180,9 +180,9 @@ mod tests {
         let elsewhere = ChainLink::new(Term(1), Sequence(5), Hash256::ZERO, Batch::null());
         assert!(!chain.push(Arc::new(elsewhere)));
         assert!(chain.push(Arc::clone(&links[0])));
-        chain.forget(Sequence(5), links[0].hash());
+        chain.drop_through(Sequence(5), links[0].hash());
         assert!(chain.push(Arc::clone(&links[1])));
-        chain.forget(Sequence(9), Hash256([9; 32]));
+        chain.drop_through(Sequence(9), Hash256([9; 32]));
         assert_eq!((chain.last(), chain.tip(), chain.get(Sequence(9))), (Sequence(9), Hash256([9; 32]), None));
     }
 }

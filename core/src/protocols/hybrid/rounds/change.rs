@@ -24,7 +24,7 @@ use crate::membership::Membership;
 use crate::protocols::hybrid::config::{MAX_ERA, era_of};
 use crate::replica::epoch::change::{self, InvalidChange};
 use crate::replica::epoch::{self};
-use crate::replica::{Bundle, Checkpoint, Transfer};
+use crate::replica::{Bundle, Checkpoint, SnapshotTransfer};
 use crate::rules::{Rule, Rules};
 use crate::snapshot::Snapshot;
 use crate::types::{NodeId, Sequence, WallTime};
@@ -55,7 +55,7 @@ impl<R: Rules> Rounds<R> {
 
     /// Records the end of the epoch if this executed link contains a valid membership change. Also called during
     /// recovery.
-    pub(super) fn look_for_change(&mut self, link: &ChainLink, void: impl FnMut(InvalidChange)) {
+    pub(super) fn check_for_change(&mut self, link: &ChainLink, void: impl FnMut(InvalidChange)) {
         let looks = self.config.epoch.is_some() && era_of(self.kernel.domain.instance) < MAX_ERA;
         if self.ended.is_none() && looks {
             let next = self.kernel.successors(link.batch(), !self.on(Rule::EpochChangeByOperatorOnly), void);
@@ -63,10 +63,10 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// Like `look_for_change`, but also emits events for the result.
+    /// Like `check_for_change`, but also emits events for the result.
     pub(super) fn execute_change(&mut self, link: &ChainLink, out: &mut Effects) {
         let was_over = self.ended.is_some();
-        self.look_for_change(link, |reason| out.note(|| epoch::Event::ChangeVoid { reason }.into()));
+        self.check_for_change(link, |reason| out.note(|| epoch::Event::ChangeVoid { reason }.into()));
         if let Some((sequence, members)) = self.ended.as_ref().filter(|_| !was_over) {
             let (epoch, sequence) = (self.kernel.domain.configuration, *sequence);
             out.note(|| epoch::Event::Ended { epoch, sequence, voters: members.voters.clone() }.into());
@@ -74,19 +74,19 @@ impl<R: Rules> Rounds<R> {
     }
 
     /// Sets whether membership changes are deferred.
-    pub fn hold_changes(&mut self, holds: bool) {
-        self.holds_changes = holds;
+    pub fn defer_changes(&mut self, holds: bool) {
+        self.defers_changes = holds;
     }
 
     /// Whether `bundle` is a membership change that is deferred because of the threat level.
-    pub(super) fn holds(&self, bundle: &Bundle) -> bool {
-        self.holds_changes && change::asks(bundle)
+    pub(super) fn is_deferred(&self, bundle: &Bundle) -> bool {
+        self.defers_changes && change::has_change(bundle)
     }
 
     /// Whether this replica is the leader and is deferring a membership change because of the threat level.
     #[must_use]
-    pub fn keeps_change(&self) -> bool {
-        self.holds_changes && self.leads() && self.kernel.pool.has_unproposed_but(|bundle| !change::asks(bundle))
+    pub fn is_deferring_change(&self) -> bool {
+        self.defers_changes && self.leads() && self.kernel.pool.has_unproposed_except(|bundle| !change::has_change(bundle))
     }
 
     /// The pending requests that this replica does not know to be executed.
@@ -95,7 +95,7 @@ impl<R: Rules> Rounds<R> {
     }
 
     /// Sets the log time of the earliest expiry in the state machine.
-    pub fn expires_at(&mut self, expiry: Option<WallTime>) {
+    pub fn set_expiry(&mut self, expiry: Option<WallTime>) {
         self.kernel.expiry = expiry;
     }
 
@@ -131,7 +131,7 @@ impl<R: Rules> Rounds<R> {
     pub(super) fn begin_transfer(&mut self, from: NodeId, stable: &Stable, out: &mut Effects) {
         let Checkpoint { sequence, bytes, .. } = stable.proof.checkpoint;
         let limit = self.config.settings.max_snapshot_bytes;
-        let Some(transfer) = Transfer::new(stable.proof.clone(), self.kernel.members.clone(), from, limit) else {
+        let Some(transfer) = SnapshotTransfer::new(stable.proof.clone(), self.kernel.members.clone(), from, limit) else {
             return;
         };
         out.note(|| Event::TransferBegan { sequence, from, bytes }.into());
@@ -140,11 +140,11 @@ impl<R: Rules> Rounds<R> {
     }
 
     /// After a restart, looks for the epoch's end among the committed links after the stable checkpoint.
-    pub(super) fn recall_end(&mut self) {
+    pub(super) fn recover_end(&mut self) {
         let committed = self.committed;
         let links: Vec<Arc<ChainLink>> = self.chain.following(self.low()).cloned().collect();
         for link in links.iter().take_while(|link| link.sequence() <= committed) {
-            self.look_for_change(link, |_| ());
+            self.check_for_change(link, |_| ());
         }
     }
 

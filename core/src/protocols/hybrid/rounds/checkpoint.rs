@@ -7,15 +7,15 @@
 
 use std::sync::Arc;
 
-use super::event::{Event, Ignored};
-use super::message::{Message, Sealed, Stable};
+use super::event::{Event, IgnoreReason};
+use super::message::{Message, ChainCheckpoint, Stable};
 use super::{Effects, Rounds};
 use crate::crypto::{Hash256, Signature};
 use crate::replica::kernel::Checkpointed;
-use crate::replica::transfer::Arrival;
+use crate::replica::transfer::ChunkOutcome;
 use crate::replica::{Checkpoint, Chunk, FetchChunk};
 use crate::rules::Rules;
-use crate::snapshot::Taken;
+use crate::snapshot::TakenSnapshot;
 use crate::types::{NodeId, Now, Sequence};
 
 impl<R: Rules> Rounds<R> {
@@ -25,14 +25,14 @@ impl<R: Rules> Rounds<R> {
         self.stable.as_ref()
     }
 
-    pub(super) fn on_snapshot_taken(&mut self, now: Now, taken: Taken, out: &mut Effects) {
+    pub(super) fn on_snapshot_taken(&mut self, now: Now, taken: TakenSnapshot, out: &mut Effects) {
         let (low, end) = (self.low(), self.ended.as_ref().map(|(end, next)| (*end, next)));
         let Some(made) = self.snapshots.taken(&self.kernel, low, end, taken) else { return };
         let (sealed, Checkpoint { sequence, index, .. }) = (seal(&made), made.checkpoint);
         out.note(|| Event::CheckpointTaken { sequence, index, snapshot: sealed.checkpoint.snapshot }.into());
         if sequence == self.low() {
             let proven = self.stable.as_ref().map(|stable| stable.proof.checkpoint);
-            return self.snapshots.keep(&mut self.kernel, made, proven, out);
+            return self.snapshots.store_own(&mut self.kernel, made, proven, out);
         }
         if self.is_end(sequence) {
             // The final state is not a checkpoint: a node that installed it would not know that the epoch has ended.
@@ -54,9 +54,9 @@ impl<R: Rules> Rounds<R> {
     }
 
     /// Retransmits this replica's vote for its latest pending checkpoint.
-    pub(super) fn say_checkpoint_again(&self, out: &mut Effects) {
+    pub(super) fn resend_checkpoint(&self, out: &mut Effects) {
         if let Some(made) = self.snapshots.pending.last()
-            && let Some((_, signature)) = self.snapshots.votes.said(self.kernel.id, made.checkpoint.sequence)
+            && let Some((_, signature)) = self.snapshots.votes.vote_of(self.kernel.id, made.checkpoint.sequence)
         {
             self.broadcast(&Message::Checkpoint(Box::new((seal(made), signature))), None, out);
         }
@@ -66,16 +66,16 @@ impl<R: Rules> Rounds<R> {
         &mut self,
         now: Now,
         from: NodeId,
-        sealed: Sealed,
+        sealed: ChainCheckpoint,
         signature: Signature,
         out: &mut Effects,
     ) {
         let sequence = sealed.checkpoint.sequence;
         if sequence <= self.low() || !self.snapshots.is_checkpoint(sequence) {
-            return self.ignore(from, Ignored::NotNeeded, out);
+            return self.ignore(from, IgnoreReason::NotNeeded, out);
         }
         if sequence > self.committed {
-            self.timers.hurry(now);
+            self.timers.poll_soon(now);
         }
         if self.snapshots.get(sequence).is_some() {
             return self.count_checkpoint(now, from, sealed, signature, out);
@@ -85,11 +85,11 @@ impl<R: Rules> Rounds<R> {
     }
 
     /// Counts a vote that matches one of this replica's pending checkpoints, including the chain hash.
-    fn count_checkpoint(&mut self, now: Now, by: NodeId, sealed: Sealed, signature: Signature, out: &mut Effects) {
+    fn count_checkpoint(&mut self, now: Now, by: NodeId, sealed: ChainCheckpoint, signature: Signature, out: &mut Effects) {
         if !self.snapshots.pending.iter().any(|made| seal(made) == sealed) {
-            return self.ignore(by, Ignored::NotNeeded, out);
+            return self.ignore(by, IgnoreReason::NotNeeded, out);
         }
-        if let Some(proof) = self.snapshots.votes.take(by, sealed.checkpoint, signature, &self.quorum) {
+        if let Some(proof) = self.snapshots.votes.add(by, sealed.checkpoint, signature, &self.quorum) {
             self.adopt_stable(now, &Arc::new(Stable { proof, chain: sealed.chain }), out);
         }
     }
@@ -106,27 +106,27 @@ impl<R: Rules> Rounds<R> {
         let by = || stable.proof.certificate.voters().collect();
         out.note(|| Event::CheckpointStable { sequence, by: by(), held: made.is_some() }.into());
         if let Some(made) = made {
-            self.snapshots.keep(&mut self.kernel, made, Some(stable.proof.checkpoint), out);
+            self.snapshots.store_own(&mut self.kernel, made, Some(stable.proof.checkpoint), out);
         }
-        self.forget_old();
+        self.prune_links();
         if self.committed < sequence {
-            self.timers.hurry(now);
+            self.timers.poll_soon(now);
         }
     }
 
     /// Discards old links, but keeps one checkpoint interval before the stable checkpoint for slightly lagging
     /// replicas.
-    fn forget_old(&mut self) {
+    fn prune_links(&mut self) {
         let through = self.snapshots.retained_after(self.committed.min(self.low()));
         if let Some(hash) = self.chain.hash_at(through) {
-            self.chain.forget(through, hash);
+            self.chain.drop_through(through, hash);
         }
         self.commits.retain(|committed| committed.mark.sequence > through);
     }
 
     pub(super) fn on_stable(&mut self, now: Now, from: NodeId, stable: &Stable, out: &mut Effects) {
         if !stable.is_proven_after(self.epoch_root(), &self.quorum) {
-            return self.ignore(from, Ignored::Malformed, out);
+            return self.ignore(from, IgnoreReason::Malformed, out);
         }
         self.adopt_stable(now, &Arc::new(stable.clone()), out);
         let sequence = stable.proof.checkpoint.sequence;
@@ -138,7 +138,7 @@ impl<R: Rules> Rounds<R> {
     }
 
     /// Retransmits the chunk request, switching to the next peer if the last one did not respond.
-    pub(super) fn go_on_with_transfer(&mut self, out: &mut Effects) {
+    pub(super) fn continue_transfer(&mut self, out: &mut Effects) {
         self.fetch_root(out);
         self.request_chunk(self.timers.rounds > 0, out);
     }
@@ -158,14 +158,14 @@ impl<R: Rules> Rounds<R> {
 
     pub(super) fn on_chunk(&mut self, from: NodeId, chunk: &Chunk, out: &mut Effects) {
         match self.snapshots.on_chunk(from, chunk) {
-            Arrival::Ignored => self.ignore(from, Ignored::NotNeeded, out),
-            Arrival::More(_) => self.request_chunk(false, out),
-            Arrival::Forged { by } => {
+            ChunkOutcome::Ignored => self.ignore(from, IgnoreReason::NotNeeded, out),
+            ChunkOutcome::More(_) => self.request_chunk(false, out),
+            ChunkOutcome::Forged { by } => {
                 let sequence = self.snapshots.fetching().unwrap_or_default();
                 out.note(|| Event::TransferSpoilt { sequence, by }.into());
                 self.request_chunk(true, out);
             }
-            Arrival::Complete(_) => {}
+            ChunkOutcome::Complete(_) => {}
         }
     }
 
@@ -174,25 +174,25 @@ impl<R: Rules> Rounds<R> {
         let installed = self.snapshots.install_ready(&mut self.kernel, self.committed);
         let Some((Checkpoint { sequence, index, .. }, chain)) = installed else { return };
         out.note(|| Event::Transferred { sequence, index }.into());
-        self.forget_history(sequence, chain);
+        self.reset_chain(sequence, chain);
         self.committed = sequence;
         self.root(now, out);
     }
 
     /// Resets the chain to start at an installed checkpoint. If the local history did not contain the checkpoint, the
     /// replica acknowledges nothing more in this term.
-    fn forget_history(&mut self, sequence: Sequence, chain: Hash256) {
+    fn reset_chain(&mut self, sequence: Sequence, chain: Hash256) {
         if self.chain.hash_at(sequence) != Some(chain) {
             if let Some(accepted) = self.accepted.as_mut().filter(|accepted| accepted.term == self.term) {
                 (accepted.sequence, accepted.hash) = (Sequence::MAX, Hash256::ZERO);
             }
             self.truncate(self.committed.0);
         }
-        self.chain.forget(sequence, chain);
+        self.chain.drop_through(sequence, chain);
         self.commits.retain(|committed| committed.mark.sequence > sequence);
     }
 }
 
-fn seal(state: &Checkpointed) -> Sealed {
-    Sealed { checkpoint: state.checkpoint, chain: state.chain }
+fn seal(state: &Checkpointed) -> ChainCheckpoint {
+    ChainCheckpoint { checkpoint: state.checkpoint, chain: state.chain }
 }

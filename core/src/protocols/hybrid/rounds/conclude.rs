@@ -19,7 +19,7 @@ impl<R: Rules> Rounds<R> {
         if !self.chain.contains(&end)
             && let Some(path) = self.chain.path(end.hash, self.committed).filter(|path| self.continues(path))
         {
-            self.go_on_with(&path);
+            self.replace_uncommitted(&path);
         }
         if self.chain.contains(&end) {
             self.fetching = None;
@@ -43,7 +43,7 @@ impl<R: Rules> Rounds<R> {
     /// Whether all executed entries are durable and applied, and nothing is in flight.
     #[must_use]
     pub fn is_idle(&self) -> bool {
-        let applied = self.kernel.applied == self.kernel.log.last_index() && self.kernel.persist.promise().is_none();
+        let applied = self.kernel.applied == self.kernel.log.last_index() && self.kernel.persist.barrier().is_none();
         applied && self.snapshots.is_idle()
     }
 
@@ -58,7 +58,7 @@ impl<R: Rules> Rounds<R> {
     pub fn retire(&mut self) -> Vec<Arc<Bundle>> {
         let waiting = self.kernel.pool.waiting().cloned().collect();
         self.kernel.pool.clear();
-        (self.retired, self.kernel.apply_asked) = (true, LogIndex::MAX);
+        (self.retired, self.kernel.apply_requested) = (true, LogIndex::MAX);
         waiting
     }
 }

@@ -52,7 +52,7 @@ pub enum Event {
         /// The link's sequence number.
         sequence: Sequence,
         /// Why the link was rejected.
-        reason: Refusal,
+        reason: LinkRejection,
     },
     /// The replica obtained a higher prepare certificate, which completes the first round for the history that it
     /// covers.
@@ -189,7 +189,7 @@ pub enum Event {
         /// The sender.
         from: NodeId,
         /// Why the message was ignored.
-        reason: Ignored,
+        reason: IgnoreReason,
     },
 }
 
@@ -204,7 +204,7 @@ pub enum WishReason {
 
 /// Why a follower rejected a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Refusal {
+pub enum LinkRejection {
     /// The leader has already sent a different link for this sequence number in this term.
     OtherHash {
         /// The hash of the link accepted earlier.
@@ -220,7 +220,7 @@ pub enum Refusal {
 
 /// Why a message is ignored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Ignored {
+pub enum IgnoreReason {
     /// The sender is not a voter.
     NotAVoter,
     /// The sender is not the leader of the term.

@@ -6,7 +6,7 @@
 
 use super::event::Event;
 use super::{Effects, Rounds};
-use crate::protocol::Applied;
+use crate::protocol::ApplyResult;
 use crate::replica::kernel::Execution;
 use crate::rules::Rules;
 use crate::types::{LogIndex, Sequence};
@@ -38,7 +38,7 @@ impl<R: Rules> Rounds<R> {
         self.chain.settle(self.committed);
     }
 
-    pub(super) fn on_applied(&mut self, through: LogIndex, results: Vec<Applied>, out: &mut Effects) {
+    pub(super) fn on_applied(&mut self, through: LogIndex, results: Vec<ApplyResult>, out: &mut Effects) {
         self.snapshots.restored(through);
         self.kernel.on_applied(self.term, through, results, out);
     }

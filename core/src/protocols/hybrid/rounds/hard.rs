@@ -9,7 +9,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::link::{ChainLink, Mark};
-use super::message::{Committed, Lead, Prepared, Stable};
+use super::message::{Committed, TermProof, Prepared, Stable};
 use crate::crypto::Hash256;
 use crate::protocols::hybrid::history::Stop;
 use crate::storage::Hard;
@@ -33,7 +33,7 @@ pub struct HardState {
     /// The chain hash at `committed`.
     pub committed_hash: Hash256,
     /// The quorum of votes that started the term; `None` in the first term.
-    pub lead: Option<Arc<Lead>>,
+    pub lead: Option<Arc<TermProof>>,
     /// The highest prepare certificate.
     pub prepared: Option<Arc<Prepared>>,
     /// The latest commit certificate.
@@ -57,7 +57,7 @@ impl HardState {
 }
 
 impl Hard for HardState {
-    fn absorb(&mut self, later: Self) {
+    fn merge(&mut self, later: Self) {
         let Self { term, rooted, stopped, accepted, committed, committed_hash, .. } = later;
         let Self { statement, lead, prepared, commit, stable, cut, links, kept, .. } = later;
         (self.term, self.rooted, self.stopped) = (term, rooted, stopped);
@@ -92,10 +92,10 @@ mod tests {
         let mut hard = HardState { links: vec![link(1, 1), link(1, 2), link(1, 3)], ..HardState::default() };
         let kept = vec![link(1, 3)];
         let (cut, links) = (Some(Sequence(2)), vec![link(2, 3)]);
-        hard.absorb(HardState { term: Term(2), cut, links, kept, ..HardState::default() });
+        hard.merge(HardState { term: Term(2), cut, links, kept, ..HardState::default() });
         let held: Vec<_> = hard.links.iter().map(|link| (link.origin().0, link.sequence().0)).collect();
         assert_eq!((held, hard.kept.len(), hard.term), (vec![(1, 1), (1, 2), (2, 3)], 1, Term(2)));
-        hard.absorb(HardState { committed: Sequence(3), ..HardState::default() });
+        hard.merge(HardState { committed: Sequence(3), ..HardState::default() });
         assert_eq!((hard.links.len(), hard.kept.len()), (3, 0), "its place is settled");
     }
 }

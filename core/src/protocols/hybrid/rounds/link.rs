@@ -14,7 +14,7 @@ use crate::types::{Sequence, Term};
 
 /// One batch in the hash chain.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(from = "Parts", into = "Parts")]
+#[serde(from = "LinkWire", into = "LinkWire")]
 pub struct ChainLink {
     origin: Term,
     sequence: Sequence,
@@ -25,20 +25,20 @@ pub struct ChainLink {
 
 /// The serialized form of a link. The receiver recomputes the hash.
 #[derive(Clone, Serialize, Deserialize)]
-struct Parts {
+struct LinkWire {
     origin: Term,
     sequence: Sequence,
     previous: Hash256,
     batch: Batch,
 }
 
-impl From<Parts> for ChainLink {
-    fn from(Parts { origin, sequence, previous, batch }: Parts) -> Self {
+impl From<LinkWire> for ChainLink {
+    fn from(LinkWire { origin, sequence, previous, batch }: LinkWire) -> Self {
         Self::new(origin, sequence, previous, batch)
     }
 }
 
-impl From<ChainLink> for Parts {
+impl From<ChainLink> for LinkWire {
     fn from(ChainLink { origin, sequence, previous, batch, .. }: ChainLink) -> Self {
         Self { origin, sequence, previous, batch }
     }

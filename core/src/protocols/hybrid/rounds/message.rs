@@ -3,7 +3,7 @@
 //! Acknowledgements form two kinds of certificate. [`Prepared`] shows that a quorum has the same history in one term,
 //! so no conflicting history can be prepared in that term. [`Committed`] shows that a quorum has *confirmed* such a
 //! certificate (`Ack::named`) in that same term, so every quorum of votes for a later term reveals it. `Wish`, `Vote`
-//! and `Lead` messages change the term. The other messages are requests and responses, which are either
+//! and `TermProof` messages change the term. The other messages are requests and responses, which are either
 //! self-authenticating or make no promise.
 //!
 //! See `replicate` for the two rounds and `terms` for term changes.
@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::link::{ChainLink, Mark};
 use crate::crypto::{Domain, Hash256, Identity, Signature, SignatureCheck, Statement};
-use crate::quorum::Byzantine;
+use crate::quorum::ByzantineQuorum;
 use crate::replica::epoch::Root;
 use crate::replica::signed::hybrid::WISH;
 pub use crate::replica::signed::hybrid::vote_statement;
@@ -58,7 +58,7 @@ pub struct Committed {
 }
 
 /// Whether the acknowledgements come from a quorum, sorted by voter and without duplicates.
-fn is_quorum(acks: &[(NodeId, Ack)], quorum: &Byzantine) -> bool {
+fn is_quorum(acks: &[(NodeId, Ack)], quorum: &ByzantineQuorum) -> bool {
     acks.len() <= quorum.voters().len()
         && acks.is_sorted_by(|a, b| a.0 < b.0)
         && quorum.is_quorum(acks.iter().map(|(voter, _)| *voter))
@@ -67,7 +67,7 @@ fn is_quorum(acks: &[(NodeId, Ack)], quorum: &Byzantine) -> bool {
 impl Prepared {
     /// Whether a quorum acknowledges the mark. Does not verify signatures.
     #[must_use]
-    pub fn is_enough(&self, quorum: &Byzantine) -> bool {
+    pub fn is_enough(&self, quorum: &ByzantineQuorum) -> bool {
         self.mark.is_possible()
             && is_quorum(&self.acks, quorum)
             && self.acks.iter().all(|(_, ack)| ack.mark == self.mark)
@@ -84,7 +84,7 @@ impl Committed {
     /// only acknowledgements from the mark's term count: a node that confirms the certificate in a later term may have
     /// voted without it in between.
     #[must_use]
-    pub fn is_enough(&self, quorum: &Byzantine, own_term: bool) -> bool {
+    pub fn is_enough(&self, quorum: &ByzantineQuorum, own_term: bool) -> bool {
         let names = |ack: &Ack| ack.named == Some(self.mark) && (ack.mark.term == self.mark.term || !own_term);
         self.mark.is_possible() && is_quorum(&self.acks, quorum) && self.acks.iter().all(|(_, ack)| names(ack))
     }
@@ -147,7 +147,7 @@ impl Vote {
 
     /// Whether an honest replica could have sent this vote. Does not verify signatures.
     #[must_use]
-    pub fn is_well_formed(&self, quorum: &Byzantine) -> bool {
+    pub fn is_well_formed(&self, quorum: &ByzantineQuorum) -> bool {
         let fits = |prepared: &Arc<Prepared>| prepared.mark.term < self.term && prepared.is_enough(quorum);
         self.term > Term(0)
             && self.term <= Term::MAX
@@ -166,17 +166,17 @@ impl Vote {
 
 /// The quorum of votes that starts a term. The leader continues from the highest prepare certificate among the votes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Lead {
+pub struct TermProof {
     /// The term that the votes start.
     pub term: Term,
     /// A quorum of votes, sorted by voter.
     pub votes: Vec<Arc<Vote>>,
 }
 
-impl Lead {
+impl TermProof {
     /// Whether a quorum has voted for `term`. Does not verify signatures.
     #[must_use]
-    pub fn is_enough(&self, quorum: &Byzantine) -> bool {
+    pub fn is_enough(&self, quorum: &ByzantineQuorum) -> bool {
         self.votes.len() <= quorum.voters().len()
             && self.votes.is_sorted_by(|a, b| a.by < b.by)
             && quorum.is_quorum(self.votes.iter().map(|vote| vote.by))
@@ -192,14 +192,14 @@ impl Lead {
 
 /// A checkpoint with the hash of the history up to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Sealed {
+pub struct ChainCheckpoint {
     /// The checkpoint of the state machine.
     pub checkpoint: Checkpoint,
     /// The chain hash at the checkpoint's sequence number.
     pub chain: Hash256,
 }
 
-impl Sealed {
+impl ChainCheckpoint {
     /// The statement that a replica signs.
     #[must_use]
     pub fn statement(&self, domain: &Domain) -> Statement {
@@ -227,13 +227,13 @@ impl Stable {
 
     /// Whether a quorum has signed this checkpoint, or it equals `root`, the epoch's initial checkpoint.
     #[must_use]
-    pub fn is_proven_after(&self, root: Option<&Self>, quorum: &Byzantine) -> bool {
+    pub fn is_proven_after(&self, root: Option<&Self>, quorum: &ByzantineQuorum) -> bool {
         root == Some(self) || self.proof.is_proven(quorum)
     }
 
     /// Lists the signatures to verify.
     pub fn claims(&self, domain: &Domain, claims: &mut Vec<SignatureCheck>) {
-        let sealed = Sealed { checkpoint: self.proof.checkpoint, chain: self.chain };
+        let sealed = ChainCheckpoint { checkpoint: self.proof.checkpoint, chain: self.chain };
         let statement = sealed.statement(domain);
         self.proof.certificate.claims(|_| statement.clone(), claims);
     }
@@ -278,9 +278,9 @@ pub enum Message {
     /// A vote, sent to the leader of the new term.
     Vote(Arc<Vote>),
     /// The quorum of votes that starts a term. Any peer may forward it.
-    Lead(Arc<Lead>),
+    Lead(Arc<TermProof>),
     /// A signed vote for a checkpoint.
-    Checkpoint(Box<(Sealed, Signature)>),
+    Checkpoint(Box<(ChainCheckpoint, Signature)>),
     /// Reports the sender's progress, so that peers can send the missing data.
     #[serde(rename = "Standing")]
     StatusReport(StatusReport),
@@ -330,10 +330,10 @@ impl Message {
             })),
             Self::Vote(vote) => vote.claims(domain, claims),
             Self::Lead(lead) => lead.votes.iter().for_each(|vote| vote.claims(domain, claims)),
-            Self::Checkpoint(said) => claims.push(SignatureCheck {
+            Self::Checkpoint(signed) => claims.push(SignatureCheck {
                 by: Identity::Node(from),
-                statement: said.0.statement(domain),
-                signature: said.1,
+                statement: signed.0.statement(domain),
+                signature: signed.1,
             }),
             Self::Decided(decided) => {
                 decided.committed.claims(domain, claims);

@@ -31,7 +31,7 @@ mod hard;
 mod link;
 mod message;
 mod persist;
-mod recall;
+mod recovery;
 mod replicate;
 mod status;
 mod stop;
@@ -50,10 +50,10 @@ pub use event::Event;
 pub use hard::HardState;
 pub use link::{ChainLink, Mark};
 pub use message::{
-    Ack, Append, Committed, Decided, Lead, Message, Prepared, Sealed, Stable, StatusReport, Vote, Wish, vote_statement,
+    Ack, Append, Committed, Decided, TermProof, Message, Prepared, ChainCheckpoint, Stable, StatusReport, Vote, Wish, vote_statement,
 };
 
-pub use status::{LinkStatus, Replica};
+pub use status::{LinkStatus, ReplicaStatus};
 
 use crate::crypto::{Domain, Family, Hash256, Signature, SignatureCheck};
 use crate::log::Log;
@@ -61,34 +61,34 @@ use crate::membership::Membership;
 use crate::protocol::{self, Input};
 use crate::protocols::hybrid::history::Stop;
 use crate::protocols::pbft::Config;
-use crate::quorum::Byzantine;
-use crate::replica::kernel::{Kernel, Pace, Snapshots, Timers, refuse_unsigned};
-use crate::replica::{Bundle, Note};
+use crate::quorum::ByzantineQuorum;
+use crate::replica::kernel::{Kernel, RateLimiter, Snapshots, Timers, reject_unsigned};
+use crate::replica::{Bundle, ReplicaEvent};
 use crate::rules::{AllOn, Rule, Rules};
 use crate::types::{LogIndex, MonoTime, NodeId, Now, Sequence, Term, WriteId};
 use chain::Chain;
-use event::Ignored;
+use event::IgnoreReason;
 use replicate::Tally;
 use terms::Ballots;
 
-pub(super) type Effects = protocol::Effects<Message, HardState, Note<Event>>;
+pub(super) type Effects = protocol::Effects<Message, HardState, ReplicaEvent<Event>>;
 
 /// The maximum number of links in one response.
-const PER_ANSWER: usize = 64;
+const MAX_LINKS_PER_RESPONSE: usize = 64;
 
 /// A replica of the two-round protocol.
 #[derive(Clone, Debug)]
 pub struct Rounds<R: Rules = AllOn> {
     kernel: Kernel<HardState>,
     config: Arc<Config<R>>,
-    quorum: Byzantine,
+    quorum: ByzantineQuorum,
 
     term: Term,
-    /// Whether the replica has the quorum of votes (`Lead`) that started the current term. The first term needs none.
+    /// Whether the replica has the quorum of votes (`TermProof`) that started the current term. The first term needs none.
     active: bool,
     /// Whether the replica has the history from which the current term continues.
     rooted: bool,
-    lead: Option<Arc<Lead>>,
+    lead: Option<Arc<TermProof>>,
     /// The highest term for which this replica has sent a wish.
     wished: Term,
     ballots: Ballots,
@@ -107,7 +107,7 @@ pub struct Rounds<R: Rules = AllOn> {
     /// The last sequence number and the next members, if the epoch has ended.
     ended: Option<(Sequence, Membership)>,
     /// Whether membership changes are deferred because of the threat level.
-    holds_changes: bool,
+    defers_changes: bool,
 
     chain: Chain,
     accepted: Option<Mark>,
@@ -119,7 +119,7 @@ pub struct Rounds<R: Rules = AllOn> {
     unsent: Vec<Arc<ChainLink>>,
     has_news: bool,
     /// The marks of the last prepare and commit certificates that the leader has broadcast.
-    told: (Option<Mark>, Option<Mark>),
+    announced: (Option<Mark>, Option<Mark>),
 
     committed: Sequence,
     commit: Option<Arc<Committed>>,
@@ -129,14 +129,14 @@ pub struct Rounds<R: Rules = AllOn> {
     stable: Option<Arc<Stable>>,
     snapshots: Snapshots,
     /// Each peer's latest vote for a checkpoint that this replica has not reached.
-    early_checkpoints: Vec<(NodeId, Sealed, Signature)>,
+    early_checkpoints: Vec<(NodeId, ChainCheckpoint, Signature)>,
 
     timers: Timers,
     progress: timers::Progress,
     /// Per-peer rate limits for responses to status reports (`answered`) and to link requests (`bodies`).
-    answered: Pace,
-    bodies: Pace,
-    has_begun: bool,
+    response_limiter: RateLimiter,
+    bodies: RateLimiter,
+    has_started: bool,
 }
 
 impl<R: Rules> Rounds<R> {
@@ -151,7 +151,7 @@ impl<R: Rules> Rounds<R> {
         if self.kernel.signer.is_none() {
             return;
         }
-        if !std::mem::replace(&mut self.has_begun, true) {
+        if !std::mem::replace(&mut self.has_started, true) {
             let (term, committed) = (self.term, self.committed);
             out.note(|| Event::Recovered { term, committed }.into());
             self.root(now, out);
@@ -160,12 +160,12 @@ impl<R: Rules> Rounds<R> {
             Input::Receive { from, message } => self.receive(now, from, message, out),
             Input::DeadlineReached => self.on_deadline(now, out),
             Input::Requests(bundles) => self.on_requests(now, bundles, out),
-            Input::Written(ticket) => self.kernel.persist.complete(ticket),
+            Input::Written(write_id) => self.kernel.persist.complete(write_id),
             Input::Applied { through, results } => self.on_applied(through, results, out),
             Input::SnapshotTaken(taken) => self.on_snapshot_taken(now, *taken, out),
             Input::ExpiryAt(at) => self.kernel.expiry = at,
             Input::Forged { from } => out.note(|| Event::Forged { from }.into()),
-            Input::Propose(_) | Input::Read(_) => refuse_unsigned(&input, out),
+            Input::Propose(_) | Input::Read(_) => reject_unsigned(&input, out),
             // Convictions are handled by `Hybrid`.
             Input::Convicted(_)
             | Input::TakeSnapshot
@@ -248,13 +248,13 @@ impl<R: Rules> Rounds<R> {
         low < sequence && sequence.0 - low.0 <= self.window() && sequence < Sequence::MAX
     }
 
-    fn place_of(&self, voter: NodeId) -> Option<usize> {
+    fn index_of(&self, voter: NodeId) -> Option<usize> {
         self.quorum.voters().binary_search(&voter).ok()
     }
 
     /// The write that must be durable before a message is sent. `None` if there is none, or if `rule` is disabled.
-    fn promise_of(&self, rule: Rule) -> Option<WriteId> {
-        if self.on(rule) { self.kernel.persist.promise() } else { None }
+    fn barrier_for(&self, rule: Rule) -> Option<WriteId> {
+        if self.on(rule) { self.kernel.persist.barrier() } else { None }
     }
 
     fn broadcast(&self, message: &Message, after: Option<WriteId>, out: &mut Effects) {
@@ -263,7 +263,7 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    fn ignore(&self, from: NodeId, reason: Ignored, out: &mut Effects) {
+    fn ignore(&self, from: NodeId, reason: IgnoreReason, out: &mut Effects) {
         out.note(|| Event::Ignored { from, reason }.into());
     }
 
@@ -272,15 +272,15 @@ impl<R: Rules> Rounds<R> {
     fn on_requests(&mut self, now: Now, bundles: Vec<Arc<Bundle>>, out: &mut Effects) {
         let is_new = |bundle: &&Arc<Bundle>| self.kernel.pool.get(&bundle.hash()).is_none();
         let new: Vec<Arc<Bundle>> = bundles.iter().filter(is_new).cloned().collect();
-        self.kernel.pool.take_in(now.mono, bundles, out);
+        self.kernel.pool.admit_requests(now.mono, bundles, out);
         let waits = |bundle: &Arc<Bundle>| self.kernel.pool.get(&bundle.hash()).is_some();
         self.relay(new.into_iter().filter(waits).collect(), out);
     }
 
     fn receive(&mut self, now: Now, from: NodeId, message: Message, out: &mut Effects) {
         let serves = matches!(message, Message::Chunk(_)) && self.is_source(from);
-        if (self.place_of(from).is_none() && !serves) || from == self.kernel.id {
-            return self.ignore(from, Ignored::NotAVoter, out);
+        if (self.index_of(from).is_none() && !serves) || from == self.kernel.id {
+            return self.ignore(from, IgnoreReason::NotAVoter, out);
         }
         match message {
             Message::Requests(bundles) => {
@@ -293,7 +293,7 @@ impl<R: Rules> Rounds<R> {
             Message::Wishes(wishes) => self.on_wishes(now, from, &wishes, out),
             Message::Vote(vote) => self.on_vote(now, from, &vote, out),
             Message::Lead(lead) => self.on_lead(now, from, &lead, out),
-            Message::Checkpoint(said) => self.on_checkpoint(now, from, said.0, said.1, out),
+            Message::Checkpoint(signed) => self.on_checkpoint(now, from, signed.0, signed.1, out),
             Message::StatusReport(report) => self.on_status_report(now, from, &report, out),
             Message::Decided(decided) => self.on_decided(now, from, *decided, out),
             Message::Stable(stable) => self.on_stable(now, from, &stable, out),
@@ -316,11 +316,11 @@ impl<R: Rules> Rounds<R> {
                 self.snapshots.apply_ready(&mut self.kernel, low, end, out);
             }
             let written = self.flush(out);
-            if !out.is_immediate() || !self.snapshots.count_as_done(&mut self.kernel, written) {
+            if !out.is_immediate() || !self.snapshots.mark_complete(&mut self.kernel, written) {
                 break;
             }
         }
-        self.tend_timers(now);
+        self.update_timers(now);
     }
 
     fn flush(&mut self, out: &mut Effects) -> Option<WriteId> {
@@ -341,7 +341,7 @@ impl<R: Rules> Rounds<R> {
     }
 }
 
-impl From<Event> for Note<Event> {
+impl From<Event> for ReplicaEvent<Event> {
     fn from(event: Event) -> Self {
         Self::Own(event)
     }

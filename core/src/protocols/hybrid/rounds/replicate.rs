@@ -15,7 +15,7 @@
 
 use std::sync::Arc;
 
-use super::event::{Event, Ignored, Refusal};
+use super::event::{Event, IgnoreReason, LinkRejection};
 use super::link::{ChainLink, Mark};
 use super::message::{Ack, Append, Committed, Message, Prepared};
 use super::{Effects, Rounds};
@@ -76,17 +76,17 @@ impl<R: Rules> Rounds<R> {
         }
         while self.may_propose() && self.has_unproposed() {
             let settings = &self.config.settings;
-            let (requests, bytes, holds) = (settings.max_batch_requests, settings.max_batch_bytes, self.holds_changes);
-            let bundles = self.kernel.pool.take_but(requests, bytes, |bundle| holds && change::asks(bundle));
+            let (requests, bytes, holds) = (settings.max_batch_requests, settings.max_batch_bytes, self.defers_changes);
+            let bundles = self.kernel.pool.take_except(requests, bytes, |bundle| holds && change::has_change(bundle));
             self.propose(now, bundles, out);
         }
         self.tick_if_due(now, out);
-        self.tell_ready(out);
+        self.broadcast_ready(out);
     }
 
     /// Whether any pending request is neither proposed nor deferred.
     fn has_unproposed(&self) -> bool {
-        self.kernel.pool.has_unproposed_but(|bundle| self.holds(bundle))
+        self.kernel.pool.has_unproposed_except(|bundle| self.is_deferred(bundle))
     }
 
     pub(super) fn may_propose(&self) -> bool {
@@ -121,7 +121,7 @@ impl<R: Rules> Rounds<R> {
     /// Appends a link to the history and to the step's write.
     fn push(&mut self, link: Arc<ChainLink>) {
         for bundle in link.batch().bundles() {
-            self.kernel.pool.mark(&bundle.hash());
+            self.kernel.pool.mark_proposed(&bundle.hash());
         }
         if self.chain.push(Arc::clone(&link)) {
             self.kernel.persist.hard().links.push(link);
@@ -129,25 +129,25 @@ impl<R: Rules> Rounds<R> {
     }
 
     /// Broadcasts new links and certificates with the leader's acknowledgement, once per step.
-    fn tell_ready(&mut self, out: &mut Effects) {
+    fn broadcast_ready(&mut self, out: &mut Effects) {
         while std::mem::take(&mut self.has_news) {
             let Some(ack) = self.acknowledge(self.tip()) else { return };
-            let after = self.promise_of(Rule::HybridPersistBeforeAck);
+            let after = self.barrier_for(Rule::HybridPersistBeforeAck);
             match after {
-                Some(ticket) => self.own_acks.push_back((ticket, ack)),
+                Some(write_id) => self.own_acks.push_back((write_id, ack)),
                 None => self.tally(self.kernel.id, ack, out),
             }
             if self.has_news {
                 continue;
             }
-            let is_newer = |mark: Mark, told: Option<Mark>| told.is_none_or(|told| told.rank() < mark.rank());
-            let prepared = self.prepared.clone().filter(|prepared| is_newer(prepared.mark, self.told.0));
-            let committed = self.commit.clone().filter(|commit| is_newer(commit.mark, self.told.1));
+            let is_newer = |mark: Mark, announced: Option<Mark>| announced.is_none_or(|announced| announced.rank() < mark.rank());
+            let prepared = self.prepared.clone().filter(|prepared| is_newer(prepared.mark, self.announced.0));
+            let committed = self.commit.clone().filter(|commit| is_newer(commit.mark, self.announced.1));
             if let Some(prepared) = &prepared {
-                self.told.0 = Some(prepared.mark);
+                self.announced.0 = Some(prepared.mark);
             }
             if let Some(committed) = &committed {
-                self.told.1 = Some(committed.mark);
+                self.announced.1 = Some(committed.mark);
             }
             let append = Append { ack, links: std::mem::take(&mut self.unsent), prepared, committed };
             self.broadcast(&Message::Append(Box::new(append)), after, out);
@@ -157,7 +157,7 @@ impl<R: Rules> Rounds<R> {
     /// Counts the leader's own acknowledgements once their links are durable, as for any replica. Followers wait for
     /// the leader's disk anyway, but a single-node cluster could otherwise lose a commit.
     pub(super) fn count_own_acks(&mut self, out: &mut Effects) {
-        while let Some((_, ack)) = self.own_acks.pop_front_if(|(ticket, _)| self.kernel.persist.is_complete(*ticket)) {
+        while let Some((_, ack)) = self.own_acks.pop_front_if(|(write_id, _)| self.kernel.persist.is_complete(*write_id)) {
             if self.leads() && ack.mark.term == self.term && self.chain.contains(&ack.mark) {
                 self.tally(self.kernel.id, ack, out);
             }
@@ -169,12 +169,12 @@ impl<R: Rules> Rounds<R> {
     pub(super) fn heartbeat(&mut self, to: Option<(NodeId, Sequence)>, out: &mut Effects) {
         let Some(ack) = self.acknowledge(self.tip()) else { return };
         let links = match to {
-            Some((_, after)) => self.chain.following(after).take(super::PER_ANSWER).cloned().collect(),
+            Some((_, after)) => self.chain.following(after).take(super::MAX_LINKS_PER_RESPONSE).cloned().collect(),
             None => Vec::new(),
         };
         let (prepared, committed) = (self.prepared.clone(), self.commit.clone());
         let append = Message::Append(Box::new(Append { ack, links, prepared, committed }));
-        let after = self.promise_of(Rule::HybridPersistBeforeAck);
+        let after = self.barrier_for(Rule::HybridPersistBeforeAck);
         match to {
             Some((to, _)) => out.send(to, append, after),
             None => self.broadcast(&append, after, out),
@@ -211,46 +211,46 @@ impl<R: Rules> Rounds<R> {
         let Append { ack, links, prepared, committed } = append;
         let mark = ack.mark;
         if mark.term < self.term || !mark.is_possible() || self.is_silent() {
-            return self.ignore(from, Ignored::OldTerm, out);
+            return self.ignore(from, IgnoreReason::OldTerm, out);
         }
         if mark.term > self.term || !self.active {
-            self.timers.hurry(now);
-            return self.ignore(from, Ignored::LaterTerm, out);
+            self.timers.poll_soon(now);
+            return self.ignore(from, IgnoreReason::LaterTerm, out);
         }
         if self.leader() != Some(from) {
-            return self.ignore(from, Ignored::NotTheLeader, out);
+            return self.ignore(from, IgnoreReason::NotTheLeader, out);
         }
         if let Some(prepared) = prepared {
-            self.take_prepared(from, prepared, out);
+            self.on_prepared(from, prepared, out);
         }
         if !self.rooted {
-            return self.ignore(from, Ignored::NotRooted, out);
+            return self.ignore(from, IgnoreReason::NotRooted, out);
         }
-        let took = links.iter().all(|link| self.take_link(now, link, out));
+        let took = links.iter().all(|link| self.accept_link(now, link, out));
         if let Some(committed) = committed {
-            self.take_committed(from, committed, out);
+            self.on_committed(from, committed, out);
         }
         if !took || !self.chain.contains(&mark) {
             // An earlier link is missing, or the leader has equivocated.
-            return self.timers.hurry(now);
+            return self.timers.poll_soon(now);
         }
         if let Some(ack) = self.acknowledge(mark) {
-            let after = self.promise_of(Rule::HybridPersistBeforeAck);
+            let after = self.barrier_for(Rule::HybridPersistBeforeAck);
             out.send(from, Message::Ack(Box::new(ack)), after);
         }
     }
 
     /// Accepts a link from the term's leader. Returns false if the link is invalid or does not match this replica's
     /// history.
-    fn take_link(&mut self, now: Now, link: &Arc<ChainLink>, out: &mut Effects) -> bool {
+    fn accept_link(&mut self, now: Now, link: &Arc<ChainLink>, out: &mut Effects) -> bool {
         let (term, sequence) = (self.term, link.sequence());
-        let refused = |reason| Event::LinkRefused { term, sequence, reason }.into();
+        let rejected = |reason| Event::LinkRefused { term, sequence, reason }.into();
         match self.chain.hash_at(sequence) {
             Some(known) if known == link.hash() => return true,
             Some(accepted) if self.on(Rule::HybridOneHashPerIndex) || sequence <= self.committed => {
                 // The leader has equivocated in this term. A node with both of its acknowledgements can prove that.
                 if sequence > self.committed {
-                    out.note(|| refused(Refusal::OtherHash { accepted }));
+                    out.note(|| rejected(LinkRejection::OtherHash { accepted }));
                 }
                 return false;
             }
@@ -265,14 +265,14 @@ impl<R: Rules> Rounds<R> {
             return false;
         }
         let reason = match link.batch().log_time() {
-            _ if link.origin() != self.term || !self.fits(link.batch()) => Some(Refusal::Malformed),
-            _ if !self.is_in_window(sequence) => Some(Refusal::OutsideWindow),
-            Some(stamp) if !self.believes(now.wall, stamp) => Some(Refusal::LogTime),
+            _ if link.origin() != self.term || !self.is_valid_batch(link.batch()) => Some(LinkRejection::Malformed),
+            _ if !self.is_in_window(sequence) => Some(LinkRejection::OutsideWindow),
+            Some(stamp) if !self.accepts_timestamp(now.wall, stamp) => Some(LinkRejection::LogTime),
             Some(_) => None,
-            None => Some(Refusal::Malformed),
+            None => Some(LinkRejection::Malformed),
         };
         if let Some(reason) = reason {
-            out.note(|| refused(reason));
+            out.note(|| rejected(reason));
             return false;
         }
         out.note(|| Event::LinkAccepted { term, sequence, hash: link.hash() }.into());
@@ -281,7 +281,7 @@ impl<R: Rules> Rounds<R> {
     }
 
     /// Whether the batch is well formed and within the size limits.
-    fn fits(&self, batch: &Batch) -> bool {
+    fn is_valid_batch(&self, batch: &Batch) -> bool {
         let settings = &self.config.settings;
         let is_small = batch.len() as u64 <= u64::from(settings.max_batch_requests)
             && batch.bytes() <= u64::from(settings.max_batch_bytes);
@@ -290,17 +290,17 @@ impl<R: Rules> Rounds<R> {
 
     /// Whether `stamp` is an acceptable timestamp for the next link. The first timestamp in the log is checked only
     /// against the clock.
-    fn believes(&self, clock: WallTime, stamp: WallTime) -> bool {
+    fn accepts_timestamp(&self, clock: WallTime, stamp: WallTime) -> bool {
         let timeout = self.timers.request_timeout(true);
-        self.config.settings.tolerance.believes(clock, timeout, self.tip_time(), stamp)
+        self.config.settings.tolerance.accepts(clock, timeout, self.tip_time(), stamp)
     }
 
     pub(super) fn on_ack(&mut self, from: NodeId, ack: Ack, out: &mut Effects) {
         if !self.leads() || ack.mark.term != self.term {
-            return self.ignore(from, Ignored::OldTerm, out);
+            return self.ignore(from, IgnoreReason::OldTerm, out);
         }
         if !self.chain.contains(&ack.mark) {
-            return self.ignore(from, Ignored::OtherHistory, out);
+            return self.ignore(from, IgnoreReason::OtherHistory, out);
         }
         self.tally(from, ack, out);
     }
@@ -308,7 +308,7 @@ impl<R: Rules> Rounds<R> {
     /// Counts an acknowledgement towards a prepare certificate and a commit certificate.
     fn tally(&mut self, by: NodeId, ack: Ack, out: &mut Effects) {
         self.tally.put(by, ack, 2 * self.config.settings.pipeline as usize + 4);
-        let enough = |quorum: &crate::quorum::Byzantine, acks: &[(NodeId, Ack)]| {
+        let enough = |quorum: &crate::quorum::ByzantineQuorum, acks: &[(NodeId, Ack)]| {
             quorum.is_quorum(acks.iter().map(|(voter, _)| *voter))
         };
         let needed = self.quorum.needed() as usize;
@@ -333,9 +333,9 @@ impl<R: Rules> Rounds<R> {
     }
 
     /// Handles a peer's prepare certificate.
-    pub(super) fn take_prepared(&mut self, from: NodeId, prepared: Arc<Prepared>, out: &mut Effects) {
+    pub(super) fn on_prepared(&mut self, from: NodeId, prepared: Arc<Prepared>, out: &mut Effects) {
         if prepared.mark.term > self.term || !prepared.is_enough(&self.quorum) {
-            return self.ignore(from, Ignored::Malformed, out);
+            return self.ignore(from, IgnoreReason::Malformed, out);
         }
         self.adopt_prepared(prepared, out);
     }
@@ -360,12 +360,12 @@ impl<R: Rules> Rounds<R> {
     }
 
     /// Handles a peer's commit certificate.
-    pub(super) fn take_committed(&mut self, from: NodeId, committed: Arc<Committed>, out: &mut Effects) {
+    pub(super) fn on_committed(&mut self, from: NodeId, committed: Arc<Committed>, out: &mut Effects) {
         if committed.mark.sequence <= self.committed {
             return;
         }
         if !committed.is_enough(&self.quorum, self.on(Rule::HybridCommitOwnTerm)) {
-            return self.ignore(from, Ignored::Malformed, out);
+            return self.ignore(from, IgnoreReason::Malformed, out);
         }
         if self.chain.contains(&committed.mark) {
             self.commit(&committed, out);

@@ -9,13 +9,13 @@ use serde::{Deserialize, Serialize};
 use super::Rounds;
 use super::link::{ChainLink, Mark};
 use crate::crypto::Hash256;
-use crate::few;
+use crate::small_sort;
 use crate::protocol::{Role, Timer};
 use crate::rules::Rules;
 use crate::types::{LogIndex, NodeId, Sequence, Term};
 
 /// The status shows at most this many of the newest sequence numbers.
-const SHOWN: usize = 16;
+const MAX_SHOWN_LINKS: usize = 16;
 
 /// The status of one link in a replica's history.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -39,7 +39,7 @@ pub struct LinkStatus {
 
 /// The status of a replica in the two-round protocol.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Replica {
+pub struct ReplicaStatus {
     /// The current term within the instance.
     pub term: Term,
     /// Whether the replica has the quorum of votes that started the term.
@@ -99,8 +99,8 @@ impl<R: Rules> Rounds<R> {
 
     /// The replica's observable status.
     #[must_use]
-    pub fn replica(&self) -> Replica {
-        Replica {
+    pub fn replica(&self) -> ReplicaStatus {
+        ReplicaStatus {
             term: self.term,
             active: self.active,
             wishes: Some(self.wished).filter(|wished| *wished > self.term),
@@ -115,7 +115,7 @@ impl<R: Rules> Rounds<R> {
     }
 
     fn link_statuses(&self) -> Vec<LinkStatus> {
-        let first = self.low().0.max(self.chain.last().0.saturating_sub(SHOWN as u64));
+        let first = self.low().0.max(self.chain.last().0.saturating_sub(MAX_SHOWN_LINKS as u64));
         let (mut acknowledged, mut named) = (Vec::new(), Vec::new());
         let certificates =
             [self.prepared.as_ref().map(|prepared| &prepared.acks), self.commit.as_ref().map(|commit| &commit.acks)];
@@ -129,8 +129,8 @@ impl<R: Rules> Rounds<R> {
         );
         acknowledged.retain(|(_, mark)| self.chain.contains(mark));
         named.retain(|(_, mark)| self.chain.contains(mark));
-        let covers = |said: &[(NodeId, Mark)], sequence: Sequence| {
-            few::distinct(said.iter().filter(|(_, mark)| mark.sequence >= sequence).map(|(by, _)| *by))
+        let covers = |acks: &[(NodeId, Mark)], sequence: Sequence| {
+            small_sort::distinct(acks.iter().filter(|(_, mark)| mark.sequence >= sequence).map(|(by, _)| *by))
         };
         let prepared = self.prepared.as_ref().map(|prepared| prepared.mark).filter(|mark| self.chain.contains(mark));
         let status = |link: &Arc<ChainLink>| {

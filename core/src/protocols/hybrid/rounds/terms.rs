@@ -12,9 +12,9 @@
 
 use std::sync::Arc;
 
-use super::event::{Event, Ignored, WishReason};
+use super::event::{Event, IgnoreReason, WishReason};
 use super::link::{ChainLink, Mark};
-use super::message::{Lead, Message, Vote, Wish};
+use super::message::{TermProof, Message, Vote, Wish};
 use super::{Effects, Rounds};
 use crate::crypto::{Hash256, Signature};
 use crate::rules::{Rule, Rules};
@@ -28,18 +28,18 @@ pub(super) struct Ballots {
 }
 
 impl Ballots {
-    fn wish(&mut self, place: usize, voters: usize, wish: Wish) {
+    fn wish(&mut self, index: usize, voters: usize, wish: Wish) {
         self.wishes.resize(voters, None);
-        if let Some(known) = self.wishes.get_mut(place)
+        if let Some(known) = self.wishes.get_mut(index)
             && known.is_none_or(|known| known.term < wish.term)
         {
             *known = Some(wish);
         }
     }
 
-    fn vote(&mut self, place: usize, voters: usize, vote: Arc<Vote>) {
+    fn vote(&mut self, index: usize, voters: usize, vote: Arc<Vote>) {
         self.votes.resize(voters, None);
-        if let Some(known) = self.votes.get_mut(place)
+        if let Some(known) = self.votes.get_mut(index)
             && known.as_ref().is_none_or(|known| known.term < vote.term)
         {
             *known = Some(vote);
@@ -49,7 +49,7 @@ impl Ballots {
     /// The highest term such that `needed` voters wish for it or a later one.
     fn wished_by(&self, needed: u32) -> Option<Term> {
         let mut terms: Vec<Term> = self.wishes.iter().flatten().map(|wish| wish.term).collect();
-        crate::few::sort(&mut terms, |a, b| a > b);
+        crate::small_sort::sort(&mut terms, |a, b| a > b);
         terms.get((needed as usize).checked_sub(1)?).copied()
     }
 
@@ -68,8 +68,8 @@ impl<R: Rules> Rounds<R> {
     /// The leader of `term`. The rotation skips convicted voters, unless all are convicted.
     pub(super) fn leader_of(&self, term: Term) -> Option<NodeId> {
         let voters = self.quorum.voters();
-        let turn = self.quorum.in_turn(term)?;
-        let first = self.place_of(turn)?;
+        let turn = self.quorum.primary_of(term)?;
+        let first = self.index_of(turn)?;
         let excluded = |voter: &NodeId| self.on(Rule::HybridConvictedNeverLeads) && self.convicted.contains(voter);
         let mut around = voters.iter().cycle().skip(first).take(voters.len());
         around.find(|voter| !excluded(voter)).copied().or(Some(turn))
@@ -91,22 +91,22 @@ impl<R: Rules> Rounds<R> {
             self.wished = term;
             out.note(|| Event::Wished { term, reason }.into());
         }
-        self.say_wishes(out);
+        self.broadcast_wishes(out);
         self.adopt_wished(now, out);
     }
 
     /// Broadcasts this replica's wish and those that it has received.
-    pub(super) fn say_wishes(&mut self, out: &mut Effects) {
-        let (Some(signer), Some(place)) = (self.kernel.signer.clone(), self.place_of(self.kernel.id)) else { return };
+    pub(super) fn broadcast_wishes(&mut self, out: &mut Effects) {
+        let (Some(signer), Some(index)) = (self.kernel.signer.clone(), self.index_of(self.kernel.id)) else { return };
         let voters = self.quorum.voters();
         if self.wished > Term(0) {
             let signature = signer.sign(&Wish::statement(&self.kernel.domain, self.wished));
-            self.ballots.wish(place, voters.len(), Wish { term: self.wished, signature });
+            self.ballots.wish(index, voters.len(), Wish { term: self.wished, signature });
         }
-        let heard = self.ballots.wishes.iter().enumerate().filter_map(|(place, wish)| Some((place, (*wish)?)));
+        let heard = self.ballots.wishes.iter().enumerate().filter_map(|(index, wish)| Some((index, (*wish)?)));
         let list: Vec<(NodeId, Wish)> = heard
             .filter(|(_, wish)| wish.term >= self.term)
-            .filter_map(|(place, wish)| Some((*voters.get(place)?, wish)))
+            .filter_map(|(index, wish)| Some((*voters.get(index)?, wish)))
             .collect();
         if !list.is_empty() {
             self.broadcast(&Message::Wishes(list), None, out);
@@ -116,13 +116,13 @@ impl<R: Rules> Rounds<R> {
     pub(super) fn on_wishes(&mut self, now: Now, from: NodeId, wishes: &[(NodeId, Wish)], out: &mut Effects) {
         let voters = self.quorum.voters().len();
         if wishes.len() > voters || self.is_silent() {
-            return self.ignore(from, Ignored::Malformed, out);
+            return self.ignore(from, IgnoreReason::Malformed, out);
         }
         for (by, wish) in wishes {
-            if let Some(place) = self.place_of(*by)
+            if let Some(index) = self.index_of(*by)
                 && wish.term <= Term::MAX
             {
-                self.ballots.wish(place, voters, *wish);
+                self.ballots.wish(index, voters, *wish);
             }
         }
         self.adopt_wished(now, out);
@@ -134,7 +134,7 @@ impl<R: Rules> Rounds<R> {
         let Some(term) = self.ballots.wished_by(needed).filter(|term| *term > self.term) else { return };
         self.adopt(term, out);
         self.wished = self.wished.max(term);
-        self.say_wishes(out);
+        self.broadcast_wishes(out);
         self.cast_vote(now, out);
     }
 
@@ -144,9 +144,9 @@ impl<R: Rules> Rounds<R> {
         (self.active, self.rooted, self.has_news) = (false, false, false);
         self.tally.clear();
         self.unsent.clear();
-        self.told = (None, None);
+        self.announced = (None, None);
         self.fetching = None;
-        self.kernel.pool.undo_all();
+        self.kernel.pool.unmark_all();
         self.timers.left_view();
         self.kernel.persist.number();
         out.note(|| Event::TermAdopted { from, to: term }.into());
@@ -167,16 +167,16 @@ impl<R: Rules> Rounds<R> {
         if leader == self.kernel.id {
             self.count_vote(now, vote, out);
         } else {
-            out.send(leader, Message::Vote(vote), self.promise_of(Rule::HybridPersistBeforeVote));
+            out.send(leader, Message::Vote(vote), self.barrier_for(Rule::HybridPersistBeforeVote));
         }
     }
 
     pub(super) fn on_vote(&mut self, now: Now, from: NodeId, vote: &Arc<Vote>, out: &mut Effects) {
         if vote.by != from || !vote.is_well_formed(&self.quorum) {
-            return self.ignore(from, Ignored::Malformed, out);
+            return self.ignore(from, IgnoreReason::Malformed, out);
         }
         if vote.term < self.term || (vote.term == self.term && self.active) || self.is_silent() {
-            return self.ignore(from, Ignored::OldTerm, out);
+            return self.ignore(from, IgnoreReason::OldTerm, out);
         }
         self.count_vote(now, Arc::clone(vote), out);
     }
@@ -184,8 +184,8 @@ impl<R: Rules> Rounds<R> {
     /// Counts a vote. Starts the vote's term if this replica is its leader and has a quorum of votes.
     fn count_vote(&mut self, now: Now, vote: Arc<Vote>, out: &mut Effects) {
         let (term, from, voters) = (vote.term, vote.by, self.quorum.voters().len());
-        let Some(place) = self.place_of(from) else { return };
-        self.ballots.vote(place, voters, vote);
+        let Some(index) = self.index_of(from) else { return };
+        self.ballots.vote(index, voters, vote);
         let of = |vote: &&Arc<Vote>| vote.term == term;
         let count = self.quorum.distinct(self.ballots.votes.iter().flatten().filter(of).map(|vote| vote.by));
         let needed = self.quorum.needed();
@@ -195,23 +195,23 @@ impl<R: Rules> Rounds<R> {
         }
         let mut votes: Vec<_> = self.ballots.votes.iter().flatten().filter(of).cloned().collect();
         votes.truncate(needed as usize);
-        let lead = Arc::new(Lead { term, votes });
+        let lead = Arc::new(TermProof { term, votes });
         self.enter(now, &lead, out);
-        self.broadcast(&Message::Lead(lead), self.kernel.persist.promise(), out);
+        self.broadcast(&Message::Lead(lead), self.kernel.persist.barrier(), out);
     }
 
     /// Handles the proof that a quorum has voted for a term. Any peer may forward it.
-    pub(super) fn on_lead(&mut self, now: Now, from: NodeId, lead: &Arc<Lead>, out: &mut Effects) {
+    pub(super) fn on_lead(&mut self, now: Now, from: NodeId, lead: &Arc<TermProof>, out: &mut Effects) {
         if lead.term < self.term || (lead.term == self.term && self.active) || self.is_silent() {
-            return self.ignore(from, Ignored::OldTerm, out);
+            return self.ignore(from, IgnoreReason::OldTerm, out);
         }
         if !lead.is_enough(&self.quorum) {
-            return self.ignore(from, Ignored::Malformed, out);
+            return self.ignore(from, IgnoreReason::Malformed, out);
         }
         self.enter(now, lead, out);
     }
 
-    fn enter(&mut self, now: Now, lead: &Arc<Lead>, out: &mut Effects) {
+    fn enter(&mut self, now: Now, lead: &Arc<TermProof>, out: &mut Effects) {
         if lead.term > self.term {
             self.adopt(lead.term, out);
         }
@@ -245,7 +245,7 @@ impl<R: Rules> Rounds<R> {
         }
         match self.chain.path(start.hash, self.committed).filter(|path| self.continues(path)) {
             Some(path) => {
-                self.go_on_with(&path);
+                self.replace_uncommitted(&path);
                 self.rooted(now);
             }
             None => {
@@ -259,7 +259,7 @@ impl<R: Rules> Rounds<R> {
         (self.rooted, self.fetching) = (true, None);
         self.has_news = self.leads();
         self.kernel.persist.number();
-        self.timers.hurry(now);
+        self.timers.poll_soon(now);
     }
 
     /// Whether these links continue the committed history.
@@ -268,7 +268,7 @@ impl<R: Rules> Rounds<R> {
     }
 
     /// Replaces the uncommitted history with these links.
-    pub(super) fn go_on_with(&mut self, path: &[Arc<ChainLink>]) {
+    pub(super) fn replace_uncommitted(&mut self, path: &[Arc<ChainLink>]) {
         let known = |link: &&Arc<ChainLink>| self.chain.hash_at(link.sequence()) == Some(link.hash());
         let same = path.iter().take_while(known).count();
         let Some(first) = path.get(same) else { return };
@@ -307,9 +307,9 @@ impl<R: Rules> Rounds<R> {
         let rest: Vec<Arc<ChainLink>> = links.iter().filter(|link| link.sequence() > self.committed).cloned().collect();
         let follows = rest.first().is_some_and(|first| first.sequence() == self.committed.next());
         if !self.fetching.is_some_and(leads_there) || !linked || !follows || !self.continues(&rest) {
-            return self.ignore(from, Ignored::NotNeeded, out);
+            return self.ignore(from, IgnoreReason::NotNeeded, out);
         }
-        self.go_on_with(&rest);
+        self.replace_uncommitted(&rest);
         self.root(now, out);
     }
 }

@@ -26,24 +26,24 @@ impl<R: Rules> Rounds<R> {
             self.wish(now, reason, out);
         }
         if self.timers.poll_at <= now.mono {
-            self.ask_around(now, out);
-            self.timers.polled(now, self.waits());
+            self.poll_peers(now, out);
+            self.timers.polled(now, self.is_waiting());
         }
     }
 
     /// Updates the timers at the end of a step.
-    pub(super) fn tend_timers(&mut self, now: Now) {
-        self.tend_request_timer(now);
+    pub(super) fn update_timers(&mut self, now: Now) {
+        self.update_request_timer(now);
         let received = self.snapshots.received();
         let progress = (self.term, self.active, self.rooted, self.committed, self.chain.last(), received);
-        if let Some(at) = self.timers.reset_polling(now, progress != self.progress, self.waits()) {
+        if let Some(at) = self.timers.reset_polling(now, progress != self.progress, self.is_waiting()) {
             self.timers.poll_at = self.timers.poll_at.min(at);
         }
         self.progress = progress;
-        self.timers.plan_tick(now, self.tick_due_at().filter(|_| self.leads()));
+        self.timers.schedule_tick(now, self.tick_due_at().filter(|_| self.leads()));
     }
 
-    fn tend_request_timer(&mut self, now: Now) {
+    fn update_request_timer(&mut self, now: Now) {
         let is_done = |awaited: &mut Hash256| self.kernel.pool.get(awaited).is_none();
         if self.timers.awaited.take_if(is_done).is_some() {
             (self.timers.attempts, self.timers.request) = (0, None);
@@ -51,8 +51,8 @@ impl<R: Rules> Rounds<R> {
             // If any execution reset the timer, a leader could starve one client forever.
             self.timers.request = None;
         }
-        let oldest = self.kernel.pool.waiting().find(|bundle| !self.holds(bundle)).map(|bundle| bundle.hash());
-        if self.is_over() || self.awaited().is_some_and(|bundle| self.holds(bundle)) {
+        let oldest = self.kernel.pool.waiting().find(|bundle| !self.is_deferred(bundle)).map(|bundle| bundle.hash());
+        if self.is_over() || self.awaited().is_some_and(|bundle| self.is_deferred(bundle)) {
             (self.timers.request, self.timers.awaited) = (None, None);
         }
         if self.is_over() || (oldest.is_none() && !self.kernel.pool.is_empty()) {
@@ -81,18 +81,18 @@ impl<R: Rules> Rounds<R> {
     /// Returns the number of consecutive terms that have failed to execute the oldest pending request. Zero if that
     /// request is a membership change, which a leader may legitimately defer under threat.
     #[must_use]
-    pub fn fruitless_terms(&self) -> u32 {
+    pub fn stalled_terms(&self) -> u32 {
         let attempts = self.timers.attempts;
-        let is_of_change = attempts > 0 && self.awaited().is_some_and(|bundle| change::asks(bundle));
+        let is_of_change = attempts > 0 && self.awaited().is_some_and(|bundle| change::has_change(bundle));
         if is_of_change { 0 } else { attempts }
     }
 
     /// On an idle leader, proposes a tick if an expiry is due, or if the clock is at least `tolerance.jump` ahead of
     /// log time.
     pub(super) fn tick_if_due(&mut self, now: Now, out: &mut Effects) {
-        let has_none = self.kernel.pool.waiting().all(|bundle| self.holds(bundle));
-        let calm = self.chain.last() == self.committed && has_none && self.may_propose();
-        if calm && self.tick_due_at().is_some_and(|due| due <= now.wall) {
+        let has_none = self.kernel.pool.waiting().all(|bundle| self.is_deferred(bundle));
+        let idle = self.chain.last() == self.committed && has_none && self.may_propose();
+        if idle && self.tick_due_at().is_some_and(|due| due <= now.wall) {
             self.propose(now, Vec::new(), out);
         }
     }

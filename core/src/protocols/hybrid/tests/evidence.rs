@@ -11,7 +11,7 @@ use crate::protocols::hybrid::Phase;
 use crate::protocols::hybrid::accuse::{attestations_in_rounds, attestations_in_stop};
 use crate::protocols::hybrid::rounds::Mark;
 use crate::replica::evidence::tests::{Gathered, Tally};
-use crate::replica::evidence::{Attestation, Evidence, Offence, Signed};
+use crate::replica::evidence::{Attestation, Evidence, Offence, SignedAttestation};
 use crate::replica::testing::cluster::{n, settings};
 use crate::replica::testing::{costly_seeds, sign};
 use crate::sweep;
@@ -31,7 +31,7 @@ fn two_histories(culprit: NodeId, signer: NodeId, instance: u64) -> Arc<Evidence
             named: None,
         };
         let signature = sign(signer, &attestation.statement(&domain));
-        Signed { attestation, signature }
+        SignedAttestation { attestation, signature }
     };
     Arc::new(Evidence::of(culprit, &domain, said(1), Some(said(2))).expect("a contradiction"))
 }
@@ -55,10 +55,10 @@ fn only_byzantine_replicas_are_convicted() {
     let mut tally = Tally::default();
     for seed in costly_seeds(0..100) {
         let nodes = if seed % 5 == 4 { 7 } else { 4 };
-        let liars = if seed % 3 == 2 { vec![] } else { vec![n(1 + (seed % 4) as u32)] };
-        let mut cluster = Cluster::new(nodes, seed).with_liars(liars.clone());
+        let byzantine_nodes = if seed % 3 == 2 { vec![] } else { vec![n(1 + (seed % 4) as u32)] };
+        let mut cluster = Cluster::new(nodes, seed).with_byzantine(byzantine_nodes.clone());
         run_with_switch(&mut cluster);
-        gather(&cluster).judge(&domain(0), &liars, seed, &mut tally);
+        gather(&cluster).judge(&domain(0), &byzantine_nodes, seed, &mut tally);
     }
     if sweep::is_whole() {
         assert_eq!(tally.offences, [Offence::TwoHistories, Offence::HidHistory, Offence::TwoStops].into());
@@ -73,7 +73,7 @@ fn convicted(cluster: &Cluster, node: u32) -> Vec<NodeId> {
 fn in_calm(seed: u64) -> Cluster {
     let mut cluster = calm(4, seed);
     for number in 1..=5 {
-        cluster.ask(1, &[number]);
+        cluster.submit_one(1, &[number]);
     }
     cluster.run(100);
     cluster
@@ -90,7 +90,7 @@ fn evidence_triggers_switch_conviction_and_return() {
     assert!(cluster.run_until(20_000, all), "{:?}", (1..=4).map(|node| convicted(&cluster, node)).collect::<Vec<_>>());
     assert!((1..=4).all(|node| cluster.replica(node).phase() == Phase::Bft));
     cluster.wait_for(60_000, |cluster| all_in(cluster, 3));
-    cluster.ask(1, &[100]);
+    cluster.submit_one(1, &[100]);
     cluster.wait_for(20_000, Cluster::all_done);
     assert!((1..=4).all(|node| cluster.replica(node).status().leader != Some(n(1))), "it never leads");
     // More evidence against the same replica changes nothing, whatever its era.

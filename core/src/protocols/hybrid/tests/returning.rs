@@ -8,7 +8,7 @@ use crate::protocol::Input;
 use crate::protocols::hybrid::Hybrid;
 use crate::replica::testing::cluster::n;
 use crate::replica::testing::sample;
-use crate::replica::testing::subjects::{FORGETFUL, TestProtocol as _, hybrid_config, settings};
+use crate::replica::testing::adapters::{FORGETFUL, TestProtocol as _, hybrid_config, settings};
 use crate::rules::Switches;
 use crate::sweep;
 
@@ -48,10 +48,10 @@ fn back(cluster: &mut Cluster, era: u64) {
 /// Asserts that every request has a response, all states are equal, no entry confirmed to a client is lost, and terms
 /// never decrease.
 fn assert_whole(cluster: &mut Cluster) {
-    let before = cluster.believed();
+    let before = cluster.accepted_replies();
     cluster.wait_for(10_000, Cluster::all_done);
     cluster.settle(2_000);
-    cluster.assert_kept(&before);
+    cluster.assert_acks_retained(&before);
     cluster.assert_terms_rise();
 }
 
@@ -59,18 +59,18 @@ fn assert_whole(cluster: &mut Cluster) {
 #[test]
 fn rounds_resume_from_pbft_state_after_dwell_time() {
     let mut cluster = calm(4, 1);
-    (1..=10).for_each(|number| cluster.ask(1, &[number]));
+    (1..=10).for_each(|number| cluster.submit_one(1, &[number]));
     cluster.run(100);
     switch(&mut cluster, 0);
-    (11..=20).for_each(|number| cluster.ask(1, &[number]));
+    (11..=20).for_each(|number| cluster.submit_one(1, &[number]));
     cluster.run(600);
     assert_eq!(instances(&cluster), [2; 4], "the level was high within the dwell time");
     back(&mut cluster, 1);
-    let before = cluster.believed();
-    (21..=30).for_each(|number| cluster.ask(1, &[number]));
+    let before = cluster.accepted_replies();
+    (21..=30).for_each(|number| cluster.submit_one(1, &[number]));
     assert_whole(&mut cluster);
-    cluster.assert_kept(&before);
-    assert_eq!((instances(&cluster), cluster.believed().len()), (vec![3; 4], 30), "old signs end nothing again");
+    cluster.assert_acks_retained(&before);
+    assert_eq!((instances(&cluster), cluster.accepted_replies().len()), (vec![3; 4], 30), "old signs end nothing again");
     let term = cluster.applied.values().last().expect("entries").term;
     assert_eq!(term.0 >> 32, 3, "the entries' terms name the instance");
 }
@@ -82,7 +82,7 @@ fn requests_complete_across_switches_and_returns() {
     let eras = sweep::seeds(0..3);
     for seed in sweep::seeds(0..20) {
         let mut cluster = calm(4, seed);
-        cluster.ask(1, &[1]);
+        cluster.submit_one(1, &[1]);
         cluster.run(30);
         let mut number = 1;
         for era in eras.clone() {
@@ -91,7 +91,7 @@ fn requests_complete_across_switches_and_returns() {
                 number += 1;
                 assert!(number < 4_000, "seed {seed}: {:?}", instances(&cluster));
                 let to = n(1 + (number % 4) as u32);
-                cluster.ask_at(&[to], 1 + number % 3, &[number, number + 10_000]);
+                cluster.submit_at(&[to], 1 + number % 3, &[number, number + 10_000]);
                 cluster.run(7);
             }
         }
@@ -103,7 +103,7 @@ fn requests_complete_across_switches_and_returns() {
 #[test]
 fn return_waits_for_low_threat_and_tolerates_crash() {
     let mut cluster = calm(4, 1);
-    cluster.ask(1, &[1]);
+    cluster.submit_one(1, &[1]);
     cluster.run(50);
     switch(&mut cluster, 0);
     for _ in 0..20 {
@@ -113,7 +113,7 @@ fn return_waits_for_low_threat_and_tolerates_crash() {
     assert_eq!(instances(&cluster), [2; 4]);
     cluster.crash(1);
     back(&mut cluster, 1);
-    cluster.ask_at(&[2, 3, 4].map(n), 1, &[2]);
+    cluster.submit_at(&[2, 3, 4].map(n), 1, &[2]);
     cluster.wait_for(3_000, Cluster::all_done);
     cluster.restart(1);
     back(&mut cluster, 1);
@@ -126,7 +126,7 @@ fn replica_missing_two_switches_catches_up() {
     let cases = [(0, 6, false), (0, 8, false), (0, 8, true), (1, 9, true), (2, 9, false)];
     for (asleep_from, awake_in, goes_on) in sample(cases.into_iter()) {
         let mut cluster = calm(4, 1 + awake_in);
-        cluster.ask(1, &[1]);
+        cluster.submit_one(1, &[1]);
         cluster.run(50);
         let mut number = 1;
         for instance in 0..awake_in {
@@ -135,7 +135,7 @@ fn replica_missing_two_switches_catches_up() {
             }
             for _ in 0..12 {
                 number += 1;
-                cluster.ask_at(&[1, 2].map(n), 1, &[number]);
+                cluster.submit_at(&[1, 2].map(n), 1, &[number]);
                 cluster.run(15);
             }
             match instance % 3 {
@@ -146,7 +146,7 @@ fn replica_missing_two_switches_catches_up() {
         }
         for _ in 0..if goes_on { 30 } else { 0 } {
             number += 1;
-            cluster.ask_at(&[1, 2].map(n), 1, &[number]);
+            cluster.submit_at(&[1, 2].map(n), 1, &[number]);
             cluster.run(15);
         }
         if awake_in % 3 == 2 {
@@ -163,45 +163,45 @@ fn replica_missing_two_switches_catches_up() {
 /// Crashes one replica, at a different step of the return from PBFT in each run.
 #[test]
 fn return_survives_one_crash_at_any_step() {
-    for happenings in sample((0..1_200).step_by(8)) {
+    for events in sample((0..1_200).step_by(8)) {
         let mut cluster = calm(4, 5);
-        (1..=6).for_each(|number| cluster.ask(1, &[number]));
+        (1..=6).for_each(|number| cluster.submit_one(1, &[number]));
         cluster.run(8);
         switch(&mut cluster, 0);
-        (7..=12).for_each(|number| cluster.ask(1, &[number]));
+        (7..=12).for_each(|number| cluster.submit_one(1, &[number]));
         let at =
             |cluster: &Cluster| cluster.nodes.values().any(|node| node.protocol().calm.iter().any(Option::is_some));
         cluster.wait_for(4_000, at);
-        (13..=18).for_each(|number| cluster.ask(1, &[number]));
-        cluster.tick(happenings);
-        let before = cluster.believed();
-        cluster.restart(1 + (happenings / 8 % 4) as u32);
+        (13..=18).for_each(|number| cluster.submit_one(1, &[number]));
+        cluster.tick(events);
+        let before = cluster.accepted_replies();
+        cluster.restart(1 + (events / 8 % 4) as u32);
         let done = cluster.run_until(20_000, |cluster| all_in(cluster, 3) && cluster.all_done());
-        assert!(done, "after {happenings}: {:?}", instances(&cluster));
+        assert!(done, "after {events}: {:?}", instances(&cluster));
         assert_whole(&mut cluster);
-        cluster.assert_kept(&before);
+        cluster.assert_acks_retained(&before);
     }
 }
 
 /// All replicas crash at once during the return from PBFT.
 #[test]
 fn return_survives_full_cluster_crash() {
-    for happenings in sample((0..1_200).step_by(24)) {
+    for events in sample((0..1_200).step_by(24)) {
         let mut cluster = calm(4, 6);
-        (1..=6).for_each(|number| cluster.ask(1, &[number]));
+        (1..=6).for_each(|number| cluster.submit_one(1, &[number]));
         cluster.run(8);
         switch(&mut cluster, 0);
         let at =
             |cluster: &Cluster| cluster.nodes.values().any(|node| node.protocol().calm.iter().any(Option::is_some));
         cluster.wait_for(4_000, at);
-        (7..=18).for_each(|number| cluster.ask(1, &[number]));
-        cluster.tick(happenings);
-        let before = cluster.believed();
+        (7..=18).for_each(|number| cluster.submit_one(1, &[number]));
+        cluster.tick(events);
+        let before = cluster.accepted_replies();
         (1..=4).for_each(|node| cluster.restart(node));
         let done = cluster.run_until(20_000, |cluster| all_in(cluster, 3) && cluster.all_done());
-        assert!(done, "after {happenings}: {:?}", instances(&cluster));
+        assert!(done, "after {events}: {:?}", instances(&cluster));
         assert_whole(&mut cluster);
-        cluster.assert_kept(&before);
+        cluster.assert_acks_retained(&before);
     }
 }
 
@@ -209,7 +209,7 @@ fn return_survives_full_cluster_crash() {
 #[test]
 fn old_evidence_does_not_trigger_another_switch() {
     let mut cluster = calm(4, 1);
-    cluster.ask(1, &[1]);
+    cluster.submit_one(1, &[1]);
     cluster.run(50);
     [2, 3].iter().for_each(|node| convict_one(&mut cluster, *node, n(4)));
     cluster.wait_for(2_000, |cluster| all_in(cluster, 2));
@@ -229,7 +229,7 @@ fn memory_and_store_stay_bounded_across_eras() {
     let mut cluster = calm(4, 1);
     let mut sizes = Vec::new();
     for era in 0..6 {
-        cluster.ask(1, &[era + 1]);
+        cluster.submit_one(1, &[era + 1]);
         cluster.run(50);
         switch(&mut cluster, era);
         back(&mut cluster, era + 1);

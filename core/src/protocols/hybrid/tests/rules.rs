@@ -1,6 +1,6 @@
 //! Tests of each rule for the return from PBFT, with the rule enabled and disabled.
 
-use super::liars::root_of_nothing;
+use super::byzantine::root_of_nothing;
 use super::returning::{alarm, all_in, forgetful, instances, switch};
 use super::switching::convict_one;
 use super::{Cluster, Message};
@@ -21,7 +21,7 @@ fn without(rule: Rule) -> Switches {
 /// A cluster that has some history and has switched to PBFT.
 fn in_pbft(rules: Switches, seed: u64) -> Cluster {
     let mut cluster = forgetful(4, seed, rules);
-    (1..=6).for_each(|number| cluster.ask(1, &[number]));
+    (1..=6).for_each(|number| cluster.submit_one(1, &[number]));
     cluster.run(100);
     switch(&mut cluster, 0);
     cluster
@@ -50,7 +50,7 @@ fn requests_ordered_after_pbft_ends_are_void() {
         let mut cluster = in_pbft(*rules, seed);
         for number in 0..700 {
             let to = n(1 + (number % 4) as u32);
-            cluster.ask_at(&[to], 1 + number % 3, &[100 + number]);
+            cluster.submit_at(&[to], 1 + number % 3, &[100 + number]);
             cluster.run(3);
         }
         cluster.run(1_000);
@@ -66,7 +66,7 @@ fn pbft_takes_no_stable_checkpoint_at_its_end() {
     let ends_at_a_checkpoint = |rules: Switches, seed: u64| {
         let mut cluster = in_pbft(rules, seed);
         (0..seed).for_each(|number| {
-            cluster.ask(1, &[100 + number]);
+            cluster.submit_one(1, &[100 + number]);
             cluster.run(10);
         });
         let (mut ended, mut proven) = (false, false);
@@ -128,11 +128,11 @@ fn second_dwell_time_is_doubled() {
 fn convicted_replica_never_leads() {
     let leader = |rules| {
         let mut cluster = forgetful(4, 1, rules);
-        cluster.ask(1, &[1]);
+        cluster.submit_one(1, &[1]);
         cluster.run(50);
         (1..=4).for_each(|node| convict_one(&mut cluster, node, n(1)));
         cluster.wait_for(6_000, |cluster| all_in(cluster, 3));
-        cluster.ask_at(&[2, 3].map(n), 1, &[2]);
+        cluster.submit_at(&[2, 3].map(n), 1, &[2]);
         cluster.wait_for(2_000, Cluster::all_done);
         (1..=4).for_each(|node| cluster.restart(node));
         cluster.run(100);

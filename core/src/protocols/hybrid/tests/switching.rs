@@ -3,7 +3,7 @@
 use super::{Cluster, Message};
 use crate::protocol::Input;
 use crate::protocols::hybrid::Phase;
-use crate::replica::testing::cluster::{CALM, ROUGH, n};
+use crate::replica::testing::cluster::{FAULT_FREE, FAULTY, n};
 use crate::replica::testing::{costly_seeds, sample};
 use crate::rules::Rule;
 use crate::types::NodeId;
@@ -26,16 +26,16 @@ pub(super) fn convict(cluster: &mut Cluster, node: u32) {
     convict_one(cluster, node, last);
 }
 
-/// Makes `node` convict the replica `liar`.
-pub(super) fn convict_one(cluster: &mut Cluster, node: u32, liar: NodeId) {
-    cluster.act(n(node), |replica, now, out| replica.convict(now, liar, out));
+/// Makes `node` convict the replica `byzantine`.
+pub(super) fn convict_one(cluster: &mut Cluster, node: u32, byzantine: NodeId) {
+    cluster.act(n(node), |replica, now, out| replica.convict(now, byzantine, out));
 }
 
 #[test]
 fn fault_free_cluster_stays_in_rounds() {
     let mut cluster = Cluster::new(4, 1);
     for number in 1..=20 {
-        cluster.ask(1, &[number]);
+        cluster.submit_one(1, &[number]);
         cluster.run(20);
     }
     assert!(cluster.all_done());
@@ -48,10 +48,10 @@ fn fault_free_cluster_stays_in_rounds() {
 fn switch_requires_f_plus_one_alarms() {
     let mut cluster = Cluster::new(4, 1);
     for number in 1..=10 {
-        cluster.ask(1, &[number]);
+        cluster.submit_one(1, &[number]);
     }
     cluster.wait_for(200, Cluster::all_done);
-    let before = cluster.believed();
+    let before = cluster.accepted_replies();
     assert_eq!(before.len(), 10);
     convict(&mut cluster, 2);
     cluster.run(2_000);
@@ -59,12 +59,12 @@ fn switch_requires_f_plus_one_alarms() {
     convict(&mut cluster, 3);
     cluster.wait_for(1_000, all_in_bft);
     for number in 11..=20 {
-        cluster.ask(1, &[number]);
+        cluster.submit_one(1, &[number]);
     }
     cluster.wait_for(1_000, Cluster::all_done);
     cluster.settle(500);
-    cluster.assert_kept(&before);
-    assert_eq!(cluster.believed().len(), 20);
+    cluster.assert_acks_retained(&before);
+    assert_eq!(cluster.accepted_replies().len(), 20);
 }
 
 /// Six forged messages from one authenticated peer make a replica raise an alarm.
@@ -82,7 +82,7 @@ fn six_forged_signatures_raise_alarm() {
 fn two_consecutive_silent_leaders_trigger_switch() {
     let mut cluster = Cluster::new(7, 1);
     [1, 2].iter().for_each(|node| cluster.crash(*node));
-    cluster.ask_at(&[3, 4, 5, 6, 7].map(n), 1, &[1]);
+    cluster.submit_at(&[3, 4, 5, 6, 7].map(n), 1, &[1]);
     cluster.wait_for(6_000, all_done_in_bft);
     [1, 2].iter().for_each(|node| cluster.restart(*node));
     assert!(cluster.run_until(3_000, all_in_bft), "whoever was away joins: {:?}", phases(&cluster));
@@ -94,7 +94,7 @@ fn two_consecutive_silent_leaders_trigger_switch() {
 fn pending_requests_are_ordered_by_pbft() {
     let mut cluster = Cluster::new(4, 1);
     cluster.crash(1);
-    cluster.ask_at(&[2, 3, 4].map(n), 1, &[1]);
+    cluster.submit_at(&[2, 3, 4].map(n), 1, &[1]);
     cluster.run(50);
     [2, 3].iter().for_each(|node| convict(&mut cluster, *node));
     cluster.wait_for(1_500, all_done_in_bft);
@@ -104,17 +104,17 @@ fn pending_requests_are_ordered_by_pbft() {
 #[test]
 fn replica_missing_switch_catches_up() {
     let mut cluster = Cluster::new(4, 1);
-    cluster.ask(1, &[1]);
+    cluster.submit_one(1, &[1]);
     cluster.run(50);
     cluster.crash(4);
     for number in 2..=30 {
-        cluster.ask(1, &[number]);
+        cluster.submit_one(1, &[number]);
         cluster.run(20);
     }
     [2, 3].iter().for_each(|node| convict(&mut cluster, *node));
     cluster.wait_for(2_000, all_in_bft);
     for number in 31..=90 {
-        cluster.ask(1, &[number]);
+        cluster.submit_one(1, &[number]);
         cluster.run(20);
     }
     [1, 2, 3].iter().for_each(|node| cluster.restart(*node));
@@ -127,32 +127,32 @@ fn replica_missing_switch_catches_up() {
 /// Crashes one replica, at a different step of the switch in each run.
 #[test]
 fn switch_survives_one_crash_at_any_step() {
-    for happenings in sample((0..700).step_by(5)) {
+    for events in sample((0..700).step_by(5)) {
         let mut cluster = Cluster::new(4, 5);
         for number in 1..=6 {
-            cluster.ask(1, &[number]);
+            cluster.submit_one(1, &[number]);
         }
         cluster.run(8);
         [2, 3].iter().for_each(|node| convict(&mut cluster, *node));
-        cluster.tick(happenings);
-        let before = cluster.believed();
-        cluster.restart(1 + (happenings / 5 % 4) as u32);
+        cluster.tick(events);
+        let before = cluster.accepted_replies();
+        cluster.restart(1 + (events / 5 % 4) as u32);
         let done = cluster.run_until(20_000, all_done_in_bft);
-        assert!(done, "after {happenings}: {:?}", phases(&cluster));
+        assert!(done, "after {events}: {:?}", phases(&cluster));
         cluster.settle(2_000);
-        cluster.assert_kept(&before);
+        cluster.assert_acks_retained(&before);
     }
 }
 
 /// A random run with a switch at a random moment.
 pub(super) fn run_with_switch(cluster: &mut Cluster) {
-    cluster.network = ROUGH;
+    cluster.network = FAULTY;
     let nodes = cluster.nodes.len() as u32;
     let (switch_at, mut before) = (2 + cluster.rng.below(12), Vec::new());
     for number in 1..=18 {
-        cluster.ask_any(number);
+        cluster.submit_any(number);
         if number == switch_at {
-            before = cluster.believed();
+            before = cluster.accepted_replies();
             (1..=nodes).for_each(|node| convict(cluster, node));
         }
         match cluster.rng.below(8) {
@@ -163,13 +163,13 @@ pub(super) fn run_with_switch(cluster: &mut Cluster) {
         }
         cluster.pause(200);
     }
-    cluster.network = CALM;
+    cluster.network = FAULT_FREE;
     // Alarms are lost on restart, so repeat the conviction on each replica.
     (1..=nodes).for_each(|node| convict(cluster, node));
-    cluster.calm_down();
+    cluster.heal_and_check();
     cluster.wait_for(10_000, all_done_in_bft);
     cluster.settle(1_500);
-    cluster.assert_kept(&before);
+    cluster.assert_acks_retained(&before);
 }
 
 #[test]
@@ -210,20 +210,20 @@ fn stop_is_sent_after_it_is_durable() {
 /// Runs a switch in which a Byzantine primary proposes a value other than a quorum of stop statements to the opening
 /// instance.
 fn a_primary_wants_something_else(mut cluster: Cluster) -> Cluster {
-    cluster.liars.insert(n(1));
+    cluster.byzantine.insert(n(1));
     cluster.tamper = Some(Box::new(|from, _, message| match message {
         Message::Opening(crate::protocols::pbft::Message::PrePrepare(said)) if from == n(1) => {
-            vec![Message::Opening(super::liars::something_else(&said))]
+            vec![Message::Opening(super::byzantine::something_else(&said))]
         }
         message => vec![message],
     }));
-    cluster.ask(1, &[1]);
+    cluster.submit_one(1, &[1]);
     cluster.run(50);
-    let before = cluster.believed();
+    let before = cluster.accepted_replies();
     (2..=4).for_each(|node| convict(&mut cluster, node));
     cluster.run_until(5_000, all_in_bft);
     cluster.assert_agreement();
-    cluster.assert_kept(&before);
+    cluster.assert_acks_retained(&before);
     cluster
 }
 

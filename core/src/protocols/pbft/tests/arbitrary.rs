@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use super::cluster::{Alone, n};
+use super::cluster::{LoneReplica, n};
 use crate::crypto::{Hash256, Signature};
-use crate::protocol::{Applied, Effect, Input, Protocol as _};
+use crate::protocol::{ApplyResult, Effect, Input, Protocol as _};
 use crate::protocols::pbft::{
-    Assigned, Committed, Decided, Message, NewView, PrePrepare, Prepared, Relayed, Stable, Stage, StatusReport, Value,
+    Assigned, Committed, CommitCertificate, Message, NewView, PrePrepare, Prepared, Relayed, Stable, Stage, StatusReport, Value,
     ViewChange, Vote, VoteTarget,
 };
 use crate::replica::testing::{bundle, costly_seeds};
@@ -128,7 +128,7 @@ fn message(rng: &mut Rng, from: NodeId) -> Message {
         10 => {
             let value = value(rng);
             let subject = VoteTarget { hash: value.hash(), ..subject(rng) };
-            let decided = Arc::new(Decided { subject, certificate: certificate(rng) });
+            let decided = Arc::new(CommitCertificate { subject, certificate: certificate(rng) });
             Message::Committed(Box::new(Committed { value, decided }))
         }
         11 => Message::Stable(Box::new(Stable { proof: stable(rng), gone: rng.below(2) == 0 })),
@@ -151,7 +151,7 @@ fn input(rng: &mut Rng) -> Option<Input<Message>> {
     Some(match rng.below(6) {
         0 => Input::Written(WriteId { incarnation: Incarnation(rng.below(3) as u32), sequence: number(rng) }),
         1 => {
-            let result = Applied { index, client, number: number_of, result: bytes::Bytes::new() };
+            let result = ApplyResult { index, client, number: number_of, result: bytes::Bytes::new() };
             Input::Applied { through, results: vec![result] }
         }
         2 => Input::snapshot_taken(through, Digest(1), vec![1; 4].into()),
@@ -168,7 +168,7 @@ fn arbitrary_messages_never_panic_or_exhaust_memory() {
     let mut halted = 0;
     for seed in costly_seeds(0..2_000) {
         let mut rng = Rng::new(seed, 1);
-        let mut alone = Alone::new(2);
+        let mut alone = LoneReplica::new(2);
         for _ in 0..300 {
             let input = match rng.below(8) {
                 0 => input(&mut rng),

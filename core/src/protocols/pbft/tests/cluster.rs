@@ -3,11 +3,11 @@
 use crate::membership::Membership;
 use crate::protocol::{Effect, Effects, EffectsOf, Input, Protocol as _};
 use crate::protocols::pbft::{Event, Message, Pbft};
-use crate::replica::Note;
+use crate::replica::ReplicaEvent;
 use crate::replica::testing::CLUSTER;
 use crate::replica::testing::cluster;
 pub(super) use crate::replica::testing::cluster::{n, settings, switched};
-use crate::replica::testing::subjects::TestProtocol as _;
+use crate::replica::testing::adapters::TestProtocol as _;
 use crate::rules::Switches;
 use crate::storage::DiskImage;
 use crate::types::{MonoTime, Now, WallTime};
@@ -26,12 +26,12 @@ impl Cluster {
 }
 
 /// One replica of four without an executor. Nothing verifies its inputs or executes its effects.
-pub(super) struct Alone {
+pub(super) struct LoneReplica {
     pub(super) replica: Pbft<Switches>,
     pub(super) now: Now,
 }
 
-impl Alone {
+impl LoneReplica {
     pub(super) fn new(node: u32) -> Self {
         let now = Now { mono: MonoTime(1_000_000), wall: WallTime(1_000_000) };
         let disk = DiskImage::formatted(CLUSTER, n(node), Membership::of(settings(4).voters));
@@ -45,8 +45,8 @@ impl Alone {
     }
 
     /// Passes a message to the replica, and returns its events.
-    pub(super) fn hear(&mut self, from: u32, message: Message) -> Vec<Event> {
-        let own = |effect| if let Effect::Note(Note::Own(event)) = effect { Some(event) } else { None };
+    pub(super) fn receive(&mut self, from: u32, message: Message) -> Vec<Event> {
+        let own = |effect| if let Effect::Note(ReplicaEvent::Own(event)) = effect { Some(event) } else { None };
         self.step(Input::Receive { from: n(from), message }).drain().filter_map(own).collect()
     }
 }

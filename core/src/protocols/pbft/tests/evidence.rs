@@ -4,10 +4,10 @@ use proptest::prelude::*;
 
 use super::cluster::{Cluster, n, settings};
 use crate::protocols::pbft::accuse::attestations_in_pbft;
-use crate::quorum::Byzantine;
+use crate::quorum::ByzantineQuorum;
 use crate::replica::evidence::Offence;
 use crate::replica::evidence::tests::{Gathered, Tally};
-use crate::replica::testing::cluster::{Network, ROUGH, liars_of};
+use crate::replica::testing::cluster::{Network, FAULTY, pick_byzantine};
 use crate::replica::testing::costly_seeds;
 use crate::rules::Rule;
 use crate::sweep;
@@ -15,7 +15,7 @@ use crate::types::NodeId;
 
 /// The attestations in all messages of a run.
 fn gather(cluster: &Cluster) -> Gathered {
-    let (domain, quorum) = (settings(4).domain(), Byzantine::of(&cluster.voters(), false));
+    let (domain, quorum) = (settings(4).domain(), ByzantineQuorum::of(&cluster.voters(), false));
     let mut gathered = Gathered::default();
     for (from, _, message) in &cluster.sent {
         attestations_in_pbft(message, *from, &quorum, &mut |by, signed| gathered.take(&domain, by, signed));
@@ -23,11 +23,11 @@ fn gather(cluster: &Cluster) -> Gathered {
     gathered
 }
 
-/// Runs a cluster under random faults and asserts that only nodes in `liars` are convicted.
-fn judge_run(nodes: u32, seed: u64, rounds: u64, liars: &[NodeId], tally: &mut Tally) {
-    let mut cluster = Cluster::new(nodes, seed).with_liars(liars.to_vec());
+/// Runs a cluster under random faults and asserts that only nodes in `byzantine_nodes` are convicted.
+fn judge_run(nodes: u32, seed: u64, rounds: u64, byzantine_nodes: &[NodeId], tally: &mut Tally) {
+    let mut cluster = Cluster::new(nodes, seed).with_byzantine(byzantine_nodes.to_vec());
     cluster.rough_run(rounds);
-    gather(&cluster).judge(&settings(nodes).domain(), liars, seed, tally);
+    gather(&cluster).judge(&settings(nodes).domain(), byzantine_nodes, seed, tally);
 }
 
 /// The runs contain 125 Byzantine replicas in total.
@@ -36,7 +36,7 @@ fn only_byzantine_replicas_are_convicted() {
     let mut tally = Tally::default();
     for seed in costly_seeds(0..100) {
         let nodes = if seed % 4 == 3 { 7 } else { 4 };
-        judge_run(nodes, seed, 25, &liars_of(nodes, seed), &mut tally);
+        judge_run(nodes, seed, 25, &pick_byzantine(nodes, seed), &mut tally);
     }
     if sweep::is_whole() {
         let all = [Offence::TwoValues, Offence::HidPrepared, Offence::UnfoundedNewView, Offence::TwoNewViews];
@@ -49,7 +49,7 @@ fn only_byzantine_replicas_are_convicted() {
 fn known_convictions_are_prefix_of_committed_ones() {
     let mut decided = 0;
     for seed in sweep::seeds(0..20) {
-        let mut cluster = Cluster::new(4, seed).with_f_liars();
+        let mut cluster = Cluster::new(4, seed).with_f_byzantine();
         cluster.rough_run(25);
         cluster.run(3_000);
         for node in cluster.honest() {
@@ -69,9 +69,9 @@ fn replica_losing_unpersisted_votes_is_convicted() {
     {
         let forgets = |seed| {
             let mut cluster = Cluster::without(4, seed, rule);
-            cluster.network = Network { sync: (20_000, 400_000), ..ROUGH };
+            cluster.network = Network { sync: (20_000, 400_000), ..FAULTY };
             for number in 1..=40 {
-                cluster.ask_at(&[1, 2, 3, 4].map(n), 1, &[number]);
+                cluster.submit_at(&[1, 2, 3, 4].map(n), 1, &[number]);
                 cluster.pause(60);
                 if number % 4 == 0 {
                     let node = cluster.any_node();
@@ -89,7 +89,7 @@ proptest! {
     #[test]
     fn honest_statements_never_form_evidence(seed in any::<u64>(), seven in 0..4u32, lying in any::<bool>()) {
         let nodes = if seven == 0 { 7 } else { 4 };
-        let liars = if lying { liars_of(nodes, seed) } else { Vec::new() };
-        judge_run(nodes, seed, 20, &liars, &mut Tally::default());
+        let byzantine_nodes = if lying { pick_byzantine(nodes, seed) } else { Vec::new() };
+        judge_run(nodes, seed, 20, &byzantine_nodes, &mut Tally::default());
     }
 }

@@ -3,7 +3,7 @@
 use super::cluster::{Cluster, n};
 use crate::protocol::Input;
 use crate::protocols::pbft::Message;
-use crate::replica::testing::claims::stops_without;
+use crate::replica::testing::properties::stops_without;
 use crate::rules::Rule;
 use crate::types::{ClientId, Sequence, Term, WallTime};
 
@@ -12,7 +12,7 @@ use crate::types::{ClientId, Sequence, Term, WallTime};
 fn view_timeout_grows_on_slow_network() {
     stops_without(Rule::PbftTimerGrows, |cluster: &mut Cluster| {
         cluster.network.delay = (400_000, 450_000);
-        cluster.ask_at(&[1, 2, 3, 4].map(n), 1, &[1]);
+        cluster.submit_at(&[1, 2, 3, 4].map(n), 1, &[1]);
         cluster.run_until(30_000, Cluster::all_done);
     });
 }
@@ -23,7 +23,7 @@ fn idle_replica_joins_view_change() {
     stops_without(Rule::PbftJoinViewChange, |cluster: &mut Cluster| {
         cluster.retry_ms = None;
         cluster.crash(1);
-        cluster.ask_at(&[2, 3].map(n), 1, &[1]);
+        cluster.submit_at(&[2, 3].map(n), 1, &[1]);
         cluster.run_until(10_000, Cluster::all_done);
     });
 }
@@ -40,9 +40,9 @@ fn primary_censoring_one_client_is_replaced() {
             }
             message => vec![message],
         }));
-        cluster.ask_at(&[2, 3, 4].map(n), 2, &[1]);
+        cluster.submit_at(&[2, 3, 4].map(n), 2, &[1]);
         for number in 1..=40 {
-            cluster.ask(1, &[number]);
+            cluster.submit_one(1, &[number]);
             cluster.run(100);
         }
         assert!((1..=40).all(|number| cluster.is_done(1, number)), "the other client is served");
@@ -62,7 +62,7 @@ fn new_view_fills_gaps_with_null_requests() {
         cluster.act(n(1), |primary, now, out| primary.propose(now, Vec::new(), out));
         cluster.step(n(1), Input::ExpiryAt(None));
         cluster.run(50);
-        cluster.ask(1, &[1]);
+        cluster.submit_one(1, &[1]);
         cluster.run_until(8_000, Cluster::all_done);
     });
 }
@@ -71,7 +71,7 @@ fn new_view_fills_gaps_with_null_requests() {
 #[test]
 fn idle_cluster_commits_tick_on_expiry() {
     let mut cluster = Cluster::new(4, 1);
-    cluster.ask(1, &[1]);
+    cluster.submit_one(1, &[1]);
     cluster.wait_for(1_000, Cluster::all_done);
     cluster.run(20);
     let before = cluster.executed(1);

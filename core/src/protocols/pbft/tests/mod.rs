@@ -3,7 +3,7 @@
 mod arbitrary;
 mod cluster;
 mod evidence;
-mod liars;
+mod byzantine;
 mod liveness;
 mod paper;
 mod restart;

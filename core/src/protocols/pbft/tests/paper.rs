@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::cluster::{Cluster, n};
 use crate::crypto::{Identity, Signature, Signer, Statement};
-use crate::executor::testing::Journal;
+use crate::executor::testing::RecordingMachine;
 use crate::executor::{Executor, Output};
 use crate::protocol::{Input, Outcome, Protocol as _};
 use crate::protocols::pbft::{Event, Pbft, Phase};
@@ -19,7 +19,7 @@ use crate::types::{LogIndex, NodeId};
 fn fault_free_requests_execute_in_same_order() {
     let mut cluster = Cluster::new(4, 1);
     for number in 1..=20 {
-        cluster.ask(1, &[number]);
+        cluster.submit_one(1, &[number]);
         cluster.run(3);
     }
     assert!(cluster.run_until(1_000, Cluster::all_done), "executed: {}", cluster.executed(1));
@@ -32,10 +32,10 @@ fn fault_free_requests_execute_in_same_order() {
 fn silent_primary_is_replaced() {
     let mut cluster = Cluster::new(4, 1);
     cluster.crash(1);
-    cluster.ask(1, &[1]);
+    cluster.submit_one(1, &[1]);
     assert!(cluster.run_until(3_000, Cluster::all_done), "views: {:?}", [2, 3, 4].map(|node| cluster.view(node)));
     assert!(cluster.noted(2, |event| matches!(event, Event::NewViewMade { .. })));
-    cluster.ask_at(&[n(2)], 1, &[2]);
+    cluster.submit_at(&[n(2)], 1, &[2]);
     assert!(cluster.run_until(100, Cluster::all_done), "the new primary orders at once");
     cluster.assert_agreement();
 }
@@ -45,7 +45,7 @@ fn silent_primary_is_replaced() {
 fn batch_takes_2n_times_n_minus_1_messages() {
     for (nodes, expected) in [(1, 0), (2, 4), (4, 24), (7, 84), (10, 180)] {
         let mut cluster = Cluster::new(nodes, 1);
-        cluster.ask(1, &[1, 2, 3]);
+        cluster.submit_one(1, &[1, 2, 3]);
         cluster.run(60);
         assert_eq!(cluster.sent.len(), expected, "{nodes} replicas");
         assert!((1..=nodes).all(|node| cluster.executed(node) == 1));
@@ -85,7 +85,7 @@ fn replica_signs_twice_per_batch_and_once_per_reply() {
         let mut cluster = Cluster::new(nodes, 1);
         cluster.config.signers = Arc::new(CountedKeys(Arc::clone(&count)));
         (1..=nodes).for_each(|node| cluster.restart(node));
-        cluster.ask(1, &(1..=requests).collect::<Vec<_>>());
+        cluster.submit_one(1, &(1..=requests).collect::<Vec<_>>());
         cluster.run(60);
         assert_eq!(count.load(Ordering::Relaxed), u64::from(nodes) * (2 + requests));
     }
@@ -96,7 +96,7 @@ fn replica_signs_twice_per_batch_and_once_per_reply() {
 fn idle_cluster_sends_few_messages() {
     let mut cluster = Cluster::new(4, 1);
     for number in 1..=9 {
-        cluster.ask(1, &[number]);
+        cluster.submit_one(1, &[number]);
         cluster.run(20);
     }
     cluster.run(1_000);
@@ -111,7 +111,7 @@ fn idle_cluster_sends_few_messages() {
 fn checkpoints_bound_log_and_store() {
     let mut cluster = Cluster::new(4, 1);
     for number in 1..=60 {
-        cluster.ask(1, &[number]);
+        cluster.submit_one(1, &[number]);
         cluster.run(8);
     }
     cluster.wait_for(1_000, Cluster::all_done);
@@ -131,7 +131,7 @@ fn lagging_replica_fetches_stable_checkpoint() {
     let mut cluster = Cluster::new(4, 1);
     cluster.crash(4);
     for number in 1..=60 {
-        cluster.ask(1, &[number]);
+        cluster.submit_one(1, &[number]);
         cluster.run(8);
     }
     cluster.wait_for(1_000, Cluster::all_done);
@@ -147,11 +147,11 @@ fn lagging_replica_fetches_stable_checkpoint() {
 fn immediate_executor_needs_no_reports() {
     let cluster = Cluster::new(1, 1);
     let (disk, now) = (cluster.node(1).disk().clone(), cluster.clock(0));
-    let mut node = Executor::<Pbft<_>, _>::recover(&cluster.config, n(1), disk, Journal::default(), 0, now);
+    let mut node = Executor::<Pbft<_>, _>::recover(&cluster.config, n(1), disk, RecordingMachine::default(), 0, now);
     for number in 1..=9 {
         let mut outputs = Vec::new();
         node.step(now, Input::Requests(vec![bundle(1, &[number], 3)]), |output| outputs.push(output)).unwrap();
-        assert!(matches!(&outputs[..], [Output::Answer(.., Outcome::Replied(reply))] if reply.index.0 == number));
+        assert!(matches!(&outputs[..], [Output::Response(.., Outcome::Replied(reply))] if reply.index.0 == number));
         assert_eq!(node.protocol().log().base().index, LogIndex(number / 4 * 4), "a snapshot after four batches");
     }
     let again = Pbft::recover(&cluster.config, n(1), &node.image(), 0, now);

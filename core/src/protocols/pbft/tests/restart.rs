@@ -2,22 +2,22 @@
 
 use super::cluster::Cluster;
 use crate::protocols::pbft::Pbft;
-use crate::replica::testing::claims;
+use crate::replica::testing::properties;
 use crate::sweep;
 
 #[test]
 fn backup_crash_at_any_step_is_safe() {
-    claims::a_crash_at_any_point_loses_nothing::<Pbft<_>>(3, 400);
+    properties::a_crash_at_any_point_loses_nothing::<Pbft<_>>(3, 400);
 }
 
 #[test]
 fn primary_crash_at_any_step_is_safe() {
-    claims::a_crash_at_any_point_loses_nothing::<Pbft<_>>(1, 400);
+    properties::a_crash_at_any_point_loses_nothing::<Pbft<_>>(1, 400);
 }
 
 #[test]
 fn new_primary_crash_at_any_step_is_safe() {
-    claims::a_crash_of_the_next_leader_loses_nothing::<Pbft<_>>(600);
+    properties::a_crash_of_the_next_leader_loses_nothing::<Pbft<_>>(600);
 }
 
 /// All replicas crash at once, four times.
@@ -26,7 +26,7 @@ fn cluster_recovers_from_power_loss() {
     for seed in sweep::seeds(0..20) {
         let mut cluster = Cluster::new(4, seed);
         for number in 1..=12 {
-            cluster.ask(1, &[number]);
+            cluster.submit_one(1, &[number]);
             cluster.pause(30);
             if number % 3 == 0 {
                 (1..=4).for_each(|node| cluster.restart(node));
@@ -39,10 +39,10 @@ fn cluster_recovers_from_power_loss() {
 
 #[test]
 fn a_replica_without_its_store_is_silent() {
-    claims::a_replica_without_its_store_is_silent::<Pbft<_>>();
+    properties::a_replica_without_its_store_is_silent::<Pbft<_>>();
 }
 
 #[test]
 fn restart_behind_checkpoint_replies_with_original_batch() {
-    claims::a_restart_behind_a_stable_checkpoint_keeps_the_batches::<Pbft<_>>();
+    properties::a_restart_behind_a_stable_checkpoint_keeps_the_batches::<Pbft<_>>();
 }

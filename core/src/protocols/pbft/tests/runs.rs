@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::cluster::{Cluster, settings};
 use crate::protocols::pbft::Config;
-use crate::replica::testing::{RealKeys, claims};
+use crate::replica::testing::{RealKeys, properties};
 use crate::rules::Switches;
 
 /// The runs must also cover the listed events, none of which requires a Byzantine node.
@@ -22,16 +22,16 @@ fn four_replicas_are_safe_and_live_under_faults() {
         "Transferred",
         "AskedForMissing",
     ];
-    claims::rough_runs(300, 30, |seed| Cluster::new(4, seed), &kinds);
+    properties::rough_runs(300, 30, |seed| Cluster::new(4, seed), &kinds);
 }
 
 #[test]
 fn seven_replicas_are_safe_and_live_under_faults() {
-    claims::rough_runs(100, 30, |seed| Cluster::new(7, seed), &[]);
+    properties::rough_runs(100, 30, |seed| Cluster::new(7, seed), &[]);
 }
 
 #[test]
 fn real_signatures_are_safe_and_live_under_faults() {
     let config = Config::new(settings(4), Switches::all_on(), Arc::new(RealKeys)).expect("valid settings");
-    claims::rough_runs(2, 10, |seed| Cluster::of(4, seed, config.clone()).with_real_keys(), &[]);
+    properties::rough_runs(2, 10, |seed| Cluster::of(4, seed, config.clone()).with_real_keys(), &[]);
 }

@@ -7,7 +7,7 @@ use super::cluster::{Cluster, Tamper, n, settings, switched};
 use crate::crypto::{Domain, Hash256};
 use crate::protocols::pbft::{Event, Message, NewView, PrePrepare, Value, Vote, VoteTarget};
 use crate::replica::Batch;
-use crate::replica::testing::{claims, sign};
+use crate::replica::testing::{properties, sign};
 use crate::rules::Rule;
 use crate::types::{NodeId, Sequence, Term, TimeDelta, WallTime};
 
@@ -19,7 +19,7 @@ pub(super) fn domain() -> Domain {
 pub(super) fn other(of: &PrePrepare, primary: NodeId) -> PrePrepare {
     let time = of.value.batch().log_time().map(|time| WallTime(time.0 + 1));
     let value = Value::new(of.value.origin(), Batch::new(time, of.value.batch().bundles().to_vec()));
-    let subject = VoteTarget { hash: value.hash(), ..of.subject() };
+    let subject = VoteTarget { hash: value.hash(), ..of.target() };
     PrePrepare { value: Arc::new(value), signature: sign(primary, &subject.pre_prepare(&domain())), ..of.clone() }
 }
 
@@ -32,9 +32,9 @@ fn equivocates(second: &'static [u32]) -> Tamper {
             return vec![message];
         }
         match message {
-            Message::PrePrepare(said) => {
-                let changed = other(&said, n(1));
-                others.insert(said.value.hash(), changed.value.hash());
+            Message::PrePrepare(signed) => {
+                let changed = other(&signed, n(1));
+                others.insert(signed.value.hash(), changed.value.hash());
                 vec![Message::PrePrepare(changed)]
             }
             Message::Commit(vote) => match others.get(&vote.subject.hash) {
@@ -51,12 +51,12 @@ fn commit(by: NodeId, subject: VoteTarget) -> Message {
 }
 
 /// Checks that safety depends on `rule` when a client sends one request and `tamper` alters the messages. The safety
-/// checks exclude `liar`.
-fn breaks_without(rule: Rule, liar: Option<u32>, millis: u64, tamper: impl Fn() -> Tamper) {
-    claims::breaks_without(rule, |cluster: &mut Cluster| {
-        cluster.liars.extend(liar.map(n));
+/// checks exclude `byzantine`.
+fn breaks_without(rule: Rule, byzantine: Option<u32>, millis: u64, tamper: impl Fn() -> Tamper) {
+    properties::breaks_without(rule, |cluster: &mut Cluster| {
+        cluster.byzantine.extend(byzantine.map(n));
         cluster.tamper = Some(tamper());
-        cluster.ask(1, &[1]);
+        cluster.submit_one(1, &[1]);
         cluster.run(millis);
     });
 }
@@ -81,7 +81,7 @@ fn backup_accepts_one_digest_per_sequence_number() {
         let mut first: Option<PrePrepare> = None;
         let mut second: Option<PrePrepare> = None;
         Box::new(move |from, to, message| {
-            let is_first = |hash: Hash256| first.as_ref().is_some_and(|said| said.value.hash() == hash);
+            let is_first = |hash: Hash256| first.as_ref().is_some_and(|signed| signed.value.hash() == hash);
             let passes = |hash: Hash256, to: NodeId| match to.0 {
                 1 => true,
                 2 => is_first(hash),
@@ -89,10 +89,10 @@ fn backup_accepts_one_digest_per_sequence_number() {
                 _ => true,
             };
             match message {
-                Message::PrePrepare(said) if from == n(1) => {
-                    let known = first.get_or_insert_with(|| said.clone()).clone();
+                Message::PrePrepare(signed) if from == n(1) => {
+                    let known = first.get_or_insert_with(|| signed.clone()).clone();
                     let changed = second.get_or_insert_with(|| other(&known, n(1))).clone();
-                    if said.value.hash() != known.value.hash() && to != n(4) {
+                    if signed.value.hash() != known.value.hash() && to != n(4) {
                         return vec![];
                     }
                     match to.0 {
@@ -147,14 +147,14 @@ fn new_view_omitting_prepared_batch_is_rejected() {
         let mut isolates = commits_reach_one_alone(|_| false);
         let mut first: Option<PrePrepare> = None;
         Box::new(move |from, to, message| {
-            if let Message::PrePrepare(said) = &message {
-                first.get_or_insert_with(|| said.clone());
+            if let Message::PrePrepare(signed) = &message {
+                first.get_or_insert_with(|| signed.clone());
             }
             match message {
-                Message::NewView(said) if from == n(2) && said.view == Term(1) => {
-                    let said = NewView { pre_prepares: Vec::new(), ..(*said).clone() };
-                    let signature = sign(n(2), &said.statement(&domain()));
-                    let forged = Message::NewView(Arc::new(NewView { signature, ..said }));
+                Message::NewView(signed) if from == n(2) && signed.view == Term(1) => {
+                    let signed = NewView { pre_prepares: Vec::new(), ..(*signed).clone() };
+                    let signature = sign(n(2), &signed.statement(&domain()));
+                    let forged = Message::NewView(Arc::new(NewView { signature, ..signed }));
                     let Some(first) = &first else { return vec![forged] };
                     let batch = Batch::new(Some(WallTime(2_000_000)), first.value.batch().bundles().to_vec());
                     let value = Arc::new(Value::new(Term(1), batch));
@@ -166,7 +166,7 @@ fn new_view_omitting_prepared_batch_is_rejected() {
                     }
                     vec![forged, Message::PrePrepare(again), commit(n(2), subject)]
                 }
-                Message::PrePrepare(said) if from == n(2) && said.view == Term(1) => vec![],
+                Message::PrePrepare(signed) if from == n(2) && signed.view == Term(1) => vec![],
                 message => isolates(from, to, message),
             }
         })
@@ -184,11 +184,11 @@ fn restarted_primary_never_reuses_sequence_number() {
     for on in [true, false] {
         let mut cluster = Cluster::with(4, 1, switched(Rule::PbftPersistBeforePrepare, on));
         slow_disks(&mut cluster);
-        cluster.ask(1, &[1]);
+        cluster.submit_one(1, &[1]);
         cluster.run(50);
         cluster.crash_and_lose(1);
         cluster.restart(1);
-        cluster.ask(2, &[2]);
+        cluster.submit_one(2, &[2]);
         cluster.run(50);
         assert_eq!(cluster.contradictions.is_empty(), on, "{:?}", cluster.contradictions);
     }
@@ -200,7 +200,7 @@ fn prepared_certificate_survives_restart_after_commit() {
     for on in [true, false] {
         let mut cluster = Cluster::with(4, 1, switched(Rule::PbftPersistBeforeCommit, on));
         cluster.tamper = Some(commits_reach_one_alone(|_| false));
-        cluster.ask(1, &[1]);
+        cluster.submit_one(1, &[1]);
         // All replicas store the pre-prepare. Only replica 1 stores anything after it.
         let accepted = |cluster: &Cluster, node: u32| {
             cluster.noted(node, |event| matches!(event, Event::Prepared { .. })) && cluster.node(1).writing().is_none()
@@ -233,7 +233,7 @@ fn own_commit_counts_only_when_durable() {
         cluster.slow = [n(2)].into();
         // Replica 2 receives commits from only two other replicas.
         cluster.lose(|from, to, message| (from, to) == (n(4), n(2)) && matches!(message, Message::Commit(_)));
-        cluster.ask(1, &[1]);
+        cluster.submit_one(1, &[1]);
         cluster.run(50);
         assert!(cluster.executed(1) > 0, "a quorum has committed");
         assert_eq!(cluster.executed(2) > 0, !on);
@@ -250,7 +250,7 @@ fn view_change_is_sent_after_it_is_durable() {
     for on in [true, false] {
         let mut cluster = Cluster::with(4, 1, switched(Rule::PbftPersistBeforeViewChange, on));
         cluster.crash(1);
-        cluster.ask_at(&[2, 3, 4].map(n), 1, &[1]);
+        cluster.submit_at(&[2, 3, 4].map(n), 1, &[1]);
         slow_disks(&mut cluster);
         let left = |cluster: &Cluster| {
             cluster.noted(2, |event| matches!(event, Event::ViewChangeCounted { from, .. } if from.0 > 2))
@@ -267,10 +267,10 @@ fn view_change_is_sent_after_it_is_durable() {
 fn forged_snapshot_is_discarded() {
     for on in [true, false] {
         let mut cluster = Cluster::with(4, 1, switched(Rule::PbftSnapshotMatchesProof, on));
-        cluster.liars.insert(n(1));
+        cluster.byzantine.insert(n(1));
         cluster.crash(4);
         for number in 1..=30 {
-            cluster.ask(1, &[number]);
+            cluster.submit_one(1, &[number]);
             cluster.run(10);
         }
         cluster.wait_for(1_000, Cluster::all_done);
@@ -294,18 +294,18 @@ fn forged_snapshot_is_discarded() {
 #[test]
 fn primary_with_future_timestamps_is_replaced() {
     let mut cluster = Cluster::new(4, 1);
-    cluster.liars.insert(n(1));
+    cluster.byzantine.insert(n(1));
     cluster.tamper = Some(Box::new(|from, _, message| match message {
-        Message::PrePrepare(said) if from == n(1) => {
-            let late = said.value.batch().log_time().map(|time| time + TimeDelta::from_secs(30));
-            let value = Arc::new(Value::new(said.view, Batch::new(late, said.value.batch().bundles().to_vec())));
-            let subject = VoteTarget { hash: value.hash(), ..said.subject() };
+        Message::PrePrepare(signed) if from == n(1) => {
+            let late = signed.value.batch().log_time().map(|time| time + TimeDelta::from_secs(30));
+            let value = Arc::new(Value::new(signed.view, Batch::new(late, signed.value.batch().bundles().to_vec())));
+            let subject = VoteTarget { hash: value.hash(), ..signed.target() };
             let signature = sign(n(1), &subject.pre_prepare(&domain()));
-            vec![Message::PrePrepare(PrePrepare { value, signature, ..said })]
+            vec![Message::PrePrepare(PrePrepare { value, signature, ..signed })]
         }
         message => vec![message],
     }));
-    cluster.ask(1, &[1]);
+    cluster.submit_one(1, &[1]);
     cluster.wait_for(3_000, Cluster::all_done);
     assert!(cluster.view(2) > 0);
     assert!(cluster.replica(2).log().iter().all(|entry| entry.log_time < WallTime(10_000_000)));

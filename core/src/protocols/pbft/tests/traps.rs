@@ -3,18 +3,18 @@
 
 use std::sync::Arc;
 
-use super::cluster::{Alone, Cluster, n, settings};
+use super::cluster::{LoneReplica, Cluster, n, settings};
 use crate::crypto::{Hash256, Signature};
 use crate::protocols::pbft::{
     Event, Message, PrePrepare, Prepared, Stable, Value, ViewChange, Vote, VoteTarget, follows,
 };
-use crate::quorum::Byzantine;
+use crate::quorum::ByzantineQuorum;
 use crate::replica::testing::sign;
 use crate::replica::{Batch, Certificate, Checkpoint, StableCheckpoint};
 use crate::types::{Digest, LogIndex, NodeId, Sequence, Term, WallTime};
 
-fn quorum() -> Byzantine {
-    Byzantine::of(&[1, 2, 3, 4].map(NodeId), false)
+fn quorum() -> ByzantineQuorum {
+    ByzantineQuorum::of(&[1, 2, 3, 4].map(NodeId), false)
 }
 
 fn certificate(voters: &[u32]) -> Certificate {
@@ -97,7 +97,7 @@ fn backup_recovers_pre_prepares_beyond_window() {
     // Replica 4 receives no checkpoint messages, so its window advances only when it polls its peers.
     cluster.lose(|_, to, message| to == n(4) && matches!(message, Message::Checkpoint(_)));
     for number in 1..=40 {
-        cluster.ask(1, &[number]);
+        cluster.submit_one(1, &[number]);
         cluster.run(8);
     }
     cluster.wait_for(2_000, Cluster::all_done);
@@ -113,7 +113,7 @@ fn unprepared_request_is_reproposed_in_next_view() {
     let mut cluster = Cluster::new(4, 1);
     cluster.retry_ms = None;
     cluster.lose(|_, _, message| matches!(message, Message::Prepare(vote) if vote.subject.view == Term(0)));
-    cluster.ask_at(&[1, 2, 3, 4].map(n), 1, &[1]);
+    cluster.submit_at(&[1, 2, 3, 4].map(n), 1, &[1]);
     cluster.run(60);
     assert!((2..=4).all(|node| cluster.noted(node, |event| matches!(event, Event::PrePrepareAccepted { .. }))));
     assert!(!(1..=4).any(|node| cluster.noted(node, |event| matches!(event, Event::Prepared { .. }))));
@@ -149,24 +149,24 @@ fn accepted(events: &[Event]) -> Vec<u64> {
 /// checkpoint.
 #[test]
 fn pre_prepares_are_buffered_until_next_checkpoint() {
-    let mut replica = Alone::new(2);
+    let mut replica = LoneReplica::new(2);
     for sequence in 1..=16 {
-        assert_eq!(accepted(&replica.hear(1, Message::PrePrepare(ordered_at(0, sequence)))), [sequence]);
+        assert_eq!(accepted(&replica.receive(1, Message::PrePrepare(ordered_at(0, sequence)))), [sequence]);
     }
     for sequence in 17..=30 {
-        assert!(accepted(&replica.hear(1, Message::PrePrepare(ordered_at(0, sequence)))).is_empty());
+        assert!(accepted(&replica.receive(1, Message::PrePrepare(ordered_at(0, sequence)))).is_empty());
     }
     assert_eq!(replica.replica.held().0, 20, "four numbers more than the window, and no others");
     let proof = Stable { proof: stable(4), gone: false };
-    assert_eq!(accepted(&replica.hear(3, Message::Stable(Box::new(proof)))), [17, 18, 19, 20]);
+    assert_eq!(accepted(&replica.receive(3, Message::Stable(Box::new(proof)))), [17, 18, 19, 20]);
 }
 
 /// A pre-prepare that arrives before its new-view message is buffered, and the primary of a later view cannot evict it.
 #[test]
 fn early_pre_prepare_of_next_view_is_kept() {
-    let mut replica = Alone::new(4);
+    let mut replica = LoneReplica::new(4);
     for view in [2, 1, 4, 2] {
-        assert!(accepted(&replica.hear(2, Message::PrePrepare(ordered_at(view, 1)))).is_empty());
+        assert!(accepted(&replica.receive(2, Message::PrePrepare(ordered_at(view, 1)))).is_empty());
     }
     assert_eq!(replica.replica.early(Sequence(1)), Some(Term(1)));
 }
@@ -186,43 +186,43 @@ fn is_committed(events: &[Event]) -> bool {
 /// The pre-prepare is the primary's vote, so a prepare from the primary is not counted again.
 #[test]
 fn primary_prepare_is_not_counted_twice() {
-    let (mut replica, said) = (Alone::new(2), ordered());
-    let subject = said.subject();
-    assert!(!is_prepared(&replica.hear(1, Message::PrePrepare(said))));
-    assert!(!is_prepared(&replica.hear(1, Message::Prepare(vote(subject)))), "one and the same");
+    let (mut replica, signed) = (LoneReplica::new(2), ordered());
+    let subject = signed.target();
+    assert!(!is_prepared(&replica.receive(1, Message::PrePrepare(signed))));
+    assert!(!is_prepared(&replica.receive(1, Message::Prepare(vote(subject)))), "one and the same");
     let elsewhere = VoteTarget { hash: hash(9), ..subject };
-    assert!(!is_prepared(&replica.hear(3, Message::Prepare(vote(elsewhere)))), "another digest");
-    assert!(!is_prepared(&replica.hear(3, Message::Prepare(vote(subject)))), "a voter's first word counts");
-    assert!(is_prepared(&replica.hear(4, Message::Prepare(vote(subject)))));
+    assert!(!is_prepared(&replica.receive(3, Message::Prepare(vote(elsewhere)))), "another digest");
+    assert!(!is_prepared(&replica.receive(3, Message::Prepare(vote(subject)))), "a voter's first word counts");
+    assert!(is_prepared(&replica.receive(4, Message::Prepare(vote(subject)))));
 }
 
 /// Commits that arrive early take effect only once the batch is prepared locally.
 #[test]
 fn commits_count_only_after_prepared() {
-    let (mut replica, said) = (Alone::new(2), ordered());
-    let subject = said.subject();
+    let (mut replica, signed) = (LoneReplica::new(2), ordered());
+    let subject = signed.target();
     for from in [1, 3, 4] {
-        assert!(!is_committed(&replica.hear(from, Message::Commit(vote(subject)))));
+        assert!(!is_committed(&replica.receive(from, Message::Commit(vote(subject)))));
     }
-    assert!(!is_committed(&replica.hear(1, Message::PrePrepare(said))));
-    assert!(is_committed(&replica.hear(3, Message::Prepare(vote(subject)))));
+    assert!(!is_committed(&replica.receive(1, Message::PrePrepare(signed))));
+    assert!(is_committed(&replica.receive(3, Message::Prepare(vote(subject)))));
 }
 
 /// A request that a client retries after a view change is executed once and returns the same result.
 #[test]
 fn request_ordered_twice_executes_once() {
     let mut cluster = Cluster::new(4, 1);
-    cluster.ask(1, &[1]);
-    cluster.ask(1, &[2]);
+    cluster.submit_one(1, &[1]);
+    cluster.submit_one(1, &[2]);
     cluster.wait_for(1_000, Cluster::all_done);
-    let result = |cluster: &Cluster| cluster.believed().swap_remove(1).result;
+    let result = |cluster: &Cluster| cluster.accepted_replies().swap_remove(1).result;
     let before = result(&cluster);
     let applied = cluster.applied.len();
     // A restart loses the cached replies and keeps the sessions.
     (1..=4).for_each(|node| cluster.restart(node));
     cluster.crash(1);
-    cluster.ask_at(&[2, 3, 4].map(n), 1, &[2]);
-    cluster.ask_at(&[2, 3, 4].map(n), 1, &[3]);
+    cluster.submit_at(&[2, 3, 4].map(n), 1, &[2]);
+    cluster.submit_at(&[2, 3, 4].map(n), 1, &[3]);
     cluster.wait_for(5_000, Cluster::all_done);
     assert_eq!(result(&cluster), before, "request 2 has the same result");
     assert!(cluster.applied.len() > applied);
@@ -235,7 +235,7 @@ fn request_ordered_twice_executes_once() {
 fn forgotten_duplicate_causes_no_view_change() {
     let mut cluster = Cluster::new(4, 1);
     for number in 1..=8 {
-        cluster.ask(1, &[number]);
+        cluster.submit_one(1, &[number]);
         cluster.run(30);
     }
     cluster.run(200);
@@ -258,8 +258,8 @@ fn forgotten_duplicate_causes_no_view_change() {
 #[test]
 fn forgotten_duplicate_causes_no_view_change_under_load() {
     let mut cluster = Cluster::new(4, 1);
-    cluster.ask(1, &[1]);
-    cluster.ask(2, &[1]);
+    cluster.submit_one(1, &[1]);
+    cluster.submit_one(2, &[1]);
     cluster.run(200);
     cluster.restart(4);
     cluster.run(200);
@@ -267,7 +267,7 @@ fn forgotten_duplicate_causes_no_view_change_under_load() {
     let old = cluster.bundle(1, &[1]);
     cluster.request(n(4), &old);
     for number in 2..=40 {
-        cluster.ask(2, &[number]);
+        cluster.submit_one(2, &[number]);
         cluster.run(25);
     }
     assert_eq!(cluster.replica(4).replica().waiting, 0);
@@ -282,7 +282,7 @@ fn duplicate_of_executed_request_is_not_queued() {
     let mut cluster = Cluster::new(4, 1);
     cluster.retry_ms = None;
     cluster.slow.insert(n(4));
-    cluster.ask(1, &[1]);
+    cluster.submit_one(1, &[1]);
     cluster.run(100);
     assert_eq!(cluster.executed(4), 1);
     let copy = cluster.bundle(1, &[1]);
@@ -294,7 +294,7 @@ fn duplicate_of_executed_request_is_not_queued() {
 #[test]
 fn checkpoint_hash_covers_client_sessions() {
     let mut with = Cluster::new(4, 1);
-    with.ask(1, &[1]);
+    with.submit_one(1, &[1]);
     assert!(with.run_until(1_000, Cluster::all_done));
     let machine = with.node(1).machine().clone();
     let forgetful = machine.clone().without_sessions_in_snapshots();
@@ -304,19 +304,19 @@ fn checkpoint_hash_covers_client_sessions() {
 /// Memory use stays bounded under messages for far-future views and sequence numbers.
 #[test]
 fn far_future_messages_use_bounded_memory() {
-    let mut replica = Alone::new(2);
-    let said = ordered();
+    let mut replica = LoneReplica::new(2);
+    let signed = ordered();
     for far in (1..2_000).map(|far| far * 1_000) {
         let subject = VoteTarget { view: Term(far), sequence: Sequence(far), hash: hash(1) };
         for from in [1, 3, 4] {
-            replica.hear(from, Message::Prepare(vote(subject)));
-            replica.hear(from, Message::Commit(vote(subject)));
-            replica.hear(from, Message::Prepare(vote(VoteTarget { sequence: Sequence(far % 16), ..subject })));
+            replica.receive(from, Message::Prepare(vote(subject)));
+            replica.receive(from, Message::Commit(vote(subject)));
+            replica.receive(from, Message::Prepare(vote(VoteTarget { sequence: Sequence(far % 16), ..subject })));
         }
-        let pre_prepare = PrePrepare { view: Term(far), sequence: Sequence(1), ..said.clone() };
-        replica.hear(1, Message::PrePrepare(pre_prepare));
+        let pre_prepare = PrePrepare { view: Term(far), sequence: Sequence(1), ..signed.clone() };
+        replica.receive(1, Message::PrePrepare(pre_prepare));
         let change = ViewChange { view: Term(far), replica: n(3), ..(*change(3, 0, &[])).clone() };
-        replica.hear(3, Message::ViewChange(Arc::new(change)));
+        replica.receive(3, Message::ViewChange(Arc::new(change)));
     }
     let (slots, changes, words) = replica.replica.held();
     assert!(slots <= 16 && changes <= 4 && words == 0, "{slots} slots, {changes} view changes, {words} checkpoints");

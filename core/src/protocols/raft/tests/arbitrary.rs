@@ -13,7 +13,7 @@ use crate::protocols::raft::{
     Message, ReadIndex, ReadIndexReply, ReadToken, Relay, Relayed, RequestVote, RequestVoteReply, TimeoutNow,
 };
 use crate::rng::Rng;
-use crate::snapshot::{Base, SnapshotMeta};
+use crate::snapshot::{LogBase, SnapshotMeta};
 use crate::sweep;
 use crate::types::{Digest, Incarnation, LogIndex, Term, WallTime, WriteId};
 
@@ -74,7 +74,7 @@ fn of_edges_and_feeders(rng: &mut Rng, append: AppendEntries) -> Message {
     match rng.below(3) {
         0 => Message::FeedEdge(Box::new(FeedEdge { subscription, append })),
         1 => {
-            let last = Base { index: LogIndex(number(rng)), term: Term(number(rng)) };
+            let last = LogBase { index: LogIndex(number(rng)), term: Term(number(rng)) };
             let append = AppendEntries { entries: Entries::new(), ..append };
             let subscription = (rng.below(2) == 0).then_some(subscription);
             Message::Relay(Box::new(Relay { to: n(1 + rng.below(4) as u32), subscription, append, last }))
@@ -148,8 +148,8 @@ fn arbitrary_messages_never_panic_or_leave_log_gap() {
                 0 => {}
                 1 => drop(cluster.propose(1)),
                 2 => {
-                    let ticket = WriteId { incarnation: Incarnation(rng.below(3) as u32), sequence: number(&mut rng) };
-                    cluster.step(n(1), Input::Written(ticket));
+                    let write_id = WriteId { incarnation: Incarnation(rng.below(3) as u32), sequence: number(&mut rng) };
+                    cluster.step(n(1), Input::Written(write_id));
                 }
                 3 => drop(cluster.read(1, ReadConsistency::Index)),
                 4 => cluster.transfer(1, 1 + rng.below(4) as u32),
@@ -160,7 +160,7 @@ fn arbitrary_messages_never_panic_or_leave_log_gap() {
             }
             assert!(cluster.network.len() <= 3 * 4 * 64, "seed {seed}: one input has few effects");
             cluster.network.clear();
-            if cluster.node(1).broken().is_some() {
+            if cluster.node(1).fatal_error().is_some() {
                 halted += 1;
                 break;
             }

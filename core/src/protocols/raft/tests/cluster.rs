@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 
 use crate::edge::Edge;
-use crate::entry::{Class, Proposal};
-use crate::executor::testing::{Journal, TestNode};
+use crate::entry::{DurabilityClass, Proposal};
+use crate::executor::testing::{RecordingMachine, TestNode};
 use crate::machine::session::Payload;
 use crate::membership::{Membership, MembershipChange};
 use crate::protocol::{Input, Outcome, Protocol, ReadConsistency, ReadRequest, Role};
@@ -14,7 +14,7 @@ use crate::protocols::raft::{Config, Event, HardState, Message, Raft, Rule, Swit
 use crate::storage::DiskImage;
 use crate::types::{ClientId, LogIndex, MonoTime, NodeId, Now, RequestNumber, Term, TimeDelta, WallTime};
 
-pub(super) type Node = TestNode<Raft<Switches>, Journal>;
+pub(super) type Node = TestNode<Raft<Switches>, RecordingMachine>;
 
 #[derive(Clone, Debug)]
 pub(super) struct Envelope {
@@ -98,7 +98,7 @@ impl Cluster {
     fn start(&mut self, node: NodeId, image: DiskImage<HardState>) {
         self.config.validate().expect("the settings are valid");
         let seed = u64::from(image.incarnation.0 + 1);
-        self.nodes.insert(node, Node::start(&self.config, node, image, Journal::default(), seed, self.now));
+        self.nodes.insert(node, Node::start(&self.config, node, image, RecordingMachine::default(), seed, self.now));
     }
 
     /// Crashes and immediately restarts a node, losing its unsynced writes.
@@ -153,7 +153,7 @@ impl Cluster {
         let sent = member.outbox.messages.drain(..);
         self.network.extend(sent.map(|sent| Envelope { from: node, to: sent.to, message: sent.message }));
         for frozen in std::mem::take(&mut member.outbox.snapshots) {
-            let taken = frozen.make(Journal::with_snapshot_bytes(self.snapshot_bytes)).expect("a state");
+            let taken = frozen.make(RecordingMachine::with_snapshot_bytes(self.snapshot_bytes)).expect("a state");
             self.unfinished = Some((node, Input::SnapshotTaken(Box::new(taken))));
             if !self.snapshots_wait {
                 self.finish_snapshot();
@@ -171,8 +171,8 @@ impl Cluster {
     }
 
     /// Returns a node's responses to clients, excluding read results.
-    pub(super) fn answers(&self, node: u32) -> Vec<(RequestNumber, Outcome)> {
-        let all = self.node(node).outbox.answers.iter().map(|answer| (answer.number, answer.outcome.clone()));
+    pub(super) fn responses(&self, node: u32) -> Vec<(RequestNumber, Outcome)> {
+        let all = self.node(node).outbox.responses.iter().map(|response| (response.number, response.outcome.clone()));
         all.filter(|(_, outcome)| !matches!(outcome, Outcome::Read { .. })).collect()
     }
 
@@ -183,8 +183,8 @@ impl Cluster {
 
     /// Makes the oldest pending write of a node durable.
     pub(super) fn sync_one(&mut self, node: NodeId) -> bool {
-        let Some(ticket) = self.nodes.get_mut(&node).expect("a member").sync() else { return false };
-        self.step(node, Input::Written(ticket));
+        let Some(write_id) = self.nodes.get_mut(&node).expect("a member").sync() else { return false };
+        self.step(node, Input::Written(write_id));
         true
     }
 
@@ -237,11 +237,11 @@ impl Cluster {
     }
 
     pub(super) fn propose(&mut self, node: u32) -> RequestNumber {
-        self.propose_as(node, Class::Critical)
+        self.propose_as(node, DurabilityClass::Critical)
     }
 
     /// Proposes a command of the given class.
-    pub(super) fn propose_as(&mut self, node: u32, class: Class) -> RequestNumber {
+    pub(super) fn propose_as(&mut self, node: u32, class: DurabilityClass) -> RequestNumber {
         self.propose_mixed(node, &[class])
     }
 
@@ -253,7 +253,7 @@ impl Cluster {
     }
 
     /// Proposes one command of each class in one batch. Returns the number of the last one.
-    pub(super) fn propose_mixed(&mut self, node: u32, classes: &[Class]) -> RequestNumber {
+    pub(super) fn propose_mixed(&mut self, node: u32, classes: &[DurabilityClass]) -> RequestNumber {
         let batch = classes.iter().map(|class| Proposal { class: *class, ..self.proposal("x") }).collect();
         self.step(n(node), Input::Propose(batch));
         RequestNumber(self.number)
@@ -331,10 +331,10 @@ impl Cluster {
     }
 
     /// Submits a client read to `node`.
-    pub(super) fn read(&mut self, node: u32, how: ReadConsistency) -> RequestNumber {
+    pub(super) fn read(&mut self, node: u32, consistency: ReadConsistency) -> RequestNumber {
         self.number += 1;
         let number = RequestNumber(self.number);
-        let request = ReadRequest { client: ClientId(1), number, how, query: Bytes::from_static(b"x") };
+        let request = ReadRequest { client: ClientId(1), number, how: consistency, query: Bytes::from_static(b"x") };
         self.step(n(node), Input::Read(vec![request]));
         number
     }

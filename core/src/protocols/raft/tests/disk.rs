@@ -2,7 +2,7 @@
 
 use super::cluster::{Cluster, n};
 use crate::protocol::Role;
-use crate::protocols::raft::{Event, FollowerReason, Message, Refusal, Rule};
+use crate::protocols::raft::{Event, FollowerReason, Message, VoteRejection, Rule};
 use crate::types::TimeDelta;
 
 /// Elects n1, stalls its disk and proposes a command.
@@ -109,7 +109,7 @@ fn stalled_leader_steps_down_if_transfer_fails() {
     beat(&mut cluster, |message| !matches!(message, Message::TimeoutNow(_)));
     let left = |event: &Event| matches!(event, Event::BecameFollower { reason: FollowerReason::DiskHangs, .. });
     assert!(cluster.noted(1, left));
-    assert!(!cluster.answers(1).is_empty(), "its clients look elsewhere");
+    assert!(!cluster.responses(1).is_empty(), "its clients look elsewhere");
     for _ in 0..5 {
         cluster.time_out(1);
         cluster.deliver();
@@ -132,7 +132,7 @@ fn follower_with_stalled_disk_rejects_pre_vote() {
     cluster.advance(TimeDelta::from_millis(400));
     cluster.time_out(2);
     cluster.deliver_among(&[2, 3]);
-    let refused = |event: &Event| matches!(event, Event::VoteDecided { refusal: Some(Refusal::DiskHangs), .. });
-    assert!(cluster.noted(3, refused));
+    let rejected = |event: &Event| matches!(event, Event::VoteDecided { refusal: Some(VoteRejection::DiskHangs), .. });
+    assert!(cluster.noted(3, rejected));
     assert_eq!(cluster.term(2), 1, "nobody raises its term in vain");
 }

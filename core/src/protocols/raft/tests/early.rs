@@ -1,7 +1,7 @@
 //! Tests for early acknowledgement of relaxed commands.
 
 use super::cluster::{Cluster, n};
-use crate::entry::Class;
+use crate::entry::DurabilityClass;
 use crate::protocol::{Outcome, Role};
 use crate::protocols::raft::{Event, Rule};
 use crate::types::{LogIndex, RequestNumber, Term};
@@ -18,14 +18,14 @@ fn accepted(index: u64, term: u64) -> Outcome {
 
 /// Returns n1's responses to request `number`, in order.
 fn told(cluster: &Cluster, number: RequestNumber) -> Vec<Outcome> {
-    let answers = cluster.answers(1).into_iter();
-    answers.filter(|(asked, _)| *asked == number).map(|(_, outcome)| outcome).collect()
+    let responses = cluster.responses(1).into_iter();
+    responses.filter(|(asked, _)| *asked == number).map(|(_, outcome)| outcome).collect()
 }
 
 #[test]
 fn relaxed_command_gets_early_ack_then_result() {
     let mut cluster = led();
-    let number = cluster.propose_as(1, Class::Relaxed);
+    let number = cluster.propose_as(1, DurabilityClass::Relaxed);
     assert_eq!(told(&cluster, number), [accepted(2, 1)]);
     assert_eq!(cluster.commit(1), 1, "nobody else has it");
     let why = Event::AnsweredEarly { index: LogIndex(2), term: Term(1), commit: LogIndex(1) };
@@ -37,7 +37,7 @@ fn relaxed_command_gets_early_ack_then_result() {
 #[test]
 fn critical_command_gets_no_early_ack() {
     let mut cluster = led();
-    let number = cluster.propose_as(1, Class::Critical);
+    let number = cluster.propose_as(1, DurabilityClass::Critical);
     assert_eq!(told(&cluster, number), []);
 }
 
@@ -48,8 +48,8 @@ fn early_ack_waits_for_leader_disk() {
         let mut cluster = if rule_on { Cluster::new(3) } else { Cluster::without(3, Rule::EarlyAnswerIsDurable) };
         cluster.elect(1);
         cluster.slow_disks.push(n(1));
-        let first = cluster.propose_as(1, Class::Relaxed);
-        let second = cluster.propose_as(1, Class::Relaxed);
+        let first = cluster.propose_as(1, DurabilityClass::Relaxed);
+        let second = cluster.propose_as(1, DurabilityClass::Relaxed);
         assert_eq!(told(&cluster, first).is_empty(), rule_on, "the rule is what holds it back");
         cluster.sync_one(n(1));
         assert_eq!((told(&cluster, first), told(&cluster, second).is_empty()), (vec![accepted(2, 1)], rule_on));
@@ -63,7 +63,7 @@ fn early_ack_waits_for_leader_disk() {
 fn committed_command_gets_no_early_ack() {
     let mut cluster = led();
     cluster.slow_disks.push(n(1));
-    let number = cluster.propose_as(1, Class::Relaxed);
+    let number = cluster.propose_as(1, DurabilityClass::Relaxed);
     cluster.deliver();
     assert_eq!((cluster.commit(1), told(&cluster, number)), (2, vec![]));
     cluster.sync(n(1));
@@ -73,7 +73,7 @@ fn committed_command_gets_no_early_ack() {
 #[test]
 fn lost_early_acked_command_is_reported_unknown() {
     let mut cluster = led();
-    let number = cluster.propose_as(1, Class::Relaxed);
+    let number = cluster.propose_as(1, DurabilityClass::Relaxed);
     cluster.network.clear();
     cluster.elect(2);
     cluster.deliver();
@@ -86,7 +86,7 @@ fn lost_early_acked_command_is_reported_unknown() {
 fn reelected_leader_sends_no_early_ack_for_old_term() {
     let mut cluster = led();
     cluster.slow_disks.push(n(1));
-    let number = cluster.propose_as(1, Class::Relaxed);
+    let number = cluster.propose_as(1, DurabilityClass::Relaxed);
     cluster.network.clear();
     cluster.elect(2);
     assert_eq!(cluster.role(1), Role::Follower);
@@ -103,12 +103,12 @@ fn reelected_leader_sends_no_early_ack_for_old_term() {
 #[test]
 fn mixed_batch_acks_only_relaxed_commands_early() {
     let mut cluster = led();
-    let classes = [Class::Relaxed, Class::Critical, Class::Relaxed];
+    let classes = [DurabilityClass::Relaxed, DurabilityClass::Critical, DurabilityClass::Relaxed];
     let numbers = classes.map(|class| (class, cluster.propose_as(1, class)));
     for (class, number) in numbers {
-        assert_eq!(told(&cluster, number).len(), usize::from(class == Class::Relaxed));
+        assert_eq!(told(&cluster, number).len(), usize::from(class == DurabilityClass::Relaxed));
     }
     cluster.propose_mixed(1, &classes);
-    let told = cluster.answers(1).into_iter().map(|(_, outcome)| outcome);
+    let told = cluster.responses(1).into_iter().map(|(_, outcome)| outcome);
     assert_eq!(told.collect::<Vec<_>>(), [2, 4, 5, 7].map(|index| accepted(index, 1)));
 }

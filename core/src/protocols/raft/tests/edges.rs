@@ -2,8 +2,8 @@
 
 use super::cluster::{Cluster, n};
 use crate::entry::EntryKind;
-use crate::membership::InvalidChange;
-use crate::protocol::{ChangeRefusal, ReadConsistency, Role};
+use crate::membership::InvalidMembershipChange;
+use crate::protocol::{ChangeRejection, ReadConsistency, Role};
 use crate::protocols::raft::{AppendEntries, Config, Event, IgnoreReason, Message, Rule, Switches};
 use crate::types::{LogIndex, Term};
 
@@ -74,11 +74,11 @@ fn edge_reads_at_leader_read_index() {
 fn edge_cannot_be_promoted_or_resubscribed() {
     let mut cluster = with_edge(|_| {});
     cluster.reconfigure(1, &[], &[4], &[]);
-    let refused = ChangeRefusal::Invalid(InvalidChange::IsObserver(n(4)));
-    assert!(cluster.noted(1, |event| *event == Event::ChangeRefused { reason: refused }));
+    let rejected = ChangeRejection::Invalid(InvalidMembershipChange::IsObserver(n(4)));
+    assert!(cluster.noted(1, |event| *event == Event::ChangeRefused { reason: rejected }));
     cluster.subscribe(1, 4, 8);
-    let refused = ChangeRefusal::Invalid(InvalidChange::IsMember(n(4)));
-    assert!(cluster.noted(1, |event| *event == Event::ChangeRefused { reason: refused }));
+    let rejected = ChangeRejection::Invalid(InvalidMembershipChange::IsMember(n(4)));
+    assert!(cluster.noted(1, |event| *event == Event::ChangeRefused { reason: rejected }));
 }
 
 #[test]
@@ -144,10 +144,10 @@ fn former_edge_rejects_full_log_and_promotion() {
     let before = cluster.extent(4);
     cluster.time_out(1);
     cluster.deliver();
-    let refused = |e: &Event| matches!(e, Event::MessageIgnored { reason: IgnoreReason::PartialStore, .. });
-    assert!(cluster.noted(4, refused));
+    let rejected = |e: &Event| matches!(e, Event::MessageIgnored { reason: IgnoreReason::PartialStore, .. });
+    assert!(cluster.noted(4, rejected));
     cluster.reconfigure(1, &[], &[4], &[]);
-    assert!(cluster.noted(1, |e| *e == Event::ChangeRefused { reason: ChangeRefusal::NotCaughtUp(n(4)) }));
+    assert!(cluster.noted(1, |e| *e == Event::ChangeRefused { reason: ChangeRejection::NotCaughtUp(n(4)) }));
     cluster.snapshot(1);
     cluster.time_out(1);
     cluster.deliver();

@@ -2,7 +2,7 @@
 
 use super::cluster::{Cluster, n};
 use crate::protocol::{Protocol, Role};
-use crate::protocols::raft::{Event, Message, Refusal, RequestVote, RequestVoteReply, Rule};
+use crate::protocols::raft::{Event, Message, VoteRejection, RequestVote, RequestVoteReply, Rule};
 use crate::types::{LogIndex, Term, TimeDelta};
 
 fn request(term: u64, index: u64, last_term: u64) -> Message {
@@ -55,13 +55,13 @@ fn vote_rejects_second_candidate_in_term() {
     let mut cluster = Cluster::new(3);
     cluster.hand(1, 3, request(1, 0, 0));
     cluster.hand(2, 3, request(1, 0, 0));
-    let refused = |event: &Event| matches!(event, Event::VoteDecided { refusal: Some(Refusal::AlreadyVotedFor(node)), .. } if *node == n(1));
-    assert!(cluster.noted(3, refused));
+    let rejected = |event: &Event| matches!(event, Event::VoteDecided { refusal: Some(VoteRejection::AlreadyVotedFor(node)), .. } if *node == n(1));
+    assert!(cluster.noted(3, rejected));
 
     let mut broken = Cluster::without(3, Rule::OneVotePerTerm);
     broken.hand(1, 3, request(1, 0, 0));
     broken.hand(2, 3, request(1, 0, 0));
-    assert!(!broken.noted(3, refused), "the rule is what refuses");
+    assert!(!broken.noted(3, rejected), "the rule is what refuses");
 }
 
 /// §5.4.1: the later last term wins.
@@ -69,7 +69,7 @@ fn vote_rejects_second_candidate_in_term() {
 fn longer_log_with_older_term_loses() {
     let mut cluster = Cluster::with_logs(3, &[&[1, 1, 1, 1], &[1, 3]], |_| {});
     cluster.hand(1, 2, request(4, 4, 1));
-    assert!(cluster.noted(2, |e| matches!(e, Event::VoteDecided { refusal: Some(Refusal::LogBehind), .. })));
+    assert!(cluster.noted(2, |e| matches!(e, Event::VoteDecided { refusal: Some(VoteRejection::LogBehind), .. })));
 }
 
 /// §5.4.1: with equal last terms the longer log wins.
@@ -77,7 +77,7 @@ fn longer_log_with_older_term_loses() {
 fn vote_rejects_shorter_log_and_accepts_equal() {
     let mut cluster = Cluster::with_logs(1, &[&[1], &[1, 1], &[1, 1]], |_| {});
     cluster.hand(1, 2, request(2, 1, 1));
-    assert!(cluster.noted(2, |e| matches!(e, Event::VoteDecided { refusal: Some(Refusal::LogBehind), .. })));
+    assert!(cluster.noted(2, |e| matches!(e, Event::VoteDecided { refusal: Some(VoteRejection::LogBehind), .. })));
     cluster.hand(3, 2, request(2, 2, 1));
     assert!(cluster.noted(2, |e| matches!(e, Event::VoteDecided { refusal: None, .. })));
 }
@@ -149,7 +149,7 @@ fn vote_survives_restart() {
     cluster.hand(1, 3, request(1, 0, 0));
     cluster.restart(n(3));
     cluster.hand(2, 3, request(1, 0, 0));
-    assert!(cluster.noted(3, |e| matches!(e, Event::VoteDecided { refusal: Some(Refusal::AlreadyVotedFor(_)), .. })));
+    assert!(cluster.noted(3, |e| matches!(e, Event::VoteDecided { refusal: Some(VoteRejection::AlreadyVotedFor(_)), .. })));
 }
 
 /// A candidate that forgot its own vote in a crash could vote for another in the same term.
@@ -193,8 +193,8 @@ fn pre_vote_does_not_disrupt_healthy_leader() {
     cluster.time_out(3);
     assert_eq!(cluster.role(3), Role::PreCandidate);
     cluster.deliver();
-    let refused = |event: &Event| matches!(event, Event::VoteDecided { pre_vote: true, refusal: Some(Refusal::LeaderAlive(leader)), .. } if *leader == n(1));
-    assert!(cluster.noted(1, refused) && cluster.noted(2, refused));
+    let rejected = |event: &Event| matches!(event, Event::VoteDecided { pre_vote: true, refusal: Some(VoteRejection::LeaderAlive(leader)), .. } if *leader == n(1));
+    assert!(cluster.noted(1, rejected) && cluster.noted(2, rejected));
     assert_eq!((cluster.role(1), cluster.term(1)), (Role::Leader, 1));
     assert_eq!((cluster.role(3), cluster.term(3)), (Role::Follower, 1));
 }

@@ -2,9 +2,9 @@
 
 use super::cluster::{Cluster, n};
 use crate::entry::EntryKind;
-use crate::protocol::ChangeRefusal;
+use crate::protocol::ChangeRejection;
 use crate::protocols::raft::{AppendEntries, Config, Event, IgnoreReason, Message, Relay, Rule, Switches};
-use crate::snapshot::Base;
+use crate::snapshot::LogBase;
 use crate::types::{LogIndex, Term, TimeDelta};
 
 /// Puts n1 and n2 in zone 0 and n3 to n5 in zone 1. n1 leads the voters n1 to n3; n4 and n5 are not yet members.
@@ -106,7 +106,7 @@ fn remote_learner_catches_up_and_is_promoted() {
         cluster.deliver_among(&[1, 2, 3]);
     }
     cluster.reconfigure(1, &[], &[4], &[]);
-    assert!(cluster.noted(1, |e| *e == Event::ChangeRefused { reason: ChangeRefusal::NotCaughtUp(n(4)) }));
+    assert!(cluster.noted(1, |e| *e == Event::ChangeRefused { reason: ChangeRejection::NotCaughtUp(n(4)) }));
     for _ in 0..3 {
         heartbeat(&mut cluster);
     }
@@ -169,13 +169,13 @@ fn feeder_sends_only_entries_matching_leader() {
             leader_commit: LogIndex(2),
             round: 0,
         };
-        let last = Base { index: LogIndex(2), term: Term(3) };
+        let last = LogBase { index: LogIndex(2), term: Term(3) };
         let order = Relay { to: n(2), subscription: None, append, last };
         cluster.hand(1, 3, Message::Relay(Box::new(order)));
         let sends = cluster.network.iter().any(|envelope| matches!(envelope.message, Message::Relayed(_)));
         assert_eq!(sends, !rule_on, "the rule is what keeps it back");
-        let refused = |e: &Event| matches!(e, Event::MessageIgnored { reason: IgnoreReason::Outdated, .. });
-        assert_eq!(cluster.noted(3, refused), rule_on);
+        let rejected = |e: &Event| matches!(e, Event::MessageIgnored { reason: IgnoreReason::Outdated, .. });
+        assert_eq!(cluster.noted(3, rejected), rule_on);
         assert_eq!(cluster.commit(3), 0, "and it commits nothing by it");
     }
 }

@@ -12,7 +12,7 @@ use crate::types::{NodeId, RequestNumber};
 const FAR: u32 = 1 << 20;
 
 /// Returns the payload lengths of each non-empty AppendEntries request in flight to `node`.
-fn on_their_way(cluster: &Cluster, node: u32) -> Vec<Vec<usize>> {
+fn in_flight(cluster: &Cluster, node: u32) -> Vec<Vec<usize>> {
     let to = |envelope: &&super::cluster::Envelope| envelope.to == n(node);
     let appends = cluster.network.iter().filter(to).filter_map(|envelope| match &envelope.message {
         Message::AppendEntries(append) if !append.entries.is_empty() => Some(lengths(append)),
@@ -25,9 +25,9 @@ fn lengths(append: &AppendEntries) -> Vec<usize> {
     append.entries.iter().map(|entry| entry.payload.len()).collect()
 }
 
-fn refused(cluster: &Cluster, node: u32) -> Vec<u64> {
-    let answers = cluster.answers(node).into_iter();
-    answers.filter(|(_, outcome)| *outcome == Outcome::Overloaded).map(|(number, _)| number.0).collect()
+fn rejected(cluster: &Cluster, node: u32) -> Vec<u64> {
+    let responses = cluster.responses(node).into_iter();
+    responses.filter(|(_, outcome)| *outcome == Outcome::Overloaded).map(|(number, _)| number.0).collect()
 }
 
 #[test]
@@ -38,7 +38,7 @@ fn append_respects_byte_limit_except_single_entry() {
         let mut cluster = Cluster::with(3, |config| config.max_bytes_per_append = bound);
         cluster.elect(1);
         cluster.propose_batch(1, &[40, 40, 40, 500, 40, 40, 0]);
-        assert_eq!(on_their_way(&cluster, 2), expected, "the bound is what cuts");
+        assert_eq!(in_flight(&cluster, 2), expected, "the bound is what cuts");
     }
 }
 
@@ -50,7 +50,7 @@ fn byte_window_blocks_until_ack() {
         });
         cluster.elect(1);
         cluster.propose_batch(1, &[40; 5]);
-        assert_eq!(on_their_way(&cluster, 2), expected, "the bound is what holds back");
+        assert_eq!(in_flight(&cluster, 2), expected, "the bound is what holds back");
         cluster.deliver();
         assert_eq!((cluster.terms(2).len(), cluster.commit(1)), (6, 6));
     }
@@ -63,7 +63,7 @@ fn oversized_entry_is_sent_when_window_is_empty() {
     });
     cluster.elect(1);
     cluster.propose_batch(1, &[40, 500, 40]);
-    assert_eq!(on_their_way(&cluster, 2), [[40]]);
+    assert_eq!(in_flight(&cluster, 2), [[40]]);
     cluster.deliver();
     assert_eq!(cluster.terms(2).len(), 4);
 }
@@ -111,7 +111,7 @@ fn uncommitted_byte_limit_rejects_until_commit() {
             cluster.propose_batch(1, &[40]);
         }
         cluster.propose_batch(1, &[40]);
-        assert_eq!(refused(&cluster, 1), expected, "the bound is what refuses");
+        assert_eq!(rejected(&cluster, 1), expected, "the bound is what refuses");
         let limit = Some(Limit::Bytes(100));
         let noted = |event: &Event| matches!(event, Event::ProposalRefused { limit: found, .. } if *found == limit);
         assert_eq!(cluster.noted(1, noted), bound == 100);
@@ -119,7 +119,7 @@ fn uncommitted_byte_limit_rejects_until_commit() {
             cluster.deliver();
             cluster.propose_batch(1, &[100]);
         }
-        assert_eq!(refused(&cluster, 1), expected, "what is committed counts no more");
+        assert_eq!(rejected(&cluster, 1), expected, "what is committed counts no more");
     }
 }
 
@@ -137,11 +137,11 @@ fn new_leader_counts_inherited_uncommitted_bytes() {
     cluster.deliver_where(|envelope| !matches!(envelope.message, Message::AppendEntries(_)));
     assert_eq!((cluster.role(2), cluster.commit(2)), (Role::Leader, 1));
     let number = cluster.propose_batch(2, &[21]);
-    assert_eq!(refused(&cluster, 2), [number.0]);
+    assert_eq!(rejected(&cluster, 2), [number.0]);
     cluster.time_out(2);
     cluster.deliver();
     cluster.propose_batch(2, &[100]);
-    assert_eq!((refused(&cluster, 2).len(), cluster.terms(2).len()), (1, 4));
+    assert_eq!((rejected(&cluster, 2).len(), cluster.terms(2).len()), (1, 4));
 }
 
 /// A prefix of an oversized batch is accepted. If the whole batch were rejected, retries could never succeed.
@@ -153,7 +153,7 @@ fn batch_is_accepted_up_to_limit() {
         });
         cluster.elect(1);
         cluster.propose_batch(1, &[10; 5]);
-        assert_eq!((refused(&cluster, 1), cluster.terms(1).len()), (vec![4, 5], 4));
+        assert_eq!((rejected(&cluster, 1), cluster.terms(1).len()), (vec![4, 5], 4));
     }
 }
 
@@ -164,7 +164,7 @@ fn oversized_command_is_rejected_individually() {
         cluster.elect(1);
         cluster.propose_batch(1, &[100, 101, 7]);
         let told = [(RequestNumber(2), Outcome::TooLarge { bytes: 101, limit: 100 })];
-        assert_eq!(cluster.answers(1), told[..usize::from(bound == 100)]);
+        assert_eq!(cluster.responses(1), told[..usize::from(bound == 100)]);
         assert_eq!(cluster.terms(1).len(), expected, "the bound is what refuses");
     }
 }
@@ -196,22 +196,22 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     prop::collection::vec(step, 1..120)
 }
 
-fn carry_out(cluster: &mut Cluster, step: &Step) {
-    let place = |place: usize, cluster: &Cluster| place % cluster.network.len().max(1);
+fn execute(cluster: &mut Cluster, step: &Step) {
+    let index = |index: usize, cluster: &Cluster| index % cluster.network.len().max(1);
     match step {
         Step::Propose(lengths) => {
             cluster.propose_batch(1, lengths);
         }
         Step::Deliver(at) => {
-            if let Some(envelope) = cluster.network.remove(place(*at, cluster)) {
+            if let Some(envelope) = cluster.network.remove(index(*at, cluster)) {
                 cluster.step(envelope.to, Input::Receive { from: envelope.from, message: envelope.message });
             }
         }
         Step::Lose(at) => {
-            cluster.network.remove(place(*at, cluster));
+            cluster.network.remove(index(*at, cluster));
         }
         Step::Duplicate(at) => {
-            let copy = cluster.network.get(place(*at, cluster)).cloned();
+            let copy = cluster.network.get(index(*at, cluster)).cloned();
             cluster.network.extend(copy);
         }
         Step::Heartbeat => cluster.time_out(1),
@@ -268,7 +268,7 @@ proptest! {
         });
         cluster.elect(1);
         for step in &steps {
-            carry_out(&mut cluster, step);
+            execute(&mut cluster, step);
             holds_bounds(&cluster)?;
         }
         for _ in 0..3 {

@@ -6,12 +6,12 @@
 
 use bytes::Bytes;
 
-use crate::entry::{Class, Proposal, Tags};
-use crate::executor::testing::Journal;
+use crate::entry::{DurabilityClass, Proposal, Tags};
+use crate::executor::testing::RecordingMachine;
 use crate::executor::{Executor, Output};
 use crate::membership::Membership;
 use crate::protocol::{Effects, EffectsOf, Input, Outcome, Protocol, ReadConsistency, ReadRequest, Role};
-use crate::protocols::raft::{Config, Message, Raft, Snapshots, Switches};
+use crate::protocols::raft::{Config, Message, Raft, SnapshotConfig, Switches};
 use crate::rng::Rng;
 use crate::storage::DiskImage;
 use crate::sweep;
@@ -20,7 +20,7 @@ use crate::types::{ClientId, MonoTime, NodeId, Now, RequestNumber, TimeDelta, Wa
 const NODES: u32 = 3;
 
 struct World {
-    nodes: Vec<Executor<Raft<Switches>, Journal>>,
+    nodes: Vec<Executor<Raft<Switches>, RecordingMachine>>,
     mail: Vec<(NodeId, NodeId, Message)>,
     answers: Vec<(RequestNumber, Outcome)>,
     now: Now,
@@ -28,12 +28,12 @@ struct World {
 
 impl World {
     fn new(effects: &EffectsOf<Raft>) -> Self {
-        let snapshots = Snapshots { threshold: 6, retained_entries: 1, chunk_bytes: 3, ..Snapshots::default() };
+        let snapshots = SnapshotConfig { threshold: 6, retained_entries: 1, chunk_bytes: 3, ..SnapshotConfig::default() };
         let config = Config { snapshots, ..Config::new((1..=NODES).map(NodeId).collect(), Switches::all_on()) };
         let now = Now { mono: MonoTime(0), wall: WallTime(0) };
         let start = |node: &NodeId| {
             let image = DiskImage::formatted(1, *node, Membership::of(config.voters.clone()));
-            Executor::recover(&config, *node, image, Journal::default(), 3, now).with_effects(effects.clone())
+            Executor::recover(&config, *node, image, RecordingMachine::default(), 3, now).with_effects(effects.clone())
         };
         Self { nodes: config.voters.iter().map(start).collect(), mail: Vec::new(), answers: Vec::new(), now }
     }
@@ -42,7 +42,7 @@ impl World {
         let from = self.nodes[position].protocol.id();
         let route = |output| match output {
             Output::Send(to, message) => self.mail.push((from, to, message)),
-            Output::Answer(_, number, outcome) => self.answers.push((number, outcome)),
+            Output::Response(_, number, outcome) => self.answers.push((number, outcome)),
             Output::Operator(_) | Output::Note(_) => {}
         };
         self.nodes[position].step(self.now, input, route).unwrap();
@@ -63,21 +63,21 @@ impl World {
             }
             1..4 => {
                 let payload = Bytes::copy_from_slice(&number.to_be_bytes());
-                let (class, tags) = (Class::Critical, Tags::new());
+                let (class, tags) = (DurabilityClass::Critical, Tags::new());
                 self.step(node, Input::Propose(vec![Proposal { client, number: request, class, tags, payload }]));
             }
             4 => {
                 let query = Bytes::new();
-                let how = ReadConsistency::Index;
-                self.step(node, Input::Read(vec![ReadRequest { client, number: request, how, query }]));
+                let consistency = ReadConsistency::Index;
+                self.step(node, Input::Read(vec![ReadRequest { client, number: request, how: consistency, query }]));
             }
             5 if !self.mail.is_empty() => {
                 let lost = one(rng, self.mail.len());
                 self.mail.remove(lost);
             }
             _ if !self.mail.is_empty() => {
-                let place = one(rng, self.mail.len().min(4));
-                let (from, to, message) = self.mail.remove(place);
+                let index = one(rng, self.mail.len().min(4));
+                let (from, to, message) = self.mail.remove(index);
                 self.step(to.0 as usize - 1, Input::Receive { from, message });
             }
             _ => {}

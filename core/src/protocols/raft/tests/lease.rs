@@ -2,7 +2,7 @@
 
 use super::cluster::{Cluster, n};
 use crate::protocol::{Outcome, ReadConsistency, Role};
-use crate::protocols::raft::{Event, FollowerReason, Message, Refusal, RequestVote, RequestVoteReply, Rule};
+use crate::protocols::raft::{Event, FollowerReason, Message, VoteRejection, RequestVote, RequestVoteReply, Rule};
 use crate::types::{LogIndex, Term, TimeDelta};
 
 fn request(term: u64, transfer: bool) -> Message {
@@ -56,7 +56,7 @@ fn pending_proposal_is_unknown_after_step_down() {
     let number = cluster.propose(1);
     cluster.network.clear();
     cluster.isolate(1);
-    assert!(cluster.answers(1).contains(&(number, Outcome::Unknown)));
+    assert!(cluster.responses(1).contains(&(number, Outcome::Unknown)));
 }
 
 /// §4.2.3: a RequestVote that arrives within the minimum election timeout of hearing from a leader changes neither the
@@ -71,8 +71,8 @@ fn follower_with_live_leader_ignores_request_vote() {
         });
         cluster.hand(3, 2, request(7, false));
         assert_eq!(cluster.term(2) == 1, rule_on, "the rule is what keeps the term");
-        let refused = |event: &Event| matches!(event, Event::VoteDecided { pre_vote: false, refusal: Some(Refusal::LeaderAlive(leader)), .. } if *leader == n(1));
-        assert_eq!(cluster.noted(2, refused), rule_on);
+        let rejected = |event: &Event| matches!(event, Event::VoteDecided { pre_vote: false, refusal: Some(VoteRejection::LeaderAlive(leader)), .. } if *leader == n(1));
+        assert_eq!(cluster.noted(2, rejected), rule_on);
     }
 }
 
@@ -112,7 +112,7 @@ fn restarted_node_withholds_votes_for_minimum_timeout() {
     cluster.hand(3, 2, request(7, false));
     let pre_vote = RequestVote { term: Term(7), last_log_index: LogIndex(9), last_log_term: Term(9), transfer: false };
     cluster.hand(3, 2, Message::PreVote(pre_vote));
-    let silent = |event: &Event| matches!(event, Event::VoteDecided { refusal: Some(Refusal::JustRestarted), .. });
+    let silent = |event: &Event| matches!(event, Event::VoteDecided { refusal: Some(VoteRejection::JustRestarted), .. });
     assert_eq!(cluster.node(2).hook.events.iter().filter(|event| silent(event)).count(), 2);
     assert_eq!(cluster.term(2), 1);
     millis(&mut cluster, 150);

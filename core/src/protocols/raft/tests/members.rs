@@ -1,8 +1,8 @@
 //! Tests for membership changes: Raft paper §6, thesis chapter 4.
 
 use super::cluster::{Cluster, n};
-use crate::membership::InvalidChange;
-use crate::protocol::{ChangeRefusal, Protocol as _, Role};
+use crate::membership::InvalidMembershipChange;
+use crate::protocol::{ChangeRejection, Protocol as _, Role};
 use crate::protocols::raft::{Config, Event, FollowerReason, Message, Rule, Switches};
 use crate::types::LogIndex;
 
@@ -17,7 +17,7 @@ fn rule(rule: Rule, on: bool) -> impl FnOnce(&mut Config<Switches>) {
     }
 }
 
-fn refused(cluster: &Cluster, node: u32) -> Option<ChangeRefusal> {
+fn rejected(cluster: &Cluster, node: u32) -> Option<ChangeRejection> {
     cluster.node(node).hook.events.iter().rev().find_map(|event| match event {
         Event::ChangeRefused { reason } => Some(*reason),
         _ => None,
@@ -101,8 +101,8 @@ fn change_is_rejected_while_another_is_pending() {
         cluster.elect(1);
         cluster.reconfigure(1, &[4], &NONE, &NONE);
         cluster.reconfigure(1, &[5], &NONE, &NONE);
-        let pending = Some(ChangeRefusal::Pending { index: LogIndex(2) });
-        assert_eq!(refused(&cluster, 1) == pending, rule_on, "the rule is what refuses");
+        let pending = Some(ChangeRejection::Pending { index: LogIndex(2) });
+        assert_eq!(rejected(&cluster, 1) == pending, rule_on, "the rule is what refuses");
     }
 }
 
@@ -116,7 +116,7 @@ fn change_requires_commit_in_current_term() {
         cluster.deliver_where(|envelope| is_vote(&envelope.message));
         assert_eq!(cluster.role(1), Role::Leader);
         cluster.reconfigure(1, &[4], &NONE, &NONE);
-        let early = refused(&cluster, 1) == Some(ChangeRefusal::NothingCommittedInTerm);
+        let early = rejected(&cluster, 1) == Some(ChangeRejection::NothingCommittedInTerm);
         assert_eq!(early, rule_on, "the rule is what refuses");
     }
 }
@@ -133,7 +133,7 @@ fn promotion_requires_caught_up_learner() {
         cluster.reconfigure(1, &[4], &NONE, &NONE);
         cluster.deliver_among(&[1, 2, 3]);
         cluster.reconfigure(1, &NONE, &[4], &NONE);
-        assert_eq!(refused(&cluster, 1) == Some(ChangeRefusal::NotCaughtUp(n(4))), rule_on, "the rule refuses");
+        assert_eq!(rejected(&cluster, 1) == Some(ChangeRejection::NotCaughtUp(n(4))), rule_on, "the rule refuses");
     }
 }
 
@@ -141,11 +141,11 @@ fn promotion_requires_caught_up_learner() {
 fn invalid_change_is_rejected_with_reason() {
     let mut cluster = with_learner(|_| {});
     cluster.reconfigure(1, &[2], &NONE, &NONE);
-    assert_eq!(refused(&cluster, 1), Some(ChangeRefusal::Invalid(InvalidChange::IsMember(n(2)))));
+    assert_eq!(rejected(&cluster, 1), Some(ChangeRejection::Invalid(InvalidMembershipChange::IsMember(n(2)))));
     cluster.reconfigure(1, &NONE, &NONE, &[1, 2, 3]);
-    assert_eq!(refused(&cluster, 1), Some(ChangeRefusal::Invalid(InvalidChange::NobodyVotes)));
+    assert_eq!(rejected(&cluster, 1), Some(ChangeRejection::Invalid(InvalidMembershipChange::NobodyVotes)));
     cluster.reconfigure(2, &NONE, &[4], &NONE);
-    assert_eq!(refused(&cluster, 2), Some(ChangeRefusal::NotLeader { leader: Some(n(1)) }));
+    assert_eq!(rejected(&cluster, 2), Some(ChangeRejection::NotLeader { leader: Some(n(1)) }));
 }
 
 /// Thesis §4.2.2. Known pitfall: a removed leader keeps leading.

@@ -1,8 +1,8 @@
 //! Tests for observers, which serve reads without slowing down the voters.
 
 use super::cluster::{Cluster, n};
-use crate::membership::InvalidChange;
-use crate::protocol::{ChangeRefusal, Protocol as _, ReadConsistency, Role};
+use crate::membership::InvalidMembershipChange;
+use crate::protocol::{ChangeRejection, Protocol as _, ReadConsistency, Role};
 use crate::protocols::raft::{Config, Event, IgnoreReason, Message, Rule, Switches, TimeoutNow};
 use crate::types::{Term, TimeDelta};
 
@@ -71,8 +71,8 @@ fn observer_never_campaigns_and_is_never_promoted() {
     let ignored = |e: &Event| matches!(e, Event::MessageIgnored { reason: IgnoreReason::WrongRole, .. });
     assert!(cluster.noted(4, ignored));
     cluster.reconfigure(1, &[], &[4], &[]);
-    let refused = ChangeRefusal::Invalid(InvalidChange::IsObserver(n(4)));
-    assert!(cluster.noted(1, |event| *event == Event::ChangeRefused { reason: refused }));
+    let rejected = ChangeRejection::Invalid(InvalidMembershipChange::IsObserver(n(4)));
+    assert!(cluster.noted(1, |event| *event == Event::ChangeRefused { reason: rejected }));
     cluster.advance(TimeDelta::from_millis(400));
     cluster.time_out(4);
     assert_eq!((cluster.role(4), cluster.node(4).protocol().leader()), (Role::Observer, None));

@@ -3,7 +3,7 @@
 
 use super::cluster::{Cluster, n};
 use crate::membership::MembershipChange;
-use crate::protocol::{ChangeFate, ChangeRefusal, Input, OperatorAnswer, Role, TransferRefusal};
+use crate::protocol::{ChangeOutcome, ChangeRejection, Input, OperatorResponse, Role, TransferRejection};
 use crate::protocols::raft::Event;
 use crate::types::{LogIndex, Term};
 
@@ -21,12 +21,12 @@ fn demote(cluster: &mut Cluster, node: u32) {
     cluster.step(n(1), Input::Reconfigure(Box::new(MembershipChange { demote, ..MembershipChange::default() })));
 }
 
-fn accepted(index: u64) -> OperatorAnswer {
-    OperatorAnswer::ChangeAccepted { index: LogIndex(index), term: Term(1) }
+fn accepted(index: u64) -> OperatorResponse {
+    OperatorResponse::ChangeAccepted { index: LogIndex(index), term: Term(1) }
 }
 
-fn over(index: u64, fate: ChangeFate) -> OperatorAnswer {
-    OperatorAnswer::ChangeOver { index: LogIndex(index), fate }
+fn over(index: u64, fate: ChangeOutcome) -> OperatorResponse {
+    OperatorResponse::ChangeOver { index: LogIndex(index), fate }
 }
 
 #[test]
@@ -35,12 +35,12 @@ fn change_reports_accepted_committed_or_rejected() {
     cluster.reconfigure(1, &[4], &NONE, &NONE);
     assert_eq!(cluster.node(1).outbox.operator, [accepted(2)]);
     cluster.reconfigure(1, &NONE, &NONE, &[3]);
-    let pending = OperatorAnswer::ChangeRefused(ChangeRefusal::Pending { index: LogIndex(2) });
+    let pending = OperatorResponse::ChangeRefused(ChangeRejection::Pending { index: LogIndex(2) });
     assert_eq!(cluster.node(1).outbox.operator, [accepted(2), pending]);
     cluster.deliver();
-    assert_eq!(cluster.node(1).outbox.operator[2..], [over(2, ChangeFate::Committed)]);
+    assert_eq!(cluster.node(1).outbox.operator[2..], [over(2, ChangeOutcome::Committed)]);
     cluster.reconfigure(2, &NONE, &NONE, &[3]);
-    let elsewhere = OperatorAnswer::ChangeRefused(ChangeRefusal::NotLeader { leader: Some(n(1)) });
+    let elsewhere = OperatorResponse::ChangeRefused(ChangeRejection::NotLeader { leader: Some(n(1)) });
     assert_eq!(cluster.node(2).outbox.operator, [elsewhere]);
 }
 
@@ -53,7 +53,7 @@ fn truncated_change_reports_rolled_back() {
     cluster.isolate(1);
     assert_eq!(cluster.node(1).outbox.operator, [accepted(2)], "it may still be committed");
     cluster.elect(2);
-    assert_eq!(cluster.node(1).outbox.operator[1..], [over(2, ChangeFate::RolledBack)]);
+    assert_eq!(cluster.node(1).outbox.operator[1..], [over(2, ChangeOutcome::RolledBack)]);
     assert_eq!(cluster.members(1), [vec![1, 2, 3], vec![], vec![]]);
 }
 
@@ -66,7 +66,7 @@ fn old_leader_reports_change_committed_by_successor() {
     cluster.elect(2);
     cluster.time_out(2);
     cluster.deliver();
-    assert_eq!(cluster.node(1).outbox.operator, [accepted(2), over(2, ChangeFate::Committed)]);
+    assert_eq!(cluster.node(1).outbox.operator, [accepted(2), over(2, ChangeOutcome::Committed)]);
 }
 
 /// Raft paper §7: a node whose log is replaced by a snapshot cannot tell which entry was committed at the change's
@@ -89,16 +89,16 @@ fn change_covered_by_snapshot_reports_unknown() {
         cluster.time_out(2);
         cluster.deliver();
     }
-    assert_eq!(cluster.node(1).outbox.operator, [accepted(2), over(2, ChangeFate::Unknown)]);
+    assert_eq!(cluster.node(1).outbox.operator, [accepted(2), over(2, ChangeOutcome::Unknown)]);
 }
 
 #[test]
 fn transfer_reports_start_rejection_and_final_leader() {
     let mut cluster = led();
     cluster.transfer(2, 3);
-    assert_eq!(cluster.node(2).outbox.operator, [OperatorAnswer::TransferRefused(TransferRefusal::NotLeader)]);
-    let began = OperatorAnswer::TransferBegan { to: n(3) };
-    let over = |leader| OperatorAnswer::TransferOver { to: n(3), leader: n(leader) };
+    assert_eq!(cluster.node(2).outbox.operator, [OperatorResponse::TransferRefused(TransferRejection::NotLeader)]);
+    let began = OperatorResponse::TransferBegan { to: n(3) };
+    let over = |leader| OperatorResponse::TransferOver { to: n(3), leader: n(leader) };
     cluster.transfer(1, 3);
     assert_eq!(cluster.node(1).outbox.operator, [began]);
     for _ in 0..8 {

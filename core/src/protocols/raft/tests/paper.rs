@@ -30,9 +30,9 @@ fn request(term: u64, last: (u64, u64)) -> Message {
 
 /// Takes the reply from the network and asserts that no other message is in flight.
 fn answer(cluster: &mut Cluster) -> Message {
-    let answer = cluster.network.pop_back().expect("an answer").message;
+    let response = cluster.network.pop_back().expect("an answer").message;
     assert!(cluster.network.is_empty(), "one answer");
-    answer
+    response
 }
 
 /// §5.1, and Figure 2, AppendEntries, step 1: "Reply false if term < currentTerm".
@@ -42,8 +42,8 @@ fn append_rejects_stale_term() {
     let before = cluster.node(2).protocol().status();
     cluster.hand(1, 2, append(4, (0, 0), &[(1, 4)]));
     let outcome = AppendOutcome::StaleTerm;
-    let refused = AppendEntriesReply { term: Term(5), outcome, round: 0 };
-    assert_eq!(answer(&mut cluster), Message::AppendEntriesReply(refused));
+    let rejected = AppendEntriesReply { term: Term(5), outcome, round: 0 };
+    assert_eq!(answer(&mut cluster), Message::AppendEntriesReply(rejected));
     assert_eq!((cluster.terms(2), cluster.node(2).protocol().status()), (vec![1], before), "its timer runs on as well");
 }
 
@@ -54,8 +54,8 @@ fn install_snapshot_rejects_stale_term() {
     let before = cluster.node(2).protocol().status();
     cluster.hand(1, 2, super::snapshot::install(4, (3, 4), b"state"));
     let (index, outcome) = (LogIndex(3), InstallOutcome::StaleTerm);
-    let refused = InstallSnapshotReply { term: Term(5), index, outcome, round: 0 };
-    assert_eq!(answer(&mut cluster), Message::InstallSnapshotReply(refused));
+    let rejected = InstallSnapshotReply { term: Term(5), index, outcome, round: 0 };
+    assert_eq!(answer(&mut cluster), Message::InstallSnapshotReply(rejected));
     assert_eq!((cluster.extent(2), cluster.node(2).protocol().status()), ((0, 1), before), "its timer runs on as well");
 }
 
@@ -81,8 +81,8 @@ fn election_timer_resets_on_leader_or_granted_vote() {
 #[test]
 fn candidate_steps_down_on_higher_term() {
     let vote = Message::RequestVoteReply(RequestVoteReply { term: Term(9), vote_granted: false });
-    let refusal = AppendEntriesReply { term: Term(9), outcome: AppendOutcome::StaleTerm, round: 0 };
-    for message in [vote, Message::AppendEntriesReply(refusal), request(9, (0, 0)), append(9, (0, 0), &[])] {
+    let rejection = AppendEntriesReply { term: Term(9), outcome: AppendOutcome::StaleTerm, round: 0 };
+    for message in [vote, Message::AppendEntriesReply(rejection), request(9, (0, 0)), append(9, (0, 0), &[])] {
         let mut cluster = Cluster::with_logs(1, &[&[1], &[1], &[1]], |config| config.pre_vote = false);
         cluster.time_out(1);
         assert_eq!((cluster.role(1), cluster.term(1)), (Role::Candidate, 2));

@@ -78,8 +78,8 @@ fn silent_preferred_node_is_skipped() {
         beat(&mut cluster, 1, 4 * CALM, |envelope| ![envelope.from, envelope.to].contains(&n(3)));
         assert_eq!(tries(&cluster, 1) == 0, rule_on, "the rule is what keeps the leader from it");
         let number = cluster.propose(1);
-        let refused = (number, Outcome::NotLeader { leader: Some(n(3)) });
-        assert_eq!(cluster.answers(1).contains(&refused), !rule_on);
+        let rejected = (number, Outcome::NotLeader { leader: Some(n(3)) });
+        assert_eq!(cluster.responses(1).contains(&rejected), !rule_on);
     }
 }
 

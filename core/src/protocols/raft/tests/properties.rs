@@ -10,13 +10,13 @@ use crate::entry::{Entries, Entry, EntryKind};
 use crate::membership::{Membership, MembershipChange};
 use crate::protocols::raft::Log;
 use crate::quorum::{Majority, QuorumSystem as _};
-use crate::snapshot::Base;
+use crate::snapshot::LogBase;
 use crate::sweep;
 use crate::types::{LogIndex, NodeId, Term};
 
 /// An operation on a log. The test clamps its numbers to valid ones.
 #[derive(Clone, Debug)]
-enum Change {
+enum LogOp {
     /// Appends a batch whose term is this much higher than the last one, with payloads of these lengths.
     Append(u64, Vec<usize>),
     /// Truncates the log at this offset from the base.
@@ -25,30 +25,30 @@ enum Change {
     Compact(u64, u64),
 }
 
-fn change() -> impl Strategy<Value = Change> {
+fn change() -> impl Strategy<Value = LogOp> {
     prop_oneof![
-        3 => (0..3_u64, prop::collection::vec(0..9_usize, 1..5)).prop_map(|(term, bytes)| Change::Append(term, bytes)),
-        1 => (0..12_u64).prop_map(Change::Truncate),
-        1 => (0..12_u64, prop_oneof![4 => Just(0_u64), 1 => Just(1)]).prop_map(|(index, term)| Change::Compact(index, term)),
+        3 => (0..3_u64, prop::collection::vec(0..9_usize, 1..5)).prop_map(|(term, bytes)| LogOp::Append(term, bytes)),
+        1 => (0..12_u64).prop_map(LogOp::Truncate),
+        1 => (0..12_u64, prop_oneof![4 => Just(0_u64), 1 => Just(1)]).prop_map(|(index, term)| LogOp::Compact(index, term)),
     ]
 }
 
 /// A reference log: a plain list with no index arithmetic.
 #[derive(Debug, Default)]
 struct PlainLog {
-    base: Base,
+    base: LogBase,
     entries: Vec<Arc<Entry>>,
 }
 
 impl PlainLog {
-    fn last(&self) -> Base {
-        let of = |entry: &Arc<Entry>| Base { index: entry.index, term: entry.term };
+    fn last(&self) -> LogBase {
+        let of = |entry: &Arc<Entry>| LogBase { index: entry.index, term: entry.term };
         self.entries.last().map_or(self.base, of)
     }
 
     /// Returns the index and term of the base and of every entry.
-    fn places(&self) -> Vec<Base> {
-        let of = |entry: &Arc<Entry>| Base { index: entry.index, term: entry.term };
+    fn indexes(&self) -> Vec<LogBase> {
+        let of = |entry: &Arc<Entry>| LogBase { index: entry.index, term: entry.term };
         core::iter::once(self.base).chain(self.entries.iter().map(of)).collect()
     }
 
@@ -66,14 +66,14 @@ impl PlainLog {
     }
 
     fn term_at(&self, index: LogIndex) -> Option<Term> {
-        self.places().into_iter().find(|place| place.index == index).map(|place| place.term)
+        self.indexes().into_iter().find(|place| place.index == index).map(|place| place.term)
     }
 }
 
-fn apply(log: &mut Log, plain: &mut PlainLog, change: &Change) {
+fn apply(log: &mut Log, plain: &mut PlainLog, change: &LogOp) {
     let last = plain.last();
     match change {
-        Change::Append(higher, bytes) => {
+        LogOp::Append(higher, bytes) => {
             let term = last.term.0 + higher;
             let command = |(bytes, index): (&usize, u64)| {
                 let payload = vec![index.to_le_bytes()[0]; *bytes].into();
@@ -83,15 +83,15 @@ fn apply(log: &mut Log, plain: &mut PlainLog, change: &Change) {
             assert!(log.extend(&batch.clone().collect()));
             plain.entries.extend(batch.map(Arc::new));
         }
-        Change::Truncate(behind) => {
+        LogOp::Truncate(behind) => {
             let from = LogIndex(plain.base.index.0 + behind);
             log.truncate(from);
             plain.entries.retain(|entry| entry.index < from);
         }
-        Change::Compact(behind, higher) => {
+        LogOp::Compact(behind, higher) => {
             let index = LogIndex(plain.base.index.0 + behind);
             let term = Term(plain.term_at(index).unwrap_or(last.term).0 + higher);
-            let through = Base { index, term };
+            let through = LogBase { index, term };
             let before = plain.entries.len();
             if plain.term_at(index) == Some(term) {
                 plain.entries.retain(|entry| entry.index > index);
@@ -127,8 +127,8 @@ fn same(log: &Log, plain: &PlainLog) -> Result<(), TestCaseError> {
             prop_assert_eq!(Some(log.first_of_term_at(index)), first);
         }
         for term in (0..plain.last().term.0 + 2).map(Term) {
-            let places = plain.places();
-            let wanted = |place: &&Base| place.term == term && place.index <= index && place.index > LogIndex::ZERO;
+            let places = plain.indexes();
+            let wanted = |place: &&LogBase| place.term == term && place.index <= index && place.index > LogIndex::ZERO;
             let last = places.iter().rev().find(wanted).map(|place| place.index);
             prop_assert_eq!(log.last_of_term(term, index), last, "{} up to {}", term, index);
         }
@@ -138,17 +138,17 @@ fn same(log: &Log, plain: &PlainLog) -> Result<(), TestCaseError> {
 
 /// An update of a follower's progress.
 #[derive(Clone, Debug)]
-enum News {
+enum ProgressUpdate {
     Sent(u64),
     Matched(u64),
     Refused(u64, u64),
 }
 
-fn news() -> impl Strategy<Value = News> {
+fn news() -> impl Strategy<Value = ProgressUpdate> {
     prop_oneof![
-        (0..5_u64).prop_map(News::Sent),
-        (0..30_u64).prop_map(News::Matched),
-        (0..30_u64, 0..30_u64).prop_map(|(refused, next)| News::Refused(refused, next)),
+        (0..5_u64).prop_map(ProgressUpdate::Sent),
+        (0..30_u64).prop_map(ProgressUpdate::Matched),
+        (0..30_u64, 0..30_u64).prop_map(|(rejected, next)| ProgressUpdate::Refused(rejected, next)),
     ]
 }
 
@@ -181,16 +181,16 @@ proptest! {
         for news in list {
             let matched = progress.matched;
             match news {
-                News::Sent(entries) => {
-                    let entries = entries.min(u64::from(progress.room(window)));
+                ProgressUpdate::Sent(entries) => {
+                    let entries = entries.min(u64::from(progress.available_window(window)));
                     progress.sent(entries, entries * EACH);
                 }
-                News::Matched(index) => {
+                ProgressUpdate::Matched(index) => {
                     prop_assert_eq!(progress.match_to(LogIndex(index), LogIndex::ZERO), LogIndex(index) > matched);
                 }
-                News::Refused(refused, next) => {
+                ProgressUpdate::Refused(rejected, next) => {
                     let before = progress.next;
-                    if progress.back_up(LogIndex(refused), LogIndex(next)) {
+                    if progress.back_up(LogIndex(rejected), LogIndex(next)) {
                         prop_assert!(progress.next <= before);
                     } else {
                         prop_assert_eq!(progress.next, before);
@@ -200,10 +200,10 @@ proptest! {
             prop_assert!(progress.matched >= matched && progress.next > progress.matched);
             let on_the_way = progress.next.0 - progress.matched.0 - 1;
             let sends = progress.mode == Mode::Replicate;
-            prop_assert!(!sends || u64::from(progress.room(window)) == u64::from(window).saturating_sub(on_the_way));
+            prop_assert!(!sends || u64::from(progress.available_window(window)) == u64::from(window).saturating_sub(on_the_way));
             // Bytes are released per request, so the count may overestimate the bytes in flight but never
             // underestimates them.
-            let (first, _) = progress.room_bytes(u32::MAX, u32::MAX);
+            let (first, _) = progress.available_bytes(u32::MAX, u32::MAX);
             let most = u64::from(u32::MAX).saturating_sub(on_the_way * EACH);
             let careful = if on_the_way == 0 { first == u64::MAX } else { first <= most };
             prop_assert!(!sends || careful);
@@ -224,7 +224,7 @@ proptest! {
         };
         prop_assert_eq!(system.is_quorum(|node| holds[node.0 as usize] >= least), enough(least));
         let held = (0..6).rev().find(|index| enough(*index)).expect("everybody holds index 0");
-        prop_assert_eq!(system.held_by_quorum(|node| LogIndex(holds[node.0 as usize])), LogIndex(held));
+        prop_assert_eq!(system.quorum_index(|node| LogIndex(holds[node.0 as usize])), LogIndex(held));
     }
 
     /// A valid change produces the requested membership, and every joint quorum intersects every old, joint and new
@@ -250,7 +250,7 @@ proptest! {
             prop_assert_eq!(found, (votes, learns, observes), "{}", node);
         }
         let joint = Membership { outgoing: before.voters.clone(), ..after.clone() };
-        prop_assert_eq!(joint.left(), after.clone());
+        prop_assert_eq!(joint.leave_joint(), after.clone());
         for members in [&before, &after, &joint] {
             if members.is_well_formed() {
                 prop_assert_eq!(Membership::decode(&members.encode()), Some(members.clone()));

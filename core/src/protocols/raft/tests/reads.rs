@@ -77,8 +77,8 @@ fn read_during_round_waits_for_next_round() {
     for envelope in envelopes {
         cluster.step(envelope.to, Input::Receive { from: envelope.from, message: envelope.message });
     }
-    let answers: Vec<_> = cluster.network.drain(..).collect();
-    for envelope in answers {
+    let responses: Vec<_> = cluster.network.drain(..).collect();
+    for envelope in responses {
         cluster.step(envelope.to, Input::Receive { from: envelope.from, message: envelope.message });
     }
     let answered = |cluster: &Cluster| [first, second, third].map(|number| cluster.read_at(1, number).is_some());
@@ -127,7 +127,7 @@ fn follower_rejects_pending_reads_on_leader_loss() {
     let number = cluster.read(2, ReadConsistency::Index);
     cluster.network.clear();
     cluster.time_out(2);
-    assert!(cluster.answers(2).contains(&(number, Outcome::NotLeader { leader: None })));
+    assert!(cluster.responses(2).contains(&(number, Outcome::NotLeader { leader: None })));
 }
 
 #[test]
@@ -139,7 +139,7 @@ fn forwarded_read_times_out() {
         cluster.time_out(1);
         cluster.deliver();
     }
-    assert!(cluster.answers(2).contains(&(number, Outcome::NotLeader { leader: Some(n(1)) })));
+    assert!(cluster.responses(2).contains(&(number, Outcome::NotLeader { leader: Some(n(1)) })));
 }
 
 /// Tokens are never reused, so a reply to a request from before a restart is ignored.
@@ -168,7 +168,7 @@ fn step_down_rejects_pending_reads() {
     cluster.network.clear();
     cluster.isolate(1);
     assert_eq!(cluster.role(1), Role::Follower);
-    assert_eq!(cluster.answers(1), [(number, Outcome::NotLeader { leader: None })]);
+    assert_eq!(cluster.responses(1), [(number, Outcome::NotLeader { leader: None })]);
 }
 
 #[test]
@@ -187,8 +187,8 @@ fn stale_read_is_served_locally_and_marked() {
 fn single_voter_serves_reads_immediately() {
     let mut cluster = Cluster::new(1);
     cluster.time_out(1);
-    for how in [ReadConsistency::Index, ReadConsistency::Lease] {
-        let number = cluster.read(1, how);
+    for consistency in [ReadConsistency::Index, ReadConsistency::Lease] {
+        let number = cluster.read(1, consistency);
         assert_eq!(cluster.read_at(1, number), Some(1));
     }
 }
@@ -197,7 +197,7 @@ fn single_voter_serves_reads_immediately() {
 fn follower_redirects_lease_read_to_leader() {
     let mut cluster = led();
     let number = cluster.read(2, ReadConsistency::Lease);
-    assert_eq!(cluster.answers(2), [(number, Outcome::NotLeader { leader: Some(n(1)) })]);
+    assert_eq!(cluster.responses(2), [(number, Outcome::NotLeader { leader: Some(n(1)) })]);
 }
 
 /// Even the leader serves a read only after applying up to the read index.
@@ -225,7 +225,7 @@ fn excess_reads_are_rejected_as_overloaded() {
         query: bytes::Bytes::new(),
     };
     cluster.step(n(1), Input::Read((1..=16_385).map(read).collect()));
-    assert_eq!(cluster.answers(1), [(RequestNumber(16_385), Outcome::Overloaded)]);
+    assert_eq!(cluster.responses(1), [(RequestNumber(16_385), Outcome::Overloaded)]);
     cluster.deliver();
     assert_eq!(cluster.node(1).hook.reads.len(), 16_384);
 }

@@ -35,10 +35,10 @@ fn command_completes_after_majority_replication() {
     cluster.elect(1);
     let number = cluster.propose(1);
     cluster.deliver_among(&[1, 2]);
-    assert!(cluster.answers(1).is_empty());
+    assert!(cluster.responses(1).is_empty());
     cluster.time_out(1);
     cluster.deliver_among(&[1, 2, 3]);
-    assert!(matches!(&cluster.answers(1)[..], [(answered, Outcome::Applied { .. })] if *answered == number));
+    assert!(matches!(&cluster.responses(1)[..], [(answered, Outcome::Applied { .. })] if *answered == number));
 }
 
 /// §5.3: followers learn of a commit with the next append and apply in log order.
@@ -61,7 +61,7 @@ fn follower_redirects_proposal_to_leader() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     let number = cluster.propose(2);
-    assert_eq!(cluster.answers(2), [(number, Outcome::NotLeader { leader: Some(n(1)) })]);
+    assert_eq!(cluster.responses(2), [(number, Outcome::NotLeader { leader: Some(n(1)) })]);
 }
 
 /// A deposed leader reports the outcome of its pending proposals as unknown.
@@ -72,7 +72,7 @@ fn deposed_leader_reports_pending_proposal_unknown() {
     let number = cluster.propose(1);
     cluster.network.clear();
     cluster.elect(2);
-    assert_eq!(cluster.answers(1), [(number, Outcome::Unknown)]);
+    assert_eq!(cluster.responses(1), [(number, Outcome::Unknown)]);
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn uncommitted_entry_limit_rejects_proposals() {
     for _ in 0..3 {
         cluster.propose(1);
     }
-    assert_eq!(cluster.answers(1), [(RequestNumber(3), Outcome::Overloaded)]);
+    assert_eq!(cluster.responses(1), [(RequestNumber(3), Outcome::Overloaded)]);
 }
 
 /// §5.3, the consistency check: the entry before the new ones must match.
@@ -115,8 +115,8 @@ fn append_rejects_prev_term_mismatch() {
 fn figure_7_repair_takes_one_rejection_per_term() {
     let leader = [1, 1, 1, 4, 4, 5, 5, 6, 6, 6];
     // A rejection contains the requested index, the follower's term at that index, and the first index of that term.
-    type Refused = (u64, Option<u64>, u64);
-    let followers: [(&[u64], &[Refused]); 6] = [
+    type Rejected = (u64, Option<u64>, u64);
+    let followers: [(&[u64], &[Rejected]); 6] = [
         (&[1, 1, 1, 4, 4, 5, 5, 6, 6], &[(10, None, 10)]),
         (&[1, 1, 1, 4], &[(10, None, 5)]),
         (&[1, 1, 1, 4, 4, 5, 5, 6, 6, 6, 6], &[]),
@@ -127,12 +127,12 @@ fn figure_7_repair_takes_one_rejection_per_term() {
     let logs: Vec<&[u64]> = [&leader[..]].into_iter().chain(followers.map(|(log, _)| log)).collect();
     let mut cluster = Cluster::with_logs(7, &logs, |_| {});
     cluster.time_out(1);
-    let refused = RefCell::new(vec![Vec::new(); 8]);
+    let rejected = RefCell::new(vec![Vec::new(); 8]);
     cluster.deliver_where(|envelope| {
         if let Message::AppendEntriesReply(reply) = &envelope.message
             && let AppendOutcome::Conflict { refused: at, term, first } = reply.outcome
         {
-            refused.borrow_mut()[envelope.from.0 as usize].push((at.0, term.map(|term| term.0), first.0));
+            rejected.borrow_mut()[envelope.from.0 as usize].push((at.0, term.map(|term| term.0), first.0));
         }
         // Drop heartbeats, which would only produce duplicate rejections.
         !matches!(&envelope.message, Message::AppendEntries(append) if append.entries.is_empty())
@@ -141,7 +141,7 @@ fn figure_7_repair_takes_one_rejection_per_term() {
     let repaired: Vec<u64> = leader.iter().copied().chain([8]).collect();
     assert!((1..=7).all(|node| cluster.terms(node) == repaired));
     for (node, (_, expected)) in (2..).zip(followers) {
-        assert_eq!(refused.borrow()[node], expected, "n{node}");
+        assert_eq!(rejected.borrow()[node], expected, "n{node}");
     }
 }
 
@@ -224,10 +224,10 @@ fn single_leader_commits_only_durable_entries() {
         cluster.slow_disks = vec![n(1)];
         let (first, second) = (cluster.propose(1), cluster.propose(1));
         cluster.time_out(1);
-        assert_eq!((cluster.commit(1), cluster.answers(1).len()), (1, 0));
+        assert_eq!((cluster.commit(1), cluster.responses(1).len()), (1, 0));
         cluster.sync_one(n(1));
         assert_eq!(cluster.commit(1) == 2, rule_on, "the rule is what does not count the second one");
-        let answered = |cluster: &Cluster| cluster.answers(1).iter().map(|(number, _)| *number).collect::<Vec<_>>();
+        let answered = |cluster: &Cluster| cluster.responses(1).iter().map(|(number, _)| *number).collect::<Vec<_>>();
         assert_eq!(answered(&cluster), [first]);
         cluster.sync(n(1));
         assert_eq!((cluster.commit(1), answered(&cluster)), (3, vec![first, second]));
@@ -273,5 +273,5 @@ fn malformed_appends_are_ignored() {
         cluster.hand(1, 2, append(2, (1, 1), entries, 0));
         assert_eq!(cluster.terms(2), [1]);
     }
-    assert!(cluster.network.is_empty() && cluster.node(2).broken().is_none());
+    assert!(cluster.network.is_empty() && cluster.node(2).fatal_error().is_none());
 }

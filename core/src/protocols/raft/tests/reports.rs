@@ -15,7 +15,7 @@ use crate::types::{Digest, LogIndex, Now};
 
 /// The point at which the snapshot is requested, relative to applying the entry that adds the learner.
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Asked {
+enum RequestPoint {
     /// After the executor has reported the entry as applied.
     Afterwards,
     /// After the executor has applied the entry, but before it reports that.
@@ -25,7 +25,7 @@ enum Asked {
 }
 
 /// Runs a single voter that adds a learner at index 2 and takes a snapshot. Returns its disk image.
-fn snapshot_of_the_learner(asked: Asked) -> DiskImage<HardState> {
+fn snapshot_of_the_learner(asked: RequestPoint) -> DiskImage<HardState> {
     let mut config = Config::new(vec![n(1)], AllOn);
     config.snapshots.retained_entries = 0;
     let mut image = DiskImage::formatted(1, n(1), Membership::of(vec![n(1)]));
@@ -49,10 +49,10 @@ fn snapshot_of_the_learner(asked: Asked) -> DiskImage<HardState> {
                     let report = Input::Applied { through, results: Vec::new() };
                     match asked {
                         _ if through < LogIndex(2) => inputs.push_back(report),
-                        Asked::Afterwards => inputs.extend([report, Input::TakeSnapshot]),
-                        Asked::Between => inputs.extend([Input::TakeSnapshot, report]),
+                        RequestPoint::Afterwards => inputs.extend([report, Input::TakeSnapshot]),
+                        RequestPoint::Between => inputs.extend([Input::TakeSnapshot, report]),
                         // The `Applied` report is delivered after all other inputs.
-                        Asked::SnapshotFirst => inputs.push_back(Input::TakeSnapshot),
+                        RequestPoint::SnapshotFirst => inputs.push_back(Input::TakeSnapshot),
                     }
                 }
                 Effect::Snapshot { .. } => {
@@ -63,8 +63,8 @@ fn snapshot_of_the_learner(asked: Asked) -> DiskImage<HardState> {
                 Effect::Send { .. }
                 | Effect::Restore { .. }
                 | Effect::Project { .. }
-                | Effect::Answer { .. }
-                | Effect::AnswerOperator(_)
+                | Effect::Respond { .. }
+                | Effect::RespondToOperator(_)
                 | Effect::Note(_)
                 | Effect::Read { .. } => {}
             }
@@ -86,7 +86,7 @@ fn snapshot_of_the_learner(asked: Asked) -> DiskImage<HardState> {
 /// Raft paper §7: a snapshot "also includes" the newest configuration up to its last entry.
 #[test]
 fn snapshot_membership_is_independent_of_report_order() {
-    for asked in [Asked::Afterwards, Asked::Between, Asked::SnapshotFirst] {
+    for asked in [RequestPoint::Afterwards, RequestPoint::Between, RequestPoint::SnapshotFirst] {
         let image = snapshot_of_the_learner(asked);
         let meta = &image.snapshot.as_ref().expect("it was asked for").meta;
         assert_eq!((meta.index, &meta.membership.learners), (LogIndex(2), &vec![n(2)]), "{asked:?}");

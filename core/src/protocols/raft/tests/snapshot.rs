@@ -9,7 +9,7 @@ use crate::protocols::raft::{
     Event, IgnoreReason, InstallOutcome, InstallSnapshot, InstallSnapshotReply, Message, Rule, SnapshotReason,
 };
 use crate::rng::Rng;
-use crate::snapshot::{Base, SnapshotMeta};
+use crate::snapshot::{LogBase, SnapshotMeta};
 use crate::sweep;
 use crate::types::{Digest, LogIndex, NodeId, Term, TimeDelta, WallTime};
 
@@ -43,7 +43,7 @@ fn heartbeats(cluster: &mut Cluster, count: u32) {
     }
 }
 
-fn is_part(message: &Message) -> bool {
+fn is_chunk(message: &Message) -> bool {
     matches!(message, Message::InstallSnapshot(install) if !install.data.is_empty())
 }
 
@@ -161,7 +161,7 @@ fn recovery_discards_log_superseded_by_snapshot() {
     let snapshot = cluster.node(1).disk().snapshot.clone();
     for left in [&[1u64, 1][..], &[1, 1, 1, 1, 9, 9]] {
         let node = cluster.nodes.get_mut(&n(3)).expect("a member");
-        node.hook.disk.base = Base::NONE;
+        node.hook.disk.base = LogBase::NONE;
         node.hook.disk.log = crate::protocols::raft::testing::log_of_terms(left).shared();
         node.hook.disk.snapshot.clone_from(&snapshot);
         cluster.restart(n(3));
@@ -169,8 +169,8 @@ fn recovery_discards_log_superseded_by_snapshot() {
     }
     cluster.propose(1);
     heartbeats(&mut cluster, 3);
-    assert_eq!(cluster.node(3).disk().base, Base { index: LogIndex(5), term: Term(1) });
-    assert_eq!((cluster.node(3).disk().log.len(), cluster.node(3).broken()), (1, None));
+    assert_eq!(cluster.node(3).disk().base, LogBase { index: LogIndex(5), term: Term(1) });
+    assert_eq!((cluster.node(3).disk().log.len(), cluster.node(3).fatal_error()), (1, None));
 }
 
 /// Recovery keeps the log if it contains the snapshot's last entry.
@@ -263,7 +263,7 @@ fn transfer_resumes_after_lost_chunk_or_ack() {
     for rule_on in [true, false] {
         let rules: &[Rule] = if rule_on { &[] } else { &[Rule::SnapshotRetry] };
         let mut cluster = with_a_follower_left_behind(rules, 4);
-        heartbeats_losing_one(&mut cluster, is_part);
+        heartbeats_losing_one(&mut cluster, is_chunk);
         heartbeats_losing_one(&mut cluster, |message| matches!(message, Message::InstallSnapshotReply(_)));
         heartbeats(&mut cluster, 6);
         assert_eq!(cluster.stored_snapshot(3) == 5, rule_on, "the rule is what mends the loss");
@@ -358,7 +358,7 @@ fn append_below_snapshot_acks_known_index() {
     heartbeats(&mut cluster, 2);
     cluster.snapshot(2);
     cluster.hand(1, 2, late);
-    assert_eq!((cluster.extent(2), cluster.node(2).broken()), ((3, 3), None));
+    assert_eq!((cluster.extent(2), cluster.node(2).fatal_error()), ((3, 3), None));
     let reply = cluster.network.pop_back().expect("an answer").message;
     assert!(matches!(reply, Message::AppendEntriesReply(reply) if reply.outcome
         == crate::protocols::raft::AppendOutcome::Matched(LogIndex(3))));
@@ -393,7 +393,7 @@ fn transfer_completes_after_network_heals() {
             cluster.network.clear();
         }
         heartbeats(&mut cluster, 60);
-        assert!((1..=3).all(|node| cluster.node(node).broken().is_none()), "seed {seed}");
+        assert!((1..=3).all(|node| cluster.node(node).fatal_error().is_none()), "seed {seed}");
         let last = cluster.extent(1).1;
         assert!((1..=3).all(|node| cluster.commit(node) == last), "seed {seed}");
         transfers += cluster.node(3).hook.restored.len();
@@ -447,16 +447,16 @@ fn node_learns_membership_from_snapshot() {
 }
 
 /// Builds a chunk of a five-byte snapshot.
-fn part(term: u64, last: (u64, u64), offset: u64, data: &'static [u8]) -> Message {
+fn chunk(term: u64, last: (u64, u64), offset: u64, data: &'static [u8]) -> Message {
     let Message::InstallSnapshot(mut install) = install(term, last, data) else { unreachable!("it is one") };
     (install.offset, install.total) = (offset, 5);
     Message::InstallSnapshot(install)
 }
 
 /// n2 has three of five bytes of the snapshot through index 7, from n1 in term 1.
-fn with_parts() -> Cluster {
+fn with_chunks() -> Cluster {
     let mut cluster = cluster(&[]);
-    cluster.hand(1, 2, part(1, (7, 1), 0, b"sta"));
+    cluster.hand(1, 2, chunk(1, (7, 1), 0, b"sta"));
     cluster
 }
 
@@ -470,11 +470,11 @@ fn dropped(cluster: &Cluster) -> Vec<(LogIndex, u64, Option<LogIndex>)> {
 
 #[test]
 fn older_snapshot_chunk_does_not_replace_newer_transfer() {
-    let mut cluster = with_parts();
-    cluster.hand(1, 2, part(1, (6, 1), 0, b"old"));
+    let mut cluster = with_chunks();
+    cluster.hand(1, 2, chunk(1, (6, 1), 0, b"old"));
     assert!(cluster.noted(2, |e| matches!(e, Event::MessageIgnored { reason: IgnoreReason::Outdated, .. })));
     assert_eq!(dropped(&cluster), []);
-    cluster.hand(1, 2, part(1, (7, 1), 3, b"te"));
+    cluster.hand(1, 2, chunk(1, (7, 1), 3, b"te"));
     cluster.sync(n(2));
     assert_eq!(cluster.stored_snapshot(2), 7, "what had arrived of the newer one is still there");
 }
@@ -482,10 +482,10 @@ fn older_snapshot_chunk_does_not_replace_newer_transfer() {
 #[test]
 fn newer_snapshot_or_leader_supersedes_partial_transfer() {
     for (from, term, index) in [(1, 1, 9), (3, 2, 6), (3, 2, 9)] {
-        let mut cluster = with_parts();
-        cluster.hand(from, 2, part(term, (index, 1), 0, b"ne"));
+        let mut cluster = with_chunks();
+        cluster.hand(from, 2, chunk(term, (index, 1), 0, b"ne"));
         assert_eq!(dropped(&cluster), [(LogIndex(7), 3, Some(LogIndex(index)))]);
-        cluster.hand(from, 2, part(term, (index, 1), 2, b"wer"));
+        cluster.hand(from, 2, chunk(term, (index, 1), 2, b"wer"));
         cluster.sync(n(2));
         assert_eq!(cluster.stored_snapshot(2), index);
     }
@@ -494,7 +494,7 @@ fn newer_snapshot_or_leader_supersedes_partial_transfer() {
 #[test]
 fn installing_snapshot_drops_partial_transfer() {
     let mut cluster = with_a_follower_left_behind(&[], 4);
-    cluster.hand(1, 2, part(1, (7, 1), 0, b"sta"));
+    cluster.hand(1, 2, chunk(1, (7, 1), 0, b"sta"));
     cluster.hand(1, 2, install(1, (5, 1), b"state"));
     assert_eq!(dropped(&cluster), [(LogIndex(7), 3, None)]);
 }

@@ -1,7 +1,7 @@
 //! Leadership transfer: thesis §3.10.
 
 use super::cluster::{Cluster, n};
-use crate::protocol::{Outcome, ReadConsistency, Role, TransferRefusal};
+use crate::protocol::{Outcome, ReadConsistency, Role, TransferRejection};
 use crate::protocols::raft::{Event, Message, Rule, TimeoutNow};
 use crate::types::Term;
 
@@ -44,7 +44,7 @@ fn proposals_are_rejected_during_transfer() {
     let mut cluster = led();
     cluster.transfer(1, 3);
     let number = cluster.propose(1);
-    assert_eq!(cluster.answers(1), [(number, Outcome::NotLeader { leader: Some(n(3)) })]);
+    assert_eq!(cluster.responses(1), [(number, Outcome::NotLeader { leader: Some(n(3)) })]);
     assert_eq!(cluster.terms(1), [1]);
 }
 
@@ -137,11 +137,11 @@ fn invalid_transfer_is_rejected_with_reason() {
     cluster.transfer(1, 9);
     cluster.transfer(1, 2);
     cluster.transfer(1, 3);
-    let refused = |node, wanted| {
+    let rejected = |node, wanted| {
         cluster.noted(node, |event| matches!(event, Event::TransferRefused { reason, .. } if *reason == wanted))
     };
-    assert!(refused(2, TransferRefusal::NotLeader));
-    assert!(refused(1, TransferRefusal::LeadsAlready));
-    assert!(refused(1, TransferRefusal::NotAVoter));
-    assert!(refused(1, TransferRefusal::UnderWay(n(2))));
+    assert!(rejected(2, TransferRejection::NotLeader));
+    assert!(rejected(1, TransferRejection::LeadsAlready));
+    assert!(rejected(1, TransferRejection::NotAVoter));
+    assert!(rejected(1, TransferRejection::UnderWay(n(2))));
 }

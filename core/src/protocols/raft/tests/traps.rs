@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::super::testing::entry;
 use super::cluster::{Cluster, n};
 use crate::protocol::{Protocol as _, Role};
-use crate::protocols::raft::{AppendEntries, Event, Message, Refusal, RequestVote, Rule};
+use crate::protocols::raft::{AppendEntries, Event, Message, VoteRejection, RequestVote, Rule};
 use crate::rng::Rng;
 use crate::types::{LogIndex, Term};
 
@@ -146,7 +146,7 @@ fn node_halts_instead_of_replacing_committed_entry() {
         round: 0,
     };
     cluster.hand(3, 2, Message::AppendEntries(forged));
-    assert_eq!(cluster.node(2).broken(), Some("a committed entry is never replaced"));
+    assert_eq!(cluster.node(2).fatal_error(), Some("a committed entry is never replaced"));
 }
 
 /// A follower that lost appends in the middle of the window catches up again.
@@ -211,7 +211,7 @@ fn pre_vote_is_granted_once_leader_is_silent() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     cluster.hand(3, 2, pre_vote(2, 1, 1));
-    assert!(cluster.noted(2, |e| matches!(e, Event::VoteDecided { refusal: Some(Refusal::LeaderAlive(_)), .. })));
+    assert!(cluster.noted(2, |e| matches!(e, Event::VoteDecided { refusal: Some(VoteRejection::LeaderAlive(_)), .. })));
     cluster.network.clear();
     cluster.advance(crate::types::TimeDelta::from_millis(150));
     cluster.hand(3, 2, pre_vote(2, 1, 1));

@@ -3,7 +3,7 @@
 use super::*;
 
 /// The new voter fetches the state and votes, so the cluster still tolerates the crash of another voter.
-fn replacement_voter_counts_toward_quorum<P: Case>() {
+fn replacement_voter_counts_toward_quorum<P: EpochProtocol>() {
     let mut cluster = cluster::<P>(1, 1);
     for number in 1..=6 {
         cluster.serves(1, number);
@@ -22,7 +22,7 @@ fn replacement_voter_counts_toward_quorum<P: Case>() {
 }
 
 /// Runs several consecutive membership changes, interleaved with client requests.
-fn cluster_grows_to_seven_and_shrinks<P: Case>() {
+fn cluster_grows_to_seven_and_shrinks<P: EpochProtocol>() {
     let mut cluster = cluster::<P>(3, 2);
     let mut number = 0;
     let mut ask = |cluster: &mut Cluster<P>| {
@@ -51,7 +51,7 @@ fn cluster_grows_to_seven_and_shrinks<P: Case>() {
 }
 
 /// None of the new voters has the state, so they must fetch it from the old voters.
-fn all_voters_are_replaced_at_once<P: Case>() {
+fn all_voters_are_replaced_at_once<P: EpochProtocol>() {
     let mut cluster = cluster::<P>(4, 3);
     for number in 1..=5 {
         cluster.serves(1, number);
@@ -71,27 +71,27 @@ fn all_voters_are_replaced_at_once<P: Case>() {
 
 /// The whole batch that contains the change is executed once. Requests that are not in a batch yet carry over to the
 /// next epoch.
-fn requests_concurrent_with_change_execute_once<P: Case>() {
+fn requests_concurrent_with_change_execute_once<P: EpochProtocol>() {
     for seed in sweep::seeds(0..20) {
         let mut cluster = cluster::<P>(1, seed);
         cluster.serves(1, 1);
         let voters = cluster.voters();
         for client in 2..=6 {
-            cluster.ask_at(&voters, client, &[1, 2]);
+            cluster.submit_at(&voters, client, &[1, 2]);
         }
         cluster.reconfigure(0, swap(&[5], &[4]));
         for client in 7..=11 {
-            cluster.ask_at(&voters, client, &[1, 2]);
+            cluster.submit_at(&voters, client, &[1, 2]);
         }
         cluster.wait_for(20_000, has_replaced_4_by_5);
-        cluster.answer_all();
+        cluster.complete_all();
         cluster.assert_one_state();
         cluster.assert_each_executed_once(2..=11);
     }
 }
 
 /// The change that is ordered first takes effect. The other one refers to an epoch that has ended.
-fn one_of_two_concurrent_changes_wins<P: Case>() {
+fn one_of_two_concurrent_changes_wins<P: EpochProtocol>() {
     for seed in sweep::seeds(0..20) {
         let mut cluster = cluster::<P>(2, seed);
         cluster.serves(1, 1);
@@ -113,7 +113,7 @@ fn one_of_two_concurrent_changes_wins<P: Case>() {
     }
 }
 
-fn change_for_old_epoch_is_void<P: Case>() {
+fn change_for_old_epoch_is_void<P: EpochProtocol>() {
     let mut cluster = cluster::<P>(2, 4);
     cluster.change_to(0, swap(&[5], &[1]));
     cluster.reconfigure(0, swap(&[6], &[2]));
@@ -125,7 +125,7 @@ fn change_for_old_epoch_is_void<P: Case>() {
     cluster.serves(1, 2);
 }
 
-fn invalid_membership_change_is_void<P: Case>() {
+fn invalid_membership_change_is_void<P: EpochProtocol>() {
     let mut cluster = cluster::<P>(1, 5);
     for nonsense in [swap(&[4], &[]), swap(&[], &[5]), swap(&[], &[1, 2, 3, 4]), swap(&[], &[])] {
         cluster.reconfigure(0, nonsense);
@@ -137,29 +137,29 @@ fn invalid_membership_change_is_void<P: Case>() {
 
 /// A replica drops a membership change from anyone but the operator. If a Byzantine leader orders it anyway, it has no
 /// effect.
-fn only_operator_can_change_membership<P: Case>() {
+fn only_operator_can_change_membership<P: EpochProtocol>() {
     let mut cluster = cluster::<P>(1, 6);
     for client in [ClientId(7), crate::replica::request::client_of(n(3))] {
         let signer = match client {
             ClientId(7) => TestSigner(Identity::Client(client)),
             _ => TestSigner(Identity::Node(n(3))),
         };
-        let request = Request { epoch: 0, change: swap(&[5], &[1]) };
+        let request = ChangeRequest { epoch: 0, change: swap(&[5], &[1]) };
         let bundle = Arc::new(request.signed_as(client, CLUSTER, RequestNumber(1), &signer));
-        cluster.hand_to_all(&bundle);
+        cluster.deliver_to_all(&bundle);
         cluster.run(500);
         cluster.serves(1, 1);
     }
     assert!((1..=5).all(|node| cluster.epoch(node) == 0));
     assert!(cluster.epoch_events(1, |event| *event == Event::ChangeRefused) > 0);
-    let forged = Request { epoch: 0, change: swap(&[5], &[1]) };
+    let forged = ChangeRequest { epoch: 0, change: swap(&[5], &[1]) };
     let forged = forged.signed(CLUSTER, RequestNumber(1), &TestSigner(Identity::Node(n(3))));
-    cluster.hand_to_all(&Arc::new(forged));
+    cluster.deliver_to_all(&Arc::new(forged));
     cluster.run(2_000);
     assert!((1..=5).all(|node| cluster.epoch(node) == 0), "not the operator's signature");
 }
 
-impl<P: Case> Cluster<P> {
+impl<P: EpochProtocol> Cluster<P> {
     /// Asserts that each request appears in the log at least once and at most `ORDERED_AT_MOST` times.
     fn assert_each_executed_once(&self, clients: std::ops::RangeInclusive<u64>) {
         let times =

@@ -3,8 +3,8 @@
 //! Each test is a generic function. The `claims` macro instantiates it for PBFT, the hybrid protocol and HotStuff.
 
 mod changes;
-mod late;
-mod liars;
+mod catch_up;
+mod byzantine;
 mod restarts;
 mod rules;
 mod runs;
@@ -12,13 +12,13 @@ mod under_threat;
 
 use std::sync::Arc;
 
-use super::{Epochs, Event, Request};
+use super::{Epochs, Event, ChangeRequest};
 use crate::crypto::{Domain, Hash256, Identity};
 use crate::membership::{Membership, MembershipChange};
 use crate::replica::Bundle;
 use crate::replica::request::OPERATOR;
 use crate::replica::testing::cluster::{self, n, settings};
-use crate::replica::testing::epochs::{Case, change_by, ids, swap};
+use crate::replica::testing::epochs::{EpochProtocol, change_by, ids, swap};
 use crate::replica::testing::{CLUSTER, TestSigner, costly_seeds, sample, sign};
 use crate::rules::Switches;
 use crate::sweep;
@@ -27,12 +27,12 @@ use crate::types::{ClientId, Digest, NodeId, RequestNumber};
 type Cluster<P> = cluster::Cluster<Epochs<P>>;
 
 /// Creates a cluster of four voters and `spares` non-voting nodes.
-fn cluster<P: Case>(spares: u32, seed: u64) -> Cluster<P> {
+fn cluster<P: EpochProtocol>(spares: u32, seed: u64) -> Cluster<P> {
     Cluster::new(4, seed).with_new_nodes(spares)
 }
 
-fn domain<P: Case>(epoch: u64) -> Domain {
-    P::setting(&P::config(settings(4), Switches::all_on())).domain_of(epoch)
+fn domain<P: EpochProtocol>(epoch: u64) -> Domain {
+    P::epoch_settings(&P::config(settings(4), Switches::all_on())).domain_of(epoch)
 }
 
 /// Builds the operator's signed request for a membership change in `epoch`.
@@ -40,17 +40,17 @@ fn change(epoch: u64, change: MembershipChange) -> Arc<Bundle> {
     change_by(OPERATOR, epoch, epoch + 1, change)
 }
 
-fn has_replaced_4_by_5<P: Case>(cluster: &Cluster<P>) -> bool {
+fn has_replaced_4_by_5<P: EpochProtocol>(cluster: &Cluster<P>) -> bool {
     cluster.is_in(1) && cluster.voters() == ids(&[1, 2, 3, 5])
 }
 
-impl<P: Case> Cluster<P> {
+impl<P: EpochProtocol> Cluster<P> {
     /// Delivers the operator's membership change to all voters.
     fn reconfigure(&mut self, epoch: u64, next: MembershipChange) {
-        self.hand_to_all(&change(epoch, next));
+        self.deliver_to_all(&change(epoch, next));
     }
 
-    fn hand_to_all(&mut self, bundle: &Arc<Bundle>) {
+    fn deliver_to_all(&mut self, bundle: &Arc<Bundle>) {
         self.voters().into_iter().for_each(|to| self.request(to, bundle));
     }
 
@@ -74,8 +74,8 @@ impl<P: Case> Cluster<P> {
     /// Sends a client request to all voters, and asserts that all requests so far complete.
     #[track_caller]
     fn serves(&mut self, client: u64, number: u64) {
-        self.ask_at(&self.voters(), client, &[number]);
-        self.answer_all();
+        self.submit_at(&self.voters(), client, &[number]);
+        self.complete_all();
     }
 
     #[track_caller]

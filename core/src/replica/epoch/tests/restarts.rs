@@ -4,7 +4,7 @@ use super::*;
 
 /// One replica crashes at each point of a change, and loses all or some of its unsynced writes. It restarts in exactly
 /// one epoch, and follows the others.
-fn change_survives_one_crash_at_any_step<P: Case>() {
+fn change_survives_one_crash_at_any_step<P: EpochProtocol>() {
     for victim in [1, 3, 4, 5] {
         for point in sample(0..40u64) {
             let mut cluster = cluster::<P>(1, point);
@@ -27,7 +27,7 @@ fn change_survives_one_crash_at_any_step<P: Case>() {
 }
 
 /// All replicas crash simultaneously and lose their unsynced writes.
-fn change_survives_full_cluster_crash<P: Case>() {
+fn change_survives_full_cluster_crash<P: EpochProtocol>() {
     for point in sample(0..60u64) {
         let mut cluster = cluster::<P>(1, 100 + point);
         cluster.serves(1, 1);
@@ -50,7 +50,7 @@ fn change_survives_full_cluster_crash<P: Case>() {
 }
 
 /// The disk contains everything that a replica needs to resume its epoch.
-fn full_restart_resumes_latest_epoch<P: Case>() {
+fn full_restart_resumes_latest_epoch<P: EpochProtocol>() {
     let mut cluster = cluster::<P>(2, 3);
     for epoch in 0..3 {
         cluster.serves(1, 1 + epoch);

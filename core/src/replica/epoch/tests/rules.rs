@@ -1,20 +1,20 @@
 //! Tests of each epoch rule, enabled and disabled.
 
-use super::liars::proof;
+use super::byzantine::proof;
 use super::*;
-use crate::replica::epoch::{Message, Seen};
+use crate::replica::epoch::{Message, ClassifiedRef};
 use crate::rules::Rule;
 
-fn without<P: Case>(rule: Rule, spares: u32, seed: u64) -> Cluster<P> {
+fn without<P: EpochProtocol>(rule: Rule, spares: u32, seed: u64) -> Cluster<P> {
     Cluster::without(4, seed, rule).with_new_nodes(spares)
 }
 
 /// With the rule disabled, an ordinary client can replace all voters.
-fn operator_rule_blocks_client_membership_change<P: Case>() {
+fn operator_rule_blocks_client_membership_change<P: EpochProtocol>() {
     let usurped = change_by(ClientId(7), 0, 1, swap(&[5], &[1, 2, 3, 4]));
     for (mut cluster, epoch) in [(cluster::<P>(1, 1), 0), (without::<P>(Rule::EpochChangeByOperatorOnly, 1, 1), 1)] {
         cluster.serves(1, 1);
-        cluster.hand_to_all(&usurped);
+        cluster.deliver_to_all(&usurped);
         cluster.run(3_000);
         assert!((1..=4).all(|node| cluster.epoch(node) == epoch));
     }
@@ -22,23 +22,23 @@ fn operator_rule_blocks_client_membership_change<P: Case>() {
 
 /// With the rule disabled, clients get replies for entries after the end of the epoch, and the next epoch loses those
 /// entries.
-fn epoch_must_end_at_membership_change<P: Case>() {
+fn epoch_must_end_at_membership_change<P: EpochProtocol>() {
     let broken = |mut cluster: Cluster<P>| {
         cluster.serves(1, 1);
         let voters = cluster.voters();
         // Delay the epoch proof, so that an instance that fails to stop executes more batches.
-        cluster.lose(|_, _, message| matches!(P::see(message), Seen::Epoch(_)));
+        cluster.lose(|_, _, message| matches!(P::see(message), ClassifiedRef::Epoch(_)));
         for number in 2..=9 {
             if number == 5 {
                 cluster.reconfigure(0, swap(&[5], &[4]));
             }
-            cluster.ask_at(&voters, number, &[1, 2]);
+            cluster.submit_at(&voters, number, &[1, 2]);
         }
         cluster.run(1_000);
         cluster.tamper = None;
         cluster.run(3_000);
         for number in 10..=14 {
-            cluster.ask_at(&cluster.voters(), number, &[1, 2]);
+            cluster.submit_at(&cluster.voters(), number, &[1, 2]);
         }
         cluster.run(8_000);
         !cluster.agrees() || !cluster.all_done() || !cluster.has_one_state()
@@ -48,9 +48,9 @@ fn epoch_must_end_at_membership_change<P: Case>() {
 }
 
 /// With the rule disabled, one Byzantine node can start an epoch in which it is the only voter.
-fn epoch_proof_requires_quorum_of_old_voters<P: Case>() {
+fn epoch_proof_requires_quorum_of_old_voters<P: EpochProtocol>() {
     for (mut cluster, epoch) in [(cluster::<P>(0, 1), 0), (without::<P>(Rule::EpochLinkOfQuorum, 0, 1), 1)] {
-        cluster.liars.insert(n(4));
+        cluster.byzantine.insert(n(4));
         cluster.serves(1, 1);
         let false_proof = proof::<P>(1, &Membership::of(ids(&[4])), &[4], &[]);
         for to in 1..=3 {

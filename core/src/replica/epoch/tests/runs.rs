@@ -4,12 +4,12 @@ use super::*;
 
 /// Runs random requests, crashes, link failures and membership changes on a lossy network, followed by a fault-free
 /// period.
-fn rough<P: Case>(seed: u64) -> Cluster<P> {
+fn rough<P: EpochProtocol>(seed: u64) -> Cluster<P> {
     let mut cluster = cluster::<P>(3, seed);
-    cluster.network = cluster::ROUGH;
+    cluster.network = cluster::FAULTY;
     for number in 1..=30 {
         match cluster.rng.below(12) {
-            0..=4 => cluster.ask_any(number),
+            0..=4 => cluster.submit_any(number),
             5 => cluster.crash_any(1_500),
             6 => cluster.cut_any(),
             7 => cluster.cut.clear(),
@@ -24,7 +24,7 @@ fn rough<P: Case>(seed: u64) -> Cluster<P> {
     for number in 1..=3 {
         cluster.await_newest_epoch(20_000);
         cluster.run(2_000);
-        cluster.answer_all();
+        cluster.complete_all();
         cluster.serves(9, number);
     }
     cluster.await_newest_epoch(20_000);
@@ -32,7 +32,7 @@ fn rough<P: Case>(seed: u64) -> Cluster<P> {
     cluster
 }
 
-fn membership_changes_are_safe_and_live_under_faults<P: Case>() {
+fn membership_changes_are_safe_and_live_under_faults<P: EpochProtocol>() {
     let (mut changes, mut without_state) = (0, 0);
     for seed in costly_seeds(0..200) {
         let cluster = rough::<P>(seed);

@@ -3,10 +3,10 @@
 use super::*;
 use crate::event::Event as Noted;
 use crate::protocol::Input;
-use crate::protocols::hybrid::{self, Hybrid, Phase, Until, threat};
+use crate::protocols::hybrid::{self, Hybrid, Phase, WaitCondition, threat};
 use crate::protocols::pbft;
 use crate::replica::epoch::Instance as _;
-use crate::replica::testing::subjects::hybrid_config;
+use crate::replica::testing::adapters::hybrid_config;
 use crate::types::{Term, TimeDelta};
 
 type Replica = Hybrid<Switches>;
@@ -69,7 +69,7 @@ fn change_is_deferred_at_medium_threat() {
     assert!((1..=4).all(|node| cluster.epoch(node) == 0), "three seconds of ten have to go by");
     let led = cluster.replica(2).instance().term();
     assert_eq!((led, phases(&cluster)), (Term(0), vec![Phase::Rounds; 4]));
-    let waits = hybrid::Event::ChangeWaits { until: Until::Calm };
+    let waits = hybrid::Event::ChangeWaits { until: WaitCondition::Calm };
     let by_all = |cluster: &Cluster<Replica>| (1..=4).flat_map(|node| told(cluster, node)).collect::<Vec<_>>();
     assert_eq!(by_all(&cluster), std::slice::from_ref(&waits), "the leader says so, once");
     cluster.wait_for(3_000, has_replaced_4_by_5);
@@ -122,7 +122,7 @@ fn deferred_change_completes_after_return_to_rounds() {
         assert!((1..=4).all(|node| cluster.epoch(node) == 0), "seed {seed}");
         assert!(all_in(&cluster, Phase::Bft));
         cluster.wait_for(10_000, has_replaced_4_by_5);
-        let in_turn = [hybrid::Event::ChangeWaits { until: Until::Rounds }, hybrid::Event::ChangeFree];
+        let in_turn = [hybrid::Event::ChangeWaits { until: WaitCondition::Rounds }, hybrid::Event::ChangeFree];
         assert!((1..=4).any(|node| told(&cluster, node).ends_with(&in_turn)), "seed {seed}: somebody says so");
         cluster.serves(1, 3);
         cluster.assert_one_state();
@@ -136,7 +136,7 @@ fn change_ordered_by_pbft_is_void() {
     let mut cluster = cluster::<Replica>(1, 3);
     cluster.serves(1, 1);
     switch(&mut cluster);
-    cluster.liars.insert(n(4));
+    cluster.byzantine.insert(n(4));
     let bundles = vec![change(0, swap(&[5], &[1]))];
     let relayed = pbft::Message::Requests(pbft::Relayed { bundles, anew: true });
     (1..=3).for_each(|to| cluster.post(n(4), n(to), hybrid::Message::Bft(relayed.clone())));
@@ -160,24 +160,24 @@ fn change_in_stopped_history_ends_epoch_on_conclusion() {
         let mut cluster = cluster::<Replica>(1, 7);
         cluster.serves(1, 1);
         let voters = cluster.voters();
-        cluster.ask_at(&voters, 2, &[1, 2]);
+        cluster.submit_at(&voters, 2, &[1, 2]);
         cluster.reconfigure(0, swap(&[5], &[4]));
-        cluster.ask_at(&voters, 3, &[1, 2]);
+        cluster.submit_at(&voters, 3, &[1, 2]);
         cluster.tick(happenings);
-        let before = cluster.believed();
+        let before = cluster.accepted_replies();
         [2, 3].iter().for_each(|node| signs(&mut cluster, *node, 6));
         let there = cluster.run_until(20_000, has_replaced_4_by_5);
         assert!(there, "after {happenings}: {:?}", phases(&cluster));
-        cluster.answer_all();
+        cluster.complete_all();
         cluster.serves(1, 2);
         cluster.assert_one_state();
-        cluster.assert_kept(&before);
+        cluster.assert_acks_retained(&before);
         cluster.assert_terms_rise();
         let events = cluster.events(2);
-        let place = |wanted: fn(&Noted) -> bool| events.iter().position(wanted);
-        let ended = place(|event| matches!(event, Noted::Epoch(Event::Ended { .. })));
-        let stopped = place(|event| matches!(event, Noted::Hybrid(hybrid::Event::Stopped { .. })));
-        let switched = place(|event| matches!(event, Noted::Hybrid(hybrid::Event::Switched { .. })));
+        let index = |wanted: fn(&Noted) -> bool| events.iter().position(wanted);
+        let ended = index(|event| matches!(event, Noted::Epoch(Event::Ended { .. })));
+        let stopped = index(|event| matches!(event, Noted::Hybrid(hybrid::Event::Stopped { .. })));
+        let switched = index(|event| matches!(event, Noted::Hybrid(hybrid::Event::Switched { .. })));
         let in_order = |first: Option<usize>, second: Option<usize>| first.zip(second).is_some_and(|(a, b)| a < b);
         let by_conclusion = in_order(stopped, ended) && switched.is_none();
         let is_told = told(&cluster, 2).iter().any(|event| matches!(event, hybrid::Event::EndedByConclusion { .. }));
@@ -253,7 +253,7 @@ fn commits_survive_epochs_switches_and_returns() {
     for seed in costly_seeds(0..150) {
         let mut cluster = cluster::<Replica>(2, seed);
         if seed % 2 == 1 {
-            cluster.liars.insert(n(1));
+            cluster.byzantine.insert(n(1));
             let mut rng = crate::rng::Rng::new(seed, 11);
             cluster.tamper = Some(Box::new(move |from, _, message| match from == n(1) {
                 true => noise(&mut rng, message),
@@ -263,8 +263,8 @@ fn commits_survive_epochs_switches_and_returns() {
         let mut kept = Vec::new();
         for number in 1..=24 {
             let voters = cluster.voters();
-            cluster.ask_any(number);
-            cluster.network = if cluster.rng.below(3) == 0 { cluster::ROUGH } else { cluster::CALM };
+            cluster.submit_any(number);
+            cluster.network = if cluster.rng.below(3) == 0 { cluster::FAULTY } else { cluster::FAULT_FREE };
             match cluster.rng.below(10) {
                 0 => voters.iter().for_each(|node| signs(&mut cluster, node.0, 6)),
                 1 | 2 => cluster.crash_any(2_500),
@@ -278,16 +278,16 @@ fn commits_survive_epochs_switches_and_returns() {
                 _ => {}
             }
             if number % 8 == 0 {
-                kept.extend(cluster.believed());
+                kept.extend(cluster.accepted_replies());
             }
             cluster.pause(700);
         }
-        kept.extend(cluster.believed());
+        kept.extend(cluster.accepted_replies());
         cluster.heal();
         cluster.await_newest_epoch(40_000);
         cluster.wait_for(40_000, Cluster::all_done);
-        cluster.wait_for(20_000, |cluster| cluster.is_in(cluster.newest_epoch()) && cluster.is_level());
-        cluster.assert_kept(&kept);
+        cluster.wait_for(20_000, |cluster| cluster.is_in(cluster.newest_epoch()) && cluster.has_converged());
+        cluster.assert_acks_retained(&kept);
         cluster.assert_terms_rise();
         changes += cluster.newest_epoch();
         switches += u64::from((1..=6).any(|node| has_switched(&cluster, node)));

@@ -11,7 +11,7 @@ impl<S: TestProtocol> Cluster<S> {
     /// Compares the entries that a replica has just applied with those of the others.
     pub(super) fn check_applied(&mut self, node: NodeId) {
         for entry in std::mem::take(&mut self.node_mut(node).hook.applied) {
-            if !self.liars.contains(&node) && *self.applied.entry(entry.index).or_insert(entry.clone()) != entry {
+            if !self.byzantine.contains(&node) && *self.applied.entry(entry.index).or_insert(entry.clone()) != entry {
                 self.contradictions.push(format!("{node} applied a different entry at {}", entry.index));
             }
         }
@@ -21,19 +21,19 @@ impl<S: TestProtocol> Cluster<S> {
     pub(super) fn check_promise(&mut self, from: NodeId, message: &S::Message) {
         let promise = S::promise(message).or_else(|| S::leaders_promise(message, from, &self.settings.voters));
         let Some((topic, statement)) = promise else { return };
-        if *self.promised.entry((from, topic)).or_insert(statement) != statement && !self.liars.contains(&from) {
+        if *self.promised.entry((from, topic)).or_insert(statement) != statement && !self.byzantine.contains(&from) {
             self.contradictions.push(format!("{from} contradicted itself: {message:?}"));
         }
     }
 
     /// Whether honest replicas have applied the same entries and never equivocated, and no replica has halted.
     pub(crate) fn agrees(&self) -> bool {
-        self.contradictions.is_empty() && self.nodes.values().all(|node| node.broken().is_none())
+        self.contradictions.is_empty() && self.nodes.values().all(|node| node.fatal_error().is_none())
     }
 
     #[track_caller]
     pub(crate) fn assert_agreement(&self) {
-        let broken: Vec<_> = self.nodes.iter().filter_map(|(id, node)| Some((id, node.broken()?))).collect();
+        let broken: Vec<_> = self.nodes.iter().filter_map(|(id, node)| Some((id, node.fatal_error()?))).collect();
         assert!(self.agrees(), "seed {}: {:?}, stopped: {broken:?}", self.seed, self.contradictions);
     }
 
@@ -44,7 +44,7 @@ impl<S: TestProtocol> Cluster<S> {
 
     /// Like `has_one_state`, but also compares applied indexes, because a request without a session leaves the state
     /// unchanged.
-    pub(crate) fn is_level(&self) -> bool {
+    pub(crate) fn has_converged(&self) -> bool {
         self.honest().map(|node| node.applied()).collect::<BTreeSet<_>>().len() == 1 && self.has_one_state()
     }
 
@@ -66,20 +66,20 @@ impl<S: TestProtocol> Cluster<S> {
 
     /// The liveness bound for a fault-free cluster, in milliseconds: 2f+3 maximum request timeouts, plus one second for
     /// the client's retry.
-    pub(super) fn patience(&self) -> u64 {
+    pub(super) fn liveness_timeout(&self) -> u64 {
         let faulty = (self.voters().len() as u64 - 1) / 3;
         (2 * faulty + 3) * self.settings.request_timeout.1.0 / 1_000 + 1_000
     }
 
-    /// Asserts that all requests complete within the liveness bound (see `patience`).
+    /// Asserts that all requests complete within the liveness bound (see `liveness_timeout`).
     #[track_caller]
-    pub(crate) fn answer_all(&mut self) {
-        self.wait_for(self.patience(), Self::all_done);
+    pub(crate) fn complete_all(&mut self) {
+        self.wait_for(self.liveness_timeout(), Self::all_done);
     }
 
     /// Asserts that each acknowledged request is still at its log index on every honest voter.
     #[track_caller]
-    pub(crate) fn assert_kept(&self, believed: &[Reply]) {
+    pub(crate) fn assert_acks_retained(&self, believed: &[Reply]) {
         for reply in believed {
             let ordered = self.applied.get(&reply.index).map(|entry| (entry.client, entry.number));
             assert_eq!(ordered, Some((reply.client, reply.number)), "seed {}: {reply:?}", self.seed);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{Cluster, Happening, TestProtocol};
+use super::{Cluster, SimEvent, TestProtocol};
 use crate::crypto::Identity;
 use crate::entry::Proposal;
 use crate::machine::kv::Operation;
@@ -11,37 +11,37 @@ use crate::machine::session::Payload;
 use crate::protocol::{Input, Outcome};
 use crate::quorum::one_honest;
 use crate::replica::testing::CLUSTER;
-use crate::replica::{Bundle, Replies, Reply};
+use crate::replica::{Bundle, ReplyQuorum, Reply};
 use crate::types::{ClientId, LogIndex, NodeId, RequestNumber};
 
 /// A bundle of requests and the replies to it, by request number.
-pub(super) struct Asked {
+pub(super) struct SubmittedBundle {
     bundle: Arc<Bundle>,
-    replies: BTreeMap<u64, Replies>,
-    believed: BTreeMap<u64, Reply>,
+    replies: BTreeMap<u64, ReplyQuorum>,
+    accepted: BTreeMap<u64, Reply>,
 }
 
-impl Asked {
+impl SubmittedBundle {
     fn is_done(&self) -> bool {
-        self.believed.len() == self.bundle.proposals().len()
+        self.accepted.len() == self.bundle.proposals().len()
     }
 }
 
 impl<S: TestProtocol> Cluster<S> {
     /// Submits one bundle to the first voter.
-    pub(crate) fn ask(&mut self, client: u64, numbers: &[u64]) {
-        self.ask_at(&self.voters()[..1], client, numbers);
+    pub(crate) fn submit_one(&mut self, client: u64, numbers: &[u64]) {
+        self.submit_at(&self.voters()[..1], client, numbers);
     }
 
     /// Submits one bundle to the replicas in `to`, without delay or loss.
-    pub(crate) fn ask_at(&mut self, to: &[NodeId], client: u64, numbers: &[u64]) {
+    pub(crate) fn submit_at(&mut self, to: &[NodeId], client: u64, numbers: &[u64]) {
         let bundle = self.bundle(client, numbers);
         self.await_replies(&bundle);
         to.iter().for_each(|to| self.request(*to, &bundle));
     }
 
     /// A client sends one request to all voters over the network.
-    pub(crate) fn ask_all(&mut self, client: u64, number: u64) {
+    pub(crate) fn submit_to_all(&mut self, client: u64, number: u64) {
         self.submit(self.bundle(client, &[number]));
     }
 
@@ -61,26 +61,26 @@ impl<S: TestProtocol> Cluster<S> {
     }
 
     fn await_replies(&mut self, bundle: &Arc<Bundle>) {
-        let asked = Asked { bundle: Arc::clone(bundle), replies: BTreeMap::new(), believed: BTreeMap::new() };
-        self.asked.insert((bundle.client().0, bundle.proposals()[0].number.0), asked);
-        self.plan_retry(Arc::clone(bundle));
+        let submitted = SubmittedBundle { bundle: Arc::clone(bundle), replies: BTreeMap::new(), accepted: BTreeMap::new() };
+        self.submitted.insert((bundle.client().0, bundle.proposals()[0].number.0), submitted);
+        self.schedule_retry(Arc::clone(bundle));
     }
 
-    fn plan_retry(&mut self, bundle: Arc<Bundle>) {
+    fn schedule_retry(&mut self, bundle: Arc<Bundle>) {
         if let Some(millis) = self.retry_ms {
-            self.plan(millis * 1_000, Happening::Retry(bundle));
+            self.schedule(millis * 1_000, SimEvent::Retry(bundle));
         }
     }
 
     pub(super) fn retry(&mut self, bundle: Arc<Bundle>) {
         if self.retry_ms.is_some() && !self.is_done(bundle.client().0, bundle.proposals()[0].number.0) {
             self.broadcast(&bundle);
-            self.plan_retry(bundle);
+            self.schedule_retry(bundle);
         }
     }
 
     fn broadcast(&mut self, bundle: &Arc<Bundle>) {
-        self.voters().into_iter().for_each(|to| self.carry(Happening::Request { to, bundle: Arc::clone(bundle) }));
+        self.voters().into_iter().for_each(|to| self.transmit(SimEvent::Request { to, bundle: Arc::clone(bundle) }));
     }
 
     /// Request 1 opens the client's session, and the others set keys.
@@ -101,37 +101,37 @@ impl<S: TestProtocol> Cluster<S> {
 
     /// Whether all requests in the client's bundle that starts with `number` have completed.
     pub(crate) fn is_done(&self, client: u64, number: u64) -> bool {
-        self.asked[&(client, number)].is_done()
+        self.submitted[&(client, number)].is_done()
     }
 
     pub(crate) fn all_done(&self) -> bool {
-        self.asked.values().rev().all(Asked::is_done)
+        self.submitted.values().rev().all(SubmittedBundle::is_done)
     }
 
     /// The number of bundles that have not completed.
-    pub(crate) fn unanswered(&self) -> usize {
-        self.asked.values().filter(|asked| !asked.is_done()).count()
+    pub(crate) fn incomplete(&self) -> usize {
+        self.submitted.values().filter(|submitted| !submitted.is_done()).count()
     }
 
     /// The replies that clients have accepted after f+1 matches.
-    pub(crate) fn believed(&self) -> Vec<Reply> {
-        self.asked.values().flat_map(|asked| asked.believed.values().cloned()).collect()
+    pub(crate) fn accepted_replies(&self) -> Vec<Reply> {
+        self.submitted.values().flat_map(|submitted| submitted.accepted.values().cloned()).collect()
     }
 
-    pub(super) fn hear_answer(&mut self, outcome: Outcome) {
+    pub(super) fn on_response(&mut self, outcome: Outcome) {
         let Outcome::Replied(reply) = outcome else { return };
         self.verifier.verify(&[reply.claim(CLUSTER)]).expect("replicas sign their replies");
         if *self.batches.entry(reply.index).or_insert(reply.batch) != reply.batch {
             self.contradictions.push(format!("{} reports a different batch for entry {}", reply.by, reply.index));
         }
         let (needed, client, number) = (one_honest(self.voters().len() as u32), reply.client.0, reply.number.0);
-        let mut earlier = self.asked.range_mut((client, 0)..=(client, number)).rev().map(|(_, asked)| asked);
-        let holds = |asked: &&mut Asked| asked.bundle.proposals().iter().any(|request| request.number.0 == number);
-        if let Some(asked) = earlier.find(holds)
-            && let Some(believed) = asked.replies.entry(number).or_default().take(*reply, needed)
+        let mut earlier = self.submitted.range_mut((client, 0)..=(client, number)).rev().map(|(_, submitted)| submitted);
+        let holds = |submitted: &&mut SubmittedBundle| submitted.bundle.proposals().iter().any(|request| request.number.0 == number);
+        if let Some(submitted) = earlier.find(holds)
+            && let Some(accepted) = submitted.replies.entry(number).or_default().add(*reply, needed)
         {
             // A request that is ordered twice gets two results. Keep the first.
-            asked.believed.entry(number).or_insert_with(|| believed.clone());
+            submitted.accepted.entry(number).or_insert_with(|| accepted.clone());
         }
     }
 }

@@ -1,13 +1,13 @@
 //! Scripted and random fault injection: crashes, link failures and Byzantine nodes.
 
-use super::{CALM, Cluster, Happening, ROUGH, TestProtocol, n};
+use super::{FAULT_FREE, Cluster, SimEvent, FAULTY, TestProtocol, n};
 use crate::rng::Rng;
 use crate::types::NodeId;
 
 /// A protocol whose messages the tests can falsify.
-pub(crate) trait Liar: TestProtocol<Message: 'static> {
+pub(crate) trait Falsifiable: TestProtocol<Message: 'static> {
     /// Replaces a message with falsified ones, signed with the key of `by`.
-    fn lie(rng: &mut Rng, by: NodeId, message: Self::Message) -> Vec<Self::Message>;
+    fn falsify(rng: &mut Rng, by: NodeId, message: Self::Message) -> Vec<Self::Message>;
 
     /// Whether this kind of message is so rare that a Byzantine node should falsify it every time.
     fn is_rare(_message: &Self::Message) -> bool {
@@ -16,28 +16,28 @@ pub(crate) trait Liar: TestProtocol<Message: 'static> {
 }
 
 /// Selects the Byzantine nodes: one of four, or two of seven. Successive seeds rotate them through all positions.
-pub(crate) fn liars_of(nodes: u32, seed: u64) -> Vec<NodeId> {
+pub(crate) fn pick_byzantine(nodes: u32, seed: u64) -> Vec<NodeId> {
     let first = seed % u64::from(nodes);
-    let places = [first, first + 1 + seed / 7 % 5].map(|place| n(1 + place as u32 % nodes));
+    let places = [first, first + 1 + seed / 7 % 5].map(|index| n(1 + index as u32 % nodes));
     places[..(nodes as usize - 1) / 3].to_vec()
 }
 
-impl<S: Liar + 'static> Cluster<S> {
-    /// Makes `liars` Byzantine: they drop, falsify and replay messages at random.
-    pub(crate) fn with_liars(mut self, liars: Vec<NodeId>) -> Self {
-        self.liars.extend(&liars);
+impl<S: Falsifiable + 'static> Cluster<S> {
+    /// Makes `byzantine_nodes` Byzantine: they drop, falsify and replay messages at random.
+    pub(crate) fn with_byzantine(mut self, byzantine_nodes: Vec<NodeId>) -> Self {
+        self.byzantine.extend(&byzantine_nodes);
         let (mut rng, mut old) = (Rng::new(self.seed, 99), Vec::new());
         self.tamper = Some(Box::new(move |from, _, message| {
-            if !liars.contains(&from) {
+            if !byzantine_nodes.contains(&from) {
                 return vec![message];
             }
             if old.len() < 200 {
                 old.push(message.clone());
             }
             match rng.below(10) {
-                _ if S::is_rare(&message) => S::lie(&mut rng, from, message),
+                _ if S::is_rare(&message) => S::falsify(&mut rng, from, message),
                 0..=2 => vec![],
-                3..=5 => S::lie(&mut rng, from, message),
+                3..=5 => S::falsify(&mut rng, from, message),
                 6 => vec![message, old[rng.below(old.len() as u64) as usize].clone()],
                 _ => vec![message],
             }
@@ -46,9 +46,9 @@ impl<S: Liar + 'static> Cluster<S> {
     }
 
     /// Makes f replicas Byzantine, the maximum that the cluster tolerates.
-    pub(crate) fn with_f_liars(self) -> Self {
-        let liars = liars_of(self.nodes.len() as u32, self.seed);
-        self.with_liars(liars)
+    pub(crate) fn with_f_byzantine(self) -> Self {
+        let byzantine_nodes = pick_byzantine(self.nodes.len() as u32, self.seed);
+        self.with_byzantine(byzantine_nodes)
     }
 }
 
@@ -76,7 +76,7 @@ impl<S: TestProtocol> Cluster<S> {
 
     pub(super) fn restart_later(&mut self, node: u32, delay: u64) {
         self.crash(node);
-        self.plan(delay, Happening::Restart(n(node)));
+        self.schedule(delay, SimEvent::Restart(n(node)));
     }
 
     /// The nodes that are down.
@@ -106,9 +106,9 @@ impl<S: TestProtocol> Cluster<S> {
     }
 
     /// Submits a bundle of two requests to a random voter.
-    pub(crate) fn ask_any(&mut self, number: u64) {
+    pub(crate) fn submit_any(&mut self, number: u64) {
         let to = self.any_of(&self.voters());
-        self.ask_at(&[to], 1 + number % 3, &[number, number + 1_000]);
+        self.submit_at(&[to], 1 + number % 3, &[number, number + 1_000]);
     }
 
     /// Crashes a random node, and restarts it after a random delay of less than `millis` milliseconds.
@@ -132,12 +132,12 @@ impl<S: TestProtocol> Cluster<S> {
     }
 
     /// Sends requests under message loss, delay and duplication, link failures, crashes and slow disks. Then calls
-    /// [`Self::calm_down`].
+    /// [`Self::heal_and_check`].
     pub(crate) fn rough_run(&mut self, rounds: u64) {
-        self.network = ROUGH;
+        self.network = FAULTY;
         for number in 1..=rounds {
             match self.rng.below(10) {
-                0..=4 => self.ask_any(number),
+                0..=4 => self.submit_any(number),
                 5 => self.crash_any(1_500),
                 6 => self.cut_any(),
                 7 => self.cut.clear(),
@@ -145,24 +145,24 @@ impl<S: TestProtocol> Cluster<S> {
             }
             self.pause(300);
         }
-        self.calm_down();
+        self.heal_and_check();
     }
 
     /// Ends all network, disk and crash faults. Byzantine nodes stay Byzantine.
     pub(crate) fn heal(&mut self) {
-        self.network = CALM;
+        self.network = FAULT_FREE;
         self.cut.clear();
         self.down().into_iter().for_each(|node| self.restart(node.0));
     }
 
     /// Heals the cluster, then asserts that all requests complete and the replicas converge.
     #[track_caller]
-    pub(crate) fn calm_down(&mut self) {
+    pub(crate) fn heal_and_check(&mut self) {
         self.heal();
-        self.answer_all();
+        self.complete_all();
         // Replicas may order their own requests after the last client reply. An idle replica learns of them from status
         // reports.
         self.run(1_500);
-        self.wait_for(self.patience(), Self::has_one_state);
+        self.wait_for(self.liveness_timeout(), Self::has_one_state);
     }
 }

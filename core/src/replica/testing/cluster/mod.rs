@@ -13,12 +13,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
-use clients::Asked;
-pub(crate) use faults::{Liar, liars_of};
-use world::Happening;
+use clients::SubmittedBundle;
+pub(crate) use faults::{Falsifiable, pick_byzantine};
+use world::SimEvent;
 
-use super::subjects::TestProtocol;
-pub(crate) use super::subjects::settings;
+use super::adapters::TestProtocol;
+pub(crate) use super::adapters::settings;
 use super::{CLUSTER, RealKeys, TestRing, TestSigner};
 use crate::crypto::{Hash256, Identity, Signer, Verifier};
 use crate::entry::Entry;
@@ -28,7 +28,7 @@ use crate::machine::kv::KeyValue;
 use crate::machine::session::Sessions;
 use crate::membership::Membership;
 use crate::protocols::pbft::Settings;
-use crate::replica::Note;
+use crate::replica::ReplicaEvent;
 use crate::rng::Rng;
 use crate::rules::{Rule, Switches};
 use crate::storage::DiskImage;
@@ -38,7 +38,7 @@ use crate::types::{ClientId, LogIndex, MonoTime, NodeId, Now, WallTime};
 pub(crate) type Tamper<M> = Box<dyn FnMut(NodeId, NodeId, M) -> Vec<M>>;
 
 /// One incarnation of a replica.
-pub(crate) struct Node<S: TestProtocol> {
+pub(crate) struct TestReplica<S: TestProtocol> {
     executor: TestNode<S, Sessions<KeyValue>>,
     pub(crate) is_down: bool,
     /// How far the node's wall clock is ahead of the cluster's time, in microseconds.
@@ -55,17 +55,17 @@ pub(crate) struct Node<S: TestProtocol> {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Network {
     pub(crate) loss_ppm: u32,
-    pub(crate) twice_ppm: u32,
+    pub(crate) duplicate_ppm: u32,
     pub(crate) delay: (u64, u64),
     pub(crate) sync: (u64, u64),
 }
 
-pub(crate) const CALM: Network = Network { loss_ppm: 0, twice_ppm: 0, delay: (500, 2_000), sync: (100, 300) };
-pub(crate) const ROUGH: Network =
-    Network { loss_ppm: 80_000, twice_ppm: 50_000, delay: (200, 60_000), sync: (100, 20_000) };
+pub(crate) const FAULT_FREE: Network = Network { loss_ppm: 0, duplicate_ppm: 0, delay: (500, 2_000), sync: (100, 300) };
+pub(crate) const FAULTY: Network =
+    Network { loss_ppm: 80_000, duplicate_ppm: 50_000, delay: (200, 60_000), sync: (100, 20_000) };
 
 pub(crate) struct Cluster<S: TestProtocol> {
-    pub(crate) nodes: BTreeMap<NodeId, Node<S>>,
+    pub(crate) nodes: BTreeMap<NodeId, TestReplica<S>>,
     pub(crate) config: S::Config,
     settings: Settings,
     verifier: Arc<dyn Verifier>,
@@ -76,15 +76,15 @@ pub(crate) struct Cluster<S: TestProtocol> {
     /// The virtual time, in microseconds.
     pub(crate) now: u64,
     /// Scheduled events, ordered by time and then by insertion order.
-    queue: BTreeMap<(u64, u64), Happening<S::Message>>,
-    planned: u64,
+    queue: BTreeMap<(u64, u64), SimEvent<S::Message>>,
+    scheduled: u64,
 
     pub(crate) network: Network,
     /// Directed links `(from, to)` that drop all messages.
     pub(crate) cut: BTreeSet<(NodeId, NodeId)>,
     pub(crate) tamper: Option<Tamper<S::Message>>,
     /// The Byzantine replicas. Safety checks exclude them.
-    pub(crate) liars: BTreeSet<NodeId>,
+    pub(crate) byzantine: BTreeSet<NodeId>,
     /// Nodes whose disk writes take ten seconds.
     pub(crate) slow: BTreeSet<NodeId>,
     /// Whether a slow disk completes the first write quickly.
@@ -97,7 +97,7 @@ pub(crate) struct Cluster<S: TestProtocol> {
     pub(crate) retry_ms: Option<u64>,
 
     /// The submitted bundles, keyed by client and first request number.
-    asked: BTreeMap<(u64, u64), Asked>,
+    submitted: BTreeMap<(u64, u64), SubmittedBundle>,
     /// The entries that honest replicas have applied.
     pub(crate) applied: BTreeMap<LogIndex, Arc<Entry>>,
     /// The batch hash that replies report for each log index.
@@ -125,7 +125,7 @@ pub(crate) fn switched(rule: Rule, on: bool) -> Switches {
 /// The state machine accepts any session ID, because test clients open a session and use it in the same bundle, before
 /// they know its ID.
 fn blank_machine() -> Sessions<KeyValue> {
-    Sessions::of(KeyValue::without_history()).taking_any_session()
+    Sessions::of(KeyValue::without_history()).accepting_any_session()
 }
 
 impl<S: TestProtocol> Cluster<S> {
@@ -152,17 +152,17 @@ impl<S: TestProtocol> Cluster<S> {
             rng: Rng::new(seed, 7),
             now: 1_000_000,
             queue: BTreeMap::new(),
-            planned: 0,
-            network: CALM,
+            scheduled: 0,
+            network: FAULT_FREE,
             cut: BTreeSet::new(),
             tamper: None,
-            liars: BTreeSet::new(),
+            byzantine: BTreeSet::new(),
             slow: BTreeSet::new(),
             slow_after_first_write: false,
             crash_after: None,
             deaf: None,
             retry_ms: Some(200),
-            asked: BTreeMap::new(),
+            submitted: BTreeMap::new(),
             applied: BTreeMap::new(),
             batches: BTreeMap::new(),
             promised: BTreeMap::new(),
@@ -194,10 +194,10 @@ impl<S: TestProtocol> Cluster<S> {
         let mut executor = TestNode::start(&self.config, node, disk, blank_machine(), 7, self.clock(skew));
         // With a rule disabled, a replica may violate an invariant and halt. `agrees` reports that.
         executor.hook.may_halt = true;
-        let fresh = Node { executor, is_down: false, skew, wake: None, syncing: 0, reported_at: 0 };
+        let fresh = TestReplica { executor, is_down: false, skew, wake: None, syncing: 0, reported_at: 0 };
         if let Some(before) = self.nodes.insert(node, fresh) {
             self.contradictions
-                .extend(before.broken().map(|fact| format!("{node} halted, invariant violated: {fact}")));
+                .extend(before.fatal_error().map(|fact| format!("{node} halted, invariant violated: {fact}")));
             self.past_events.extend(before.executor.hook.events);
         }
         self.dispatch(node);
@@ -208,11 +208,11 @@ impl<S: TestProtocol> Cluster<S> {
         Now { mono: MonoTime(self.now), wall: WallTime(self.now + skew) }
     }
 
-    pub(crate) fn node(&self, node: u32) -> &Node<S> {
+    pub(crate) fn node(&self, node: u32) -> &TestReplica<S> {
         &self.nodes[&n(node)]
     }
 
-    pub(crate) fn node_mut(&mut self, node: NodeId) -> &mut Node<S> {
+    pub(crate) fn node_mut(&mut self, node: NodeId) -> &mut TestReplica<S> {
         self.nodes.get_mut(&node).expect("the node is in the cluster")
     }
 
@@ -227,8 +227,8 @@ impl<S: TestProtocol> Cluster<S> {
     }
 
     /// The honest voters that are running.
-    pub(crate) fn honest(&self) -> impl Iterator<Item = &Node<S>> {
-        let voters = self.voters().into_iter().filter(|voter| !self.liars.contains(voter));
+    pub(crate) fn honest(&self) -> impl Iterator<Item = &TestReplica<S>> {
+        let voters = self.voters().into_iter().filter(|voter| !self.byzantine.contains(voter));
         voters.filter_map(|voter| self.nodes.get(&voter)).filter(|node| !node.is_down)
     }
 
@@ -243,10 +243,10 @@ impl<S: TestProtocol> Cluster<S> {
     }
 }
 
-impl<E: Clone + 'static, S: TestProtocol<Event = Note<E>>> Cluster<S> {
+impl<E: Clone + 'static, S: TestProtocol<Event = ReplicaEvent<E>>> Cluster<S> {
     /// The protocol's own events at a node since its last start.
     pub(crate) fn own_events(&self, node: u32) -> impl Iterator<Item = E> {
-        let own = |note: &Note<E>| if let Note::Own(event) = note { Some(event.clone()) } else { None };
+        let own = |note: &ReplicaEvent<E>| if let ReplicaEvent::Own(event) = note { Some(event.clone()) } else { None };
         self.node(node).hook.events.iter().filter_map(own)
     }
 
@@ -255,7 +255,7 @@ impl<E: Clone + 'static, S: TestProtocol<Event = Note<E>>> Cluster<S> {
     }
 }
 
-impl<S: TestProtocol> Deref for Node<S> {
+impl<S: TestProtocol> Deref for TestReplica<S> {
     type Target = TestNode<S, Sessions<KeyValue>>;
 
     fn deref(&self) -> &Self::Target {
@@ -263,7 +263,7 @@ impl<S: TestProtocol> Deref for Node<S> {
     }
 }
 
-impl<S: TestProtocol> DerefMut for Node<S> {
+impl<S: TestProtocol> DerefMut for TestReplica<S> {
     fn deref_mut(&mut self) -> &mut Self::Target {
         &mut self.executor
     }

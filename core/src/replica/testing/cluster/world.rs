@@ -9,7 +9,7 @@ use crate::replica::Bundle;
 use crate::types::{Incarnation, MonoTime, NodeId, Now, TimeDelta};
 
 /// An event in the cluster's queue.
-pub(super) enum Happening<M> {
+pub(super) enum SimEvent<M> {
     Message { from: NodeId, to: NodeId, message: M },
     Request { to: NodeId, bundle: Arc<Bundle> },
     Synced { node: NodeId, incarnation: Incarnation },
@@ -50,39 +50,39 @@ impl<S: TestProtocol> Cluster<S> {
     /// Handles the next `count` events of the queue.
     pub(crate) fn tick(&mut self, count: u64) {
         for _ in 0..count {
-            let Some(((at, _), happening)) = self.queue.pop_first() else { return };
+            let Some(((at, _), event)) = self.queue.pop_first() else { return };
             self.now = self.now.max(at);
-            self.handle(happening);
+            self.handle(event);
         }
     }
 
-    fn handle(&mut self, happening: Happening<S::Message>) {
+    fn handle(&mut self, event: SimEvent<S::Message>) {
         let is_alive = |node, incarnation| self.nodes[node].disk().incarnation == incarnation;
-        match happening {
-            Happening::Message { from, to, message } => self.deliver(from, to, message),
-            Happening::Request { to, bundle } => self.request(to, &bundle),
-            Happening::Synced { node, incarnation } if is_alive(&node, incarnation) => {
-                let Some(ticket) = self.node_mut(node).sync() else { return };
+        match event {
+            SimEvent::Message { from, to, message } => self.deliver(from, to, message),
+            SimEvent::Request { to, bundle } => self.request(to, &bundle),
+            SimEvent::Synced { node, incarnation } if is_alive(&node, incarnation) => {
+                let Some(write_id) = self.node_mut(node).sync() else { return };
                 self.node_mut(node).syncing -= 1;
-                self.step(node, Input::Written(ticket));
+                self.step(node, Input::Written(write_id));
             }
-            Happening::Report { node, incarnation, input } if is_alive(&node, incarnation) => self.step(node, *input),
-            Happening::Wake { node, deadline } if self.nodes[&node].wake == Some(deadline) => {
+            SimEvent::Report { node, incarnation, input } if is_alive(&node, incarnation) => self.step(node, *input),
+            SimEvent::Wake { node, deadline } if self.nodes[&node].wake == Some(deadline) => {
                 self.node_mut(node).wake = None;
                 self.step(node, Input::DeadlineReached);
             }
-            Happening::Synced { .. } | Happening::Report { .. } | Happening::Wake { .. } => {}
-            Happening::Retry(bundle) => self.retry(bundle),
-            Happening::Restart(node) => self.restart(node.0),
+            SimEvent::Synced { .. } | SimEvent::Report { .. } | SimEvent::Wake { .. } => {}
+            SimEvent::Retry(bundle) => self.retry(bundle),
+            SimEvent::Restart(node) => self.restart(node.0),
         }
     }
 
-    pub(super) fn plan(&mut self, delay: u64, happening: Happening<S::Message>) {
-        self.planned += 1;
-        self.queue.insert((self.now + delay, self.planned), happening);
+    pub(super) fn schedule(&mut self, delay: u64, event: SimEvent<S::Message>) {
+        self.scheduled += 1;
+        self.queue.insert((self.now + delay, self.scheduled), event);
     }
 
-    pub(super) fn draw(&mut self, (low, high): (u64, u64)) -> u64 {
+    pub(super) fn sample(&mut self, (low, high): (u64, u64)) -> u64 {
         low + self.rng.below(high - low)
     }
 
@@ -116,42 +116,42 @@ impl<S: TestProtocol> Cluster<S> {
     /// Empties a replica's outbox, and queues its reports and its next wake-up.
     pub(super) fn dispatch(&mut self, node: NodeId) {
         self.check_applied(node);
-        self.plan_syncs(node);
+        self.schedule_syncs(node);
         for sent in take(&mut self.node_mut(node).outbox.messages) {
             self.send(node, sent.to, sent.message);
         }
-        for answer in take(&mut self.node_mut(node).outbox.answers) {
-            self.hear_answer(answer.outcome);
+        for response in take(&mut self.node_mut(node).outbox.responses) {
+            self.on_response(response.outcome);
         }
         while let Some(report) = self.node_mut(node).next_report() {
-            self.plan_report(node, report);
+            self.schedule_report(node, report);
         }
         for frozen in take(&mut self.node_mut(node).outbox.snapshots) {
             let taken = frozen.make(blank_machine()).expect("the latest snapshot can be decoded");
-            self.plan_report(node, Input::SnapshotTaken(Box::new(taken)));
+            self.schedule_report(node, Input::SnapshotTaken(Box::new(taken)));
         }
         let next = self.nodes[&node].next_deadline();
         if std::mem::replace(&mut self.node_mut(node).wake, next) != next
             && let Some(deadline) = next
         {
-            self.plan(deadline.0.saturating_sub(self.now).max(1), Happening::Wake { node, deadline });
+            self.schedule(deadline.0.saturating_sub(self.now).max(1), SimEvent::Wake { node, deadline });
         }
     }
 
-    fn plan_syncs(&mut self, node: NodeId) {
+    fn schedule_syncs(&mut self, node: NodeId) {
         while let Some(write) = self.nodes[&node].outbox.writes.get(self.nodes[&node].syncing) {
             let is_slow = self.slow.contains(&node) && !(self.slow_after_first_write && write.ticket.sequence == 1);
-            let delay = if is_slow { 10_000_000 } else { self.draw(self.network.sync) };
+            let delay = if is_slow { 10_000_000 } else { self.sample(self.network.sync) };
             self.node_mut(node).syncing += 1;
-            self.plan(delay, Happening::Synced { node, incarnation: self.nodes[&node].disk().incarnation });
+            self.schedule(delay, SimEvent::Synced { node, incarnation: self.nodes[&node].disk().incarnation });
         }
     }
 
-    fn plan_report(&mut self, node: NodeId, input: Input<S::Message>) {
-        let at = (self.now + self.draw((10, 410))).max(self.nodes[&node].reported_at + 1);
+    fn schedule_report(&mut self, node: NodeId, input: Input<S::Message>) {
+        let at = (self.now + self.sample((10, 410))).max(self.nodes[&node].reported_at + 1);
         self.node_mut(node).reported_at = at;
         let incarnation = self.nodes[&node].disk().incarnation;
-        self.plan(at - self.now, Happening::Report { node, incarnation, input: Box::new(input) });
+        self.schedule(at - self.now, SimEvent::Report { node, incarnation, input: Box::new(input) });
     }
 
     fn send(&mut self, from: NodeId, to: NodeId, message: S::Message) {
@@ -168,19 +168,19 @@ impl<S: TestProtocol> Cluster<S> {
 
     /// Puts a message on the network.
     pub(crate) fn post(&mut self, from: NodeId, to: NodeId, message: S::Message) {
-        let copies = 1 + usize::from(self.rng.chance_ppm(self.network.twice_ppm));
+        let copies = 1 + usize::from(self.rng.chance_ppm(self.network.duplicate_ppm));
         for message in std::iter::repeat_n(message, copies) {
             if !self.cut.contains(&(from, to)) {
-                self.carry(Happening::Message { from, to, message });
+                self.transmit(SimEvent::Message { from, to, message });
             }
         }
     }
 
     /// Schedules a message or request after a random delay, or drops it at the network's loss rate.
-    pub(super) fn carry(&mut self, happening: Happening<S::Message>) {
+    pub(super) fn transmit(&mut self, event: SimEvent<S::Message>) {
         if !self.rng.chance_ppm(self.network.loss_ppm) {
-            let delay = self.draw(self.network.delay);
-            self.plan(delay, happening);
+            let delay = self.sample(self.network.delay);
+            self.schedule(delay, event);
         }
     }
 

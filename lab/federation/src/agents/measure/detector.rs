@@ -15,7 +15,7 @@ use std::collections::BinaryHeap;
 
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{LogIndex, MonoTime, NodeId, TimeDelta};
-use quorumscope_federation::detector::{Detection, Detector, Phi, Probe};
+use quorumscope_federation::detector::{DetectorSettings, Detector, Phi, Probe};
 use quorumscope_federation::rules::Rules;
 use quorumscope_federation::topology::Timing;
 
@@ -87,7 +87,7 @@ impl Episodes {
     /// Returns the end and the severity of the episode in progress at `now`, if any.
     fn at(&mut self, now: MonoTime) -> Option<(MonoTime, u64)> {
         while self.current.1 <= now {
-            let start = self.current.1 + self.rng.span((TimeDelta(0), TimeDelta(2 * self.mean_gap.0)));
+            let start = self.current.1 + self.rng.duration((TimeDelta(0), TimeDelta(2 * self.mean_gap.0)));
             self.current = (start, start + (self.length)(&mut self.rng), self.rng.below(1_000));
         }
         (self.current.0 <= now).then_some((self.current.1, self.current.2))
@@ -95,7 +95,7 @@ impl Episodes {
 }
 
 fn spell(rng: &mut Rng) -> TimeDelta {
-    rng.span((TimeDelta::from_secs(5), TimeDelta::from_secs(60)))
+    rng.duration((TimeDelta::from_secs(5), TimeDelta::from_secs(60)))
 }
 
 /// Samples a pause length. The maximum of three uniform variables is distributed like the cube root of one.
@@ -124,7 +124,7 @@ fn long_pauses(least: TimeDelta, length: TimeDelta) -> u64 {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Flight {
     /// The monitored node's response reaches the watcher, directly or through a helper.
-    Answer { direct: bool },
+    Response { direct: bool },
     /// A node's latest heartbeat counter for the monitored node reaches a peer, which may have to reply.
     Counter { from: usize, to: usize, counter: u64, reply: bool },
 }
@@ -149,7 +149,7 @@ impl Network {
             if self.rng.chance_ppm(1_000 + 300 * severity as u32) {
                 return None;
             }
-            time = time + self.rng.span((TimeDelta(1_000), TimeDelta(3_000 + 400 * severity)));
+            time = time + self.rng.duration((TimeDelta(1_000), TimeDelta(3_000 + 400 * severity)));
             if let Some((end, _)) = self.pauses.at(sent).filter(|_| to == WATCHED) {
                 time = time.max(end);
             }
@@ -165,8 +165,8 @@ impl Network {
     fn probe(&mut self, now: MonoTime, to: NodeId, probe: Probe) {
         let helper = to.0 as usize;
         match probe == Probe::PingFor(id(WATCHED)) {
-            true => self.send(now, &[WATCHER, helper, WATCHED, helper, WATCHER], Flight::Answer { direct: false }),
-            false => self.send(now, &[WATCHER, WATCHED, WATCHER], Flight::Answer { direct: true }),
+            true => self.send(now, &[WATCHER, helper, WATCHED, helper, WATCHER], Flight::Response { direct: false }),
+            false => self.send(now, &[WATCHER, WATCHED, WATCHER], Flight::Response { direct: true }),
         }
     }
 
@@ -183,7 +183,7 @@ impl Network {
         while let Some(&Reverse((time, flight))) = self.flights.peek().filter(|Reverse((time, _))| *time <= now) {
             self.flights.pop();
             let direct = match flight {
-                Flight::Answer { direct } => direct,
+                Flight::Response { direct } => direct,
                 Flight::Counter { from, to, counter, reply } => {
                     let news = counter > counters[to];
                     counters[to] = counters[to].max(counter);
@@ -200,12 +200,12 @@ impl Network {
                     true
                 }
             };
-            let answer = if direct {
+            let response = if direct {
                 Probe::Ack { origin: None, leased: true }
             } else {
                 Probe::AckFor { node: id(WATCHED), leased: true }
             };
-            detector.receive(time, id(WATCHED), answer, true);
+            detector.receive(time, id(WATCHED), response, true);
         }
     }
 }
@@ -220,7 +220,7 @@ pub fn measure(method: Method, allowed_pause: TimeDelta, length: TimeDelta) -> P
     let (timing, usual) = (Timing::SMALL, Timing::SMALL.detection);
     let history = if matches!(method, Method::Fixed | Method::FixedIndirect) { 0 } else { usual.history };
     let helpers = if matches!(method, Method::FixedIndirect | Method::PhiIndirect) { usual.helpers } else { 0 };
-    let settings = Detection { allowed_pause, history, helpers, ..usual };
+    let settings = DetectorSettings { allowed_pause, history, helpers, ..usual };
     let mut detector = Detector::new(id(WATCHER), settings, timing.lease, Rules::default(), MonoTime(0));
     detector.watch(MonoTime(0), &[(id(WATCHED), LogIndex(1))], &(1..NODES).map(id).collect::<Vec<_>>());
     let mut network = Network {

@@ -9,9 +9,9 @@ use quorumscope_federation::cluster::{Agent, ClusterGroup, Command, Spec};
 use quorumscope_federation::join::{Applicant, Genesis, Permissions};
 use quorumscope_federation::rules::Rules;
 use quorumscope_federation::scheduler::Demand;
-use quorumscope_federation::types::{Kind, ProcessId, Profile, Zone};
+use quorumscope_federation::types::{NodeKind, ProcessId, NodeProfile, Zone};
 
-use crate::agents::named::{agent, room};
+use crate::agents::named::{agent, resources_for};
 
 /// Nodes of four sizes in three zones, and agents of three sizes. Each agent prefers a zone and a node with its data.
 #[derive(Clone, Debug)]
@@ -25,7 +25,7 @@ impl Load {
     #[must_use]
     pub fn new(nodes: u32, agents: u32) -> Self {
         let founder = |node: u32| {
-            let profile = Profile { zone: Zone(node % 3), kind: Kind::Observer, capacity: room(16 + 16 * (node % 4)) };
+            let profile = NodeProfile { zone: Zone(node % 3), kind: NodeKind::Observer, capacity: resources_for(16 + 16 * (node % 4)) };
             Applicant { node: NodeId(node), key: PublicKey([0; 32]), profile, permissions: Permissions::ALL }
         };
         let genesis = Genesis { nonce: 0, founders: (1..=nodes).map(founder).collect(), topology: None };
@@ -33,7 +33,7 @@ impl Load {
         (1..=nodes).for_each(|node| apply(&mut group, Some(Command::Up(NodeId(node), ProcessId::default()))));
         let mut below = |bound: u32| rng.below(bound.into()) as u32;
         let spec = |number| Spec {
-            need: room(1 + below(3)),
+            need: resources_for(1 + below(3)),
             zone: Some(Zone(below(3))),
             data: vec![NodeId(1 + below(nodes))],
             ..agent(number)
@@ -68,7 +68,7 @@ impl Load {
 /// Renders a log-log SVG chart. Each row has the number of agents and the milliseconds taken by the state machine and
 /// by the scheduler alone.
 #[must_use]
-pub fn picture(rows: &[(u32, [f64; 2])]) -> String {
+pub fn render_chart(rows: &[(u32, [f64; 2])]) -> String {
     const TITLE: &str = "Milliseconds to place all agents, with ten agents per node";
     let decades = || rows.iter().flat_map(|(_, times)| times).map(|ms| ms.max(0.001).log10());
     let (low, high) = (decades().fold(0.0, f64::min).floor(), decades().fold(2.0, f64::max).ceil());
@@ -114,7 +114,7 @@ mod tests {
 
     #[test]
     fn chart_uses_logarithmic_scale() {
-        let picture = super::picture(&[(1_000, [10.0, 1.0]), (10_000, [100.0, 10.0])]);
+        let picture = super::render_chart(&[(1_000, [10.0, 1.0]), (10_000, [100.0, 10.0])]);
         assert!(picture.contains("80.4,160.0 324.9,40.0") && picture.contains("80.4,280.0 324.9,160.0"), "{picture}");
     }
 }

@@ -12,7 +12,7 @@ use quorumscope_federation::types::Zone;
 
 use crate::agents::script::{Action, When};
 use crate::agents::world::World;
-use crate::agents::{Line, Options, Script, named};
+use crate::agents::{TimelineEntry, Options, Script, named};
 use crate::sim::{FOREVER, World as _};
 
 /// The start of the measurement, by which time the cluster has settled.
@@ -22,7 +22,7 @@ const COUNT_SECS: u64 = 5;
 
 /// The results of one run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Figures {
+pub struct Metrics {
     /// The mean number of messages and bytes that a node sends per second without faults, excluding transport headers.
     pub mean: (u64, u64),
     /// The same for the busiest node.
@@ -37,18 +37,18 @@ pub struct Figures {
 
 /// Simulates `nodes` nodes (at least four) with latencies of 1 to 20 ms. Returns `None` if the run fails.
 #[must_use]
-pub fn measure(nodes: u32, topology: Topology) -> Option<Figures> {
+pub fn measure(nodes: u32, topology: Topology) -> Option<Metrics> {
     let (victim, crash) = (NodeId(nodes), COUNT_FROM + TimeDelta::from_secs(COUNT_SECS));
     let script = Script {
-        founders: (0..nodes).map(|place| (Zone(place % 3), named::room(1))).collect(),
+        founders: (0..nodes).map(|place| (Zone(place % 3), named::resources_for(1))).collect(),
         topology: Some(topology),
         latency: (TimeDelta::from_millis(1), TimeDelta::from_millis(20)),
         agents: Vec::new(),
         clients: Vec::new(),
         steps: vec![(When::At(crash), Action::Crash(victim, FOREVER))],
-        ..named::calm()
+        ..named::fault_free()
     };
-    let options = Options { tell: true, ..Options::default() };
+    let options = Options { timeline: true, ..Options::default() };
     let mut world = World::new(&script, &options);
     world.run_until(COUNT_FROM);
     world.meter = Some(vec![(0, 0); nodes as usize + 1]);
@@ -59,9 +59,9 @@ pub fn measure(nodes: u32, topology: Topology) -> Option<Figures> {
 
     let (mut knowing, mut times, mut confirmed) = (BTreeSet::new(), Vec::new(), None);
     for (time, line) in &report.lines {
-        if let Line::Node(node, Event::Judged(verdict) | Event::Heard(verdict)) = line {
+        if let TimelineEntry::Node(node, Event::Detected(verdict) | Event::Gossiped(verdict)) = line {
             times.extend((verdict.node == victim && knowing.insert(*node)).then_some(*time));
-        } else if *line == Line::Decided(Decision::Confirmed(victim)) {
+        } else if *line == TimelineEntry::Decided(Decision::Confirmed(victim)) {
             confirmed = Some(*time);
         }
     }
@@ -70,7 +70,7 @@ pub fn measure(nodes: u32, topology: Topology) -> Option<Figures> {
         let share = |sum: u64| (2 * sum / (COUNT_SECS * u64::from(nodes))).div_ceil(2);
         (share(messages), share(bytes))
     };
-    Some(Figures {
+    Some(Metrics {
         mean: rate(sent.iter().fold((0, 0), |sum, node| (sum.0 + node.0, sum.1 + node.1)), nodes),
         busiest: rate(*sent.iter().max()?, 1),
         verdict: first - crash,

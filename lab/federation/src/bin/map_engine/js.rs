@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorumscope_federation::agent::{Change, Fault, Ran, Runtime, State};
+use quorumscope_federation::agent::{WriteSet, Fault, RunResult, Runtime, State};
 use quorumscope_federation::shard;
 use quorumscope_federation_lab::map::shards::Shards;
 use quorumscope_federation_lab::map::{Map, examples};
@@ -31,8 +31,8 @@ extern "C" {
 struct Browser;
 
 impl Runtime for Browser {
-    fn call(&self, program: &str, state: &State, request: &Bytes) -> Ran {
-        let change = core::cell::RefCell::new(Change::default());
+    fn call(&self, program: &str, state: &State, request: &Bytes) -> RunResult {
+        let change = core::cell::RefCell::new(WriteSet::default());
         let get = |key: Vec<u8>| {
             let changed = change.borrow().0.get(&key[..]).cloned();
             changed.unwrap_or_else(|| state.get(&key).cloned()).map(Vec::from)
@@ -42,7 +42,7 @@ impl Runtime for Browser {
         };
         let ran = run_agent(program, request, &get, &mut set).map_err(|_| Fault::Trap);
         let answer = ran.and_then(|answer| answer.map(Bytes::from).ok_or(Fault::NoProgram));
-        Ran { change: change.take(), ..Ran::answering(answer) }
+        RunResult { change: change.take(), ..RunResult::with_response(answer) }
     }
 }
 
@@ -94,7 +94,7 @@ impl Run {
     /// Parses a scenario. Throws an `Error` with the position of any mistake.
     #[wasm_bindgen(constructor)]
     pub fn new(text: String) -> Result<Run, JsError> {
-        let kind = match ShardScenario::is_meant(&text) {
+        let kind = match ShardScenario::is_shard_scenario(&text) {
             true => Kind::Shards(Box::new(Shards::new(&text)?)),
             false => Kind::Agents(Box::new(Map::new(&text, Arc::new(Browser))?)),
         };
@@ -134,7 +134,7 @@ impl Run {
         }
     }
 
-    /// A [`quorumscope_federation_lab::map::history::Why`], or `null`.
+    /// A [`quorumscope_federation_lab::map::history::PlacementReasons`], or `null`.
     pub fn why(&self, agent: u32) -> String {
         json(&if let Kind::Agents(map) = &self.0 { map.why(agent) } else { None })
     }

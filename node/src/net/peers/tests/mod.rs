@@ -1,6 +1,6 @@
-//! Tests of peer links on real sockets. `refusals` covers the handshake, and `traffic` covers open links.
+//! Tests of peer links on real sockets. `handshake` covers the handshake, and `traffic` covers open links.
 
-mod refusals;
+mod handshake;
 mod traffic;
 
 use std::path::Path;
@@ -8,33 +8,33 @@ use std::path::Path;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
 
-use super::connect::{self, Failure};
-use super::hello::{Refusal, Session};
+use super::connect::{self, HandshakeError};
+use super::hello::{HelloRejection, TlsSession};
 use super::link::Socket;
 use super::*;
-use crate::setup::keys::{self, Plan};
+use crate::setup::keys::{self, ClusterPlan};
 
 const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);
 
 /// Timeout that keeps a failing test from hanging.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The files and ports of a test cluster. The ports stay bound, so that a node can restart on the same one.
-struct Site {
+struct Fixture {
     dir: tempfile::TempDir,
     listeners: Vec<std::net::TcpListener>,
 }
 
-struct Running {
+struct TestNode {
     peers: Peers,
     inbox: mpsc::Receiver<(NodeId, Bytes)>,
 }
 
-impl Site {
+impl Fixture {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        keys::generate(dir.path(), &Plan { zones: vec!["a".into(), "b".into()], ..Plan::default() }).unwrap();
+        keys::generate(dir.path(), &ClusterPlan { zones: vec!["a".into(), "b".into()], ..ClusterPlan::default() }).unwrap();
         Self { dir, listeners: (0..4).map(|_| listener()).collect() }
     }
 
@@ -48,35 +48,35 @@ impl Site {
         config
     }
 
-    fn start(&self, node: NodeId, incarnation: u32) -> Running {
+    fn start(&self, node: NodeId, incarnation: u32) -> TestNode {
         let config = self.config(node);
         self.start_with(&config, hello(&config, incarnation))
     }
 
-    fn start_with(&self, config: &NodeConfig, hello: Hello) -> Running {
+    fn start_with(&self, config: &NodeConfig, hello: Hello) -> TestNode {
         run(self.listeners[config.node.id.0 as usize - 1].try_clone().unwrap(), config, hello)
     }
 
     /// Opens TLS and the WebSocket to n1.
-    async fn call(&self, connector: &TlsConnector) -> Result<(Socket, Session), Failure> {
+    async fn call(&self, connector: &TlsConnector) -> Result<(Socket, TlsSession), HandshakeError> {
         let stream = TcpStream::connect(self.address(N1)).await.unwrap();
-        connect::call(connector, stream, &tls::node_name(N1, self.config(N1).cluster.id)).await
+        connect::open_outbound(connector, stream, &tls::node_name(N1, self.config(N1).cluster.id)).await
     }
 
     /// Sends n1 a hello under the certificate of `config`, and returns n1's verdict.
-    async fn greet(&self, config: &NodeConfig, seal: impl FnOnce(&[u8; 32]) -> Vec<u8>) -> (Socket, Option<Refusal>) {
-        let (mut socket, session) = self.call(&tls::peer_ends(config).unwrap().1).await.unwrap();
+    async fn greet(&self, config: &NodeConfig, seal: impl FnOnce(&[u8; 32]) -> Vec<u8>) -> (Socket, Option<HelloRejection>) {
+        let (mut socket, session) = self.call(&tls::peer_tls(config).unwrap().1).await.unwrap();
         connect::exchange(&mut socket, seal(&session.nonce)).await.unwrap();
         let verdict = connect::exchange(&mut socket, b"null".into()).await.unwrap();
         (socket, serde_json::from_slice(&verdict).unwrap())
     }
 
-    async fn verdict(&self, config: &NodeConfig, hello: &Hello) -> Option<Refusal> {
+    async fn verdict(&self, config: &NodeConfig, hello: &Hello) -> Option<HelloRejection> {
         self.greet(config, |nonce| hello.seal(config.key(), nonce)).await.1
     }
 
     /// Opens a raw link to n1 as n2. Nothing is sent or read except by the test.
-    async fn bare_link(&self, n1: &Running) -> Socket {
+    async fn bare_link(&self, n1: &TestNode) -> Socket {
         let config = self.config(N2);
         let (socket, verdict) = self.greet(&config, |nonce| hello(&config, 1).seal(config.key(), nonce)).await;
         assert_eq!(verdict, None);
@@ -89,17 +89,17 @@ impl Site {
     }
 }
 
-impl Running {
+impl TestNode {
     fn info(&self, node: NodeId) -> PeerInfo {
         self.peers.list().into_iter().find(|info| info.node == node).unwrap_or_default()
     }
 
     async fn next(&mut self) -> (NodeId, Bytes) {
-        tokio::time::timeout(PATIENCE, self.inbox.recv()).await.unwrap().unwrap()
+        tokio::time::timeout(TIMEOUT, self.inbox.recv()).await.unwrap().unwrap()
     }
 
-    async fn refusal(&self, node: NodeId, says: &str) {
-        until(|| self.info(node).refusal.is_some_and(|refusal| refusal.contains(says))).await;
+    async fn rejection(&self, node: NodeId, says: &str) {
+        until(|| self.info(node).rejection.is_some_and(|rejection| rejection.contains(says))).await;
     }
 }
 
@@ -111,10 +111,10 @@ fn hello(config: &NodeConfig, incarnation: u32) -> Hello {
     Hello::new(config, Incarnation(incarnation)).unwrap()
 }
 
-fn run(listener: std::net::TcpListener, config: &NodeConfig, hello: Hello) -> Running {
+fn run(listener: std::net::TcpListener, config: &NodeConfig, hello: Hello) -> TestNode {
     listener.set_nonblocking(true).unwrap();
     let (peers, inbox) = Peers::start_on(TcpListener::from_std(listener).unwrap(), config, hello).unwrap();
-    Running { peers, inbox }
+    TestNode { peers, inbox }
 }
 
 async fn until(holds: impl Fn() -> bool) {
@@ -123,15 +123,15 @@ async fn until(holds: impl Fn() -> bool) {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, wait).await.expect("the condition comes true");
+    tokio::time::timeout(TIMEOUT, wait).await.expect("the condition comes true");
 }
 
 /// Waits until both links are open at both ends, after which payloads stay in order.
-async fn linked(one: &Running, other: &Running) {
-    let links = |from: &Running, to: &Running| from.peers.shared.table().links(to.peers.shared.hello.node);
+async fn linked(one: &TestNode, other: &TestNode) {
+    let links = |from: &TestNode, to: &TestNode| from.peers.shared.table().links(to.peers.shared.hello.node);
     until(|| links(one, other) == 2 && links(other, one) == 2).await;
 }
 
 async fn closed(stream: &mut TcpStream) {
-    let _ = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut Vec::new())).await.expect("the node closes it");
+    let _ = tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut Vec::new())).await.expect("the node closes it");
 }

@@ -9,7 +9,7 @@ use crate::net::peers::link::{QUEUE_BYTES, deliver};
 
 #[tokio::test]
 async fn bidirectional_payloads_arrive_intact_and_in_order() {
-    let site = Site::new();
+    let site = Fixture::new();
     let (mut n1, mut n2) = (site.start(N1, 1), site.start(N2, 1));
     linked(&n1, &n2).await;
     let mut payloads: Vec<Bytes> = (0..3_000).map(|number| format!("{number}").into()).collect();
@@ -23,7 +23,7 @@ async fn bidirectional_payloads_arrive_intact_and_in_order() {
 
 #[tokio::test]
 async fn partition_drops_one_direction_until_healed() {
-    let site = Site::new();
+    let site = Fixture::new();
     let (mut n1, mut n2) = (site.start(N1, 1), site.start(N2, 1));
     linked(&n1, &n2).await;
     n1.peers.set_cut(&[N2]);
@@ -36,7 +36,7 @@ async fn partition_drops_one_direction_until_healed() {
 
 #[tokio::test]
 async fn joining_node_connects_without_reconfiguring_peers() {
-    let (site, n4) = (Site::new(), NodeId(4));
+    let (site, n4) = (Fixture::new(), NodeId(4));
     let mut n1 = site.start(N1, 1);
     keys::add(site.path(), None, Some("c"), None).unwrap();
     let mut config = site.config(n4);
@@ -51,12 +51,12 @@ async fn joining_node_connects_without_reconfiguring_peers() {
 
 #[tokio::test]
 async fn links_close_on_drop_and_reconnect_after_restart() {
-    let site = Site::new();
+    let site = Fixture::new();
     let (n1, n2) = (site.start(N1, 1), site.start(N2, 1));
     linked(&n1, &n2).await;
-    let Running { peers, mut inbox } = n2;
+    let TestNode { peers, mut inbox } = n2;
     drop(peers);
-    assert_eq!(tokio::time::timeout(PATIENCE, inbox.recv()).await, Ok(None), "every task has ended");
+    assert_eq!(tokio::time::timeout(TIMEOUT, inbox.recv()).await, Ok(None), "every task has ended");
     until(|| !n1.info(N2).connected).await;
     assert!(!n1.peers.send(N2, "lost".into()) && n1.info(N2).send_failures == 1);
     let mut n2 = site.start(N2, 2);
@@ -67,7 +67,7 @@ async fn links_close_on_drop_and_reconnect_after_restart() {
 
 #[tokio::test]
 async fn full_send_queue_drops_and_counts_payloads() {
-    let site = Site::new();
+    let site = Fixture::new();
     let (n1, mut n2) = (site.start(N1, 1), site.start(N2, 1));
     linked(&n1, &n2).await;
     let payload = Bytes::from(vec![0; 1 << 20]);
@@ -90,19 +90,19 @@ async fn inbox_bounds_payload_count_and_bytes() {
 
 #[tokio::test]
 async fn oversized_frame_closes_link() {
-    let site = Site::new();
+    let site = Fixture::new();
     let mut n1 = site.start(N1, 1);
     let mut socket = site.bare_link(&n1).await;
     let _ = socket.send(Message::binary(vec![0; MAX_PAYLOAD_BYTES + 1])).await;
     // Reading responds to pings, so only the oversized frame can close this link.
     let ended = async { while let Some(Ok(_)) = socket.next().await {} };
-    tokio::time::timeout(PATIENCE, ended).await.unwrap();
+    tokio::time::timeout(TIMEOUT, ended).await.unwrap();
     assert!(!n1.info(N2).connected && n1.inbox.try_recv().is_err());
 }
 
 #[tokio::test]
 async fn keepalive_closes_dead_link_but_not_idle_link() {
-    let (site, n3) = (Site::new(), NodeId(3));
+    let (site, n3) = (Fixture::new(), NodeId(3));
     let (n1, idle) = (site.start(N1, 1), site.start(n3, 1));
     linked(&n1, &idle).await;
     let before = n1.peers.shared.table().link_to(n3).unwrap();
@@ -113,7 +113,7 @@ async fn keepalive_closes_dead_link_but_not_idle_link() {
 
 #[tokio::test]
 async fn slow_message_does_not_trigger_idle_timeout() {
-    let site = Site::new();
+    let site = Fixture::new();
     let mut n1 = site.start(N1, 1);
     let mut socket = site.bare_link(&n1).await;
     // One binary frame with a mask of zeros, over seven seconds.
@@ -128,7 +128,7 @@ async fn slow_message_does_not_trigger_idle_timeout() {
 /// Delayed payloads stay in order.
 #[tokio::test]
 async fn emulated_latency_applies_only_across_zones() {
-    let site = Site::new();
+    let site = Fixture::new();
     let mut config = site.config(N1);
     let latency = Duration::from_millis(100);
     config.node.emulated_latency = Some(latency);
@@ -147,7 +147,7 @@ async fn emulated_latency_applies_only_across_zones() {
 
 #[tokio::test]
 async fn bind_error_names_the_address() {
-    let site = Site::new();
+    let site = Fixture::new();
     let mut config = site.config(N1);
     config.node.listen_peer = site.address(N1);
     let error = Peers::start(&config, Incarnation(1)).await.unwrap_err();
@@ -158,14 +158,14 @@ async fn bind_error_names_the_address() {
 #[tokio::test]
 async fn hellos_and_pings_carry_clock_readings() {
     use futures_util::SinkExt as _;
-    use quorumscope_core::clocks::Reading;
+    use quorumscope_core::clocks::ClockReading;
     use quorumscope_core::types::WallTime;
     use tokio_tungstenite::tungstenite::Message;
 
-    let (site, n3) = (Site::new(), NodeId(3));
-    let (n1, future) = (site.start(N1, 1), Reading { wall: WallTime(1 << 60), floor: WallTime(0) });
+    let (site, n3) = (Fixture::new(), NodeId(3));
+    let (n1, future) = (site.start(N1, 1), ClockReading { wall: WallTime(1 << 60), floor: WallTime(0) });
     let mut sockets = Vec::new();
-    for (node, reading) in [(n3, future), (N2, Reading::default())] {
+    for (node, reading) in [(n3, future), (N2, ClockReading::default())] {
         let config = site.config(node);
         let hello = Hello { clock: Some(reading), ..hello(&config, 1) };
         sockets.push(site.greet(&config, |nonce| hello.seal(config.key(), nonce)).await.0);
@@ -175,6 +175,6 @@ async fn hellos_and_pings_carry_clock_readings() {
     while !matches!(futures_util::StreamExt::next(&mut sockets[1]).await.unwrap().unwrap(), Message::Pong(_)) {}
     until(|| n1.info(n3).connected).await;
     let mut clock = crate::Clock::since_epoch(0);
-    n1.peers.agree_on_time(&mut clock, &[N1, N2, n3], WallTime::default);
+    n1.peers.sync_clock(&mut clock, &[N1, N2, n3], WallTime::default);
     assert!(clock.now().wall >= future.wall);
 }

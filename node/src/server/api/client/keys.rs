@@ -13,7 +13,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use quorumscope_core::protocol::ReadConsistency;
 use serde::Deserialize;
 
-use super::{Call, Client, ClientError, Kind, parse};
+use super::{Call, Client, ClientError, CallKind, parse};
 use crate::server::api::MAX_KEY_BYTES;
 
 /// Precondition on a key's current state for a conditional write.
@@ -31,7 +31,7 @@ pub enum Condition {
 
 /// Result of a committed set, delete or TTL renewal.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Written {
+pub struct WriteResponse {
     /// Log index of the write. In a sharded cluster, this is the revision.
     pub index: u64,
     /// Term or view of the write. Always 0 in a sharded cluster.
@@ -84,7 +84,7 @@ impl Client {
     ///
     /// # Errors
     /// After [`ClientError::Unknown`], the write may or may not have been applied. After any other error, it was not.
-    pub async fn set(&mut self, key: &str, value: &str, ttl: Option<Duration>) -> Result<Written, ClientError> {
+    pub async fn set(&mut self, key: &str, value: &str, ttl: Option<Duration>) -> Result<WriteResponse, ClientError> {
         self.set_if(key, value.to_owned(), ttl, Condition::Always).await
     }
 
@@ -98,7 +98,7 @@ impl Client {
         value: impl Into<Bytes>,
         ttl: Option<Duration>,
         condition: Condition,
-    ) -> Result<Written, ClientError> {
+    ) -> Result<WriteResponse, ClientError> {
         self.change(Method::PUT, key, value.into(), ttl, condition).await
     }
 
@@ -106,7 +106,7 @@ impl Client {
     ///
     /// # Errors
     /// Same as [`Self::set`].
-    pub async fn delete(&mut self, key: &str) -> Result<Written, ClientError> {
+    pub async fn delete(&mut self, key: &str) -> Result<WriteResponse, ClientError> {
         self.delete_if(key, Condition::Always).await
     }
 
@@ -114,7 +114,7 @@ impl Client {
     ///
     /// # Errors
     /// Same as [`Self::set_if`].
-    pub async fn delete_if(&mut self, key: &str, condition: Condition) -> Result<Written, ClientError> {
+    pub async fn delete_if(&mut self, key: &str, condition: Condition) -> Result<WriteResponse, ClientError> {
         self.change(Method::DELETE, key, Bytes::new(), None, condition).await
     }
 
@@ -128,7 +128,7 @@ impl Client {
         key: &str,
         ttl: Duration,
         condition: Condition,
-    ) -> Result<Option<Written>, ClientError> {
+    ) -> Result<Option<WriteResponse>, ClientError> {
         unless_absent(self.change(Method::PATCH, key, Bytes::new(), Some(ttl), condition).await)
     }
 
@@ -136,19 +136,19 @@ impl Client {
     ///
     /// # Errors
     /// Fails if the value is not UTF-8; otherwise the same as [`Self::entry`].
-    pub async fn get(&mut self, key: &str, how: ReadConsistency) -> Result<Option<String>, ClientError> {
+    pub async fn get(&mut self, key: &str, consistency: ReadConsistency) -> Result<Option<String>, ClientError> {
         let binary = |_| ClientError::Config("the value is not UTF-8 text; read it with `Client::entry`".into());
-        self.entry(key, how).await?.map(|entry| String::from_utf8(entry.value.into()).map_err(binary)).transpose()
+        self.entry(key, consistency).await?.map(|entry| String::from_utf8(entry.value.into()).map_err(binary)).transpose()
     }
 
     /// Returns the key's value, revision and TTL, or `None` if the key does not exist.
     ///
     /// # Errors
     /// Fails if the cluster rejects the read or the request times out.
-    pub async fn entry(&mut self, key: &str, how: ReadConsistency) -> Result<Option<Entry>, ClientError> {
-        let target = format!("/kv/{}?consistency={}", encode(key)?, name_of(how));
-        let answer = unless_absent(self.call(&Call::new(Kind::Read, Method::GET, &target)).await)?;
-        answer.map(|answer| Item { key: key.into(), ..parse(&answer)? }.into_entry()).transpose()
+    pub async fn entry(&mut self, key: &str, consistency: ReadConsistency) -> Result<Option<Entry>, ClientError> {
+        let target = format!("/kv/{}?consistency={}", encode(key)?, name_of(consistency));
+        let response = unless_absent(self.call(&Call::new(CallKind::Read, Method::GET, &target)).await)?;
+        response.map(|response| Item { key: key.into(), ..parse(&response)? }.into_entry()).transpose()
     }
 
     /// Lists up to `limit` keys that start with `prefix` and sort after `after`. Keys outside the token's prefixes are
@@ -161,19 +161,19 @@ impl Client {
         prefix: &str,
         after: Option<&str>,
         limit: u32,
-        how: ReadConsistency,
+        consistency: ReadConsistency,
     ) -> Result<Page, ClientError> {
         #[derive(Deserialize)]
-        struct Listed {
+        struct ListBody {
             items: Vec<Item>,
             more: bool,
             cursor: String,
         }
-        let mut target = format!("/kv?prefix={}&limit={limit}&consistency={}", encode(prefix)?, name_of(how));
+        let mut target = format!("/kv?prefix={}&limit={limit}&consistency={}", encode(prefix)?, name_of(consistency));
         if let Some(after) = after {
             target = format!("{target}&after={}", encode(after)?);
         }
-        let Listed { items, more, cursor } = parse(&self.call(&Call::new(Kind::Read, Method::GET, &target)).await?)?;
+        let ListBody { items, more, cursor } = parse(&self.call(&Call::new(CallKind::Read, Method::GET, &target)).await?)?;
         Ok(Page { entries: items.into_iter().map(Item::into_entry).collect::<Result<_, _>>()?, more, cursor })
     }
 
@@ -184,9 +184,9 @@ impl Client {
         body: Bytes,
         ttl: Option<Duration>,
         condition: Condition,
-    ) -> Result<Written, ClientError> {
+    ) -> Result<WriteResponse, ClientError> {
         #[derive(Deserialize)]
-        struct Changed {
+        struct WriteBody {
             #[serde(alias = "revision")]
             index: u64,
             #[serde(default)]
@@ -196,11 +196,11 @@ impl Client {
         }
         let query = ttl.map(|ttl| format!("?ttl_ms={}", ttl.as_millis())).unwrap_or_default();
         let target = format!("/kv/{}{query}", encode(key)?);
-        let call = Call { body, condition: condition.header(), ..Call::new(Kind::Write, method, &target) };
-        let answer = self.write(call).await?;
-        let revision = answer.headers().get(ETAG).and_then(|tag| tag.to_str().ok()?.trim_matches('"').parse().ok());
-        let Changed { index, term, previous, previous_base64 } = parse(answer.body())?;
-        Ok(Written { index, term, revision, previous: bytes_of(previous, previous_base64) })
+        let call = Call { body, condition: condition.header(), ..Call::new(CallKind::Write, method, &target) };
+        let response = self.write(call).await?;
+        let revision = response.headers().get(ETAG).and_then(|tag| tag.to_str().ok()?.trim_matches('"').parse().ok());
+        let WriteBody { index, term, previous, previous_base64 } = parse(response.body())?;
+        Ok(WriteResponse { index, term, revision, previous: bytes_of(previous, previous_base64) })
     }
 }
 
@@ -218,7 +218,7 @@ impl Condition {
 impl Item {
     pub(super) fn into_entry(self) -> Result<Entry, ClientError> {
         let Self { key, revision, value, value_base64, ttl_ms } = self;
-        let value = bytes_of(value, value_base64).ok_or_else(super::stranger)?;
+        let value = bytes_of(value, value_base64).ok_or_else(super::unexpected_response)?;
         Ok(Entry { key, value, revision, ttl: ttl_ms.map(Duration::from_millis) })
     }
 }
@@ -227,15 +227,15 @@ fn bytes_of(text: Option<String>, base64: Option<String>) -> Option<Bytes> {
     base64.map_or(text.map(Bytes::from), |base64| BASE64.decode(base64).ok().map(Bytes::from))
 }
 
-fn unless_absent<T>(answer: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
-    match answer {
-        Err(ClientError::Refused { code, .. }) if code == "no-key" => Ok(None),
-        answer => answer.map(Some),
+fn unless_absent<T>(response: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
+    match response {
+        Err(ClientError::Rejected { code, .. }) if code == "no-key" => Ok(None),
+        response => response.map(Some),
     }
 }
 
-fn name_of(how: ReadConsistency) -> &'static str {
-    match how {
+fn name_of(consistency: ReadConsistency) -> &'static str {
+    match consistency {
         ReadConsistency::Index => "linearizable",
         ReadConsistency::Lease => "lease",
         ReadConsistency::Stale => "stale",
@@ -246,7 +246,7 @@ fn name_of(how: ReadConsistency) -> &'static str {
 pub(super) fn encode(key: &str) -> Result<String, ClientError> {
     if key.len() > MAX_KEY_BYTES {
         let detail = format!("a key may have at most {MAX_KEY_BYTES} bytes");
-        return Err(ClientError::Refused { status: 413, code: "too-large".into(), detail });
+        return Err(ClientError::Rejected { status: 413, code: "too-large".into(), detail });
     }
     Ok(utf8_percent_encode(key, NON_ALPHANUMERIC).to_string())
 }

@@ -17,32 +17,32 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::keys::{Entry, Item, encode};
 use super::{
-    ATTEMPT_TIMEOUT, CONNECT_TIMEOUT, Client, ClientError, Connection, PAUSE, Problem, TransportError, parse, stranger,
+    ATTEMPT_TIMEOUT, CONNECT_TIMEOUT, Client, ClientError, Connection, RETRY_DELAY, Problem, TransportError, parse, unexpected_response,
     within,
 };
 use crate::server::api::MAX_VALUE_BYTES;
 use crate::server::api::streams::KEEP_ALIVE;
 
 /// The node is considered dead if the stream is silent for this long.
-const SILENCE: Duration = KEEP_ALIVE.saturating_mul(3);
+const IDLE_TIMEOUT: Duration = KEEP_ALIVE.saturating_mul(3);
 
 /// Maximum event size: enough for a value with every byte JSON-escaped, plus the key and event ID.
 const MAX_EVENT_BYTES: usize = 8 * MAX_VALUE_BYTES;
 
 /// A change to a key, as reported by a watch.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Change {
+pub struct WatchEvent {
     /// The key.
     pub key: String,
     /// The revision of the change.
     pub revision: u64,
     /// The kind of change.
-    pub effect: Effect,
+    pub kind: WatchEventKind,
 }
 
 /// The kind of change made to a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Effect {
+pub enum WatchEventKind {
     /// A client stored this value.
     Set(Bytes),
     /// A client removed the key.
@@ -58,12 +58,12 @@ pub struct Watch {
     target: String,
     cursor: Option<String>,
     stream: Option<(Connection, Incoming)>,
-    unread: Events,
+    unread: EventParser,
 }
 
 /// Incremental parser for server-sent events. Only LF line endings are supported, since nodes send no others.
 #[derive(Default)]
-struct Events {
+struct EventParser {
     bytes: BytesMut,
     /// Length of the prefix of `bytes` that is known to contain no event terminator.
     searched: usize,
@@ -96,7 +96,7 @@ impl Client {
             ..*self
         };
         let (target, cursor) = (format!("/watch?prefix={}", encode(prefix)?), after.map(str::to_owned));
-        let mut watch = Watch { client, target, cursor, stream: None, unread: Events::default() };
+        let mut watch = Watch { client, target, cursor, stream: None, unread: EventParser::default() };
         watch.connect().await?;
         Ok(watch)
     }
@@ -106,10 +106,10 @@ impl Watch {
     /// Waits for the next change. This method is cancel safe: dropping the future loses no change.
     ///
     /// # Errors
-    /// Returns [`ClientError::Compacted`] if the cursor is too old, `ClientError::Refused` if the request is rejected
+    /// Returns [`ClientError::Compacted`] if the cursor is too old, `ClientError::Rejected` if the request is rejected
     /// (for example, an expired token), or `ClientError::Unavailable` if no node accepted the watch within the client's
     /// timeout. In the last case, calling `next` again retries.
-    pub async fn next(&mut self) -> Result<Change, ClientError> {
+    pub async fn next(&mut self) -> Result<WatchEvent, ClientError> {
         loop {
             while let Some(Event { id, data }) = self.unread.next() {
                 let change = data.map(|data| change_of(&data)).transpose()?;
@@ -122,10 +122,10 @@ impl Watch {
                 self.connect().await?;
                 continue;
             };
-            if self.unread.read(body, SILENCE).await.is_none() {
+            if self.unread.read(body, IDLE_TIMEOUT).await.is_none() {
                 self.stream = None;
-                self.client.move_on(None);
-                sleep(PAUSE).await;
+                self.client.fail_over(None);
+                sleep(RETRY_DELAY).await;
             }
         }
     }
@@ -139,7 +139,7 @@ impl Watch {
     /// Opens the stream, failing over between endpoints. Nodes retain different amounts of history, so a 410 from one
     /// node is not final.
     async fn connect(&mut self) -> Result<(), ClientError> {
-        let deadline = Instant::now() + self.client.patience;
+        let deadline = Instant::now() + self.client.timeout;
         let (mut compacted, mut told) = (BTreeSet::new(), None);
         loop {
             let failure = match self.open().await {
@@ -156,15 +156,15 @@ impl Watch {
                     detail
                 }
                 Ok(Some((status, Problem { code, detail, .. }))) => {
-                    return Err(ClientError::Refused { status, code, detail });
+                    return Err(ClientError::Rejected { status, code, detail });
                 }
                 Err(TransportError { reason, .. }) => format!("{}: {reason}", self.client.target),
             };
             if Instant::now() >= deadline || self.client.endpoints.iter().all(|url| compacted.contains(url)) {
                 return Err(told.unwrap_or(ClientError::Unavailable(failure)));
             }
-            self.client.move_on(None);
-            sleep(PAUSE).await;
+            self.client.fail_over(None);
+            sleep(RETRY_DELAY).await;
         }
     }
 
@@ -187,7 +187,7 @@ impl Watch {
             return Ok(Some((head.status.as_u16(), problem.unwrap_or_else(other))));
         }
         let (mut unread, broken) =
-            (Events::default(), || TransportError { was_sent: true, reason: "no event stream".into() });
+            (EventParser::default(), || TransportError { was_sent: true, reason: "no event stream".into() });
         loop {
             match unread.next() {
                 Some(Event { id: Some(id), data: None }) => {
@@ -201,7 +201,7 @@ impl Watch {
     }
 }
 
-impl Events {
+impl EventParser {
     /// Buffers the next chunk of the stream. Returns `None` if the stream ended or timed out, or if an event is too
     /// large.
     async fn read(&mut self, body: &mut Incoming, time: Duration) -> Option<()> {
@@ -234,7 +234,7 @@ fn encode_cursor(cursor: &str) -> impl std::fmt::Display {
     percent_encoding::utf8_percent_encode(cursor, percent_encoding::NON_ALPHANUMERIC)
 }
 
-fn change_of(data: &[u8]) -> Result<Change, ClientError> {
+fn change_of(data: &[u8]) -> Result<WatchEvent, ClientError> {
     #[derive(Deserialize)]
     struct Data {
         #[serde(rename = "type")]
@@ -246,13 +246,13 @@ fn change_of(data: &[u8]) -> Result<Change, ClientError> {
     let effect = match kind.as_str() {
         "set" => {
             let Entry { key, value, revision, .. } = item.into_entry()?;
-            return Ok(Change { key, revision, effect: Effect::Set(value) });
+            return Ok(WatchEvent { key, revision, kind: WatchEventKind::Set(value) });
         }
-        "delete" => Effect::Delete,
-        "expire" => Effect::Expire,
-        _ => return Err(stranger()),
+        "delete" => WatchEventKind::Delete,
+        "expire" => WatchEventKind::Expire,
+        _ => return Err(unexpected_response()),
     };
-    Ok(Change { key: item.key, revision: item.revision, effect })
+    Ok(WatchEvent { key: item.key, revision: item.revision, kind: effect })
 }
 
 /// Parsing does not depend on chunk boundaries, and an incomplete event is not returned.
@@ -262,7 +262,7 @@ fn event_parser_handles_any_chunk_size() {
     let stream = b"id: 1\n\n:\n\nid: 2\ndata: {}\n\nid: 3\ndata: {}\n";
     let event = |id: &str, data: Option<&'static str>| Event { id: Some(id.into()), data: data.map(Bytes::from) };
     for size in 1..=stream.len() {
-        let (mut events, mut found) = (Events::default(), Vec::new());
+        let (mut events, mut found) = (EventParser::default(), Vec::new());
         for part in stream.chunks(size) {
             events.bytes.extend_from_slice(part);
             found.extend(std::iter::from_fn(|| events.next()));

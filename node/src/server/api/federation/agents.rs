@@ -6,7 +6,7 @@ use bytes::Bytes;
 use hyper::StatusCode;
 use hyper::body::Incoming;
 use quorumscope_federation::agent::{Wasm, is_name};
-use quorumscope_federation::cluster::{Agent, Cluster, Command, Mode, Role, Spec};
+use quorumscope_federation::cluster::{Agent, ClusterState, Command, MigrationMode, Role, Spec};
 use quorumscope_federation::join::Departure;
 use quorumscope_federation::scheduler::Score;
 use quorumscope_federation::types::{AgentId, Resources, decode, encode};
@@ -18,7 +18,7 @@ use super::Api;
 use super::mailboxes::{self, MailboxSummary};
 use crate::groups::GroupId;
 use crate::groups::federation::{self, CLUSTER, EventLoop, MAX_PROGRAM_BYTES, MAX_STORED_BYTES, PROGRAMS};
-use crate::server::api::admin::Named;
+use crate::server::api::admin::NodeName;
 use crate::server::api::body::{self, Response};
 use crate::server::api::openapi::{one_of, pattern, uniform_object, unsigned};
 use crate::server::api::problem::Problem;
@@ -30,15 +30,15 @@ const MAX_COUNT: u32 = 2_048;
 
 /// Number of times to poll for an uploaded program. Another node may lead the programs group, so the local replica can
 /// lag behind an upload.
-const PROGRAM_LOOKS: u32 = 50;
-const PROGRAM_PAUSE: Duration = Duration::from_millis(20);
+const PROGRAM_POLLS: u32 = 50;
+const PROGRAM_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Default resource reservation for each copy of an agent.
-const NEED: Resources = Resources { cpu_milli: 10, memory_mib: 16 };
+const DEFAULT_RESOURCES: Resources = Resources { cpu_milli: 10, memory_mib: 16 };
 
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Spawn {
+pub(super) struct SpawnRequest {
     #[schema(schema_with = name_schema)]
     name: String,
     /// `counter`, `queue`, `cache`, `relay`, or the digest of an uploaded program.
@@ -59,7 +59,7 @@ pub(super) struct Spawn {
     /// The nodes that hold the agent's input data.
     #[serde(default)]
     #[schema(max_items = 16)]
-    data: Vec<Named>,
+    data: Vec<NodeName>,
     /// The agents that it should be colocated with.
     #[serde(default)]
     #[schema(max_items = 16)]
@@ -68,7 +68,7 @@ pub(super) struct Spawn {
 
 #[derive(Default, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct Migrate {
+pub(super) struct MigrateRequest {
     /// A node such as `n2`, or a region for a global agent.
     to: Option<String>,
     stop_start: bool,
@@ -147,12 +147,12 @@ impl Api {
         let checked = tokio::task::spawn_blocking(check).await.map_err(|_| Problem::stopped())?;
         let name = checked.map_err(|error| Problem::malformed(error.to_string()))?;
         let (new, bytes) = (name.clone(), program.len());
-        if !self.with(move |event_loop| event_loop.has_room_for_program(&new, bytes)).await? {
+        if !self.with(move |event_loop| event_loop.has_space_for_program(&new, bytes)).await? {
             let detail = "a voter has no disk space for another program; free up disk space or use a stored program";
             return Err(Problem::unavailable("disk-full", detail));
         }
-        self.require_room(PROGRAMS, program.len()).await?;
-        if decode(&self.ask(PROGRAMS, Some(program)).await?) != Some(true) {
+        self.require_space(PROGRAMS, program.len()).await?;
+        if decode(&self.submit(PROGRAMS, Some(program)).await?) != Some(true) {
             let detail = format!(
                 "the cluster's {} MiB of program storage is full; use a stored program",
                 MAX_STORED_BYTES >> 20
@@ -163,37 +163,37 @@ impl Api {
     }
 
     pub(super) async fn spawn(&self, body: Incoming) -> Result<Response, Problem> {
-        let asked: Spawn = self.read_json(body, r#"{"name":"visits","program":"counter","replicas":3}"#).await?;
-        if !is_name(&asked.name) || number(&asked.name).is_some() {
+        let requested: SpawnRequest = self.read_json(body, r#"{"name":"visits","program":"counter","replicas":3}"#).await?;
+        if !is_name(&requested.name) || number(&requested.name).is_some() {
             let detail = "a name must be 1 to 64 letters, digits, - or _, and must not be an id such as a1 or g1";
             return Err(Problem::malformed(detail));
         }
-        let names = match asked.count {
-            None => vec![asked.name],
-            Some(count @ 1..=MAX_COUNT) => (1..=count).map(|number| format!("{}-{number}", asked.name)).collect(),
+        let names = match requested.count {
+            None => vec![requested.name],
+            Some(count @ 1..=MAX_COUNT) => (1..=count).map(|number| format!("{}-{number}", requested.name)).collect(),
             Some(_) => return Err(Problem::malformed(format!("count must be from 1 to {MAX_COUNT}"))),
         };
         self.catch_up().await?;
-        self.await_program(&asked.program).await?;
-        let related = self.look(move |_, cluster| asked.beside.iter().map(|id| Ok(find(cluster, id)?.0)).collect());
+        self.await_program(&requested.program).await?;
+        let related = self.local_read(move |_, cluster| requested.beside.iter().map(|id| Ok(find(cluster, id)?.0)).collect());
         let spec = Spec {
-            program: asked.program,
+            program: requested.program,
             need: Resources {
-                cpu_milli: asked.cpu_milli.unwrap_or(NEED.cpu_milli),
-                memory_mib: asked.memory_mib.unwrap_or(NEED.memory_mib),
+                cpu_milli: requested.cpu_milli.unwrap_or(DEFAULT_RESOURCES.cpu_milli),
+                memory_mib: requested.memory_mib.unwrap_or(DEFAULT_RESOURCES.memory_mib),
             },
-            replicas: asked.replicas.unwrap_or(1),
-            zone: asked.zone.as_deref().map(config::zone),
-            data: asked.data.iter().map(|node| node.0).collect(),
+            replicas: requested.replicas.unwrap_or(1),
+            zone: requested.zone.as_deref().map(config::zone),
+            data: requested.data.iter().map(|node| node.0).collect(),
             related: related.await?,
             ..Spec::default()
         };
         let hints = spec.clone();
-        self.look(move |_, cluster| check_hints(cluster, &hints)).await?;
+        self.local_read(move |_, cluster| check_hints(cluster, &hints)).await?;
         let specs = names.iter().map(|name| Spec { name: name.clone(), ..spec.clone() });
         let command = Command::Spawn(specs.collect());
-        self.require_room(CLUSTER, encode(&command).len()).await?;
-        self.decide(&command).await?;
+        self.require_space(CLUSTER, encode(&command).len()).await?;
+        self.commit(&command).await?;
         self.listing(move |cluster| names.iter().filter_map(|name| find(cluster, name).ok()).map(describe).collect())
             .await
     }
@@ -209,7 +209,7 @@ impl Api {
         check_name(by, id)?;
         self.catch_up().await?;
         let (by, id) = (by.clone(), id.to_owned());
-        let shown = self.look(move |event_loop, cluster| {
+        let shown = self.local_read(move |event_loop, cluster| {
             let (id, agent) = find_for(&by, cluster, &id)?;
             let record = Some(event_loop.last_record(id).0);
             Ok(AgentInfo { record, ..with_mailbox(event_loop, describe((id, agent))) })
@@ -217,10 +217,10 @@ impl Api {
         Ok(body::json(&self.by_region(shown.await?)))
     }
 
-    pub(super) async fn why(&self, id: &str) -> Result<Response, Problem> {
+    pub(super) async fn explain_placement(&self, id: &str) -> Result<Response, Problem> {
         self.catch_up().await?;
         let id = id.to_owned();
-        let why = self.look(move |event_loop, cluster| {
+        let placement = self.local_read(move |event_loop, cluster| {
             let (id, agent) = find(cluster, &id)?;
             let copies = agent.copies.iter().map(|(node, copy)| {
                 let role = format!("{:?}", copy.role).to_lowercase();
@@ -231,53 +231,53 @@ impl Api {
                 decisions.map(|(index, decision)| DecisionInfo { index: index.0, text: decision.to_string() });
             Ok(Placement { id: id.to_string(), copies: copies.collect(), decisions: decisions.collect() })
         });
-        Ok(body::json(&self.by_region(why.await?)))
+        Ok(body::json(&self.by_region(placement.await?)))
     }
 
     /// Starts a migration and responds without waiting for it to finish.
     pub(super) async fn migrate(&self, id: &str, body: Incoming) -> Result<Response, Problem> {
-        let Migrate { to, stop_start } = self.read_json(body, r#"{"to":"n2","stop_start":false}"#).await?;
-        let mode = if stop_start { Mode::StopStart } else { Mode::Live };
+        let MigrateRequest { to, stop_start } = self.read_json(body, r#"{"to":"n2","stop_start":false}"#).await?;
+        let mode = if stop_start { MigrationMode::StopStart } else { MigrationMode::Live };
         let (agent, state) = self.current(id).await?;
-        let to = to.map(|to| self.place(&to)).transpose()?;
-        self.decide(&Command::Migrate { agent, epoch: state.epoch, to, mode }).await?;
-        let moving = self.look(move |_, cluster| Ok(describe((agent, cluster.agents.get(&agent).unwrap_or(&state)))));
+        let to = to.map(|to| self.parse_target(&to)).transpose()?;
+        self.commit(&Command::Migrate { agent, epoch: state.epoch, to, mode }).await?;
+        let moving = self.local_read(move |_, cluster| Ok(describe((agent, cluster.agents.get(&agent).unwrap_or(&state)))));
         Ok(body::json(&self.by_region(moving.await?)))
     }
 
-    pub(super) async fn end(&self, id: &str) -> Result<Response, Problem> {
+    pub(super) async fn delete(&self, id: &str) -> Result<Response, Problem> {
         let (agent, _) = self.current(id).await?;
-        self.decide(&Command::End(agent)).await?;
+        self.commit(&Command::End(agent)).await?;
         Ok(body::json(&EndResponse { id: agent.to_string() }))
     }
 
     /// Rejects a request that adds `bytes` to `group` unless this voter and a quorum have enough disk space.
-    async fn require_room(&self, group: GroupId, bytes: usize) -> Result<(), Problem> {
-        self.look(move |event_loop, _| event_loop.admits(group, bytes).then_some(()).ok_or_else(disk_full)).await
+    async fn require_space(&self, group: GroupId, bytes: usize) -> Result<(), Problem> {
+        self.local_read(move |event_loop, _| event_loop.admits(group, bytes).then_some(()).ok_or_else(disk_full)).await
     }
 
     pub(super) async fn current(&self, id: &str) -> Result<(AgentId, Agent), Problem> {
         self.catch_up().await?;
         let id = id.to_owned();
-        self.look(move |_, cluster| find(cluster, &id).map(|(id, agent)| (id, agent.clone()))).await
+        self.local_read(move |_, cluster| find(cluster, &id).map(|(id, agent)| (id, agent.clone()))).await
     }
 
     async fn listing(
         &self,
-        list: impl FnOnce(&Cluster) -> Vec<AgentInfo> + Send + 'static,
+        list: impl FnOnce(&ClusterState) -> Vec<AgentInfo> + Send + 'static,
     ) -> Result<Response, Problem> {
         let agents = self
-            .look(|event_loop, cluster| Ok(list(cluster).into_iter().map(|it| with_mailbox(event_loop, it)).collect()));
+            .local_read(|event_loop, cluster| Ok(list(cluster).into_iter().map(|it| with_mailbox(event_loop, it)).collect()));
         Ok(self.large(&self.by_region(AgentList { agents: agents.await? })))
     }
 
     pub(super) async fn await_program(&self, name: &str) -> Result<(), Problem> {
-        for _ in 0..PROGRAM_LOOKS {
+        for _ in 0..PROGRAM_POLLS {
             let name = name.to_owned();
-            if self.with(move |event_loop| event_loop.knows_program(&name)).await? {
+            if self.with(move |event_loop| event_loop.has_program(&name)).await? {
                 return Ok(());
             }
-            tokio::time::sleep(PROGRAM_PAUSE).await;
+            tokio::time::sleep(PROGRAM_POLL_INTERVAL).await;
         }
         let detail =
             "the cluster has no such program; specify counter, queue, cache, relay, or the digest of an upload";
@@ -286,13 +286,13 @@ impl Api {
 }
 
 /// Finds an agent by its id or its name.
-pub(super) fn find<'a>(cluster: &'a Cluster, id: &str) -> Result<(AgentId, &'a Agent), Problem> {
+pub(super) fn find<'a>(cluster: &'a ClusterState, id: &str) -> Result<(AgentId, &'a Agent), Problem> {
     let found = number(id).or_else(|| cluster.named(id)).and_then(|id| Some((id, cluster.agents.get(&id)?)));
     found.ok_or_else(no_agent)
 }
 
 /// Like [`find`], but reports an agent that the client may not see as not found.
-pub(super) fn find_for<'a>(by: &Capability, cluster: &'a Cluster, id: &str) -> Result<(AgentId, &'a Agent), Problem> {
+pub(super) fn find_for<'a>(by: &Capability, cluster: &'a ClusterState, id: &str) -> Result<(AgentId, &'a Agent), Problem> {
     find(cluster, id).ok().filter(|(_, agent)| may_see(by, &agent.spec.name)).ok_or_else(no_agent)
 }
 
@@ -326,7 +326,7 @@ pub(super) fn number(id: &str) -> Option<AgentId> {
 }
 
 /// Validates placement hints. Otherwise a misspelt zone or node would silently have no effect on placement.
-fn check_hints(cluster: &Cluster, spec: &Spec) -> Result<(), Problem> {
+fn check_hints(cluster: &ClusterState, spec: &Spec) -> Result<(), Problem> {
     let present = cluster.roster.members().iter().filter(|(_, it)| it.departure != Some(Departure::Left));
     let unknown = spec.data.iter().find(|node| present.clone().all(|(id, _)| id != *node));
     let problem = match unknown {

@@ -1,7 +1,7 @@
 //! Admin endpoint for backing up a federation.
 
 use super::Api;
-use crate::groups::federation::backup::{COPIED, save};
+use crate::groups::federation::backup::{COPY_ORDER, save};
 use crate::server::api::body::{self, Response};
 use crate::server::api::problem::Problem;
 
@@ -11,7 +11,7 @@ impl Api {
         let busy = |_| Problem::busy("another backup is in progress; try again later");
         let permit = self.backups.clone().try_acquire_owned().map_err(busy)?;
         let mut copies = Vec::new();
-        for group in COPIED {
+        for group in COPY_ORDER {
             self.catch_up_with(group).await?;
             let copy = self.with(move |event_loop| event_loop.copy(group)).await?;
             copies.push(copy.ok_or_else(|| Problem::busy("this node is installing a snapshot; try again later"))?);

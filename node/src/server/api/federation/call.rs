@@ -18,9 +18,9 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::{Api, agents};
-use crate::groups::federation::{Answered, DATA};
+use crate::groups::federation::{CallResult, DATA};
 use crate::os::lock;
-use crate::server::api::admin::Named;
+use crate::server::api::admin::NodeName;
 use crate::server::api::auth;
 use crate::server::api::body::{self, Response};
 use crate::server::api::problem::Problem;
@@ -33,7 +33,7 @@ const SHAPE: &str = r#"{"text":"+job"}, {"number":1} or {"base64":"AQ=="}"#;
 
 #[derive(Default, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct Call {
+pub(super) struct CallRequest {
     text: Option<String>,
     /// Sent to the agent as 8 little-endian bytes.
     number: Option<u64>,
@@ -64,7 +64,7 @@ pub(super) struct CallResponse {
     /// The response as a little-endian integer, if it has 8 bytes.
     #[schema(required)]
     number: Option<u64>,
-    host: Named,
+    host: NodeName,
     epoch: u64,
     record: u64,
     stale: bool,
@@ -80,24 +80,24 @@ pub(super) struct Payload {
 }
 
 /// Pool of node-owned sessions. Each serves one request at a time and is then reused, so agents track few sessions.
-pub(super) struct Sessions {
+pub(super) struct SessionPool {
     /// Distinguishes this process's session IDs from those of other processes.
     seed: u64,
-    made: u64,
+    created: u64,
     idle: Vec<u64>,
     requests: u64,
 }
 
-impl Sessions {
+impl SessionPool {
     pub(super) fn new(seed: u64) -> Self {
-        Self { seed, made: 0, idle: Vec::new(), requests: 0 }
+        Self { seed, created: 0, idle: Vec::new(), requests: 0 }
     }
 
     /// Returns a session and the number of its next request.
     fn take(&mut self) -> (u64, RequestNumber) {
         self.requests += 1;
-        self.made += u64::from(self.idle.is_empty());
-        (self.idle.pop().unwrap_or(self.seed.wrapping_add(self.made)), RequestNumber(self.requests))
+        self.created += u64::from(self.idle.is_empty());
+        (self.idle.pop().unwrap_or(self.seed.wrapping_add(self.created)), RequestNumber(self.requests))
     }
 }
 
@@ -105,7 +105,7 @@ impl Api {
     pub(super) async fn call(&self, by: &Capability, id: &str, body: Incoming) -> Result<Response, Problem> {
         agents::check_name(by, id)?;
         let (text, _charge) = self.bodies.read(body, MAX_BODY_BYTES, self.limits.stall).await?;
-        let call: Call = body::parse(&text, SHAPE)?;
+        let call: CallRequest = body::parse(&text, SHAPE)?;
         let (bytes, read, stale) = (call.bytes()?, call.read, call.stale);
         if read && call.session.is_some() || stale && !read {
             return Err(Problem::malformed(
@@ -134,16 +134,16 @@ impl Api {
             (read || event_loop.admits(DATA, request.bytes.len())).then(|| event_loop.call(request, stale))
         });
         let answered = match call.await? {
-            Some(answer) => self.in_time(answer).await,
+            Some(response) => self.with_timeout(response).await,
             None => Err(agents::disk_full()),
         };
         lock(&self.sessions).idle.extend(borrowed);
-        let Answered { host, reply } = answered?;
+        let CallResult { host, reply } = answered?;
         match reply {
-            Reply::Answered { answer: Ok(answer), seq, epoch, stale } => Ok(body::json(&CallResponse {
-                payload: Payload::of(&answer),
-                number: answer[..].try_into().ok().map(u64::from_le_bytes),
-                host: Named(host),
+            Reply::Answered { answer: Ok(response), seq, epoch, stale } => Ok(body::json(&CallResponse {
+                payload: Payload::of(&response),
+                number: response[..].try_into().ok().map(u64::from_le_bytes),
+                host: NodeName(host),
                 epoch: epoch.0,
                 record: seq.0,
                 stale,
@@ -168,7 +168,7 @@ impl Api {
     /// Returns an agent's ID, name and last record number according to the local replicas.
     async fn running(&self, by: &Capability, id: &str) -> Result<(AgentId, String, Seq), Problem> {
         let (by, id) = (by.clone(), id.to_owned());
-        let found = self.look(move |event_loop, cluster| match agents::find_for(&by, cluster, &id)? {
+        let found = self.local_read(move |event_loop, cluster| match agents::find_for(&by, cluster, &id)? {
             (_, agent) if agent.ended => Err(agents::no_agent()),
             (_, agent) if agent.holder().is_none() => Err(Problem::unavailable(
                 "no-host",
@@ -180,7 +180,7 @@ impl Api {
     }
 }
 
-impl Call {
+impl CallRequest {
     fn bytes(&self) -> Result<Bytes, Problem> {
         let bytes = match (&self.text, self.number, &self.base64) {
             (None, None, None) => Some(Vec::new()),

@@ -6,7 +6,7 @@
 use hyper::body::Incoming;
 use quorumscope_core::types::RequestNumber;
 use quorumscope_federation::agent::is_name;
-use quorumscope_federation::data::{self, Command, Mail, Outcome, Posted};
+use quorumscope_federation::data::{self, Command, Mail, Outcome, QueuedMessage};
 use quorumscope_federation::types::{AgentId, Epoch, decode, encode};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -19,8 +19,8 @@ use crate::server::api::body::{self, Response};
 use crate::server::api::problem::Problem;
 use crate::setup::token::{Capability, Operation};
 
-/// A read returns at most `MAX_EFFECTS` messages, and stops early once it has collected `MAX_BYTES`.
-const MAX_EFFECTS: usize = 100;
+/// A read returns at most `MAX_MESSAGES` messages, and stops early once it has collected `MAX_BYTES`.
+const MAX_MESSAGES: usize = 100;
 const MAX_BYTES: usize = 64 << 10;
 
 /// Maximum number of mailboxes in a listing. A program could create a million.
@@ -28,7 +28,7 @@ const MAX_LISTED: usize = 4_096;
 
 #[derive(Deserialize, Serialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Acknowledge {
+pub(super) struct AckRequest {
     #[schema(maximum = 18_446_744_073_709_551_615_u64)]
     number: u64,
 }
@@ -93,7 +93,7 @@ impl Api {
         let name = permitted(by, Operation::Get, name)?;
         self.mail(move |mail| {
             let mut bytes = 0;
-            let effects = mail.get(&name).into_iter().flat_map(|mailbox| &mailbox.effects).take(MAX_EFFECTS);
+            let effects = mail.get(&name).into_iter().flat_map(|mailbox| &mailbox.effects).take(MAX_MESSAGES);
             let effects = effects.take_while(|effect| {
                 bytes += effect.bytes.len();
                 bytes - effect.bytes.len() < MAX_BYTES
@@ -105,15 +105,15 @@ impl Api {
 
     pub(super) async fn acknowledge(&self, by: &Capability, name: &str, body: Incoming) -> Result<Response, Problem> {
         let name = permitted(by, Operation::Delete, name)?;
-        let Acknowledge { number } = self.read_json(body, r#"{"number":7}"#).await?;
+        let AckRequest { number } = self.read_json(body, r#"{"number":7}"#).await?;
         // The data group learns of an agent only when a host starts it.
         let copy = name.clone();
-        let is_agent = self.look(move |_, cluster| Ok(cluster.named(&copy).is_some())).await?;
+        let is_agent = self.local_read(move |_, cluster| Ok(cluster.named(&copy).is_some())).await?;
         let operation = data::Operation::Acknowledge(name, RequestNumber(number));
         let command = encode(&Command { agent: AgentId(0), epoch: Epoch(0), operation });
-        let outcome = if is_agent { Some(Outcome::Fenced) } else { decode(&self.ask(DATA, Some(command)).await?) };
+        let outcome = if is_agent { Some(Outcome::Fenced) } else { decode(&self.submit(DATA, Some(command)).await?) };
         let detail = match outcome {
-            Some(Outcome::Done) => return Ok(body::json(&Acknowledge { number })),
+            Some(Outcome::Done) => return Ok(body::json(&AckRequest { number })),
             Some(Outcome::Fenced) => {
                 "an agent receives the effects for this name; stop the agent, or give the device another name"
             }
@@ -122,14 +122,14 @@ impl Api {
         Err(Problem::conflict("refused", detail))
     }
 
-    /// Runs `look` on the up-to-date mailboxes of the data group's leader and responds with the result.
+    /// Runs `read` on the up-to-date mailboxes of the data group's leader and responds with the result.
     async fn mail<T: Serialize + Send + 'static>(
         &self,
-        look: impl FnOnce(&Mail) -> T + Send + 'static,
+        read: impl FnOnce(&Mail) -> T + Send + 'static,
     ) -> Result<Response, Problem> {
         self.catch_up_with(DATA).await?;
-        let answer = self.with(|event_loop| event_loop.data().map(|data| look(data.mail()))).await?;
-        Ok(self.large(&answer.ok_or_else(Problem::stopped)?))
+        let response = self.with(|event_loop| event_loop.data().map(|data| read(data.mail()))).await?;
+        Ok(self.large(&response.ok_or_else(Problem::stopped)?))
     }
 }
 
@@ -154,7 +154,7 @@ pub(super) fn summary(mail: &Mail, name: &str) -> MailboxSummary {
     }
 }
 
-fn describe(Posted { number, from, epoch, seq, bytes, .. }: &Posted) -> MailboxMessage {
+fn describe(QueuedMessage { number, from, epoch, seq, bytes, .. }: &QueuedMessage) -> MailboxMessage {
     MailboxMessage {
         payload: Payload::of(bytes),
         number: number.0,

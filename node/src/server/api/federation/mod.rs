@@ -12,7 +12,7 @@ mod regions;
 mod spec;
 mod upgrade;
 mod voters;
-mod watch;
+mod monitoring;
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -23,7 +23,7 @@ use hyper::body::Incoming;
 use hyper::http::request::Parts;
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::protocol::Outcome;
-use quorumscope_federation::cluster::{Cluster, Command, Refusal};
+use quorumscope_federation::cluster::{ClusterState, Command, ClusterRejection};
 use quorumscope_federation::types::{decode, encode};
 use serde::Serialize;
 use tokio::net::TcpListener;
@@ -34,12 +34,12 @@ use super::connections::{Activity, Service};
 use super::endpoint::{Endpoint, op};
 use super::health::Checks;
 use super::problem::Problem;
-use super::shell::{self, Routes};
+use super::pipeline::{self, Routes};
 use super::{Limits, auth};
 use crate::groups::GroupId;
 use crate::groups::federation::{CLUSTER, EventLoop, Handle};
 use crate::net::peers::Peers;
-use crate::node::observed::{Counters, Reading};
+use crate::node::observed::{Counters, ReplicaReading};
 use crate::node::propose::ProposeError;
 use crate::server::telemetry::metrics::Metric;
 use crate::setup::config::NodeConfig;
@@ -62,10 +62,10 @@ pub(super) enum Route {
 pub(super) enum Admin {
     List,
     Spawn,
-    End,
+    Delete,
     Migrate,
     Upgrade,
-    Why,
+    Placement,
     Mailboxes,
     Upload,
     Invite,
@@ -88,10 +88,10 @@ const OPERATIONS: &[Endpoint<Route>] = &[
     op("POST", "/federation/join", Route::Join).body(),
     op("GET", "/federation/agents", Route::Admin(Admin::List)).query(GLOBAL),
     op("POST", "/federation/agents", Route::Admin(Admin::Spawn)).query(GLOBAL).body(),
-    op("DELETE", "/federation/agents/{id}", Route::Admin(Admin::End)),
+    op("DELETE", "/federation/agents/{id}", Route::Admin(Admin::Delete)),
     op("POST", "/federation/agents/{id}/migrate", Route::Admin(Admin::Migrate)).body(),
     op("POST", "/federation/agents/{id}/upgrade", Route::Admin(Admin::Upgrade)).body(),
-    op("GET", "/federation/agents/{id}/why", Route::Admin(Admin::Why)),
+    op("GET", "/federation/agents/{id}/why", Route::Admin(Admin::Placement)),
     op("GET", "/federation/mailboxes", Route::Admin(Admin::Mailboxes)),
     op("POST", "/federation/programs", Route::Admin(Admin::Upload)).query(GLOBAL).body(),
     op("POST", "/federation/invitations", Route::Admin(Admin::Invite)).body(),
@@ -103,18 +103,18 @@ const OPERATIONS: &[Endpoint<Route>] = &[
 ];
 
 /// Service state of a federation node.
-pub(super) struct Agents {
+pub(super) struct FederationService {
     genesis: Hash256,
     event_loop: Handle,
-    sessions: Mutex<call::Sessions>,
+    sessions: Mutex<call::SessionPool>,
     /// Limits compilation of uploaded programs to one at a time.
     compiler: Semaphore,
     /// Counters for agent calls. A successful call counts as committed.
     calls: Mutex<Counters>,
-    census: Arc<Mutex<watch::Census>>,
+    census: Arc<Mutex<monitoring::Census>>,
 }
 
-pub(super) type Api = shell::Api<Agents>;
+pub(super) type Api = pipeline::Api<FederationService>;
 
 /// Serves the API until the future is dropped. The future completes only if the TLS certificate is unusable.
 pub(crate) async fn serve(
@@ -125,15 +125,15 @@ pub(crate) async fn serve(
     event_loop: Handle,
     seed: u64,
 ) -> io::Error {
-    let (sessions, compiler) = (Mutex::new(call::Sessions::new(seed)), Semaphore::new(1));
-    let agents = Agents { genesis, event_loop, sessions, compiler, calls: Mutex::default(), census: Arc::default() };
+    let (sessions, compiler) = (Mutex::new(call::SessionPool::new(seed)), Semaphore::new(1));
+    let agents = FederationService { genesis, event_loop, sessions, compiler, calls: Mutex::default(), census: Arc::default() };
     Api::new(config.into(), peers, Limits::default(), agents).serve(listener, Service::Federation, None).await
 }
 
-impl Routes for Agents {
+impl Routes for FederationService {
     type Route = Route;
 
-    const SORT: &str = "a federation";
+    const CLUSTER_KIND: &str = "a federation";
     const OPERATIONS: &[Endpoint<Route>] = OPERATIONS;
 
     fn document() -> &'static str {
@@ -149,7 +149,7 @@ impl Routes for Agents {
     ) -> Result<Response, Problem> {
         let capability = || api.authenticate(&head.headers).inspect(|_| activity.trust());
         api.check_level(route, id, head)?;
-        let answer = match route {
+        let response = match route {
             Route::Call => api.counted(api.call(&*capability()?, id, body)).await,
             Route::Show => api.show(&*capability()?, id).await,
             Route::Mailbox => api.mailbox(&*capability()?, id).await,
@@ -158,11 +158,11 @@ impl Routes for Agents {
             Route::Join => api.join(body).await,
             Route::Admin(route) => api.administer(&*capability()?, route, id, body).await,
         };
-        answer.map_err(|problem| api.or_global(route, id, problem))
+        response.map_err(|problem| api.or_global(route, id, problem))
     }
 
-    async fn readings(api: &Api) -> Result<Vec<Reading>, Problem> {
-        api.with(|event_loop| event_loop.figures().readings).await
+    async fn readings(api: &Api) -> Result<Vec<ReplicaReading>, Problem> {
+        api.with(|event_loop| event_loop.stats().readings).await
     }
 
     async fn checks(api: &Api) -> Result<Checks, Problem> {
@@ -181,12 +181,12 @@ impl Routes for Agents {
 impl Api {
     async fn administer(&self, by: &Capability, route: Admin, id: &str, body: Incoming) -> Result<Response, Problem> {
         auth::permit(by, Operation::Admin, "")?;
-        let answer = match route {
+        let response = match route {
             Admin::List => return self.list().await,
-            Admin::Why => return self.why(id).await,
+            Admin::Placement => return self.explain_placement(id).await,
             Admin::Mailboxes => return self.mailboxes().await,
             Admin::Spawn => self.spawn(body).await,
-            Admin::End => self.end(id).await,
+            Admin::Delete => self.delete(id).await,
             Admin::Migrate => self.migrate(id, body).await,
             Admin::Upgrade => self.upgrade(id, body).await,
             Admin::Upload => self.upload(body).await,
@@ -197,13 +197,13 @@ impl Api {
             Admin::Demote => self.change_vote(Command::Demote, body).await,
             Admin::Backup => self.backup().await,
         };
-        shell::audit(by, route, answer)
+        pipeline::audit(by, route, response)
     }
 
     /// Builds a JSON response that is charged to the body memory budget until it has been sent.
-    fn large(&self, answer: &impl Serialize) -> Response {
-        let text = body::sorted_json(answer);
-        let charge = self.bodies.overdraw(text.len());
+    fn large(&self, response: &impl Serialize) -> Response {
+        let text = body::sorted_json(response);
+        let charge = self.bodies.force_reserve(text.len());
         body::full(body::JSON, body::guarded(text, charge))
     }
 
@@ -214,13 +214,13 @@ impl Api {
         self.event_loop.with(work).await.ok_or_else(Problem::stopped)
     }
 
-    /// Runs `look` on the local replica, which may be stale. A non-voter redirects to a voter instead.
-    async fn look<T: Send + 'static>(
+    /// Runs `read` on the local replica, which may be stale. A non-voter redirects to a voter instead.
+    async fn local_read<T: Send + 'static>(
         &self,
-        look: impl FnOnce(&EventLoop, &Cluster) -> Result<T, Problem> + Send + 'static,
+        read: impl FnOnce(&EventLoop, &ClusterState) -> Result<T, Problem> + Send + 'static,
     ) -> Result<T, Problem> {
         self.with(|event_loop| {
-            look(
+            read(
                 event_loop,
                 event_loop.cluster().ok_or_else(|| Problem::not_leader(event_loop.connected_voters().next()))?,
             )
@@ -228,12 +228,12 @@ impl Api {
         .await?
     }
 
-    async fn require_vote(&self) -> Result<(), Problem> {
-        self.look(|_, _| Ok(())).await
+    async fn require_voter(&self) -> Result<(), Problem> {
+        self.local_read(|_, _| Ok(())).await
     }
 
-    async fn in_time<T, E>(&self, answer: impl Future<Output = Result<T, E>>) -> Result<T, Problem> {
-        Ok(tokio::time::timeout(self.timeout(), answer)
+    async fn with_timeout<T, E>(&self, response: impl Future<Output = Result<T, E>>) -> Result<T, Problem> {
+        Ok(tokio::time::timeout(self.timeout(), response)
             .await
             .ok()
             .and_then(Result::ok)
@@ -241,9 +241,9 @@ impl Api {
     }
 
     /// Commits `command` to `group`, or performs an empty read if it is `None`. Succeeds only on the group's leader.
-    async fn ask(&self, group: GroupId, command: Option<Bytes>) -> Result<Bytes, Problem> {
-        self.require_vote().await?;
-        match self.in_time(self.with(move |event_loop| event_loop.ask(group, command)).await?).await? {
+    async fn submit(&self, group: GroupId, command: Option<Bytes>) -> Result<Bytes, Problem> {
+        self.require_voter().await?;
+        match self.with_timeout(self.with(move |event_loop| event_loop.ask(group, command)).await?).await? {
             Outcome::Applied { result, .. } | Outcome::Read { result, .. } => Ok(result),
             Outcome::NotLeader { leader } => Err(Problem::not_leader(leader)),
             Outcome::Overloaded => Err(ProposeError::Overloaded.into()),
@@ -261,27 +261,27 @@ impl Api {
     }
 
     async fn catch_up_with(&self, group: GroupId) -> Result<(), Problem> {
-        self.ask(group, None).await.map(drop).map_err(|problem| match problem.code() {
+        self.submit(group, None).await.map(drop).map_err(|problem| match problem.code() {
             "unknown-outcome" => Problem::not_leader(None),
             _ => problem,
         })
     }
 
-    async fn decide(&self, command: &Command) -> Result<(), Problem> {
-        let answer: Option<Result<(), Refusal>> = decode(&self.ask(CLUSTER, Some(encode(command))).await?);
-        answer.unwrap_or(Err(Refusal::Malformed)).map_err(|refusal| match refusal {
-            Refusal::BadTarget(..) => Problem::conflict("refused", self.with_regions(&refusal.to_string())),
-            _ => refusal.into(),
+    async fn commit(&self, command: &Command) -> Result<(), Problem> {
+        let response: Option<Result<(), ClusterRejection>> = decode(&self.submit(CLUSTER, Some(encode(command))).await?);
+        response.unwrap_or(Err(ClusterRejection::Malformed)).map_err(|rejection| match rejection {
+            ClusterRejection::BadTarget(..) => Problem::conflict("refused", self.with_regions(&rejection.to_string())),
+            _ => rejection.into(),
         })
     }
 }
 
-impl From<Refusal> for Problem {
-    fn from(refusal: Refusal) -> Self {
-        let detail = refusal.to_string();
-        match refusal {
-            Refusal::Join(_) => Self::new(StatusCode::FORBIDDEN, "not-admitted", detail),
-            Refusal::BadSpec => Self::malformed(detail),
+impl From<ClusterRejection> for Problem {
+    fn from(rejection: ClusterRejection) -> Self {
+        let detail = rejection.to_string();
+        match rejection {
+            ClusterRejection::Join(_) => Self::new(StatusCode::FORBIDDEN, "not-admitted", detail),
+            ClusterRejection::BadSpec => Self::malformed(detail),
             _ => Self::conflict("refused", detail),
         }
     }

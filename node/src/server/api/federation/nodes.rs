@@ -2,10 +2,10 @@
 
 use hyper::body::Incoming;
 use quorumscope_core::types::{NodeId, TimeDelta};
-use quorumscope_federation::cluster::{Cluster, Command, Health, Refusal, Role};
+use quorumscope_federation::cluster::{ClusterState, Command, Health, ClusterRejection, Role};
 use quorumscope_federation::join::{Admission, Departure, MAX_TOKEN_LIFE, Permissions};
 use quorumscope_federation::rules::Rules;
-use quorumscope_federation::types::{Kind, Resources};
+use quorumscope_federation::types::{NodeKind, Resources};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use utoipa::openapi::ObjectBuilder;
@@ -13,7 +13,7 @@ use utoipa::{PartialSchema as _, ToSchema};
 
 use super::Api;
 use crate::groups::federation::{self, GROUPS, Invitation};
-use crate::server::api::admin::Named;
+use crate::server::api::admin::NodeName;
 use crate::server::api::body::{self, Response};
 use crate::server::api::openapi::{one_of, uniform_object, unsigned};
 use crate::server::api::problem::Problem;
@@ -22,14 +22,14 @@ use crate::setup::token::Capability;
 
 #[derive(Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct Invite {
+pub(super) struct InviteRequest {
     #[schema(minimum = 1, maximum = 86_400_000)]
     expires_ms: u64,
     host: bool,
     invite: bool,
 }
 
-impl Default for Invite {
+impl Default for InviteRequest {
     fn default() -> Self {
         Self { expires_ms: 3_600_000, host: true, invite: false }
     }
@@ -37,15 +37,15 @@ impl Default for Invite {
 
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Join {
+pub(super) struct JoinBody {
     /// Created from an invitation by `quorumscope federation join`.
     application: String,
 }
 
 #[derive(Deserialize, Serialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Subject {
-    pub(super) node: Named,
+pub(super) struct NodeRequest {
+    pub(super) node: NodeName,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -55,15 +55,15 @@ pub(super) struct InviteResponse {
 
 #[derive(Serialize, ToSchema)]
 pub(super) struct FederationStatus {
-    node: Named,
+    node: NodeName,
     cluster: String,
     /// This node's region.
     region: Option<String>,
     /// A gateway that this node can reach. A gateway reports itself, and lists the gateways as `nodes`.
-    gateway: Option<Named>,
+    gateway: Option<NodeName>,
     applied: u64,
     #[schema(schema_with = leaders_schema)]
-    leaders: BTreeMap<&'static str, Option<Named>>,
+    leaders: BTreeMap<&'static str, Option<NodeName>>,
     nodes: Vec<MemberStatus>,
     agents: u32,
     pending: u32,
@@ -71,7 +71,7 @@ pub(super) struct FederationStatus {
 
 #[derive(Serialize, ToSchema)]
 struct MemberStatus {
-    node: Named,
+    node: NodeName,
     #[schema(required)]
     zone: Option<String>,
     votes: bool,
@@ -97,8 +97,8 @@ impl Api {
         zones.extend(self.config.cluster.member(own).and_then(|member| member.zone.clone()));
         let id = format!("{:016x}", self.config.cluster.id);
         let region = self.config.cluster.regions.name_of(own).map(str::to_owned);
-        let gateway = self.gateway().map(Named);
-        let status = self.look(move |event_loop, cluster| {
+        let gateway = self.gateway().map(NodeName);
+        let status = self.local_read(move |event_loop, cluster| {
             // Per node: hosted agents, agent copies, and the resources reserved by those copies.
             let mut loads = BTreeMap::<NodeId, (u32, u32, Resources)>::new();
             let (mut agents, mut pending) = (0, 0);
@@ -116,25 +116,25 @@ impl Api {
                 let profile = admission.applicant.profile;
                 let (held, copies, used) = loads.get(node).copied().unwrap_or_default();
                 MemberStatus {
-                    node: Named(*node),
+                    node: NodeName(*node),
                     zone: zones.iter().find(|name| config::zone(name) == profile.zone).cloned(),
-                    votes: profile.kind == Kind::Voter,
+                    votes: profile.kind == NodeKind::Voter,
                     vote: super::voters::vote(cluster, *node),
                     health: health(cluster, *node, admission),
                     api: peers.api_of(*node),
                     agents: held,
                     copies,
                     capacity: profile.capacity,
-                    free: profile.capacity.less(used),
+                    free: profile.capacity.saturating_sub(used),
                 }
             });
             Ok(FederationStatus {
-                node: Named(own),
+                node: NodeName(own),
                 cluster: id,
                 region,
                 gateway,
                 applied: cluster.index.0,
-                leaders: GROUPS.iter().map(|(group, name)| (*name, event_loop.leader(*group).map(Named))).collect(),
+                leaders: GROUPS.iter().map(|(group, name)| (*name, event_loop.leader(*group).map(NodeName))).collect(),
                 nodes: nodes.collect(),
                 agents,
                 pending,
@@ -144,12 +144,12 @@ impl Api {
     }
 
     pub(super) async fn invite(&self, body: Incoming) -> Result<Response, Problem> {
-        let Invite { expires_ms, host, invite } = self.read_json(body, r#"{"expires_ms":3600000,"host":true}"#).await?;
+        let InviteRequest { expires_ms, host, invite } = self.read_json(body, r#"{"expires_ms":3600000,"host":true}"#).await?;
         if !(1..=MAX_TOKEN_LIFE.0 / 1_000).contains(&expires_ms) {
             return Err(Problem::malformed("an invitation's lifetime must be from 1 ms to 24 hours"));
         }
         // A voter may grant every permission.
-        self.require_vote().await?;
+        self.require_voter().await?;
         let expires = self.peers.log_time() + TimeDelta::from_millis(expires_ms);
         let invitation = Invitation::issue(&self.config, self.genesis, expires, Permissions { host, invite });
         let invitation = invitation.map_err(|error| Problem::unavailable("stopped", error.to_string()))?;
@@ -159,32 +159,32 @@ impl Api {
     /// Admits a node. The application itself is the credential. The leader validates it before proposing it, so that
     /// unauthenticated clients cannot fill the log.
     pub(super) async fn join(&self, body: Incoming) -> Result<Response, Problem> {
-        let Join { application } = self.read_json(body, r#"{"application":"..."}"#).await?;
+        let JoinBody { application } = self.read_json(body, r#"{"application":"..."}"#).await?;
         let malformed =
             || Problem::malformed("this is not a valid join request; `quorumscope federation join` creates one");
-        let application = federation::read_application(&application).ok_or_else(malformed)?;
+        let application = federation::parse_join_request(&application).ok_or_else(malformed)?;
         self.catch_up().await?;
         let now = self.peers.log_time();
-        let judged = self.look(move |_, cluster| {
+        let judged = self.local_read(move |_, cluster| {
             let now = now.max(cluster.log_time);
-            Ok(cluster.roster.clone().admit(&application, now, Rules::default()).map_err(Refusal::Join)?)
+            Ok(cluster.roster.clone().admit(&application, now, Rules::default()).map_err(ClusterRejection::Join)?)
         });
         judged.await?;
-        self.decide(&Command::Join(Box::new(application))).await?;
+        self.commit(&Command::Join(Box::new(application))).await?;
         tracing::info!(peer = %application.applicant.node, "admitted a node");
-        Ok(body::json(&Subject { node: Named(application.applicant.node) }))
+        Ok(body::json(&NodeRequest { node: NodeName(application.applicant.node) }))
     }
 
     pub(super) async fn remove(&self, command: fn(NodeId) -> Command, body: Incoming) -> Result<Response, Problem> {
-        let Subject { node: Named(node) } = self.read_json(body, r#"{"node":"n6"}"#).await?;
+        let NodeRequest { node: NodeName(node) } = self.read_json(body, r#"{"node":"n6"}"#).await?;
         let quarantines = matches!(command(node), Command::Quarantine(_));
         let decided = async {
             self.check_majority(&command(node)).await?;
-            self.decide(&command(node)).await
+            self.commit(&command(node)).await
         };
         if let Err(problem) = decided.await {
             // This may be a retry of a request that succeeded but whose response was lost.
-            let is_done = self.look(move |_, cluster| {
+            let is_done = self.local_read(move |_, cluster| {
                 let member = cluster.roster.members().get(&node);
                 Ok(member.is_some_and(|it| if quarantines { it.quarantined } else { it.departure.is_some() }))
             });
@@ -192,11 +192,11 @@ impl Api {
                 return Err(problem);
             }
         }
-        Ok(body::json(&Subject { node: Named(node) }))
+        Ok(body::json(&NodeRequest { node: NodeName(node) }))
     }
 }
 
-pub(super) fn health(cluster: &Cluster, node: NodeId, admission: &Admission) -> &'static str {
+pub(super) fn health(cluster: &ClusterState, node: NodeId, admission: &Admission) -> &'static str {
     match cluster.members.get(&node).map(|member| member.health) {
         _ if admission.quarantined => "quarantined",
         _ if admission.departure == Some(Departure::Left) => "left",
@@ -216,7 +216,7 @@ fn vote_schema() -> ObjectBuilder {
 }
 
 fn leaders_schema() -> ObjectBuilder {
-    uniform_object(GROUPS.map(|(_, name)| name), Option::<Named>::schema())
+    uniform_object(GROUPS.map(|(_, name)| name), Option::<NodeName>::schema())
 }
 
 fn resources_schema() -> ObjectBuilder {

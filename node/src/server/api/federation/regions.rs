@@ -25,21 +25,21 @@ impl Api {
             Route::Mailbox | Route::Acknowledge => false,
             _ => self.is_in_region() && agents::number(id).is_some_and(|id| id.is_global()),
         };
-        let refused = |detail| Problem::conflict("refused", detail);
+        let rejected = |detail| Problem::conflict("refused", detail);
         let problem = match route {
             _ if self.is_in_region() && global => self.to_gateway(),
-            _ if !self.is_gateway() && global => refused("this federation has no regions; omit --global"),
+            _ if !self.is_gateway() && global => rejected("this federation has no regions; omit --global"),
             _ if !self.is_gateway() => return Ok(()),
             Route::Admin(Admin::Spawn) if !global => {
-                refused("a gateway starts only global agents; add --global, or use a region's client-REGION.toml")
+                rejected("a gateway starts only global agents; add --global, or use a region's client-REGION.toml")
             }
-            Route::Mailbox | Route::Acknowledge | Route::Admin(Admin::Mailboxes) => refused(
+            Route::Mailbox | Route::Acknowledge | Route::Admin(Admin::Mailboxes) => rejected(
                 "mailboxes belong to a region; send the request to one of its nodes, for example with its \
                  client-REGION.toml",
             ),
             Route::Join
             | Route::Admin(Admin::Invite | Admin::Leave | Admin::Quarantine | Admin::Promote | Admin::Demote) => {
-                refused(
+                rejected(
                     "the regions and their gateways are fixed; to change a region's nodes, use its client-REGION.toml",
                 )
             }
@@ -56,7 +56,7 @@ impl Api {
     pub(super) fn or_global(&self, route: Route, id: &str, problem: Problem) -> Problem {
         match route {
             _ if !self.is_in_region() || id.is_empty() || problem.code() != "no-agent" => problem,
-            Route::Admin(Admin::End) => {
+            Route::Admin(Admin::Delete) => {
                 let detail =
                     "no running agent in this region has this name; to delete a global agent, use its id, such as g1";
                 Problem::new(StatusCode::NOT_FOUND, "no-agent", detail)
@@ -73,7 +73,7 @@ impl Api {
     }
 
     /// Parses a migration target: a node ID, or a region name on a gateway.
-    pub(super) fn place(&self, name: &str) -> Result<NodeId, Problem> {
+    pub(super) fn parse_target(&self, name: &str) -> Result<NodeId, Problem> {
         let regions = &self.config.cluster.regions;
         let problem = match (self.is_gateway(), name.parse()) {
             (true, _) => format!("a global agent can only move to a region; specify one of {}", regions.0.join(", ")),
@@ -84,12 +84,12 @@ impl Api {
     }
 
     /// On a gateway, replaces node IDs with region names in a JSON response about agents.
-    pub(super) fn by_region(&self, answer: impl Serialize) -> Value {
-        let mut answer = json!(answer);
+    pub(super) fn by_region(&self, response: impl Serialize) -> Value {
+        let mut response = json!(response);
         if self.is_gateway() {
-            self.rename(&mut answer);
+            self.rename(&mut response);
         }
-        answer
+        response
     }
 
     /// On a gateway, replaces node IDs with region names in `text`.

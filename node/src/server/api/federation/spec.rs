@@ -5,17 +5,17 @@ use std::sync::LazyLock;
 use utoipa::openapi::request_body::RequestBodyBuilder;
 use utoipa::openapi::{ObjectBuilder, Required, Type};
 
-use super::{Admin, Agents, Route, agents, call, mailboxes, nodes, upgrade};
+use super::{Admin, FederationService, Route, agents, call, mailboxes, nodes, upgrade};
 use crate::server::api::body::BYTES;
 use crate::server::api::openapi::{self, Spec, binary, content, path, query, string};
-use crate::server::api::shell::Common;
+use crate::server::api::pipeline::CommonRoute;
 use crate::server::api::{spec, status};
 
 const ERRORS: &str = "On a 307, repeat the request at `Location`. After a 410 or 504 the outcome of the request is \
     unknown. After any other error the request had no effect.";
 
 pub(super) static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
-    openapi::document::<Agents>(
+    openapi::document::<FederationService>(
         "Quorumscope federation",
         "Agents that survive the failure of their host. Operations require `admin` unless stated otherwise.",
         |route| describe(route).default_error(ERRORS),
@@ -31,7 +31,7 @@ fn describe(route: Route) -> Spec {
                  and a read requires `get`. 422: the program failed and changed nothing. 409: the session has \
                  executed a later request. 410: the session has expired. 503: the agent has no host.",
             )
-            .request::<call::Call>()
+            .request::<call::CallRequest>()
             .returns::<call::CallResponse>("The agent's response."),
         Route::Show => on_agent("show", "Get an agent")
             .description("Requires `admin`, or `get` or `set` on the agent's name.")
@@ -41,16 +41,16 @@ fn describe(route: Route) -> Spec {
             .returns::<mailboxes::MailboxContents>("The mailbox and its oldest messages."),
         Route::Acknowledge => on_mailbox("acknowledge", "Remove a device's messages up to a number")
             .description("Requires `delete` on the name.")
-            .request::<mailboxes::Acknowledge>()
-            .returns::<mailboxes::Acknowledge>("The messages are removed."),
+            .request::<mailboxes::AckRequest>()
+            .returns::<mailboxes::AckRequest>("The messages are removed."),
         Route::Status => on_level("status", "Get the nodes and the leaders")
             .description("Accepts any valid token.")
             .returns::<nodes::FederationStatus>("This voter's local view."),
         Route::Join => Spec::new("join", "Admit a node")
             .description("The application is the credential. A rejected application gets 403.")
             .public()
-            .request::<nodes::Join>()
-            .returns::<nodes::Subject>("The node is admitted."),
+            .request::<nodes::JoinBody>()
+            .returns::<nodes::NodeRequest>("The node is admitted."),
         Route::Admin(route) => describe_admin(route),
     }
 }
@@ -60,18 +60,18 @@ fn describe_admin(route: Admin) -> Spec {
         Admin::List => on_level("list", "List the agents").returns::<agents::AgentList>("All agents."),
         Admin::Spawn => on_level("spawn", "Start agents")
             .description("Repeating a request with the same name and settings has no effect.")
-            .request::<agents::Spawn>()
+            .request::<agents::SpawnRequest>()
             .returns::<agents::AgentList>("The started agents."),
-        Admin::End => on_agent("end", "Stop an agent and delete its state")
+        Admin::Delete => on_agent("end", "Stop an agent and delete its state")
             .description("The agent remains visible as `ended` until its copies and its history are deleted.")
             .returns::<agents::EndResponse>("The agent has ended."),
         Admin::Migrate => on_agent("migrate", "Start migrating an agent")
-            .request::<agents::Migrate>()
+            .request::<agents::MigrateRequest>()
             .returns::<agents::AgentInfo>("The migration has started."),
         Admin::Upgrade => on_agent("upgrade", "Replace an agent's program and keep its state")
-            .request::<upgrade::Upgrade>()
+            .request::<upgrade::UpgradeRequest>()
             .returns::<agents::AgentInfo>("The upgraded agent."),
-        Admin::Why => on_agent("why", "Explain an agent's placement")
+        Admin::Placement => on_agent("why", "Explain an agent's placement")
             .returns::<agents::Placement>("The agent's copies and the scheduler's decisions."),
         Admin::Mailboxes => Spec::new("mailboxes", "List the mailboxes that have pending or failed messages")
             .returns::<mailboxes::MailboxList>("Up to 4,096 mailboxes."),
@@ -85,7 +85,7 @@ fn describe_admin(route: Admin) -> Spec {
                 .returns::<agents::UploadResponse>("The program is stored.")
         }
         Admin::Invite => Spec::new("invite", "Sign an invitation for one node")
-            .request::<nodes::Invite>()
+            .request::<nodes::InviteRequest>()
             .returns::<nodes::InviteResponse>("The invitation."),
         Admin::Leave => on_node("leave", "Drain a node and remove it"),
         Admin::Quarantine => on_node("quarantine", "Exclude a node permanently"),
@@ -100,13 +100,13 @@ fn describe_admin(route: Admin) -> Spec {
     }
 }
 
-fn common(route: Common) -> Spec {
+fn common(route: CommonRoute) -> Spec {
     let spec = spec::common(route);
     match route {
-        Common::Status => spec.id("replicaStatus").returns::<status::Status>("The status of the cluster group."),
-        Common::Ready => spec.description("A federation node is ready only while it holds a lease."),
-        Common::Faults => spec.id("faults"),
-        Common::Health | Common::Metrics | Common::Document => spec,
+        CommonRoute::Status => spec.id("replicaStatus").returns::<status::GroupStatus>("The status of the cluster group."),
+        CommonRoute::Ready => spec.description("A federation node is ready only while it holds a lease."),
+        CommonRoute::Faults => spec.id("faults"),
+        CommonRoute::Health | CommonRoute::Metrics | CommonRoute::Document => spec,
     }
 }
 
@@ -127,6 +127,6 @@ fn on_level(id: &str, summary: &str) -> Spec {
 
 fn on_node(id: &str, summary: &str) -> Spec {
     Spec::new(id, summary)
-        .request::<nodes::Subject>()
-        .returns::<nodes::Subject>("The change is committed. The status shows when all groups have applied it.")
+        .request::<nodes::NodeRequest>()
+        .returns::<nodes::NodeRequest>("The change is committed. The status shows when all groups have applied it.")
 }

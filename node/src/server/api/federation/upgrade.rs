@@ -14,11 +14,11 @@ use crate::server::api::body::{self, Response};
 use crate::server::api::problem::Problem;
 
 /// Interval at which the handler polls for the host to start the new epoch.
-const POLL: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Upgrade {
+pub(super) struct UpgradeRequest {
     #[schema(examples("counter"))]
     program: String,
 }
@@ -26,13 +26,13 @@ pub(super) struct Upgrade {
 impl Api {
     /// Responds once the data group has fenced the old program, or immediately if the agent has no host.
     pub(super) async fn upgrade(&self, id: &str, body: Incoming) -> Result<Response, Problem> {
-        let Upgrade { program } = self.read_json(body, r#"{"program":"counter"}"#).await?;
+        let UpgradeRequest { program } = self.read_json(body, r#"{"program":"counter"}"#).await?;
         let (agent, state) = self.current(id).await?;
         self.await_program(&program).await?;
-        self.decide(&Command::Upgrade(agent, state.epoch, program)).await?;
+        self.commit(&Command::Upgrade(agent, state.epoch, program)).await?;
         let begun = async {
             loop {
-                let now = self.look(move |event_loop, cluster| {
+                let now = self.local_read(move |event_loop, cluster| {
                     let state = cluster.agents.get(&agent).ok_or_else(super::agents::no_agent)?;
                     let acquired = event_loop.data().map(|data| data.epoch(agent));
                     // A region acquires a global agent under a two-part epoch, so convert before comparing.
@@ -41,7 +41,7 @@ impl Api {
                 });
                 match now.await? {
                     Some(shown) => return Ok(body::json(&self.by_region(shown))),
-                    None => tokio::time::sleep(POLL).await,
+                    None => tokio::time::sleep(POLL_INTERVAL).await,
                 }
             }
         };

@@ -5,18 +5,18 @@ use std::time::Duration;
 use bytes::Bytes;
 use hyper::body::Incoming;
 use quorumscope_core::types::NodeId;
-use quorumscope_federation::cluster::{Cluster, Command, Refusal, Vote};
+use quorumscope_federation::cluster::{ClusterState, Command, ClusterRejection, VoterStatus};
 
 use super::Api;
-use super::nodes::Subject;
+use super::nodes::NodeRequest;
 use crate::groups::federation::CLUSTER;
-use crate::server::api::admin::Named;
+use crate::server::api::admin::NodeName;
 use crate::server::api::body::{self, Response};
 use crate::server::api::problem::Problem;
 
-/// Poll for up to one second (`LOOKS` times `PAUSE`) for the voters to store an entry.
-const LOOKS: u32 = 50;
-const PAUSE: Duration = Duration::from_millis(20);
+/// Poll for up to one second (`MAX_POLLS` times `POLL_INTERVAL`) for the voters to store an entry.
+const MAX_POLLS: u32 = 50;
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Api {
     /// Responds once the command is committed. The groups' membership changes follow asynchronously.
@@ -25,25 +25,25 @@ impl Api {
         command: fn(NodeId) -> Command,
         body: Incoming,
     ) -> Result<Response, Problem> {
-        let Subject { node: Named(node) } = self.read_json(body, r#"{"node":"n6"}"#).await?;
+        let NodeRequest { node: NodeName(node) } = self.read_json(body, r#"{"node":"n6"}"#).await?;
         self.check_majority(&command(node)).await?;
         self.check_started(&command(node)).await?;
-        self.decide(&command(node)).await?;
-        Ok(body::json(&Subject { node: Named(node) }))
+        self.commit(&command(node)).await?;
+        Ok(body::json(&NodeRequest { node: NodeName(node) }))
     }
 
     /// Returns 503, which clients retry, if the node to be promoted has joined but is not up yet.
     async fn check_started(&self, command: &Command) -> Result<(), Problem> {
         let &Command::Promote(node) = command else { return Ok(()) };
         self.catch_up().await?;
-        let look = self.look(move |_, cluster| {
+        let read = self.local_read(move |_, cluster| {
             let admission = cluster.roster.members().get(&node).filter(|it| !it.quarantined && it.departure.is_none());
             match admission.is_some() && !cluster.members.contains_key(&node) {
                 true => Err(Problem::unavailable("not-yet", format!("{node} is not up yet; start it, and try again"))),
                 false => Ok(()),
             }
         });
-        look.await
+        read.await
     }
 
     /// Before a node loses its vote, checks that a majority of the remaining voters can store a new entry. The state
@@ -52,32 +52,32 @@ impl Api {
         let (&Command::Demote(node) | &Command::Quarantine(node)) = command else { return Ok(()) };
         let at_once = matches!(command, Command::Quarantine(_));
         self.catch_up().await?;
-        let next = self.look(move |event_loop, cluster| {
+        let next = self.local_read(move |event_loop, cluster| {
             let voters = if at_once { cluster.voters.counted() } else { cluster.voters.wanted() };
             Ok(event_loop.next_index().filter(|_| voters.contains(&node)))
         });
         let Some(next) = next.await? else { return Ok(()) };
-        self.ask(CLUSTER, Some(Bytes::new())).await?;
-        for _ in 0..LOOKS {
-            let look = self.look(move |event_loop, cluster| {
-                let stored = event_loop.have_stored(next);
+        self.submit(CLUSTER, Some(Bytes::new())).await?;
+        for _ in 0..MAX_POLLS {
+            let read = self.local_read(move |event_loop, cluster| {
+                let stored = event_loop.stored_by(next);
                 Ok(cluster.voters.can_spare(node, at_once, |voter| stored.contains(&voter)))
             });
-            if look.await? {
+            if read.await? {
                 return Ok(());
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
-        Err(Refusal::NoMajority(node).into())
+        Err(ClusterRejection::NoMajority(node).into())
     }
 }
 
 /// Returns the node's voting state as shown in the status response.
-pub(super) fn vote(cluster: &Cluster, node: NodeId) -> &'static str {
+pub(super) fn vote(cluster: &ClusterState, node: NodeId) -> &'static str {
     match cluster.voters.of(node) {
-        Some(Vote::Gaining) => "gaining",
-        Some(Vote::Held) => "held",
-        Some(Vote::Losing) => "losing",
-        Some(Vote::Lost) | None => "none",
+        Some(VoterStatus::Gaining) => "gaining",
+        Some(VoterStatus::Held) => "held",
+        Some(VoterStatus::Losing) => "losing",
+        Some(VoterStatus::Lost) | None => "none",
     }
 }

@@ -83,9 +83,9 @@ impl<'a> Fields<'a> {
 }
 
 /// Serializes a response. `value_bytes` is the total size of its values, used to preallocate the buffer.
-pub(in crate::server::api) fn encode(answer: &impl Serialize, value_bytes: usize) -> Vec<u8> {
+pub(in crate::server::api) fn encode(response: &impl Serialize, value_bytes: usize) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(value_bytes + 112);
-    serde_json::to_writer(&mut bytes, answer).expect("serializing numbers and strings into a Vec cannot fail");
+    serde_json::to_writer(&mut bytes, response).expect("serializing numbers and strings into a Vec cannot fail");
     bytes
 }
 

@@ -4,7 +4,7 @@
 //! keys.
 
 use hyper::http::request::Parts;
-use quorumscope_core::machine::kv::{Item, List};
+use quorumscope_core::machine::kv::{Item, ListRequest};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -13,12 +13,12 @@ use super::{Backend, MAX_KEY_BYTES, MAX_PAGE_KEYS, consistency, decode, is_reser
 use crate::server::api::body::Response;
 use crate::server::api::endpoint::parameter;
 use crate::server::api::problem::Problem;
-use crate::server::api::shell::Api;
+use crate::server::api::pipeline::Api;
 use crate::setup::token::{Capability, Operation};
 
 #[derive(Serialize, ToSchema)]
 #[schema(as = Page)]
-pub(super) struct Listed<'a> {
+pub(super) struct ListBody<'a> {
     #[schema(schema_with = spec::items)]
     items: Vec<Fields<'a>>,
     /// If true, request the next page with the last key as `after`.
@@ -34,7 +34,7 @@ impl<S: Backend> Api<S> {
         let invalid = || Problem::malformed(format!("limit must be a whole number from 1 to {MAX_PAGE_KEYS}"));
         let limit = parameter(head, "limit")?.map_or(Some(MAX_PAGE_KEYS), |text| text.parse().ok());
         let limit = limit.filter(|limit| (1..=MAX_PAGE_KEYS).contains(limit)).ok_or_else(invalid)?;
-        let (how, mut prefixes, mut first) = (consistency(head)?, visible(by, &prefix)?.into_iter().peekable(), None);
+        let (read_consistency, mut prefixes, mut first) = (consistency(head)?, visible(by, &prefix)?.into_iter().peekable(), None);
         let (mut found, mut more) = (Vec::new(), false);
         while found.is_empty()
             && let Some(prefix) = prefixes.next()
@@ -44,14 +44,14 @@ impl<S: Backend> Api<S> {
                 continue;
             }
             let (page, cursor) =
-                S::list(self, scope, List { prefix: prefix.into(), after: after.clone(), limit }, how).await?;
+                S::list(self, scope, ListRequest { prefix: prefix.into(), after: after.clone(), limit }, read_consistency).await?;
             first.get_or_insert(cursor);
             (found, more) = (page.items, page.more || prefixes.peek().is_some());
         }
         let items = found.iter().map(|(key, item)| self.describe(key, item)).collect();
-        let listed = Listed { items, more, cursor: first.map(|cursor| cursor.to_string()).unwrap_or_default() };
+        let listed = ListBody { items, more, cursor: first.map(|cursor| cursor.to_string()).unwrap_or_default() };
         let bytes = fields::encode(&listed, found.iter().map(|(key, item)| key.len() + item.value.len() + 64).sum());
-        let charge = self.bodies.take(bytes.capacity())?;
+        let charge = self.bodies.reserve(bytes.capacity())?;
         Ok(fields::respond(bytes, charge))
     }
 

@@ -20,7 +20,7 @@ use hyper::body::Incoming;
 use hyper::header::{ACCEPT, ETAG, HeaderValue, VARY};
 use hyper::http::request::Parts;
 use percent_encoding::percent_decode_str;
-use quorumscope_core::machine::kv::{Action, Changes, Condition, Cursor, Item, List, Page, Update, Written};
+use quorumscope_core::machine::kv::{Action, ChangeBatch, Condition, Cursor, Item, ListRequest, Page, Update, WriteResult};
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::types::{LogIndex, Term, TimeDelta};
 use quorumscope_federation::shard::GroupId;
@@ -29,7 +29,7 @@ use super::auth::permit;
 use super::body::{self, BYTES, Response};
 use super::endpoint::{Endpoint, op, parameter};
 use super::problem::Problem;
-use super::shell::{Api, Routes};
+use super::pipeline::{Api, Routes};
 use crate::setup::token::{Capability, Operation};
 use fields::Fields;
 
@@ -82,16 +82,16 @@ pub(super) trait Backend: Routes {
         by: &Capability,
         head: &Parts,
         update: Update,
-    ) -> Result<Updated, Problem>;
+    ) -> Result<UpdateOutcome, Problem>;
 
-    async fn get(api: &Api<Self>, scope: Self::Scope, key: String, how: ReadConsistency) -> Result<Found, Problem>;
+    async fn get(api: &Api<Self>, scope: Self::Scope, key: String, consistency: ReadConsistency) -> Result<GetOutcome, Problem>;
 
     /// Returns a page of keys and a cursor. A watch from that cursor sees every change that the page does not reflect.
     async fn list(
         api: &Api<Self>,
         scope: Self::Scope,
-        list: List,
-        how: ReadConsistency,
+        list: ListRequest,
+        consistency: ReadConsistency,
     ) -> Result<(Page, Cursor), Problem>;
 
     /// Validates and returns the cursor at which a watch starts. `None` starts at the current position.
@@ -103,28 +103,28 @@ pub(super) trait Backend: Routes {
         scope: Self::Scope,
         prefix: &str,
         after: &Cursor,
-    ) -> impl Future<Output = Option<Changes>> + Send;
+    ) -> impl Future<Output = Option<ChangeBatch>> + Send;
 
     /// Returns whether the node knows a leader and can therefore expect to receive changes.
-    fn is_led(api: &Api<Self>, scope: Self::Scope) -> impl Future<Output = bool> + Send;
+    fn has_leader(api: &Api<Self>, scope: Self::Scope) -> impl Future<Output = bool> + Send;
 }
 
 /// Where a request was served: a log position, or a group of a sharded cluster.
 #[derive(Clone, Copy)]
-pub(super) enum Place {
+pub(super) enum ServedAt {
     Log(LogIndex, Term),
     Group(GroupId),
 }
 
-pub(super) struct Updated {
-    pub(super) place: Place,
-    pub(super) written: Written,
+pub(super) struct UpdateOutcome {
+    pub(super) served_at: ServedAt,
+    pub(super) written: WriteResult,
     /// The replaced value. Always `None` in a sharded cluster.
     pub(super) previous: Option<Bytes>,
 }
 
-pub(super) struct Found {
-    pub(super) place: Place,
+pub(super) struct GetOutcome {
+    pub(super) served_at: ServedAt,
     pub(super) item: Option<Item>,
 }
 
@@ -172,24 +172,24 @@ impl<S: Backend> Api<S> {
     ) -> Result<Response, Problem> {
         let may_get = by.allows(Operation::Get, &update.key);
         let (deletes, renews) = (update.action == Action::Delete, matches!(update.action, Action::Renew { .. }));
-        let Updated { place, written, previous } = S::update(self, scope, by, head, update).await?;
+        let UpdateOutcome { served_at, written, previous } = S::update(self, scope, by, head, update).await?;
         let (revision, existed) = match written {
-            Written::Done { revision, existed } => (revision, existed),
+            WriteResult::Done { revision, existed } => (revision, existed),
             // 404 takes precedence over a failed precondition (RFC 9110 §13.2.1).
-            Written::Unmet { current: None } if renews => return Err(no_key()),
-            Written::Unmet { current } => return Err(unmet(current, may_get)),
-            Written::NoKey => return Err(no_key()),
-            Written::Full => {
-                let group = place.fields().group.unwrap_or_default();
+            WriteResult::Unmet { current: None } if renews => return Err(no_key()),
+            WriteResult::Unmet { current } => return Err(precondition_failed(current, may_get)),
+            WriteResult::NoKey => return Err(no_key()),
+            WriteResult::Full => {
+                let group = served_at.fields().group.unwrap_or_default();
                 return Err(Problem::conflict("group-full", format!("{group} is full; delete keys, or move a range")));
             }
         };
         let previous = previous.as_deref().filter(|_| may_get).unwrap_or_default();
         // A response has either `index` or `revision`. The `ETag` header has the revision in both cases.
-        let answer = Fields { revision: matches!(place, Place::Group(_)).then_some(revision), ..place.fields() };
-        let answer = if renews { answer } else { answer.with_previous(existed.then_some(previous)) };
-        let bytes = fields::encode(&answer, previous.len());
-        let charge = self.bodies.overdraw(bytes.capacity());
+        let response_fields = Fields { revision: matches!(served_at, ServedAt::Group(_)).then_some(revision), ..served_at.fields() };
+        let response_fields = if renews { response_fields } else { response_fields.with_previous(existed.then_some(previous)) };
+        let bytes = fields::encode(&response_fields, previous.len());
+        let charge = self.bodies.force_reserve(bytes.capacity());
         let response = fields::respond(bytes, charge);
         Ok(if deletes { response } else { tagged(response, revision) })
     }
@@ -198,25 +198,25 @@ impl<S: Backend> Api<S> {
     /// before `If-None-Match` (§13.2.2).
     async fn get(&self, scope: S::Scope, by: &Capability, key: &str, head: &Parts) -> Result<Response, Problem> {
         let (key, condition) = (permitted(by, Operation::Get, decode(key)?)?, conditions::of(&head.headers)?);
-        let Found { place, item } = S::get(self, scope, key, consistency(head)?).await?;
+        let GetOutcome { served_at, item } = S::get(self, scope, key, consistency(head)?).await?;
         let item = item.ok_or_else(no_key)?;
         let (current, Condition { one_of, none_of }) = (Some(item.revision), condition);
         if !(Condition { one_of, none_of: None }).holds(current) {
-            return Err(unmet(current, true));
+            return Err(precondition_failed(current, true));
         }
         let mut response = if !(Condition { one_of: None, none_of }).holds(current) {
             let mut unchanged = Response::new(Either::Left(Full::default()));
             *unchanged.status_mut() = StatusCode::NOT_MODIFIED;
             unchanged
         } else if wants_bytes(head) {
-            body::full(BYTES, body::guarded(item.value.clone(), self.bodies.take(item.value.len())?))
+            body::full(BYTES, body::guarded(item.value.clone(), self.bodies.reserve(item.value.len())?))
         } else {
-            let answer = Fields { term: None, revision: current.filter(|it| *it != 0), ..place.fields() };
+            let response_fields = Fields { term: None, revision: current.filter(|it| *it != 0), ..served_at.fields() };
             let bytes = fields::encode(
-                &answer.with_value(&item.value, item.remaining(self.peers.log_time())),
+                &response_fields.with_value(&item.value, item.remaining(self.peers.log_time())),
                 item.value.len(),
             );
-            let charge = self.bodies.take(bytes.capacity())?;
+            let charge = self.bodies.reserve(bytes.capacity())?;
             fields::respond(bytes, charge)
         };
         response.headers_mut().insert(VARY, HeaderValue::from_static("accept"));
@@ -224,7 +224,7 @@ impl<S: Backend> Api<S> {
     }
 }
 
-impl Place {
+impl ServedAt {
     pub(super) fn fields<'a>(self) -> Fields<'a> {
         match self {
             Self::Log(index, term) => Fields { index: Some(index.0), term: Some(term.0), ..Fields::default() },
@@ -244,7 +244,7 @@ fn no_key() -> Problem {
     Problem::new(StatusCode::NOT_FOUND, "no-key", "this key has no value")
 }
 
-fn unmet(current: Option<u64>, may_get: bool) -> Problem {
+fn precondition_failed(current: Option<u64>, may_get: bool) -> Problem {
     let detail = match current {
         None => "the condition is false: the key has no value".into(),
         Some(revision) if may_get => format!("the condition is false: the key has revision {revision}"),

@@ -7,7 +7,7 @@ use utoipa::openapi::request_body::RequestBodyBuilder;
 use utoipa::openapi::{ArrayBuilder, Content, ObjectBuilder, RefOr, Required, ResponseBuilder, Schema};
 
 use super::fields::Fields;
-use super::list::Listed;
+use super::list::ListBody;
 use super::{MAX_KEY_BYTES, MAX_PAGE_KEYS, MAX_TTL_MS, MAX_VALUE_BYTES, Request};
 use crate::server::api::body::{BYTES, JSON};
 use crate::server::api::kv::{MAX_NUMBER, session_schema};
@@ -89,7 +89,7 @@ pub(in crate::server::api) fn describe(request: Request, layout: Layout) -> Spec
             new("list", "List the keys with a prefix")
                 .description("Requires `get`. Keys are filtered by the token's prefixes.")
                 .parameters([prefix, query("after", "Start after this key.", key_prefix()), limit, consistency(layout)])
-                .returns::<Listed<'_>>("One page of keys, in byte order.")
+                .returns::<ListBody<'_>>("One page of keys, in byte order.")
                 .errors(&[409])
         }
         Request::Watch => {

@@ -11,7 +11,7 @@ use futures_util::{Stream, StreamExt as _, stream};
 use hyper::StatusCode;
 use hyper::http::request::Parts;
 use percent_encoding::percent_decode_str;
-use quorumscope_core::machine::kv::{Change, Changes, Cursor, Effect, WatchError};
+use quorumscope_core::machine::kv::{KeyChange, ChangeBatch, Cursor, ChangeKind, WatchError};
 use tokio::time::timeout;
 
 use super::fields::Fields;
@@ -20,7 +20,7 @@ use super::{Backend, is_reserved};
 use crate::server::api::body::Response;
 use crate::server::api::endpoint::{header, parameter};
 use crate::server::api::problem::Problem;
-use crate::server::api::shell::Api;
+use crate::server::api::pipeline::Api;
 use crate::server::api::streams::{self, KEEP_ALIVE};
 use crate::setup::token::{Capability, Operation};
 
@@ -34,18 +34,18 @@ impl<S: Backend> Api<S> {
         let prefix = key_parameter(head, "prefix")?.unwrap_or_default();
         visible(by, &prefix)?;
         let cursor = |text| percent_decode_str(text).decode_utf8_lossy().parse::<Cursor>();
-        let asked = parameter(head, "after")?.map(cursor).transpose()?;
+        let requested = parameter(head, "after")?.map(cursor).transpose()?;
         // A reconnecting browser reuses the original URL and adds this header, so the header takes precedence.
-        let asked = header(head, "last-event-id")?.or(asked);
-        let seat = self.streams.seat(by)?;
-        let start = S::begin(self, scope, asked).await?;
+        let requested = header(head, "last-event-id")?.or(requested);
+        let permit = self.streams.acquire(by)?;
+        let start = S::begin(self, scope, requested).await?;
         let by = by.clone();
-        let events = self.batches(scope, prefix, start.clone()).flat_map(move |Changes { mut changes, next }| {
-            changes.retain(|(Change { key, .. }, _)| by.allows(Operation::Get, key) && !is_reserved(key));
+        let events = self.batches(scope, prefix, start.clone()).flat_map(move |ChangeBatch { mut changes, next }| {
+            changes.retain(|(KeyChange { key, .. }, _)| by.allows(Operation::Get, key) && !is_reserved(key));
             let end = changes.last().is_none_or(|(_, cursor)| *cursor != next).then(|| streams::position(next));
             stream::iter(changes.into_iter().map(|(change, cursor)| event(&change, &cursor)).chain(end))
         });
-        Ok(seat.respond(self.peers.clone(), start, events))
+        Ok(permit.respond(self.peers.clone(), start, events))
     }
 
     /// Streams batches of changes. A node with no leader may be partitioned, so it ends an idle stream to make the
@@ -55,12 +55,12 @@ impl<S: Backend> Api<S> {
         scope: S::Scope,
         prefix: String,
         after: Cursor,
-    ) -> impl Stream<Item = Changes> + Send + use<S> {
+    ) -> impl Stream<Item = ChangeBatch> + Send + use<S> {
         stream::unfold((self.clone(), prefix, after), move |(api, prefix, after)| async move {
             let batch = loop {
                 match timeout(KEEP_ALIVE, S::changes(&api, scope, &prefix, &after)).await {
                     Ok(batch) => break batch?,
-                    Err(_) if timeout(KEEP_ALIVE, S::is_led(&api, scope)).await == Ok(true) => {}
+                    Err(_) if timeout(KEEP_ALIVE, S::has_leader(&api, scope)).await == Ok(true) => {}
                     Err(_) => return None,
                 }
             };
@@ -70,12 +70,12 @@ impl<S: Backend> Api<S> {
     }
 }
 
-fn event(Change { revision, key, effect }: &Change, cursor: &Cursor) -> Bytes {
+fn event(KeyChange { revision, key, kind: effect }: &KeyChange, cursor: &Cursor) -> Bytes {
     let fields = |kind| Fields { kind: Some(kind), revision: Some(*revision), ..Fields::of(key) };
     let fields = match effect {
-        Effect::Set(value) => fields("set").with_value(value, None),
-        Effect::Deleted => fields("delete"),
-        Effect::Expired => fields("expire"),
+        ChangeKind::Set(value) => fields("set").with_value(value, None),
+        ChangeKind::Deleted => fields("delete"),
+        ChangeKind::Expired => fields("expire"),
     };
     streams::event(cursor, &fields)
 }

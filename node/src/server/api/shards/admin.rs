@@ -5,37 +5,37 @@ use std::time::Duration;
 use hyper::body::Incoming;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::types::NodeId;
-use quorumscope_federation::shard::members::{Change, Refused};
+use quorumscope_federation::shard::members::{MemberChange, MemberChangeError};
 use quorumscope_federation::shard::{Command, GroupId};
 use serde::Deserialize;
 use tokio::time::{Instant, sleep};
 use utoipa::ToSchema;
 
 use super::Api;
-use crate::groups::shards::{Failed, Progress};
-use crate::node::observed::Reading;
-use crate::server::api::admin::{Format, FormatResponse, MembersResponse, Named, check_format};
+use crate::groups::shards::{RequestError, ChangeProgress};
+use crate::node::observed::ReplicaReading;
+use crate::server::api::admin::{FormatRequest, FormatResponse, MembersResponse, NodeName, check_format};
 use crate::server::api::body::{self, Response};
 use crate::server::api::problem::Problem;
 use crate::server::api::status::MemberLists;
 
 /// Interval at which a handler polls for the completion of a membership change.
-const POLL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 #[derive(Default, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct Members {
-    add: Vec<Named>,
-    promote: Vec<Named>,
-    remove: Vec<Named>,
-    observe: Vec<Named>,
-    demote: Vec<Named>,
+pub(super) struct MembersRequest {
+    add: Vec<NodeName>,
+    promote: Vec<NodeName>,
+    remove: Vec<NodeName>,
+    observe: Vec<NodeName>,
+    demote: Vec<NodeName>,
 }
 
 impl Api {
     /// Returns the readings for `/raft/status`, global group first. A node is listed as a voter only once it votes in
     /// all groups.
-    pub(super) async fn status(&self) -> Result<Vec<Reading>, Problem> {
+    pub(super) async fn status(&self) -> Result<Vec<ReplicaReading>, Problem> {
         let mut groups = self.node.status().await?;
         groups.retain(|group| !matches!(group.id, GroupId::Local(_)));
         let mut global = groups.first().ok_or_else(Problem::stopped)?.reading.clone();
@@ -50,10 +50,10 @@ impl Api {
 
     /// Upgrades the disk format. The `index` in the response refers to the global group's log.
     pub(super) async fn format(&self, body: Incoming) -> Result<Response, Problem> {
-        let Format { level } = self.read_json(body, r#"{"level":5}"#).await?;
+        let FormatRequest { level } = self.read_json(body, r#"{"level":5}"#).await?;
         let global = self.status().await?.into_iter().next().ok_or_else(Problem::stopped)?;
         check_format(level, global.disk.usage().format, &global.now.members, &self.config, &self.peers)?;
-        self.decide(Command::Upgrade(level)).await?;
+        self.commit(Command::Upgrade(level)).await?;
         self.node.catch_up(self.deadline()).await?;
         let index = self.status().await?.first().ok_or_else(Problem::stopped)?.now.status.applied.0;
         Ok(body::json(&FormatResponse { index, level }))
@@ -62,20 +62,20 @@ impl Api {
     /// Changes the membership and responds once all groups have applied the change. On timeout, the response lists the
     /// groups that are still pending.
     pub(super) async fn change(&self, body: Incoming) -> Result<Response, Problem> {
-        let asked: Members = self.read_json(body, r#"{"add":["n4"],"remove":["n1"]}"#).await?;
-        if !asked.observe.is_empty() || !asked.demote.is_empty() {
+        let requested: MembersRequest = self.read_json(body, r#"{"add":["n4"],"remove":["n1"]}"#).await?;
+        if !requested.observe.is_empty() || !requested.demote.is_empty() {
             return Err(Problem::conflict(
                 "unsupported",
                 "every node of a sharded cluster is a voter; add or remove the node instead",
             ));
         }
-        let ids = |named: Vec<Named>| named.into_iter().map(|named| named.0).collect::<Vec<NodeId>>();
-        let change = Change { add: ids(asked.add), promote: ids(asked.promote), remove: ids(asked.remove) };
+        let ids = |named: Vec<NodeName>| named.into_iter().map(|named| named.0).collect::<Vec<NodeId>>();
+        let change = MemberChange { add: ids(requested.add), promote: ids(requested.promote), remove: ids(requested.remove) };
         let deadline = self.deadline();
         loop {
             let (progress, is_late) = (self.node.change(change.clone()).await??, Instant::now() >= deadline);
             match progress {
-                Progress::Decided { index, members, pending } if pending.is_empty() || is_late => {
+                ChangeProgress::Committed { index, members, pending } if pending.is_empty() || is_late => {
                     return Ok(body::json(&MembersResponse {
                         members: MemberLists::of(&members),
                         index: Some(index.0),
@@ -83,9 +83,9 @@ impl Api {
                         pending: Some(pending.iter().map(GroupId::to_string).collect()),
                     }));
                 }
-                Progress::NotLeader(leader) => return Err(Problem::not_leader(leader)),
-                Progress::Asked if is_late => return Err(Failed::Unknown.into()),
-                Progress::Asked | Progress::Decided { .. } => sleep(POLL).await,
+                ChangeProgress::NotLeader(leader) => return Err(Problem::not_leader(leader)),
+                ChangeProgress::Proposed if is_late => return Err(RequestError::Unknown.into()),
+                ChangeProgress::Proposed | ChangeProgress::Committed { .. } => sleep(POLL_INTERVAL).await,
             }
         }
     }
@@ -97,8 +97,8 @@ impl Api {
         let (shards, last_attempt) = (self.config.cluster.shards.unwrap_or_default(), self.deadline());
         let saved = loop {
             match self.node.back_up(shards, self.deadline()).await {
-                Err(Failed::Moving) if Instant::now() < last_attempt => {}
-                Err(Failed::Moving) => return Err(Problem::unavailable("moving", "ranges keep moving; try again")),
+                Err(RequestError::Moving) if Instant::now() < last_attempt => {}
+                Err(RequestError::Moving) => return Err(Problem::unavailable("moving", "ranges keep moving; try again")),
                 saved => break saved?,
             }
         };
@@ -108,12 +108,12 @@ impl Api {
     }
 }
 
-impl From<Refused> for Problem {
-    fn from(refused: Refused) -> Self {
-        match refused {
-            Refused::Invalid(_) => Self::conflict("refused", refused.to_string()),
-            Refused::NotConnected(_) | Refused::Leaving(..) | Refused::NoMajority(_) => {
-                Self::unavailable("not-yet", refused.to_string())
+impl From<MemberChangeError> for Problem {
+    fn from(rejected: MemberChangeError) -> Self {
+        match rejected {
+            MemberChangeError::Invalid(_) => Self::conflict("refused", rejected.to_string()),
+            MemberChangeError::NotConnected(_) | MemberChangeError::Leaving(..) | MemberChangeError::NoMajority(_) => {
+                Self::unavailable("not-yet", rejected.to_string())
             }
         }
     }

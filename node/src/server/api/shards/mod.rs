@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use hyper::body::Incoming;
 use hyper::http::request::Parts;
-use quorumscope_federation::shard::{Answer, Command, GroupId, Move, Question, Range, Refusal, Slot};
+use quorumscope_federation::shard::{ShardResponse, Command, GroupId, RangeMove, ShardRequest, Range, MapRejection, Slot};
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
 use tokio::time::{Instant, timeout_at};
@@ -24,11 +24,11 @@ use super::connections::{Activity, Service};
 use super::endpoint::{Endpoint, op};
 use super::keys::Request;
 use super::problem::Problem;
-use super::shell::{self, Routes};
+use super::pipeline::{self, Routes};
 use super::{Limits, auth};
-use crate::groups::shards::{Failed, Handle, Scope, Status};
+use crate::groups::shards::{RequestError, Handle, Scope, GroupStatus};
 use crate::net::peers::Peers;
-use crate::node::observed::Reading;
+use crate::node::observed::ReplicaReading;
 use crate::node::propose::ProposeError;
 use crate::server::telemetry::metrics::{Metric, gauge};
 use crate::setup::config::NodeConfig;
@@ -82,7 +82,7 @@ const OPERATIONS: &[Endpoint<Route>] = &[
 
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct Split {
+struct SplitRequest {
     /// The first slot of the new range.
     #[schema(maximum = 65_535)]
     slot: u32,
@@ -90,8 +90,8 @@ struct Split {
 
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-#[schema(as = Move)]
-struct Order {
+#[schema(as = RangeMove)]
+struct MoveRequest {
     /// Any slot of the range.
     #[schema(maximum = 65_535)]
     slot: u32,
@@ -131,21 +131,21 @@ struct GroupInfo {
 }
 
 /// Service state of a sharded node.
-pub(super) struct Shards {
+pub(super) struct ShardService {
     node: Handle,
 }
 
-pub(super) type Api = shell::Api<Shards>;
+pub(super) type Api = pipeline::Api<ShardService>;
 
 /// Serves the API until the future is dropped. The future completes only if the TLS certificate is unusable.
 pub(crate) async fn serve(listener: TcpListener, config: NodeConfig, peers: Peers, node: Handle) -> io::Error {
-    Api::new(config.into(), peers, Limits::default(), Shards { node }).serve(listener, Service::Shards, None).await
+    Api::new(config.into(), peers, Limits::default(), ShardService { node }).serve(listener, Service::Shards, None).await
 }
 
-impl Routes for Shards {
+impl Routes for ShardService {
     type Route = Route;
 
-    const SORT: &str = "a sharded cluster";
+    const CLUSTER_KIND: &str = "a sharded cluster";
     const OPERATIONS: &[Endpoint<Route>] = OPERATIONS;
 
     fn document() -> &'static str {
@@ -169,30 +169,30 @@ impl Routes for Shards {
                 auth::permit(&by, Operation::Admin, "")?;
                 let done = match route {
                     Route::Split => api.split(api.read_json(body, r#"{"slot":4096}"#).await?).await,
-                    _ => api.shift(api.read_json(body, r#"{"slot":4096,"to":"g2"}"#).await?).await,
+                    _ => api.move_range(api.read_json(body, r#"{"slot":4096,"to":"g2"}"#).await?).await,
                 };
-                shell::audit(&by, route, done)?;
+                pipeline::audit(&by, route, done)?;
                 api.map().await
             }
             Route::Map => api.map().await,
             Route::Members | Route::Format | Route::Backup => {
                 let by = capability()?;
                 auth::permit(&by, Operation::Admin, "")?;
-                let answer = match route {
+                let response = match route {
                     Route::Members => Box::pin(api.change(body)).await,
                     Route::Format => Box::pin(api.format(body)).await,
                     _ => Box::pin(api.backup()).await,
                 };
-                shell::audit(&by, route, answer)
+                pipeline::audit(&by, route, response)
             }
         }
     }
 
-    async fn readings(api: &Api) -> Result<Vec<Reading>, Problem> {
+    async fn readings(api: &Api) -> Result<Vec<ReplicaReading>, Problem> {
         Ok(api.node.status().await?.into_iter().map(|group| group.reading).collect())
     }
 
-    async fn shown(api: &Api) -> Result<Vec<Reading>, Problem> {
+    async fn status_readings(api: &Api) -> Result<Vec<ReplicaReading>, Problem> {
         api.status().await
     }
 
@@ -207,33 +207,33 @@ impl Api {
     }
 
     /// Commits a command in the global group.
-    async fn decide(&self, command: Command) -> Result<Answer, Problem> {
-        match self.node.ask(|_| GroupId::Global, Question::Command(command), self.deadline()).await?.1 {
-            Answer::Refused(refusal) => Err(refusal.into()),
-            answer => Ok(answer),
+    async fn commit(&self, command: Command) -> Result<ShardResponse, Problem> {
+        match self.node.request(|_| GroupId::Global, ShardRequest::Command(command), self.deadline()).await?.1 {
+            ShardResponse::Refused(rejection) => Err(rejection.into()),
+            response => Ok(response),
         }
     }
 
-    async fn split(&self, Split { slot }: Split) -> Result<(), Problem> {
-        self.decide(Command::Split(Slot(slot))).await?;
-        Ok(self.node.catch_up(self.deadline()).await.map_err(|_| Failed::Unknown)?)
+    async fn split(&self, SplitRequest { slot }: SplitRequest) -> Result<(), Problem> {
+        self.commit(Command::Split(Slot(slot))).await?;
+        Ok(self.node.catch_up(self.deadline()).await.map_err(|_| RequestError::Unknown)?)
     }
 
     /// Moves a range and waits for the move to finish. Succeeds if the range is already on the target group, so the
     /// request is safe to retry.
-    async fn shift(&self, Order { slot, to }: Order) -> Result<(), Problem> {
+    async fn move_range(&self, MoveRequest { slot, to }: MoveRequest) -> Result<(), Problem> {
         let (slot, to) = (Slot(slot), to.strip_prefix('g').and_then(|number| number.parse().ok()).unwrap_or(0));
-        let order = Question::Command(Command::Move(slot, to));
-        let id = match self.node.ask(|_| GroupId::Global, order, self.deadline()).await?.1 {
-            Answer::Ordered(id) => id,
-            Answer::Refused(Refusal::AlreadyThere) => return Ok(self.node.catch_up(self.deadline()).await?),
-            Answer::Refused(refusal) => return Err(refusal.into()),
-            _ => return Err(Failed::Unknown.into()),
+        let order = ShardRequest::Command(Command::Move(slot, to));
+        let id = match self.node.request(|_| GroupId::Global, order, self.deadline()).await?.1 {
+            ShardResponse::Ordered(id) => id,
+            ShardResponse::Refused(MapRejection::AlreadyThere) => return Ok(self.node.catch_up(self.deadline()).await?),
+            ShardResponse::Refused(rejection) => return Err(rejection.into()),
+            _ => return Err(RequestError::Unknown.into()),
         };
         let mut map = self.node.map.clone();
         let ended = map.wait_for(|(applied, map)| applied.0 >= id.0 && map.moves().iter().all(|other| other.id != id));
         let group = timeout_at(self.deadline(), ended).await.ok().and_then(Result::ok).map(|it| it.1.group_of(slot));
-        if group.ok_or(Failed::Unknown)? != GroupId::Shard(to) {
+        if group.ok_or(RequestError::Unknown)? != GroupId::Shard(to) {
             let detail = "the target rejected the range: it is out of space, or a group did not respond for 5 s";
             return Err(Problem::conflict("move-refused", detail));
         }
@@ -247,7 +247,7 @@ impl Api {
             ("consensus.shard.ranges", "", "Ranges in this node's map.", gauge(map.ranges().count() as u64)),
             ("consensus.shard.moves", "", "Range moves in progress.", gauge(map.moves().len() as u64)),
         ]));
-        for Status { usage, reading, .. } in groups {
+        for GroupStatus { usage, reading, .. } in groups {
             all.extend(Metric::all(reading.group.as_deref(), [
                 ("consensus.shard.keys", "", "Keys in the group.", gauge(usage.keys)),
                 ("consensus.shard.size", "By", "Size of the group's keys and values, as counted against \
@@ -271,7 +271,7 @@ impl Api {
         let (applied, map) = self.node.map.borrow().clone();
         let range = |(range, group): (Range, GroupId)| {
             let target = map.moves().iter().find(|order| order.range == range && order.verdict.is_none());
-            let target = target.map(|Move { to, .. }| GroupId::Shard(*to).to_string());
+            let target = target.map(|RangeMove { to, .. }| GroupId::Shard(*to).to_string());
             RangeInfo { first: range.start.0, last: range.end.0 - 1, group: group.to_string(), moving_to: target }
         };
         let ranges = map.ranges().map(range).collect();
@@ -279,27 +279,27 @@ impl Api {
     }
 }
 
-impl From<Refusal> for Problem {
-    fn from(refusal: Refusal) -> Self {
-        match refusal {
-            Refusal::NoSlot | Refusal::NoGroup(_) => Self::malformed(refusal.to_string()),
-            Refusal::Busy(_) => Self::conflict("busy", refusal.to_string()),
-            Refusal::AlreadyThere | Refusal::TooManyRanges => Self::conflict("refused", refusal.to_string()),
+impl From<MapRejection> for Problem {
+    fn from(rejection: MapRejection) -> Self {
+        match rejection {
+            MapRejection::NoSlot | MapRejection::NoGroup(_) => Self::malformed(rejection.to_string()),
+            MapRejection::Busy(_) => Self::conflict("busy", rejection.to_string()),
+            MapRejection::AlreadyThere | MapRejection::TooManyRanges => Self::conflict("refused", rejection.to_string()),
         }
     }
 }
 
-impl From<Failed> for Problem {
-    fn from(failed: Failed) -> Self {
+impl From<RequestError> for Problem {
+    fn from(failed: RequestError) -> Self {
         match failed {
-            Failed::NoLeader => Self::unavailable("no-leader", "this node cannot reach the group's leader; try again"),
-            Failed::Moving => Self::unavailable("moving", "the key's range is moving; try again"),
-            Failed::Overloaded => ProposeError::Overloaded.into(),
-            Failed::DiskFull => {
+            RequestError::NoLeader => Self::unavailable("no-leader", "this node cannot reach the group's leader; try again"),
+            RequestError::Moving => Self::unavailable("moving", "the key's range is moving; try again"),
+            RequestError::Overloaded => ProposeError::Overloaded.into(),
+            RequestError::DiskFull => {
                 Self::unavailable("disk-full", "a disk is nearly full; free up disk space or delete keys")
             }
-            Failed::Stopped => Self::stopped(),
-            Failed::Unknown => ProposeError::TimedOut.into(),
+            RequestError::Stopped => Self::stopped(),
+            RequestError::Unknown => ProposeError::TimedOut.into(),
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use super::{Order, Route, ShardMap, Shards, Split, admin};
+use super::{MoveRequest, Route, ShardMap, ShardService, SplitRequest, admin};
 use crate::groups::shards::Scope;
 use crate::server::api::keys::spec::{self as keys, Layout};
 use crate::server::api::kv::SessionResponse;
@@ -14,7 +14,7 @@ const MAP: &str = "The shard map according to this node's replicas, which may be
 pub(super) static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
     let description = "Keys under /kv are sharded, keys under /global are in one group, and keys under /local stay \
         on one node. After a 504 the outcome of a request is unknown. After any other error the request had no effect.";
-    openapi::document::<Shards>("Quorumscope sharded node", description, describe, spec::common)
+    openapi::document::<ShardService>("Quorumscope sharded node", description, describe, spec::common)
 });
 
 fn describe(route: Route) -> Spec {
@@ -27,11 +27,11 @@ fn describe(route: Route) -> Spec {
             .errors(&[429, 503, 504]),
         Route::CloseSession => spec::close_session(),
         Route::Split => Spec::new("split", "Split a range at a slot")
-            .request::<Split>()
+            .request::<SplitRequest>()
             .returns::<ShardMap>(MAP)
             .errors(&[403, 409, 429, 503, 504]),
         Route::Move => Spec::new("move", "Move a range to another group and wait for completion")
-            .request::<Order>()
+            .request::<MoveRequest>()
             .returns::<ShardMap>(MAP)
             .errors(&[403, 409, 429, 503, 504]),
         Route::Map => {
@@ -42,8 +42,8 @@ fn describe(route: Route) -> Spec {
                 "Requires `admin`. `add` adds voters, `promote` only waits until the nodes vote, and `observe` and \
                  `demote` are rejected. The request is idempotent.",
             )
-            .request::<admin::Members>(),
-        Route::Format => spec::raise_format(),
+            .request::<admin::MembersRequest>(),
+        Route::Format => spec::upgrade_format(),
         Route::Backup => spec::backup().description("Requires `admin`."),
     }
 }

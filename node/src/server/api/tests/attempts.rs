@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use tracing::level_filters::LevelFilter;
 
-use super::{Answer, Cluster, bearer, send, until};
+use super::{TestResponse, Cluster, bearer, send, until};
 use crate::os::clock::unix_now_us;
 use crate::server::api::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use crate::server::telemetry::to_file;
@@ -21,13 +21,13 @@ async fn rejected_requests_commit_and_leak_nothing() {
     let _logging = tracing::subscriber::set_default(to_file(LevelFilter::TRACE, &log));
     let cluster = Cluster::of(1).await;
     cluster.client().set("app/secret-key", "secret-value", None).await.unwrap();
-    let before = cluster.ask(0, "GET /raft/status", "").await.json["commit"].clone();
+    let before = cluster.request(0, "GET /raft/status", "").await.json["commit"].clone();
 
-    let tokens = refuse_tokens(&cluster).await;
-    refuse_requests(&cluster).await;
+    let tokens = rejects_tokens(&cluster).await;
+    rejects_requests(&cluster).await;
 
-    assert_eq!(cluster.ask(0, "GET /raft/status", "").await.json["commit"], before);
-    assert_eq!(cluster.ask(0, "POST /raft/snapshot", "").await.status, 200);
+    assert_eq!(cluster.request(0, "GET /raft/status", "").await.json["commit"], before);
+    assert_eq!(cluster.request(0, "POST /raft/snapshot", "").await.status, 200);
     let log = std::fs::read_to_string(&log).unwrap();
     assert!(log.contains(r#""request":"Snapshot","outcome":"done""#), "{log}");
     let key_file = std::fs::read_to_string(&cluster.configs[0].node.key_file).unwrap();
@@ -37,7 +37,7 @@ async fn rejected_requests_commit_and_leak_nothing() {
     }
 }
 
-async fn refuse_tokens(cluster: &Cluster) -> Vec<String> {
+async fn rejects_tokens(cluster: &Cluster) -> Vec<String> {
     let alice = cluster.capability(&[Operation::Get, Operation::Set], "app/");
     let good = cluster.sign(&alice);
     let expired = cluster.sign(&Capability { expires_s: 1, ..alice.clone() });
@@ -57,9 +57,9 @@ async fn refuse_tokens(cluster: &Cluster) -> Vec<String> {
         (&cluster.sign(&cluster.capability(&[Operation::Set], "")), "GET /raft/commits", "", 403, "get"),
     ];
     for (token, line, body, status, word) in attempts {
-        let answer = send(cluster.url(0), line, &[bearer(token)], body).await;
-        assert!(answer.status == status && answer.text.contains(word), "{line}: {answer:?}");
-        assert_eq!(answer.headers["content-type"], "application/problem+json");
+        let response = send(cluster.url(0), line, &[bearer(token)], body).await;
+        assert!(response.status == status && response.text.contains(word), "{line}: {response:?}");
+        assert_eq!(response.headers["content-type"], "application/problem+json");
     }
     assert_eq!(
         send(cluster.url(0), "GET /kv/app/secret-key", &[bearer(&good)], "").await.json["value"],
@@ -68,7 +68,7 @@ async fn refuse_tokens(cluster: &Cluster) -> Vec<String> {
     vec![good, expired, foreign, forged]
 }
 
-async fn refuse_requests(cluster: &Cluster) {
+async fn rejects_requests(cluster: &Cluster) {
     let long_key = format!("PUT /kv/{}", "k".repeat(MAX_KEY_BYTES + 1));
     let long_value = "v".repeat(MAX_VALUE_BYTES + 1);
     let long_proposal = format!(r#"{{"set":{{"key":"k","value":"{long_value}"}}}}"#);
@@ -93,8 +93,8 @@ async fn refuse_requests(cluster: &Cluster) {
         ("POST /kv/k", "", 405),
     ];
     for (line, body, status) in attempts {
-        let answer = cluster.ask(0, line, body).await;
-        assert!(answer.status == status && !answer.text.contains("secret"), "{line}: {answer:?}");
+        let response = cluster.request(0, line, body).await;
+        assert!(response.status == status && !response.text.contains("secret"), "{line}: {response:?}");
     }
 }
 
@@ -130,9 +130,9 @@ async fn signed_proposal_resists_replay_and_tampering() {
         send(url, "POST /sessions", &headers, "").await
     };
     assert_eq!(open(1).await.status, 401);
-    let name = |answer: Answer| answer.json["session"].as_str().unwrap().to_owned();
+    let name = |response: TestResponse| response.json["session"].as_str().unwrap().to_owned();
     let (session, other) =
-        (name(open(unix_now_us() / 1_000_000).await), name(cluster.ask(0, "POST /sessions", "").await));
+        (name(open(unix_now_us() / 1_000_000).await), name(cluster.request(0, "POST /sessions", "").await));
     let headers = |id: u64, body: &str| {
         let signature = signed(format!("quorumscope proposal 1\n{id:016x}\n{session}\n2\n0\n{body}"));
         vec![signature, ("session", session.clone()), ("request-number", "2".into()), ("acknowledged", "0".into())]
@@ -155,7 +155,7 @@ async fn signed_proposal_resists_replay_and_tampering() {
     assert_eq!(propose(&headers(!id, body), body).await.status, 401);
     assert_eq!(propose(&headers(id, body)[..1], body).await.status, 400);
     assert_eq!(propose(&headers(id, outside), outside).await.status, 403);
-    assert_eq!(cluster.ask(0, "GET /kv/app/x", "").await.json["value"], "2");
+    assert_eq!(cluster.request(0, "GET /kv/app/x", "").await.json["value"], "2");
 }
 
 #[tokio::test]
@@ -164,7 +164,7 @@ async fn write_hides_previous_value_without_get_permission() {
     cluster.leader().await;
     let token = bearer(&cluster.sign(&cluster.capability(&[Operation::Set, Operation::Delete], "")));
     for line in ["PUT /kv/x", "DELETE /kv/x"] {
-        cluster.ask(0, "PUT /kv/x", "secret").await;
+        cluster.request(0, "PUT /kv/x", "secret").await;
         assert_eq!(send(cluster.url(0), line, std::slice::from_ref(&token), "").await.json["previous"], "", "{line}");
     }
 }

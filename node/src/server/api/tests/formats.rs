@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use super::revisions::generate;
 use crate::setup::backup::{self, BackupError};
-use crate::setup::keys::Plan;
+use crate::setup::keys::ClusterPlan;
 use crate::{Daemon, DaemonError, GroupDaemon, OLDEST_FORMAT, StoreError};
 
 fn fixture(name: &str) -> PathBuf {
@@ -31,7 +31,7 @@ fn tree(dir: &Path) -> BTreeMap<PathBuf, Option<Vec<u8>>> {
 #[tokio::test]
 async fn older_data_directory_is_rejected_and_unchanged() {
     for (shards, store) in [(None, ""), (Some(2), "global")] {
-        let (config, _dir) = generate(Plan { shards, ..Plan::default() });
+        let (config, _dir) = generate(ClusterPlan { shards, ..ClusterPlan::default() });
         let data = config.node.data.clone();
         fs::create_dir_all(data.join(store)).unwrap();
         for file in fixture("format-1").read_dir().unwrap() {
@@ -52,7 +52,7 @@ async fn older_data_directory_is_rejected_and_unchanged() {
 
 #[test]
 fn older_backup_is_rejected_before_formatting() {
-    let (config, _dir) = generate(Plan::default());
+    let (config, _dir) = generate(ClusterPlan::default());
     let saved = fs::read(fixture("backup-1")).unwrap();
     assert_eq!(backup::name(&saved), Err(BackupError::Version(1)));
     let error = Daemon::restore(&config, &saved).unwrap_err().to_string();

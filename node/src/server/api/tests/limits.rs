@@ -7,7 +7,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
 
-use super::{Cluster, Connection, Limits, PATIENCE, bearer, send, send_on, until};
+use super::{Cluster, Connection, Limits, TIMEOUT, bearer, send, send_on, until};
 use crate::server::api::MAX_VALUE_BYTES;
 
 async fn open(address: SocketAddr, text: &str) -> TcpStream {
@@ -21,7 +21,7 @@ async fn open(address: SocketAddr, text: &str) -> TcpStream {
 /// Reads everything the node sends until it closes or resets the connection.
 async fn rest_of(stream: &mut TcpStream) -> String {
     let mut bytes = Vec::new();
-    drop(timeout(PATIENCE, stream.read_to_end(&mut bytes)).await.expect("the node keeps the connection"));
+    drop(timeout(TIMEOUT, stream.read_to_end(&mut bytes)).await.expect("the node keeps the connection"));
     String::from_utf8_lossy(&bytes).into()
 }
 
@@ -29,7 +29,7 @@ async fn rest_of(stream: &mut TcpStream) -> String {
 async fn idle_connections_do_not_evict_authenticated_clients() {
     let cluster = Cluster::of(1).await;
     cluster.leader().await;
-    let address = cluster.limited(Limits { connections: 8, stall: 2 * PATIENCE, ..Limits::default() }).await;
+    let address = cluster.limited(Limits { connections: 8, stall: 2 * TIMEOUT, ..Limits::default() }).await;
     let (url, token) = (format!("http://{address}"), [bearer(&cluster.admin)]);
     let mut early = Connection::open(&url, None).await.unwrap();
     assert_eq!(send_on(&mut early, "PUT /kv/x", &token, "1").await.status, 200);
@@ -61,8 +61,8 @@ async fn stalled_and_invalid_requests_close_connection() {
         (cluster.configs[0].node.listen_api, endless, "HTTP/1.1 413"),
     ];
     for (address, request, expected) in attempts {
-        let answer = rest_of(&mut open(address, &request).await).await;
-        assert_eq!(answer.get(..12).unwrap_or_default(), expected);
+        let response = rest_of(&mut open(address, &request).await).await;
+        assert_eq!(response.get(..12).unwrap_or_default(), expected);
     }
 }
 
@@ -70,7 +70,7 @@ async fn stalled_and_invalid_requests_close_connection() {
 async fn slow_reader_is_dropped_and_budget_released() {
     let cluster = Cluster::of(1).await;
     cluster.client().set("large", &"v".repeat(MAX_VALUE_BYTES), None).await.unwrap();
-    let limits = Limits { stall: Duration::from_millis(300), idle: 2 * PATIENCE, ..Limits::default() };
+    let limits = Limits { stall: Duration::from_millis(300), idle: 2 * TIMEOUT, ..Limits::default() };
     let address = cluster.limited(Limits { body_bytes: MAX_VALUE_BYTES * 3 / 2, ..limits }).await;
     let get = format!("GET /kv/large HTTP/1.1\r\nAuthorization: Bearer {}\r\n\r\n", cluster.admin);
     let mut slow = open(address, &get).await;
@@ -85,14 +85,14 @@ async fn slow_reader_is_dropped_and_budget_released() {
 async fn stalled_uploads_block_only_large_bodies() {
     let cluster = Cluster::of(1).await;
     cluster.client().set("large", &"v".repeat(60_000), None).await.unwrap();
-    let address = cluster.limited(Limits { body_bytes: 70_000, stall: 2 * PATIENCE, ..Limits::default() }).await;
+    let address = cluster.limited(Limits { body_bytes: 70_000, stall: 2 * TIMEOUT, ..Limits::default() }).await;
     let (url, token) = (format!("http://{address}"), [bearer(&cluster.admin)]);
     let head =
         format!("PUT /kv/x HTTP/1.1\r\nAuthorization: Bearer {}\r\nContent-Length: 99999\r\n\r\n", cluster.admin);
     let upload = open(address, &(head + &"v".repeat(12_000))).await;
     let read = async || send(&url, "GET /kv/large", &token, "").await;
-    let refused = until(async || Some(read().await).filter(|answer| answer.status == 429)).await;
-    assert_eq!(refused.headers["retry-after"], "1");
+    let rejected = until(async || Some(read().await).filter(|response| response.status == 429)).await;
+    assert_eq!(rejected.headers["retry-after"], "1");
     assert_eq!(send(&url, "PUT /kv/y", &token, "v".repeat(60_000)).await.status, 429);
     assert_eq!(send(&url, "PUT /kv/y", &token, "small").await.status, 200);
     drop(upload);

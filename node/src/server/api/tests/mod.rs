@@ -2,18 +2,18 @@
 
 mod attempts;
 mod formats;
-mod full;
+mod disk_full;
 mod limits;
 mod operations;
 mod recovery;
-mod refusals;
+mod validation;
 mod replacement;
 mod revisions;
 mod sessions;
-mod sorts;
+mod fixture;
 mod streams;
 mod telemetry;
-mod truth;
+mod readiness;
 mod values;
 
 use std::net::SocketAddr;
@@ -34,12 +34,12 @@ use crate::net::peers::Peers;
 use crate::node::handle::Handle;
 use crate::server::daemon::Daemon;
 use crate::setup::config::{ClientConfig, NodeConfig, ProtocolKind};
-use crate::setup::keys::{self, Plan, SecretKey};
+use crate::setup::keys::{self, ClusterPlan, SecretKey};
 use crate::setup::token::{Capability, Operation};
 use crate::storage::disk::Disk;
 
 /// Test timeout. It is long enough that only a broken node exceeds it.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 struct Cluster {
     daemons: Vec<Option<Daemon>>,
@@ -49,7 +49,7 @@ struct Cluster {
 }
 
 #[derive(Debug)]
-struct Answer {
+struct TestResponse {
     status: u16,
     headers: HeaderMap,
     text: String,
@@ -68,13 +68,13 @@ impl Cluster {
     /// Starts a cluster whose data directories use disk format `format`, so that a test can upgrade it.
     async fn in_format(format: u8, nodes: u16, protocol: ProtocolKind, adjust: impl Fn(&mut NodeConfig)) -> Self {
         let dir = TempDir::new().unwrap();
-        let files = keys::generate(dir.path(), &Plan { nodes, protocol, port: free_base(), ..Plan::default() });
+        let files = keys::generate(dir.path(), &ClusterPlan { nodes, protocol, port: free_base(), ..ClusterPlan::default() });
         let admin = std::fs::read_to_string(dir.path().join("admin.token")).unwrap().trim().to_owned();
         let mut cluster = Self { daemons: Vec::new(), configs: Vec::new(), admin, dir };
         for file in files.unwrap() {
             let mut config = NodeConfig::load_with(file, []).unwrap();
             config.node.segment_bytes = Some(1 << 20);
-            config.consensus.request_timeout = Some(PATIENCE);
+            config.consensus.request_timeout = Some(TIMEOUT);
             // Use a long election timeout, so that a loaded machine does not trigger elections.
             config.consensus.election_timeout = Some(Duration::from_millis(if nodes == 1 { 150 } else { 1_500 }));
             adjust(&mut config);
@@ -101,7 +101,7 @@ impl Cluster {
         let mut config = ClientConfig::load(self.dir.path().join("client.toml")).unwrap();
         config.endpoints = (0..self.configs.len()).map(|node| self.url(node).to_owned()).collect();
         config.ca = Some(self.dir.path().join("ca.crt"));
-        Client::new(&config, PATIENCE).unwrap()
+        Client::new(&config, TIMEOUT).unwrap()
     }
 
     /// Waits until a leader has committed a write, and returns the leader's index in `daemons`.
@@ -129,7 +129,7 @@ impl Cluster {
     }
 
     /// Sends `line`, such as `GET /kv/x`, with the admin token.
-    async fn ask(&self, node: usize, line: &str, body: &str) -> Answer {
+    async fn request(&self, node: usize, line: &str, body: &str) -> TestResponse {
         send(self.url(node), line, &[bearer(&self.admin)], body.to_owned()).await
     }
 
@@ -151,7 +151,7 @@ impl Cluster {
     }
 }
 
-impl Answer {
+impl TestResponse {
     fn problem(&self) -> (u16, &str) {
         (self.status, self.json["code"].as_str().unwrap_or_default())
     }
@@ -161,18 +161,18 @@ fn bearer(token: &str) -> (&'static str, String) {
     ("authorization", format!("Bearer {token}"))
 }
 
-async fn send(url: &str, line: &str, headers: &[(&str, String)], body: impl Into<Bytes>) -> Answer {
+async fn send(url: &str, line: &str, headers: &[(&str, String)], body: impl Into<Bytes>) -> TestResponse {
     send_on(&mut Connection::open(url, None).await.unwrap(), line, headers, body).await
 }
 
-async fn send_on(on: &mut Connection, line: &str, headers: &[(&str, String)], body: impl Into<Bytes>) -> Answer {
+async fn send_on(on: &mut Connection, line: &str, headers: &[(&str, String)], body: impl Into<Bytes>) -> TestResponse {
     let (method, target) = line.split_once(' ').unwrap();
     let request = Request::builder().method(method).uri(target);
     let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, value));
-    let answer = tokio::time::timeout(PATIENCE, on.send(request, body.into(), 8 << 20)).await.expect(line);
-    let (head, body) = answer.unwrap().into_parts();
+    let response = tokio::time::timeout(TIMEOUT, on.send(request, body.into(), 8 << 20)).await.expect(line);
+    let (head, body) = response.unwrap().into_parts();
     let (text, json) = (String::from_utf8_lossy(&body).into(), serde_json::from_slice(&body).unwrap_or_default());
-    Answer { status: head.status.as_u16(), headers: head.headers, text, json }
+    TestResponse { status: head.status.as_u16(), headers: head.headers, text, json }
 }
 
 async fn until<T>(mut found: impl AsyncFnMut() -> Option<T>) -> T {
@@ -184,7 +184,7 @@ async fn until<T>(mut found: impl AsyncFnMut() -> Option<T>) -> T {
             }
         }
     };
-    tokio::time::timeout(PATIENCE, search).await.expect("the condition never held")
+    tokio::time::timeout(TIMEOUT, search).await.expect("the condition never held")
 }
 
 /// Returns a free base port for up to four nodes, below the ephemeral port range. Each test gets a different one.

@@ -8,7 +8,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::streams::Reader;
-use super::{Client, ClientConfig, Cluster, PATIENCE, bearer, send, until};
+use super::{Client, ClientConfig, Cluster, TIMEOUT, bearer, send, until};
 use crate::server::api::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use crate::setup::config::ProtocolKind;
 use crate::setup::token::Operation;
@@ -23,8 +23,8 @@ async fn key_operations_work_over_tls() {
     let mut client = cluster.client();
     let key = "a/b?c=%20 ü/..";
     assert_eq!(client.set(key, "\"1\"\n", None).await.unwrap().previous, None);
-    for how in [ReadConsistency::Index, ReadConsistency::Lease, ReadConsistency::Stale] {
-        assert_eq!(client.get(key, how).await.unwrap().as_deref(), Some("\"1\"\n"));
+    for consistency in [ReadConsistency::Index, ReadConsistency::Lease, ReadConsistency::Stale] {
+        assert_eq!(client.get(key, consistency).await.unwrap().as_deref(), Some("\"1\"\n"));
     }
     assert_eq!(client.delete(key).await.unwrap().previous, Some("\"1\"\n".into()));
     assert_eq!(client.get(key, ReadConsistency::Index).await.unwrap(), None);
@@ -51,18 +51,18 @@ async fn write_applies_once_after_lost_response() {
         let (mut from_node, mut to_node) = TcpStream::connect(node).await.unwrap().into_split();
         tokio::spawn(async move { tokio::io::copy(&mut from_client, &mut to_node).await });
         loop {
-            let mut answer = String::new();
-            while !answer.ends_with('}') {
-                answer.push(from_node.read_u8().await.unwrap().into());
+            let mut response = String::new();
+            while !response.ends_with('}') {
+                response.push(from_node.read_u8().await.unwrap().into());
             }
-            if answer.contains("previous") {
-                return answer;
+            if response.contains("previous") {
+                return response;
             }
-            to_client.write_all(answer.as_bytes()).await.unwrap();
+            to_client.write_all(response.as_bytes()).await.unwrap();
         }
     });
     let config = ClientConfig { endpoints, token_file: Some(cluster.dir.path().join("admin.token")), ca: None };
-    let written = Client::new(&config, PATIENCE).unwrap().set("x", "1", None).await.unwrap();
+    let written = Client::new(&config, TIMEOUT).unwrap().set("x", "1", None).await.unwrap();
     assert!(lost.await.unwrap().starts_with("HTTP/1.1 200"));
     assert_eq!(written.previous, None, "a second application would have replaced the first");
 }
@@ -98,8 +98,8 @@ async fn commit_stream_returns_410_after_compaction() {
     for _ in 0..12 {
         client.set("x", "1", None).await.unwrap();
     }
-    assert_eq!(cluster.ask(0, "POST /raft/snapshot", "").await.status, 200);
-    assert_eq!(cluster.ask(0, "GET /raft/commits?after=0", "").await.problem(), (410, "compacted"));
+    assert_eq!(cluster.request(0, "POST /raft/snapshot", "").await.status, 200);
+    assert_eq!(cluster.request(0, "GET /raft/commits?after=0", "").await.problem(), (410, "compacted"));
 }
 
 /// The large state keeps an automatic snapshot in progress while another write and the snapshot request arrive.
@@ -114,7 +114,7 @@ async fn requested_snapshot_waits_for_running_snapshot() {
         for _ in 0..9 {
             client.set("x", "1", None).await.unwrap();
         }
-        assert_eq!(cluster.ask(0, "POST /raft/snapshot", "").await.status, 200);
+        assert_eq!(cluster.request(0, "POST /raft/snapshot", "").await.status, 200);
     }
 }
 
@@ -128,28 +128,28 @@ async fn health_tracks_admin_operations_and_faults() {
     .await;
     let mut client = cluster.client();
     let health = async |cluster: &Cluster, check: &str, status: &str| {
-        let is_so = |answer: &super::Answer| answer.json["checks"][check]["status"] == status;
-        until(async || Some(cluster.ask(0, "GET /health", "").await).filter(is_so)).await
+        let is_so = |response: &super::TestResponse| response.json["checks"][check]["status"] == status;
+        until(async || Some(cluster.request(0, "GET /health", "").await).filter(is_so)).await
     };
     assert_eq!(client.post("/raft/transfer", &json!({ "to": "n1" })).await.unwrap()["leader"], "n1");
     let redirect =
-        until(async || Some(cluster.ask(1, "PUT /kv/x?ttl_ms=9", "").await).filter(|a| a.status == 307)).await;
+        until(async || Some(cluster.request(1, "PUT /kv/x?ttl_ms=9", "").await).filter(|a| a.status == 307)).await;
     assert_eq!(redirect.headers["location"], format!("{}/kv/x?ttl_ms=9", cluster.url(0)));
     assert_eq!(redirect.json["leader"], "n1");
     health(&cluster, "connectivity", "healthy").await;
     let upgrade = json!({ "level": 5 });
-    let refusal = client.post("/raft/format", &upgrade).await.unwrap_err().to_string();
-    assert_eq!(refusal, "n3 supports formats up to 4; upgrade it first");
+    let rejection = client.post("/raft/format", &upgrade).await.unwrap_err().to_string();
+    assert_eq!(rejection, "n3 supports formats up to 4; upgrade it first");
 
     // Fill n1's disk last, or it would transfer leadership to a node with free space.
     for node in [2, 1, 0] {
-        assert_eq!(cluster.ask(node, "PUT /faults", r#"{"disk_full":true}"#).await.status, 200);
+        assert_eq!(cluster.request(node, "PUT /faults", r#"{"disk_full":true}"#).await.status, 200);
     }
     assert_eq!(health(&cluster, "capacity", "critical").await.status, 503);
-    assert_eq!(cluster.ask(0, "PUT /kv/x", "1").await.problem(), (503, "disk-full"));
-    assert_eq!(cluster.ask(0, "GET /ready", "").await.status, 200);
+    assert_eq!(cluster.request(0, "PUT /kv/x", "1").await.problem(), (503, "disk-full"));
+    assert_eq!(cluster.request(0, "GET /ready", "").await.status, 200);
     for node in 0..3 {
-        assert_eq!(cluster.ask(node, "PUT /faults", "{}").await.status, 200);
+        assert_eq!(cluster.request(node, "PUT /faults", "{}").await.status, 200);
     }
 
     cluster.stop(2).await;
@@ -159,31 +159,31 @@ async fn health_tracks_admin_operations_and_faults() {
         client.post("/raft/members", &json!({ "remove": ["n3"] })).await.unwrap()["voters"],
         json!(["n1", "n2"])
     );
-    assert_eq!(cluster.ask(1, "GET /raft/status", "").await.json["format"], 4);
+    assert_eq!(cluster.request(1, "GET /raft/status", "").await.json["format"], 4);
     client.post("/raft/format", &upgrade).await.unwrap();
-    until(async || (cluster.ask(1, "GET /raft/status", "").await.json["format"] == 5).then_some(())).await;
+    until(async || (cluster.request(1, "GET /raft/status", "").await.json["format"] == 5).then_some(())).await;
 
     cluster.stop(1).await;
     health(&cluster, "connectivity", "critical").await;
     health(&cluster, "consensus", "critical").await;
-    assert_eq!(cluster.ask(0, "GET /ready", "").await.problem(), (503, "not-ready"));
-    let refused = cluster.ask(0, "PUT /kv/x", "1").await;
-    assert_eq!((refused.problem(), &refused.headers["retry-after"]), ((503, "no-leader"), &1.into()));
+    assert_eq!(cluster.request(0, "GET /ready", "").await.problem(), (503, "not-ready"));
+    let rejected = cluster.request(0, "PUT /kv/x", "1").await;
+    assert_eq!((rejected.problem(), &rejected.headers["retry-after"]), ((503, "no-leader"), &1.into()));
 }
 
 /// Any PBFT replica serves key requests. Snapshot and transfer requests are rejected as unsupported.
 #[tokio::test]
 async fn pbft_replicas_serve_requests_and_report_unsupported() {
     let cluster = Cluster::start(4, ProtocolKind::Pbft, |_| {}).await;
-    assert_eq!(cluster.ask(1, "PUT /kv/x", "1").await.status, 200);
-    assert_eq!(cluster.ask(2, "GET /kv/x", "").await.json["value"], "1");
+    assert_eq!(cluster.request(1, "PUT /kv/x", "1").await.status, 200);
+    assert_eq!(cluster.request(2, "GET /kv/x", "").await.json["value"], "1");
     let status = send(cluster.url(3), "GET /bft/status", &[], "").await.json;
     assert_eq!(
         [&status["threat_level"], &status["tolerates"], &status["convictions"]],
         [&json!("none"), &json!(1), &json!([])]
     );
     for (line, body) in [("POST /raft/snapshot", ""), ("POST /raft/transfer", r#"{"to":"n2"}"#)] {
-        let answer = send(cluster.url(0), line, &[bearer(&cluster.admin)], body).await;
-        assert_eq!(answer.problem(), (409, "unsupported"), "{line}");
+        let response = send(cluster.url(0), line, &[bearer(&cluster.admin)], body).await;
+        assert_eq!(response.problem(), (409, "unsupported"), "{line}");
     }
 }

@@ -18,7 +18,7 @@ async fn corrupt_log_is_repaired_from_peer() {
     let mut client = cluster.client();
     let has = async |cluster: &Cluster, key: &str| {
         let line = format!("GET /kv/{key}?consistency=stale");
-        until(async || Some(cluster.ask(victim, &line, "").await).filter(|answer| answer.status == 200)).await
+        until(async || Some(cluster.request(victim, &line, "").await).filter(|response| response.status == 200)).await
     };
     for (key, value) in [("marked", MARKED), ("later", "")] {
         client.set(key, value, None).await.unwrap();
@@ -34,7 +34,7 @@ async fn corrupt_log_is_repaired_from_peer() {
         }
     }
     assert_eq!(flipped, 1);
-    let started = tokio::time::timeout(PATIENCE, Daemon::start(cluster.configs[victim].clone())).await;
+    let started = tokio::time::timeout(TIMEOUT, Daemon::start(cluster.configs[victim].clone())).await;
     cluster.daemons[victim] = Some(started.expect("a peer repairs it").unwrap());
     assert_eq!(has(&cluster, "marked").await.json["value"], MARKED);
 }
@@ -43,7 +43,7 @@ async fn corrupt_log_is_repaired_from_peer() {
 async fn retired_survivor_bootstraps_new_cluster() {
     let mut cluster = Cluster::of(3).await;
     let leader = cluster.leader().await;
-    let written = cluster.ask(leader, "PUT /kv/x", "kept").await.json["index"].as_u64().unwrap();
+    let written = cluster.request(leader, "PUT /kv/x", "kept").await.json["index"].as_u64().unwrap();
     for node in [leader + 1, leader + 2, leader] {
         cluster.stop(node % 3).await;
     }
@@ -54,7 +54,7 @@ async fn retired_survivor_bootstraps_new_cluster() {
     assert!(Daemon::restore(old, &retired.backup).unwrap_err().to_string().contains("not generated for this backup"));
 
     let dir = TempDir::new().unwrap();
-    let plan = Plan { nodes: 1, port: free_base(), backup: backup::name(&retired.backup).ok(), ..Plan::default() };
+    let plan = ClusterPlan { nodes: 1, port: free_base(), backup: backup::name(&retired.backup).ok(), ..ClusterPlan::default() };
     let mut new = NodeConfig::load_with(&keys::generate(dir.path(), &plan).unwrap()[0], []).unwrap();
     new.node.segment_bytes = Some(1 << 20);
     assert!(Daemon::init(&new).unwrap_err().to_string().contains("--restore"));
@@ -75,18 +75,18 @@ async fn large_values_do_not_accumulate() {
         cluster.leader().await;
         let value = "v".repeat(10_000);
         for _ in 0..12 {
-            cluster.ask(0, "PUT /kv/x", &value).await;
+            cluster.request(0, "PUT /kv/x", &value).await;
         }
         let node = cluster.daemons[0].as_ref().unwrap().node();
         until(async || node.observe().await.filter(|now| now.snapshot_index.0 > 0)).await;
-        let session = cluster.ask(0, "POST /sessions", "").await.json["session"].as_str().unwrap().to_owned();
+        let session = cluster.request(0, "POST /sessions", "").await.json["session"].as_str().unwrap().to_owned();
         for number in 2..12 {
             let headers =
                 [bearer(&cluster.admin), ("session", session.clone()), ("request-number", number.to_string())];
             let read = send(cluster.url(0), "POST /raft/propose", &headers, r#"{"get":{"key":"x"}}"#).await;
             assert_eq!(read.json["value"], value);
         }
-        let (bytes, history) = (cluster.ask(0, "POST /raft/snapshot", "").await.json["bytes"].as_u64(), 12 * 10_000);
+        let (bytes, history) = (cluster.request(0, "POST /raft/snapshot", "").await.json["bytes"].as_u64(), 12 * 10_000);
         assert!(bytes.unwrap() < history + 50_000);
     }
 }
@@ -101,12 +101,12 @@ async fn restarted_follower_catches_up_before_ready() {
     client.set("missed", "1", None).await.unwrap();
     cluster.configs[follower].node.allow_faults = true;
     cluster.daemons[follower] = Some(Daemon::start(cluster.configs[follower].clone()).await.unwrap());
-    cluster.ask(follower, "PUT /faults", r#"{"disk_delay_ms":200}"#).await;
-    until(async || (cluster.ask(follower, "GET /ready", "").await.status == 200).then_some(())).await;
-    assert_eq!(cluster.ask(follower, "GET /kv/missed?consistency=stale", "").await.status, 200);
+    cluster.request(follower, "PUT /faults", r#"{"disk_delay_ms":200}"#).await;
+    until(async || (cluster.request(follower, "GET /ready", "").await.status == 200).then_some(())).await;
+    assert_eq!(cluster.request(follower, "GET /kv/missed?consistency=stale", "").await.status, 200);
     let load = tokio::spawn(async move { while client.set("load", "", None).await.is_ok() {} });
-    until(async || (cluster.ask(follower, "GET /kv/load?consistency=stale", "").await.status == 200).then_some(()))
+    until(async || (cluster.request(follower, "GET /kv/load?consistency=stale", "").await.status == 200).then_some(()))
         .await;
-    tokio::time::timeout(PATIENCE, cluster.stop(follower)).await.expect("it stops although appends go on");
+    tokio::time::timeout(TIMEOUT, cluster.stop(follower)).await.expect("it stops although appends go on");
     load.abort();
 }

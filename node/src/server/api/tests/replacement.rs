@@ -17,12 +17,12 @@ use crate::VoterChange;
 use crate::node::gateway::client_of;
 use crate::node::packet::Packet;
 use crate::node::replica::Notice;
-use crate::setup::backup::{self, Trust};
+use crate::setup::backup::{self, TrustAnchor};
 
 /// Shortens the election timeout. These tests wait for dead leaders to be replaced and tolerate spurious elections.
-fn hurry(config: &mut NodeConfig) {
+fn shorten_timeouts(config: &mut NodeConfig) {
     config.node.segment_bytes = Some(1 << 20);
-    config.consensus.request_timeout = Some(PATIENCE);
+    config.consensus.request_timeout = Some(TIMEOUT);
     config.consensus.election_timeout = Some(Duration::from_millis(150));
 }
 
@@ -33,7 +33,7 @@ fn ids(nodes: &[u32]) -> Vec<NodeId> {
 impl Cluster {
     async fn restored(nodes: u16, protocol: ProtocolKind, file: &[u8]) -> Self {
         let dir = TempDir::new().unwrap();
-        let plan = Plan { nodes, protocol, port: free_base(), backup: backup::name(file).ok(), ..Plan::default() };
+        let plan = ClusterPlan { nodes, protocol, port: free_base(), backup: backup::name(file).ok(), ..ClusterPlan::default() };
         let files = keys::generate(dir.path(), &plan).unwrap();
         let admin = std::fs::read_to_string(dir.path().join("admin.token")).unwrap().trim().to_owned();
         let mut cluster = Self { daemons: Vec::new(), configs: Vec::new(), admin, dir };
@@ -45,7 +45,7 @@ impl Cluster {
 
     async fn launch(&mut self, file: &std::path::Path, format: impl Fn(&NodeConfig)) {
         let mut config = NodeConfig::load_with(file, []).unwrap();
-        hurry(&mut config);
+        shorten_timeouts(&mut config);
         format(&config);
         self.daemons.push(Some(Daemon::start(config.clone()).await.unwrap()));
         self.configs.push(config);
@@ -56,14 +56,14 @@ impl Cluster {
         self.launch(&file, |config| Daemon::init(config).unwrap()).await;
     }
 
-    async fn start_again(&mut self, node: usize) {
+    async fn restart(&mut self, node: usize) {
         self.daemons[node] = Some(Daemon::start(self.configs[node].clone()).await.unwrap());
     }
 
     /// Returns a client whose only endpoint is `node`.
     fn client_at(&self, node: usize) -> Client {
         let config = ClientConfig::load(self.dir.path().join("client.toml")).unwrap();
-        Client::new(&ClientConfig { endpoints: vec![self.url(node).into()], ..config }, PATIENCE).unwrap()
+        Client::new(&ClientConfig { endpoints: vec![self.url(node).into()], ..config }, TIMEOUT).unwrap()
     }
 
     fn signed(&self, key: &str, epoch: u64, add: &[u32], remove: &[u32]) -> String {
@@ -74,13 +74,13 @@ impl Cluster {
     /// Replaces n4 with n5.
     async fn replace(&self, epoch: u64) {
         let body = self.signed("ca.key", epoch, &[5], &[4]);
-        let answer = self.client_at(0).request(Method::POST, "/raft/members", body).await.unwrap();
-        assert_eq!((&answer["voters"], &answer["epoch"]), (&json!(["n1", "n2", "n3", "n5"]), &json!(epoch + 1)));
+        let response = self.client_at(0).request(Method::POST, "/raft/members", body).await.unwrap();
+        assert_eq!((&response["voters"], &response["epoch"]), (&json!(["n1", "n2", "n3", "n5"]), &json!(epoch + 1)));
     }
 
     async fn verified_backup(&self, node: usize) -> (Bytes, Vec<NodeId>) {
         let file = self.client_at(node).backup().await.unwrap();
-        let trust = Trust::load(&self.dir.path().join("cluster.toml")).unwrap();
+        let trust = TrustAnchor::load(&self.dir.path().join("cluster.toml")).unwrap();
         let voters = backup::verify(&file, Some(&trust)).unwrap().unwrap().voters;
         (file, voters)
     }
@@ -93,22 +93,22 @@ impl Cluster {
 /// A removed replica ends its watches and accepts no new ones.
 #[tokio::test]
 async fn watch_fails_over_from_removed_replica() {
-    let mut cluster = Cluster::start(4, ProtocolKind::Pbft, hurry).await;
+    let mut cluster = Cluster::start(4, ProtocolKind::Pbft, shorten_timeouts).await;
     let config = ClientConfig::load(cluster.dir.path().join("client.toml")).unwrap();
     let endpoints = vec![cluster.url(3).into(), cluster.url(0).into()];
     cluster.client().set("before", "1", None).await.unwrap();
-    let client = Client::new(&ClientConfig { endpoints, ..config }, PATIENCE).unwrap();
+    let client = Client::new(&ClientConfig { endpoints, ..config }, TIMEOUT).unwrap();
     let mut watch = client.watch("after", None).await.unwrap();
     cluster.launch_successor().await;
     cluster.replace(0).await;
     cluster.client_at(0).set("after", "2", None).await.unwrap();
-    assert_eq!(tokio::time::timeout(PATIENCE, watch.next()).await.unwrap().unwrap().key, "after");
+    assert_eq!(tokio::time::timeout(TIMEOUT, watch.next()).await.unwrap().unwrap().key, "after");
 }
 
 /// n3 misses the membership change and never connects to n5, so it must get n5's key from peers that have restarted in
 /// the meantime.
 async fn is_replaced_backed_up_and_restored(protocol: ProtocolKind) {
-    let mut old = Cluster::start(4, protocol, hurry).await;
+    let mut old = Cluster::start(4, protocol, shorten_timeouts).await;
     old.client().set("before", "1", None).await.unwrap();
     old.stop(2).await;
     old.launch_successor().await;
@@ -119,7 +119,7 @@ async fn is_replaced_backed_up_and_restored(protocol: ProtocolKind) {
         old.stop(node).await;
     }
     for node in 0..3 {
-        old.start_again(node).await;
+        old.restart(node).await;
     }
     assert_eq!(old.value_at(2, "after").await.as_deref(), Some("2"));
     old.client().set("last", "3", None).await.unwrap();
@@ -153,17 +153,17 @@ async fn hybrid_supports_replace_backup_and_restore() {
 
 #[tokio::test]
 async fn restored_paxos_cluster_replaces_dead_node() {
-    let old = Cluster::start(1, ProtocolKind::Paxos, hurry).await;
+    let old = Cluster::start(1, ProtocolKind::Paxos, shorten_timeouts).await;
     old.client().set("kept", "1", None).await.unwrap();
     let mut new = Cluster::restored(3, ProtocolKind::Paxos, &old.client().backup().await.unwrap()).await;
     new.stop(2).await;
     new.launch_successor().await;
     // A change may succeed even if its response is lost, so check the membership instead of the response.
-    for (how, node, list, length) in
+    for (consistency, node, list, length) in
         [("add", 4, "learners", 1), ("promote", 4, "voters", 4), ("remove", 3, "voters", 3)]
     {
         until(async || {
-            drop(new.client().post("/raft/members", &json!({ how: [format!("n{node}")] })).await);
+            drop(new.client().post("/raft/members", &json!({ consistency: [format!("n{node}")] })).await);
             let status = new.client().status_of(new.url(3)).await.ok()?;
             (status[list].as_array()?.len() == length).then_some(())
         })
@@ -177,10 +177,10 @@ async fn restored_paxos_cluster_replaces_dead_node() {
 /// Also checks that a removed node's key can no longer submit requests.
 #[tokio::test]
 async fn voter_change_requires_operator_signature() {
-    let mut cluster = Cluster::start(4, ProtocolKind::Pbft, hurry).await;
-    let refusal = async |cluster: &Cluster, body: &str| {
-        let settled = |answer: &Answer| answer.status != 503;
-        until(async || Some(cluster.ask(0, "POST /raft/members", body).await).filter(settled)).await.status
+    let mut cluster = Cluster::start(4, ProtocolKind::Pbft, shorten_timeouts).await;
+    let rejection = async |cluster: &Cluster, body: &str| {
+        let settled = |response: &TestResponse| response.status != 503;
+        until(async || Some(cluster.request(0, "POST /raft/members", body).await).filter(settled)).await.status
     };
     let removal = cluster.signed("ca.key", 0, &[], &[4]);
     for (body, status) in [
@@ -191,17 +191,17 @@ async fn voter_change_requires_operator_signature() {
         (r#"{"promote":["n4"]}"#.to_owned(), 409),
         (cluster.signed("ca.key", 0, &[], &[9]), 409),
     ] {
-        assert_eq!(refusal(&cluster, &body).await, status, "{body}");
+        assert_eq!(rejection(&cluster, &body).await, status, "{body}");
     }
-    let absent = cluster.ask(0, "POST /raft/members", &cluster.signed("ca.key", 0, &[5], &[])).await;
+    let absent = cluster.request(0, "POST /raft/members", &cluster.signed("ca.key", 0, &[5], &[])).await;
     assert!(absent.text.contains("n5 is not connected"), "{absent:?}");
     for _ in 0..2 {
-        assert_eq!(refusal(&cluster, &removal).await, 200);
+        assert_eq!(rejection(&cluster, &removal).await, 200);
     }
-    assert_eq!(refusal(&cluster, &cluster.signed("ca.key", 0, &[], &[3])).await, 409, "its epoch has ended");
-    assert_eq!(refusal(&cluster, &cluster.signed("ca.key", 1, &[4], &[])).await, 409, "an id is used once");
-    until(async || (cluster.ask(3, "GET /raft/status", "").await.json["epoch"] == 1).then_some(())).await;
-    assert_eq!(cluster.ask(3, "PUT /kv/x", "1").await.status, 503);
+    assert_eq!(rejection(&cluster, &cluster.signed("ca.key", 0, &[], &[3])).await, 409, "its epoch has ended");
+    assert_eq!(rejection(&cluster, &cluster.signed("ca.key", 1, &[4], &[])).await, 409, "an id is used once");
+    until(async || (cluster.request(3, "GET /raft/status", "").await.json["epoch"] == 1).then_some(())).await;
+    assert_eq!(cluster.request(3, "PUT /kv/x", "1").await.status, 503);
 
     cluster.stop(3).await;
     let (thief, mut packets) = Peers::start(&cluster.configs[3], Incarnation(9)).await.unwrap();
@@ -223,7 +223,7 @@ async fn voter_change_requires_operator_signature() {
 
 #[tokio::test]
 async fn backup_excludes_invalid_byzantine_signature() {
-    let mut cluster = Cluster::start(4, ProtocolKind::Pbft, hurry).await;
+    let mut cluster = Cluster::start(4, ProtocolKind::Pbft, shorten_timeouts).await;
     cluster.stop(1).await;
     let (liar, mut packets) = Peers::start(&cluster.configs[1], Incarnation(9)).await.unwrap();
     // Honest voters must rebuild this large value first, so the Byzantine node usually responds before them.

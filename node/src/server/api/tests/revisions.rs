@@ -2,24 +2,24 @@
 
 use std::time::Duration;
 
-use quorumscope_core::machine::kv::{Action, Condition, Cursor, Effect, List, Update, WatchError, Written};
+use quorumscope_core::machine::kv::{Action, Condition, Cursor, ChangeKind, ListRequest, Update, WatchError, WriteResult};
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::types::TimeDelta;
-use quorumscope_federation::shard::{Answer, Command, GroupId, Question, Slot};
+use quorumscope_federation::shard::{ShardResponse, Command, GroupId, ShardRequest, Slot};
 use tempfile::TempDir;
 use tokio::time::Instant;
 
-use super::{PATIENCE, free_base, until};
+use super::{TIMEOUT, free_base, until};
 use crate::groups::shards::{self, Scope};
 use crate::setup::backup;
 use crate::setup::config::{NodeConfig, ProtocolKind};
-use crate::setup::keys::{self, Plan};
+use crate::setup::keys::{self, ClusterPlan};
 use crate::{Daemon, Handle, NEWEST_FORMAT, OLDEST_FORMAT};
 
 /// Generates the configuration for a single-node cluster.
-pub(super) fn generate(plan: Plan) -> (NodeConfig, TempDir) {
+pub(super) fn generate(plan: ClusterPlan) -> (NodeConfig, TempDir) {
     let dir = TempDir::new().unwrap();
-    let files = keys::generate(dir.path(), &Plan { nodes: 1, port: free_base(), ..plan }).unwrap();
+    let files = keys::generate(dir.path(), &ClusterPlan { nodes: 1, port: free_base(), ..plan }).unwrap();
     let mut config = NodeConfig::load_with(&files[0], []).unwrap();
     (config.node.segment_bytes, config.consensus.election_timeout) = (Some(1 << 20), Some(Duration::from_millis(150)));
     (config, dir)
@@ -33,7 +33,7 @@ fn init_as(config: &NodeConfig, format: u8) {
 
 async fn write(node: &Handle, update: Update) -> u64 {
     let updated = until(async || node.update(update.clone(), None).await.ok()).await;
-    let Written::Done { revision, .. } = updated.written else { panic!("{updated:?}") };
+    let WriteResult::Done { revision, .. } = updated.written else { panic!("{updated:?}") };
     revision
 }
 
@@ -41,15 +41,15 @@ async fn write(node: &Handle, update: Update) -> u64 {
 #[tokio::test]
 async fn conditional_write_and_watch_span_format_upgrade() {
     for protocol in [ProtocolKind::Raft, ProtocolKind::Pbft] {
-        let (config, _dir) = generate(Plan { protocol, ..Plan::default() });
+        let (config, _dir) = generate(ClusterPlan { protocol, ..ClusterPlan::default() });
         init_as(&config, OLDEST_FORMAT);
         let daemon = Daemon::start(config).await.unwrap();
         let node = daemon.node();
         let first = write(node, Update::set("x", "old")).await;
         let listed =
-            node.list(List { prefix: String::new(), after: None, limit: 9 }, ReadConsistency::Index).await.unwrap();
+            node.list(ListRequest { prefix: String::new(), after: None, limit: 9 }, ReadConsistency::Index).await.unwrap();
         assert!(matches!(&listed.page.items[..], [(key, item)] if key == "x" && item.revision == first));
-        node.raise_format(NEWEST_FORMAT).await.unwrap();
+        node.upgrade_format(NEWEST_FORMAT).await.unwrap();
         let revision = write(node, Update::set("x", vec![0xff]).when(Condition::revision(first))).await;
         assert_eq!(node.get("x".into(), ReadConsistency::Index).await.unwrap().item.unwrap().revision, revision);
         let run = node.changes("", &listed.cursor).await.unwrap().unwrap();
@@ -59,20 +59,20 @@ async fn conditional_write_and_watch_span_format_upgrade() {
 
 #[tokio::test]
 async fn revisions_increase_across_repeated_restores() {
-    let (config, _dir) = generate(Plan::default());
+    let (config, _dir) = generate(ClusterPlan::default());
     Daemon::init(&config).unwrap();
     let daemon = Daemon::start(config).await.unwrap();
     let kept = write(daemon.node(), Update::set("x", "1")).await;
     let saved = backup::encode(ProtocolKind::Raft, &daemon.node().backup().await.unwrap());
     let mut highest = write(daemon.node(), Update::set("x", "2")).await;
     for _ in 0..2 {
-        let (config, _dir) = generate(Plan { backup: backup::name(&saved).ok(), ..Plan::default() });
+        let (config, _dir) = generate(ClusterPlan { backup: backup::name(&saved).ok(), ..ClusterPlan::default() });
         Daemon::restore(&config, &saved).unwrap();
         let daemon = Daemon::start(config).await.unwrap();
         let revision = write(daemon.node(), Update::set("x", "3").when(Condition::revision(kept))).await;
         assert!(revision > highest, "{revision} follows {highest}");
         let last = daemon.node().update(Update::delete("x"), None).await.unwrap();
-        let Written::Done { revision, .. } = last.written else { panic!("{last:?}") };
+        let WriteResult::Done { revision, .. } = last.written else { panic!("{last:?}") };
         let run = daemon.node().commits_after(last.index.previous()).await.unwrap().unwrap();
         assert_eq!((run.effects[0].index, run.effects[0].change.revision), (last.index, revision));
         let stale = daemon.node().check_cursor(&Cursor::after(highest)).await;
@@ -84,26 +84,26 @@ async fn revisions_increase_across_repeated_restores() {
 /// A sharded node upgrades its format on request, and a watch sees a key expire after its range has moved.
 #[tokio::test]
 async fn upgraded_shard_reports_expiry_after_move() {
-    let (config, _dir) = generate(Plan { shards: Some(2), ..Plan::default() });
+    let (config, _dir) = generate(ClusterPlan { shards: Some(2), ..ClusterPlan::default() });
     init_as(&config, OLDEST_FORMAT);
     let launched = shards::start(&config, 2).await.unwrap();
-    let (node, deadline) = (&launched.handle, Instant::now() + PATIENCE);
+    let (node, deadline) = (&launched.handle, Instant::now() + TIMEOUT);
     let write = async |update| match node.update(Scope::Sharded, update, None, deadline).await {
-        Ok((group, Answer::Written(Written::Done { revision, .. }))) => (group, revision),
+        Ok((group, ShardResponse::Written(WriteResult::Done { revision, .. }))) => (group, revision),
         other => panic!("{other:?}"),
     };
     let (_, first) = write(Update::set("abc", "old")).await;
-    node.ask(|_| GroupId::Global, Question::Command(Command::Upgrade(NEWEST_FORMAT)), deadline).await.unwrap();
+    node.request(|_| GroupId::Global, ShardRequest::Command(Command::Upgrade(NEWEST_FORMAT)), deadline).await.unwrap();
     let mut cursor = node.cursor(Scope::Sharded, deadline).await.unwrap();
     let lease = Update {
         action: Action::Set { value: "new".into(), ttl: Some(TimeDelta::from_secs(900)) },
         ..Update::delete("abc")
     };
     let (_, token) = write(lease.when(Condition::revision(first))).await;
-    node.ask(|_| GroupId::Global, Question::Command(Command::Move(Slot::of("abc"), 1)), deadline).await.unwrap();
+    node.request(|_| GroupId::Global, ShardRequest::Command(Command::Move(Slot::of("abc"), 1)), deadline).await.unwrap();
     let is_moved = |(group, _): &(GroupId, _)| *group == GroupId::Shard(1);
     let (_, item) = until(async || node.get(Scope::Sharded, "abc".into(), deadline).await.ok().filter(is_moved)).await;
-    let page = node.list(Scope::Sharded, List { prefix: "a".into(), after: None, limit: 9 }, deadline).await.unwrap();
+    let page = node.list(Scope::Sharded, ListRequest { prefix: "a".into(), after: None, limit: 9 }, deadline).await.unwrap();
     assert_eq!(page.items, [("abc".into(), item.clone().unwrap())]);
     assert!(item.unwrap().expires.is_some());
     let renewal = Update { action: Action::Renew { ttl: TimeDelta(1_000) }, ..Update::delete("abc") };
@@ -111,11 +111,11 @@ async fn upgraded_shard_reports_expiry_after_move() {
     let mut heard = Vec::new();
     while heard.len() < 2 {
         let run = node.changes(Scope::Sharded, "a", &cursor).await.unwrap().unwrap();
-        heard.extend(run.changes.into_iter().map(|(change, _)| change.effect));
+        heard.extend(run.changes.into_iter().map(|(change, _)| change.kind));
         cursor = run.next;
     }
-    assert_eq!(heard, [Effect::Set("new".into()), Effect::Expired]);
+    assert_eq!(heard, [ChangeKind::Set("new".into()), ChangeKind::Expired]);
     let is_raised =
-        |groups: &Vec<shards::Status>| groups.iter().all(|it| it.reading.disk.usage().format == NEWEST_FORMAT);
+        |groups: &Vec<shards::GroupStatus>| groups.iter().all(|it| it.reading.disk.usage().format == NEWEST_FORMAT);
     until(async || node.status().await.ok().filter(is_raised)).await;
 }

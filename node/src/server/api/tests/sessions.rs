@@ -1,6 +1,6 @@
 //! Session tests: a session belongs to one subject, binds each request number to one request, and can be closed.
 
-use super::sorts::{Nodes, ordinary, sharded};
+use super::fixture::{Nodes, ordinary, sharded};
 use super::{bearer, send};
 use crate::setup::config::ProtocolKind;
 use crate::setup::token::Operation;
@@ -10,8 +10,8 @@ async fn session_rejects_other_subject_and_reused_number() {
     for plan in [ordinary(1, ProtocolKind::Raft), ordinary(1, ProtocolKind::Pbft), sharded(1)] {
         let nodes = Nodes::start(plan, |_| {}).await;
         let (own, other) = (&nodes.admin, &nodes.token("app", &[Operation::Get, Operation::Set], &[""]));
-        nodes.ask(0, "PUT /kv/secret", "hidden").await;
-        let session = nodes.ask(0, "POST /sessions", "").await.json["session"].as_str().unwrap().to_owned();
+        nodes.request(0, "PUT /kv/secret", "hidden").await;
+        let session = nodes.request(0, "POST /sessions", "").await.json["session"].as_str().unwrap().to_owned();
         let put = async |token: &str, key: &str, number: u64| {
             let headers = [bearer(token), ("session", session.clone()), ("request-number", number.to_string())];
             send(nodes.url(0), &format!("PUT /kv/{key}"), &headers, "new").await
@@ -23,7 +23,7 @@ async fn session_rejects_other_subject_and_reused_number() {
         assert_eq!((first.status, &first.json["revision"]), (200, &put(own, "secret", 2).await.json["revision"]));
         assert_eq!(put(other, "open", 2).await.problem(), (409, "no-session"));
         assert_eq!(put(own, "open", 2).await.problem(), (409, "number-reused"));
-        assert_eq!(nodes.ask(0, "GET /kv/open", "").await.status, 404);
+        assert_eq!(nodes.request(0, "GET /kv/open", "").await.status, 404);
 
         assert_eq!(close(other).await.problem(), (409, "no-session"));
         assert_eq!(put(own, "open", 3).await.status, 200);
@@ -41,7 +41,7 @@ async fn closing_session_frees_cached_previous_value() {
             client.set("one", &value, None).await.unwrap();
             client.close().await;
         }
-        nodes.ask(0, "POST /raft/snapshot", "").await.json["bytes"].as_u64().unwrap()
+        nodes.request(0, "POST /raft/snapshot", "").await.json["bytes"].as_u64().unwrap()
     };
     // Fill the change history first, so that it no longer grows the snapshot.
     let before = snapshot_after(HISTORY_WRITES).await;

@@ -8,10 +8,10 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
 use tokio::net::TcpSocket;
 use tokio::time::timeout;
 
-use super::sorts::{Nodes, ordinary};
-use super::{Cluster, Limits, PATIENCE, until};
+use super::fixture::{Nodes, ordinary};
+use super::{Cluster, Limits, TIMEOUT, until};
 use crate::server::api::MAX_VALUE_BYTES;
-use crate::server::api::client::{ClientError, Effect};
+use crate::server::api::client::{ClientError, WatchEventKind};
 use crate::setup::config::ProtocolKind;
 use crate::setup::token::{Capability, Operation};
 
@@ -45,11 +45,11 @@ impl Reader {
                 }
             }
         };
-        timeout(PATIENCE, read).await.expect("an event comes")
+        timeout(TIMEOUT, read).await.expect("an event comes")
     }
 
     async fn line(&mut self) -> String {
-        timeout(PATIENCE, self.0.next_line()).await.unwrap().unwrap().expect("the stream goes on")
+        timeout(TIMEOUT, self.0.next_line()).await.unwrap().unwrap().expect("the stream goes on")
     }
 }
 
@@ -77,7 +77,7 @@ async fn stalled_watcher_is_dropped_then_gets_410() {
     let cluster = Cluster::of(1).await;
     let mut client = cluster.client();
     let start = client.set("x", "", None).await.unwrap().revision.unwrap().to_string();
-    let limits = Limits { streams: 1, stall: Duration::from_millis(500), idle: 2 * PATIENCE, ..Limits::default() };
+    let limits = Limits { streams: 1, stall: Duration::from_millis(500), idle: 2 * TIMEOUT, ..Limits::default() };
     let url = format!("http://{}", cluster.limited(limits).await);
     let _stalled = Reader::open(&url, "/watch", &cluster.admin, Some(&start)).await.unwrap();
     let value = "v".repeat(MAX_VALUE_BYTES);
@@ -100,7 +100,7 @@ async fn client_watch_fails_over_to_another_node() {
             client.set("k", value, None).await.unwrap();
         }
         for value in values {
-            assert_eq!(timeout(PATIENCE, watch.next()).await.unwrap().unwrap().effect, Effect::Set(value.into()));
+            assert_eq!(timeout(TIMEOUT, watch.next()).await.unwrap().unwrap().kind, WatchEventKind::Set(value.into()));
         }
         nodes.running[0] = None;
     }

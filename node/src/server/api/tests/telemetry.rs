@@ -11,7 +11,7 @@ use serde_json::Value;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 
-use super::{Cluster, PATIENCE};
+use super::{Cluster, TIMEOUT};
 use crate::setup::config::ProtocolKind;
 
 /// A minimal OTLP/HTTP collector. Sends each span and metric to `items`, along with the request path.
@@ -43,7 +43,7 @@ async fn otlp_exports_prometheus_metrics_and_spans() {
         });
         let cluster = cluster.await;
         let index = cluster.client().set("x", "1", None).await.unwrap().index;
-        let text = cluster.ask(0, "GET /metrics", "").await.text;
+        let text = cluster.request(0, "GET /metrics", "").await.text;
         let value = |name: &str| -> u64 {
             text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')).expect(name).parse().unwrap()
         };
@@ -74,6 +74,6 @@ async fn otlp_exports_prometheus_metrics_and_spans() {
     };
     tokio::select! {
         () = receive(listener, items) => panic!("the receiver has stopped"),
-        done = tokio::time::timeout(PATIENCE, check) => done.expect("the collector lacks a span or a metric"),
+        done = tokio::time::timeout(TIMEOUT, check) => done.expect("the collector lacks a span or a metric"),
     }
 }

@@ -6,30 +6,30 @@ use bytes::Bytes;
 use quorumscope_core::protocol::ReadConsistency;
 use serde_json::{Value, json};
 
-use super::sorts::{Nodes, ordinary, sharded};
+use super::fixture::{Nodes, ordinary, sharded};
 use super::streams::Reader;
-use super::{Answer, bearer, send};
-use crate::server::api::client::{ClientError, Condition, Effect};
+use super::{TestResponse, bearer, send};
+use crate::server::api::client::{ClientError, Condition, WatchEventKind};
 use crate::setup::config::ProtocolKind;
-use crate::setup::keys::Plan;
+use crate::setup::keys::ClusterPlan;
 use crate::setup::token::Operation;
 
-async fn on_both_sorts(test: impl AsyncFn(&Nodes)) {
-    for plan in [ordinary(1, ProtocolKind::Raft), Plan { shards: Some(3), ..sharded(1) }] {
+async fn on_both_kinds(test: impl AsyncFn(&Nodes)) {
+    for plan in [ordinary(1, ProtocolKind::Raft), ClusterPlan { shards: Some(3), ..sharded(1) }] {
         test(&Nodes::start(plan, |_| {}).await).await;
     }
 }
 
-async fn ask(nodes: &Nodes, token: &str, line: &str, headers: &[(&'static str, &str)], body: &str) -> Answer {
+async fn request(nodes: &Nodes, token: &str, line: &str, headers: &[(&'static str, &str)], body: &str) -> TestResponse {
     let headers = headers.iter().map(|(name, value)| (*name, (*value).to_owned())).chain([bearer(token)]);
     send(nodes.url(0), line, &headers.collect::<Vec<_>>(), body.to_owned()).await
 }
 
-fn tag(answer: &Answer) -> &str {
-    answer.headers["etag"].to_str().unwrap()
+fn tag(response: &TestResponse) -> &str {
+    response.headers["etag"].to_str().unwrap()
 }
 
-fn keys(page: &Answer) -> Vec<&str> {
+fn keys(page: &TestResponse) -> Vec<&str> {
     page.json["items"].as_array().unwrap().iter().map(|item| item["key"].as_str().unwrap()).collect()
 }
 
@@ -37,7 +37,7 @@ async fn obeys_conditions(nodes: &Nodes, path: &str) {
     let ask = async |method: &str, headers: &[(&'static str, &str)]| {
         let query = if method == "PATCH" { "?ttl_ms=900000" } else { "" };
         let body = if method == "PUT" { "value" } else { "" };
-        ask(nodes, &nodes.admin, &format!("{method} {path}{query}"), headers, body).await
+        request(nodes, &nodes.admin, &format!("{method} {path}{query}"), headers, body).await
     };
     for (method, status) in [("GET", 404), ("PATCH", 404), ("PUT", 412), ("DELETE", 412)] {
         assert_eq!(ask(method, &[("if-match", "*")]).await.status, status, "{method} of an absent key");
@@ -60,9 +60,9 @@ async fn obeys_conditions(nodes: &Nodes, path: &str) {
     ];
     for (headers, status) in cases {
         for method in ["GET", "PUT", "DELETE", "PATCH"] {
-            let answer = ask(method, headers).await;
-            assert_eq!(answer.status, if status == 304 && method != "GET" { 412 } else { status }, "{headers:?}");
-            assert!(status == 400 || tag(&answer) == now && answer.text.is_empty() == (answer.status == 304));
+            let response = ask(method, headers).await;
+            assert_eq!(response.status, if status == 304 && method != "GET" { 412 } else { status }, "{headers:?}");
+            assert!(status == 400 || tag(&response) == now && response.text.is_empty() == (response.status == 304));
         }
     }
     assert_eq!(ask("GET", &[("if-match", list), ("if-none-match", other)]).await.json["ttl_ms"], Value::Null);
@@ -77,7 +77,7 @@ async fn obeys_conditions(nodes: &Nodes, path: &str) {
 
 #[tokio::test]
 async fn conditions_follow_rfc_9110() {
-    on_both_sorts(async |nodes| {
+    on_both_kinds(async |nodes| {
         let paths = ["/kv/x", "/global/x", "/local/x"];
         for path in &paths[..if nodes.configs[0].cluster.shards.is_some() { 3 } else { 1 }] {
             obeys_conditions(nodes, path).await;
@@ -88,9 +88,9 @@ async fn conditions_follow_rfc_9110() {
 
 #[tokio::test]
 async fn failed_condition_counts_as_api_error() {
-    on_both_sorts(async |nodes| {
-        assert_eq!(ask(nodes, &nodes.admin, "PUT /kv/x", &[("if-match", "*")], "value").await.status, 412);
-        let metrics = nodes.ask(0, "GET /metrics", "").await.text;
+    on_both_kinds(async |nodes| {
+        assert_eq!(request(nodes, &nodes.admin, "PUT /kv/x", &[("if-match", "*")], "value").await.status, 412);
+        let metrics = nodes.request(0, "GET /metrics", "").await.text;
         assert!(metrics.contains("consensus_api_errors_total{status=\"412\"} 1\n"), "{metrics}");
     })
     .await;
@@ -98,24 +98,24 @@ async fn failed_condition_counts_as_api_error() {
 
 #[tokio::test]
 async fn streams_omit_rejected_and_retried_writes() {
-    on_both_sorts(async |nodes| {
-        let session = nodes.ask(0, "POST /sessions", "").await.json["session"].as_str().unwrap().to_owned();
+    on_both_kinds(async |nodes| {
+        let session = nodes.request(0, "POST /sessions", "").await.json["session"].as_str().unwrap().to_owned();
         let mut watch = Reader::open(nodes.url(0), "/watch", &nodes.admin, None).await.unwrap();
         let put = async |number: u64, condition: &str, value: &str| {
             let (number, acknowledged) = (number.to_string(), if number == 6 { "4" } else { "0" });
             let session = [("session", &*session), ("request-number", &number), ("acknowledged", acknowledged)];
             let headers = [&session[..], &[("if-none-match", condition)]].concat();
-            ask(nodes, &nodes.admin, "PUT /kv/k", &headers, value).await
+            request(nodes, &nodes.admin, "PUT /kv/k", &headers, value).await
         };
         let first = put(5, "*", "old").await;
-        nodes.ask(0, "PUT /kv/k", "new").await;
+        nodes.request(0, "PUT /kv/k", "new").await;
         assert_eq!(tag(&put(5, "*", "old").await), tag(&first), "a retry gets the first answer");
         assert_eq!([put(6, "*", "unmet").await.status, put(3, r#""x""#, "forgotten").await.status], [412, 409]);
-        nodes.ask(0, "PATCH /kv/k?ttl_ms=900000", "").await;
-        nodes.ask(0, "DELETE /kv/absent", "").await;
-        nodes.ask(0, "DELETE /kv/k", "").await;
+        nodes.request(0, "PATCH /kv/k?ttl_ms=900000", "").await;
+        nodes.request(0, "DELETE /kv/absent", "").await;
+        nodes.request(0, "DELETE /kv/k", "").await;
         assert_eq!(put(6, "*", "unmet").await.status, 412, "a retry gets the first refusal");
-        nodes.ask(0, "PUT /kv/k?ttl_ms=1", "brief").await;
+        nodes.request(0, "PUT /kv/k?ttl_ms=1", "brief").await;
         let effects = [("set", json!("old")), ("set", json!("new")), ("delete", Value::Null), ("set", json!("brief"))];
         let effects = [&effects[..], &[("expire", Value::Null)]].concat();
         for (kind, value) in &effects {
@@ -136,12 +136,12 @@ async fn streams_omit_rejected_and_retried_writes() {
 
 #[tokio::test]
 async fn token_reveals_nothing_about_unreadable_keys() {
-    on_both_sorts(async |nodes| {
+    on_both_kinds(async |nodes| {
         let reader = &nodes.token("reader", &[Operation::Get], &["d/", "b/", "b/1", "bb/", "f/"]);
         let writer = &nodes.token("writer", &[Operation::Set, Operation::Delete], &[""]);
-        let cursor = nodes.ask(0, "GET /kv", "").await.json["cursor"].as_str().unwrap().to_owned();
+        let cursor = nodes.request(0, "GET /kv", "").await.json["cursor"].as_str().unwrap().to_owned();
         for key in ["a", "b/1", "b/2", "c", "d/1", "e", "g"] {
-            nodes.ask(0, &format!("PUT /kv/{key}"), "secret").await;
+            nodes.request(0, &format!("PUT /kv/{key}"), "secret").await;
         }
         for (query, expected, more) in [
             ("limit=1", vec!["b/1"], true),
@@ -150,7 +150,7 @@ async fn token_reveals_nothing_about_unreadable_keys() {
             ("after=d/1", vec![], false),
             ("prefix=d&limit=1", vec!["d/1"], false),
         ] {
-            let page = ask(nodes, reader, &format!("GET /kv?{query}"), &[], "").await;
+            let page = request(nodes, reader, &format!("GET /kv?{query}"), &[], "").await;
             assert_eq!((keys(&page), &page.json["more"]), (expected, &json!(more)), "{query}");
         }
         let mut watch = Reader::open(nodes.url(0), "/watch", reader, Some(&cursor)).await.unwrap();
@@ -160,15 +160,15 @@ async fn token_reveals_nothing_about_unreadable_keys() {
         for (token, line) in
             [(reader, "/kv?prefix=c"), (reader, "/watch?prefix=c"), (writer, "/kv"), (writer, "/watch")]
         {
-            assert_eq!(ask(nodes, token, &format!("GET {line}"), &[], "").await.status, 403, "{line}");
+            assert_eq!(request(nodes, token, &format!("GET {line}"), &[], "").await.status, 403, "{line}");
         }
-        assert_eq!(ask(nodes, reader, "GET /kv/a", &[("if-none-match", "*")], "").await.status, 403);
-        assert_eq!(ask(nodes, reader, "PATCH /kv/b/1?ttl_ms=1", &[], "").await.status, 403);
-        let refused = ask(nodes, writer, "PUT /kv/a", &[("if-none-match", "*")], "").await;
-        assert!(refused.status == 412 && !refused.headers.contains_key("etag") && !refused.text.contains("revision"));
-        assert!(!ask(nodes, writer, "PATCH /kv/a?ttl_ms=900000", &[], "").await.text.contains("secret"));
+        assert_eq!(request(nodes, reader, "GET /kv/a", &[("if-none-match", "*")], "").await.status, 403);
+        assert_eq!(request(nodes, reader, "PATCH /kv/b/1?ttl_ms=1", &[], "").await.status, 403);
+        let rejected = request(nodes, writer, "PUT /kv/a", &[("if-none-match", "*")], "").await;
+        assert!(rejected.status == 412 && !rejected.headers.contains_key("etag") && !rejected.text.contains("revision"));
+        assert!(!request(nodes, writer, "PATCH /kv/a?ttl_ms=900000", &[], "").await.text.contains("secret"));
         send(nodes.url(0), "PUT /kv/a", &[bearer(&nodes.admin)], vec![0xff]).await;
-        let deleted = ask(nodes, writer, "DELETE /kv/a", &[], "").await.json;
+        let deleted = request(nodes, writer, "DELETE /kv/a", &[], "").await.json;
         assert_eq!([&deleted["previous"], &deleted["previous_base64"]], [&json!(""), &Value::Null]);
     })
     .await;
@@ -176,13 +176,13 @@ async fn token_reveals_nothing_about_unreadable_keys() {
 
 #[tokio::test]
 async fn invalid_parameters_are_rejected() {
-    on_both_sorts(async |nodes| {
+    on_both_kinds(async |nodes| {
         let many = format!("/watch?after=1{}", ".1".repeat(7));
         for target in ["/kv?limit=0", "/kv?limit=1001", "/kv?prefix=%00", "/kv?after=%ff", "/watch?after=x", &many] {
-            assert_eq!(nodes.ask(0, &format!("GET {target}"), "").await.problem(), (400, "malformed"), "{target}");
+            assert_eq!(nodes.request(0, &format!("GET {target}"), "").await.problem(), (400, "malformed"), "{target}");
         }
         for line in ["PATCH /kv/x", "PATCH /kv/x?ttl_ms=0"] {
-            assert_eq!(nodes.ask(0, line, "").await.problem(), (400, "malformed"), "{line}");
+            assert_eq!(nodes.request(0, line, "").await.problem(), (400, "malformed"), "{line}");
         }
     })
     .await;
@@ -207,17 +207,17 @@ async fn serves_the_client(nodes: &Nodes) {
     client.renew(key, Duration::from_millis(1), Condition::Present).await.unwrap().unwrap();
     let mut watch = client.watch("a +/", Some(&first.cursor)).await.unwrap();
     let set = watch.next().await.unwrap();
-    assert_eq!((&*set.key, set.revision, set.effect), (key, revision, Effect::Set(b"\xff"[..].into())));
-    assert_eq!(client.watch("a +/", Some(watch.cursor())).await.unwrap().next().await.unwrap().effect, Effect::Expire);
+    assert_eq!((&*set.key, set.revision, set.kind), (key, revision, WatchEventKind::Set(b"\xff"[..].into())));
+    assert_eq!(client.watch("a +/", Some(watch.cursor())).await.unwrap().next().await.unwrap().kind, WatchEventKind::Expire);
     assert_eq!(client.renew(key, hour, Condition::Always).await.unwrap(), None);
 }
 
 #[tokio::test]
 async fn client_lists_renews_and_watches_binary_values() {
-    on_both_sorts(async |nodes| {
+    on_both_kinds(async |nodes| {
         serves_the_client(nodes).await;
         send(nodes.url(0), "PUT /kv/b", &[bearer(&nodes.admin)], vec![b'a', 0xff]).await;
-        let get = async |accept| ask(nodes, &nodes.admin, "GET /kv/b", &[("accept", accept)], "").await;
+        let get = async |accept| request(nodes, &nodes.admin, "GET /kv/b", &[("accept", accept)], "").await;
         assert_eq!(get("application/json;q=0.5, application/octet-stream").await.text, "a\u{fffd}");
         let found = get("application/json, application/octet-stream").await.json;
         assert_eq!((found.get("value"), &found["value_base64"]), (None, &json!("Yf8=")));
@@ -237,8 +237,8 @@ async fn client_works_with_non_raft_protocols() {
 async fn shards_keep_old_format_until_upgraded() {
     let mut nodes = Nodes::start(sharded(1), |config| config.node.max_format = Some(4)).await;
     let (upgrade, format) =
-        (r#"{"level":5}"#, async |nodes: &Nodes| nodes.ask(0, "GET /raft/status", "").await.json["format"].clone());
-    assert_eq!(nodes.ask(0, "POST /raft/format", upgrade).await.problem(), (409, "refused"));
+        (r#"{"level":5}"#, async |nodes: &Nodes| nodes.request(0, "GET /raft/status", "").await.json["format"].clone());
+    assert_eq!(nodes.request(0, "POST /raft/format", upgrade).await.problem(), (409, "refused"));
     (nodes.running[0], nodes.configs[0].node.max_format) = (None, None);
     nodes.resume(0).await;
     nodes.ready(0).await;
@@ -246,10 +246,10 @@ async fn shards_keep_old_format_until_upgraded() {
     let mut client = nodes.client();
     client.set("a", "1", None).await.unwrap();
     client.close().await;
-    assert_eq!(keys(&nodes.ask(0, "GET /kv", "").await), ["a"]);
+    assert_eq!(keys(&nodes.request(0, "GET /kv", "").await), ["a"]);
     assert_eq!(format(&nodes).await, 4);
 
-    assert_eq!(nodes.ask(0, "POST /raft/format", upgrade).await.status, 200);
+    assert_eq!(nodes.request(0, "POST /raft/format", upgrade).await.status, 200);
     super::until(async || (format(&nodes).await == 5).then_some(())).await;
     let mut watch = client.watch("", None).await.unwrap();
     client.set_if("b", "2", None, Condition::Absent).await.unwrap();
@@ -258,9 +258,9 @@ async fn shards_keep_old_format_until_upgraded() {
 
 #[tokio::test]
 async fn acknowledged_header_requires_session() {
-    on_both_sorts(async |nodes: &Nodes| {
-        let answer = ask(nodes, &nodes.admin, "PUT /kv/x", &[("acknowledged", "3")], "1").await;
-        assert_eq!(answer.problem(), (400, "malformed"));
+    on_both_kinds(async |nodes: &Nodes| {
+        let response = request(nodes, &nodes.admin, "PUT /kv/x", &[("acknowledged", "3")], "1").await;
+        assert_eq!(response.problem(), (400, "malformed"));
     })
     .await;
 }

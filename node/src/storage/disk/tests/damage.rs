@@ -1,20 +1,20 @@
 //! Tests with flipped bits, read errors and missing files. The store must recover everything or report an error.
 
 use quorumscope_core::protocols::raft::HardState;
-use quorumscope_core::snapshot::Base;
+use quorumscope_core::snapshot::LogBase;
 use quorumscope_core::storage::{DiskImage, Write};
 use quorumscope_core::types::{NodeId, Term};
 
-use super::simulated::{Machine, Simulated};
+use super::simulated::{SimDisk, SimDirectory};
 use super::world::{World, store};
-use super::{Drawn, Parts, append, compact, content, count, formatted, last, nothing};
+use super::{Generate, IncrementalState, append, compact, content, count, formatted, last, nothing};
 use crate::storage::disk::NEWEST_FORMAT;
-use crate::storage::disk::folder::{BLOCK, Folder};
-use crate::{Refusal, Store, StoreError};
+use crate::storage::disk::directory::{BLOCK, Directory};
+use crate::{RepairRejection, Store, StoreError};
 
 /// The number of times that each outcome occurred.
 #[derive(Debug, Default)]
-struct Seen {
+struct OutcomeCounts {
     started: u32,
     damaged: u32,
     lost_tail: u32,
@@ -22,11 +22,11 @@ struct Seen {
     unreadable: u32,
 }
 
-fn open<H: Drawn>(machine: Machine) -> Result<DiskImage<H>, StoreError> {
-    store(&Simulated::new(machine, 0), NEWEST_FORMAT).start(|_| Ok(())).map(|image| content(&image))
+fn open<H: Generate>(machine: SimDisk) -> Result<DiskImage<H>, StoreError> {
+    store(&SimDirectory::new(machine, 0), NEWEST_FORMAT).start(|_| Ok(())).map(|image| content(&image))
 }
 
-fn check<H: Drawn>(machine: Machine, written: &DiskImage<H>, seen: &mut Seen) {
+fn check<H: Generate>(machine: SimDisk, written: &DiskImage<H>, seen: &mut OutcomeCounts) {
     let raft = crate::storage::disk::repair::as_raft(&written.hard);
     match open::<H>(machine) {
         Ok(image) => {
@@ -38,8 +38,8 @@ fn check<H: Drawn>(machine: Machine, written: &DiskImage<H>, seen: &mut Seen) {
             seen.started += 1;
         }
         Err(StoreError::Damaged(damage)) => {
-            let told = HardState { current_term: damage.term, voted_for: damage.vote };
-            assert_eq!((Some(&told), damage.last), (raft, last(written)));
+            let reported = HardState { current_term: damage.term, voted_for: damage.vote };
+            assert_eq!((Some(&reported), damage.last), (raft, last(written)));
             seen.damaged += 1;
         }
         Err(StoreError::LostTail { .. }) => seen.lost_tail += 1,
@@ -50,8 +50,8 @@ fn check<H: Drawn>(machine: Machine, written: &DiskImage<H>, seen: &mut Seen) {
 }
 
 /// Corrupts each block of each file in turn, and removes each file.
-fn damage_everywhere<H: Drawn>() -> Seen {
-    let mut seen = Seen::default();
+fn damage_everywhere<H: Generate>() -> OutcomeCounts {
+    let mut seen = OutcomeCounts::default();
     for seed in 0..count(12) {
         let mut world = World::<H>::new(seed);
         world.init(&formatted(1)).unwrap();
@@ -74,9 +74,9 @@ fn damage_everywhere<H: Drawn>() -> Seen {
                 machine.unreadable = Some((name.clone(), block as usize));
                 check(machine, world.image(), &mut seen);
             }
-            let folder = Simulated::new(proven.clone(), 0);
-            if name != "slots" && folder.remove(&name).is_ok() {
-                check(folder.get().machine.clone(), world.image(), &mut seen);
+            let dir = SimDirectory::new(proven.clone(), 0);
+            if name != "slots" && dir.remove(&name).is_ok() {
+                check(dir.get().machine.clone(), world.image(), &mut seen);
             }
         }
     }
@@ -92,7 +92,7 @@ fn corruption_never_silently_truncates_raft_log() {
 
 #[test]
 fn corruption_never_silently_loses_hard_state_update() {
-    assert!(damage_everywhere::<Parts>().unusable > 0);
+    assert!(damage_everywhere::<IncrementalState>().unusable > 0);
 }
 
 #[test]
@@ -101,7 +101,7 @@ fn corrupt_slot_cannot_undo_upgrade_or_retirement() {
         let mut world = World::<HardState>::new(0);
         world.init(&formatted(1)).unwrap();
         world.open().unwrap();
-        world.raise().unwrap();
+        world.upgrade_format().unwrap();
         world.crash(|machine, _| machine.flip("slots", bit));
         world.open().unwrap();
         world.retire();
@@ -127,8 +127,8 @@ fn with_hole(then: impl FnOnce(&mut World<HardState>)) -> World<HardState> {
 
 #[test]
 fn store_opens_if_snapshot_covers_hole() {
-    let at = |world: &World<HardState>, n: usize| Base { index: world.image().log[n].index, term: Term(1) };
-    let covered = |n| with_hole(|world| world.write(&[compact(at(world, n), Base::NONE, vec![1])]).unwrap());
+    let at = |world: &World<HardState>, n: usize| LogBase { index: world.image().log[n].index, term: Term(1) };
+    let covered = |n| with_hole(|world| world.write(&[compact(at(world, n), LogBase::NONE, vec![1])]).unwrap());
     assert!(matches!(covered(0).open(), Err(StoreError::Damaged(_))));
 
     let mut world = covered(1).recorded();
@@ -136,7 +136,7 @@ fn store_opens_if_snapshot_covers_hole() {
     world.allowed.images[0].apply(&Write { compact, ..nothing() }).unwrap();
     world.open().unwrap();
     assert_eq!(world.image().log.len(), 1);
-    world.cut_everywhere(false);
+    world.crash_everywhere(false);
 }
 
 #[test]
@@ -147,12 +147,12 @@ fn repair_survives_power_loss_at_any_point() {
     let mut behind = peer.clone();
     let end = last(&peer);
     behind.log.pop();
-    let refused = store(&Simulated::new(world.machine(), 0), NEWEST_FORMAT).take_over(behind.clone());
-    assert_eq!(refused, Err(Refusal::Behind(last(&behind)).into()));
+    let rejected = store(&SimDirectory::new(world.machine(), 0), NEWEST_FORMAT).repair_from(behind.clone());
+    assert_eq!(rejected, Err(RepairRejection::Behind(last(&behind)).into()));
 
-    peer.apply(&compact(end, Base::NONE, vec![3; 5000])).unwrap();
+    peer.apply(&compact(end, LogBase::NONE, vec![3; 5000])).unwrap();
     peer.apply(&append(&peer, vec![4; 5000])).unwrap();
     let DiskImage { format, hard, .. } = world.image().clone();
     world.repair(peer.clone(), DiskImage { format, hard, ..peer });
-    world.cut_everywhere(false);
+    world.crash_everywhere(false);
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use quorumscope_core::protocols::raft::HardState;
-use quorumscope_core::snapshot::{Base, Blob, Snapshot};
+use quorumscope_core::snapshot::{LogBase, Blob, Snapshot};
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::{LogIndex, Term};
 
@@ -17,16 +17,16 @@ fn state() -> Vec<u8> {
     (0..(14 << 10) + 1).flat_map(|number: u32| number.to_le_bytes().repeat(256)).collect()
 }
 
-fn opened(folder: &Path) -> DiskStore<HardState> {
-    DiskStore::init(&settings(folder), &formatted::<HardState>(1)).unwrap();
-    let mut store = DiskStore::new(settings(folder));
+fn opened(dir: &Path) -> DiskStore<HardState> {
+    DiskStore::init(&settings(dir), &formatted::<HardState>(1)).unwrap();
+    let mut store = DiskStore::new(settings(dir));
     store.open().unwrap();
     store
 }
 
 /// Returns a write of a snapshot with this state at `index`, and the snapshot's data.
 fn received(index: u64, state: Vec<u8>) -> (Write<HardState>, Blob) {
-    let base = Base { index: LogIndex(index), term: Term(1) };
+    let base = LogBase { index: LogIndex(index), term: Term(1) };
     let write = compact(base, base, state);
     let data = write.snapshot.as_ref().unwrap().data.clone();
     (write, data)
@@ -54,12 +54,12 @@ fn transfer(data: &Blob, chunk_bytes: u32) -> Vec<u8> {
 
 #[test]
 fn replaced_snapshot_still_serves_concurrent_transfers() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut store = opened(folder.path());
+    let dir = tempfile::tempdir().unwrap();
+    let mut store = opened(dir.path());
     let (write, data) = made(&store, 5);
     assert_eq!(data.in_memory(), None);
     store.write(&[write, received(9, vec![1]).0]).unwrap();
-    store.opened().unwrap().log.files.tidy().unwrap();
+    store.opened().unwrap().log.files.clean_up().unwrap();
     std::thread::scope(|scope| {
         for chunk_bytes in [1 << 20, 700_001, 65_536, u32::MAX, 300_000] {
             let data = &data;
@@ -70,11 +70,11 @@ fn replaced_snapshot_still_serves_concurrent_transfers() {
 
 #[test]
 fn received_or_recovered_snapshot_can_release_memory() {
-    let folder = tempfile::tempdir().unwrap();
-    let (mut store, (write, received)) = (opened(folder.path()), received(5, state()));
+    let dir = tempfile::tempdir().unwrap();
+    let (mut store, (write, received)) = (opened(dir.path()), received(5, state()));
     store.write(&[write]).unwrap();
     drop(store);
-    let image = DiskStore::<HardState>::new(settings(folder.path())).open().unwrap();
+    let image = DiskStore::<HardState>::new(settings(dir.path())).open().unwrap();
     for data in [&received, &image.snapshot.unwrap().data] {
         assert!(data.in_memory().is_some());
         data.release();
@@ -85,11 +85,11 @@ fn received_or_recovered_snapshot_can_release_memory() {
 /// The corrupt data is never sent to a peer.
 #[test]
 fn corrupt_snapshot_part_stops_store() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut store = opened(folder.path());
+    let dir = tempfile::tempdir().unwrap();
+    let mut store = opened(dir.path());
     let (write, data) = made(&store, 5);
     store.write(&[write]).unwrap();
-    let file = std::fs::File::options().write(true).open(folder.path().join("snapshot-0000000001")).unwrap();
+    let file = std::fs::File::options().write(true).open(dir.path().join("snapshot-0000000001")).unwrap();
     file.write_all_at(&[0x80], (3 << 20) + 3).unwrap();
     assert!(data.load().is_err());
     let error = store.write(&[nothing()]).unwrap_err().to_string();

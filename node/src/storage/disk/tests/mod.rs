@@ -13,18 +13,18 @@ mod world;
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use quorumscope_core::entry::{Class, Entry, EntryKind, Tags};
+use quorumscope_core::entry::{DurabilityClass, Entry, EntryKind, Tags};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::rng::Rng;
-use quorumscope_core::snapshot::{Base, Snapshot, SnapshotMeta};
+use quorumscope_core::snapshot::{LogBase, Snapshot, SnapshotMeta};
 use quorumscope_core::storage::{DiskImage, Hard, Write};
 use quorumscope_core::types::{
     ClientId, Digest, Incarnation, LogIndex, NodeId, RequestNumber, Term, WallTime, WriteId,
 };
 use serde::{Deserialize, Serialize};
 
-use super::folder::BLOCK;
+use super::directory::BLOCK;
 use super::{DiskSettings, Identity, StorableState};
 
 const CLUSTER: u64 = 7;
@@ -35,12 +35,12 @@ fn count(usual: u64) -> u64 {
 }
 
 /// Uses segments of four blocks, so that a short run fills and recycles many. Some random snapshots count as large.
-fn settings(folder: impl Into<std::path::PathBuf>) -> DiskSettings {
+fn settings(dir: impl Into<std::path::PathBuf>) -> DiskSettings {
     let identity = Identity { cluster: CLUSTER, node: NodeId(1), key: [1; 32], protocol: "raft".into() };
     DiskSettings {
         segment_bytes: 4 * BLOCK as u64,
         large_snapshot_bytes: BLOCK as u64,
-        ..DiskSettings::new(folder, identity)
+        ..DiskSettings::new(dir, identity)
     }
 }
 
@@ -53,56 +53,56 @@ fn content<H: Clone>(image: &DiskImage<H>) -> DiskImage<H> {
     DiskImage { incarnation: Incarnation(0), ..image.clone() }
 }
 
-fn last<H>(image: &DiskImage<H>) -> Base {
-    image.log.last().map_or(image.base, |entry| Base { index: entry.index, term: entry.term })
+fn last<H>(image: &DiskImage<H>) -> LogBase {
+    image.log.last().map_or(image.base, |entry| LogBase { index: entry.index, term: entry.term })
 }
 
 /// A hard state that tests can generate randomly.
-trait Drawn: StorableState + Debug + PartialEq {
-    fn draw(term: Term, rng: &mut Rng) -> Self;
+trait Generate: StorableState + Debug + PartialEq {
+    fn generate(term: Term, rng: &mut Rng) -> Self;
 }
 
-impl Drawn for HardState {
-    fn draw(current_term: Term, rng: &mut Rng) -> Self {
+impl Generate for HardState {
+    fn generate(current_term: Term, rng: &mut Rng) -> Self {
         Self { current_term, voted_for: Some(NodeId(rng.below(4) as _)).filter(|node| node.0 > 0) }
     }
 }
 
 /// An incrementally written hard state that reveals both lost and duplicated writes.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-struct Parts(Vec<u64>);
+struct IncrementalState(Vec<u64>);
 
-impl Hard for Parts {
-    fn absorb(&mut self, later: Self) {
+impl Hard for IncrementalState {
+    fn merge(&mut self, later: Self) {
         self.0.extend(later.0);
     }
 }
 
-impl Drawn for Parts {
-    fn draw(_: Term, rng: &mut Rng) -> Self {
+impl Generate for IncrementalState {
+    fn generate(_: Term, rng: &mut Rng) -> Self {
         Self(vec![rng.below(100)])
     }
 }
 
 fn nothing<H>() -> Write<H> {
-    let ticket = WriteId { incarnation: Incarnation(1), sequence: 1 };
-    Write { ticket, hard: None, truncate: None, append: Default::default(), snapshot: None, compact: None }
+    let write_id = WriteId { incarnation: Incarnation(1), sequence: 1 };
+    Write { ticket: write_id, hard: None, truncate: None, append: Default::default(), snapshot: None, compact: None }
 }
 
 fn entry(index: u64, term: Term, payload: Vec<u8>) -> Arc<Entry> {
-    let (index, kind, log_time, class) = (LogIndex(index), EntryKind::Command, WallTime(0), Class::Critical);
+    let (index, kind, log_time, class) = (LogIndex(index), EntryKind::Command, WallTime(0), DurabilityClass::Critical);
     let (client, number, tags) = (ClientId(1), RequestNumber(index.0), Tags::new());
     Arc::new(Entry { index, term, kind, log_time, client, number, class, tags, payload: payload.into() })
 }
 
 /// A write that appends one entry to the image's log.
 fn append<H>(image: &DiskImage<H>, payload: Vec<u8>) -> Write<H> {
-    let Base { index, term } = last(image);
+    let LogBase { index, term } = last(image);
     Write { append: [entry(index.0 + 1, term.max(Term(1)), payload)].into_iter().collect(), ..nothing() }
 }
 
 /// A write of a snapshot at `at`, which compacts the log up to `base`.
-fn compact<H>(at: Base, base: Base, data: Vec<u8>) -> Write<H> {
+fn compact<H>(at: LogBase, base: LogBase, data: Vec<u8>) -> Write<H> {
     let (membership, digest) = (Membership::of(vec![NodeId(1)]), Digest(crc32c::crc32c(&data).into()));
     let meta =
         SnapshotMeta { index: at.index, term: at.term, log_time: WallTime(0), membership, digest, subscription: None };
@@ -110,28 +110,28 @@ fn compact<H>(at: Base, base: Base, data: Vec<u8>) -> Write<H> {
 }
 
 /// Generates a random payload: usually a few bytes, sometimes up to three blocks.
-fn draw_bytes(rng: &mut Rng) -> Vec<u8> {
+fn random_bytes(rng: &mut Rng) -> Vec<u8> {
     let length = if rng.below(5) == 0 { rng.below(3 * BLOCK as u64) } else { rng.below(40) };
     vec![1 + rng.below(255) as u8; length as usize]
 }
 
 /// Generates a random write that is valid for `image`: entries, a vote, a truncation, or a local or received snapshot.
-fn draw_write<H: Drawn>(image: &DiskImage<H>, rng: &mut Rng) -> Write<H> {
-    let (mut write, Base { index, mut term }) = (nothing(), last(image));
+fn random_write<H: Generate>(image: &DiskImage<H>, rng: &mut Rng) -> Write<H> {
+    let (mut write, LogBase { index, mut term }) = (nothing(), last(image));
     let covered = image.snapshot.as_ref().map_or(0, |snapshot| snapshot.meta.index.0);
     let at = |index| match image.entries(LogIndex(index), LogIndex(index)) {
-        [entry] => Base { index: entry.index, term: entry.term },
+        [entry] => LogBase { index: entry.index, term: entry.term },
         _ => image.base,
     };
     match rng.below(12) {
         0 | 1 if index.0 > covered => {
             let snapshot = index.0 - rng.below((index.0 - covered).min(3));
-            write = compact(at(snapshot), at(snapshot.saturating_sub(rng.below(4))), draw_bytes(rng));
+            write = compact(at(snapshot), at(snapshot.saturating_sub(rng.below(4))), random_bytes(rng));
         }
         2 => {
             term.0 += 1;
-            let received = Base { index: LogIndex((index.0 + rng.below(4)).saturating_sub(1).max(covered + 1)), term };
-            write = compact(received, received, draw_bytes(rng));
+            let received = LogBase { index: LogIndex((index.0 + rng.below(4)).saturating_sub(1).max(covered + 1)), term };
+            write = compact(received, received, random_bytes(rng));
         }
         3 | 4 if index.0 > covered => {
             term.0 += 1;
@@ -139,18 +139,18 @@ fn draw_write<H: Drawn>(image: &DiskImage<H>, rng: &mut Rng) -> Write<H> {
         }
         _ => {}
     }
-    write.hard = (rng.below(3) == 0).then(|| H::draw(term, rng));
+    write.hard = (rng.below(3) == 0).then(|| H::generate(term, rng));
     let mut after = image.clone();
     after.apply(&write).unwrap();
-    write.append = (1..=rng.below(4)).map(|n| entry(after.last_index().0 + n, term, draw_bytes(rng))).collect();
+    write.append = (1..=rng.below(4)).map(|n| entry(after.last_index().0 + n, term, random_bytes(rng))).collect();
     write
 }
 
 /// Generates one to three random writes and applies them to `image`.
-fn draw_batch<H: Drawn>(image: &mut DiskImage<H>, rng: &mut Rng) -> Vec<Write<H>> {
+fn random_batch<H: Generate>(image: &mut DiskImage<H>, rng: &mut Rng) -> Vec<Write<H>> {
     let count = 1 + rng.below(5).saturating_sub(2);
     let draw = |_| {
-        let write = draw_write(image, rng);
+        let write = random_write(image, rng);
         image.apply(&write).unwrap();
         write
     };

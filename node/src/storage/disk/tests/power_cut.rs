@@ -1,34 +1,34 @@
 //! Power loss tests. `docs/explanation/storage.md` lists the invariants, and `World::open` checks them at every start.
 
 use quorumscope_core::protocols::raft::HardState;
-use quorumscope_core::snapshot::Base;
+use quorumscope_core::snapshot::LogBase;
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::{LogIndex, Term};
 
-use super::simulated::Fate;
+use super::simulated::WriteOutcome;
 use super::world::World;
-use super::{Drawn, Parts, append, compact, count, formatted, last};
-use crate::storage::disk::folder::{BLOCK, Folder};
+use super::{Generate, IncrementalState, append, compact, count, formatted, last};
+use crate::storage::disk::directory::{BLOCK, Directory};
 use crate::{Store, StoreError};
 
-fn started<H: Drawn>(seed: u64) -> World<H> {
+fn started<H: Generate>(seed: u64) -> World<H> {
     let mut world = World::new(seed);
     world.init(&formatted(1)).unwrap();
     world.open().unwrap();
     world
 }
 
-fn write<H: Drawn>(world: &mut World<H>, payload: Vec<u8>) {
+fn write<H: Generate>(world: &mut World<H>, payload: Vec<u8>) {
     world.write(&[append(world.image(), payload)]).unwrap();
 }
 
-fn snapshot<H: Drawn>(world: &mut World<H>, bytes: usize) {
+fn snapshot<H: Generate>(world: &mut World<H>, bytes: usize) {
     let end = last(world.image());
     world.write(&[compact(end, end, vec![7; bytes])]).unwrap();
 }
 
 /// Records a run from `init` to `retire`, and simulates a power loss after each operation.
-fn every_prefix<H: Drawn>() {
+fn every_prefix<H: Generate>() {
     let mut checked = 0;
     for seed in 0..count(1) {
         let mut world = World::<H>::new(seed).recorded();
@@ -36,12 +36,12 @@ fn every_prefix<H: Drawn>() {
         for _ in 0..2 {
             world.open().unwrap();
             (0..20).for_each(|_| world.step().unwrap());
-            world.raise().unwrap();
+            world.upgrade_format().unwrap();
         }
-        world.tend().unwrap();
+        world.maintain().unwrap();
         assert!(world.machine().files().iter().all(|(name, _)| name != "log-0000000001"), "segments were recycled");
         world.retire();
-        checked += world.cut_everywhere(false);
+        checked += world.crash_everywhere(false);
     }
     println!("{checked} restarts");
 }
@@ -53,16 +53,16 @@ fn raft_store_recovers_from_every_crash_point() {
 
 #[test]
 fn incremental_store_recovers_from_every_crash_point() {
-    every_prefix::<Parts>();
+    every_prefix::<IncrementalState>();
 }
 
 #[test]
 fn restore_is_atomic() {
-    let (mut image, base) = (formatted::<HardState>(1), Base { index: LogIndex(1 << 32), term: Term(3) });
+    let (mut image, base) = (formatted::<HardState>(1), LogBase { index: LogIndex(1 << 32), term: Term(3) });
     image.apply(&compact(base, base, vec![5; 5000])).unwrap();
     let mut world = World::new(0).recorded();
     world.init(&image).unwrap();
-    world.cut_everywhere(false);
+    world.crash_everywhere(false);
 }
 
 /// The start frame must rewrite a frame that is only in the page cache, even if that startup is itself interrupted.
@@ -70,15 +70,15 @@ fn restore_is_atomic() {
 fn restart_after_failed_sync_survives_power_loss() {
     let mut checked = 0;
     for seed in 0..count(3) {
-        let mut world = started::<Parts>(seed);
+        let mut world = started::<IncrementalState>(seed);
         (0..seed % 4).for_each(|_| write(&mut world, vec![1]));
-        world.tend().unwrap();
+        world.maintain().unwrap();
         world = world.recorded();
-        world.folder.get().sync_fails_after = 0;
-        let batch = [Write { hard: Some(Parts(vec![1])), ..append(world.image(), vec![2; 5000]) }];
+        world.dir.get().sync_fails_after = 0;
+        let batch = [Write { hard: Some(IncrementalState(vec![1])), ..append(world.image(), vec![2; 5000]) }];
         let failure = world.write(&batch).unwrap_err();
         assert_eq!(world.store.write(&[]), Err(failure), "a failed sync is never tried again");
-        checked += world.cut_everywhere(true);
+        checked += world.crash_everywhere(true);
     }
     println!("{checked} restarts");
 }
@@ -90,17 +90,17 @@ fn two_crashes_cannot_corrupt_both_slots() {
     write(&mut world, vec![1]);
     world = world.recorded();
     world.store.idle().unwrap();
-    world.cut_everywhere(true);
+    world.crash_everywhere(true);
 }
 
 /// Runs a node four times. Each run ends in a kill or a failed sync, sometimes followed by a power loss.
-fn drawn_run<H: Drawn>(seed: u64) {
+fn random_run<H: Generate>(seed: u64) {
     let mut world = if seed % 16 < 2 { World::<H>::new(seed) } else { started(seed) };
     for _ in 0..4 {
         let bound = [12, 80][world.rng.below(2) as usize];
         match world.rng.below(2) {
-            0 => world.folder.get().killed_after = world.rng.below(bound),
-            _ => world.folder.get().sync_fails_after = world.rng.below(bound / 4),
+            0 => world.dir.get().killed_after = world.rng.below(bound),
+            _ => world.dir.get().sync_fails_after = world.rng.below(bound / 4),
         }
         let mut life = || {
             match world.open() {
@@ -112,22 +112,22 @@ fn drawn_run<H: Drawn>(seed: u64) {
             (0..40).try_for_each(|_| world.step())
         };
         if let Err(error) = life() {
-            assert!(matches!(error, StoreError::Io(_)) && world.folder.get().failed, "{error}");
+            assert!(matches!(error, StoreError::Io(_)) && world.dir.get().failed, "{error}");
         }
         world.crash(|machine, rng| match rng.below(4) {
             0 => machine,
             1 => machine.evict(),
-            _ => machine.cut(|| Fate::draw(rng)),
+            _ => machine.power_loss(|| WriteOutcome::generate(rng)),
         });
     }
-    world.crash(|machine, rng| machine.cut(|| Fate::draw(rng)));
+    world.crash(|machine, rng| machine.power_loss(|| WriteOutcome::generate(rng)));
     assert!(world.restart());
 }
 
 #[test]
 fn random_power_loss_keeps_acknowledged_writes() {
     for seed in 0..count(500) {
-        let run = if seed % 2 == 0 { drawn_run::<HardState> } else { drawn_run::<Parts> };
+        let run = if seed % 2 == 0 { random_run::<HardState> } else { random_run::<IncrementalState> };
         assert!(std::panic::catch_unwind(|| run(seed)).is_ok(), "run {seed} fails");
     }
 }
@@ -138,12 +138,12 @@ fn recovery_ignores_frame_embedded_in_value() {
     let mut other = started::<HardState>(1);
     (0..6).for_each(|_| write(&mut other, vec![1]));
     let mut frame = vec![0; BLOCK];
-    other.folder.open("log-0000000001", false).unwrap().read(7 * BLOCK as u64, &mut frame).unwrap();
+    other.dir.open("log-0000000001", false).unwrap().read(7 * BLOCK as u64, &mut frame).unwrap();
     // One of the copies is block-aligned, wherever the value starts.
     let copies = (0..100).flat_map(|_| frame.iter().copied().take(BLOCK - 1)).collect();
 
     let mut world = started::<HardState>(2);
-    world.folder.get().killed_after = 90;
+    world.dir.get().killed_after = 90;
     world.write(&[append(world.image(), copies)]).unwrap_err();
     world.crash(|machine, _| machine);
     assert!(world.restart());
@@ -156,11 +156,11 @@ fn repeated_restarts_keep_directory_bounded() {
     snapshot(&mut world, 100);
     for start in 0..1000 {
         // Each run leaves behind a complete or partial snapshot file that no frame references.
-        world.folder.get().killed_after = 2 + start % 5;
+        world.dir.get().killed_after = 2 + start % 5;
         let _ = world.store.disk().stage_snapshot(LogIndex(9), Default::default(), &|out| out(&[1; 100]));
-        world.crash(|machine, rng| machine.cut(|| Fate::draw(rng)));
+        world.crash(|machine, rng| machine.power_loss(|| WriteOutcome::generate(rng)));
         world.open().unwrap();
-        world.tend().unwrap();
+        world.maintain().unwrap();
         let machine = world.machine();
         assert!(machine.files().len() <= 8 && machine.used() <= 32 * BLOCK as u64, "{:?}", machine.files());
     }

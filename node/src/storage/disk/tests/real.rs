@@ -2,11 +2,11 @@
 
 use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::rng::Rng;
-use quorumscope_core::snapshot::Base;
+use quorumscope_core::snapshot::LogBase;
 use quorumscope_core::storage::{DiskImage, Write};
 use quorumscope_core::types::{Incarnation, LogIndex, NodeId, Term};
 
-use super::{Drawn, Parts, append, compact, content, draw_batch, formatted, last, nothing, settings};
+use super::{Generate, IncrementalState, append, compact, content, random_batch, formatted, last, nothing, settings};
 use crate::{DiskSettings, DiskStore, NEWEST_FORMAT, OLDEST_FORMAT, Store, StoreError};
 
 type Raft = DiskStore<HardState>;
@@ -15,40 +15,40 @@ fn open(settings: &DiskSettings) -> Result<DiskImage<HardState>, StoreError> {
     Raft::new(settings.clone()).open()
 }
 
-fn restarts_find_what_was_written<H: Drawn>() {
-    let folder = tempfile::tempdir().unwrap();
-    let (settings, mut image, mut rng) = (settings(folder.path().join("new/data")), formatted::<H>(1), Rng::new(1, 0));
+fn restarts_find_what_was_written<H: Generate>() {
+    let dir = tempfile::tempdir().unwrap();
+    let (settings, mut image, mut rng) = (settings(dir.path().join("new/data")), formatted::<H>(1), Rng::new(1, 0));
     DiskStore::init(&settings, &image).unwrap();
     for start in 1..=4 {
         let mut store = DiskStore::<H>::new(settings.clone());
         let disk = store.disk();
         assert_eq!(store.open(), Ok(DiskImage { incarnation: Incarnation(start), ..image.clone() }));
         for _ in 0..20 {
-            let batch = draw_batch(&mut image, &mut rng);
+            let batch = random_batch(&mut image, &mut rng);
             if let Some(snapshot) = &batch[0].snapshot {
                 disk.stage_snapshot(snapshot.meta.index, snapshot.meta.digest, &|out| snapshot.data.write_to(out))
                     .unwrap();
             }
             store.write(&batch).unwrap();
         }
-        assert!(disk.has_room() && disk.usage().syncs == 20 && disk.usage().free_bytes > 0);
+        assert!(disk.has_free_space() && disk.usage().syncs == 20 && disk.usage().free_bytes > 0);
     }
 }
 
 #[test]
 fn reopen_recovers_full_and_incremental_hard_state() {
     restarts_find_what_was_written::<HardState>();
-    restarts_find_what_was_written::<Parts>();
+    restarts_find_what_was_written::<IncrementalState>();
 }
 
 #[test]
 fn open_requires_lock_and_matching_identity() {
-    let folder = tempfile::tempdir().unwrap();
-    let own = settings(folder.path());
+    let dir = tempfile::tempdir().unwrap();
+    let own = settings(dir.path());
     assert_eq!(open(&own), Err(StoreError::NotFormatted));
-    assert_eq!(open(&settings(folder.path().join("missing"))), Err(StoreError::NotFormatted));
+    assert_eq!(open(&settings(dir.path().join("missing"))), Err(StoreError::NotFormatted));
     assert!(matches!(Raft::init(&own, &formatted(2)), Err(StoreError::Foreign(_))));
-    assert_eq!(folder.path().read_dir().unwrap().count(), 0, "only a successful init writes");
+    assert_eq!(dir.path().read_dir().unwrap().count(), 0, "only a successful init writes");
     Raft::init(&own, &formatted(1)).unwrap();
     assert_eq!(Raft::init(&own, &formatted(1)), Err(StoreError::Formatted));
 
@@ -70,18 +70,18 @@ fn open_requires_lock_and_matching_identity() {
     assert_eq!((Raft::retire(&own), Raft::retire(&own)), (Ok(image.clone()), Ok(image)));
     assert_eq!(open(&own), Err(StoreError::Retired));
 
-    std::fs::remove_file(folder.path().join("slots")).unwrap();
+    std::fs::remove_file(dir.path().join("slots")).unwrap();
     assert!(matches!(open(&own), Err(StoreError::Unusable(_))));
     assert_eq!(Raft::init(&own, &formatted(1)), Err(StoreError::Formatted));
 }
 
 #[test]
 fn open_store_retains_no_entries_or_snapshot() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let mut image = formatted(1);
     fixture_writes().iter().for_each(|write| image.apply(write).unwrap());
-    Raft::init(&settings(folder.path()), &image).unwrap();
-    let mut store = Raft::new(settings(folder.path()));
+    Raft::init(&settings(dir.path()), &image).unwrap();
+    let mut store = Raft::new(settings(dir.path()));
     let opened = store.open().unwrap();
     let write = append(&opened, vec![1]);
     store.write(std::slice::from_ref(&write)).unwrap();
@@ -95,7 +95,7 @@ fn open_store_retains_no_entries_or_snapshot() {
 }
 
 fn fixture_writes() -> Vec<Write<HardState>> {
-    let base = Base { index: LogIndex(5), term: Term(2) };
+    let base = LogBase { index: LogIndex(5), term: Term(2) };
     let hard = Some(HardState { current_term: Term(3), voted_for: Some(NodeId(2)) });
     let entries = append(&DiskImage { base, ..formatted(1) }, b"six".to_vec());
     vec![compact(base, base, b"state ".repeat(50)), entries, Write { hard, ..nothing() }]
@@ -104,8 +104,8 @@ fn fixture_writes() -> Vec<Write<HardState>> {
 /// A store with a lower `max_format` stands in for the previous release.
 #[test]
 fn directory_keeps_format_until_upgraded() {
-    let folder = tempfile::tempdir().unwrap();
-    let (new, mut image) = (settings(folder.path()), formatted(1));
+    let dir = tempfile::tempdir().unwrap();
+    let (new, mut image) = (settings(dir.path()), formatted(1));
     let old = DiskSettings { max_format: OLDEST_FORMAT, ..new.clone() };
     fixture_writes().iter().for_each(|write| image.apply(write).unwrap());
     Raft::init(&old, &image).unwrap();

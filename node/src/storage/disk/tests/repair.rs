@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use quorumscope_core::entry::{EntryRef, Proposal};
-use quorumscope_core::executor::{Executor, Machine, Output};
+use quorumscope_core::executor::{Executor, LogApplier, Output};
 use quorumscope_core::machine::InvalidSnapshot;
 use quorumscope_core::membership::Membership;
-use quorumscope_core::protocol::{Applied, Input, Role};
+use quorumscope_core::protocol::{ApplyResult, Input, Role};
 use quorumscope_core::protocols::raft::{AllOn, Config, HardState, Message, Raft};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::snapshot::Snapshot;
@@ -16,20 +16,20 @@ use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, Now, RequestNu
 
 use super::{CLUSTER, append, count, formatted, last};
 use crate::Damage;
-use crate::Refusal;
+use crate::RepairRejection;
 use crate::repair;
 
 type Image = DiskImage<HardState>;
 
 /// The repair strategy of a node with a corrupt log.
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Cure {
+enum RepairStrategy {
     /// Calls [`repair`] with a peer's image, which may be stale.
-    TakeOver,
+    FromPeer,
     /// Unsafe: truncates the log at the hole.
-    CutAtTheHole,
+    TruncateAtHole,
     /// Unsafe: truncates the log at the hole if a majority lacks that entry. Otherwise acts like `TakeOver`.
-    CutWhatAMajorityLacks,
+    TruncateIfMajorityLacks,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -51,8 +51,8 @@ const ORDERS: [[Event; 4]; 3] = {
 /// An empty state machine, since only the log matters here.
 struct Stateless;
 
-impl Machine for Stateless {
-    fn apply(&mut self, _: EntryRef<'_>) -> Option<Applied> {
+impl LogApplier for Stateless {
+    fn apply(&mut self, _: EntryRef<'_>) -> Option<ApplyResult> {
         None
     }
 
@@ -94,7 +94,7 @@ struct Run {
     /// For each committed index, the entry's term and the term in which a node first saw it committed.
     committed: BTreeMap<LogIndex, (Term, Term)>,
     leaders: BTreeMap<Term, usize>,
-    cure: Cure,
+    strategy: RepairStrategy,
     repairs: u64,
     now: Now,
     rng: Rng,
@@ -111,7 +111,7 @@ fn id(node: usize) -> NodeId {
 
 fn damage(image: &Image) -> Damage {
     let (node, HardState { current_term, voted_for }) = (image.format.as_ref().unwrap().node, image.hard.clone());
-    Damage { what: String::new(), cluster: CLUSTER, node, term: current_term, vote: voted_for, last: last(image) }
+    Damage { detail: String::new(), cluster: CLUSTER, node, term: current_term, vote: voted_for, last: last(image) }
 }
 
 fn term_at(image: &Image, index: LogIndex) -> Option<Term> {
@@ -119,7 +119,7 @@ fn term_at(image: &Image, index: LogIndex) -> Option<Term> {
 }
 
 impl Run {
-    fn new(size: usize, cure: Cure, seed: u64) -> Self {
+    fn new(size: usize, strategy: RepairStrategy, seed: u64) -> Self {
         let (voters, mut rng): (Vec<_>, _) = ((0..size).map(id).collect(), Rng::new(seed, 0));
         let mut config = Config::new(voters.clone(), AllOn);
         (config.pre_vote, config.check_quorum) = (rng.below(2) == 0, false);
@@ -131,10 +131,10 @@ impl Run {
         };
         let nodes = (0..size).map(start).collect();
         let (network, offers, committed, leaders, now) = Default::default();
-        Self { config, nodes, network, offers, committed, leaders, cure, repairs: 0, now, rng }
+        Self { config, nodes, network, offers, committed, leaders, strategy, repairs: 0, now, rng }
     }
 
-    fn draw(&mut self, bound: usize) -> usize {
+    fn generate(&mut self, bound: usize) -> usize {
         self.rng.below(bound as u64) as usize
     }
 
@@ -176,30 +176,30 @@ impl Run {
     fn phase(&mut self) -> Checked {
         let (size, wait) = (self.nodes.len(), TimeDelta::from_millis(400));
         self.now = Now { mono: self.now.mono + wait, wall: self.now.wall + wait };
-        let first = self.leader().filter(|_| self.rng.below(3) > 0).unwrap_or_else(|| self.draw(size));
+        let first = self.leader().filter(|_| self.rng.below(3) > 0).unwrap_or_else(|| self.generate(size));
         let is_leader = self.leader() == Some(first);
         let mut group = vec![first];
-        let wanted = if is_leader && self.draw(4) > 0 { 2 } else { size / 2 + 1 };
+        let wanted = if is_leader && self.generate(4) > 0 { 2 } else { size / 2 + 1 };
         while group.len() < wanted {
-            group.extend(Some(self.draw(size)).filter(|node| !group.contains(node)));
+            group.extend(Some(self.generate(size)).filter(|node| !group.contains(node)));
         }
         self.step(first, Input::DeadlineReached)?;
-        if is_leader && self.draw(2) == 0 {
+        if is_leader && self.generate(2) == 0 {
             self.step(first, Input::Propose(vec![Proposal::new(ClientId(1), RequestNumber(1), vec![1])]))?;
         }
-        for _ in 0..[4, 60, 60][self.draw(3)] {
+        for _ in 0..[4, 60, 60][self.generate(3)] {
             let inside = |(_, (from, to, _)): &(usize, &(usize, usize, _))| group.contains(from) && group.contains(to);
             let ready: Vec<_> = self.network.iter().enumerate().filter(inside).map(|(at, _)| at).collect();
             if ready.is_empty() {
                 break;
             }
-            let at = ready[self.draw(ready.len())];
+            let at = ready[self.generate(ready.len())];
             let (from, to, message) = self.network.swap_remove(at);
             self.step(to, Input::Receive { from: id(from), message })?;
         }
         // The network loses half of the other messages, and delivers the rest late.
         self.network.retain(|_| self.rng.below(2) == 0);
-        if self.draw(8) == 0 {
+        if self.generate(8) == 0 {
             self.step(first, Input::TakeSnapshot)?;
         }
         self.offers.push(self.nodes[first].executor.image());
@@ -215,14 +215,14 @@ impl Run {
     }
 
     /// The image that a node with a corrupt log restarts from. `None` if it must stay down for now.
-    fn cured(&mut self, node: usize, hole: LogIndex) -> Option<Image> {
+    fn repaired(&mut self, node: usize, hole: LogIndex) -> Option<Image> {
         let mut own = self.nodes[node].executor.image();
         let up = || self.nodes.iter().filter(|peer| peer.state == State::Up).map(|peer| peer.executor.image());
         let lacking = up().filter(|peer| peer.base.index < hole && term_at(peer, hole) != term_at(&own, hole)).count();
-        let cuts = match self.cure {
-            Cure::TakeOver => false,
-            Cure::CutAtTheHole => true,
-            Cure::CutWhatAMajorityLacks => lacking > self.nodes.len() / 2,
+        let cuts = match self.strategy {
+            RepairStrategy::FromPeer => false,
+            RepairStrategy::TruncateAtHole => true,
+            RepairStrategy::TruncateIfMajorityLacks => lacking > self.nodes.len() / 2,
         };
         if cuts && hole > own.base.index {
             own.log.retain(|entry| entry.index < hole);
@@ -230,7 +230,7 @@ impl Run {
         }
         let offers = self.offers.iter().cloned().chain(up());
         let mut accepted: Vec<_> = offers.filter_map(|peer| repair(&damage(&own), peer).ok()).collect();
-        let image = (!accepted.is_empty()).then(|| accepted.swap_remove(self.draw(accepted.len())))?;
+        let image = (!accepted.is_empty()).then(|| accepted.swap_remove(self.generate(accepted.len())))?;
         self.repairs += 1;
         Some(Image { incarnation: own.incarnation, ..image })
     }
@@ -238,7 +238,7 @@ impl Run {
     fn start_returning_nodes(&mut self) {
         for node in 0..self.nodes.len() {
             let image = match self.nodes[node] {
-                Node { state: State::Returning, hole: Some(hole), .. } => self.cured(node, hole),
+                Node { state: State::Returning, hole: Some(hole), .. } => self.repaired(node, hole),
                 Node { state: State::Returning, ref executor, .. } => Some(executor.image()),
                 Node { .. } => None,
             };
@@ -271,7 +271,7 @@ impl Run {
                 }
                 Event::Return(_) => {}
             }
-            let count = self.draw(3);
+            let count = self.generate(3);
             self.phases(count)?;
         }
         self.phases(5)
@@ -284,7 +284,7 @@ fn repair_from_peer_keeps_committed_entries() {
     for size in [3, 5] {
         let (runs, mut repairs, mut commits) = (count(4) * 225, 0, 0);
         for seed in 0..runs {
-            let mut run = Run::new(size, Cure::TakeOver, seed);
+            let mut run = Run::new(size, RepairStrategy::FromPeer, seed);
             assert_eq!(run.explore(seed as usize), Ok(()), "{size} nodes, run {seed}");
             (repairs, commits) = (repairs + run.repairs, commits + run.committed.len() as u64);
         }
@@ -295,10 +295,10 @@ fn repair_from_peer_keeps_committed_entries() {
 
 #[test]
 fn truncating_at_hole_loses_committed_entries() {
-    for (size, cure) in [(3, Cure::CutAtTheHole), (5, Cure::CutWhatAMajorityLacks)] {
-        let found = (0..20_000).find(|seed| Run::new(size, cure, *seed).explore(*seed as usize) == Err(LOST));
-        println!("{cure:?} loses an entry in run {found:?}");
-        assert!(found.is_some(), "{cure:?}");
+    for (size, strategy) in [(3, RepairStrategy::TruncateAtHole), (5, RepairStrategy::TruncateIfMajorityLacks)] {
+        let found = (0..20_000).find(|seed| Run::new(size, strategy, *seed).explore(*seed as usize) == Err(LOST));
+        println!("{strategy:?} loses an entry in run {found:?}");
+        assert!(found.is_some(), "{strategy:?}");
     }
 }
 
@@ -314,8 +314,8 @@ fn repair_keeps_vote_only_in_same_term() {
     for (peer_term, expected) in [(3, image(1, 4, Some(2))), (4, image(1, 4, Some(2))), (5, image(1, 5, None))] {
         assert_eq!(repair(&own, image(3, peer_term, Some(3))), Ok(expected));
     }
-    assert_eq!(repair(&own, image(1, 4, None)), Err(Refusal::Foreign));
-    assert_eq!(repair(&Damage { cluster: 8, ..own.clone() }, image(3, 4, None)), Err(Refusal::Foreign));
+    assert_eq!(repair(&own, image(1, 4, None)), Err(RepairRejection::Foreign));
+    assert_eq!(repair(&Damage { cluster: 8, ..own.clone() }, image(3, 4, None)), Err(RepairRejection::Foreign));
     let without_snapshot = Image { base: own.last, ..formatted(3) };
-    assert_eq!(repair(&own, without_snapshot), Err(Refusal::Incomplete));
+    assert_eq!(repair(&own, without_snapshot), Err(RepairRejection::Incomplete));
 }

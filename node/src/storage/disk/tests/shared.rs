@@ -9,10 +9,10 @@ use quorumscope_core::rng::Rng;
 use quorumscope_core::storage::{DiskImage, Write};
 use quorumscope_core::types::{Incarnation, WriteId};
 
-use super::simulated::{Fate, Machine, Simulated};
+use super::simulated::{WriteOutcome, SimDisk, SimDirectory};
 use super::world::store;
-use super::{append, content, count, draw_bytes, draw_write, formatted};
-use crate::storage::disk::folder::BLOCK;
+use super::{append, content, count, random_bytes, random_write, formatted};
+use crate::storage::disk::directory::BLOCK;
 use crate::storage::disk::{NEWEST_FORMAT, OLDEST_FORMAT};
 use crate::storage::router::{Lane, Router};
 use crate::{DiskFaults, DiskStore, SharedLog, Store, StoreError};
@@ -23,7 +23,7 @@ const GROUPS: usize = 3;
 const SHARED: usize = GROUPS;
 
 /// A store with its writer's queue.
-struct Path {
+struct QueuedStore {
     store: DiskStore<HardState>,
     queue: VecDeque<Write<HardState>>,
     through: Option<WriteId>,
@@ -32,7 +32,7 @@ struct Path {
 
 /// The state that survives a process restart.
 struct Node {
-    folders: Vec<Simulated>,
+    dirs: Vec<SimDirectory>,
     /// The valid recovery results for each group: the acknowledged contents, then the contents after each later write.
     allowed: Vec<VecDeque<(u64, DiskImage<HardState>)>>,
     rng: Rng,
@@ -40,7 +40,7 @@ struct Node {
 
 /// A running process.
 struct Process {
-    paths: Vec<Path>,
+    stores: Vec<QueuedStore>,
     lanes: Vec<Lane>,
     router: Router,
 }
@@ -48,17 +48,17 @@ struct Process {
 impl Node {
     /// Formats the groups' directories as a release without a shared log would.
     fn new(seed: u64) -> Self {
-        let folders: Vec<_> = (0..=GROUPS).map(|_| Simulated::new(Machine::new(), seed)).collect();
-        for (folder, secret) in folders[..GROUPS].iter().zip(1..) {
-            store::<HardState>(folder, NEWEST_FORMAT).format(&formatted(1), secret).unwrap();
+        let dirs: Vec<_> = (0..=GROUPS).map(|_| SimDirectory::new(SimDisk::new(), seed)).collect();
+        for (dir, secret) in dirs[..GROUPS].iter().zip(1..) {
+            store::<HardState>(dir, NEWEST_FORMAT).format(&formatted(1), secret).unwrap();
         }
-        Self { folders, allowed: vec![[(0, formatted(1))].into(); GROUPS], rng: Rng::new(seed, 0) }
+        Self { dirs, allowed: vec![[(0, formatted(1))].into(); GROUPS], rng: Rng::new(seed, 0) }
     }
 
     /// Starts all stores and checks what they recover.
     fn start(&mut self) -> Result<Process, StoreError> {
-        let stores = self.folders[..GROUPS].iter().map(|folder| store(folder, NEWEST_FORMAT)).collect();
-        let (log, opened) = SharedLog::start(store(&self.folders[SHARED], OLDEST_FORMAT), stores, self.rng.bits())?;
+        let stores = self.dirs[..GROUPS].iter().map(|dir| store(dir, NEWEST_FORMAT)).collect();
+        let (log, opened) = SharedLog::start(store(&self.dirs[SHARED], OLDEST_FORMAT), stores, self.rng.bits())?;
         for (allowed, (_, image)) in self.allowed.iter_mut().zip(&opened) {
             let found = content(image);
             assert!(allowed.iter().any(|(_, image)| *image == found), "a start finds all acknowledged writes");
@@ -66,8 +66,8 @@ impl Node {
         }
         let router = Router::new(log.last, log.round_bytes());
         let stores = opened.into_iter().map(|(store, _)| store).chain([log.store]);
-        let paths = stores.map(|store| Path { store, queue: VecDeque::new(), through: None, syncs: 0 }).collect();
-        Ok(Process { paths, lanes: (0..GROUPS).map(|_| Lane::default()).collect(), router })
+        let paths = stores.map(|store| QueuedStore { store, queue: VecDeque::new(), through: None, syncs: 0 }).collect();
+        Ok(Process { stores: paths, lanes: (0..GROUPS).map(|_| Lane::default()).collect(), router })
     }
 
     /// Runs one event loop iteration. `draw` may return a new write for each group.
@@ -77,16 +77,16 @@ impl Node {
         is_tight: bool,
         draw: impl Fn(usize, &DiskImage<HardState>, &mut Rng) -> Option<Write<HardState>>,
     ) {
-        let Process { paths, lanes, router } = process;
+        let Process { stores: paths, lanes, router } = process;
         for (group, (lane, allowed)) in lanes.iter_mut().zip(&mut self.allowed).enumerate() {
             let durable = lane.on_written(paths[group].through, paths[SHARED].through);
             while allowed.pop_front_if(|(sequence, _)| durable.is_some_and(|it| *sequence < it.sequence)).is_some() {}
             let (sequence, mut image) = allowed.back().unwrap().clone();
-            let ticket = WriteId { incarnation: Incarnation(1), sequence: sequence + 1 };
-            let mut writes = Vec::from_iter(draw(group, &image, &mut self.rng).map(|write| Write { ticket, ..write }));
+            let write_id = WriteId { incarnation: Incarnation(1), sequence: sequence + 1 };
+            let mut writes = Vec::from_iter(draw(group, &image, &mut self.rng).map(|write| Write { ticket: write_id, ..write }));
             if let Some(write) = writes.first() {
                 image.apply(write).unwrap();
-                allowed.push_back((ticket.sequence, image));
+                allowed.push_back((write_id.sequence, image));
             }
             let mark = paths[group].store.disk().mark().filter(|_| !is_tight);
             paths[group].queue.extend(router.route(lane, &mut writes, mark));
@@ -98,31 +98,31 @@ impl Node {
     /// Runs an iteration in which these groups append, then completes all writes.
     fn append(&mut self, process: &mut Process, groups: &[usize]) {
         self.turn(process, false, |group, image, _| groups.contains(&group).then(|| append(image, vec![1; 100])));
-        process.paths.iter_mut().for_each(|path| path.finish(usize::MAX).unwrap());
+        process.stores.iter_mut().for_each(|path| path.finish(usize::MAX).unwrap());
     }
 
     /// Performs one random operation of a running node.
     fn step(&mut self, process: &mut Process) -> Result<(), StoreError> {
-        let path = &mut process.paths[self.rng.below(GROUPS as u64 + 2).min(SHARED as u64) as usize];
+        let path = &mut process.stores[self.rng.below(GROUPS as u64 + 2).min(SHARED as u64) as usize];
         match self.rng.below(20) {
-            0..2 => return path.store.opened()?.log.files.tend(),
+            0..2 => return path.store.opened()?.log.files.maintain(),
             2 => return path.store.idle(),
             3..13 => return path.finish(1 + self.rng.below(6) as usize),
             _ => {}
         }
         let is_tight = self.rng.below(40) == 0;
         self.turn(process, is_tight, |_, image, rng| match rng.below(12) {
-            0 => Some(draw_write(image, rng)),
-            1..6 => Some(append(image, draw_bytes(rng))),
+            0 => Some(random_write(image, rng)),
+            1..6 => Some(append(image, random_bytes(rng))),
             _ => None,
         });
         Ok(())
     }
 
-    fn crash(&mut self, crash: impl Fn(Machine, &mut Rng) -> Machine) {
-        for folder in &mut self.folders {
-            let machine = folder.get().machine.clone();
-            *folder = Simulated::new(crash(machine, &mut self.rng), self.rng.bits());
+    fn crash(&mut self, crash: impl Fn(SimDisk, &mut Rng) -> SimDisk) {
+        for dir in &mut self.dirs {
+            let machine = dir.get().machine.clone();
+            *dir = SimDirectory::new(crash(machine, &mut self.rng), self.rng.bits());
         }
     }
 
@@ -131,7 +131,7 @@ impl Node {
     }
 }
 
-impl Path {
+impl QueuedStore {
     /// Makes up to `count` writes durable as one frame.
     fn finish(&mut self, count: usize) -> Result<(), StoreError> {
         let batch: Vec<_> = self.queue.drain(..count.min(self.queue.len())).collect();
@@ -144,39 +144,39 @@ impl Path {
 
 impl Process {
     fn syncs(&self) -> Vec<u64> {
-        self.paths.iter().map(|path| path.syncs).collect()
+        self.stores.iter().map(|path| path.syncs).collect()
     }
 }
 
 /// Runs a node five times. Each run ends in a kill or a failed sync of one store, possibly during startup.
-fn drawn_run(seed: u64) {
+fn random_run(seed: u64) {
     let mut node = Node::new(seed);
     for _ in 0..5 {
         let (victim, bound) = (node.rng.below(GROUPS as u64 + 1) as usize, [12, 60][node.rng.below(2) as usize]);
         match node.rng.below(2) {
-            0 => node.folders[victim].get().killed_after = node.rng.below(bound),
-            _ => node.folders[victim].get().sync_fails_after = node.rng.below(bound / 3),
+            0 => node.dirs[victim].get().killed_after = node.rng.below(bound),
+            _ => node.dirs[victim].get().sync_fails_after = node.rng.below(bound / 3),
         }
         let life = node.start().and_then(|mut process| (0..120).try_for_each(|_| node.step(&mut process)));
         if let Err(error) = life {
-            assert!(matches!(error, StoreError::Io(_)) && node.folders[victim].get().failed, "{error}");
+            assert!(matches!(error, StoreError::Io(_)) && node.dirs[victim].get().failed, "{error}");
         }
         match node.rng.below(4) {
             0 => node.crash(|machine, _| machine),
             1 => node.crash(|machine, _| machine.evict()),
-            _ => node.crash(|machine, rng| machine.cut(|| Fate::draw(rng))),
+            _ => node.crash(|machine, rng| machine.power_loss(|| WriteOutcome::generate(rng))),
         }
     }
     for _ in 0..2 {
         node.start().unwrap();
-        node.crash(|machine, _| machine.cut(|| Fate::Lost));
+        node.crash(|machine, _| machine.power_loss(|| WriteOutcome::Lost));
     }
 }
 
 #[test]
 fn power_loss_keeps_acknowledged_writes_of_all_groups() {
     for seed in 0..count(150) {
-        assert!(std::panic::catch_unwind(|| drawn_run(seed)).is_ok(), "run {seed} fails");
+        assert!(std::panic::catch_unwind(|| random_run(seed)).is_ok(), "run {seed} fails");
     }
 }
 
@@ -206,11 +206,11 @@ fn idle_group_does_not_pin_old_segments() {
     node.append(&mut process, &[0]);
     for _ in 0..300 {
         node.append(&mut process, &[1, 2]);
-        process.paths[SHARED].store.opened().unwrap().log.files.tend().unwrap();
+        process.stores[SHARED].store.opened().unwrap().log.files.maintain().unwrap();
     }
     assert!(process.syncs()[SHARED] >= 200, "the other groups go on sharing");
-    assert!(process.paths[SHARED].store.disk().usage().log_bytes <= 16 * BLOCK as u64);
-    node.crash(|machine, _| machine.cut(|| Fate::Lost));
+    assert!(process.stores[SHARED].store.disk().usage().log_bytes <= 16 * BLOCK as u64);
+    node.crash(|machine, _| machine.power_loss(|| WriteOutcome::Lost));
     node.start().unwrap();
 }
 
@@ -221,10 +221,10 @@ fn hung_store_does_not_block_other_groups() {
     let mut process = node.start().unwrap();
     for _ in 0..100 {
         node.turn(&mut process, false, |_, image, _| Some(append(image, vec![1])));
-        process.paths[1..].iter_mut().for_each(|path| path.finish(usize::MAX).unwrap());
+        process.stores[1..].iter_mut().for_each(|path| path.finish(usize::MAX).unwrap());
     }
     assert!(process.syncs()[SHARED] <= 10 && node.allowed[1].len() <= 2, "{:?}", process.syncs());
-    node.crash(|machine, _| machine.cut(|| Fate::Lost));
+    node.crash(|machine, _| machine.power_loss(|| WriteOutcome::Lost));
     node.start().unwrap();
 }
 
@@ -235,10 +235,10 @@ fn hung_shared_log_has_bounded_queue() {
     let mut process = node.start().unwrap();
     for _ in 0..100 {
         node.turn(&mut process, false, |_, image, _| Some(append(image, vec![1])));
-        process.paths[..GROUPS].iter_mut().for_each(|path| path.finish(usize::MAX).unwrap());
+        process.stores[..GROUPS].iter_mut().for_each(|path| path.finish(usize::MAX).unwrap());
     }
     node.append(&mut process, &[]);
-    assert!(process.paths[SHARED].through.unwrap().sequence <= 10);
+    assert!(process.stores[SHARED].through.unwrap().sequence <= 10);
     assert!(node.is_all_acknowledged());
 }
 
@@ -249,16 +249,16 @@ fn busy_group_does_not_pin_shared_log() {
     node.append(&mut process, &[0]);
     for _ in 0..3 {
         node.turn(&mut process, true, |group, image, _| (group == 0).then(|| append(image, vec![1])));
-        process.paths[0].finish(1).unwrap();
+        process.stores[0].finish(1).unwrap();
     }
-    assert_eq!((process.lanes[0].needs(), process.paths[0].queue.len()), (None, 1));
+    assert_eq!((process.lanes[0].needs(), process.stores[0].queue.len()), (None, 1));
 }
 
 #[test]
 fn appends_do_not_bypass_injected_fault() {
     let mut node = Node::new(0);
     let mut process = node.start().unwrap();
-    process.paths[0].store.disk().set_faults(DiskFaults { full: true, ..DiskFaults::default() });
+    process.stores[0].store.disk().set_faults(DiskFaults { full: true, ..DiskFaults::default() });
     node.append(&mut process, &[0, 1]);
     assert_eq!(process.syncs(), [1, 0, 0, 1]);
 }
@@ -267,14 +267,14 @@ fn appends_do_not_bypass_injected_fault() {
 fn start_rejects_missing_shared_log_or_stale_copy() {
     let mut node = Node::new(0);
     node.start().unwrap();
-    let old = node.folders[0].get().machine.clone();
+    let old = node.dirs[0].get().machine.clone();
     let mut process = node.start().unwrap();
     node.append(&mut process, &[0, 1]);
     drop(process);
-    assert!(matches!(store::<HardState>(&node.folders[0], NEWEST_FORMAT).open(), Err(StoreError::Foreign(_))));
+    assert!(matches!(store::<HardState>(&node.dirs[0], NEWEST_FORMAT).open(), Err(StoreError::Foreign(_))));
 
-    node.folders[0] = Simulated::new(old, 0);
+    node.dirs[0] = SimDirectory::new(old, 0);
     assert!(matches!(node.start().err(), Some(StoreError::LostTail { .. })));
-    node.folders[SHARED] = Simulated::new(Machine::new(), 0);
+    node.dirs[SHARED] = SimDirectory::new(SimDisk::new(), 0);
     assert!(matches!(node.start().err(), Some(StoreError::Unusable(what)) if what.contains("`shared` is missing")));
 }

@@ -11,20 +11,20 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use quorumscope_core::rng::Rng;
 
 use crate::storage::disk::account::Space;
-use crate::storage::disk::folder::{BLOCK, File, Folder, Lock};
+use crate::storage::disk::directory::{BLOCK, File, Directory, Lock};
 use crate::storage::disk::volume::Volume;
 
 /// The outcome of one unsynced change.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Fate {
+pub(super) enum WriteOutcome {
     Lost,
     Kept,
     /// A block is kept up to this byte, and garbage follows. A name or a length is kept.
     Torn(usize),
 }
 
-impl Fate {
-    pub(super) fn draw(rng: &mut Rng) -> Self {
+impl WriteOutcome {
+    pub(super) fn generate(rng: &mut Rng) -> Self {
         let torn = Self::Torn(rng.below(BLOCK as u64) as usize >> rng.below(12));
         [Self::Lost, Self::Kept, Self::Kept, torn][rng.below(4) as usize]
     }
@@ -45,17 +45,17 @@ struct Inode {
 }
 
 impl Inode {
-    fn write_back(&mut self, fate: &mut dyn FnMut() -> Fate) {
+    fn write_back(&mut self, fate: &mut dyn FnMut() -> WriteOutcome) {
         for number in std::mem::take(&mut self.dirty) {
             let mut block = self.cached.blocks[&number].clone();
             match fate() {
-                Fate::Lost => continue,
-                Fate::Kept => {}
-                Fate::Torn(at) => Arc::make_mut(&mut block)[at..].copy_from_slice(&[0xA5; BLOCK][at..]),
+                WriteOutcome::Lost => continue,
+                WriteOutcome::Kept => {}
+                WriteOutcome::Torn(at) => Arc::make_mut(&mut block)[at..].copy_from_slice(&[0xA5; BLOCK][at..]),
             }
             self.durable.blocks.insert(number, block);
         }
-        if self.durable.length != self.cached.length && fate() != Fate::Lost {
+        if self.durable.length != self.cached.length && fate() != WriteOutcome::Lost {
             self.durable.length = self.cached.length;
         }
     }
@@ -63,7 +63,7 @@ impl Inode {
 
 /// The disk and the page cache at one moment.
 #[derive(Clone, Default)]
-pub(super) struct Machine {
+pub(super) struct SimDisk {
     inodes: Vec<Arc<Inode>>,
     names: BTreeMap<String, usize>,
     durable_names: BTreeMap<String, usize>,
@@ -76,15 +76,15 @@ pub(super) struct Machine {
     pub(super) foreign: u64,
 }
 
-impl Machine {
+impl SimDisk {
     pub(super) fn new() -> Self {
         Self { capacity: 1 << 30, ..Self::default() }
     }
 
     /// Simulates a power loss. `fate` decides the outcome of each unsynced change.
-    pub(super) fn cut(mut self, mut fate: impl FnMut() -> Fate) -> Self {
+    pub(super) fn power_loss(mut self, mut fate: impl FnMut() -> WriteOutcome) -> Self {
         for (old, new, inode) in std::mem::take(&mut self.renames) {
-            if fate() != Fate::Lost {
+            if fate() != WriteOutcome::Lost {
                 old.map(|old| self.durable_names.remove(&old));
                 self.durable_names.extend(new.map(|new| (new, inode)));
             }
@@ -158,10 +158,10 @@ impl Machine {
 }
 
 /// A machine with a running process.
-pub(super) struct Running {
-    pub(super) machine: Machine,
+pub(super) struct SimProcess {
+    pub(super) machine: SimDisk,
     /// The machine after each operation, if a test records it.
-    pub(super) trace: Option<Vec<Machine>>,
+    pub(super) trace: Option<Vec<SimDisk>>,
     /// The process is killed after this many operations.
     pub(super) killed_after: u64,
     /// A sync of a file fails after this many syncs.
@@ -178,22 +178,22 @@ pub(super) struct Running {
 }
 
 #[derive(Clone)]
-pub(super) struct Simulated(Arc<Mutex<Running>>);
+pub(super) struct SimDirectory(Arc<Mutex<SimProcess>>);
 
-impl Simulated {
-    pub(super) fn new(machine: Machine, seed: u64) -> Self {
+impl SimDirectory {
+    pub(super) fn new(machine: SimDisk, seed: u64) -> Self {
         let (killed_after, sync_fails_after, rng) = (u64::MAX, u64::MAX, Rng::new(seed, 1));
         let (trace, sync_lacks_space, pauses, volume, failed) = Default::default();
         let running =
-            Running { machine, trace, killed_after, sync_fails_after, sync_lacks_space, pauses, volume, failed, rng };
+            SimProcess { machine, trace, killed_after, sync_fails_after, sync_lacks_space, pauses, volume, failed, rng };
         Self(Arc::new(Mutex::new(running)))
     }
 
-    pub(super) fn get(&self) -> MutexGuard<'_, Running> {
+    pub(super) fn get(&self) -> MutexGuard<'_, SimProcess> {
         self.0.lock().unwrap()
     }
 
-    fn operate(&self, operation: impl FnOnce(&mut Running) -> io::Result<()>) -> io::Result<()> {
+    fn operate(&self, operation: impl FnOnce(&mut SimProcess) -> io::Result<()>) -> io::Result<()> {
         let running = &mut *self.get();
         running.failed |= running.killed_after == 0;
         running.killed_after = running.killed_after.checked_sub(1).ok_or_else(|| io::Error::other("killed"))?;
@@ -205,8 +205,8 @@ impl Simulated {
     }
 }
 
-impl Folder for Simulated {
-    fn make(&self) -> io::Result<()> {
+impl Directory for SimDirectory {
+    fn create(&self) -> io::Result<()> {
         Ok(())
     }
 
@@ -223,7 +223,7 @@ impl Folder for Simulated {
             self.operate(|running| running.machine.rename(None, Some(name)))?;
         }
         let inode = *self.get().machine.names.get(name).ok_or(ErrorKind::NotFound)?;
-        Ok(Box::new(Opened { folder: self.clone(), name: name.into(), inode }))
+        Ok(Box::new(SimFile { dir: self.clone(), name: name.into(), inode }))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
@@ -235,7 +235,7 @@ impl Folder for Simulated {
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.operate(|Running { machine, .. }| {
+        self.operate(|SimProcess { machine, .. }| {
             (machine.durable_names, machine.renames) = (machine.names.clone(), Vec::new());
             Ok(())
         })
@@ -262,15 +262,15 @@ impl Folder for Simulated {
     }
 }
 
-struct Opened {
-    folder: Simulated,
+struct SimFile {
+    dir: SimDirectory,
     name: String,
     inode: usize,
 }
 
-impl File for Opened {
+impl File for SimFile {
     fn read(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
-        let machine = &self.folder.get().machine;
+        let machine = &self.dir.get().machine;
         let content = &machine.inodes[self.inode].cached;
         if offset + buffer.len() as u64 > content.length {
             return Err(ErrorKind::UnexpectedEof.into());
@@ -287,7 +287,7 @@ impl File for Opened {
     fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         assert_eq!(offset % BLOCK as u64, 0, "a write starts on a block");
         bytes.chunks(BLOCK).zip(offset as usize / BLOCK..).try_for_each(|(part, number)| {
-            self.folder.operate(|running| {
+            self.dir.operate(|running| {
                 let inode = running.machine.grown(self.inode, (number * BLOCK + part.len()) as u64)?;
                 let mut block = [0; BLOCK];
                 block[..part.len()].copy_from_slice(part);
@@ -299,11 +299,11 @@ impl File for Opened {
     }
 
     fn allocate(&self, length: u64) -> io::Result<()> {
-        self.folder.operate(|running| running.machine.grown(self.inode, length).map(drop))
+        self.dir.operate(|running| running.machine.grown(self.inode, length).map(drop))
     }
 
-    fn shorten(&self, length: u64) -> io::Result<()> {
-        self.folder.operate(|running| {
+    fn truncate(&self, length: u64) -> io::Result<()> {
+        self.dir.operate(|running| {
             let Inode { cached, .. } = Arc::make_mut(&mut running.machine.inodes[self.inode]);
             assert!(cached.blocks.is_empty(), "only the reserve is shortened");
             cached.length = length;
@@ -312,11 +312,11 @@ impl File for Opened {
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.folder.operate(|running| {
+        self.dir.operate(|running| {
             let fails = running.sync_fails_after == 0;
             running.sync_fails_after = running.sync_fails_after.wrapping_sub(1);
             running.failed |= fails;
-            let mut fate = || if fails { Fate::draw(&mut running.rng) } else { Fate::Kept };
+            let mut fate = || if fails { WriteOutcome::generate(&mut running.rng) } else { WriteOutcome::Kept };
             Arc::make_mut(&mut running.machine.inodes[self.inode]).write_back(&mut fate);
             let kind = if running.sync_lacks_space { ErrorKind::StorageFull } else { ErrorKind::Other };
             if fails { Err(io::Error::new(kind, "input/output error")) } else { Ok(()) }

@@ -8,14 +8,14 @@ use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::storage::{DiskImage, Write};
 
-use super::simulated::{Fate, Machine, Simulated};
-use super::{Drawn, append, content, draw_batch, nothing, settings};
+use super::simulated::{WriteOutcome, SimDisk, SimDirectory};
+use super::{Generate, append, content, random_batch, nothing, settings};
 use crate::storage::disk::{NEWEST_FORMAT, OLDEST_FORMAT};
 use crate::{Disk, DiskSettings, DiskStore, Store, StoreError};
 
 /// The valid results of a restart.
 #[derive(Clone)]
-pub(super) struct Allowed<H> {
+pub(super) struct ValidOutcomes<H> {
     /// The acknowledged contents, and the contents after the operation in progress.
     pub(super) images: Vec<DiskImage<H>>,
     /// The errors that are acceptable at this point.
@@ -27,45 +27,45 @@ pub(super) struct Allowed<H> {
     retired: bool,
 }
 
-impl<H> Allowed<H> {
+impl<H> ValidOutcomes<H> {
     pub(super) fn permits(&self, error: &StoreError) -> bool {
         self.errors.iter().any(|is_right| is_right(error))
     }
 }
 
 pub(super) struct World<H> {
-    pub(super) folder: Simulated,
+    pub(super) dir: SimDirectory,
     pub(super) store: DiskStore<H>,
-    pub(super) allowed: Allowed<H>,
+    pub(super) allowed: ValidOutcomes<H>,
     pub(super) rng: Rng,
     /// The machine after each recorded operation, with the valid results of restarting from it.
-    history: Vec<(Machine, Allowed<H>)>,
+    history: Vec<(SimDisk, ValidOutcomes<H>)>,
 }
 
-impl<H: Drawn> World<H> {
+impl<H: Generate> World<H> {
     /// Starts with an empty directory.
     pub(super) fn new(seed: u64) -> Self {
         let errors: Vec<fn(&StoreError) -> bool> = vec![|error| *error == StoreError::NotFormatted];
         Self::on(
-            Machine::new(),
-            Allowed { images: Vec::new(), errors, incarnation: 0, format: OLDEST_FORMAT, retired: false },
+            SimDisk::new(),
+            ValidOutcomes { images: Vec::new(), errors, incarnation: 0, format: OLDEST_FORMAT, retired: false },
             seed,
         )
     }
 
     /// Starts a new process on `machine`.
-    pub(super) fn on(machine: Machine, allowed: Allowed<H>, seed: u64) -> Self {
-        let folder = Simulated::new(machine, seed);
-        Self { store: store(&folder, NEWEST_FORMAT), folder, allowed, rng: Rng::new(seed, 0), history: Vec::new() }
+    pub(super) fn on(machine: SimDisk, allowed: ValidOutcomes<H>, seed: u64) -> Self {
+        let dir = SimDirectory::new(machine, seed);
+        Self { store: store(&dir, NEWEST_FORMAT), dir, allowed, rng: Rng::new(seed, 0), history: Vec::new() }
     }
 
     pub(super) fn recorded(self) -> Self {
-        self.folder.get().trace = Some(Vec::new());
+        self.dir.get().trace = Some(Vec::new());
         self
     }
 
-    pub(super) fn machine(&self) -> Machine {
-        self.folder.get().machine.clone()
+    pub(super) fn machine(&self) -> SimDisk {
+        self.dir.get().machine.clone()
     }
 
     pub(super) fn image(&self) -> &DiskImage<H> {
@@ -74,15 +74,15 @@ impl<H: Drawn> World<H> {
 
     /// Pairs the operations since the last call with the currently valid results.
     fn mark(&mut self) {
-        let operations = self.folder.get().trace.as_mut().map(std::mem::take).unwrap_or_default();
+        let operations = self.dir.get().trace.as_mut().map(std::mem::take).unwrap_or_default();
         self.history.extend(operations.into_iter().map(|machine| (machine, self.allowed.clone())));
     }
 
     /// Records that an operation has returned. `change` applies its guarantees to the valid results.
-    fn reported(&mut self, change: impl FnOnce(&mut Allowed<H>)) {
+    fn reported(&mut self, change: impl FnOnce(&mut ValidOutcomes<H>)) {
         self.mark();
         change(&mut self.allowed);
-        let running = self.folder.get();
+        let running = self.dir.get();
         self.history.extend(running.trace.is_some().then(|| (running.machine.clone(), self.allowed.clone())));
     }
 
@@ -101,14 +101,14 @@ impl<H: Drawn> World<H> {
 
     /// Initializes the store with format 1.
     pub(super) fn init(&mut self, image: &DiskImage<H>) -> Result<(), StoreError> {
-        self.change(image.clone(), |world| store(&world.folder, OLDEST_FORMAT).format(image, world.rng.bits()))
+        self.change(image.clone(), |world| store(&world.dir, OLDEST_FORMAT).format(image, world.rng.bits()))
     }
 
     /// Starts the store and checks what it recovers.
     pub(super) fn open(&mut self) -> Result<(), StoreError> {
-        self.store = store(&self.folder, NEWEST_FORMAT);
+        self.store = store(&self.dir, NEWEST_FORMAT);
         let image = self.store.start(|_| Ok(()))?;
-        let (Allowed { images, incarnation, format, retired, .. }, found) = (&self.allowed, content(&image));
+        let (ValidOutcomes { images, incarnation, format, retired, .. }, found) = (&self.allowed, content(&image));
         // If disk space is low, the store drops entries that the snapshot covers.
         let is_shortened = |image: &DiskImage<H>| {
             let (mut image, compact) = (image.clone(), image.snapshot.as_ref().map(|snapshot| snapshot.meta.base()));
@@ -116,7 +116,7 @@ impl<H: Drawn> World<H> {
         };
         assert!(
             images.contains(&found)
-                || self.machine().capacity < Machine::new().capacity && images.iter().any(is_shortened),
+                || self.machine().capacity < SimDisk::new().capacity && images.iter().any(is_shortened),
             "found {}, not {:?}",
             brief(&found),
             images.iter().map(brief).collect::<Vec<_>>()
@@ -139,11 +139,11 @@ impl<H: Drawn> World<H> {
     }
 
     /// One round of the keeper.
-    pub(super) fn tend(&mut self) -> Result<(), StoreError> {
-        self.store.opened()?.log.files.tend()
+    pub(super) fn maintain(&mut self) -> Result<(), StoreError> {
+        self.store.opened()?.log.files.maintain()
     }
 
-    pub(super) fn raise(&mut self) -> Result<(), StoreError> {
+    pub(super) fn upgrade_format(&mut self) -> Result<(), StoreError> {
         self.store.set_format(NEWEST_FORMAT)?;
         self.reported(|allowed| allowed.format = NEWEST_FORMAT);
         Ok(())
@@ -152,18 +152,18 @@ impl<H: Drawn> World<H> {
     pub(super) fn retire(&mut self) {
         self.mark();
         self.allowed.errors.push(|error| *error == StoreError::Retired);
-        assert_eq!(&content(&store(&self.folder, NEWEST_FORMAT).mark_retired().unwrap()), self.image());
+        assert_eq!(&content(&store(&self.dir, NEWEST_FORMAT).mark_retired().unwrap()), self.image());
         self.reported(|allowed| allowed.retired = true);
     }
 
     /// Performs one random operation of a running node.
     pub(super) fn step(&mut self) -> Result<(), StoreError> {
         match self.rng.below(20) {
-            0..4 => self.tend(),
+            0..4 => self.maintain(),
             4 => self.store.idle(),
-            5 if self.rng.below(3) == 0 => self.raise(),
+            5 if self.rng.below(3) == 0 => self.upgrade_format(),
             _ => {
-                let batch = draw_batch(&mut self.image().clone(), &mut self.rng);
+                let batch = random_batch(&mut self.image().clone(), &mut self.rng);
                 for snapshot in batch.iter().filter_map(|write| write.snapshot.as_ref()) {
                     for _ in 0..self.rng.below(3) {
                         self.store.disk().stage_snapshot(snapshot.meta.index, snapshot.meta.digest, &|out| {
@@ -177,11 +177,11 @@ impl<H: Drawn> World<H> {
     }
 
     /// Ends the process. `crash` computes the machine state that the next process sees.
-    pub(super) fn crash(&mut self, crash: impl FnOnce(Machine, &mut Rng) -> Machine) {
+    pub(super) fn crash(&mut self, crash: impl FnOnce(SimDisk, &mut Rng) -> SimDisk) {
         self.mark();
-        let (machine, trace) = (self.machine(), self.folder.get().trace.take());
-        self.folder = Simulated::new(crash(machine, &mut self.rng), self.rng.bits());
-        self.folder.get().trace = trace;
+        let (machine, trace) = (self.machine(), self.dir.get().trace.take());
+        self.dir = SimDirectory::new(crash(machine, &mut self.rng), self.rng.bits());
+        self.dir.get().trace = trace;
     }
 
     /// Restarts without faults and asserts that any error is acceptable. Returns whether the store started.
@@ -189,7 +189,7 @@ impl<H: Drawn> World<H> {
         let Err(error) = self.open() else { return true };
         assert!(self.allowed.permits(&error), "a crash prevents the start: {error}");
         if error == StoreError::Retired {
-            assert_eq!(&content(&store(&self.folder, NEWEST_FORMAT).mark_retired().unwrap()), self.image());
+            assert_eq!(&content(&store(&self.dir, NEWEST_FORMAT).mark_retired().unwrap()), self.image());
         } else if error == StoreError::NotFormatted {
             self.init(&super::formatted(1)).unwrap();
             return self.restart();
@@ -199,11 +199,11 @@ impl<H: Drawn> World<H> {
 
     /// Simulates every kind of crash after each recorded operation and checks the restart. If `again` is set, also
     /// crashes each restart that follows a kill. Returns the number of restarts checked.
-    pub(super) fn cut_everywhere(mut self, again: bool) -> usize {
+    pub(super) fn crash_everywhere(mut self, again: bool) -> usize {
         self.mark();
         let mut checked = 0;
         for (machine, allowed) in std::mem::take(&mut self.history) {
-            for (way, machine) in endings(machine, &mut self.rng).into_iter().enumerate() {
+            for (way, machine) in crash_states(machine, &mut self.rng).into_iter().enumerate() {
                 let mut world = Self::on(machine, allowed.clone(), self.rng.bits());
                 if again && way == 0 {
                     world = world.recorded();
@@ -214,10 +214,10 @@ impl<H: Drawn> World<H> {
                     if world.rng.below(2) == 0 {
                         world.write(&[write]).unwrap();
                     }
-                    let (machine, allowed) = (world.machine().cut(|| Fate::Lost), world.allowed.clone());
+                    let (machine, allowed) = (world.machine().power_loss(|| WriteOutcome::Lost), world.allowed.clone());
                     assert!(Self::on(machine, allowed, 0).restart());
                 }
-                checked += 1 + world.cut_everywhere(false);
+                checked += 1 + world.crash_everywhere(false);
             }
         }
         checked
@@ -229,38 +229,38 @@ impl World<HardState> {
     pub(super) fn repair(&mut self, peer: DiskImage<HardState>, repaired: DiskImage<HardState>) {
         self.allowed.images.clear();
         self.allowed.errors.push(|error| matches!(error, StoreError::Damaged(_)));
-        self.change(repaired, |world| store(&world.folder, NEWEST_FORMAT).take_over(peer)).unwrap();
+        self.change(repaired, |world| store(&world.dir, NEWEST_FORMAT).repair_from(peer)).unwrap();
     }
 }
 
-pub(super) fn store<H: Drawn>(folder: &Simulated, max_format: u8) -> DiskStore<H> {
+pub(super) fn store<H: Generate>(dir: &SimDirectory, max_format: u8) -> DiskStore<H> {
     let settings = DiskSettings { max_format, ..settings("") };
-    DiskStore { settings, folder: Arc::new(folder.clone()), disk: Disk::default(), open: None, shares: false }
+    DiskStore { settings, dir: Arc::new(dir.clone()), disk: Disk::default(), open: None, is_shared: false }
 }
 
 /// The machine after a kill, and after power losses that keep each subset of up to four unsynced changes, garble every
 /// block, or mix these randomly.
-fn endings(machine: Machine, rng: &mut Rng) -> Vec<Machine> {
+fn crash_states(machine: SimDisk, rng: &mut Rng) -> Vec<SimDisk> {
     let mut unsynced = 0;
-    machine.clone().cut(|| {
+    machine.clone().power_loss(|| {
         unsynced += 1;
-        Fate::Kept
+        WriteOutcome::Kept
     });
     let mut endings = vec![machine.clone()];
     for number in 0..1 << unsynced.min(4) {
         let mut subset = if unsynced > 4 && number > 0 { rng.bits() } else { number };
-        endings.push(machine.clone().cut(|| {
+        endings.push(machine.clone().power_loss(|| {
             subset = subset.rotate_right(1);
-            if subset >> 63 == 1 { Fate::Kept } else { Fate::Lost }
+            if subset >> 63 == 1 { WriteOutcome::Kept } else { WriteOutcome::Lost }
         }));
     }
     if unsynced > 0 {
-        endings.extend([machine.clone().cut(|| Fate::Torn(0)), machine.cut(|| Fate::draw(rng))]);
+        endings.extend([machine.clone().power_loss(|| WriteOutcome::Torn(0)), machine.power_loss(|| WriteOutcome::generate(rng))]);
     }
     endings
 }
 
-fn brief<H: Drawn>(image: &DiskImage<H>) -> String {
+fn brief<H: Generate>(image: &DiskImage<H>) -> String {
     let log: Vec<_> = image.log.iter().map(|entry| (entry.index.0, entry.term.0)).collect();
     let snapshot = image.snapshot.as_ref().map(|snapshot| snapshot.meta.index.0);
     format!("{:?}, snapshot {snapshot:?}, base {}, log {log:?}", image.hard, image.base.index.0)

@@ -11,9 +11,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use clap::{Parser, ValueEnum, value_parser};
-use quorumscope_tests::cluster::{Cluster, Plan, number};
-use quorumscope_tests::federation::{self, Caller, ask, status};
-use quorumscope_tests::{PATIENCE, eventually, percentile};
+use quorumscope_tests::cluster::{Cluster, ClusterPlan, number};
+use quorumscope_tests::federation::{self, AgentClient, send_request, status};
+use quorumscope_tests::{TIMEOUT, eventually, percentile};
 use serde_json::json;
 
 /// The number of agents per spawn request. One log entry can place up to 1,024.
@@ -69,7 +69,7 @@ impl Options {
     fn launch(&self) -> Cluster {
         let shape = format!("--latency {} --cpu-milli 1000000 --memory-mib 1000000", self.latency);
         let parent = std::path::absolute(&self.folder).expect("the folder has a path");
-        Cluster::launch(Plan { parent, ..federation::plan(&self.binary, 5, &shape) })
+        Cluster::launch(ClusterPlan { parent, ..federation::plan(&self.binary, 5, &shape) })
     }
 }
 
@@ -105,31 +105,31 @@ fn placements(options: &Options) {
         let (cluster, batches) = (options.launch(), usize::from(options.thousands));
         let leader = eventually("a node leads", || number(&status(&cluster)["leaders"]["cluster"]));
         let spawn = |first| {
-            let mut connection = cluster.connect(leader, PATIENCE);
+            let mut connection = cluster.connect(leader, TIMEOUT);
             for batch in (first..batches).step_by(SPAWNERS) {
                 let agents = json!({ "name": format!("b{batch}"), "program": "counter", "count": BATCH });
-                let reply = connection.ask("POST /federation/agents", &agents.to_string());
+                let reply = connection.request("POST /federation/agents", &agents.to_string());
                 if !reply.is_ok_and(|reply| reply.status == 200) {
-                    ask(&cluster, "POST /federation/agents", &agents);
+                    send_request(&cluster, "POST /federation/agents", &agents);
                 }
             }
         };
         let start = Instant::now();
         thread::scope(|scope| (0..SPAWNERS).for_each(|first| drop(scope.spawn(move || spawn(first)))));
-        let mut connection = cluster.connect(leader, PATIENCE);
+        let mut connection = cluster.connect(leader, TIMEOUT);
         eventually("all agents are placed", || {
-            let status = connection.ask("GET /federation/status", "").ok()?.json();
+            let status = connection.request("GET /federation/status", "").ok()?.json();
             (status["agents"] == batches * BATCH && status["pending"] == 0).then_some(())
         });
         let placed = start.elapsed().as_secs_f64();
 
         // A host starts its agents in the order of their numbers.
-        let list = ask(&cluster, "GET /federation/agents", &json!(null));
+        let list = send_request(&cluster, "GET /federation/agents", &json!(null));
         let agents = list["agents"].as_array().expect("the answer has a list");
         for node in cluster.nodes() {
             let last = agents.iter().rfind(|agent| number(&agent["host"]) == Some(node));
             if let Some(name) = last.and_then(|agent| agent["name"].as_str()) {
-                Caller::new(&cluster, name, "last", 0).increment();
+                AgentClient::new(&cluster, name, "last", 0).increment();
             }
         }
         let (count, served) = (agents.len(), start.elapsed().as_secs_f64());

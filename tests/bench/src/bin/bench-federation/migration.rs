@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use quorumscope_tests::cluster::{Cluster, number};
 use quorumscope_tests::eventually;
-use quorumscope_tests::federation::{Caller, agent, ask};
+use quorumscope_tests::federation::{AgentClient, agent, send_request};
 use serde_json::{Value, json};
 
 use crate::{Options, row};
@@ -28,14 +28,14 @@ const REST: Duration = Duration::from_secs(3);
 
 pub fn measure(options: &Options) {
     let (cluster, jobs) = (options.launch(), usize::from(options.state_mb) * 1_000_000 / JOB_BYTES);
-    ask(&cluster, "POST /federation/agents", &json!({ "name": "large", "program": "queue", "memory_mib": 64 }));
-    let mut filler = Caller::new(&cluster, "large", "filler", 0);
+    send_request(&cluster, "POST /federation/agents", &json!({ "name": "large", "program": "queue", "memory_mib": 64 }));
+    let mut filler = AgentClient::new(&cluster, "large", "filler", 0);
     let job = |number: usize| format!("{number:010}").repeat(JOB_BYTES / 10);
     (0..jobs).for_each(|number| drop(filler.call(json!({ "text": format!("+{}", job(number)) }))));
 
     let (start, done) = (Instant::now(), AtomicBool::new(false));
     let client = |kind: &str, place: u32, of: u32| {
-        let mut caller = Caller::new(&cluster, "large", &format!("{kind}-{place}"), place as usize);
+        let mut caller = AgentClient::new(&cluster, "large", &format!("{kind}-{place}"), place as usize);
         let schedule = (0..).map(|turn| start + PERIOD * turn + PERIOD * place / of);
         let send = |due: Instant| {
             thread::sleep(due.saturating_duration_since(Instant::now()));
@@ -74,8 +74,8 @@ pub fn measure(options: &Options) {
 /// Migrates the agent to the next node, in another zone. The migration ends with the target's first response.
 fn move_once(cluster: &Cluster) -> Range<Instant> {
     let target = eventually("the agent has a host", || number(&agent(cluster, "large")["host"])) % 5 + 1;
-    let (start, mut reader) = (Instant::now(), Caller::new(cluster, "large", "mover", 0));
-    ask(cluster, "POST /federation/agents/large/migrate", &json!({ "to": format!("n{target}") }));
+    let (start, mut reader) = (Instant::now(), AgentClient::new(cluster, "large", "mover", 0));
+    send_request(cluster, "POST /federation/agents/large/migrate", &json!({ "to": format!("n{target}") }));
     let is_there = |answer: Value| number(&answer["host"]) == Some(target);
     eventually("the target answers", || is_there(reader.call(json!({ "read": true }))).then_some(()));
     start..Instant::now()

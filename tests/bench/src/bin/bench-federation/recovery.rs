@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use quorumscope_tests::cluster::{Cluster, number};
 use quorumscope_tests::eventually;
-use quorumscope_tests::federation::{Caller, ask, status};
+use quorumscope_tests::federation::{AgentClient, send_request, status};
 use serde_json::{Value, json};
 
 use crate::{Options, row};
@@ -63,7 +63,7 @@ fn kill(cluster: &mut Cluster, options: &Options, round: usize, victim: usize) -
     let specs: Vec<_> = (0..options.agents).map(spawn).collect();
     let name = |spec: &Value| spec["name"].as_str().unwrap_or_default().to_owned();
     let (serving, killed) = (Barrier::new(specs.len() + 1), OnceLock::<Instant>::new());
-    let client = |mut caller: Caller| {
+    let client = |mut caller: AgentClient| {
         let is_doomed = |answer: &Value| number(&answer["host"]).is_some_and(|host| doomed.contains(&host));
         let mut last = caller.increment();
         serving.wait();
@@ -79,10 +79,10 @@ fn kill(cluster: &mut Cluster, options: &Options, round: usize, victim: usize) -
     };
     thread::scope(|scope| {
         let cluster = &*cluster;
-        specs.iter().for_each(|spec| drop(scope.spawn(move || ask(cluster, "POST /federation/agents", spec))));
+        specs.iter().for_each(|spec| drop(scope.spawn(move || send_request(cluster, "POST /federation/agents", spec))));
     });
     let (label, results): (_, Vec<_>) = thread::scope(|scope| {
-        let callers = specs.iter().enumerate().map(|(place, spec)| Caller::new(cluster, &name(spec), "s", place));
+        let callers = specs.iter().enumerate().map(|(place, spec)| AgentClient::new(cluster, &name(spec), "s", place));
         let clients: Vec<_> = callers.map(|caller| scope.spawn(|| client(caller))).collect();
         serving.wait();
         // Vary the kill time within the probe interval.

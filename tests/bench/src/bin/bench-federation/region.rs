@@ -6,8 +6,8 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use quorumscope_tests::cluster::{Cluster, Plan, number};
-use quorumscope_tests::federation::{self, Caller, REGIONS, ask, processes, region_of};
+use quorumscope_tests::cluster::{Cluster, ClusterPlan, number};
+use quorumscope_tests::federation::{self, AgentClient, REGIONS, send_request, processes, region_of};
 use serde_json::json;
 
 use crate::{Options, row};
@@ -15,14 +15,14 @@ use crate::{Options, row};
 pub fn measure(options: &Options) {
     let shape = format!("--latency {} --cpu-milli 1000000 --memory-mib 1000000", options.region_latency);
     let parent = std::path::absolute(&options.folder).expect("the folder has a path");
-    let mut cluster = Cluster::launch(Plan { parent, ..federation::regions(&options.binary, &shape) });
+    let mut cluster = Cluster::launch(ClusterPlan { parent, ..federation::regions(&options.binary, &shape) });
     let mut times = Vec::new();
     for (round, region) in (0..options.kills).zip(REGIONS.into_iter().cycle()) {
         let name = format!("r{round}");
         let agents = json!({ "name": name, "program": "counter", "zone": region, "count": options.agents });
-        ask(&cluster, "POST /federation/agents?global=true", &agents);
+        send_request(&cluster, "POST /federation/agents?global=true", &agents);
         let callers = (1..=options.agents).filter_map(|place| {
-            let mut caller = Caller::through(&cluster, &[1, 2, 3], &format!("{name}-{place}"), "s");
+            let mut caller = AgentClient::through(&cluster, &[1, 2, 3], &format!("{name}-{place}"), "s");
             (number(&caller.increment()["host"]).map(region_of) == Some(region)).then_some(caller)
         });
         let (callers, doomed): (Vec<_>, _) = (callers.collect(), processes(&cluster, region));
@@ -30,7 +30,7 @@ pub fn measure(options: &Options) {
         thread::sleep(Duration::from_millis(u64::from(round) * 67 % 250));
         let killed = Instant::now();
         cluster.kill(&doomed);
-        let recover = move |mut caller: Caller| {
+        let recover = move |mut caller: AgentClient| {
             caller.increment();
             killed.elapsed()
         };

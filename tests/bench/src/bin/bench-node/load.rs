@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
-use quorumscope_tests::PATIENCE;
+use quorumscope_tests::TIMEOUT;
 use quorumscope_tests::http::{message, parse};
 use sha2::{Digest as _, Sha256};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -41,7 +41,7 @@ pub enum Operation {
 }
 
 /// The API that clients use.
-pub enum Wire {
+pub enum Api {
     /// Our REST API, with this token.
     Rest(String),
     /// etcd's JSON gateway.
@@ -53,7 +53,7 @@ pub enum Wire {
 /// The server that receives the load.
 pub struct Target {
     pub port: u16,
-    pub wire: Wire,
+    pub api: Api,
     /// For a sharded cluster, the last slot of each range and the port of its leader. Clients are assigned to leaders
     /// round-robin, and each uses only its leader's keys.
     pub ranges: Vec<(u16, u16)>,
@@ -90,7 +90,7 @@ struct Client {
     key_at: usize,
     key_in_base64: bool,
     /// The minimum size of a successful response. A read must return its value.
-    answer_bytes: usize,
+    response_bytes: usize,
     /// The key numbers that this client uses. Empty means all keys.
     own_keys: Rc<[u64]>,
 }
@@ -104,7 +104,7 @@ impl Load {
     pub fn connect(target: &Target, operation: Operation, count: usize, keys: u64) -> Self {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime starts");
         let request = request(target, operation);
-        let key_in_base64 = matches!(target.wire, Wire::Gateway);
+        let key_in_base64 = matches!(target.api, Api::Gateway);
         let key = if key_in_base64 { BASE64_STANDARD.encode(KEY) } else { KEY.into() };
         let key_at = request.windows(key.len()).position(|part| part == key.as_bytes()).expect("it holds the key");
         let answer_bytes = if operation == Operation::Read { VALUE_BYTES } else { 1 };
@@ -114,7 +114,7 @@ impl Load {
             request: request.clone(),
             key_at,
             key_in_base64,
-            answer_bytes,
+            response_bytes: answer_bytes,
             own_keys,
         };
         let ports: Vec<_> = leaders.iter().map(|(port, _)| *port).collect();
@@ -136,7 +136,7 @@ impl Load {
                     Limit::Successes(count) => issued.get() - first < count,
                 } {
                     client.set_key(issued.replace(issued.get() + 1) % keys * STRIDE % keys);
-                    if !client.insist(&outcome).await {
+                    if !client.retry(&outcome).await {
                         break;
                     }
                 }
@@ -145,8 +145,8 @@ impl Load {
         };
         let running: Vec<_> = self.clients.drain(..).map(spawn).collect();
         let patience = match limit {
-            Limit::Time(length) => length + PATIENCE,
-            Limit::Successes(count) => Duration::from_millis(count) + PATIENCE,
+            Limit::Time(length) => length + TIMEOUT,
+            Limit::Successes(count) => Duration::from_millis(count) + TIMEOUT,
         };
         tasks.block_on(&self.runtime, async {
             for task in running {
@@ -181,10 +181,10 @@ impl Client {
     }
 
     /// Retries the request up to `FAILURES_MAX` times. The recorded latency includes failed attempts.
-    async fn insist(&mut self, outcome: &RefCell<Outcome>) -> bool {
+    async fn retry(&mut self, outcome: &RefCell<Outcome>) -> bool {
         let start = Instant::now();
         for _ in 0..FAILURES_MAX {
-            if self.ask().await >= Some(self.answer_bytes) {
+            if self.send().await >= Some(self.response_bytes) {
                 outcome.borrow_mut().latencies_us.push(start.elapsed().as_micros() as u32);
                 return true;
             }
@@ -195,7 +195,7 @@ impl Client {
     }
 
     /// Sends one request. Returns the response size on success.
-    async fn ask(&mut self) -> Option<usize> {
+    async fn send(&mut self) -> Option<usize> {
         match &mut self.link {
             Link::Http { stream, received, body } => {
                 stream.write_all(&self.request).await.ok()?;
@@ -247,7 +247,7 @@ async fn links(target: &Target, ports: &[u16], operation: Operation, count: usiz
         stream
     };
     let mut links = Vec::new();
-    if let Wire::Grpc = target.wire {
+    if let Api::Grpc = target.api {
         let mut builder = h2::client::Builder::new();
         builder.initial_connection_window_size(WINDOW_BYTES);
         let (sender, connection) = builder.handshake(connect(target.port).await).await.expect("etcd speaks HTTP/2");
@@ -268,13 +268,13 @@ async fn links(target: &Target, ports: &[u16], operation: Operation, count: usiz
 fn request(target: &Target, operation: Operation) -> Vec<u8> {
     let (value, write) = ("v".repeat(VALUE_BYTES), operation == Operation::Write);
     let text = |line: &str, headers: &str, body: &str| message(target.port, line, headers, body).into_bytes();
-    match &target.wire {
-        Wire::Rest(token) => {
+    match &target.api {
+        Api::Rest(token) => {
             let (method, body) = if write { ("PUT", value.as_str()) } else { ("GET", "") };
             let query = if write { "" } else { "?consistency=linearizable" };
             text(&format!("{method} /kv/{KEY}{query}"), &format!("Authorization: Bearer {token}\r\n"), body)
         }
-        Wire::Gateway => {
+        Api::Gateway => {
             let (key, value) = (BASE64_STANDARD.encode(KEY), BASE64_STANDARD.encode(value));
             if write {
                 text("POST /v3/kv/put", "", &format!(r#"{{"key":"{key}","value":"{value}"}}"#))
@@ -282,7 +282,7 @@ fn request(target: &Target, operation: Operation) -> Vec<u8> {
                 text("POST /v3/kv/range", "", &format!(r#"{{"key":"{key}"}}"#))
             }
         }
-        Wire::Grpc => {
+        Api::Grpc => {
             // Protocol buffers: field 1 is the key. Field 2 is the value, with its length as a varint of two bytes.
             let mut fields = [&[0x0a, KEY.len() as u8], KEY.as_bytes()].concat();
             if write {

@@ -15,8 +15,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use clap::{Parser, ValueEnum};
-use quorumscope_tests::cluster::{Cluster, Plan};
-use quorumscope_tests::process::Site;
+use quorumscope_tests::cluster::{Cluster, ClusterPlan};
+use quorumscope_tests::process::Sandbox;
 
 use load::{Limit, Load, Operation, VALUE_BYTES};
 use report::{Memory, Sample, Samples};
@@ -66,11 +66,11 @@ struct Options {
     #[arg(long, default_value_t = 10_000_000, value_parser = clap::value_parser!(u64).range(1..))]
     memory_writes: u64,
     /// Directory for the data and the etcd binaries; must be on the disk to measure
-    #[arg(long, default_value_os_t = default_folder())]
+    #[arg(long, default_value_os_t = default_dir())]
     folder: PathBuf,
 }
 
-fn default_folder() -> PathBuf {
+fn default_dir() -> PathBuf {
     PathBuf::from(std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into())).join("bench-node")
 }
 
@@ -111,7 +111,7 @@ fn main() -> std::process::ExitCode {
 /// Fills the log of a single Raft node that makes no snapshots. Returns the seconds from each start until it is ready.
 fn restarts(options: &Options) -> Vec<f64> {
     let parent = std::path::absolute(&options.folder).expect("the folder has a path");
-    let plan = Plan { parent, nodes: 1, ..Plan::new(&options.binary, "raft") };
+    let plan = ClusterPlan { parent, nodes: 1, ..ClusterPlan::new(&options.binary, "raft") };
     let mut cluster = Cluster::launch(plan.with("CONSENSUS_SNAPSHOT_BYTES", u32::MAX));
     let value = "v".repeat(RESTART_LOG.1);
     let last = (0..RESTART_LOG.0).fold(0, |_, number| cluster.set(&format!("key{}", number % 1_000), &value));
@@ -126,9 +126,9 @@ fn restarts(options: &Options) -> Vec<f64> {
 }
 
 /// Measures the disk's baseline with a loop of append and `fdatasync`. Returns syncs per second.
-fn bare_syncs(folder: &Path, length: Duration) -> f64 {
-    let site = Site::new(folder);
-    let mut file = File::create(site.folder.join("bare")).expect("the folder takes a file");
+fn bare_syncs(dir: &Path, length: Duration) -> f64 {
+    let site = Sandbox::new(dir);
+    let mut file = File::create(site.dir.join("bare")).expect("the folder takes a file");
     let (start, mut count) = (Instant::now(), 0_u32);
     while start.elapsed() < length {
         file.write_all(&[b'v'; VALUE_BYTES]).and_then(|()| file.sync_data()).expect("the disk takes a write");

@@ -7,10 +7,10 @@ use std::fs;
 use std::time::Duration;
 
 use quorumscope_core::rng::Rng;
-use quorumscope_tests::cluster::{Cluster, Plan};
-use quorumscope_tests::{PATIENCE, eventually};
+use quorumscope_tests::cluster::{Cluster, ClusterPlan};
+use quorumscope_tests::{TIMEOUT, eventually};
 
-use crate::load::{Limit, Load, Operation, Target, Wire};
+use crate::load::{Limit, Load, Operation, Target, Api};
 use crate::{Options, report};
 
 /// The state size, as (keys, bytes per value): 200 MB in total.
@@ -39,7 +39,7 @@ pub fn measure(options: &Options) {
 /// Runs one round on a new cluster and returns the table's columns.
 fn round(protocol: &str, options: &Options) -> [u64; 5] {
     let parent = std::path::absolute(&options.folder).expect("the folder has a path");
-    let mut plan = Plan { parent, ..Plan::new(&options.binary, protocol) };
+    let mut plan = ClusterPlan { parent, ..ClusterPlan::new(&options.binary, protocol) };
     plan.overrides.clear();
     let mut cluster = Cluster::launch(plan);
     fill(&cluster);
@@ -79,10 +79,10 @@ fn fill(cluster: &Cluster) {
 /// Waits until each running node has a snapshot of a new write. Returns the index of that write.
 fn snapshot(cluster: &Cluster) -> u64 {
     let index = cluster.set("mark", "");
-    for node in cluster.awake() {
+    for node in cluster.active() {
         eventually("the node makes a snapshot", || {
             let covers = || cluster.status(node)?["snapshot_index"].as_u64().filter(|made| *made >= index);
-            covers().or_else(|| cluster.connect(node, PATIENCE).ask("POST /raft/snapshot", "").ok().and(covers()))
+            covers().or_else(|| cluster.connect(node, TIMEOUT).request("POST /raft/snapshot", "").ok().and(covers()))
         });
     }
     index
@@ -90,8 +90,8 @@ fn snapshot(cluster: &Cluster) -> u64 {
 
 /// Writes until `work` ends. Returns the longest write in ms.
 fn under_load<T: Send>(cluster: &Cluster, work: impl FnOnce() -> T + Send) -> u64 {
-    let (port, wire) = (cluster.site.port + cluster.leader(), Wire::Rest(cluster.token.clone()));
-    let mut load = Load::connect(&Target { port, wire, ranges: Vec::new() }, Operation::Write, LOAD.0, LOAD.1);
+    let (port, wire) = (cluster.sandbox.port + cluster.leader(), Api::Rest(cluster.token.clone()));
+    let mut load = Load::connect(&Target { port, api: wire, ranges: Vec::new() }, Operation::Write, LOAD.0, LOAD.1);
     std::thread::scope(|scope| {
         let (work, mut longest_us) = (scope.spawn(work), 0);
         loop {
@@ -105,7 +105,7 @@ fn under_load<T: Send>(cluster: &Cluster, work: impl FnOnce() -> T + Send) -> u6
 }
 
 fn reset_peaks(cluster: &mut Cluster) {
-    for node in cluster.awake() {
+    for node in cluster.active() {
         fs::write(format!("/proc/{}/clear_refs", cluster.process(node).id()), "5").expect("Linux resets the mark");
     }
 }

@@ -10,15 +10,15 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use clap::ValueEnum;
-use quorumscope_tests::cluster::{Cluster, Plan, number};
+use quorumscope_tests::cluster::{Cluster, ClusterPlan, number};
 use quorumscope_tests::http::{Connection, metric};
-use quorumscope_tests::process::{Process, Site};
-use quorumscope_tests::{PATIENCE, eventually};
+use quorumscope_tests::process::{Process, Sandbox};
+use quorumscope_tests::{TIMEOUT, eventually};
 use rustix::process::{Resource, getrlimit, setrlimit};
 use serde_json::Value;
 
 use crate::Options;
-use crate::load::{Target, Wire};
+use crate::load::{Target, Api};
 
 /// How much history etcd keeps during the memory measurement.
 pub const RETENTION: &str = "10s";
@@ -96,11 +96,11 @@ impl System {
             return self.version(options).map(drop).ok_or_else(missing);
         };
         if !program.is_file() {
-            let folder = program.parent().expect("the program is in a folder");
-            fs::create_dir_all(folder).map_err(|error| format!("cannot make {}: {error}", folder.display()))?;
+            let dir = program.parent().expect("the program is in a folder");
+            fs::create_dir_all(dir).map_err(|error| format!("cannot make {}: {error}", dir.display()))?;
             eprintln!("$ {script}");
             // The version check below reports a failure.
-            let _ = Command::new("sh").args(["-c", script]).current_dir(folder).stdout(std::io::stderr()).status();
+            let _ = Command::new("sh").args(["-c", script]).current_dir(dir).stdout(std::io::stderr()).status();
         }
         if self.version(options).is_some_and(|line| line.contains(&format!(" {version}."))) {
             return Ok(());
@@ -130,21 +130,21 @@ pub struct Running {
 
 enum Servers {
     Ours(Cluster),
-    Etcd { _processes: Vec<Process>, _site: Site },
+    Etcd { _processes: Vec<Process>, _site: Sandbox },
 }
 
 impl Running {
     pub fn start(system: System, options: &Options, compacts: bool) -> Self {
-        let folder = std::path::absolute(&options.folder).expect("the folder has a path");
+        let dir = std::path::absolute(&options.folder).expect("the folder has a path");
         if system.etcd().is_none() {
             let protocol = if system == System::Pbft { "pbft" } else { "raft" };
-            let mut plan = Plan { parent: folder, shards: system.shards(), ..Plan::new(&options.binary, protocol) };
+            let mut plan = ClusterPlan { parent: dir, shards: system.shards(), ..ClusterPlan::new(&options.binary, protocol) };
             plan.overrides.clear();
             let mut cluster = Cluster::launch(plan);
-            let nodes = cluster.nodes().into_iter().map(|node| (cluster.site.port + node, cluster.process(node).id()));
+            let nodes = cluster.nodes().into_iter().map(|node| (cluster.sandbox.port + node, cluster.process(node).id()));
             return Self { nodes: nodes.collect(), servers: Servers::Ours(cluster) };
         }
-        let site = Site::new(&folder);
+        let site = Sandbox::new(&dir);
         let processes: Vec<_> = (1..=3).map(|node| etcd(&system.program(options), &site, node, compacts)).collect();
         let nodes = (site.port + 1..).zip(processes.iter().map(Process::id)).collect();
         Self { nodes, servers: Servers::Etcd { _processes: processes, _site: site } }
@@ -154,12 +154,12 @@ impl Running {
     pub fn target(&self, system: System) -> Target {
         if let Servers::Ours(cluster) = &self.servers {
             let ranges = system.shards().map_or_else(Vec::new, |shards| ranges(cluster, shards));
-            let port = ranges.first().map_or_else(|| cluster.site.port + cluster.leader(), |(_, port)| *port);
-            return Target { port, wire: Wire::Rest(cluster.token.clone()), ranges };
+            let port = ranges.first().map_or_else(|| cluster.sandbox.port + cluster.leader(), |(_, port)| *port);
+            return Target { port, api: Api::Rest(cluster.token.clone()), ranges };
         }
         let leads = |port: &u16| metric(&metrics(*port), "etcd_server_is_leader") == Some(1.0);
         let port = eventually("etcd has a leader", || self.nodes.iter().map(|(port, _)| *port).find(leads));
-        Target { port, wire: if system == system.fastest() { Wire::Grpc } else { Wire::Gateway }, ranges: Vec::new() }
+        Target { port, api: if system == system.fastest() { Api::Grpc } else { Api::Gateway }, ranges: Vec::new() }
     }
 
     pub fn counters(&self) -> Counters {
@@ -193,27 +193,27 @@ impl Running {
 }
 
 fn map(port: u16) -> Value {
-    Connection::new(port, "", PATIENCE).ask("GET /shards", "").map(|reply| reply.json()).unwrap_or_default()
+    Connection::new(port, "", TIMEOUT).request("GET /shards", "").map(|reply| reply.json()).unwrap_or_default()
 }
 
 /// Waits until each group has its preferred leader. Returns the last slot of each range, with its leader's port.
 fn ranges(cluster: &Cluster, shards: u16) -> Vec<(u16, u16)> {
     eventually("the leaders are spread", || {
-        let map = map(cluster.site.port + 1);
+        let map = map(cluster.sandbox.port + 1);
         let range = |group: u16| {
             let leader = number(&map["groups"][usize::from(group)]["leader"]).filter(|node| *node == group % 3 + 1)?;
-            Some((map["ranges"][usize::from(group - 1)]["last"].as_u64()? as u16, cluster.site.port + leader))
+            Some((map["ranges"][usize::from(group - 1)]["last"].as_u64()? as u16, cluster.sandbox.port + leader))
         };
         (1..=shards).map(range).collect()
     })
 }
 
-fn etcd(program: &Path, site: &Site, node: u16, compacts: bool) -> Process {
+fn etcd(program: &Path, site: &Sandbox, node: u16, compacts: bool) -> Process {
     let url = |offset: u16| format!("http://127.0.0.1:{}", site.port + offset);
     let members: Vec<_> = (1..=3).map(|member| format!("n{member}={}", url(100 + member))).collect();
     let mut command = Command::new(program);
     command.args(["--name", &format!("n{node}"), "--initial-cluster", &members.join(",")]);
-    command.arg("--data-dir").arg(site.folder.join(format!("n{node}")));
+    command.arg("--data-dir").arg(site.dir.join(format!("n{node}")));
     command.args(["--listen-client-urls", &url(node), "--advertise-client-urls", &url(node)]);
     command.args(["--listen-peer-urls", &url(100 + node), "--initial-advertise-peer-urls", &url(100 + node)]);
     // Under load etcd would log a warning for each slow request, and the benchmark would measure that.
@@ -225,7 +225,7 @@ fn etcd(program: &Path, site: &Site, node: u16, compacts: bool) -> Process {
 }
 
 fn metrics(port: u16) -> String {
-    Connection::new(port, "", PATIENCE).ask("GET /metrics", "").map(|reply| reply.body).unwrap_or_default()
+    Connection::new(port, "", TIMEOUT).request("GET /metrics", "").map(|reply| reply.body).unwrap_or_default()
 }
 
 /// User and system time of a process. Linux only.

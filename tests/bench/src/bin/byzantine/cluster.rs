@@ -12,8 +12,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorumscope_bench::Tally;
-use quorumscope_core::crypto::{Identity, SignatureCheck, Signer, Verified, Verifier};
-use quorumscope_core::entry::{Class, Proposal, Tags};
+use quorumscope_core::crypto::{Identity, SignatureCheck, Signer, SignatureCache, Verifier};
+use quorumscope_core::entry::{DurabilityClass, Proposal, Tags};
 use quorumscope_core::executor::{Executor, Output};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::{Input, Outcome, Protocol};
@@ -28,7 +28,7 @@ use quorumscope_core::types::{ClientId, MonoTime, NodeId, Now, RequestNumber, Wa
 use quorumscope_lab::keys::Scheme;
 use serde::Serialize;
 
-use crate::count::Counted;
+use crate::count::CountingKeys;
 
 pub const CLUSTER: u64 = 1;
 
@@ -41,7 +41,7 @@ const CLIENTS: u64 = 1_000;
 
 /// The minimum size of a replica's cache of verified signatures, as in the simulator. Proposals repeat requests that
 /// clients have sent to all replicas.
-const REMEMBERED: usize = 1_024;
+const MIN_CACHE_SIZE: usize = 1_024;
 
 /// The cluster and workload parameters.
 #[derive(Clone, Copy, Debug)]
@@ -55,15 +55,15 @@ pub struct Setup {
 }
 
 /// A protocol that can be measured.
-pub trait Subject: Protocol<Message: Serialize> {
+pub trait BenchProtocol: Protocol<Message: Serialize> {
     const NAME: &'static str;
     /// Whether clients send requests to all replicas, because any of them may be the next leader.
-    const ASKS_ALL: bool;
+    const SENDS_TO_ALL: bool;
     /// Whether replicas see already verified signatures again, in proposals or certificates.
-    const MEETS_AGAIN: bool;
+    const REPEATS_SIGNATURES: bool;
     /// Whether clients sign requests and wait for f+1 matching replies. Otherwise they trust the leader's response.
     const SIGNED: bool = true;
-    fn config(setup: &Setup, signers: Arc<Counted>) -> Self::Config;
+    fn config(setup: &Setup, signers: Arc<CountingKeys>) -> Self::Config;
     /// Returns the sequence number or view of a normal-case message, if it belongs to a single decision.
     fn decision(message: &Self::Message) -> Option<u64>;
 }
@@ -83,12 +83,12 @@ fn voters(setup: &Setup) -> Vec<NodeId> {
     (1..=setup.nodes).map(NodeId).collect()
 }
 
-impl Subject for Epochs<pbft::Pbft<AllOn>> {
+impl BenchProtocol for Epochs<pbft::Pbft<AllOn>> {
     const NAME: &'static str = "pbft";
-    const ASKS_ALL: bool = false;
-    const MEETS_AGAIN: bool = false;
+    const SENDS_TO_ALL: bool = false;
+    const REPEATS_SIGNATURES: bool = false;
 
-    fn config(setup: &Setup, signers: Arc<Counted>) -> Self::Config {
+    fn config(setup: &Setup, signers: Arc<CountingKeys>) -> Self::Config {
         pbft::Config::new(pbft_settings(setup), AllOn, signers).expect("settings that can work")
     }
 
@@ -101,12 +101,12 @@ impl Subject for Epochs<pbft::Pbft<AllOn>> {
     }
 }
 
-impl Subject for Epochs<hotstuff::HotStuff<AllOn>> {
+impl BenchProtocol for Epochs<hotstuff::HotStuff<AllOn>> {
     const NAME: &'static str = "hotstuff";
-    const ASKS_ALL: bool = true;
-    const MEETS_AGAIN: bool = true;
+    const SENDS_TO_ALL: bool = true;
+    const REPEATS_SIGNATURES: bool = true;
 
-    fn config(setup: &Setup, signers: Arc<Counted>) -> Self::Config {
+    fn config(setup: &Setup, signers: Arc<CountingKeys>) -> Self::Config {
         let mut config = hotstuff::Config::new(CLUSTER, voters(setup), signers, AllOn);
         config.settings.max_batch_requests = setup.batch as u32;
         config.settings.checkpoint_interval = setup.checkpoint_interval;
@@ -125,12 +125,12 @@ impl Subject for Epochs<hotstuff::HotStuff<AllOn>> {
     }
 }
 
-impl Subject for Epochs<hybrid::Hybrid<AllOn>> {
+impl BenchProtocol for Epochs<hybrid::Hybrid<AllOn>> {
     const NAME: &'static str = "hybrid";
-    const ASKS_ALL: bool = false;
-    const MEETS_AGAIN: bool = true;
+    const SENDS_TO_ALL: bool = false;
+    const REPEATS_SIGNATURES: bool = true;
 
-    fn config(setup: &Setup, signers: Arc<Counted>) -> Self::Config {
+    fn config(setup: &Setup, signers: Arc<CountingKeys>) -> Self::Config {
         let settings = hybrid::Settings { bft: pbft_settings(setup), threat: Default::default() };
         hybrid::Config::new(settings, AllOn, signers).expect("settings that can work")
     }
@@ -141,16 +141,16 @@ impl Subject for Epochs<hybrid::Hybrid<AllOn>> {
     }
 }
 
-impl Subject for Raft<AllOn> {
+impl BenchProtocol for Raft<AllOn> {
     const NAME: &'static str = "raft";
-    const ASKS_ALL: bool = false;
-    const MEETS_AGAIN: bool = false;
+    const SENDS_TO_ALL: bool = false;
+    const REPEATS_SIGNATURES: bool = false;
     const SIGNED: bool = false;
 
-    fn config(setup: &Setup, _: Arc<Counted>) -> Self::Config {
+    fn config(setup: &Setup, _: Arc<CountingKeys>) -> Self::Config {
         // Snapshot as often as the other protocols checkpoint. Their interval is counted in batches.
         let threshold = setup.checkpoint_interval.saturating_mul(setup.batch as u32);
-        let snapshots = raft::Snapshots { threshold, ..raft::Snapshots::default() };
+        let snapshots = raft::SnapshotConfig { threshold, ..raft::SnapshotConfig::default() };
         raft::Config { max_entries_per_append: 512, snapshots, ..raft::Config::new(voters(setup), AllOn) }
     }
 
@@ -159,28 +159,28 @@ impl Subject for Raft<AllOn> {
     }
 }
 
-struct Node<P: Subject> {
+struct BenchNode<P: BenchProtocol> {
     replica: Executor<P, Tally>,
-    verified: Verified,
+    verified: SignatureCache,
 }
 
 /// A batch of requests in flight.
-struct Pending {
+struct PendingBatch {
     /// The replies received for each request of the batch.
     replies: Vec<Vec<Reply>>,
     left: usize,
 }
 
-pub struct Cluster<P: Subject> {
+pub struct Cluster<P: BenchProtocol> {
     setup: Setup,
-    nodes: Vec<Node<P>>,
+    nodes: Vec<BenchNode<P>>,
     queue: VecDeque<(NodeId, NodeId, P::Message)>,
-    pub keys: Arc<Counted>,
+    pub keys: Arc<CountingKeys>,
     clients: Vec<Arc<dyn Signer>>,
     now: Now,
     number: u64,
     /// The batches in flight, each with the number of its first request.
-    pending: VecDeque<(u64, Pending)>,
+    pending: VecDeque<(u64, PendingBatch)>,
     pub done: u64,
     needed: u32,
     claims: Vec<SignatureCheck>,
@@ -188,18 +188,18 @@ pub struct Cluster<P: Subject> {
     pub sent: Option<Vec<(u64, u64)>>,
 }
 
-impl<P: Subject> Cluster<P> {
+impl<P: BenchProtocol> Cluster<P> {
     pub fn new(setup: Setup) -> Self {
         let clients = if setup.bundled { IN_FLIGHT } else { (IN_FLIGHT * setup.batch).min(CLIENTS) };
-        let keys = Arc::new(Counted::new(setup.scheme, setup.nodes, clients));
+        let keys = Arc::new(CountingKeys::new(setup.scheme, setup.nodes, clients));
         let config = P::config(&setup, Arc::clone(&keys));
         let now = Now { mono: MonoTime(1_000_000), wall: WallTime(1_000_000) };
         let start = |node: NodeId| {
             let image = DiskImage::formatted(CLUSTER, node, Membership::of(voters(&setup)));
             let needed = (2 * IN_FLIGHT * setup.batch) as usize;
-            let remembered = if P::MEETS_AGAIN && setup.scheme == Scheme::Real { needed.max(REMEMBERED) } else { 0 };
+            let remembered = if P::REPEATS_SIGNATURES && setup.scheme == Scheme::Real { needed.max(MIN_CACHE_SIZE) } else { 0 };
             let replica = Executor::recover(&config, node, image, Tally::default(), 7, now);
-            Node { replica, verified: Verified::new(remembered) }
+            BenchNode { replica, verified: SignatureCache::new(remembered) }
         };
         let nodes = voters(&setup).into_iter().map(start).collect();
         let clients = (1..=clients).map(|client| keys.of(Identity::Client(ClientId(client)))).collect();
@@ -237,7 +237,7 @@ impl<P: Subject> Cluster<P> {
         let end = self.done + requests;
         while self.done < end {
             while (self.number - self.done) + self.setup.batch <= IN_FLIGHT * self.setup.batch {
-                self.ask();
+                self.submit();
             }
             let (from, to, message) = self.queue.pop_front().expect("something is on its way while requests wait");
             self.deliver(from, to, message);
@@ -253,17 +253,17 @@ impl<P: Subject> Cluster<P> {
     }
 
     /// Submits one batch of client requests.
-    fn ask(&mut self) {
+    fn submit(&mut self) {
         let (first, batch) = (self.number + 1, self.setup.batch);
         let clients = self.clients.len() as u64;
         let proposal = |client: u64, number: u64| {
             let payload = Bytes::copy_from_slice(&[number.to_le_bytes(), [7; 8]].concat());
             let (client, number) = (ClientId(client), RequestNumber(number));
-            Proposal { client, number, class: Class::Critical, tags: Tags::new(), payload }
+            Proposal { client, number, class: DurabilityClass::Critical, tags: Tags::new(), payload }
         };
         self.number += batch;
         let replies = (0..batch).map(|_| Vec::new()).collect();
-        self.pending.push_back((first, Pending { replies, left: batch as usize }));
+        self.pending.push_back((first, PendingBatch { replies, left: batch as usize }));
         if !P::SIGNED {
             let proposals = (first..first + batch).map(|number| proposal(1 + number % clients, number)).collect();
             return self.step(0, Input::Propose(proposals));
@@ -280,9 +280,9 @@ impl<P: Subject> Cluster<P> {
             let client = |number: u64| 1 + number % clients;
             numbers.map(|number| signed(client(number), vec![proposal(client(number), number)])).collect()
         };
-        let asked = if P::ASKS_ALL { self.nodes.len() } else { 1 };
+        let asked = if P::SENDS_TO_ALL { self.nodes.len() } else { 1 };
         for at in 0..asked {
-            let Node { replica, verified } = &mut self.nodes[at];
+            let BenchNode { replica, verified } = &mut self.nodes[at];
             self.claims.clear();
             bundles.iter().for_each(|bundle| replica.protocol().request_claims(bundle, &mut self.claims));
             verified.check(&*self.keys, &self.claims).expect("clients are honest");
@@ -292,7 +292,7 @@ impl<P: Subject> Cluster<P> {
 
     fn deliver(&mut self, from: NodeId, to: NodeId, message: P::Message) {
         let at = to.0 as usize - 1;
-        let Node { replica, verified } = &mut self.nodes[at];
+        let BenchNode { replica, verified } = &mut self.nodes[at];
         self.claims.clear();
         replica.protocol().claims(from, &message, &mut self.claims);
         if !self.claims.is_empty() {
@@ -312,16 +312,16 @@ impl<P: Subject> Cluster<P> {
                     self.count(&message);
                     self.queue.push_back((NodeId(at as u32 + 1), to, message));
                 }
-                Output::Answer(_, _, Outcome::Replied(reply)) => self.answered(*reply),
-                Output::Answer(_, number, Outcome::Applied { .. }) => self.applied(number),
-                Output::Answer(_, _, other) => panic!("a request failed: {other:?}"),
+                Output::Response(_, _, Outcome::Replied(reply)) => self.on_reply(*reply),
+                Output::Response(_, number, Outcome::Applied { .. }) => self.applied(number),
+                Output::Response(_, _, other) => panic!("a request failed: {other:?}"),
                 Output::Operator(_) | Output::Note(_) => {}
             }
         }
     }
 
     /// Handles a reply. The client verifies the first f+1 matching replies, in one batch for a whole bundle.
-    fn answered(&mut self, reply: Reply) {
+    fn on_reply(&mut self, reply: Reply) {
         let (oldest, needed) = (self.pending.front().map_or(u64::MAX, |(first, _)| *first), self.needed as usize);
         let Some(group) = reply.number.0.checked_sub(oldest).map(|after| after / self.setup.batch) else { return };
         let Some((first, pending)) = self.pending.get_mut(group as usize) else { return };
@@ -344,7 +344,7 @@ impl<P: Subject> Cluster<P> {
             self.keys.verify(&claims).expect("replicas sign what they answer");
             self.done += self.setup.batch;
         }
-        self.forget_answered();
+        self.remove_completed();
     }
 
     /// Handles the Raft leader's response that a request was applied.
@@ -354,10 +354,10 @@ impl<P: Subject> Cluster<P> {
         let Some((_, pending)) = self.pending.get_mut(group as usize) else { return };
         pending.left -= 1;
         self.done += 1;
-        self.forget_answered();
+        self.remove_completed();
     }
 
-    fn forget_answered(&mut self) {
+    fn remove_completed(&mut self) {
         while self.pending.front().is_some_and(|(_, pending)| pending.left == 0) {
             self.pending.pop_front();
         }

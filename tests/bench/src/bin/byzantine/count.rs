@@ -8,28 +8,28 @@ use std::hint::black_box;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
-use quorumscope_core::crypto::{BATCH_FROM, Forged, Identity, Signature, SignatureCheck, Signer, Statement, Verifier};
+use quorumscope_core::crypto::{MIN_BATCH_SIZE, InvalidSignature, Identity, Signature, SignatureCheck, Signer, Statement, Verifier};
 use quorumscope_core::replica::Signers;
 use quorumscope_core::types::{ClientId, NodeId};
 use quorumscope_lab::keys::{Keys, Scheme};
 
 /// Returns this thread's CPU time in nanoseconds.
-pub fn computed() -> u64 {
+pub fn cpu_nanos() -> u64 {
     quorumscope_bench::computed().as_nanos() as u64
 }
 
 /// The count and total time of one kind of operation.
 #[derive(Debug, Default)]
-pub struct Kind {
+pub struct OpCounter {
     operations: AtomicU64,
     nanos: AtomicU64,
 }
 
-impl Kind {
+impl OpCounter {
     fn measure<T>(&self, operations: usize, work: impl FnOnce() -> T) -> T {
-        let start = computed();
+        let start = cpu_nanos();
         let result = work();
-        self.nanos.fetch_add(computed() - start, Relaxed);
+        self.nanos.fetch_add(cpu_nanos() - start, Relaxed);
         self.operations.fetch_add(operations as u64, Relaxed);
         result
     }
@@ -39,7 +39,7 @@ impl Kind {
     }
 }
 
-/// A snapshot of a `Kind`'s counters.
+/// A snapshot of a `OpCounter`'s counters.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Total {
     pub operations: u64,
@@ -59,7 +59,7 @@ pub type Totals = [Total; 4];
 pub const KINDS: [&str; 4] = ["client signs", "replica signs", "verified alone", "verified in batches"];
 
 #[derive(Debug, Default)]
-pub struct Counts([Kind; 4]);
+pub struct Counts([OpCounter; 4]);
 
 impl Counts {
     pub fn read(&self) -> Totals {
@@ -79,7 +79,7 @@ const REPLAYED_NANOS: u64 = 60_000_000;
 
 /// The keys of a cluster and its clients. Counts every operation on them.
 #[derive(Debug)]
-pub struct Counted {
+pub struct CountingKeys {
     keys: Keys,
     verifier: Arc<dyn Verifier>,
     shared: Arc<Shared>,
@@ -120,7 +120,7 @@ impl Signer for CountedSigner {
     }
 }
 
-impl Counted {
+impl CountingKeys {
     pub fn new(scheme: Scheme, nodes: u32, clients: u64) -> Self {
         let keys = Keys::new(1, scheme);
         let verifier = keys.verifier((1..=nodes).map(NodeId), (1..=clients).map(ClientId));
@@ -162,23 +162,23 @@ impl Counted {
 }
 
 fn rate(operations: usize, work: impl Fn()) -> f64 {
-    let (start, mut rounds) = (computed(), 0);
-    while operations > 0 && computed() - start < REPLAYED_NANOS {
+    let (start, mut rounds) = (cpu_nanos(), 0);
+    while operations > 0 && cpu_nanos() - start < REPLAYED_NANOS {
         work();
         rounds += operations;
     }
-    rounds as f64 * 1e9 / (computed() - start) as f64
+    rounds as f64 * 1e9 / (cpu_nanos() - start) as f64
 }
 
-impl Signers for Counted {
+impl Signers for CountingKeys {
     fn signer(&self, node: NodeId) -> Option<Arc<dyn Signer>> {
         Some(self.of(Identity::Node(node)))
     }
 }
 
-impl Verifier for Counted {
-    fn verify(&self, claims: &[SignatureCheck]) -> Result<(), Forged> {
-        let together = usize::from(claims.len() >= BATCH_FROM);
+impl Verifier for CountingKeys {
+    fn verify(&self, claims: &[SignatureCheck]) -> Result<(), InvalidSignature> {
+        let together = usize::from(claims.len() >= MIN_BATCH_SIZE);
         self.shared.record(|tape| tape.verified[together].push(claims.to_vec()));
         self.shared.counts.0[2 + together].measure(claims.len(), || self.verifier.verify(claims))
     }

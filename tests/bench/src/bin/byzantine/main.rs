@@ -11,21 +11,21 @@
 //! second), using the counted operations and their rates in a back-to-back replay.
 //!
 //! `messages` counts the messages and bytes between replicas for one normal-case decision and compares them with the
-//! formulas. `beside` compares the hybrid, with no attacker, against plain Raft and the other protocols.
+//! formulas. `overhead` compares the hybrid, with no attacker, against plain Raft and the other protocols.
 //!
-//! Read next: `cluster` for the measured loop, then `count`, `beside` and `picture`.
+//! Read next: `cluster` for the measured loop, then `count`, `overhead` and `picture`.
 
-mod beside;
+mod overhead;
 mod cluster;
 mod count;
-mod picture;
+mod plot;
 
 use std::path::PathBuf;
 
 use anyhow::Context as _;
 use clap::{Parser, Subcommand};
-use cluster::{Cluster, Setup, Subject};
-use count::{KINDS, Totals, computed};
+use cluster::{Cluster, Setup, BenchProtocol};
+use count::{KINDS, Totals, cpu_nanos};
 use quorumscope_core::protocols::{hotstuff::HotStuff, hybrid::Hybrid, pbft::Pbft};
 use quorumscope_core::replica::epoch::Epochs;
 use quorumscope_lab::keys::Scheme;
@@ -69,7 +69,7 @@ fn main() -> anyhow::Result<()> {
     match Arguments::parse().what {
         What::Throughput { samples, commands } => throughput(samples, commands),
         What::Messages { picture } => return messages(picture),
-        What::Beside { samples, commands } => beside::print(samples.max(1), commands),
+        What::Beside { samples, commands } => overhead::print(samples.max(1), commands),
     }
     Ok(())
 }
@@ -101,14 +101,14 @@ impl Sample {
     }
 }
 
-fn sample<P: Subject>(batch: u64, bundled: bool, commands: u64) -> Sample {
+fn sample<P: BenchProtocol>(batch: u64, bundled: bool, commands: u64) -> Sample {
     let setup = Setup { nodes: 4, batch, bundled, scheme: Scheme::Real, checkpoint_interval: 128 };
     let mut cluster = Cluster::<P>::new(setup);
     let rounded = commands.div_ceil(batch).max(8) * batch;
     cluster.run(rounded.div_ceil(8).next_multiple_of(batch));
-    let (before, done, start) = (cluster.keys.read(), cluster.done, computed());
+    let (before, done, start) = (cluster.keys.read(), cluster.done, cpu_nanos());
     cluster.run(rounded);
-    let nanos = computed() - start;
+    let nanos = cpu_nanos() - start;
     cluster.check();
     let after = cluster.keys.read();
     let counted = [0, 1, 2, 3].map(|kind: usize| after[kind].since(before[kind]));
@@ -137,7 +137,7 @@ fn throughput(samples: usize, commands: u64) {
     println!("operations, rates, time: {}", KINDS.join(", "));
 }
 
-fn row<P: Subject>(samples: usize, batch: u64, bundled: bool, commands: u64) {
+fn row<P: BenchProtocol>(samples: usize, batch: u64, bundled: bool, commands: u64) {
     let mut all: Vec<Sample> = (0..samples).map(|_| sample::<P>(batch, bundled, commands)).collect();
     all.sort_by(|a, b| a.share().total_cmp(&b.share()));
     let median = &all[samples / 2];
@@ -165,7 +165,7 @@ pub struct Cost {
 
 /// Each signed client request is one batch. Measures decision 8 in a run of 16, to exclude the start and the end
 /// of the run.
-fn cost<P: Subject>(nodes: u32, formula: u64) -> Cost {
+fn cost<P: BenchProtocol>(nodes: u32, formula: u64) -> Cost {
     let setup = Setup { nodes, batch: 1, bundled: false, scheme: Scheme::Cheap, checkpoint_interval: 128 };
     let mut cluster = Cluster::<P>::new(setup);
     cluster.sent = Some(Vec::new());
@@ -191,7 +191,7 @@ fn messages(picture: Option<PathBuf>) -> anyhow::Result<()> {
         );
     }
     if let Some(path) = picture {
-        let text = picture::draw(&[("PBFT", &pbft), ("HotStuff", &hotstuff)]);
+        let text = plot::draw(&[("PBFT", &pbft), ("HotStuff", &hotstuff)]);
         std::fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
     }
     Ok(())

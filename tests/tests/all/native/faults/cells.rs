@@ -7,7 +7,7 @@ use std::process::Command;
 use quorumscope_tests::cluster::Cluster;
 use quorumscope_tests::eventually;
 
-use super::Seen;
+use super::CellResult;
 use super::trial::{Trial, plan};
 use crate::native::federation::invite;
 
@@ -32,12 +32,12 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
 "#;
 
 fn shift_file(cluster: &Cluster, node: u16) -> PathBuf {
-    cluster.site.folder.join(format!("shift-{node}"))
+    cluster.sandbox.dir.join(format!("shift-{node}"))
 }
 
 /// Lets [`shift`] move each node's wall clock. It needs a C compiler.
 fn with_movable_clocks(cluster: &mut Cluster) {
-    let (source, library) = (cluster.site.folder.join("shift.c"), cluster.site.folder.join("shift.so"));
+    let (source, library) = (cluster.sandbox.dir.join("shift.c"), cluster.sandbox.dir.join("shift.so"));
     fs::write(&source, SHIFT).unwrap();
     let built = Command::new("cc").args(["-shared", "-fPIC", "-o"]).args([&library, &source]).arg("-ldl").status();
     assert!(built.expect("`cc` exists").success());
@@ -56,12 +56,12 @@ fn shift(cluster: &Cluster, node: u16, seconds: i64) {
 /// Stores a key with a TTL of half an hour, if this kind of cluster has keys.
 fn take_lock(trial: &Trial) {
     if trial.has_keys() {
-        trial.insist("kv set --ttl 30m lock mine");
+        trial.retry("kv set --ttl 30m lock mine");
     }
 }
 
-pub(super) fn three_days_off(sort: &'static str) -> Seen {
-    let mut trial = Trial::start(sort, with_movable_clocks);
+pub(super) fn three_days_off(kind: &'static str) -> CellResult {
+    let mut trial = Trial::start(kind, with_movable_clocks);
     let nodes = trial.cluster.nodes();
     trial.write(5);
     take_lock(&trial);
@@ -77,32 +77,32 @@ pub(super) fn three_days_off(sort: &'static str) -> Seen {
         nodes.iter().all(|node| trial.check(*node, "clock").as_deref() == Some("healthy")).then_some(())
     });
     let command: Vec<_> = command.split(' ').take(2).collect();
-    Seen {
+    CellResult {
         client: format!("the first `{}` after `/ready` works; all {kept} values are there{expired}", command.join(" ")),
         operator: "all nodes become ready, and `clock` is healthy".into(),
     }
 }
 
 /// The clock of the node that leads the most groups jumps one hour ahead, and later back.
-pub(super) fn clock_jump(sort: &'static str) -> Seen {
-    let mut trial = Trial::start(sort, with_movable_clocks);
+pub(super) fn clock_jump(kind: &'static str) -> CellResult {
+    let mut trial = Trial::start(kind, with_movable_clocks);
     take_lock(&trial);
     let (nodes, victim) = (trial.cluster.nodes(), *trial.by_leads().last().unwrap());
     shift(&trial.cluster, victim, 3_600);
     trial.write(5);
-    let (status, (_, line)) = (trial.complaint(&nodes, "clock"), trial.logged(&[victim], "jumped"));
+    let (status, (_, line)) = (trial.await_unhealthy(&nodes, "clock"), trial.logged(&[victim], "jumped"));
     trial.write(5);
     shift(&trial.cluster, victim, 0);
     let mut client = "writes go on".to_owned();
     if trial.has_keys() {
-        trial.insist("kv set --ttl 1s short lived");
+        trial.retry("kv set --ttl 1s short lived");
         eventually("a key of one second expires", || trial.cluster.get("short").is_none().then_some(()));
         assert!(trial.cluster.get("lock").is_some(), "one wrong clock has ended a lock");
         client.push_str("; a key of 30 minutes stays, and one of a second expires");
     }
     trial.verify();
     eventually("the clock is healthy again", || trial.check(victim, "clock").filter(|status| status == "healthy"));
-    Seen { client, operator: format!("`clock` says {status} until the clock is right, and the log says \"{line}\"") }
+    CellResult { client, operator: format!("`clock` says {status} until the clock is right, and the log says \"{line}\"") }
 }
 
 /// Writes ten keys, and waits until a node has applied as many entries.
@@ -117,12 +117,12 @@ fn write_through(trial: &mut Trial, node: u16) {
 }
 
 /// A follower restarts from a slightly older copy of its directory, as after the rollback of a virtual machine.
-pub(super) fn old_copy(sort: &'static str) -> Seen {
-    let mut trial = Trial::start(sort, |_| {});
+pub(super) fn old_copy(kind: &'static str) -> CellResult {
+    let mut trial = Trial::start(kind, |_| {});
     trial.write(1);
     let victim = trial.by_leads()[0];
     let (data, copy, others) =
-        (trial.data(victim), trial.cluster.site.folder.join("copy"), trial.cluster.others(victim));
+        (trial.data(victim), trial.cluster.sandbox.dir.join("copy"), trial.cluster.others(victim));
     trial.cluster.pause(victim);
     assert!(Command::new("cp").arg("-a").args([&data, &copy]).status().unwrap().success());
     trial.cluster.resume();
@@ -131,18 +131,18 @@ pub(super) fn old_copy(sort: &'static str) -> Seen {
     fs::remove_dir_all(&data).and_then(|()| fs::rename(&copy, &data)).unwrap();
     trial.cluster.start(victim);
     let (peer, line) = trial.logged(&others, "has lost entries");
-    let status = trial.complaint(&[peer], "replication");
+    let status = trial.await_unhealthy(&[peer], "replication");
     eventually("`admin status` fails", || trial.cluster.try_run("admin status").err());
     trial.write(5);
-    Seen {
+    CellResult {
         client: format!("writes go on, and all {} values are there", trial.verify()),
         operator: format!("a peer logs \"{line}\", its `replication` says {status}, and `admin status` fails"),
     }
 }
 
-/// Flips one bit of the first copy of `value` in each store below `folder`. Returns whether it found one.
-fn flip(folder: &Path, value: &[u8]) -> bool {
-    let mut paths: Vec<_> = folder.read_dir().unwrap().map(|file| file.unwrap().path()).collect();
+/// Flips one bit of the first copy of `value` in each store below `dir`. Returns whether it found one.
+fn flip(dir: &Path, value: &[u8]) -> bool {
+    let mut paths: Vec<_> = dir.read_dir().unwrap().map(|file| file.unwrap().path()).collect();
     paths.sort();
     let stores = paths.iter().filter(|path| path.is_dir() && flip(path, value)).count();
     paths.retain(|path| path.file_name().unwrap().to_string_lossy().starts_with("log-"));
@@ -154,14 +154,14 @@ fn flip(folder: &Path, value: &[u8]) -> bool {
         })
 }
 
-pub(super) fn flipped_bit(sort: &'static str) -> Seen {
-    let mut trial = Trial::start(sort, |_| {});
+pub(super) fn flipped_bit(kind: &'static str) -> CellResult {
+    let mut trial = Trial::start(kind, |_| {});
     let victim = trial.by_leads()[0];
     write_through(&mut trial, victim);
     trial.cluster.kill(&[victim]);
     assert!(flip(&trial.data(victim), trial.stored[&0].as_bytes()), "the log holds the first value");
     trial.cluster.start(victim);
-    let operator = if sort == "raft" {
+    let operator = if kind == "raft" {
         let (_, line) = trial.logged(&[victim], "repaired");
         trial.cluster.await_applied(victim, 0);
         format!("the node logs \"{line}\" and becomes ready")
@@ -176,66 +176,66 @@ pub(super) fn flipped_bit(sort: &'static str) -> Seen {
         format!("the node names the damage, exits with {code}, and advises {}", advised.join(", "))
     };
     trial.write(5);
-    Seen { client: format!("writes go on, and all {} values are there", trial.verify()), operator }
+    CellResult { client: format!("writes go on, and all {} values are there", trial.verify()), operator }
 }
 
-pub(super) fn backup_and_restore(sort: &'static str) -> Seen {
-    let mut old = Trial::start(sort, |_| {});
+pub(super) fn backup_and_restore(kind: &'static str) -> CellResult {
+    let mut old = Trial::start(kind, |_| {});
     old.write(10);
-    let told = old.insist("admin backup saved");
+    let output = old.retry("admin backup saved");
     old.cluster.kill(&old.cluster.nodes());
-    let cluster = Cluster::restore(plan(sort), &old.cluster.site.folder.join("saved"));
-    let mut new = Trial { sort, cluster, stored: old.stored.clone() };
+    let cluster = Cluster::restore(plan(kind), &old.cluster.sandbox.dir.join("saved"));
+    let mut new = Trial { kind, cluster, stored: old.stored.clone() };
     let kept = new.verify();
     new.write(5);
     new.verify();
     std::mem::swap(&mut new.cluster.token, &mut old.cluster.token);
     let (request, body) = new.request(0, None);
-    let refusal = new.cluster.insist(&request, "", &body).status;
-    assert_eq!(refusal, 401, "a restore founds a new cluster");
-    Seen {
-        client: format!("the new cluster has all {kept} values and takes writes; an old token gets {refusal}"),
+    let rejection = new.cluster.retry(&request, "", &body).status;
+    assert_eq!(rejection, 401, "a restore founds a new cluster");
+    CellResult {
+        client: format!("the new cluster has all {kept} values and takes writes; an old token gets {rejection}"),
         operator: format!(
             "`admin backup` says \"{}\"; `node --restore` formats each node",
-            told.lines().next().unwrap()
+            output.lines().next().unwrap()
         ),
     }
 }
 
 /// A node loses its disk. Its replacement is then needed for a quorum, because a second node dies.
-pub(super) fn replacement(sort: &'static str) -> Seen {
-    let mut trial = Trial::start(sort, |_| {});
+pub(super) fn replacement(kind: &'static str) -> CellResult {
+    let mut trial = Trial::start(kind, |_| {});
     trial.write(10);
     let (old, new) = (trial.cluster.plan.nodes, trial.cluster.plan.nodes + 1);
     trial.cluster.kill(&[old]);
     fs::remove_dir_all(trial.data(old)).unwrap();
-    let (before, after): (&[&str], &[&str]) = match sort {
+    let (before, after): (&[&str], &[&str]) = match kind {
         "federation" => (&["federation demote OLD", "federation leave OLD"], &["federation promote NEW"]),
         "shards" => (&["admin remove OLD"], &["admin add NEW"]),
         _ if trial.is_byzantine() => (&[], &["admin add NEW --replaces OLD"]),
         _ => (&[], &["admin add NEW", "admin promote NEW", "admin remove OLD"]),
     };
     let named = |command: &&str| command.replace("OLD", &format!("n{old}")).replace("NEW", &format!("n{new}"));
-    before.iter().map(named).for_each(|command| drop(trial.insist(&command)));
+    before.iter().map(named).for_each(|command| drop(trial.retry(&command)));
     trial.cluster.run("config add-node --dir cluster");
     let format = if trial.has_keys() {
         trial.cluster.format(new, "--init");
         "node --init"
     } else {
-        fs::write(trial.cluster.site.folder.join("invitation"), invite(&trial.cluster, "")).unwrap();
-        trial.insist(&format!("federation join --config cluster/n{new}/node.toml --invitation invitation"));
+        fs::write(trial.cluster.sandbox.dir.join("invitation"), invite(&trial.cluster, "")).unwrap();
+        trial.retry(&format!("federation join --config cluster/n{new}/node.toml --invitation invitation"));
         "federation join"
     };
     trial.cluster.start(new);
     trial.write(5);
-    after.iter().map(named).for_each(|command| drop(trial.insist(&command)));
+    after.iter().map(named).for_each(|command| drop(trial.retry(&command)));
     trial.cluster.await_applied(new, 0);
     write_through(&mut trial, new);
     trial.cluster.kill(&[1]);
     trial.write(5);
     let commands = [before, &["config add-node", format], after].concat();
     let commands: Vec<_> = commands.iter().map(|command| format!("`{}`", named(command))).collect();
-    Seen {
+    CellResult {
         client: format!("writes go on, also after a second node dies; all {} values are there", trial.verify()),
         operator: format!("runs {}", commands.join(", ")),
     }

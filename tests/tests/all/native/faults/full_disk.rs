@@ -14,14 +14,14 @@ use quorumscope_tests::http::Reply;
 use rand_core::{Rng as _, SeedableRng as _};
 use rand_xoshiro::Xoshiro256PlusPlus;
 
-use super::Seen;
+use super::CellResult;
 use super::trial::{CACHES, Trial};
 
 /// `FAULTS_SIZES` replaces them.
 const SIZES_MIB: [u64; 10] = [24, 29, 35, 41, 48, 57, 68, 80, 94, 110];
 
 /// A snapshot may free space. The client gives up after being rejected for this long.
-const PERSISTENCE: Duration = Duration::from_millis(2_500);
+const REJECTION_TIMEOUT: Duration = Duration::from_millis(2_500);
 
 /// The helper process. It ends when its input closes, and its mounts end with it.
 struct Mounts(Child);
@@ -39,7 +39,7 @@ impl Mounts {
 
     /// Gives each node a disk.
     fn under(cluster: &Cluster, mib: u64) -> Self {
-        let root = fs::canonicalize(&cluster.site.folder).unwrap();
+        let root = fs::canonicalize(&cluster.sandbox.dir).unwrap();
         let disks: Vec<_> = cluster.nodes().iter().map(|node| root.join(format!("disk-{node}"))).collect();
         disks.iter().for_each(|disk| fs::create_dir(disk).unwrap());
         let mounts = Self::new(&disks, mib).expect("`unshare -rm` can mount a tmpfs");
@@ -59,19 +59,19 @@ impl Drop for Mounts {
 }
 
 pub(super) fn can_mount() -> bool {
-    let folder = tempfile::tempdir().unwrap();
-    Mounts::new(&[folder.path().into()], 1).is_some()
+    let dir = tempfile::tempdir().unwrap();
+    Mounts::new(&[dir.path().into()], 1).is_some()
 }
 
-pub(super) fn at_all_sizes(sort: &'static str) -> Seen {
+pub(super) fn at_all_sizes(kind: &'static str) -> CellResult {
     let asked = std::env::var("FAULTS_SIZES").ok().filter(|sizes| !sizes.is_empty());
     let parse = |sizes: String| sizes.split(',').map(|size| size.parse().expect("a size in MiB")).collect();
     let sizes: Vec<u64> = asked.map_or(SIZES_MIB.into(), parse);
-    let runs: Vec<_> = sizes.iter().map(|mib| survive(sort, *mib)).collect();
+    let runs: Vec<_> = sizes.iter().map(|mib| survive(kind, *mib)).collect();
     let shares = || runs.iter().map(|(percent, _)| *percent);
-    let (least, most, Seen { client, operator }) = (shares().min().unwrap(), shares().max().unwrap(), &runs[0].1);
+    let (least, most, CellResult { client, operator }) = (shares().min().unwrap(), shares().max().unwrap(), &runs[0].1);
     let (first, last) = (sizes.iter().min().unwrap(), sizes.iter().max().unwrap());
-    Seen {
+    CellResult {
         client: format!("after values of {least} to {most} % of the disk, {client}"),
         operator: format!("{operator}; no node exits at {} sizes from {first} to {last} MiB", sizes.len()),
     }
@@ -79,11 +79,11 @@ pub(super) fn at_all_sizes(sort: &'static str) -> Seen {
 
 /// The cluster fills its disks, restarts and deletes. Then another program fills them. Returns the percentage of a
 /// disk that the values used.
-pub(super) fn survive(sort: &'static str, mib: u64) -> (u64, Seen) {
+pub(super) fn survive(kind: &'static str, mib: u64) -> (u64, CellResult) {
     let mut mounts = None;
-    let mut trial = Trial::start(sort, |cluster| mounts = Some(Mounts::under(cluster, mib)));
+    let mut trial = Trial::start(kind, |cluster| mounts = Some(Mounts::under(cluster, mib)));
     let nodes = trial.cluster.nodes();
-    let refusal = fill(&mut trial, mib);
+    let rejection = fill(&mut trial, mib);
     let percent = (trial.stored.values().map(|value| value.len() as u64).sum::<u64>() * 100 / mib) >> 20;
     let (_, line) = trial.logged(&nodes, "the disk is nearly full");
     restart(&mut trial);
@@ -96,7 +96,7 @@ pub(super) fn survive(sort: &'static str, mib: u64) -> (u64, Seen) {
         false => (1..=CACHES).map(|cache| format!("DELETE /federation/agents/cache-{cache}")).collect(),
     };
     for request in deletes {
-        let reply = trial.cluster.insist(&request, "", "");
+        let reply = trial.cluster.retry(&request, "", "");
         assert!(matches!(reply.status, 200 | 404), "{reply:?}");
     }
     await_fullness(&trial, false, || {});
@@ -119,11 +119,11 @@ pub(super) fn survive(sort: &'static str, mib: u64) -> (u64, Seen) {
     trial.write(3);
     trial.verify();
 
-    let (code, deletes) = (refusal.text("code").unwrap(), if trial.has_keys() { "deletes" } else { "`agent delete`" });
-    let client = format!("writes get {} `{code}`; reads and {deletes} work, and then writes do", refusal.status);
+    let (code, deletes) = (rejection.text("code").unwrap(), if trial.has_keys() { "deletes" } else { "`agent delete`" });
+    let client = format!("writes get {} `{code}`; reads and {deletes} work, and then writes do", rejection.status);
     let operator = format!("`capacity` is {health}, and the log says \"{line}\"; all nodes start on full disks");
     drop(trial);
-    (percent, Seen { client, operator })
+    (percent, CellResult { client, operator })
 }
 
 /// Writes incompressible values until the cluster keeps rejecting them. Returns the error.
@@ -131,21 +131,21 @@ fn fill(trial: &mut Trial, mib: u64) -> Reply {
     let (mut draws, mut nodes) = (Xoshiro256PlusPlus::seed_from_u64(mib), trial.cluster.nodes().into_iter().cycle());
     let (mut node, length) = (1, if trial.has_keys() { 400_000 } else { 60_000 });
     for key in 0.. {
-        assert!(key * length < (mib as usize) << 20, "{} never refuses on {mib} MiB", trial.sort);
+        assert!(key * length < (mib as usize) << 20, "{} never refuses on {mib} MiB", trial.kind);
         let letters = (0..length / 8).flat_map(|_| draws.next_u64().to_le_bytes()).map(|byte| b'?' + byte % 64);
         let value =
             String::from_utf8(letters.map(|letter| if letter == b'\\' { b'0' } else { letter }).collect()).unwrap();
         let ((request, body), mut refused_since) = (trial.request(key, Some(&value)), None);
         let reply = eventually("a write is taken or refused", || {
             trial.cluster.assert_alive();
-            let reply = trial.ask(node, &request, &body);
+            let reply = trial.send(node, &request, &body);
             if reply.as_ref().is_some_and(|reply| reply.status == 200) {
                 return reply;
             }
             node = nodes.next()?;
-            let refusal = reply.filter(|reply| reply.text("code").as_deref() == Some("disk-full"))?;
+            let rejection = reply.filter(|reply| reply.text("code").as_deref() == Some("disk-full"))?;
             std::thread::sleep(Duration::from_millis(100));
-            (refused_since.get_or_insert_with(Instant::now).elapsed() > PERSISTENCE).then_some(refusal)
+            (refused_since.get_or_insert_with(Instant::now).elapsed() > REJECTION_TIMEOUT).then_some(rejection)
         });
         if reply.status != 200 {
             return reply;
@@ -163,7 +163,7 @@ fn restart(trial: &mut Trial) {
 /// Waits until each node has reported that its disk is full, or that it is not.
 fn await_fullness(trial: &Trial, is_full: bool, meanwhile: impl Fn()) {
     for node in trial.cluster.nodes() {
-        eventually(&format!("{}: n{node} reports full = {is_full}", trial.sort), || {
+        eventually(&format!("{}: n{node} reports full = {is_full}", trial.kind), || {
             meanwhile();
             ((trial.metric(node, "consensus_disk_full", "") > 0) == is_full).then_some(())
         });

@@ -12,9 +12,9 @@ use std::sync::Mutex;
 use std::time::Instant;
 use std::{env, fs, panic, thread};
 
-const SORTS: [&str; 7] = ["raft", "paxos", "pbft", "hotstuff", "hybrid", "shards", "federation"];
+const CLUSTER_KINDS: [&str; 7] = ["raft", "paxos", "pbft", "hotstuff", "hybrid", "shards", "federation"];
 
-type Cell = fn(&'static str) -> Seen;
+type Cell = fn(&'static str) -> CellResult;
 
 const FAULTS: [(&str, Cell); 7] = [
     ("full disk", full_disk::at_all_sizes),
@@ -30,7 +30,7 @@ const FAULTS: [(&str, Cell); 7] = [
 const WORKERS: usize = 3;
 
 /// The result of one run.
-struct Seen {
+struct CellResult {
     client: String,
     operator: String,
 }
@@ -41,8 +41,8 @@ fn is_selected(variable: &str, name: &str) -> bool {
 }
 
 /// Replaces one cell of the page's table.
-fn with_cell(page: &str, sort: &str, column: usize, text: &str) -> String {
-    let row = page.lines().find(|line| line.starts_with(&format!("| {sort} |"))).expect("each sort has a row");
+fn with_cell(page: &str, kind: &str, column: usize, text: &str) -> String {
+    let row = page.lines().find(|line| line.starts_with(&format!("| {kind} |"))).expect("each sort has a row");
     let mut cells: Vec<_> = row.split('|').map(str::trim).collect();
     let text = text.replace('|', "/");
     cells[column + 2] = &text;
@@ -57,24 +57,24 @@ fn page() -> std::path::PathBuf {
 #[test]
 #[ignore = "it takes minutes; `cargo xtask faults` runs it"]
 fn clusters_survive_fault_matrix() {
-    let rows = SORTS.into_iter().filter(|sort| is_selected("FAULTS_ROWS", sort));
+    let rows = CLUSTER_KINDS.into_iter().filter(|kind| is_selected("FAULTS_ROWS", kind));
     let columns = (0..FAULTS.len()).filter(|column| is_selected("FAULTS_COLUMNS", FAULTS[*column].0));
-    let cells: Vec<_> = columns.flat_map(|column| rows.clone().map(move |sort| (sort, column))).collect();
-    assert!(!cells.is_empty(), "no cell is selected; the rows are {SORTS:?}, the columns {:?}", FAULTS.map(|it| it.0));
+    let cells: Vec<_> = columns.flat_map(|column| rows.clone().map(move |kind| (kind, column))).collect();
+    assert!(!cells.is_empty(), "no cell is selected; the rows are {CLUSTER_KINDS:?}, the columns {:?}", FAULTS.map(|it| it.0));
     let (cells, failed) = (Mutex::new(cells.into_iter()), Mutex::new(Vec::new()));
     let next = || cells.lock().unwrap().next();
     let work = || {
-        while let Some((sort, column)) = next() {
+        while let Some((kind, column)) = next() {
             let ((fault, cell), began) = (FAULTS[column], Instant::now());
-            let seen = panic::catch_unwind(|| cell(sort)).ok();
-            let text = seen.as_ref().map_or("**The test failed.**".into(), |Seen { client, operator }| {
+            let seen = panic::catch_unwind(|| cell(kind)).ok();
+            let text = seen.as_ref().map_or("**The test failed.**".into(), |CellResult { client, operator }| {
                 format!("**Client:** {client}. **Operator:** {operator}.")
             });
-            println!("{sort}, {fault}, {} s: {text}", began.elapsed().as_secs());
+            println!("{kind}, {fault}, {} s: {text}", began.elapsed().as_secs());
             let mut failed = failed.lock().unwrap();
-            failed.extend(seen.is_none().then_some((sort, fault)));
+            failed.extend(seen.is_none().then_some((kind, fault)));
             if env::var_os("BLESS").is_some() {
-                fs::write(page(), with_cell(&fs::read_to_string(page()).unwrap(), sort, column, &text)).unwrap();
+                fs::write(page(), with_cell(&fs::read_to_string(page()).unwrap(), kind, column, &text)).unwrap();
             }
         }
     };
@@ -86,8 +86,8 @@ fn clusters_survive_fault_matrix() {
 fn documented_fault_matrix_is_complete_and_passing() {
     let page = fs::read_to_string(page()).unwrap();
     assert!(page.contains(&format!("| | {} |", FAULTS.map(|(fault, _)| fault).join(" | "))));
-    for sort in SORTS {
-        let row = page.lines().find(|line| line.starts_with(&format!("| {sort} |"))).expect(sort);
+    for kind in CLUSTER_KINDS {
+        let row = page.lines().find(|line| line.starts_with(&format!("| {kind} |"))).expect(kind);
         assert!(
             row.split('|').count() == FAULTS.len() + 3 && row.matches("**Client:**").count() == FAULTS.len(),
             "{row}"

@@ -6,16 +6,16 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use quorumscope_tests::cluster::{Cluster, Plan};
+use quorumscope_tests::cluster::{Cluster, ClusterPlan};
 use quorumscope_tests::http::Reply;
 use quorumscope_tests::{eventually, federation};
 use serde_json::{Value, json};
 
 use crate::native::binary;
-use crate::native::federation::insist;
+use crate::native::federation::retry;
 
 /// A node times out a request after 5 s.
-const ATTEMPT: Duration = Duration::from_secs(6);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// A cache has 256 slots. Keys of two characters from these alphabets never share one.
 const KEYS_OF_A_CACHE: (&[u8], &[u8]) = (b"abcdefgh", b"abcdefghijklmnopqrstuvwxyz");
@@ -24,38 +24,38 @@ const KEYS_OF_A_CACHE: (&[u8], &[u8]) = (b"abcdefgh", b"abcdefghijklmnopqrstuvwx
 pub(super) const CACHES: usize = 8;
 
 pub(super) struct Trial {
-    pub(super) sort: &'static str,
+    pub(super) kind: &'static str,
     pub(super) cluster: Cluster,
     /// The acknowledged value of each key.
     pub(super) stored: BTreeMap<usize, String>,
 }
 
-pub(super) fn plan(sort: &str) -> Plan {
-    match sort {
-        "shards" => Plan { shards: Some(2), ..Plan::new(&binary(), "raft") },
+pub(super) fn plan(kind: &str) -> ClusterPlan {
+    match kind {
+        "shards" => ClusterPlan { shards: Some(2), ..ClusterPlan::new(&binary(), "raft") },
         "federation" => federation::plan(&binary(), 3, ""),
-        protocol => Plan::new(&binary(), protocol),
+        protocol => ClusterPlan::new(&binary(), protocol),
     }
 }
 
 impl Trial {
     /// Starts a cluster with the default settings. `prepare` runs before the data directories are formatted.
-    pub(super) fn start(sort: &'static str, prepare: impl FnOnce(&mut Cluster)) -> Self {
-        let mut cluster = Cluster::generate(plan(sort), None);
+    pub(super) fn start(kind: &'static str, prepare: impl FnOnce(&mut Cluster)) -> Self {
+        let mut cluster = Cluster::generate(plan(kind), None);
         prepare(&mut cluster);
         cluster.nodes().iter().for_each(|node| cluster.format(*node, "--init"));
         cluster.start_all();
-        let trial = Self { sort, cluster, stored: BTreeMap::new() };
+        let trial = Self { kind, cluster, stored: BTreeMap::new() };
         trial.run_caches();
         trial
     }
 
     pub(super) fn has_keys(&self) -> bool {
-        self.sort != "federation"
+        self.kind != "federation"
     }
 
     pub(super) fn is_byzantine(&self) -> bool {
-        matches!(self.sort, "pbft" | "hotstuff" | "hybrid")
+        matches!(self.kind, "pbft" | "hotstuff" | "hybrid")
     }
 
     /// Starts the agents of a federation, unless they are running already.
@@ -63,8 +63,8 @@ impl Trial {
         if !self.has_keys() {
             let body = json!({ "name": "cache", "program": "cache", "count": CACHES }).to_string();
             eventually("the caches run", || {
-                self.cluster.insist("POST /federation/agents", "", &body);
-                let shown = self.cluster.insist("GET /federation/agents/cache-1", "", "");
+                self.cluster.retry("POST /federation/agents", "", &body);
+                let shown = self.cluster.retry("GET /federation/agents/cache-1", "", "");
                 (shown.json()["state"] == "placed").then_some(())
             });
         }
@@ -89,7 +89,7 @@ impl Trial {
         for key in (self.stored.last_key_value().map_or(0, |(key, _)| key + 1)..).take(count) {
             let value = format!("the value of key {key}.");
             let (request, body) = self.request(key, Some(&value));
-            let reply = self.cluster.insist(&request, "", &body);
+            let reply = self.cluster.retry(&request, "", &body);
             assert_eq!(reply.status, 200, "{reply:?}");
             self.stored.insert(key, value);
         }
@@ -99,37 +99,37 @@ impl Trial {
     pub(super) fn verify(&mut self) -> usize {
         for (key, value) in &self.stored {
             let (request, body) = self.request(*key, None);
-            let found = self.cluster.insist(&request, "", &body).text(if self.has_keys() { "value" } else { "text" });
-            assert!(found.as_ref() == Some(value), "{}: the acknowledged key {key} is lost", self.sort);
+            let found = self.cluster.retry(&request, "", &body).text(if self.has_keys() { "value" } else { "text" });
+            assert!(found.as_ref() == Some(value), "{}: the acknowledged key {key} is lost", self.kind);
         }
         self.cluster.assert_alive();
         self.stored.len()
     }
 
-    pub(super) fn ask(&self, node: u16, request: &str, body: &str) -> Option<Reply> {
-        self.cluster.connect(node, ATTEMPT).ask(request, body).ok()
+    pub(super) fn send(&self, node: u16, request: &str, body: &str) -> Option<Reply> {
+        self.cluster.connect(node, ATTEMPT_TIMEOUT).request(request, body).ok()
     }
 
     /// Repeats a command until it succeeds, and returns its output.
-    pub(super) fn insist(&self, command: &str) -> String {
-        insist(&self.cluster, command)
+    pub(super) fn retry(&self, command: &str) -> String {
+        retry(&self.cluster, command)
     }
 
     pub(super) fn data(&self, node: u16) -> PathBuf {
-        self.cluster.site.folder.join(format!("cluster/n{node}/data"))
+        self.cluster.sandbox.dir.join(format!("cluster/n{node}/data"))
     }
 
     /// The sum of a node's series whose line begins with `name` and contains `label`.
     pub(super) fn metric(&self, node: u16, name: &str, label: &str) -> u64 {
         let text =
-            eventually("the node has metrics", || self.ask(node, "GET /metrics", "").filter(|it| it.status == 200));
+            eventually("the node has metrics", || self.send(node, "GET /metrics", "").filter(|it| it.status == 200));
         let series = text.body.lines().filter(|line| line.starts_with(name) && line.contains(label));
         series.filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok()).sum()
     }
 
     /// The nodes by the number of groups that they lead, the fewest first.
     pub(super) fn by_leads(&self) -> Vec<u16> {
-        let mut nodes = self.cluster.awake();
+        let mut nodes = self.cluster.active();
         nodes.reverse();
         nodes.sort_by_cached_key(|node| self.metric(*node, "consensus_role", r#"role="leader""#));
         nodes
@@ -137,11 +137,11 @@ impl Trial {
 
     /// The status of a health check, if the node answers.
     pub(super) fn check(&self, node: u16, name: &str) -> Option<String> {
-        self.ask(node, "GET /health", "")?.json()["checks"][name]["status"].as_str().map(str::to_owned)
+        self.send(node, "GET /health", "")?.json()["checks"][name]["status"].as_str().map(str::to_owned)
     }
 
     /// Waits until a node's check is not healthy. Returns its status.
-    pub(super) fn complaint(&self, nodes: &[u16], name: &str) -> String {
+    pub(super) fn await_unhealthy(&self, nodes: &[u16], name: &str) -> String {
         eventually(&format!("the check `{name}` complains"), || {
             nodes.iter().filter_map(|node| self.check(*node, name)).find(|status| status != "healthy")
         })

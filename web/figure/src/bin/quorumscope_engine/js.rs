@@ -6,8 +6,8 @@
 use js_sys::{Array, Object, Reflect};
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_figure::scene::{motion::Pace, ring};
-use quorumscope_figure::{Error, Event, EventKind, FrameOptions, Options, Panel, Script, Theme, read_time};
-use quorumscope_lab::trace::face::Ring;
+use quorumscope_figure::{Error, Event, EventKind, FrameOptions, Overrides, Panel, Script, Theme, read_time};
+use quorumscope_lab::trace::view_model::RingStyle;
 use wasm_bindgen::prelude::*;
 
 /// A simulation run that can be rendered at any point in time.
@@ -73,11 +73,11 @@ impl Figure {
         let node = |shape: &ring::NodeShape| {
             object(&[
                 ("id", shape.id.to_string().into()),
-                ("x", shape.place.x.into()),
-                ("y", shape.place.y.into()),
+                ("x", shape.offset.x.into()),
+                ("y", shape.offset.y.into()),
                 ("r", layout.radius.into()),
-                ("up", (shape.look.ring != Ring::Crossed).into()),
-                ("leader", (shape.look.ring == Ring::Crowned).into()),
+                ("up", (shape.role_display.ring != RingStyle::Crossed).into()),
+                ("leader", (shape.role_display.ring == RingStyle::Crowned).into()),
                 ("label", shape.label().into()),
             ])
         };
@@ -189,7 +189,7 @@ fn event(event: &Event) -> JsValue {
     ])
 }
 
-fn read_options(options: &JsValue) -> Result<Options, Error> {
+fn read_options(options: &JsValue) -> Result<Overrides, Error> {
     let text = |key| match get(options, key) {
         value if value.is_null_or_undefined() => Ok(None),
         value => value.as_string().map(Some).ok_or_else(|| Error::Option(format!("{key} must be a string"))),
@@ -200,7 +200,7 @@ fn read_options(options: &JsValue) -> Result<Options, Error> {
     };
     let time = |key| text(key)?.as_deref().map(read_time).transpose();
     let protocol = text("protocol")?;
-    Ok(Options { protocol, nodes: number("nodes")?, seed: number("seed")?, start: time("start")?, end: time("end")? })
+    Ok(Overrides { protocol, nodes: number("nodes")?, seed: number("seed")?, start: time("start")?, end: time("end")? })
 }
 
 fn read_look(look: &JsValue) -> Result<FrameOptions, Error> {

@@ -1,11 +1,11 @@
 //! Tests of the two-round protocol alone, without the switch to PBFT.
 
-mod liars;
+mod byzantine;
 mod runs;
 mod safety;
 mod stopping;
 
-pub(in crate::protocols::hybrid) use liars::lie;
+pub(in crate::protocols::hybrid) use byzantine::lie;
 
 use crate::crypto::SignatureCheck;
 use crate::protocol::{Effects, Input, Protocol, Status};
@@ -23,7 +23,7 @@ impl Protocol for Rounds<Switches> {
     type Detail = ();
     type Message = Message;
     type Hard = HardState;
-    type Event = crate::replica::Note<super::Event>;
+    type Event = crate::replica::ReplicaEvent<super::Event>;
     type Config = Config<Switches>;
 
     fn recover(config: &Self::Config, node: NodeId, image: &DiskImage<HardState>, _seed: u64, now: Now) -> Self {

@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use super::{Cluster, Message, Rounds};
 use crate::crypto::{Domain, Hash256, Signature};
-use crate::protocols::hybrid::rounds::{Ack, Append, ChainLink, Committed, Decided, Lead, Mark, Prepared, Vote, Wish};
+use crate::protocols::hybrid::rounds::{Ack, Append, ChainLink, Committed, Decided, TermProof, Mark, Prepared, Vote, Wish};
 use crate::replica::Batch;
-use crate::replica::testing::claims::{breaks_without, stops_without};
+use crate::replica::testing::properties::{breaks_without, stops_without};
 use crate::replica::testing::cluster::{Tamper, n};
 use crate::replica::testing::sign;
-use crate::replica::testing::subjects::{TestProtocol as _, settings};
+use crate::replica::testing::adapters::{TestProtocol as _, settings};
 use crate::rules::{Rule, Switches};
 use crate::types::{ClientId, NodeId, Sequence, Term, WallTime};
 
@@ -46,29 +46,29 @@ fn mark(term: u64, link: &ChainLink) -> Mark {
 }
 
 impl Cluster {
-    /// Lets the test impersonate the replica `liar`: the test reads its incoming messages and sends messages in its
+    /// Lets the test impersonate the replica `byzantine`: the test reads its incoming messages and sends messages in its
     /// name.
-    fn play(&mut self, liar: u32) {
-        self.crash(liar);
-        self.liars.insert(n(liar));
+    fn play(&mut self, byzantine: u32) {
+        self.crash(byzantine);
+        self.byzantine.insert(n(byzantine));
     }
 
     /// The messages sent to the impersonated replica.
-    fn heard(&self) -> impl Iterator<Item = (NodeId, &Message)> {
-        self.sent.iter().filter(|(_, to, _)| self.liars.contains(to)).map(|(from, _, message)| (*from, message))
+    fn received(&self) -> impl Iterator<Item = (NodeId, &Message)> {
+        self.sent.iter().filter(|(_, to, _)| self.byzantine.contains(to)).map(|(from, _, message)| (*from, message))
     }
 
-    fn heard_appends(&self) -> impl Iterator<Item = (NodeId, &Append)> {
-        self.heard().filter_map(|(from, message)| match message {
+    fn received_appends(&self) -> impl Iterator<Item = (NodeId, &Append)> {
+        self.received().filter_map(|(from, message)| match message {
             Message::Append(append) => Some((from, &**append)),
             _ => None,
         })
     }
 
     /// The Byzantine node's own acknowledgement, plus the first matching one from each other replica.
-    fn acks(&self, liar: u32, own: Ack, matches: impl Fn(&Ack) -> bool) -> Vec<(NodeId, Ack)> {
-        let mut acks = BTreeMap::from([(n(liar), own)]);
-        for (from, message) in self.heard() {
+    fn acks(&self, byzantine: u32, own: Ack, matches: impl Fn(&Ack) -> bool) -> Vec<(NodeId, Ack)> {
+        let mut acks = BTreeMap::from([(n(byzantine), own)]);
+        for (from, message) in self.received() {
             if let Message::Ack(ack) = message
                 && matches(ack)
             {
@@ -79,24 +79,24 @@ impl Cluster {
     }
 
     /// The prepare certificate that the Byzantine leader can form for `mark`.
-    fn prepared(&self, liar: u32, mark: Mark) -> Arc<Prepared> {
-        Arc::new(Prepared { mark, acks: self.acks(liar, ack(liar, mark, None), |ack| ack.mark == mark) })
+    fn prepared(&self, byzantine: u32, mark: Mark) -> Arc<Prepared> {
+        Arc::new(Prepared { mark, acks: self.acks(byzantine, ack(byzantine, mark, None), |ack| ack.mark == mark) })
     }
 
     /// The commit certificate that the Byzantine leader can form for `mark`. Its own acknowledgement is for `top`.
-    fn committed(&self, liar: u32, top: Mark, mark: Mark) -> Arc<Committed> {
-        let acks = self.acks(liar, ack(liar, top, Some(mark)), |ack| ack.named == Some(mark));
+    fn committed(&self, byzantine: u32, top: Mark, mark: Mark) -> Arc<Committed> {
+        let acks = self.acks(byzantine, ack(byzantine, top, Some(mark)), |ack| ack.named == Some(mark));
         Arc::new(Committed { mark, acks })
     }
 
-    /// Sends a message from `liar` to the replicas in `to`, and waits for their responses.
-    fn say(&mut self, liar: u32, to: &[u32], message: Message) {
-        to.iter().for_each(|to| self.post(n(liar), n(*to), message.clone()));
+    /// Sends a message from `byzantine` to the replicas in `to`, and waits for their responses.
+    fn inject(&mut self, byzantine: u32, to: &[u32], message: Message) {
+        to.iter().for_each(|to| self.post(n(byzantine), n(*to), message.clone()));
         self.run(10);
     }
 
-    fn say_append(&mut self, liar: u32, to: &[u32], append: Append) {
-        self.say(liar, to, Message::Append(Box::new(append)));
+    fn send_append(&mut self, byzantine: u32, to: &[u32], append: Append) {
+        self.inject(byzantine, to, Message::Append(Box::new(append)));
     }
 }
 
@@ -105,7 +105,7 @@ impl Cluster {
 fn partitioned_halves_cannot_form_quorums() {
     breaks_without(Rule::HybridQuorum, |cluster: &mut Cluster| {
         cluster.cut_off(&[1, 2]);
-        cluster.ask_at(&[1, 2, 3, 4].map(n), 1, &[1]);
+        cluster.submit_at(&[1, 2, 3, 4].map(n), 1, &[1]);
         cluster.run(5_000);
     });
 }
@@ -118,16 +118,16 @@ fn commit_requires_two_ack_rounds() {
         cluster.play(1);
         let first = link(cluster, 0, None, 1);
         let top = mark(0, &first);
-        cluster.say_append(1, &[2, 3], append(1, top, &[&first]));
+        cluster.send_append(1, &[2, 3], append(1, top, &[&first]));
         let prepared = cluster.prepared(1, top);
         assert_eq!(prepared.acks.len(), 3);
-        cluster.say_append(1, &[2], Append { prepared: Some(prepared), ..append(1, top, &[]) });
+        cluster.send_append(1, &[2], Append { prepared: Some(prepared), ..append(1, top, &[]) });
         cluster.cut_off(&[2]);
-        cluster.ask_at(&[3, 4].map(n), 1, &[1]);
+        cluster.submit_at(&[3, 4].map(n), 1, &[1]);
         cluster.run_until(4_000, |cluster| cluster.replica(3).term() == Term(2));
         cluster.post(n(1), n(3), Message::Vote(vote(1, 2, None)));
         cluster.run(20);
-        let second = cluster.heard_appends().find(|(from, append)| *from == n(3) && !append.links.is_empty());
+        let second = cluster.received_appends().find(|(from, append)| *from == n(3) && !append.links.is_empty());
         let second = second.expect("replica 3 leads, and knows nothing of the first link").1.ack.mark;
         cluster.post(n(1), n(3), Message::Ack(Box::new(ack(1, second, None))));
         cluster.run(50);
@@ -144,10 +144,10 @@ fn follower_accepts_one_history_per_term() {
         let second = link(cluster, 0, Some(&others[0]), 3);
         for (links, to, told) in [(vec![&first], [2, 3], 2), (vec![&others[0], &second], [3, 4], 4)] {
             let top = mark(0, links.last().expect("a link"));
-            cluster.say_append(1, &to, append(1, top, &links));
-            cluster.say_append(1, &to, Append { prepared: Some(cluster.prepared(1, top)), ..append(1, top, &[]) });
+            cluster.send_append(1, &to, append(1, top, &links));
+            cluster.send_append(1, &to, Append { prepared: Some(cluster.prepared(1, top)), ..append(1, top, &[]) });
             let committed = Some(cluster.committed(1, top, top));
-            cluster.say_append(1, &[told], Append { committed, ..append(1, top, &[]) });
+            cluster.send_append(1, &[told], Append { committed, ..append(1, top, &[]) });
         }
     });
 }
@@ -167,33 +167,33 @@ fn older_term_certificate_does_not_commit_directly() {
             Message::Append(_) if from == n(1) && to == n(4) => vec![],
             message => vec![message],
         }));
-        cluster.ask(1, &[1]);
+        cluster.submit_one(1, &[1]);
         cluster.run(10);
-        let first = cluster.heard_appends().find_map(|(_, append)| append.links.first().cloned());
+        let first = cluster.received_appends().find_map(|(_, append)| append.links.first().cloned());
         let first = first.expect("the leader's link");
-        cluster.say(2, &[1], Message::Ack(Box::new(ack(2, mark(0, &first), None))));
-        let hidden = cluster.heard_appends().find_map(|(_, append)| append.prepared.clone());
+        cluster.inject(2, &[1], Message::Ack(Box::new(ack(2, mark(0, &first), None))));
+        let hidden = cluster.received_appends().find_map(|(_, append)| append.prepared.clone());
         let hidden = hidden.expect("the certificate of term 0");
         cluster.cut_off(&[1]);
-        cluster.ask_at(&[3, 4].map(n), 2, &[1]);
+        cluster.submit_at(&[3, 4].map(n), 2, &[1]);
         let is_vote = |message: &Message| matches!(message, Message::Vote(vote) if vote.term == Term(1));
-        cluster.run_until(2_000, |cluster| cluster.heard().filter(|(_, message)| is_vote(message)).count() >= 2);
+        cluster.run_until(2_000, |cluster| cluster.received().filter(|(_, message)| is_vote(message)).count() >= 2);
         let second = link(cluster, 1, None, 5_000);
         let (top, votes) = (mark(1, &second), [2, 3, 4].map(|by| vote(by, 1, None)).into());
-        cluster.say(2, &[3, 4], Message::Lead(Arc::new(Lead { term: Term(1), votes })));
-        cluster.say_append(2, &[3, 4], Append { prepared: Some(Arc::clone(&hidden)), ..append(2, top, &[&second]) });
+        cluster.inject(2, &[3, 4], Message::Lead(Arc::new(TermProof { term: Term(1), votes })));
+        cluster.send_append(2, &[3, 4], Append { prepared: Some(Arc::clone(&hidden)), ..append(2, top, &[&second]) });
         let old = cluster.committed(2, top, hidden.mark);
         cluster.cut.clear();
-        cluster.say(2, &[1], Message::Decided(Box::new(Decided { links: vec![first], committed: old })));
+        cluster.inject(2, &[1], Message::Decided(Box::new(Decided { links: vec![first], committed: old })));
         cluster.cut_off(&[1]);
-        cluster.say_append(2, &[3, 4], Append { prepared: Some(cluster.prepared(2, top)), ..append(2, top, &[]) });
+        cluster.send_append(2, &[3, 4], Append { prepared: Some(cluster.prepared(2, top)), ..append(2, top, &[]) });
         let committed = Some(cluster.committed(2, top, top));
-        cluster.say_append(2, &[3, 4], Append { committed, ..append(2, top, &[]) });
+        cluster.send_append(2, &[3, 4], Append { committed, ..append(2, top, &[]) });
     });
 }
 
 /// The leader withholds its commit certificates, and sends no `Append` at all to the replicas in `hides_from`.
-fn tells_no_commits(hides_from: &'static [u32]) -> Tamper<Message> {
+fn hides_commits(hides_from: &'static [u32]) -> Tamper<Message> {
     Box::new(move |from, to, message| match message {
         Message::Append(mut append) if from == n(1) => {
             append.committed = None;
@@ -207,8 +207,8 @@ fn tells_no_commits(hides_from: &'static [u32]) -> Tamper<Message> {
 /// Only the leader has executed a committed link, and it is then partitioned away. Its successor learns of the link
 /// from the votes.
 fn the_leader_alone_knows(cluster: &mut Cluster) {
-    cluster.tamper = Some(tells_no_commits(&[]));
-    cluster.ask(1, &[1]);
+    cluster.tamper = Some(hides_commits(&[]));
+    cluster.submit_one(1, &[1]);
     cluster.run(60);
     cluster.cut_off(&[1]);
     cluster.run(3_000);
@@ -228,9 +228,9 @@ fn new_term_must_extend_highest_certificate() {
 #[test]
 fn ack_is_sent_after_link_is_durable() {
     breaks_without(Rule::HybridPersistBeforeAck, |cluster: &mut Cluster| {
-        cluster.tamper = Some(tells_no_commits(&[4]));
+        cluster.tamper = Some(hides_commits(&[4]));
         cluster.slow = [2, 3].map(n).into();
-        cluster.ask(1, &[1]);
+        cluster.submit_one(1, &[1]);
         cluster.run(40);
         cluster.slow.clear();
         for node in [2, 3] {
@@ -247,7 +247,7 @@ fn ack_is_sent_after_link_is_durable() {
 fn leader_counts_own_ack_only_when_durable() {
     let committed_before_the_disk = |mut cluster: Cluster| {
         cluster.slow = [n(1)].into();
-        cluster.ask(1, &[1]);
+        cluster.submit_one(1, &[1]);
         cluster.run(40);
         let committed = cluster.replica(1).committed();
         cluster.slow.clear();
@@ -264,11 +264,11 @@ fn leader_counts_own_ack_only_when_durable() {
 #[test]
 fn vote_is_sent_after_state_is_durable() {
     breaks_without(Rule::HybridPersistBeforeVote, |cluster: &mut Cluster| {
-        cluster.tamper = Some(tells_no_commits(&[]));
+        cluster.tamper = Some(hides_commits(&[]));
         cluster.cut_off(&[1]);
         cluster.cut.extend([(n(2), n(3)), (n(2), n(4))]);
         cluster.slow = [3, 4].map(n).into();
-        cluster.ask_at(&[3, 4].map(n), 1, &[1]);
+        cluster.submit_at(&[3, 4].map(n), 1, &[1]);
         cluster.run_until(600, |cluster| cluster.replica(2).term() == Term(1));
         cluster.run(20);
         cluster.slow.clear();
@@ -290,7 +290,7 @@ fn vote_is_sent_after_state_is_durable() {
 #[test]
 fn truncated_acked_links_are_kept_for_later_certificate() {
     stops_without(Rule::HybridKeepTruncated, |cluster: &mut Cluster| {
-        cluster.liars.insert(n(1));
+        cluster.byzantine.insert(n(1));
         cluster.tamper = Some(Box::new(|from, to, message| match message {
             Message::Vote(vote) if from == n(4) && vote.term == Term(2) => vec![],
             Message::Append(append) if from == n(2) && append.ack.mark.term == Term(1) => vec![],
@@ -305,7 +305,7 @@ fn truncated_acked_links_are_kept_for_later_certificate() {
             _ => vec![],
         }));
         cluster.deaf = Some((n(4), ClientId(9)));
-        cluster.ask(1, &[1]);
+        cluster.submit_one(1, &[1]);
         cluster.run_until(12_000, Cluster::all_done);
     });
 }
@@ -315,7 +315,7 @@ fn truncated_acked_links_are_kept_for_later_certificate() {
 fn wishes_of_one_byzantine_replica_are_ignored() {
     stops_without(Rule::HybridWishesOfSeveral, |cluster: &mut Cluster| {
         cluster.play(4);
-        cluster.ask_at(&[1, 2, 3].map(n), 1, &[1]);
+        cluster.submit_at(&[1, 2, 3].map(n), 1, &[1]);
         for term in 1..1_000 {
             let wish = Wish { term: Term(term), signature: sign(n(4), &Wish::statement(&domain(), Term(term))) };
             [1, 2, 3].iter().for_each(|to| cluster.post(n(4), n(*to), Message::Wishes(vec![(n(4), wish)])));
@@ -328,7 +328,7 @@ fn wishes_of_one_byzantine_replica_are_ignored() {
 #[test]
 fn only_executing_oldest_request_resets_timer() {
     stops_without(Rule::HybridTimerOfOneRequest, |cluster: &mut Cluster| {
-        cluster.liars.insert(n(1));
+        cluster.byzantine.insert(n(1));
         cluster.deaf = Some((n(1), ClientId(1)));
         cluster.tamper = Some(Box::new(|_, to, message| match message {
             Message::Requests(mut bundles) if to == n(1) => {
@@ -337,9 +337,9 @@ fn only_executing_oldest_request_resets_timer() {
             }
             message => vec![message],
         }));
-        cluster.ask_at(&[2, 3, 4].map(n), 1, &[1]);
+        cluster.submit_at(&[2, 3, 4].map(n), 1, &[1]);
         for number in 1..=60 {
-            cluster.ask_at(&[1, 2, 3, 4].map(n), 2, &[number]);
+            cluster.submit_at(&[1, 2, 3, 4].map(n), 2, &[number]);
             cluster.run(50);
         }
     });
@@ -365,6 +365,6 @@ fn message_flood_uses_bounded_memory() {
     }
     let replica = cluster.replica(1);
     assert!(replica.tally.len() <= 4 * 12 && replica.ballots.len() <= 8 && replica.chain.held() == 0);
-    cluster.ask(1, &[1]);
+    cluster.submit_one(1, &[1]);
     cluster.wait_for(100, Cluster::all_done);
 }

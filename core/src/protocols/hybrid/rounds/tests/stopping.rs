@@ -6,10 +6,10 @@ use std::sync::Arc;
 use super::Cluster;
 use super::safety::domain;
 use crate::crypto::Hash256;
-use crate::protocols::hybrid::history::{Stop, begin, is_enough};
+use crate::protocols::hybrid::history::{Stop, begin, is_quorum};
 use crate::protocols::hybrid::rounds::ChainLink;
-use crate::quorum::Byzantine;
-use crate::replica::testing::cluster::{ROUGH, n};
+use crate::quorum::ByzantineQuorum;
+use crate::replica::testing::cluster::{FAULTY, n};
 use crate::replica::testing::{costly_seeds, sign};
 use crate::rules::Rule;
 use crate::sweep;
@@ -61,12 +61,12 @@ fn poor(of: NodeId, mut stop: Stop) -> Arc<Stop> {
 /// A random run with one Byzantine node, in which each replica stops at a different time. Returns the number of
 /// committed links.
 fn stopped_run(nodes: u32, seed: u64) -> u64 {
-    let liar = n(1 + (seed % u64::from(nodes)) as u32);
-    let mut cluster = Cluster::new(nodes, seed).with_liars(vec![liar]);
-    cluster.network = ROUGH;
+    let byzantine = n(1 + (seed % u64::from(nodes)) as u32);
+    let mut cluster = Cluster::new(nodes, seed).with_byzantine(vec![byzantine]);
+    cluster.network = FAULTY;
     for number in 1..=12 {
         let to = cluster.any_node();
-        cluster.ask_at(&[to], 1 + number % 3, &[number]);
+        cluster.submit_at(&[to], 1 + number % 3, &[number]);
         cluster.pause(120);
     }
     let mut stops = Vec::new();
@@ -77,12 +77,12 @@ fn stopped_run(nodes: u32, seed: u64) -> u64 {
     // Deliver the messages in flight; they must not affect the result.
     cluster.run(1_000);
     cluster.assert_agreement();
-    let lied = |stop: Arc<Stop>| if stop.replica == liar { poor(liar, (*stop).clone()) } else { stop };
+    let lied = |stop: Arc<Stop>| if stop.replica == byzantine { poor(byzantine, (*stop).clone()) } else { stop };
     let stops: Vec<Arc<Stop>> = stops.into_iter().map(lied).collect();
-    let quorum = Byzantine::of(&cluster.voters(), false);
+    let quorum = ByzantineQuorum::of(&cluster.voters(), false);
     let (links, executed) = (links(&cluster), executed(&cluster));
     for set in subsets(&stops, quorum.needed() as usize) {
-        assert!(is_enough(&set, &quorum, None));
+        assert!(is_quorum(&set, &quorum, None));
         let beginning = begin(&set);
         let mut backwards = set.clone();
         backwards.reverse();
@@ -108,7 +108,7 @@ fn any_stop_quorum_covers_all_committed_entries() {
 fn stopped_replica_sends_no_acks() {
     let run = |mut cluster: Cluster| {
         let stops: Vec<Arc<Stop>> = [2, 3, 4].map(n).into_iter().filter_map(|node| stop(&mut cluster, node)).collect();
-        cluster.ask(1, &[1]);
+        cluster.submit_one(1, &[1]);
         cluster.run(200);
         let links = links(&cluster);
         executed(&cluster).iter().all(|at| holds(&links, begin(&stops).end(), *at))
@@ -127,7 +127,7 @@ fn stopped_replica_sends_no_acks_after_restart() {
     }
     cluster.run(50);
     [2, 3, 4].iter().for_each(|node| cluster.restart(*node));
-    cluster.ask_at(&[1, 2, 3, 4].map(n), 1, &[1]);
+    cluster.submit_at(&[1, 2, 3, 4].map(n), 1, &[1]);
     cluster.run(5_000);
     assert!((1..=4).all(|node| cluster.replica(node).committed() == Sequence(0)));
     assert!((2..=4).all(|node| cluster.replica(node).has_stopped()));
@@ -140,23 +140,23 @@ fn stopped_replica_sends_no_acks_after_restart() {
 fn stop_set_requires_quorum_and_valid_certificates() {
     let mut cluster = Cluster::new(4, 1);
     for number in 1..=5 {
-        cluster.ask(1, &[number]);
+        cluster.submit_one(1, &[number]);
     }
     cluster.run(300);
     let stops: Vec<Arc<Stop>> = (1..=4).map(n).filter_map(|node| stop(&mut cluster, node)).collect();
-    let quorum = Byzantine::of(&cluster.voters(), false);
+    let quorum = ByzantineQuorum::of(&cluster.voters(), false);
     assert!(
-        is_enough(&stops, &quorum, None)
-            && is_enough(&stops[..3], &quorum, None)
-            && !is_enough(&stops[..2], &quorum, None)
+        is_quorum(&stops, &quorum, None)
+            && is_quorum(&stops[..3], &quorum, None)
+            && !is_quorum(&stops[..2], &quorum, None)
     );
     let twice = [&stops[0], &stops[0], &stops[1]].map(Arc::clone);
-    assert!(!is_enough(&twice, &quorum, None));
+    assert!(!is_quorum(&twice, &quorum, None));
     let mut thin = (*stops[2]).clone();
     let mut prepared = (**thin.prepared.as_ref().expect("something is prepared")).clone();
     prepared.acks.pop();
     thin.prepared = Some(Arc::new(prepared));
-    assert!(!is_enough(&[Arc::clone(&stops[0]), Arc::clone(&stops[1]), Arc::new(thin)], &quorum, None));
+    assert!(!is_quorum(&[Arc::clone(&stops[0]), Arc::clone(&stops[1]), Arc::new(thin)], &quorum, None));
     let mut claims = Vec::new();
     stops[0].claims(&domain(), &mut claims);
     assert!(claims.len() > 3, "the statement and each signature in its certificates");

@@ -1,0 +1,50 @@
+//! Serves the page and one analysis. The relay acts as the server, so its `Host` and `Origin` checks protect the data.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use quorumscope_relay::{Published, Relay, Settings};
+use tokio::sync::watch;
+
+use crate::failure::Failure;
+use crate::page::{self, NO_PAGE_HINT};
+use crate::report;
+use crate::serve::{listen, reachable};
+
+const PAGE: &str = "analysis.html";
+
+/// The options that `analyze` and `watch` share.
+#[derive(Debug, clap::Args)]
+pub struct PageOptions {
+    /// Show the analysis in a browser: serve the page until Ctrl-C
+    #[arg(long, alias = "page")]
+    web: bool,
+    /// Address to listen on; port 0 picks a free port. Anyone who can connect can read the analysis
+    #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:0", value_parser = listen, requires = "web")]
+    listen: SocketAddr,
+    /// Directory of the built page [default: the page embedded in the binary, or else dist]
+    #[arg(long, alias = "page-dir", value_name = "DIR", requires = "web")]
+    web_dir: Option<PathBuf>,
+}
+
+impl PageOptions {
+    /// Returns whether `--web` is set. Fails if it is set but the page has not been built.
+    pub fn is_enabled(&self) -> Result<bool, Failure> {
+        if self.web && page::choose(self.web_dir.as_deref()).text(PAGE).is_none() {
+            let location = self.web_dir.as_ref().map_or("this binary or in dist".into(), |dir| dir.to_string_lossy());
+            let fix = format!("{NO_PAGE_HINT}, or pass a directory with --web-dir DIR");
+            return Err(Failure::input(format!("there is no {PAGE} in {location}: {fix}")));
+        }
+        Ok(self.web)
+    }
+
+    /// Prints the address, and serves in the background until the event loop ends.
+    pub async fn serve(&self, analysis: watch::Receiver<Published>) -> Result<(), Failure> {
+        let page = Some(page::choose(self.web_dir.as_deref()));
+        let relay = Relay::bind(Settings { listen: self.listen, page, allowed_hosts: Vec::new(), rooms: Vec::new() });
+        let relay = relay.await.map_err(|error| Failure::environment(error.to_string()))?.with_analysis(analysis);
+        report::print(&format!("page  http://{}/{PAGE}#analysis.json\nStop with Ctrl-C.\n", reachable(relay.address())))?;
+        tokio::spawn(relay.run(std::future::pending()));
+        Ok(())
+    }
+}

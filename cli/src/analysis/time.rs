@@ -1,0 +1,76 @@
+//! Parses a point in time on an `Analysis`'s axis, in the format that the report uses.
+
+use quorumscope_lab::scenario::parse_duration;
+use quorumscope_analysis::{Timestamp, Axis, Analysis, time};
+
+const DAY_US: Timestamp = 86_400_000_000;
+
+/// The maximum number of days to search for a date (about 30 years).
+const MAX_DAYS: usize = 11_000;
+
+/// Parses `text` as a time within `analysis`. The error message states the valid range.
+pub fn read(analysis: &Analysis, text: &str) -> Result<Timestamp, String> {
+    let at = match analysis.axis {
+        _ if text == "end" => Some(analysis.end),
+        Axis::Wall => wall(analysis, text),
+        Axis::Elapsed => micros(text),
+        Axis::Step => text.trim_start_matches("step ").parse().ok(),
+    };
+    at.and_then(|at| within(analysis, at)).ok_or_else(|| {
+        let (begin, end) = (time::format(analysis.axis, analysis.begin), time::format(analysis.axis, analysis.end));
+        format!("\"{text}\" is not a time in this analysis; expected a time from \"{begin}\" to \"{end}\", or \"end\"")
+    })
+}
+
+/// Checks that `at` is in range. The report truncates to milliseconds, so allow up to 999 µs before the start.
+fn within(analysis: &Analysis, at: Timestamp) -> Option<Timestamp> {
+    let slack = if analysis.axis == Axis::Step { 0 } else { 999 };
+    (analysis.begin.saturating_sub(slack)..=analysis.end).contains(&at).then_some(at.max(analysis.begin))
+}
+
+/// Parses a UTC time such as `2026-12-18 23:28:44.203`. A time without a date means its first occurrence in `analysis`.
+fn wall(analysis: &Analysis, text: &str) -> Option<Timestamp> {
+    // A timestamp copied from a log line may have its own UTC offset.
+    if text.get(19..).is_some_and(|rest| rest.contains(['+', '-'])) {
+        return time::wall_time(text);
+    }
+    let (date, clock) = text.trim_end_matches('Z').rsplit_once([' ', 'T']).unwrap_or(("", text.trim_end_matches('Z')));
+    if clock.matches(':').count() > 2 || !clock.bytes().all(|byte| byte.is_ascii_digit() || b":.".contains(&byte)) {
+        return None;
+    }
+    // The seconds may be left out.
+    let of_day = time::wall_time(&format!("1970-01-01 {clock}:00"))?;
+    let days = (analysis.begin.div_euclid(DAY_US)..=analysis.end.div_euclid(DAY_US)).take(MAX_DAYS);
+    days.filter_map(|day| within(analysis, day.checked_mul(DAY_US)?.checked_add(of_day)?))
+        .find(|at| date.is_empty() || time::format(Axis::Wall, *at).split(' ').next() == Some(date))
+}
+
+fn micros(text: &str) -> Option<Timestamp> {
+    parse_duration(text).ok()?.0.try_into().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn formatted_times_round_trip() {
+        for (axis, at) in [(Axis::Wall, 1_797_636_573_308_000), (Axis::Elapsed, 12_345_000), (Axis::Step, 7)] {
+            let analysis = Analysis { axis, begin: at - 5, end: at + 5, ..Analysis::default() };
+            assert_eq!(read(&analysis, &time::format(axis, at)), Ok(at));
+            assert_eq!(read(&analysis, "end"), Ok(at + 5));
+            assert!(read(&analysis, &time::format(axis, at + 2_000)).is_err());
+        }
+    }
+
+    #[test]
+    fn time_without_date_resolves_to_first_occurrence() {
+        let analysis = Analysis { begin: DAY_US / 2, end: 3 * DAY_US, ..Analysis::default() };
+        assert_eq!(read(&analysis, "06:00"), Ok(DAY_US + DAY_US / 4));
+        assert_eq!(read(&analysis, "1970-01-03T06:00:00Z"), Ok(2 * DAY_US + DAY_US / 4));
+        assert_eq!(read(&analysis, "1970-01-03T07:00:00.000+0100"), Ok(2 * DAY_US + DAY_US / 4));
+        for wrong in ["06:61", "06:00:00xyz", "06:00:00:99"] {
+            assert!(read(&analysis, wrong).is_err(), "{wrong}");
+        }
+    }
+}

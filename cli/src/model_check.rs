@@ -1,0 +1,277 @@
+//! `quorumscope model-check`: model-checks a small cluster and reports a shortest counterexample, if there is one.
+
+use std::fmt::Write as _;
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+use indicatif::{ProgressBar, ProgressStyle};
+use quorumscope_core::protocols::raft::Rule;
+use quorumscope_lab::model_check::{Bounds, Counterexample, SearchStats, Search, SearchStatus};
+use quorumscope_lab::scenario::rule;
+use serde::Serialize;
+
+use crate::failure::Failure;
+use crate::number::integer;
+use crate::report;
+
+/// The number of states between two checks of the time limit.
+const STATES_PER_CHECK: u32 = 4_096;
+
+/// The maximum value of any bound. The model checker restricts some bounds further.
+const MAX_BOUND: u64 = 15;
+
+/// The maximum value of the `--max-*` options. No search reaches it in practice.
+const MAX_LIMIT: u64 = 1_000_000_000;
+
+/// Model-check a small Raft cluster by exploring every state
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:
+  quorumscope model-check --terms 1 --commands 1
+  quorumscope model-check --terms 2 --commands 0 --rule-off raft.up-to-date-check")]
+pub struct Arguments {
+    /// Number of nodes
+    #[arg(long, value_name = "N", default_value_t = 3, value_parser = integer::<u8>(0..=MAX_BOUND))]
+    nodes: u8,
+    /// Highest term that an election may start
+    #[arg(long, value_name = "N", default_value_t = 2, value_parser = integer::<u8>(0..=MAX_BOUND))]
+    terms: u8,
+    /// Maximum number of client commands
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = integer::<u8>(0..=MAX_BOUND))]
+    commands: u8,
+    /// Maximum number of crashes
+    #[arg(long, value_name = "N", default_value_t = 0, value_parser = integer::<u8>(0..=MAX_BOUND))]
+    crashes: u8,
+    /// Maximum number of crashes that lose the disk
+    #[arg(long, value_name = "N", default_value_t = 0, value_parser = integer::<u8>(0..=MAX_BOUND))]
+    lost_stores: u8,
+    /// Maximum number of messages in flight on each link
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = integer::<u8>(0..=MAX_BOUND))]
+    in_flight: u8,
+    /// Maximum number of pending disk writes per node; with 0, writes are synchronous
+    #[arg(long, value_name = "N", default_value_t = 0, value_parser = integer::<u8>(0..=MAX_BOUND))]
+    pending: u8,
+    /// Maximum number of entries per AppendEntries message
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = integer::<u8>(0..=MAX_BOUND))]
+    batch: u8,
+    /// Disable a rule; may be repeated
+    #[arg(long, value_name = "RULE")]
+    rule_off: Vec<String>,
+    /// Stop after this many states
+    #[arg(long, value_name = "N", value_parser = integer::<u64>(1..=MAX_LIMIT))]
+    max_states: Option<u64>,
+    /// Stop after this many seconds
+    #[arg(long, value_name = "N", value_parser = integer::<u64>(1..=MAX_LIMIT))]
+    max_seconds: Option<u64>,
+    /// Stop once this much memory is used, in megabytes
+    #[arg(long, value_name = "N", default_value_t = 4_096, value_parser = integer::<u64>(1..=MAX_LIMIT))]
+    max_megabytes: u64,
+    /// Print one JSON object
+    #[arg(long)]
+    json: bool,
+}
+
+#[derive(Serialize)]
+struct Report {
+    nodes: u8,
+    terms: u8,
+    commands: u8,
+    crashes: u8,
+    lost_stores: u8,
+    in_flight: u8,
+    pending: u8,
+    batch: u8,
+    rules_off: Vec<&'static str>,
+    /// The disabled rules that do not affect this search.
+    outside: Vec<&'static str>,
+    states: u64,
+    transitions: u64,
+    depth: u64,
+    waiting: u64,
+    seconds: f64,
+    states_per_second: u64,
+    megabytes: u64,
+    ended: &'static str,
+    counterexample: Option<CounterexampleReport>,
+}
+
+#[derive(Serialize)]
+struct CounterexampleReport {
+    property: &'static str,
+    detail: String,
+    steps: Vec<String>,
+}
+
+/// Why a search ended.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum StopReason {
+    Exhausted,
+    Violated,
+    States,
+    Seconds,
+    Memory,
+}
+
+impl StopReason {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Exhausted => "exhausted",
+            Self::Violated => "violated",
+            Self::States => "max-states",
+            Self::Seconds => "max-seconds",
+            Self::Memory => "max-megabytes",
+        }
+    }
+}
+
+/// Runs the command.
+pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
+    let bounds = validate(arguments).map_err(Failure::input)?;
+    let outside: Vec<_> = bounds.irrelevant_rules().map(Rule::name).collect();
+    let mut search = Search::new(bounds).map_err(|error| Failure::input(format!("--{error}")))?;
+    let began = Instant::now();
+    let end = explore(&mut search, arguments, began);
+    let took = began.elapsed();
+    let counterexample = search.counterexample();
+    let report = Report { outside, ..make_report(&search, end, took, counterexample) };
+    if arguments.json {
+        report::print_json(&report)?;
+    } else {
+        report::print(&to_text(&report))?;
+    }
+    Ok(if end == StopReason::Violated { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+}
+
+fn validate(arguments: &Arguments) -> Result<Bounds, String> {
+    let (lost, crashes) = (arguments.lost_stores, arguments.crashes);
+    if lost > crashes {
+        return Err(format!("--lost-stores {lost}: must not exceed --crashes, which is {crashes}"));
+    }
+    Ok(Bounds {
+        nodes: arguments.nodes,
+        terms: arguments.terms,
+        commands: arguments.commands,
+        crashes: arguments.crashes,
+        lost_stores: arguments.lost_stores,
+        in_flight: arguments.in_flight,
+        pending: arguments.pending,
+        batch: arguments.batch,
+        rules_off: arguments.rule_off.iter().map(|name| rule(name)).collect::<Result<_, _>>()?,
+    })
+}
+
+fn explore(search: &mut Search, arguments: &Arguments, began: Instant) -> StopReason {
+    let bar = progress();
+    let limit = arguments.max_seconds.map(Duration::from_secs);
+    let end = loop {
+        match search.advance(STATES_PER_CHECK) {
+            SearchStatus::Exhausted => break StopReason::Exhausted,
+            SearchStatus::Violated => break StopReason::Violated,
+            SearchStatus::Running => {}
+        }
+        let figures = search.stats();
+        bar.set_position(figures.states);
+        bar.set_message(format!("depth {}, {} queued, {} MB", figures.depth, figures.waiting, figures.bytes >> 20));
+        if arguments.max_states.is_some_and(|most| figures.states >= most) {
+            break StopReason::States;
+        }
+        if limit.is_some_and(|limit| began.elapsed() >= limit) {
+            break StopReason::Seconds;
+        }
+        if figures.bytes >> 20 >= arguments.max_megabytes {
+            break StopReason::Memory;
+        }
+    };
+    bar.finish_and_clear();
+    end
+}
+
+/// Shows progress on standard error, if that is a terminal.
+fn progress() -> ProgressBar {
+    let style = ProgressStyle::with_template("{spinner} {pos} states, {per_sec}, {elapsed}, {msg}");
+    ProgressBar::new_spinner().with_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()))
+}
+
+fn make_report(search: &Search, end: StopReason, took: Duration, counterexample: Option<Counterexample>) -> Report {
+    let bounds = search.bounds().clone();
+    let SearchStats { states, transitions, depth, waiting, bytes, .. } = search.stats();
+    let seconds = took.as_secs_f64().max(1e-6);
+    Report {
+        nodes: bounds.nodes,
+        terms: bounds.terms,
+        commands: bounds.commands,
+        crashes: bounds.crashes,
+        lost_stores: bounds.lost_stores,
+        in_flight: bounds.in_flight,
+        pending: bounds.pending,
+        batch: bounds.batch,
+        rules_off: bounds.rules_off.iter().copied().map(Rule::name).collect(),
+        outside: Vec::new(),
+        states,
+        transitions,
+        depth,
+        waiting,
+        seconds,
+        states_per_second: (states as f64 / seconds) as u64,
+        megabytes: bytes >> 20,
+        ended: end.name(),
+        counterexample: counterexample.map(|Counterexample { property, detail, steps }| CounterexampleReport {
+            property,
+            detail,
+            steps,
+        }),
+    }
+}
+
+fn to_text(report: &Report) -> String {
+    let mut text = String::new();
+    // Writing to a string cannot fail.
+    let _ = writeln!(
+        text,
+        "{} nodes, {} terms, {} commands, {} crashes, {} in flight, {} pending: {} states, {} transitions in {:.1} s \
+         ({} states/s), {} MB",
+        report.nodes,
+        report.terms,
+        report.commands,
+        report.crashes,
+        report.in_flight,
+        report.pending,
+        report.states,
+        report.transitions,
+        report.seconds,
+        report.states_per_second,
+        report.megabytes
+    );
+    for rule in &report.outside {
+        let _ = writeln!(text, "{rule} has no effect within these bounds: disabling it cannot cause a violation");
+    }
+    match &report.counterexample {
+        Some(found) => {
+            let _ = writeln!(
+                text,
+                "FAILED  {} violated after {} steps: {}",
+                found.property,
+                found.steps.len(),
+                found.detail
+            );
+            for (step, number) in found.steps.iter().zip(1..) {
+                let _ = writeln!(text, "  {number:>3}  {step}");
+            }
+        }
+        None if report.ended == StopReason::Exhausted.name() => {
+            let _ = writeln!(
+                text,
+                "explored every state within these bounds, up to {} steps deep; all properties hold",
+                report.depth
+            );
+        }
+        None => {
+            let _ = writeln!(
+                text,
+                "stopped early by {}: all states less than {} steps deep were explored, {} queued; \
+                 all properties hold so far",
+                report.ended, report.depth, report.waiting
+            );
+        }
+    }
+    text
+}

@@ -1,0 +1,118 @@
+//! Tests of `analyze`, `watch` and `trace convert`.
+
+use std::fs::{self, File};
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::TcpStream;
+use std::process::{Command, Stdio};
+
+use serde_json::Value;
+
+use super::{test_dir, quorumscope, expect_error, shipped, text};
+
+fn sample(name: &str) -> String {
+    format!("{}/../tests/samples/{name}", env!("CARGO_MANIFEST_DIR"))
+}
+
+fn open() -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_quorumscope"));
+    command.arg("analyze");
+    command
+}
+
+fn analysis(command: &mut Command) -> Value {
+    let output = command.arg("--json").output().unwrap();
+    assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
+#[test]
+fn analyze_reads_directories_recursively() {
+    let (root, logs) = (test_dir("open-folder"), ["e1", "e2", "e3"].map(|name| format!("etcd-server-{name}.log")));
+    for (log, below) in logs.iter().zip(["a", "b/c", "d"]) {
+        fs::create_dir_all(root.join(below)).unwrap();
+        fs::copy(sample(log), root.join(below).join(log)).unwrap();
+    }
+    let (named, found) = (analysis(open().args(logs.map(|log| sample(&log)))), analysis(open().arg(&root)));
+    assert!(named["leaders"].as_array().unwrap().len() > 1);
+    assert_eq!(found["leaders"], named["leaders"]);
+}
+
+#[test]
+fn analyze_reads_stdin_and_saved_json() {
+    let piped = analysis(open().stdin(File::open(sample("etcd-server-e1.log")).unwrap()));
+    assert_eq!(piped["files"][0], "standard input");
+    let saved = test_dir("open-saved").join("analysis.json");
+    fs::write(&saved, piped.to_string()).unwrap();
+    assert_eq!(analysis(open().arg(saved))["leaders"], piped["leaders"]);
+}
+
+#[test]
+fn analyze_exits_with_1_on_violation() {
+    assert_eq!(quorumscope(&["analyze", &sample("tlc-two-leaders.json")]).status.code(), Some(1));
+}
+
+#[test]
+fn analyze_rejects_invalid_input() {
+    assert!(expect_error(&["analyze", "nowhere.log"]).contains("no such file"));
+    assert!(expect_error(&["analyze", &test_dir("open-empty").display().to_string()]).contains("contains no files"));
+    assert!(expect_error(&["analyze", &shipped("first-election.toml")]).contains("quorumscope run"));
+    assert!(expect_error(&["analyze", &sample("etcd-server-e1.log"), "--what-if", "soon"]).contains("is not a time"));
+    assert!(expect_error(&["analyze", "-", "--web", "--web-dir", "nowhere"]).contains("cargo xtask page"));
+}
+
+#[test]
+fn analyze_suggests_sample_for_near_miss() {
+    for typo in ["etcd-slow", "etcd-slow-dsik"] {
+        assert!(expect_error(&["analyze", typo]).contains("did you mean the built-in sample \"etcd-slow-disk\"?"), "{typo}");
+    }
+    for unrelated in ["logs", "etcd-slow.log"] {
+        assert!(!expect_error(&["analyze", unrelated]).contains("did you mean"), "{unrelated}");
+    }
+}
+
+#[test]
+fn what_if_prints_runnable_scenario() {
+    let scenario = test_dir("what-if").join("scenario.toml");
+    fs::write(&scenario, quorumscope(&["analyze", &sample("etcd-server-e1.log"), "--what-if", "end"]).stdout).unwrap();
+    let output = quorumscope(&["run", &scenario.display().to_string()]);
+    assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
+}
+
+#[test]
+fn converted_file_can_be_analyzed() {
+    let out = test_dir("convert").join("analysis.json").display().to_string();
+    let log = sample("etcd-server-e1.log");
+    assert_eq!(quorumscope(&["trace", "convert", &log, "--format", "analysis", "--out", &out]).status.code(), Some(0));
+    assert_eq!(analysis(open().arg(out))["leaders"], analysis(open().arg(&log))["leaders"]);
+    assert!(expect_error(&["trace", "convert", &log, "--format", "itf"]).contains("cannot represent"));
+}
+
+#[test]
+fn web_server_rejects_foreign_host_header() {
+    let page = test_dir("open-page");
+    fs::write(page.join("analysis.html"), "").unwrap();
+    let mut server = open();
+    server.args([&sample("etcd-server-e1.log"), "--web", "--web-dir"]).arg(page);
+    let mut server = server.stdout(Stdio::piped()).spawn().unwrap();
+    let line = BufReader::new(server.stdout.take().unwrap()).lines().next().unwrap().unwrap();
+    let address = line.trim_start_matches("page  http://").trim_end_matches("/analysis.html#analysis.json");
+    let ask = |host: &str| -> std::io::Result<String> {
+        let (mut stream, mut response) = (TcpStream::connect(address)?, String::new());
+        write!(stream, "GET /analysis.json HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n")?;
+        stream.read_to_string(&mut response).map(|_| response)
+    };
+    let (own, foreign) = (ask(address), ask("rebound.example"));
+    server.kill().and_then(|()| server.wait()).unwrap();
+    assert!(own.unwrap().contains("\"leaders\""));
+    assert!(foreign.unwrap().starts_with("HTTP/1.1 403"));
+}
+
+#[test]
+fn unreachable_watch_fails_without_leaking_password() {
+    let output = quorumscope(&["watch", "etcd", "http://root:secret@127.0.0.1:1", "http://127.0.0.1:2"]);
+    let line = text(&output.stderr);
+    assert_eq!(output.status.code(), Some(3), "{line}");
+    assert!(line.contains("http://127.0.0.1:1 never returned a status") && !line.contains("secret"), "{line}");
+    assert_eq!(line.matches("never returned a status").count(), 1, "{line}");
+    assert!(expect_error(&["watch", "etcd", "https://127.0.0.1:1"]).contains("--cacert"));
+}

@@ -1,0 +1,185 @@
+//! Workers behind a real `nats-server`. The quick tier leaves these tests out.
+
+use std::io::{BufRead as _, BufReader, Read, Write as _};
+use std::net::TcpStream;
+use std::process::{Child, Command, Output, Stdio};
+use std::sync::mpsc::{Receiver, channel};
+use std::thread;
+use std::time::Duration;
+
+use super::{BYZANTINE, QUIET, test_dir, quorumscope, result, text, words};
+
+/// A generous timeout that only expires if a test hangs.
+const TIMEOUT: Duration = Duration::from_secs(300);
+
+/// A process that is killed when the test ends.
+struct Process {
+    child: Child,
+    stdout: Receiver<String>,
+    stderr: Receiver<String>,
+}
+
+impl Process {
+    fn start(program: &str, arguments: &[&str]) -> std::io::Result<Self> {
+        fn lines(pipe: impl Read + Send + 'static) -> Receiver<String> {
+            let (sender, receiver) = channel();
+            thread::spawn(move || {
+                BufReader::new(pipe).lines().map_while(Result::ok).try_for_each(|it| sender.send(it))
+            });
+            receiver
+        }
+        let mut child = Command::new(program).args(arguments).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+        Ok(Self { stdout: lines(child.stdout.take().unwrap()), stderr: lines(child.stderr.take().unwrap()), child })
+    }
+
+    /// Waits until the process ends by itself.
+    fn output(mut self) -> Output {
+        let rest = |lines: &Receiver<String>| {
+            std::iter::from_fn(|| lines.recv_timeout(TIMEOUT).ok()).collect::<Vec<_>>().join("\n").into_bytes()
+        };
+        let (stdout, stderr) = (rest(&self.stdout), rest(&self.stderr));
+        let ended = (0..TIMEOUT.as_millis() / 10).find_map(|_| {
+            thread::sleep(Duration::from_millis(10));
+            self.child.try_wait().unwrap()
+        });
+        Output { status: ended.expect("the process ends"), stdout, stderr }
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+/// Waits for a line that contains `words`, and returns the text after them.
+#[track_caller]
+fn after(lines: &Receiver<String>, words: &str) -> String {
+    loop {
+        if let Some((_, rest)) = lines.recv_timeout(TIMEOUT).expect(words).split_once(words) {
+            return rest.to_owned();
+        }
+    }
+}
+
+/// Starts a server and returns its address. Port -1 selects a free port.
+fn server(port: &str, options: &[&str]) -> (Process, String) {
+    let arguments = [&["-a", "127.0.0.1", "-p", port], options].concat();
+    // Debian installs it outside an ordinary user's PATH.
+    let server = ["nats-server", "/usr/sbin/nats-server"].iter().find_map(|it| Process::start(it, &arguments).ok());
+    let server = server.expect("nats-server is installed; `./test all` does that");
+    let address = after(&server.stderr, "Listening for client connections on ");
+    after(&server.stderr, "Server is ready");
+    (server, address)
+}
+
+fn jetstream(name: &str, port: &str) -> (Process, String) {
+    server(port, &["-js", "-sd", &test_dir(name).display().to_string()])
+}
+
+fn start(command: &str) -> Process {
+    Process::start(env!("CARGO_BIN_EXE_quorumscope"), &words(command)).unwrap()
+}
+
+fn worker(address: &str) -> Process {
+    start(&format!("explore --worker --jobs 1 --nats {address}"))
+}
+
+/// With one of three workers killed, the report equals that of a single machine.
+#[test]
+fn sweep_survives_killed_worker() {
+    let (_server, address) = jetstream("nats-killed", "-1");
+    let sweep = format!("{BYZANTINE} --seeds 0..20 --keep-going --json");
+    let coordinator = start(&format!("{sweep} --nats {address}"));
+    let victim = worker(&address);
+    assert_eq!(after(&victim.stdout, "running seeds "), "0..8");
+    drop(victim);
+    let _workers = [worker(&address), worker(&address)];
+    let alone = result(&quorumscope(&words(&sweep)));
+    assert_eq!(result(&coordinator.output()), alone);
+    assert_eq!((alone.0, &alone.1["runs"]), (Some(1), &20.into()));
+}
+
+/// A distributed sweep stops at its first failure, and its worker then serves another sweep.
+#[test]
+fn worker_serves_next_sweep_after_failure() {
+    let (_server, address) = jetstream("nats-first", "-1");
+    let _worker = worker(&address);
+    let sweep = format!("{BYZANTINE} --seeds 0..1000000 --json");
+    let (code, report) = result(&start(&format!("{sweep} --nats {address}")).output());
+    assert_eq!((code, &report["first_failure"]), (Some(1), &result(&quorumscope(&words(&sweep))).1["first_failure"]));
+    assert_eq!(start(&format!("{QUIET} --seeds 0..2 --nats {address}")).output().status.code(), Some(0));
+}
+
+#[test]
+fn sweep_survives_server_data_loss() {
+    let (first, address) = jetstream("nats-store-1", "-1");
+    let sweep = format!("{QUIET} --seeds 0..20 --json");
+    let coordinator = start(&format!("{sweep} --nats {address}"));
+    after(&coordinator.stderr, "waiting for workers");
+    let worker = worker(&address);
+    after(&worker.stdout, "running seeds ");
+    drop(first);
+    let _second = jetstream("nats-store-2", address.rsplit(':').next().unwrap());
+    assert_eq!(result(&coordinator.output()), result(&quorumscope(&words(&sweep))));
+}
+
+#[test]
+fn worker_drops_orphaned_jobs_and_exits_when_idle() {
+    let (_server, address) = jetstream("nats-orphans", "-1");
+    let coordinator = start(&format!("{QUIET} --nats {address}"));
+    after(&coordinator.stderr, "waiting for workers");
+    drop(coordinator);
+    let output = start(&format!("explore --worker --idle 1s --nats {address}")).output();
+    assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
+    assert!(!text(&output.stdout).contains("running"), "{}", text(&output.stdout));
+}
+
+/// The test speaks the NATS protocol directly, first as a worker and then as a coordinator with a different engine.
+#[test]
+fn engine_mismatch_is_rejected_by_both_sides() {
+    let (_server, address) = jetstream("nats-engine", "-1");
+    let mut socket = TcpStream::connect(&address).unwrap();
+    socket.set_read_timeout(Some(TIMEOUT)).unwrap();
+    let mut lines = BufReader::new(socket.try_clone().unwrap()).lines().map(Result::unwrap);
+    let mut line = |start: &str| lines.find(|line| line.starts_with(start)).unwrap();
+    let mut send = |text: &str| write!(socket, "{text}\r\n").unwrap();
+    let publish = |head: &str, body: &str| format!("PUB {head} {}\r\n{body}", body.len());
+    let job = r#"{"engine":"other","seeds":{"start":0,"end":8}}"#;
+    send("CONNECT {}\r\nSUB quorumscope.explore.jobs.* 1\r\nSUB answer 2\r\nPING");
+    line("PONG");
+
+    let coordinator = start(&format!("{QUIET} --nats {address}"));
+    let subject = words(&line("MSG quorumscope.explore.jobs."))[1].replace(".jobs.", ".coordinators.");
+    send(&publish(&format!("{subject} answer"), &format!(r#"{{"claim":{job}}}"#)));
+    let response = line("\"");
+    assert_eq!(response, r#""other_engine""#);
+    after(&coordinator.stderr, "rejected a worker with engine other");
+    drop(coordinator);
+
+    send("SUB quorumscope.explore.coordinators.other 3");
+    send(&publish("quorumscope.explore.jobs.other", job));
+    let worker = worker(&address);
+    send(&publish(words(&line("MSG quorumscope.explore.coordinators.other"))[3], &response));
+    let output = worker.output();
+    assert_eq!(output.status.code(), Some(2));
+    assert!(text(&output.stderr).contains("the sweep needs engine other"), "{}", text(&output.stderr));
+}
+
+#[test]
+fn connection_errors_omit_password() {
+    let (_server, plain) = server("-1", &["--user", "ann", "--pass", "se/cret"]);
+    for (url, advice) in [
+        (format!("nats://ann:se%2Fcret@{plain}"), "JetStream is unavailable"),
+        (format!("nats://ann:secret@{plain}"), "USER:PASSWORD"),
+        ("nats://ann:secret@127.0.0.1:1".into(), "cannot connect to nats://127.0.0.1:1 "),
+    ] {
+        for role in [QUIET, "explore --worker"] {
+            let output = start(&format!("{role} --nats {url}")).output();
+            let line = text(&output.stderr);
+            assert_eq!((output.status.code(), line.lines().count()), (Some(3), 1), "{line}");
+            assert!(line.contains(advice) && !line.contains("cret"), "{line}");
+        }
+    }
+}

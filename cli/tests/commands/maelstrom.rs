@@ -1,0 +1,124 @@
+//! Tests that `quorumscope test` reproduces runs, finds a bug, and diagnoses a misbehaving node.
+//!
+//! If the system forbids virtual time, the tests check that the command does not promise reproducibility.
+
+use std::io::{BufRead as _, BufReader, Read as _};
+use std::process::{Command, Stdio};
+
+use serde_json::{Value, json};
+
+use super::{test_dir, quorumscope, expect_error, text};
+
+fn node(name: &str) -> String {
+    format!("{}/../tests/nodes/{name}", env!("CARGO_MANIFEST_DIR"))
+}
+
+/// Runs the command, and returns its exit code and its JSON.
+fn test(name: &str, options: &str, command: &[&str]) -> (Option<i32>, Value) {
+    let out = test_dir(name).display().to_string();
+    let options: Vec<_> = options.split(' ').collect();
+    let output = quorumscope(&[&["test", "--json", "--out-dir", &out], &options[..], &["--"], command].concat());
+    let report = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{}", text(&output.stderr)));
+    (output.status.code(), report)
+}
+
+#[test]
+fn threaded_and_wrapped_nodes_run_deterministically() {
+    for command in [["python3", &node("threads.py")], ["sh", &node("wrapper.sh")]] {
+        let runs = [1, 1, 2].map(|seed| test("own-repeat", &format!("--until 2s --seed {seed}"), &command));
+        assert!(runs.iter().all(|(code, _)| *code == Some(0)), "{runs:?}");
+        let [first, again, other] = runs.map(|(_, report)| report);
+        assert_eq!(first["digest"], again["digest"]);
+        assert_eq!(first["digest"] != other["digest"], first["time"] == "virtual");
+    }
+}
+
+#[test]
+fn correct_raft_passes_and_bug_is_shrunk() {
+    let raft = node("raft.py");
+    let (code, sound) = test("own-sound", "--until 5s --seeds 0..2", &["python3", &raft]);
+    assert_eq!((code, &sound["runs"]), (Some(0), &2.into()), "{sound}");
+    if sound["time"] == "real" {
+        return eprintln!("this system forbids virtual time, so no failure can be shrunk");
+    }
+    let buggy = ["python3", &raft, "answer-early"];
+    let (code, report) = test("own-bug", "--until 10s --shrink-timeout 2s", &buggy);
+    assert_eq!((code, &report["first_failure"]["repeats"]), (Some(1), &true.into()), "{report}");
+    let file = report["first_failure"]["shrunk"]["file"].as_str().expect("a shrunken scenario");
+    let again = |command: &[&str]| {
+        let out = test_dir("own-again").display().to_string();
+        quorumscope(&[&["test", "--out-dir", &out, "--scenario", file, "--"], command].concat())
+    };
+    let failed = text(&again(&buggy).stdout);
+    assert!(failed.starts_with("Violated: ") && failed.contains("\nagain:   quorumscope test --scenario"), "{failed}");
+    assert_eq!(again(&buggy[..2]).status.code(), Some(0));
+}
+
+#[test]
+fn starter_passes_alone_but_fails_in_cluster() {
+    let file = |name| format!("{}/../docs/tutorials/own-raft/{name}", env!("CARGO_MANIFEST_DIR"));
+    let starter = ["python3", &file("starter.py")];
+    let (code, alone) = test("own-starter", "--nodes 1 --until 1s --seed 0", &starter);
+    assert_eq!((code, &alone["checks"]), (Some(0), &json!(["linearizability", "progress"])), "{alone}");
+    let (_, cluster) = test("own-starter", "--faults none --until 2s --seed 0 --shrink-timeout 0s", &starter);
+    assert_eq!(cluster["first_failure"]["check"], "linearizability", "{cluster}");
+    if cluster["time"] == "virtual" {
+        let homework = |command: &[&str]| {
+            let (out, stage) = (test_dir("own-starter").display().to_string(), file("replicate.toml"));
+            quorumscope(&[&["test", "--out-dir", &out, "--scenario", &stage, "--"], command].concat()).status.code()
+        };
+        assert_eq!((homework(&starter), homework(&["python3", &node("raft.py")])), (Some(1), Some(0)));
+    }
+}
+
+#[test]
+fn real_time_run_has_no_digest() {
+    let (code, report) = test("own-real", "--real-time --until 1s --seed 1", &["node", &node("store.mjs")]);
+    assert_eq!((code, &report["time"], &report["digest"]), (Some(0), &"real".into(), &Value::Null), "{report}");
+}
+
+#[test]
+fn error_identifies_misbehaving_node() {
+    let unflushed = "import sys; out = open(1, 'w', closefd=False); out.write('late'); sys.stdin.read(); out.flush()";
+    let gossip = r#"yes '{"src":"n0","dest":"n0","body":{}}'"#;
+    let cases: [(&[&str], &str); 6] = [
+        (&["sh", "-c", "echo hello; cat"], "n0 wrote a line to stdout that is not JSON"),
+        (&["sh", "-c", "echo oops >&2; exit 3"], "n0 exited with code 3"),
+        (&["sh", "-c", "cat >/dev/null"], "n0 did not reply to init"),
+        (&["sh", "-c", "printf '{'; cat >/dev/null"], "n0 wrote an unterminated line"),
+        (&["python3", "-c", unflushed], "n0 wrote its output only after its stdin was closed"),
+        (&["sh", "-c", gossip], "n0 wrote more than 20000 messages"),
+    ];
+    for (command, sentence) in cases {
+        let (code, report) = test("own-bad", "--nodes 1 --seed 1 --shrink-timeout 0s", command);
+        let printed = report["first_failure"]["report"].as_str().unwrap_or_default().replace('\n', " ");
+        assert!(code == Some(1) && printed.contains(sentence), "{report}");
+    }
+    assert!(expect_error(&["test", "--real-time", "--", "./no-such-node"]).contains("cannot start ./no-such-node"));
+}
+
+#[test]
+fn busy_loop_ends_the_run() {
+    let (code, report) =
+        test("own-loop", "--nodes 1 --seed 1 --shrink-timeout 0s", &["sh", "-c", "while :; do :; done"]);
+    let sentence = if report["time"] == "virtual" { "n0 ran for 5 s" } else { "n0 did not reply to init" };
+    let printed = report["first_failure"]["report"].as_str().unwrap_or_default();
+    assert!(code == Some(1) && printed.contains(sentence), "{report}");
+}
+
+#[test]
+fn killed_command_leaves_no_orphans() {
+    for options in [&[][..], &["--real-time"]] {
+        // The node's child holds a named pipe open, so the pipe ends when the child does.
+        let pipe = test_dir("own-killed").join("pipe");
+        assert!(Command::new("mkfifo").arg(&pipe).status().expect("mkfifo starts").success());
+        let script = "(echo up; while :; do :; done) >\"$0\" & wait";
+        let mut command = Command::new(env!("CARGO_BIN_EXE_quorumscope"));
+        command.args(["test", "--nodes", "1", "--seed", "1"]).args(options).args(["--", "sh", "-c", script]).arg(&pipe);
+        let mut command = command.stdout(Stdio::null()).spawn().expect("the binary starts");
+        let mut pipe = BufReader::new(std::fs::File::open(&pipe).expect("the pipe opens"));
+        pipe.read_line(&mut String::new()).expect("the child runs");
+        command.kill().and_then(|()| command.wait()).expect("it can be killed");
+        assert_eq!(pipe.read_to_end(&mut Vec::new()).ok(), Some(0));
+    }
+}

@@ -1,0 +1,439 @@
+//! An executor for live nodes that publishes the same records as the simulator.
+//!
+//! [`RecordingExecutor`] is a [`DurableExecutor`] key-value node. It records each input, verifies its signatures, and steps the node.
+//! The caller supplies the [`Clock`] and the keys. This file records inputs, and `recorder` records effects.
+
+mod recorder;
+#[cfg(test)]
+mod tests;
+
+use std::ops::Deref;
+use std::sync::Arc;
+
+pub use recorder::Recorder;
+use recorder::has_edges;
+
+use super::{DurableExecutor, Outbox};
+use crate::client::request::Bundle;
+use crate::crypto::{SignatureCheck, SignatureCache, Verifier};
+use crate::edge;
+use crate::entry::{Entries, Entry, Proposal};
+use crate::machine::kv::KeyValue;
+use crate::machine::session::Sessions;
+use crate::membership::MembershipChange;
+use crate::protocol::{Input, OperatorResponse, Outcome, ReadRequest};
+use crate::record::{Body, DropReason, NodeState, NodeStatus, Progress, Recordable};
+use crate::snapshot::{LogBase, TakenSnapshot};
+use crate::storage::{DiskImage, Write};
+use crate::types::{
+    ClientId, Digest, LogIndex, MonoTime, NodeId, Now, RecordId, RequestNumber, Time, TimeDelta, WriteId,
+};
+
+/// The maximum log size that fits in one relay frame. Requests from the relay's clients are rejected beyond this size,
+/// and observers see only the tail of a longer log.
+const MAX_LOG_BYTES: u64 = 3 << 20;
+
+/// The size of one entry without its payload.
+const ENTRY_BYTES: u64 = 64;
+
+/// A live node cannot measure its clock's drift, so it assumes the rate of global time.
+const TRUE_RATE_PPM: u32 = 1_000_000;
+
+/// The size of the cache of verified signatures. Proposals and certificates repeat the same signatures.
+const SIGNATURE_CACHE_SIZE: usize = 1_024;
+
+type Values = Sessions<KeyValue>;
+
+/// The clocks of a live node.
+pub trait Clock {
+    /// Reads the monotonic and wall clocks for one step.
+    fn now(&self) -> Now;
+
+    /// Estimates the cluster's global time at the monotonic reading `mono`. The estimate never decreases.
+    fn global(&self, mono: MonoTime) -> Time;
+}
+
+/// A key-value node that publishes records. It dereferences to its [`DurableExecutor`] executor for read-only access.
+#[derive(Debug)]
+pub struct RecordingExecutor<P: Recordable, C> {
+    node: DurableExecutor<P, Values, Recorder<C>>,
+    /// `None` if the protocol does not use signatures.
+    keys: Option<Arc<dyn Verifier>>,
+    verified: SignatureCache,
+    claims: Vec<SignatureCheck>,
+    forged: u64,
+    /// The last recorded status.
+    status: NodeStatus,
+}
+
+/// A copy of a node's state, for comparison with its records.
+#[derive(Clone, Debug, PartialEq)]
+pub struct NodeReport {
+    /// The node's status.
+    pub status: NodeStatus,
+    /// The node's log.
+    pub log: Vec<Arc<Entry>>,
+    /// The last entry that a snapshot has replaced.
+    pub base: LogBase,
+    /// The applied index and the state machine's digest.
+    pub state: (LogIndex, Digest),
+    /// The key-value store.
+    pub machine: KeyValue,
+}
+
+impl<P: Recordable, C> Deref for RecordingExecutor<P, C> {
+    type Target = DurableExecutor<P, Values, Recorder<C>>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.node
+    }
+}
+
+impl<P: Recordable, C: Clock> RecordingExecutor<P, C> {
+    /// Starts a node from its store. Byzantine protocols require `keys`. The node creates records only if `watched` is
+    /// set.
+    pub fn start(
+        config: &P::Config,
+        id: NodeId,
+        image: &DiskImage<P::Hard>,
+        seed: u64,
+        clock: C,
+        keys: Option<Arc<dyn Verifier>>,
+        watched: bool,
+    ) -> Self {
+        // A Byzantine replica needs all results.
+        let (now, last) = (clock.now(), image.log.last().filter(|_| keys.is_none()));
+        let mut recorder = Recorder {
+            records: Vec::new(),
+            applying: (MonoTime(0), MonoTime(0)),
+            restoring: None,
+            node: id,
+            // Record ids must exceed those of earlier incarnations. A node creates less than one record per
+            // microsecond.
+            sequence: clock.global(now.mono).0,
+            clock,
+            real: now.mono,
+            ahead: TimeDelta(0),
+            recording: watched,
+            cause: None,
+            replayed: last.map_or(LogBase::NONE, |entry| LogBase { index: entry.index, term: entry.term }),
+            tags: image.snapshot.as_ref().is_some_and(|snapshot| !snapshot.meta.membership.edges.is_empty())
+                || image.log.iter().any(|entry| has_edges(entry.borrowed())),
+        };
+        let (incarnation, mono) = (image.incarnation, now.mono);
+        let body = Body::Started { incarnation, mono, rate_ppm: TRUE_RATE_PPM, new_disk: image.format.is_none() };
+        recorder.cause = Some(recorder.record(None, body));
+        let node = DurableExecutor::recover(config, id, image, Values::default(), recorder, seed, now);
+        let (verified, status) = (SignatureCache::new(SIGNATURE_CACHE_SIZE), NodeStatus::default());
+        let mut node = Self { node, keys, verified, claims: Vec::new(), forged: 0, status };
+        node.set_recording(watched);
+        node.record_status();
+        node
+    }
+
+    /// The pending work for the caller.
+    pub fn outbox(&mut self) -> &mut Outbox<P, Values> {
+        &mut self.node.outbox
+    }
+
+    /// The recorder, from which the caller takes records and timings.
+    pub fn recorder(&mut self) -> &mut Recorder<C> {
+        &mut self.node.hook
+    }
+
+    /// Replaces the clock with one that has a different epoch. Both must have the same monotonic readings.
+    pub fn set_clock(&mut self, clock: C) {
+        self.node.hook.clock = clock;
+    }
+
+    /// Starts or stops recording.
+    pub fn set_recording(&mut self, watched: bool) {
+        self.node.hook.recording = watched;
+        self.node.set_listening(watched);
+    }
+
+    /// The time at which to call [`Self::on_wake`], on the caller's clock.
+    pub fn next_wake(&self) -> Option<MonoTime> {
+        self.next_deadline().map(|deadline| MonoTime(deadline.0.saturating_sub(self.hook.ahead.0)))
+    }
+
+    /// Handles a message from a peer. `id` is the record that sent it.
+    pub fn on_message(&mut self, from: NodeId, id: RecordId, message: P::Message) {
+        let now = self.begin(Some(id), Body::Delivered { message: id });
+        if self.keys.is_none() || self.verify(|protocol, claims| protocol.claims(from, &message, claims)) {
+            return self.step(now, Input::Receive { from, message });
+        }
+        self.forged += 1;
+        self.step(now, Input::Forged { from });
+    }
+
+    /// Handles a signed bundle of requests from a node, which may be this node.
+    pub fn on_bundle(&mut self, from: NodeId, bundle: Arc<Bundle>) {
+        let now = self.begin_requests(bundle.proposals().iter().map(|it| (it.client, it.number)));
+        if from == self.hook.node || self.verify(|protocol, claims| protocol.request_claims(&bundle, claims)) {
+            return self.step(now, Input::Requests(vec![bundle]));
+        }
+        self.forged += 1;
+        self.step(now, Input::Forged { from });
+    }
+
+    /// Handles commands from this node's own clients.
+    pub fn on_proposals(&mut self, proposals: Vec<Proposal>) {
+        let now = self.begin_requests(proposals.iter().map(|it| (it.client, it.number)));
+        self.propose(now, proposals);
+    }
+
+    /// Handles reads from this node's own clients.
+    pub fn on_reads(&mut self, reads: Vec<ReadRequest>) {
+        let now = self.begin_requests(reads.iter().map(|it| (it.client, it.number)));
+        self.step(now, Input::Read(reads));
+    }
+
+    /// Handles a client command that arrived through the relay. `id` is the record that sent it.
+    pub fn on_request(&mut self, id: RecordId, proposal: Proposal) {
+        let (client, number) = (proposal.client, proposal.number);
+        let now = self.begin_relayed(id, client, number);
+        let entries = self.log().last_index().0 - self.log().base().index.0 + 1;
+        if self.log().bytes() + entries * ENTRY_BYTES + proposal.payload.len() as u64 > MAX_LOG_BYTES {
+            return self.node.act(|_, effects| effects.respond(client, number, Outcome::Overloaded));
+        }
+        self.propose(now, vec![proposal]);
+    }
+
+    /// Handles a client read that arrived through the relay. `id` is the record that sent it.
+    pub fn on_client_read(&mut self, id: RecordId, request: ReadRequest) {
+        let now = self.begin_relayed(id, request.client, request.number);
+        self.step(now, Input::Read(vec![request]));
+    }
+
+    /// Handles a membership change. Returns `None` if the node has halted or has lost its store.
+    pub fn on_change_request(&mut self, change: MembershipChange) -> Option<OperatorResponse> {
+        let text = format!("{} is asked to change the membership", self.hook.node);
+        self.step_operator(text, Input::Reconfigure(Box::new(change)))
+    }
+
+    /// Handles a leadership transfer. Returns `None` if the node has halted or has lost its store.
+    pub fn on_transfer_request(&mut self, to: NodeId) -> Option<OperatorResponse> {
+        let text = format!("{} is asked to transfer leadership to {to}", self.hook.node);
+        self.step_operator(text, Input::TransferLeadership { to })
+    }
+
+    /// Fires the node's timer if its deadline has passed.
+    pub fn on_wake(&mut self) {
+        let now = self.node.hook.read_clock();
+        if self.next_deadline().is_some_and(|deadline| deadline <= now.mono) {
+            self.record_cause(None, Body::DeadlineReached);
+            self.step(now, Input::DeadlineReached);
+        }
+    }
+
+    /// Fires the timer now, by advancing the node's clock to its deadline.
+    pub fn on_timeout_request(&mut self) {
+        let now = self.node.hook.read_clock();
+        let Some(deadline) = self.next_deadline() else { return };
+        self.node.act(|protocol, _| protocol.clock_skipped(deadline - now.mono));
+        let now = Now { mono: deadline.max(now.mono), ..now };
+        self.node.hook.ahead = now.mono - self.hook.real;
+        let moved = self.node.hook.record(None, Body::ClockChanged { mono: now.mono, rate_ppm: TRUE_RATE_PPM });
+        self.record_cause(Some(moved), Body::DeadlineReached);
+        self.step(now, Input::DeadlineReached);
+    }
+
+    /// Reports that this write and all earlier writes are durable.
+    pub fn on_written(&mut self, write_id: WriteId) {
+        let now = self.begin(None, Body::Written { ticket: write_id });
+        self.step(now, Input::Written(write_id));
+    }
+
+    /// Reports that the caller has finished building a snapshot.
+    pub fn on_snapshot_made(&mut self, taken: TakenSnapshot) {
+        let now = self.begin(None, Body::SnapshotTaken { index: taken.index, bytes: taken.data.len() as u64 });
+        self.step(now, Input::SnapshotTaken(Box::new(taken)));
+    }
+
+    /// Handles a snapshot request.
+    pub fn on_snapshot_request(&mut self) {
+        let now = self.begin(None, Body::SnapshotAsked);
+        self.step(now, Input::TakeSnapshot);
+    }
+
+    /// Records an event that is not a protocol input.
+    pub fn record(&mut self, body: Body) {
+        self.begin(None, body);
+    }
+
+    /// Records the delivery of a response to a client in this process.
+    pub fn on_response_delivered(&mut self, message: RecordId) {
+        self.node.hook.record(Some(message), Body::Delivered { message });
+    }
+
+    /// Records that a response was sent to a client through the relay.
+    pub fn on_response_sent(&mut self, message: RecordId) {
+        self.node.hook.record(Some(message), Body::Departed { message, arrives: None, duplicate: false });
+    }
+
+    /// Records that a message was dropped before it reached its receiver.
+    pub fn on_undelivered(&mut self, message: RecordId, reason: DropReason) {
+        self.begin(Some(message), Body::Dropped { message, reason });
+    }
+
+    /// Stops the node because `fact`, an assumption about its environment, is violated.
+    pub fn halt(&mut self, fact: &str) {
+        self.node.hook.cause = None;
+        self.node.halt(fact);
+    }
+
+    /// Records the node's complete state, for observers that missed records. Set `gap` if records were lost.
+    pub fn record_state(&mut self, gap: bool, paused: bool) {
+        let mono = self.node.hook.read_clock().mono;
+        if gap {
+            self.node.hook.record(None, Body::Gap { missing: None });
+        }
+        let (image, base, status, writing) = (self.image(), self.shown_base(), self.status(), self.writing());
+        // Observers treat the log in `NodeState` as durable, so record the unsynced entries as a separate write.
+        let shown = image.log.into_iter().filter(|entry| entry.index > base.index);
+        let (log, append): (Vec<_>, Vec<_>) =
+            shown.partition(|entry| writing.is_none() || entry.index <= status.durable);
+        let state = NodeState {
+            incarnation: image.incarnation,
+            up: self.fatal_error().is_none(),
+            status,
+            hard: image.hard.into(),
+            log,
+            base,
+            snapshot: image.snapshot.map(|snapshot| snapshot.meta.clone()),
+            new_disk: image.format.is_none(),
+        };
+        self.record_cause(None, Body::NodeState(Box::new(state)));
+        if let Some(write_id) = writing {
+            let write = Write {
+                ticket: write_id,
+                hard: None,
+                truncate: None,
+                append: Entries::from_iter(append),
+                snapshot: None,
+                compact: None,
+            };
+            self.node.hook.record_effect(|| Body::WriteBegan(write));
+        }
+        self.node.hook.record_effect(|| Body::ClockChanged { mono, rate_ppm: TRUE_RATE_PPM });
+        if self.applied() > LogIndex::ZERO {
+            let applied = recorder::applied(self.applied(), self.machine());
+            self.node.hook.record_effect(|| applied);
+        }
+        if paused {
+            self.node.hook.record_effect(|| Body::Paused);
+        }
+    }
+
+    /// The node's current status.
+    pub fn status(&self) -> NodeStatus {
+        self.protocol().node_status()
+    }
+
+    /// The key-value store.
+    pub fn values(&self) -> &KeyValue {
+        self.machine().machine()
+    }
+
+    /// The number of messages dropped because of an invalid signature.
+    pub fn forged(&self) -> u64 {
+        self.forged
+    }
+
+    /// Returns the voter with the highest match index, as the successor of a leader that is shutting down.
+    pub fn successor(&self) -> Option<NodeId> {
+        let voters = &self.members().voters;
+        let follows = |other: &&Progress| voters.contains(&other.node) && !other.probing && other.snapshot.is_none();
+        // Only a leader tracks progress, so this is `None` on other nodes.
+        self.status().progress.iter().filter(follows).max_by_key(|other| other.matched).map(|other| other.node)
+    }
+
+    /// Returns a copy of the node's state.
+    pub fn report(&self) -> NodeReport {
+        NodeReport {
+            status: self.status(),
+            log: self.log().shared(),
+            base: self.log().base(),
+            state: (self.applied(), self.machine().digest()),
+            machine: self.values().clone(),
+        }
+    }
+
+    /// The node's own estimate of the cluster's time at its last step.
+    pub fn global_time(&self) -> Time {
+        self.hook.clock.global(self.hook.real)
+    }
+
+    /// Reads the clock, and records the event that begins a step.
+    fn begin(&mut self, cause: Option<RecordId>, body: Body) -> Now {
+        let now = self.node.hook.read_clock();
+        self.record_cause(cause, body);
+        now
+    }
+
+    /// Records each request. The last one becomes the step's cause.
+    fn begin_requests(&mut self, requests: impl Iterator<Item = (ClientId, RequestNumber)>) -> Now {
+        let now = self.node.hook.read_clock();
+        requests.for_each(|(client, number)| self.record_cause(None, Body::Proposed { client, number }));
+        now
+    }
+
+    fn begin_relayed(&mut self, id: RecordId, client: ClientId, number: RequestNumber) -> Now {
+        let now = self.begin(Some(id), Body::Delivered { message: id });
+        self.record_cause(self.hook.cause, Body::Proposed { client, number });
+        now
+    }
+
+    /// Records an event and makes it the cause of subsequent records.
+    fn record_cause(&mut self, cause: Option<RecordId>, body: Body) {
+        self.node.hook.cause = Some(self.node.hook.record(cause, body));
+    }
+
+    /// Returns whether the node has keys and all signatures that `list` adds are valid.
+    fn verify(&mut self, list: impl FnOnce(&P, &mut Vec<SignatureCheck>)) -> bool {
+        let Some(keys) = &self.keys else { return false };
+        self.claims.clear();
+        list(self.node.protocol(), &mut self.claims);
+        self.verified.check(&**keys, &self.claims).is_ok()
+    }
+
+    fn propose(&mut self, now: Now, mut proposals: Vec<Proposal>) {
+        if self.hook.tags {
+            proposals.iter_mut().for_each(edge::tagged::<KeyValue>);
+        }
+        self.step(now, Input::Propose(proposals));
+    }
+
+    /// Steps the node with an operator request and returns the immediate response. The final outcome is reported
+    /// through events.
+    fn step_operator(&mut self, text: String, asked: Input<P::Message>) -> Option<OperatorResponse> {
+        let now = self.begin(None, Body::ConditionChanged { text });
+        self.step(now, asked);
+        self.node.outbox.operator.drain(..).next()
+    }
+
+    fn step(&mut self, now: Now, input: Input<P::Message>) {
+        self.node.outbox.operator.clear();
+        self.node.step(now, input);
+        self.record_status();
+    }
+
+    fn record_status(&mut self) {
+        if let Some(status) = self.hook.recording.then(|| self.status()).filter(|status| *status != self.status) {
+            self.status = status.clone();
+            self.node.hook.record_effect(|| Body::Status(status));
+        }
+    }
+
+    /// Returns the earliest base for which the rest of the log fits in one frame.
+    fn shown_base(&self) -> LogBase {
+        let (log, mut bytes) = (self.log(), 0);
+        let indexes = (log.base().index.0..=log.last_index().0).rev();
+        let too_much = indexes.filter_map(|index| log.get(LogIndex(index))).find(|entry| {
+            bytes += entry.payload.len() as u64 + ENTRY_BYTES;
+            bytes > MAX_LOG_BYTES
+        });
+        too_much.map_or(log.base(), |entry| LogBase { index: entry.index, term: entry.term })
+    }
+}

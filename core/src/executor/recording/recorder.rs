@@ -1,0 +1,148 @@
+//! The hook that turns effects into records.
+
+use super::{Clock, Values};
+use crate::entry::{EntryKind, EntryRef};
+use crate::executor::Hook;
+use crate::membership::Membership;
+use crate::protocol::{Effect, EffectOf};
+use crate::record::{Body, DropReason, Record, Recordable};
+use crate::snapshot::{LogBase, Snapshot};
+use crate::types::{Digest, LogIndex, MonoTime, NodeId, Now, RecordId, TimeDelta};
+
+/// The largest state whose digest is recorded. Larger states record 0, because a digest reads the whole state.
+const MAX_DIGESTED_BYTES: usize = 4 << 20;
+
+/// The [`Hook`] of a [`RecordingExecutor`](super::RecordingExecutor) node.
+#[derive(Debug)]
+pub struct Recorder<C> {
+    /// The records that the caller has not taken yet.
+    pub records: Vec<Record>,
+    /// The start and end time of the last apply.
+    pub applying: (MonoTime, MonoTime),
+    /// The start and end time of the last snapshot restore, until the caller takes them.
+    pub restoring: Option<(MonoTime, MonoTime)>,
+    pub(super) node: NodeId,
+    pub(super) clock: C,
+    /// The last reading of the clock.
+    pub(super) real: MonoTime,
+    /// How far an operator has advanced the node's clock beyond `real`.
+    pub(super) ahead: TimeDelta,
+    /// Whether recording is enabled. Recording costs more than running the protocol.
+    pub(super) recording: bool,
+    pub(super) sequence: u64,
+    /// The first record of the current step.
+    pub(super) cause: Option<RecordId>,
+    /// The last entry in the log at startup. No client of this process waits for the results of entries up to it.
+    pub(super) replayed: LogBase,
+    /// Whether any configuration has included an edge. Once set, proposals are tagged.
+    pub(super) tags: bool,
+}
+
+impl<C: Clock> Recorder<C> {
+    pub(super) fn read_clock(&mut self) -> Now {
+        let now = self.clock.now();
+        self.real = self.real.max(now.mono);
+        Now { mono: self.real + self.ahead, wall: now.wall }
+    }
+
+    pub(super) fn record(&mut self, cause: Option<RecordId>, body: Body) -> RecordId {
+        self.record_with(cause, || body)
+    }
+
+    /// Records an event caused by the current step.
+    pub(super) fn record_effect(&mut self, body: impl FnOnce() -> Body) -> RecordId {
+        self.record_with(self.cause, body)
+    }
+
+    /// Allocates a record id, and builds the record only if recording is enabled.
+    fn record_with(&mut self, cause: Option<RecordId>, body: impl FnOnce() -> Body) -> RecordId {
+        self.sequence += 1;
+        let id = RecordId { origin: self.node, sequence: self.sequence };
+        if self.recording {
+            let (at, node, mono) = (self.clock.global(self.real), Some(self.node), self.real + self.ahead);
+            self.records.push(Record { id, cause, at, node, mono, body: body() });
+        }
+        id
+    }
+}
+
+impl<P: Recordable, C: Clock> Hook<P, Values> for Recorder<C> {
+    fn on_effect(&mut self, effect: &EffectOf<P>) -> RecordId {
+        match effect {
+            Effect::Send { to, message, after } => {
+                return self.record_effect(|| Body::Sent { to: *to, message: message.clone().into(), after: *after });
+            }
+            &Effect::Respond { client, number, ref outcome } => {
+                return self.record_effect(|| Body::Answered { client, number, outcome: outcome.clone() });
+            }
+            Effect::Write(write) => {
+                self.tags |= write.append.iter().any(|entry| has_edges(entry));
+                self.record_effect(|| Body::WriteBegan(write.recorded()));
+            }
+            Effect::Note(event) => _ = self.record_effect(|| Body::Noted(event.clone().into())),
+            Effect::Apply { .. } => self.applying.0 = self.clock.now().mono,
+            Effect::Snapshot { .. }
+            | Effect::Restore { .. }
+            | Effect::Project { .. }
+            | Effect::Read { .. }
+            | Effect::RespondToOperator(_)
+            | Effect::Fatal(_) => {}
+        }
+        RecordId::default()
+    }
+
+    fn cause(&self) -> RecordId {
+        self.cause.unwrap_or_default()
+    }
+
+    fn on_sent(&mut self, message: RecordId) {
+        self.record_effect(|| Body::Departed { message, arrives: None, duplicate: false });
+    }
+
+    fn on_dropped(&mut self, message: RecordId) {
+        self.record_effect(|| Body::Dropped { message, reason: DropReason::Loss });
+    }
+
+    fn on_applied(&mut self, through: LogIndex, machine: &Values) {
+        self.applying.1 = self.clock.now().mono;
+        self.record_effect(|| applied(through, machine));
+    }
+
+    fn on_halted(&mut self, fact: &str) {
+        self.record_effect(|| Body::Broke { fact: fact.into() });
+    }
+
+    fn needs_result(&self, _: &P, entry: EntryRef<'_>) -> bool {
+        entry.index > self.replayed.index || entry.term > self.replayed.term
+    }
+
+    fn restore(&mut self, machine: &mut Values, snapshot: &Snapshot) -> Result<(), &'static str> {
+        let (began, mut restored) = (self.clock.now().mono, Values::default());
+        // Drop the old state first, so that both are never in memory at once. A failure stops the node.
+        *machine = Values::default();
+        let read = snapshot.data.load().and_then(|data| restored.restore(&data));
+        if read.is_err() || restored.digest() != snapshot.meta.digest {
+            return Err("a restored state matches its snapshot's digest");
+        }
+        *machine = restored;
+        self.restoring = Some((began, self.clock.now().mono));
+        self.record_effect(|| applied(snapshot.meta.index, machine));
+        Ok(())
+    }
+}
+
+/// Builds the `AppliedThrough` record for this state.
+pub(super) fn applied(through: LogIndex, machine: &Values) -> Body {
+    let mut bytes = 0;
+    let is_small = machine.machine().iter().all(|(key, value)| {
+        bytes += key.len() + value.len() + 64;
+        bytes <= MAX_DIGESTED_BYTES
+    });
+    Body::AppliedThrough { through, state: if is_small { machine.digest() } else { Digest(0) } }
+}
+
+/// Whether an entry is a configuration with edges.
+pub(super) fn has_edges(entry: EntryRef<'_>) -> bool {
+    entry.kind == EntryKind::Configuration
+        && Membership::decode(entry.payload).is_some_and(|members| !members.edges.is_empty())
+}

@@ -1,0 +1,278 @@
+//! Tests that the recording executor follows the executor contract and that its records are complete.
+
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use bytes::Bytes;
+
+use super::*;
+use crate::entry::{DurabilityClass, Tags};
+use crate::machine::kv::Operation;
+use crate::machine::session::Payload;
+use crate::membership::Membership;
+use crate::protocols::raft::{
+    AllOn, AppendEntriesReply, AppendOutcome, Config, HardState, Message, Raft, RequestVoteReply, SnapshotConfig,
+};
+use crate::record::{Record, Role};
+use crate::types::{Incarnation, Term, WallTime};
+use crate::wire::{ClientResponse, Frame};
+
+const N1: NodeId = NodeId(1);
+const N2: NodeId = NodeId(2);
+
+type Node = RecordingExecutor<Raft, Ticking>;
+
+/// A clock that advances 20 µs per reading, so that time in microseconds outpaces the number of records.
+#[derive(Debug, Default)]
+struct Ticking(AtomicU64);
+
+impl Clock for Ticking {
+    fn now(&self) -> Now {
+        let time = self.0.fetch_add(20, Relaxed);
+        Now { mono: MonoTime(time), wall: WallTime(time) }
+    }
+
+    fn global(&self, mono: MonoTime) -> Time {
+        Time(mono.0)
+    }
+}
+
+fn start(voters: &[NodeId], image: &DiskImage<HardState>) -> Node {
+    let config = Config::new(voters.to_vec(), AllOn);
+    Node::start(&config, N1, image, 7, Ticking::default(), None, true)
+}
+
+fn formatted(voters: &[NodeId]) -> DiskImage<HardState> {
+    DiskImage::formatted(9, N1, Membership::of(voters.to_vec()))
+}
+
+fn take(node: &mut Node) -> (Outbox<Raft, Values>, Vec<Record>) {
+    (std::mem::take(node.outbox()), std::mem::take(&mut node.recorder().records))
+}
+
+fn leader() -> (Node, DiskImage<HardState>) {
+    let mut image = formatted(&[N1]);
+    let mut node = start(&[N1], &image);
+    node.on_timeout_request();
+    sync(&mut node, &mut image);
+    (node, image)
+}
+
+/// Completes writes, as a store would, until the node issues no more.
+fn sync(node: &mut Node, image: &mut DiskImage<HardState>) -> (Vec<Record>, Vec<ClientResponse>) {
+    loop {
+        let writes = std::mem::take(&mut node.outbox().writes);
+        let Some(last) = writes.last() else {
+            return (std::mem::take(&mut node.recorder().records), std::mem::take(&mut node.outbox().responses));
+        };
+        writes.iter().for_each(|write| image.apply(write).expect("writes continue the log"));
+        node.on_written(last.ticket);
+    }
+}
+
+fn open_session() -> Proposal {
+    let (client, number) = (ClientId(1), RequestNumber(1));
+    Proposal { client, number, class: DurabilityClass::Critical, tags: Tags::new(), payload: Payload::Open.encode() }
+}
+
+fn request_id(sequence: u64) -> RecordId {
+    RecordId { origin: NodeId(0), sequence }
+}
+
+#[test]
+fn single_node_elects_itself_commits_and_responds() {
+    let (mut node, mut image) = leader();
+    assert_eq!(node.report().status.role, Role::Leader);
+    node.on_request(request_id(1), open_session());
+    let (records, responses) = sync(&mut node, &mut image);
+    let [response] = responses.as_slice() else { panic!("one answer, not {responses:?}") };
+    assert!(matches!(response.outcome, Outcome::Applied { .. }));
+    let answered = records.iter().find(|record| record.id == response.id).expect("the answer's record");
+    assert!(matches!(answered.body, Body::Answered { .. }));
+    assert_eq!(image.log.len(), 2, "the leader's own entry, and the session");
+}
+
+#[test]
+fn vote_reply_is_sent_after_write_is_durable() {
+    let mut node = start(&[N1, N2], &formatted(&[N1, N2]));
+    let request = crate::protocols::raft::RequestVote {
+        term: Term(1),
+        last_log_index: LogIndex(0),
+        last_log_term: Term(0),
+        transfer: false,
+    };
+    node.on_message(N2, RecordId { origin: N2, sequence: 1 }, Message::RequestVote(request));
+    let (output, records) = take(&mut node);
+    assert!(output.messages.is_empty(), "a vote is a promise: {:?}", output.messages);
+    assert!(records.iter().any(|record| matches!(record.body, Body::Sent { after: Some(_), .. })));
+    node.on_written(output.writes.last().expect("the vote is written").ticket);
+    let (output, records) = take(&mut node);
+    assert!(matches!(output.messages.as_slice(), [message] if message.to == N2));
+    assert!(records.iter().any(|record| matches!(record.body, Body::Departed { .. })));
+}
+
+#[test]
+fn log_limit_keeps_state_within_one_frame() {
+    let (mut node, mut image) = leader();
+    let payload = Bytes::from(vec![0; crate::wire::MAX_OPERATION_BYTES]);
+    let mut rejected = None;
+    for number in 1..2_000 {
+        let proposal = Proposal { number: RequestNumber(number), payload: payload.clone(), ..open_session() };
+        node.on_request(request_id(number), proposal);
+        let (_, responses) = sync(&mut node, &mut image);
+        if let Some(ClientResponse { outcome: Outcome::Overloaded, .. }) = responses.first() {
+            rejected = Some(number);
+            break;
+        }
+    }
+    assert!(rejected.is_some(), "the log grew without a bound");
+    node.record_state(true, true);
+    let records = Frame::Records(crate::wire::Records { round: Some(1), at: Time(0), records: take(&mut node).1 });
+    assert!(Frame::decode(&records.encode()).is_ok(), "the whole state fits into a frame");
+}
+
+#[test]
+fn recorded_state_keeps_tail_of_oversized_log() {
+    let (mut node, mut image) = leader();
+    node.on_proposals(vec![Proposal { payload: vec![0; 1 << 19].into(), ..open_session() }; 10]);
+    sync(&mut node, &mut image);
+    node.record_state(false, false);
+    let Body::NodeState(state) = &take(&mut node).1[0].body else { panic!("the state comes first") };
+    assert_eq!((state.base.index, state.log.len()), (LogIndex(6), 5));
+}
+
+#[test]
+fn recorded_state_separates_pending_write_from_log() {
+    let (mut node, _) = leader();
+    node.on_proposals(vec![open_session()]);
+    take(&mut node);
+    node.record_state(false, false);
+    let records = take(&mut node).1;
+    let (Body::NodeState(state), Body::WriteBegan(write)) = (&records[0].body, &records[1].body) else {
+        panic!("{records:?}")
+    };
+    assert_eq!((state.log.len(), write.append.len()), (1, 1));
+}
+
+#[test]
+fn snapshots_bound_log_and_survive_restart() {
+    let mut image = formatted(&[N1]);
+    let snapshots = SnapshotConfig { threshold_bytes: 64 << 10, retained_entries: 4, ..SnapshotConfig::default() };
+    let config = Config { snapshots, ..Config::new(vec![N1], AllOn) };
+    let mut node = Node::start(&config, N1, &image, 7, Ticking::default(), None, true);
+    node.on_timeout_request();
+    sync(&mut node, &mut image);
+    let mut states = Vec::new();
+    node.on_request(request_id(0), open_session());
+    for number in 2..2_000 {
+        let set = Operation::Set { key: format!("k{}", number % 3), value: format!("{number:4000}") }.encode();
+        let (client, acknowledged) = (ClientId(1), RequestNumber(number - 1));
+        let proposal = Proposal::operation(client, RequestNumber(number), LogIndex(2), acknowledged, set);
+        node.on_request(request_id(number), proposal);
+        let (_, responses) = sync(&mut node, &mut image);
+        states.push(node.report().state);
+        let answered = |response: &ClientResponse| response.outcome != Outcome::Overloaded;
+        assert!(responses.iter().any(answered), "request {number}");
+        if let Some(state) = node.outbox().snapshots.pop() {
+            let made = state.make(Values::default()).expect("the last snapshot is readable");
+            assert!(states.contains(&(made.index, made.digest)), "the rebuilt state is the node's");
+            node.on_snapshot_made(made);
+            sync(&mut node, &mut image);
+        }
+    }
+    assert!(image.log.len() < 40 && image.base.index > LogIndex(1_900), "{} entries", image.log.len());
+    let before = node.report().state;
+    let node = Node::start(&config, N1, &image, 8, Ticking::default(), None, true);
+    assert_eq!(node.report().state.0, image.snapshot.as_ref().expect("a snapshot").meta.index);
+    assert!(node.report().state.0 <= before.0 && node.fatal_error().is_none());
+}
+
+#[test]
+fn records_are_ordered_and_causes_precede_effects() {
+    let mut image = formatted(&[N1]);
+    let mut node = start(&[N1], &image);
+    node.on_timeout_request();
+    node.on_request(request_id(1), open_session());
+    let (records, _) = sync(&mut node, &mut image);
+    assert!(records.is_sorted_by(|a, b| a.id.sequence < b.id.sequence && a.at <= b.at && a.mono <= b.mono));
+    for record in &records {
+        if let Some(cause) = record.cause.filter(|cause| cause.origin == N1) {
+            assert!(cause.sequence < record.id.sequence, "{record:?}");
+        }
+    }
+}
+
+#[test]
+fn restart_continues_sequence_and_replays_log() {
+    let mut image = formatted(&[N1]);
+    let mut node = start(&[N1], &image);
+    node.on_timeout_request();
+    node.on_request(request_id(1), open_session());
+    sync(&mut node, &mut image);
+    let before = (node.report().state, node.hook.sequence);
+    image.incarnation = Incarnation(image.incarnation.0 + 1);
+    let mut node = Node::start(&Config::new(vec![N1], AllOn), N1, &image, 8, node.node.hook.clock, None, true);
+    assert!(node.hook.sequence > before.1);
+    node.on_timeout_request();
+    sync(&mut node, &mut image);
+    assert_eq!(node.report().state.0, LogIndex(before.0.0.0 + 1), "the new leader's own entry is applied too");
+    assert_eq!(node.report().state.1, before.0.1);
+}
+
+#[test]
+fn halted_node_ignores_inputs() {
+    let mut node = start(&[N1], &formatted(&[N1]));
+    node.halt("a fact");
+    take(&mut node);
+    node.on_timeout_request();
+    node.on_wake();
+    assert!(node.fatal_error().is_some());
+    assert_eq!(node.next_wake(), None);
+    assert!(take(&mut node).0.writes.is_empty());
+}
+
+/// The successor must be a voter. Otherwise the leader would wait a full election timeout for a transfer that cannot
+/// succeed.
+#[test]
+fn successor_is_voter_not_observer() {
+    let observer = NodeId(3);
+    let mut image = formatted(&[N1, N2]);
+    let mut node = start(&[N1, N2], &image);
+    let mut number = 0;
+    let mut hear = |node: &mut Node, from: NodeId, message: Message| {
+        number += 1;
+        node.on_message(from, RecordId { origin: from, sequence: number }, message);
+        sync(node, &mut image);
+    };
+    node.on_timeout_request();
+    let vote = || RequestVoteReply { term: Term(1), vote_granted: true };
+    hear(&mut node, N2, Message::PreVoteReply(vote()));
+    hear(&mut node, N2, Message::RequestVoteReply(vote()));
+    assert_eq!((node.report().status.role, node.successor()), (Role::Leader, None), "nobody has answered yet");
+    let has = |index| AppendOutcome::Matched(LogIndex(index));
+    let matched =
+        |index| Message::AppendEntriesReply(AppendEntriesReply { term: Term(1), outcome: has(index), round: 0 });
+    hear(&mut node, N2, matched(1));
+    let change = MembershipChange { observe: vec![observer], ..MembershipChange::default() };
+    let accepted = OperatorResponse::ChangeAccepted { index: LogIndex(2), term: Term(1) };
+    assert_eq!(node.on_change_request(change), Some(accepted));
+    hear(&mut node, N2, matched(2));
+    hear(&mut node, observer, matched(2));
+    let status = node.report().status;
+    let far: Vec<_> = status.progress.iter().map(|other| (other.node, other.matched, other.probing)).collect();
+    assert_eq!(far, [(N2, LogIndex(2), false), (observer, LogIndex(2), false)]);
+    assert_eq!(node.successor(), Some(N2));
+}
+
+#[test]
+fn restarted_node_responds_only_to_new_requests() {
+    let mut image = formatted(&[N1]);
+    for number in 1..=2 {
+        let mut node = start(&[N1], &image);
+        node.on_timeout_request();
+        assert_eq!(sync(&mut node, &mut image).1, []);
+        node.on_request(request_id(number), Proposal { number: RequestNumber(number), ..open_session() });
+        let responses = sync(&mut node, &mut image).1;
+        assert!(matches!(responses[..], [ClientResponse { outcome: Outcome::Applied { .. }, .. }]), "{responses:?}");
+        assert_eq!(node.applied(), LogIndex(2 * number));
+    }
+}

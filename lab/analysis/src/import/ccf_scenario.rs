@@ -1,0 +1,382 @@
+//! Translates a scenario for CCF's Raft test driver into a Quorumscope scenario.
+//!
+//! The driver queues messages until a `dispatch` command and advances clocks only on `periodic`. The generated scenario
+//! therefore holds all inter-node messages except during a dispatch, and starts elections only through explicit steps.
+//! Each step cites its source line. A command with no equivalent is not approximated; it becomes a comment and a note.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+
+use super::convert::Converted;
+use super::reader::Document;
+use super::what_if::{MAX_NODES, quoted};
+
+/// The election timeout of the driver.
+const ELECTION_MS: u64 = 100;
+
+/// How long messages flow for `dispatch_all`: more than one heartbeat.
+const FLOW_MS: u64 = 12;
+
+/// The maximum run length, which is below the scenario's election timeout.
+const MAX_RUN_MS: u64 = 1_000_000;
+
+const SETTINGS: &str = r#"disk = "10us"
+
+[network]
+latency = "20us"
+
+[protocol-config]
+election_timeout = ["1100s", "1200s"] # elections begin by steps only
+heartbeat = "10ms"
+pre_vote = false
+check_quorum = false
+
+[[client]]
+timeout = "500us" # it does not wait for a commit
+attempts = 1
+pause = "10us"
+"#;
+
+const DIFFERENCES: &str = "Expectations may fail if the implementations differ. In Quorumscope, a new leader appends \
+    an entry immediately, and votes compare the last log entry, not the last signature. A new voter first catches up \
+    as a learner. dispatch_single delivers all messages on its link.";
+
+/// Reasons for omitting the assertions after a point at which the two implementations legitimately diverge.
+const AFTER_PRE_VOTE: &str = "it depends on pre-votes, which this scenario cannot simulate; CCF's driver uses them \
+    unless the script begins with pre_vote_enabled,false";
+const AFTER_RETIREMENT: &str = "it follows a node removal, and Quorumscope does not implement CCF's retirement";
+const AFTER_STEP_DOWN: &str = "it depends on a leader stepping down without a quorum, which needs running clocks";
+
+/// The reason why a command produces no step.
+enum Omission {
+    NoCounterpart(&'static str),
+    Malformed,
+}
+
+#[derive(Default)]
+struct Script<'a> {
+    /// CCF's names for `n1`, `n2` and so on.
+    nodes: Vec<&'a str>,
+    first_voters: usize,
+    /// Pairs of time (ms) and TOML text. Empty text is a placeholder for a hold, whose length is only known later.
+    steps: Vec<(u64, String)>,
+    /// The end time of each hold, keyed by its start time.
+    holds: BTreeMap<u64, u64>,
+    now_ms: u64,
+    /// For each node, the time that has passed on its clock since the last dispatch.
+    silence_ms: BTreeMap<String, u64>,
+    voters: BTreeSet<String>,
+    /// The terms whose leader has been bound to a name.
+    terms: BTreeSet<u64>,
+    has_session: bool,
+    /// The leader according to the script's assertions. Cleared when another node times out.
+    sole_leader: Option<String>,
+    /// The node that timed out last.
+    rival: Option<String>,
+    /// Whether new nodes start with pre-vote disabled. The driver's default was off in November 2025 and is now on.
+    lacks_pre_vote: bool,
+    /// The nodes that started with pre-vote enabled.
+    pre_voters: BTreeSet<String>,
+    /// The `pre_voters` that have timed out. The two implementations diverge once their requests are delivered.
+    asking: BTreeSet<String>,
+    /// If set, the reason why assertions no longer apply.
+    differs: Option<&'static str>,
+}
+
+pub(crate) fn translate(document: &Document) -> Result<Converted, String> {
+    let name = &document.name;
+    let mut script = Script::default();
+    let mut omitted: BTreeMap<(&str, &str), (u64, u64)> = BTreeMap::new();
+    let mut comments = Vec::new();
+    script.hold();
+    for (number, line) in (1..).zip(document.text.lines().take_while(|line| !line.starts_with("===="))) {
+        let line = line.split('#').next().unwrap_or_default().trim();
+        let words: Vec<_> = line.split(',').map(str::trim).collect();
+        let mut comment = format!("# line {number}: {}", line.replace(char::is_control, " "));
+        let index = script.steps.len();
+        match script.command(words[0], &words[1..]) {
+            Ok(()) if line.is_empty() => continue,
+            Ok(()) => {}
+            Err(Omission::NoCounterpart(why)) => {
+                omitted.entry((words[0], why)).or_insert((0, number)).0 += 1;
+                comment += " (skipped)";
+            }
+            Err(Omission::Malformed) => {
+                return Err(format!(
+                    "Line {number} of {name} has invalid arguments or names an unknown node; correct it."
+                ));
+            }
+        }
+        comments.push((index, comment));
+        if script.now_ms > MAX_RUN_MS || script.nodes.len() > MAX_NODES || comments.len() as u64 > MAX_RUN_MS {
+            return Err(format!(
+                "{name} exceeds the limit of {MAX_NODES} nodes or {} s at line {number}; shorten it.",
+                MAX_RUN_MS / 1_000
+            ));
+        }
+    }
+    if script.first_voters == 0 {
+        return Err(format!("{name} does not start any node; begin it with start_node or nodes."));
+    }
+    let note = |((command, why), (count, first)): ((&str, &str), (u64, u64))| {
+        format!("Skipped {} ({count} ×, first at line {first}): {why}.", quoted(command))
+    };
+    let notes: Vec<_> = omitted.into_iter().map(note).chain([DIFFERENCES.to_owned()]).collect();
+    Ok(Converted { text: script.toml(name, &notes, comments), notes })
+}
+
+impl<'a> Script<'a> {
+    fn command(&mut self, command: &str, arguments: &[&'a str]) -> Result<(), Omission> {
+        match (command, arguments) {
+            ("start_node" | "nodes", [_, ..]) if self.first_voters == 0 => {
+                self.start(command == "start_node", arguments)
+            }
+            ("create_new_node", [name]) => drop(self.create(name)),
+            ("trust_node" | "trust_nodes", [term, names @ ..]) => self.change_voters(term, names, &[])?,
+            ("swap_node", [term, old, new]) => self.change_voters(term, &[new], &[old])?,
+            ("swap_nodes", [term, words @ ..]) => {
+                let after = |word| words.iter().copied().skip_while(move |it| *it != word).skip(1);
+                let group = |word| after(word).take_while(|it| !["in", "out"].contains(it)).collect::<Vec<_>>();
+                self.change_voters(term, &group("in"), &group("out"))?;
+            }
+            ("replicate_new_configuration", [term, names @ ..]) => {
+                let old: Vec<_> = self.nodes.iter().copied().filter(|name| !names.contains(name)).collect();
+                self.change_voters(term, names, &old)?;
+            }
+            ("replicate", [term, data]) => {
+                self.open_session();
+                let leader = self.leader(term)?;
+                self.step(format!("propose = {{ to = {leader}, set = {{ key = \"x\", value = {} }} }}", quoted(data)));
+            }
+            ("periodic_one", [name, ms]) => self.pass_time(&[self.node(name)?], ms)?,
+            ("periodic_all", [ms]) => self.pass_time(&Vec::from_iter(self.voters.clone()), ms)?,
+            ("connect" | "reconnect", [one, other]) => self.link("mend", &self.node(one)?, &self.node(other)?),
+            ("disconnect", [one, other]) => self.link("cut", &self.node(one)?, &self.node(other)?),
+            ("reconnect_node", [name]) => self.link("mend", &self.node(name)?, "\"rest\""),
+            ("disconnect_node", [name]) => self.link("cut", &self.node(name)?, "\"rest\""),
+            ("dispatch_all", []) => self.flow(),
+            ("dispatch_all_once", []) => self.messages("deliver", &[])?,
+            ("dispatch_one", [_]) | ("dispatch_single", [_, _]) => self.messages("deliver", arguments)?,
+            ("drop_pending", [_]) | ("drop_pending_to", [_, _]) => self.messages("drop", arguments)?,
+            ("loop_until_sync", []) => {
+                self.step("heal = true".into());
+                (0..3).for_each(|_| self.flow());
+                self.expect("agree = true")?;
+            }
+            ("assert_state_sync", []) => self.expect("agree = true")?,
+            ("assert_commit_safety", [_]) => self.step("expect = { invariant = \"any\" }".into()),
+            ("assert_is_primary", [name]) => self.expect_role(name, "leader")?,
+            ("assert_is_backup", [name]) => self.expect_role(name, "follower")?,
+            ("assert_is_candidate", [name]) => self.expect_role(name, "candidate")?,
+            ("assert_detail", [name, "leadership_state", role @ ("Leader" | "Follower" | "Candidate")]) => {
+                self.expect_role(name, &role.to_lowercase())?;
+            }
+            ("pre_vote_enabled", ["true"]) => {
+                self.differs = Some(AFTER_PRE_VOTE);
+                return Err(Omission::NoCounterpart(reason(command)));
+            }
+            ("pre_vote_enabled", ["false"]) => self.lacks_pre_vote = true,
+            // These commands only print output.
+            ("" | "state_one" | "state_all" | "summarise_log" | "summarise_logs_all" | "summarise_messages", _) => {}
+            _ => return Err(Omission::NoCounterpart(reason(command))),
+        }
+        Ok(())
+    }
+
+    /// Creates the initial nodes. `start_node` makes its node the leader; `nodes` creates disconnected followers.
+    fn start(&mut self, leads: bool, names: &[&'a str]) {
+        self.voters = names.iter().map(|name| self.create(name)).collect();
+        self.first_voters = self.nodes.len();
+        if leads {
+            self.step("timeout = \"n1\"".into());
+            self.sole_leader = self.voters.first().cloned();
+            self.open_session();
+        } else if self.voters.len() > 1 {
+            self.link("cut", "\"all\"", "\"all\"");
+        }
+    }
+
+    fn create(&mut self, name: &'a str) -> String {
+        if !self.nodes.contains(&name) && self.nodes.len() <= MAX_NODES {
+            self.nodes.push(name);
+            self.pre_voters.extend(self.node(name).ok().filter(|_| !self.lacks_pre_vote));
+        }
+        self.node(name).unwrap_or_default()
+    }
+
+    /// Returns the node's quoted name in the generated scenario.
+    fn node(&self, name: &str) -> Result<String, Omission> {
+        let index = self.nodes.iter().position(|known| *known == name).ok_or(Omission::Malformed)?;
+        Ok(format!("\"n{}\"", index + 1))
+    }
+
+    /// Returns a selector for the leader of a CCF term, bound to the node that leads when the term is first used.
+    fn leader(&mut self, term: &str) -> Result<String, Omission> {
+        if term == "latest" {
+            return Ok("\"foremost\"".into());
+        }
+        let term: u64 = term.parse().map_err(|_| Omission::Malformed)?;
+        if self.terms.insert(term) {
+            self.step(format!("bind = {{ leader-of-{term} = \"foremost\" }}\nexpect = {{ invariant = \"any\" }}"));
+        }
+        Ok(format!("\"leader-of-{term}\""))
+    }
+
+    /// Opens the client session once. This requires a commit, so messages are delivered in the meantime.
+    fn open_session(&mut self) {
+        if !std::mem::replace(&mut self.has_session, true) {
+            self.flow_with("propose = { to = \"foremost\", get = \"x\" }".into());
+        }
+    }
+
+    fn change_voters(&mut self, term: &str, joining: &[&'a str], leaving: &[&str]) -> Result<(), Omission> {
+        let leader = self.leader(term)?;
+        let mut joining: Vec<_> = joining.iter().map(|name| self.create(name)).collect();
+        let mut leaving = leaving.iter().map(|name| self.node(name)).collect::<Result<Vec<_>, _>>()?;
+        joining.retain(|node| self.voters.insert(node.clone()));
+        leaving.retain(|node| self.voters.remove(node));
+        self.differs = self.differs.or((!leaving.is_empty()).then_some(AFTER_RETIREMENT));
+        let list =
+            |key: &str, nodes: &[String]| (!nodes.is_empty()).then(|| format!(", {key} = [{}]", nodes.join(", ")));
+        if let Some(add) = list("add", &joining) {
+            joining.iter().for_each(|node| self.link("mend", node, "\"rest\""));
+            self.flow_with(format!("members = {{ to = {leader}{add} }}"));
+        }
+        let change: String = [list("promote", &joining), list("remove", &leaving)].into_iter().flatten().collect();
+        if !change.is_empty() {
+            self.step(format!("members = {{ to = {leader}{change} }}"));
+        }
+        Ok(())
+    }
+
+    /// Advances the nodes' clocks. A node times out once the election timeout has elapsed since the last dispatch.
+    fn pass_time(&mut self, nodes: &[String], ms: &str) -> Result<(), Omission> {
+        let ms = u64::from(ms.parse::<u32>().map_err(|_| Omission::Malformed)?);
+        self.now_ms += ms;
+        for node in nodes {
+            if !self.voters.contains(node) {
+                return Err(Omission::NoCounterpart("non-voters have no election timer in Quorumscope"));
+            }
+            let silence = self.silence_ms.remove(node).unwrap_or(0) + ms;
+            if silence >= ELECTION_MS {
+                self.step(format!("timeout = {node}"));
+                if self.pre_voters.contains(node) && self.sole_leader.as_ref() != Some(node) {
+                    self.asking.insert(node.clone());
+                }
+                self.sole_leader.take_if(|leader| leader != node);
+                self.rival = Some(node.clone());
+            } else {
+                self.silence_ms.insert(node.clone(), silence);
+            }
+        }
+        Ok(())
+    }
+
+    fn link(&mut self, verb: &str, one: &str, other: &str) {
+        self.step(format!("{verb} = {{ between = {one}, and = {other} }}"));
+    }
+
+    /// Delivers or drops the held messages: all, those of a sender, or those from a sender to a receiver.
+    fn messages(&mut self, verb: &str, names: &[&str]) -> Result<(), Omission> {
+        self.after_timeouts();
+        let end = |index: usize| names.get(index).map_or(Ok("\"all\"".into()), |name| self.node(name));
+        self.step(format!("{verb} = {{ from = {}, to = {} }}", end(0)?, end(1)?));
+        Ok(())
+    }
+
+    /// Records the divergence once a node in `asking` has sent requests: CCF sends pre-votes, but we send RequestVote.
+    fn after_timeouts(&mut self) {
+        self.differs = self.differs.or((!self.asking.is_empty()).then_some(AFTER_PRE_VOTE));
+    }
+
+    fn expect_role(&mut self, name: &str, role: &str) -> Result<(), Omission> {
+        let node = self.node(name)?;
+        if role == "candidate" && self.differs.is_none() && self.asking.contains(&node) {
+            // Becoming a candidate before any response implies that the script targets a driver without pre-vote.
+            self.lacks_pre_vote = true;
+            self.pre_voters.clear();
+            self.asking.clear();
+        }
+        if role == "leader" {
+            self.sole_leader = self.sole_leader.take().or_else(|| self.rival.take_if(|rival| *rival == node));
+        } else if self.sole_leader.as_ref() == Some(&node) {
+            self.differs.get_or_insert(AFTER_STEP_DOWN);
+        }
+        self.expect(&format!("role = {{ node = {node}, is = \"{role}\" }}"))
+    }
+
+    fn expect(&mut self, fact: &str) -> Result<(), Omission> {
+        if let Some(why) = self.differs {
+            return Err(Omission::NoCounterpart(why));
+        }
+        self.step(format!("expect = {{ {fact} }}"));
+        Ok(())
+    }
+
+    fn step(&mut self, toml: String) {
+        self.now_ms += 1;
+        self.steps.push((self.now_ms, toml));
+    }
+
+    fn flow(&mut self) {
+        self.flow_with(String::new());
+    }
+
+    /// Ends the hold, delivers the held messages, and lets messages flow for `FLOW_MS`. Runs `step` during that time.
+    fn flow_with(&mut self, step: String) {
+        self.after_timeouts();
+        self.end_hold();
+        self.step("deliver = { from = \"all\", to = \"all\" }".into());
+        if !step.is_empty() {
+            self.step(step);
+        }
+        self.now_ms += FLOW_MS;
+        self.silence_ms.clear();
+        self.hold();
+    }
+
+    fn hold(&mut self) {
+        self.step(String::new());
+        self.holds.insert(self.now_ms, self.now_ms);
+    }
+
+    fn end_hold(&mut self) {
+        self.holds.last_entry().into_iter().for_each(|mut hold| *hold.get_mut() = self.now_ms);
+    }
+
+    fn toml(mut self, name: &str, notes: &[String], comments: Vec<(usize, String)>) -> String {
+        self.end_hold();
+        let names: Vec<_> = (1..).zip(&self.nodes).map(|(node, name)| format!("n{node} is node {name}")).collect();
+        let about = format!("Translated from a CCF scenario: {}.", names.join(", "));
+        let mut toml: String = notes.iter().map(|note| ["# ", note, "\n"].concat()).collect();
+        let _ = writeln!(toml, "name = {}\nabout = {}\nprotocol = \"raft\"", quoted(name), quoted(&about));
+        let _ = writeln!(toml, "nodes = {}\nvoters = {}", self.nodes.len(), self.first_voters);
+        let _ = writeln!(toml, "until = \"{}ms\"\n{SETTINGS}", self.now_ms + 1);
+        let mut comments = comments.into_iter().peekable();
+        for (index, (at, step)) in self.steps.iter().enumerate() {
+            while let Some((_, comment)) = comments.next_if(|(first, _)| *first <= index) {
+                let _ = writeln!(toml, "{comment}");
+            }
+            // A hold lasts until just before the step after its end.
+            let hold = self.holds.get(at).map(|until| (until - at) * 1_000 + 999);
+            let hold = hold.map(|us| format!("hold = {{ from = \"all\", to = \"all\", for = \"{us}us\" }}"));
+            let _ = writeln!(toml, "[[step]]\nat = \"{at}ms\"\n{}\n", hold.as_ref().unwrap_or(step));
+        }
+        comments.for_each(|(_, comment)| toml += &(comment + "\n"));
+        toml + "[[expect]]\nalways = true\ninvariant = \"any\"\n"
+    }
+}
+
+fn reason(command: &str) -> &'static str {
+    match command {
+        "emit_signature" => "Quorumscope commits without signatures",
+        "assert_commit_idx" | "assert_config" | "assert_absent_config" => {
+            "Quorumscope's log has different entries, so indexes differ"
+        }
+        "assert_detail" | "assert_!detail" => "only a node's role (leader, follower or candidate) is translated",
+        "cleanup_nodes" => "Quorumscope removes a node in one membership change, without retirement",
+        "pre_vote_enabled" => "pre-vote needs running clocks, but this scenario advances them in steps",
+        "shuffle_one" | "shuffle_all" => "scenarios cannot reorder held messages",
+        _ => "this command is not supported with these arguments",
+    }
+}

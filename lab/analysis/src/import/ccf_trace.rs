@@ -1,0 +1,59 @@
+//! Parses CCF's `raft_trace` lines.
+//!
+//! `h_ts` is a counter in the test driver and a date on a real node. Each event records the state before the traced
+//! function runs, so a change only becomes visible in the member's next event.
+
+use crate::time::wall_time;
+use crate::{Axis, SpanKind, Analysis};
+use serde_json::Value;
+
+use super::draft::{number, plain};
+use super::raft_trace::{self, Action, Event, Message, MessageKind};
+use super::reader::Document;
+
+/// Reads the files of one cluster together, because each member may write its own.
+pub(crate) fn read(documents: &[Document]) -> Result<Analysis, String> {
+    // CCF may trace the receipt of a vote without tracing that it was sent.
+    let traces_votes = documents.iter().any(|document| document.text.contains("send_request_vote_response"));
+    // Lines without a `msg` echo the scenario's commands.
+    let is_event = |line: &str| line.contains("\"raft_trace\"") && line.contains("\"msg\"");
+    raft_trace::read(documents, is_event, |line| {
+        let message = &line["msg"];
+        let state = &message["state"];
+        let function = message["function"].as_str()?;
+        let event = Event {
+            member: plain(state.get("node_id")?),
+            // A node that has not joined, or has retired, has the role `None`.
+            role: raft_trace::role(state["leadership_state"].as_str()?).unwrap_or(SpanKind::Unknown),
+            term: Some(number(&state["current_view"])?),
+            last_index: number(&state["last_idx"])?,
+            commit: number(&state["commit_idx"])?,
+            action: act(function, message, traces_votes),
+        };
+        let step = number(&line["h_ts"]).map(|step| (Axis::Step, step));
+        Some((event, step.or_else(|| Some((Axis::Wall, wall_time(line["h_ts"].as_str()?)?)))))
+    })
+}
+
+fn act(function: &str, event: &Value, traces_votes: bool) -> Action {
+    let message = |name: &str, peer: &Value| {
+        let packet = &event["packet"];
+        let is_pre_vote = packet["election_type"] == "PreVote";
+        let vote = number(&packet["term"]).filter(|_| name == "request_vote_response" && !is_pre_vote);
+        let kind = vote.filter(|_| packet["vote_granted"] == true).map_or(MessageKind::Other, MessageKind::Vote);
+        let content = if name.ends_with("vote_response") && !traces_votes { String::new() } else { packet.to_string() };
+        Message { peer: plain(peer), name: name.to_owned(), content, kind }
+    };
+    match (function.split_once('_'), event.get("to_node_id"), event.get("from_node_id")) {
+        (Some(("send", name)), Some(to), _) => Action::Send(message(name, to)),
+        (Some(("recv", name @ ("request_vote" | "request_pre_vote"))), _, Some(from)) if !traces_votes => {
+            Action::Respond(message(name, from), message(&format!("{name}_response"), from))
+        }
+        (Some(("recv", name)), _, Some(from)) => Action::Receive(message(name, from)),
+        (Some(("add", "configuration")), ..) => {
+            let nodes = event["args"]["configuration"]["nodes"].as_object();
+            nodes.map_or(Action::Other, |nodes| Action::Voters(nodes.keys().cloned().collect::<Vec<_>>().join(", ")))
+        }
+        _ => Action::Other,
+    }
+}

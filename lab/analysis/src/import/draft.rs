@@ -1,0 +1,190 @@
+//! An analysis builder shared by all document readers: looks up lanes by name, quotes lines and finalizes the analysis.
+
+use std::collections::BTreeMap;
+
+use crate::{
+    Arrow, Timestamp, Axis, Check, Lane, LaneId, LaneKind, Line, LineId, Mark, MarkKind, Span, SpanKind, Analysis, Value,
+};
+
+use super::merge::{self, MAX_AT};
+use super::reader::Document;
+
+/// The maximum number of lanes. More cannot be displayed, and vector clocks grow with the lane count.
+pub(crate) const MAX_LANES: usize = 1_024;
+
+/// The maximum stored length of a line or a value. A state trace event takes about 450 bytes.
+const MAX_TEXT_BYTES: usize = 600;
+
+/// The block size of the line number index. An index with one entry per line could be larger than the text.
+const BLOCK_BYTES: usize = 256;
+
+/// An analysis under construction from documents of one format.
+pub(crate) struct Draft<'a> {
+    pub(crate) analysis: Analysis,
+    documents: &'a [Document],
+    /// For each document, the number of newlines before each block.
+    lines_before: Vec<Vec<usize>>,
+    lanes: BTreeMap<String, LaneId>,
+    /// The current value of each variable.
+    values: BTreeMap<(Option<LaneId>, String), String>,
+    /// For each document, the number of unparsable parts and the line number of the first.
+    unread: Vec<(u64, u64)>,
+}
+
+impl<'a> Draft<'a> {
+    pub(crate) fn new(documents: &'a [Document], axis: Axis) -> Self {
+        let formats = documents.iter().take(1).map(|document| document.format.name().to_owned()).collect();
+        let files = documents.iter().map(|document| document.name.clone()).collect();
+        let count = |before: &mut usize, block| Some(std::mem::replace(before, *before + newlines(block)));
+        let index = |document: &'a Document| document.text.as_bytes().chunks(BLOCK_BYTES).scan(0, count).collect();
+        Self {
+            analysis: Analysis { formats, axis, files, ..Analysis::default() },
+            documents,
+            lines_before: documents.iter().map(index).collect(),
+            lanes: BTreeMap::new(),
+            values: BTreeMap::new(),
+            unread: vec![(0, 0); documents.len()],
+        }
+    }
+
+    /// Returns the lane with this name, creating it if necessary.
+    pub(crate) fn lane(&mut self, name: &str, kind: LaneKind) -> LaneId {
+        if let Some(lane) = self.lanes.get(name) {
+            return *lane;
+        }
+        let lane = LaneId(self.analysis.lanes.len() as u32);
+        self.analysis.lanes.push(Lane { name: cut(name), kind, ..Lane::default() });
+        self.lanes.insert(name.to_owned(), lane);
+        lane
+    }
+
+    pub(crate) fn name(&self, lane: LaneId) -> &str {
+        &self.analysis.lanes[lane.0 as usize].name
+    }
+
+    /// Returns the file index and line number at which `slice` starts. `slice` should point into a document.
+    fn locate(&self, slice: &str) -> (usize, u64) {
+        let holds = |document: &Document| document.text.as_bytes().as_ptr_range().contains(&slice.as_ptr());
+        let Some(file) = self.documents.iter().position(holds) else { return (0, 1) };
+        let offset = slice.as_ptr().addr() - self.documents[file].text.as_ptr().addr();
+        let within = newlines(&self.documents[file].text.as_bytes()[offset - offset % BLOCK_BYTES..offset]);
+        (file, (self.lines_before[file][offset / BLOCK_BYTES] + within) as u64 + 1)
+    }
+
+    /// Quotes a slice of a document. Two values on one line get separate ids so that each can be highlighted alone.
+    pub(crate) fn quote(&mut self, slice: &str) -> LineId {
+        let (file, number) = self.locate(slice);
+        let text = if slice.contains('\n') {
+            let lines = slice.lines().map(str::trim).take(MAX_TEXT_BYTES);
+            cut(&lines.collect::<Vec<_>>().join(" "))
+        } else {
+            cut(slice)
+        };
+        self.analysis.lines.push(Line { file: file as u32, number, text });
+        LineId(self.analysis.lines.len() as u32 - 1)
+    }
+
+    /// Records an unparsable slice. All such slices of a file are reported in one message.
+    pub(crate) fn skip(&mut self, slice: &str) {
+        let (file, number) = self.locate(slice);
+        let (count, first) = &mut self.unread[file];
+        *first = if *count == 0 { number } else { number.min(*first) };
+        *count += 1;
+    }
+
+    pub(crate) fn span(&mut self, lane: LaneId, times: (Timestamp, Timestamp), kind: SpanKind, text: &str, lines: Vec<LineId>) {
+        let (from, until) = (times.0, times.1.max(times.0));
+        self.analysis.spans.push(Span { lane, from, until, kind, term: None, text: cut(text), lines });
+    }
+
+    pub(crate) fn mark(&mut self, lane: Option<LaneId>, at: Timestamp, kind: MarkKind, text: &str, line: LineId) {
+        self.analysis.marks.push(Mark { lane, at, kind, text: cut(text), count: 1, lines: vec![line] });
+    }
+
+    pub(crate) fn arrow(&mut self, from: (LaneId, Timestamp), to: (LaneId, Option<Timestamp>), text: &str, lines: Vec<LineId>) {
+        let ((from, sent), (to, received)) = (from, to);
+        self.analysis.arrows.push(Arrow { from, to, sent, received, is_lost: false, text: cut(text), lines });
+    }
+
+    /// Records a value if it differs from the variable's previous value.
+    pub(crate) fn value(&mut self, lane: Option<LaneId>, at: Timestamp, name: &str, value: String) {
+        let key = (lane, name.to_owned());
+        if self.values.get(&key) != Some(&value) {
+            self.analysis.values.push(Value { lane, at, name: cut(name), value: cut(&value) });
+            self.values.insert(key, value);
+        }
+    }
+
+    pub(crate) fn has_value(&self, lane: Option<LaneId>, name: &str) -> bool {
+        self.values.contains_key(&(lane, name.to_owned()))
+    }
+
+    /// Records the result of a check. `holds` is the text to use if there is no violation.
+    pub(crate) fn check(&mut self, name: &str, holds: &str, violation: Option<Violation>) {
+        let check = Check { name: name.into(), holds: Some(true), text: holds.into(), at: None, lines: Vec::new() };
+        self.analysis.checks.push(match violation {
+            Some(Violation { at, text, lines }) => Check { holds: Some(false), text, at: Some(at), lines, ..check },
+            None => check,
+        });
+    }
+
+    /// Returns the finished analysis, or an error message if it is empty or has too many lanes.
+    pub(crate) fn finish(self) -> Result<Analysis, String> {
+        let mut analysis = self.analysis;
+        let (files, format) = (analysis.files.join(", "), analysis.formats.concat());
+        if analysis.lanes.len() > MAX_LANES {
+            return Err(format!("{files} needs more than {MAX_LANES} lanes; open a smaller part."));
+        }
+        if analysis.lanes.is_empty() && analysis.values.is_empty() {
+            return Err(format!("{files} ({format}) contains no readable entries; check that the file is complete."));
+        }
+        for (file, (count, first)) in analysis.files.iter().zip(self.unread) {
+            analysis.problems.extend(match count {
+                0 => None,
+                1 => Some(format!("Skipped line {first} of {file}, which is truncated or corrupt.")),
+                _ => Some(format!("Skipped {count} unreadable entries of {file}, the first at line {first}.")),
+            });
+        }
+        let mut times = Vec::new();
+        merge::each_time(&mut analysis, |at| {
+            *at = (*at).clamp(-MAX_AT, MAX_AT);
+            times.push(*at);
+        });
+        // The first two are the analysis's own begin and end.
+        let times = || times.iter().skip(2).copied();
+        (analysis.begin, analysis.end) = (times().min().unwrap_or(0), times().max().unwrap_or(0));
+        // Shorter names first: n2 comes before n10.
+        merge::order_lanes(&mut analysis, |name| (name.len(), name.to_owned()));
+        merge::sort(&mut analysis);
+        Ok(analysis)
+    }
+}
+
+/// The first violation of a property.
+pub(crate) struct Violation {
+    pub(crate) at: Timestamp,
+    pub(crate) text: String,
+    pub(crate) lines: Vec<LineId>,
+}
+
+fn newlines(bytes: &[u8]) -> usize {
+    bytes.iter().filter(|byte| **byte == b'\n').count()
+}
+
+/// Truncates `text` to `MAX_TEXT_BYTES`, appending an ellipsis if anything was removed.
+pub(crate) fn cut(text: &str) -> String {
+    match text.floor_char_boundary(MAX_TEXT_BYTES) {
+        end if end < text.len() => format!("{}…", &text[..end]),
+        _ => text.to_owned(),
+    }
+}
+
+/// Returns a JSON string without its quotes, or any other value as JSON text.
+pub(crate) fn plain(value: &serde_json::Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+}
+
+/// Parses an integer that is encoded as a JSON number or string.
+pub(crate) fn number<N: std::str::FromStr>(value: &serde_json::Value) -> Option<N> {
+    plain(value).parse().ok()
+}

@@ -1,0 +1,113 @@
+//! Reads and writes the Informal Trace Format (ITF) of Apalache and Quint, and provides accessors for its values.
+//!
+//! Values are kept as JSON. The `itf` crate is not used because it rejects files without `#meta` and does not keep line
+//! numbers. The JSON parser rejects nesting deeper than 128 levels, which bounds the recursion here.
+
+use crate::Timestamp;
+use serde_json::{Map, Value, json};
+
+use super::behaviour::{Behaviour, State};
+use super::draft::plain;
+use super::reader::Document;
+use super::slices::Notation::Json;
+use super::slices::bare;
+
+pub(crate) fn read(document: &Document) -> Behaviour<'_> {
+    let trace = document.text.trim_start();
+    let mut behaviour =
+        Behaviour { is_counterexample: is_counterexample(trace, &document.name), ..Behaviour::default() };
+    for (number, text) in (0..).zip(Json.list(trace, "states")) {
+        let Ok(mut variables) = serde_json::from_str::<Map<String, Value>>(text) else {
+            behaviour.damaged.push(text);
+            continue;
+        };
+        let meta = variables.remove("#meta").unwrap_or_default();
+        // Quint stores the action and its nondeterministic picks as variables. An unused pick is `None`.
+        let picks = variables.remove("mbt::nondetPicks").unwrap_or_default();
+        let picks = picks.as_object().into_iter().flatten().filter(|(_, pick)| pick["tag"] == "Some");
+        let picks = picks.map(|(name, pick)| (name.clone(), show(&pick["value"]))).collect();
+        let action = variables.remove("mbt::actionTaken").or_else(|| meta.get("action").cloned());
+        behaviour.states.push(State { number, text, variables, action: action.map(|name| (plain(&name), picks)) });
+    }
+    behaviour.lasso = Json.field(trace, "loop").and_then(|text| Some((text.parse().ok()?, text)));
+    behaviour
+}
+
+/// Whether the trace is a counterexample. Quint writes a status field; for Apalache only the file name shows it.
+fn is_counterexample(trace: &str, path: &str) -> Option<bool> {
+    let meta = |key| Json.field(Json.field(trace, "#meta")?, key).map(bare);
+    let name = path.rsplit(['/', '\\']).next().unwrap_or(path);
+    let is_named = ["violation", "counterexample"].iter().any(|word| name.starts_with(word));
+    match meta("status") {
+        Some("violation") => Some(true),
+        Some("ok") => Some(false),
+        _ => (is_named && meta("description").is_some_and(|text| text.contains("Apalache"))).then_some(true),
+    }
+}
+
+pub(crate) fn write(behaviour: &Behaviour<'_>, source: &str) -> String {
+    let state = |(index, state): (usize, &State<'_>)| {
+        let mut meta = json!({ "index": index });
+        state.action.iter().for_each(|(name, _)| meta["action"] = name.as_str().into());
+        Value::Object([("#meta".to_owned(), meta)].into_iter().chain(state.variables.clone()).collect())
+    };
+    let mut trace = json!({
+        "#meta": { "format": "ITF", "source": source },
+        "vars": behaviour.states.iter().take(1).flat_map(|state| state.variables.keys()).collect::<Vec<_>>(),
+        "states": behaviour.states.iter().enumerate().map(state).collect::<Vec<_>>(),
+    });
+    if behaviour.is_counterexample == Some(true) {
+        trace["#meta"]["status"] = "violation".into();
+    }
+    let index = |number: Timestamp| behaviour.states.iter().position(|state| state.number == number);
+    behaviour.lasso.and_then(|(back, _)| index(back)).into_iter().for_each(|index| trace["loop"] = index.into());
+    trace.to_string()
+}
+
+/// The fields of a record.
+pub(crate) fn fields(value: &Value) -> Option<&Map<String, Value>> {
+    let is_variant = value.get("tag").is_some() && value.get("value").is_some();
+    value
+        .as_object()
+        .filter(|fields| !is_variant && !fields.is_empty() && !fields.keys().any(|key| key.starts_with('#')))
+}
+
+/// Returns the key-value pairs of a value that may be a function: a map, a record or a 1-based sequence.
+pub(crate) fn entries(value: &Value) -> Vec<(String, &Value)> {
+    match (value["#map"].as_array(), fields(value), value.as_array()) {
+        (Some(pairs), ..) => pairs.iter().map(|pair| (show(&pair[0]), &pair[1])).collect(),
+        (_, Some(fields), _) => fields.iter().map(|(key, value)| (key.clone(), value)).collect(),
+        (.., items) => {
+            (1..).zip(items.into_iter().flatten()).map(|(key, item): (u64, _)| (key.to_string(), item)).collect()
+        }
+    }
+}
+
+/// The items of a set or a sequence, or the keys of a map, as in a bag.
+pub(crate) fn items(value: &Value) -> impl Iterator<Item = &Value> {
+    let keys = value["#map"].as_array().into_iter().flatten().map(|pair| &pair[0]);
+    value.get("#set").unwrap_or(value).as_array().into_iter().flatten().chain(keys)
+}
+
+/// Formats a value for display.
+pub(crate) fn show(value: &Value) -> String {
+    let list = |items: &Value| items.as_array().into_iter().flatten().map(show).collect::<Vec<_>>().join(", ");
+    let pairs = |sign: &str| {
+        let pairs: Vec<_> = entries(value).iter().map(|(key, value)| format!("{key}{sign}{}", show(value))).collect();
+        format!("{{{}}}", pairs.join(", "))
+    };
+    let Some(object) = value.as_object() else {
+        return if value.is_array() { format!("[{}]", list(value)) } else { plain(value) };
+    };
+    match object.iter().next().map(|(key, inner)| (key.as_str(), inner)) {
+        Some(("#bigint" | "#unserializable", inner)) => plain(inner),
+        Some(("#set", items)) => format!("{{{}}}", list(items)),
+        Some(("#tup", items)) => format!("({})", list(items)),
+        Some(("#map", _)) => pairs(" → "),
+        Some(("tag", tag)) if fields(value).is_none() => match show(&value["value"]).as_str() {
+            "()" | "{}" | "U_OF_UNIT" => plain(tag),
+            inner => format!("{}({inner})", plain(tag)),
+        },
+        _ => pairs(": "),
+    }
+}

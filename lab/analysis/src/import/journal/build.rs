@@ -1,0 +1,223 @@
+//! Converts a journal file into an analysis: clients, faults, messages, and the roles inferred from the messages.
+
+use quorumscope_lab::maelstrom::journal::{Entry, Event, Fate, Fault, NodeIndex};
+
+use crate::import::draft::{Draft, cut};
+use crate::import::reader::Document;
+use crate::import::slices::Notation::Json;
+use crate::import::slices::bare;
+use crate::{Arrow, Timestamp, Axis, LaneId, LaneKind, Leadership, LineId, Mark, MarkKind, Span, SpanKind, Analysis};
+
+use super::body::{self, MessageKind, RaftMessage};
+use super::{checks, clients, describe, point, read};
+
+/// A stderr line with this prefix contains the node's state as a JSON object.
+const STATE_REPORT: &str = "quorumscope ";
+
+const ROLES_ARE_READ: &str =
+    "Roles and terms are inferred from messages, so a change appears only with the node's next message.";
+const NO_RAFT: &str = "No Raft AppendEntries messages (with term, prev_log_index and entries) were found, so leaders \
+    are not shown and logs are not checked.";
+
+/// An analysis under construction. The lane of node `n` is `LaneId(n)`.
+struct Builder<'a> {
+    draft: Draft<'a>,
+    /// The time of the last entry. Spans that are still open end here.
+    end: Timestamp,
+    nodes: Vec<NodeState>,
+    /// The current partition, as an index into the analysis's spans.
+    cut: Option<usize>,
+}
+
+/// A node's open spans and leadership, as indexes into the analysis's spans and leaders.
+#[derive(Clone, Default)]
+struct NodeState {
+    role: Option<usize>,
+    leadership: Option<usize>,
+    pause: Option<usize>,
+}
+
+pub(crate) fn open(document: &Document) -> Result<Analysis, String> {
+    let mut draft = Draft::new(std::slice::from_ref(document), Axis::Elapsed);
+    let mut lines = document.text.lines().map(str::trim).filter(|line| !line.is_empty());
+    let nodes = read::header(lines.next().unwrap_or_default()).map_err(|why| format!("{} {why}.", document.name))?;
+    // A truncated file is a valid journal of a shorter run, but a file with a gap is not.
+    let (mut entries, mut has_skipped, mut has_gap) = (Vec::<Entry>::new(), false, false);
+    for line in lines {
+        let Some(entry) = read::entry(line, nodes).filter(|it| entries.last().is_none_or(|last| last.at <= it.at))
+        else {
+            draft.skip(line);
+            has_skipped = true;
+            continue;
+        };
+        has_gap |= has_skipped;
+        let quoted = draft.quote(line);
+        if let (Event::Message(_), Some(text)) = (&entry.event, describe::abridged_line(line)) {
+            draft.analysis.lines[quoted.0 as usize].text = cut(&text);
+        }
+        entries.push(entry);
+    }
+    let raft = body::read(&entries);
+    draft.analysis.checks = checks(&entries, &raft, !has_gap).collect();
+    let has_leader = raft.iter().any(|it| matches!(it.kind, MessageKind::Append(_)));
+    draft.analysis.missing.push(if has_leader { ROLES_ARE_READ } else { NO_RAFT }.into());
+
+    let end = entries.last().map_or(0, |last| point(last.at));
+    let mut picture = Builder { draft, end, nodes: vec![NodeState::default(); nodes as usize], cut: None };
+    for node in (0..nodes).map(NodeIndex) {
+        picture.draft.lane(&node.to_string(), LaneKind::Member);
+        picture.change_role(node, 0, SpanKind::Unknown, None, Vec::new());
+    }
+    let mut raft = raft.iter().peekable();
+    for (index, entry) in entries.iter().enumerate() {
+        picture.on_entry(entry, LineId(index as u32));
+        raft.next_if(|it| it.index == index).into_iter().for_each(|raft| picture.on_raft_message(raft, point(entry.at)));
+    }
+    for mut operation in clients::operations(&entries) {
+        operation.lane = picture.draft.lane(&format!("c{}", operation.process), LaneKind::Client);
+        operation.draw(&mut picture.draft, end);
+    }
+    picture.draft.finish()
+}
+
+impl Builder<'_> {
+    fn on_entry(&mut self, entry: &Entry, line: LineId) {
+        let at = point(entry.at);
+        match &entry.event {
+            Event::Message(message) => self.draft.analysis.arrows.push(Arrow {
+                from: lane(message.from),
+                to: lane(message.to),
+                sent: at,
+                received: if let Fate::Delivered(arrival) = message.fate { Some(point(arrival).max(at)) } else { None },
+                is_lost: matches!(message.fate, Fate::Lost | Fate::Cut | Fate::Down),
+                text: cut(&describe::message(entry, message)),
+                lines: vec![line],
+            }),
+            Event::Fault(fault) => self.on_fault(fault, at, line),
+            Event::Heal => {
+                self.on_fault(&Fault::Cut(Vec::new()), at, line);
+                (0..self.nodes.len() as u32).for_each(|node| self.on_fault(&Fault::Resume(NodeIndex(node)), at, line));
+                let faults = self.draft.lane("faults", LaneKind::Faults);
+                self.draft.mark(Some(faults), at, MarkKind::Step, "All faults end.", line);
+            }
+            Event::Stderr { node, text } => {
+                let (lane, lines) = (Some(lane(*node)), vec![line]);
+                for (name, value) in Json.fields(text.strip_prefix(STATE_REPORT).unwrap_or_default()) {
+                    self.draft.value(lane, at, name, bare(value).to_owned());
+                }
+                self.draft.analysis.stderr.push(Mark { lane, at, kind: MarkKind::Step, text: cut(text), count: 1, lines });
+            }
+            Event::Misbehaviour { node, text } => self.draft.mark(Some(lane(*node)), at, MarkKind::Process, text, line),
+            Event::Request { .. } | Event::Outcome { .. } | Event::End => {}
+        }
+    }
+
+    fn on_fault(&mut self, fault: &Fault, at: Timestamp, line: LineId) {
+        match *fault {
+            Fault::Cut(ref links) => {
+                let text = (!links.is_empty()).then(|| cut_links(links));
+                let begun = text.map(|text| {
+                    let faults = self.draft.lane("faults", LaneKind::Faults);
+                    self.begin_fault(faults, at, &text, line)
+                });
+                let ended = std::mem::replace(&mut self.cut, begun);
+                self.end_span(ended, at);
+            }
+            Fault::Pause(node) if self.state(node).pause.is_none() => {
+                self.state(node).pause = Some(self.begin_fault(lane(node), at, "paused", line));
+            }
+            Fault::Pause(_) => {}
+            Fault::Resume(node) => {
+                let ended = self.state(node).pause.take();
+                self.end_span(ended, at);
+            }
+            Fault::Crash(node) => {
+                self.on_fault(&Fault::Resume(node), at, line);
+                self.change_role(node, at, SpanKind::Down, None, vec![line]);
+                self.draft.mark(Some(lane(node)), at, MarkKind::Process, &format!("{node} crashes."), line);
+            }
+            Fault::Restart(node) => {
+                self.change_role(node, at, SpanKind::Unknown, None, vec![line]);
+                self.draft.mark(Some(lane(node)), at, MarkKind::Process, &format!("{node} restarts."), line);
+            }
+        }
+    }
+
+    fn on_raft_message(&mut self, raft: &RaftMessage<'_>, at: Timestamp) {
+        let (node, term, line) = (raft.from, Some(raft.term.unsigned_abs()), LineId(raft.index as u32));
+        let Some(span) = self.state(node).role.map(|role| &self.draft.analysis.spans[role]) else { return };
+        let before = (span.kind, span.term);
+        let after = match raft.kind {
+            MessageKind::Append(_) => (SpanKind::Leader, term),
+            MessageKind::PreVoteRequest => (SpanKind::PreCandidate, span.term),
+            // A leader may retransmit a RequestVote that got no response.
+            MessageKind::VoteRequest if before == (SpanKind::Leader, term) => before,
+            MessageKind::VoteRequest => (SpanKind::Candidate, term),
+            MessageKind::Rejected if term <= span.term => before,
+            MessageKind::Vote | MessageKind::Accepted | MessageKind::Rejected => (SpanKind::Follower, term),
+        };
+        if after == before {
+            return;
+        }
+        self.change_role(node, at, after.0, after.1, vec![line]);
+        let verb = match after.0 {
+            SpanKind::Leader => "leads",
+            SpanKind::Candidate => "starts an election in",
+            _ => return,
+        };
+        self.draft.mark(Some(lane(node)), at, MarkKind::Election, &format!("{node} {verb} term {}.", raft.term), line);
+    }
+
+    fn change_role(&mut self, node: NodeIndex, at: Timestamp, kind: SpanKind, term: Option<u64>, lines: Vec<LineId>) {
+        let NodeState { role, leadership, .. } = self.state(node).clone();
+        self.end_span(role, at);
+        let (Analysis { spans, leaders, .. }, state) = (&mut self.draft.analysis, &mut self.nodes[node.0 as usize]);
+        if let Some(ended) = leadership {
+            leaders[ended].until = Some(at);
+        }
+        (state.role, state.leadership) = (Some(spans.len()), (kind == SpanKind::Leader).then_some(leaders.len()));
+        if kind == SpanKind::Leader {
+            leaders.push(Leadership { term, leader: lane(node), from: at, until: None, lines, ending: None });
+        }
+        // A role span quotes no lines. Otherwise a violation in its first message would highlight the whole span.
+        spans.push(Span {
+            lane: lane(node),
+            from: at,
+            until: self.end,
+            kind,
+            term,
+            text: String::new(),
+            lines: vec![],
+        });
+    }
+
+    fn begin_fault(&mut self, lane: LaneId, at: Timestamp, text: &str, line: LineId) -> usize {
+        self.draft.span(lane, (at, self.end), SpanKind::Fault, text, vec![line]);
+        self.draft.analysis.spans.len() - 1
+    }
+
+    fn end_span(&mut self, span: Option<usize>, at: Timestamp) {
+        if let Some(span) = span {
+            self.draft.analysis.spans[span].until = at;
+        }
+    }
+
+    fn state(&mut self, node: NodeIndex) -> &mut NodeState {
+        &mut self.nodes[node.0 as usize]
+    }
+}
+
+fn lane(node: NodeIndex) -> LaneId {
+    LaneId(node.0)
+}
+
+/// Formats the label of a partition, such as `cut n0 ↔ n1, n0 → n2`.
+fn cut_links(links: &[(NodeIndex, NodeIndex)]) -> String {
+    // More links would not fit in a label, and the search for reverse links is quadratic.
+    const MAX_NAMED: usize = 128;
+    let name = |&(from, to): &(NodeIndex, NodeIndex)| match links.contains(&(to, from)) {
+        true => (from < to).then(|| format!("{from} ↔ {to}")),
+        false => Some(format!("{from} → {to}")),
+    };
+    format!("cut {}", links.iter().take(MAX_NAMED).filter_map(name).collect::<Vec<_>>().join(", "))
+}

@@ -1,0 +1,99 @@
+//! Formats a journal's messages and requests for display.
+
+use quorumscope_lab::maelstrom::journal::{Response, Entry, Event, Fate, Message, Operation};
+
+use crate::Axis;
+use crate::import::slices::Notation::Json;
+use crate::import::slices::bare;
+use crate::time::{self, count};
+
+use super::body::{Fields, plain_name};
+use super::point;
+
+/// The maximum displayed length of a field: about two log entries.
+const MAX_FIELD_BYTES: usize = 200;
+
+/// Describes the entry at index `index` in one line, if it is a message, a request or an outcome.
+pub(super) fn evidence(entries: &[Entry], index: usize) -> Option<String> {
+    let entry = entries.get(index)?;
+    let what = match &entry.event {
+        Event::Message(sent) => format!("{} → {}  {}", sent.from, sent.to, message(entry, sent)),
+        Event::Request { client, node, operation, .. } => format!("{client} → {node}  {}", request(*operation)),
+        Event::Outcome { client, node: Some(node), response, .. } => format!("{node} → {client}  {}", outcome(response)),
+        Event::Outcome { client, node: None, response, .. } => format!("{client}  {}", outcome(response)),
+        Event::Fault(_) | Event::Heal | Event::Stderr { .. } | Event::Misbehaviour { .. } | Event::End => return None,
+    };
+    Some(format!("{:>9}  {what}", time::format(Axis::Elapsed, point(entry.at))))
+}
+
+pub(super) fn request(operation: Operation) -> String {
+    match operation {
+        Operation::Read { key } => format!("read key {key}"),
+        Operation::Write { key, value } => format!("write {value} to key {key}"),
+        Operation::Cas { key, from, to } => format!("cas key {key} from {from} to {to}"),
+    }
+}
+
+fn outcome(response: &Response) -> String {
+    match response {
+        Response::Value(value) => format!("value {}", abridged(value)),
+        Response::Ok => "ok".into(),
+        Response::Error { code, text } if text.is_empty() => format!("error {code}"),
+        Response::Error { code, text } => format!("error {code}: {}", abridged(text)),
+        Response::Timeout => "times out".into(),
+    }
+}
+
+/// Formats a message's type, fields and delivery status: `request_vote term=2 last_log_index=5 (lost)`.
+pub(super) fn message(entry: &Entry, message: &Message) -> String {
+    let (mut kind, mut term, mut others) = ("message", String::new(), String::new());
+    for (name, value) in Json.fields(&message.body) {
+        match plain_name(name).as_str() {
+            "type" => kind = bare(value),
+            "msgid" | "inreplyto" => {}
+            "term" => term = format!(" {name}={}", abridged(value)),
+            "entries" => {
+                others += &format!(" {name}={}", log_entries(&message.body).unwrap_or_else(|| abridged(value)))
+            }
+            _ => others += &format!(" {name}={}", abridged(value)),
+        }
+    }
+    let fate = match message.fate {
+        Fate::Delivered(at) => format!("arrives after {}", time::duration(point(at).saturating_sub(point(entry.at)))),
+        Fate::InFlight => "in flight when the run ends".into(),
+        Fate::Lost => "lost".into(),
+        Fate::Cut => "lost: the link is cut".into(),
+        Fate::Down => format!("lost: {} is down", message.to),
+    };
+    format!("{}{term}{others} ({}{fate})", abridged(kind), if message.is_copy { "duplicate, " } else { "" })
+}
+
+/// Summarizes the indexes and terms in an AppendEntries request: `[5–7 of term 2, 8 of term 3]`.
+fn log_entries(body: &str) -> Option<String> {
+    let mut runs: Vec<(i64, i64, i64)> = Vec::new();
+    for entry in Fields::of(body).append()?.entries() {
+        match runs.last_mut() {
+            Some((_, last, term)) if *term == entry.term => *last = entry.index,
+            _ => runs.push((entry.index, entry.index, entry.term)),
+        }
+    }
+    let run = |&(first, last, term): &(i64, i64, i64)| match first == last {
+        true => format!("{first} of term {term}"),
+        false => format!("{first}–{last} of term {term}"),
+    };
+    (!runs.is_empty()).then(|| abridged(&format!("[{}]", runs.iter().map(run).collect::<Vec<_>>().join(", "))))
+}
+
+/// Truncates each body field of a message line separately, so that a long entry list does not hide other fields.
+pub(super) fn abridged_line(line: &str) -> Option<String> {
+    let (head, body) = line.split_once("\"body\":")?;
+    let fields: Vec<_> = Json.fields(body).map(|(name, value)| format!("\"{name}\":{}", abridged(value))).collect();
+    Some(format!("{head}\"body\":{{{}}}}}", fields.join(",")))
+}
+
+fn abridged(value: &str) -> String {
+    match value.floor_char_boundary(MAX_FIELD_BYTES) {
+        end if end < value.len() => format!("{}… ({})", &value[..end], count(value.len(), "byte")),
+        _ => value.to_owned(),
+    }
+}

@@ -1,0 +1,47 @@
+//! Reads the messages of a Quorumscope trace file for export to ShiViz.
+//!
+//! The JSON is accessed untyped, because the laboratory's typed reader would link the types of every protocol.
+
+use std::collections::BTreeMap;
+
+use crate::{Timestamp, Axis, LaneKind, Analysis};
+use serde_json::Value;
+
+use super::draft::{Draft, number, plain};
+use super::reader::Document;
+
+pub(crate) fn read(document: &Document) -> Result<Analysis, String> {
+    let mut draft = Draft::new(std::slice::from_ref(document), Axis::Elapsed);
+    // Indexes into the analysis's arrows, by the id of the record that sent them.
+    let mut arrows = BTreeMap::new();
+    for line in document.text.lines().skip(1) {
+        let record: Value = serde_json::from_str(line).unwrap_or_default();
+        let Some(at) = number::<Timestamp>(&record["at"]) else {
+            draft.skip(line);
+            continue;
+        };
+        if let Some(sent) = record["body"].get("Sent") {
+            let [from, to] =
+                [&record["node"], &sent["to"]].map(|node| draft.lane(&format!("n{node}"), LaneKind::Member));
+            arrows.insert(record["id"].to_string(), draft.analysis.arrows.len());
+            draft.arrow((from, at), (to, None), &variant(&sent["message"]), Vec::new());
+        } else if let Some(arrow) = arrows.get(&record["body"]["Delivered"]["message"].to_string()) {
+            draft.analysis.arrows[*arrow].received.get_or_insert(at);
+        }
+    }
+    draft.finish()
+}
+
+/// Returns the innermost variant name in a message: `AppendEntries` in `{"Raft":{"AppendEntries":{…}}}`.
+fn variant(message: &Value) -> String {
+    let is_variant = |name: &str| name.starts_with(char::is_uppercase);
+    let mut name = "message".to_owned();
+    let mut inner = message;
+    while let Some(fields) = inner.as_object() {
+        let named = fields.iter().find(|(key, _)| is_variant(key));
+        let Some((key, value)) = named.or_else(|| fields.iter().find(|(key, _)| *key == "body")) else { return name };
+        name.clone_from(key);
+        inner = value;
+    }
+    if inner.as_str().is_some_and(is_variant) { plain(inner) } else { name }
+}

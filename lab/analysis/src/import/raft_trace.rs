@@ -1,0 +1,300 @@
+//! Converts the trace events of a Raft implementation into roles, leaderships and arrows.
+//!
+//! `etcd_trace` and `ccf_trace` parse the events, and `raft_checks` checks them.
+
+use std::collections::BTreeMap;
+
+use crate::{Timestamp, Axis, Cause, Ending, LaneId, LaneKind, Leadership, LineId, MarkKind, Span, SpanKind, Analysis};
+
+use super::draft::Draft;
+use super::raft_checks::Checks;
+use super::reader::Document;
+
+/// A member's action, and its state at that point.
+pub(crate) struct Event {
+    pub(crate) member: String,
+    pub(crate) role: SpanKind,
+    /// `None` if the traced term is not the member's actual term.
+    pub(crate) term: Option<u64>,
+    pub(crate) last_index: u64,
+    pub(crate) commit: u64,
+    pub(crate) action: Action,
+}
+
+pub(crate) enum Action {
+    Start,
+    Send(Message),
+    Receive(Message),
+    /// The member received the first message and responded with the second, whose sending is not traced.
+    Respond(Message, Message),
+    /// The member's voter set changed to this list.
+    Voters(String),
+    Other,
+}
+
+pub(crate) struct Message {
+    /// The receiver of a message that is sent, or the sender of one that is received.
+    pub(crate) peer: String,
+    pub(crate) name: String,
+    /// Distinguishes this message from others with the same name. Identical at the sender and the receiver.
+    pub(crate) content: String,
+    pub(crate) kind: MessageKind,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum MessageKind {
+    /// A vote granted in this term.
+    Vote(u64),
+    Snapshot,
+    Other,
+}
+
+/// An event and its timestamp, if the line has one.
+pub(crate) type Timed = (Event, Option<(Axis, Timestamp)>);
+
+/// An event's lane, time and source line.
+#[derive(Clone, Copy)]
+pub(crate) struct EventLocation {
+    pub(crate) lane: LaneId,
+    pub(crate) at: Timestamp,
+    pub(crate) line: LineId,
+}
+
+/// Reads all lines for which `is_event` is true. `read` returns `None` for a corrupt line.
+pub(crate) fn read(
+    documents: &[Document],
+    is_event: fn(&str) -> bool,
+    mut read: impl FnMut(&serde_json::Value) -> Option<Timed>,
+) -> Result<Analysis, String> {
+    let mut draft = Draft::new(documents, Axis::Step);
+    let mut events = Vec::new();
+    for line in documents.iter().flat_map(|document| document.text.lines()) {
+        let json = &line[line.find('{').unwrap_or(0)..];
+        if is_event(line) {
+            match serde_json::from_str(json).ok().and_then(|json| read(&json)) {
+                Some((event, time)) => events.push((event, time, line)),
+                None => draft.skip(line),
+            }
+        } else if json.starts_with('{') && !json.trim_end().ends_with('}') {
+            draft.skip(line);
+        }
+    }
+    let axis = events.first().and_then(|(_, time, _)| Some((*time)?.0));
+    let axis = axis.filter(|axis| events.iter().all(|(_, time, _)| time.is_some_and(|time| time.0 == *axis)));
+    draft.analysis.axis = axis.unwrap_or(Axis::Step);
+    // A member's own events keep their order, even if its clock jumps back.
+    let mut latest = BTreeMap::new();
+    let mut placed = Vec::new();
+    for (step, (event, time, line)) in (1..).zip(events) {
+        let lane = draft.lane(&event.member, LaneKind::Member);
+        let at = time.filter(|_| axis.is_some()).map_or(step, |time| time.1);
+        let at = *latest.entry(lane).and_modify(|latest: &mut Timestamp| *latest = at.max(*latest)).or_insert(at);
+        placed.push((EventLocation { lane, at, line: draft.quote(line) }, event));
+    }
+    placed.sort_by_key(|(location, _)| location.at);
+    let end = placed.last().map_or(0, |(location, _)| location.at);
+    let mut trace = Trace { draft, members: BTreeMap::new(), links: BTreeMap::new(), checks: Checks::default() };
+    placed.into_iter().for_each(|(location, event)| trace.on_event(location, &event));
+    trace.finish(end)
+}
+
+struct Trace<'a> {
+    draft: Draft<'a>,
+    members: BTreeMap<LaneId, Member>,
+    /// Keyed by sender, receiver, message name and content.
+    links: BTreeMap<(LaneId, LaneId, String, String), Link>,
+    checks: Checks,
+}
+
+struct Member {
+    /// The current role, as an index into the analysis's spans.
+    span: usize,
+    /// An index into the analysis's leaders while the member is leader.
+    leadership: Option<usize>,
+    last: EventLocation,
+    voters: String,
+}
+
+/// A group of indistinguishable messages.
+#[derive(Default)]
+struct Link {
+    /// Messages that have not been delivered, each with the sender's term.
+    open: Vec<(EventLocation, Option<u64>)>,
+    delivered: Vec<EventLocation>,
+    received: Vec<EventLocation>,
+    without_sender: usize,
+}
+
+impl Trace<'_> {
+    fn on_event(&mut self, location: EventLocation, event: &Event) {
+        let EventLocation { lane, at, line } = location;
+        if let Action::Start = event.action {
+            self.on_start(location);
+        }
+        self.follow_role(location, event);
+        self.checks.on_event(&self.draft, location, event);
+        let numbers = [("term", event.term), ("last_index", Some(event.last_index)), ("commit", Some(event.commit))];
+        for (name, number) in numbers.into_iter().filter_map(|(name, number)| Some((name, number?))) {
+            self.draft.value(Some(lane), at, name, number.to_string());
+        }
+        match &event.action {
+            Action::Send(message) => self.on_send(location, event.term, message),
+            Action::Receive(message) => self.on_receive(location, message),
+            Action::Respond(request, response) => {
+                self.on_receive(location, request);
+                self.on_send(location, event.term, response);
+            }
+            Action::Voters(voters) => {
+                let known = self.members.get_mut(&lane).map(|it| std::mem::replace(&mut it.voters, voters.clone()));
+                if known.as_ref() != Some(voters) {
+                    let text = format!("The voters of {} are {voters}.", event.member);
+                    self.draft.mark(Some(lane), at, MarkKind::Members, &text, line);
+                }
+            }
+            Action::Start | Action::Other => {}
+        }
+    }
+
+    /// Handles a start event. A restarting member is assumed to have been down since its last event.
+    fn on_start(&mut self, location: EventLocation) {
+        let name = self.draft.name(location.lane).to_owned();
+        let Some(member) = self.members.remove(&location.lane) else {
+            return self.draft.mark(
+                Some(location.lane),
+                location.at,
+                MarkKind::Process,
+                &format!("{name} starts."),
+                location.line,
+            );
+        };
+        let lines = vec![member.last.line, location.line];
+        self.draft.analysis.spans[member.span].until = member.last.at;
+        self.draft.span(location.lane, (member.last.at, location.at), SpanKind::Down, "", lines.clone());
+        self.draft.mark(Some(location.lane), location.at, MarkKind::Process, &format!("{name} restarts."), location.line);
+        if let Some(leadership) = member.leadership {
+            let explanation = format!("The events of {name} stop while it is leader, and its next event is a restart.");
+            let next = format!("Check the log of {name} for a crash or a graceful shutdown.");
+            let ending = Ending { cause: Cause::ProcessEnded, sure: false, explanation, next, lines };
+            self.end_leadership(leadership, member.last.at, ending);
+        }
+    }
+
+    fn follow_role(&mut self, location: EventLocation, event: &Event) {
+        let EventLocation { lane, at, line } = location;
+        let mut voters = String::new();
+        if let Some(member) = self.members.get_mut(&lane) {
+            member.last = location;
+            let span = &mut self.draft.analysis.spans[member.span];
+            span.term = span.term.or(event.term);
+            if (span.kind, span.term) == (event.role, event.term) {
+                return;
+            }
+            span.until = at;
+            voters = std::mem::take(&mut member.voters);
+            if let Some(leadership) = member.leadership {
+                let why =
+                    if event.term > span.term { "learned of a higher term" } else { "stepped down in the same term" };
+                self.end_leadership(leadership, at, unknown(format!("{} {why}.", event.member), vec![line]));
+            }
+        }
+        let Analysis { spans, leaders, .. } = &mut self.draft.analysis;
+        let (kind, term, lines) = (event.role, event.term, vec![line]);
+        let leadership = (kind == SpanKind::Leader).then_some(leaders.len());
+        self.members.insert(lane, Member { span: spans.len(), leadership, last: location, voters });
+        spans.push(Span { lane, from: at, until: at, kind, term, text: String::new(), lines: lines.clone() });
+        if leadership.is_some() {
+            leaders.push(Leadership { term, leader: lane, from: at, until: None, lines, ending: None });
+        }
+        if let (SpanKind::Candidate | SpanKind::Leader, Some(term)) = (kind, term) {
+            let verb = if kind == SpanKind::Leader { "leads" } else { "starts an election in" };
+            self.draft.mark(Some(lane), at, MarkKind::Election, &format!("{} {verb} term {term}.", event.member), line);
+        }
+    }
+
+    fn end_leadership(&mut self, leadership: usize, at: Timestamp, ending: Ending) {
+        let leadership = &mut self.draft.analysis.leaders[leadership];
+        (leadership.until, leadership.ending) = (Some(at), Some(ending));
+    }
+
+    fn on_send(&mut self, location: EventLocation, term: Option<u64>, message: &Message) {
+        let to = self.draft.lane(&message.peer, LaneKind::Member);
+        if let MessageKind::Vote(term) = message.kind {
+            self.checks.on_vote(&self.draft, location, term, to);
+        }
+        if message.kind == MessageKind::Snapshot {
+            let text = format!("{} sends a snapshot to {}.", self.draft.name(location.lane), message.peer);
+            self.draft.mark(Some(location.lane), location.at, MarkKind::Snapshot, &text, location.line);
+        }
+        if to != location.lane {
+            let key = (location.lane, to, message.name.clone(), message.content.clone());
+            self.links.entry(key).or_default().open.push((location, term));
+        }
+    }
+
+    /// Matches a received message with the latest identical send, because earlier ones may have been lost.
+    fn on_receive(&mut self, location: EventLocation, message: &Message) {
+        let from = self.draft.lane(&message.peer, LaneKind::Member);
+        if from == location.lane {
+            return;
+        }
+        let link = self.links.entry((from, location.lane, message.name.clone(), message.content.clone())).or_default();
+        let Some((sent, term)) = link.open.pop() else { return link.without_sender += 1 };
+        link.delivered.push(sent);
+        link.received.push(location);
+        self.checks.on_delivery(sent, term, message.kind);
+    }
+
+    fn finish(mut self, end: Timestamp) -> Result<Analysis, String> {
+        self.members.values().for_each(|member| self.draft.analysis.spans[member.span].until = end);
+        self.end_replaced_leaders();
+        let mut without_sender = 0;
+        for ((from, to, name, _), mut link) in self.links {
+            // Assume that identical messages are delivered in the order in which they were sent.
+            link.delivered.sort_by_key(|sent| sent.at);
+            for (sent, received) in link.delivered.iter().zip(link.received) {
+                self.draft.arrow((from, sent.at), (to, Some(received.at)), &name, vec![sent.line, received.line]);
+            }
+            link.open
+                .iter()
+                .for_each(|(sent, _)| self.draft.arrow((from, sent.at), (to, None), &name, vec![sent.line]));
+            without_sender += link.without_sender;
+        }
+        if without_sender > 0 {
+            let text = format!("The trace has no send event for {without_sender} of the received messages.");
+            self.draft.analysis.missing.push(text);
+        }
+        self.checks.finish(&mut self.draft);
+        self.draft.finish()
+    }
+
+    /// Ends the leadership of each leader that never learns of its successor, at the time when the successor wins.
+    fn end_replaced_leaders(&mut self) {
+        for member in self.members.values() {
+            let (Some(location), leaders) = (member.leadership, &self.draft.analysis.leaders) else { continue };
+            let Some(next) = leaders[location..].iter().find(|next| next.term > leaders[location].term) else { continue };
+            let (name, successor) = (self.draft.name(member.last.lane), self.draft.name(next.leader));
+            let explanation = format!("{successor} won a higher term, and {name} never learns of it in this trace.");
+            let (at, ending) = (next.from, unknown(explanation, [&[member.last.line], &next.lines[..]].concat()));
+            let leadership = &mut self.draft.analysis.leaders[location];
+            (leadership.until, leadership.ending) = (Some(at), Some(ending));
+        }
+    }
+}
+
+fn unknown(explanation: String, lines: Vec<LineId>) -> Ending {
+    let next = "Check the last messages received from the leader.".into();
+    Ending { cause: Cause::Unknown, sure: false, explanation, next, lines }
+}
+
+/// Parses a role name such as `StateLeader`, `PreVoteCandidate` or `follower`.
+pub(crate) fn role(word: &str) -> Option<SpanKind> {
+    let word = word.to_lowercase().replace(['_', '-'], "");
+    match word.trim_start_matches("state").trim_start_matches("role").trim_end_matches("state") {
+        "follower" | "backup" | "secondary" | "learner" => Some(SpanKind::Follower),
+        "precandidate" | "prevotecandidate" | "prospective" => Some(SpanKind::PreCandidate),
+        "candidate" => Some(SpanKind::Candidate),
+        "leader" | "primary" => Some(SpanKind::Leader),
+        "down" | "crashed" => Some(SpanKind::Down),
+        _ => None,
+    }
+}

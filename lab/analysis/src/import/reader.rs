@@ -1,0 +1,266 @@
+//! Consumes files in chunks and produces one analysis.
+//!
+//! Gzip is decompressed incrementally, and server logs are streamed to their readers. All other formats are buffered
+//! until the end, because their parts refer to each other.
+
+use std::io::Write as _;
+
+use crate::{Timestamp, LogReader, Analysis};
+use flate2::write::MultiGzDecoder;
+
+use super::format::Format;
+use super::guess::guess;
+use super::{behaviour, ccf_trace, etcd_trace, itf, jepsen, journal, merge, otlp, porcupine, saved, shiviz, tlc};
+
+/// The total buffer limit for traces, histories and saved analyses. An analysis needs several times as much memory as its
+/// text, and a browser tab has about 2 GiB. Server logs are streamed and have no limit.
+pub const MAX_BUFFERED_BYTES: usize = 128 << 20;
+
+/// The length of the prefix used for format detection. A trace may be preceded by other log lines.
+const HEAD_BYTES: usize = 64 << 10;
+
+/// The number of compressed bytes inflated at a time. They expand by a factor of at most 1,032.
+const GZIP_STEP_BYTES: usize = 4 << 10;
+
+/// A file with a higher compression ratio is treated as a gzip bomb. Real logs compress by a factor of 10 to 100.
+const MAX_GZIP_RATIO: u64 = 500;
+
+/// `MAX_GZIP_RATIO` applies only beyond this many inflated bytes, because a small file is harmless.
+const HARMLESS_BYTES: u64 = 16 << 20;
+
+/// Reads files of any known format into one analysis.
+///
+/// Call [`begin_file`](Self::begin_file) and then [`push`](Self::push) for each file. Invalid input never causes a
+/// failure: it is reported in [`Analysis::problems`], and the rest is still read.
+#[derive(Default)]
+pub struct Reader {
+    name: String,
+    compression: Compression,
+    content: Content,
+    logs: Option<LogReader>,
+    documents: Vec<Document>,
+    buffered_bytes: usize,
+    history_start: Option<Timestamp>,
+    problems: Vec<String>,
+}
+
+/// A file that is buffered in memory.
+pub(crate) struct Document {
+    pub(crate) name: String,
+    pub(crate) format: Format,
+    pub(crate) text: String,
+}
+
+/// The compression of the current file.
+#[derive(Default)]
+enum Compression {
+    /// No bytes have been read yet. Gzip is detected by its first byte, which never starts a text file.
+    #[default]
+    Unknown,
+    Plain,
+    Gzip {
+        decoder: Box<MultiGzDecoder<Vec<u8>>>,
+        packed: u64,
+        inflated: u64,
+    },
+}
+
+/// The destination of the current file's text.
+#[derive(Default)]
+enum Content {
+    /// No file is open.
+    #[default]
+    Closed,
+    Head(Vec<u8>),
+    Log,
+    Buffered(Format, Vec<u8>),
+    Rejected,
+}
+
+impl Reader {
+    /// Ends the current file and starts a new one. `name` appears in the analysis but does not determine the format.
+    pub fn begin_file(&mut self, name: &str) {
+        self.end_file();
+        name.clone_into(&mut self.name);
+        self.content = Content::Head(Vec::new());
+    }
+
+    /// Consumes the next bytes of the current file, plain or gzip, in chunks of any size.
+    pub fn push(&mut self, bytes: &[u8]) {
+        if matches!(self.content, Content::Closed) {
+            self.begin_file("input");
+        }
+        if let (Compression::Unknown, Some(first)) = (&self.compression, bytes.first()) {
+            self.compression = match first {
+                0x1f => Compression::Gzip { decoder: Box::new(MultiGzDecoder::new(Vec::new())), packed: 0, inflated: 0 },
+                _ => Compression::Plain,
+            };
+        }
+        match self.compression {
+            Compression::Unknown | Compression::Plain => self.take(bytes),
+            Compression::Gzip { .. } => bytes.chunks(GZIP_STEP_BYTES).for_each(|step| self.inflate(step)),
+        }
+    }
+
+    /// Sets the wall-clock time of a history's time 0, in microseconds since the Unix epoch, to align it with server
+    /// logs.
+    pub fn start_history_at(&mut self, at: Timestamp) {
+        self.history_start = Some(at);
+    }
+
+    /// Ends the last file and merges all files into one analysis.
+    #[must_use]
+    pub fn finish(mut self) -> Analysis {
+        self.end_file();
+        let mut analyses: Vec<Analysis> = self.logs.map(LogReader::finish).into_iter().collect();
+        // Saved analyses sort last, because other files take precedence over them.
+        self.documents.sort_by_key(|document| (document.format == Format::Analysis, document.format));
+        for alike in self.documents.chunk_by(|one, other| one.format == other.format) {
+            for (index, mut result) in read(alike, self.history_start).into_iter().enumerate() {
+                if alike[0].format == Format::Analysis {
+                    result = result.and_then(|analysis| saved::check_disjoint(&alike[index].name, analysis, &analyses));
+                }
+                match result {
+                    Ok(analysis) => analyses.push(analysis),
+                    Err(problem) => self.problems.push(problem),
+                }
+            }
+        }
+        let mut analysis = merge::merge(analyses, self.history_start);
+        analysis.problems.append(&mut self.problems);
+        analysis
+    }
+
+    /// Returns the document if the input consists of exactly one.
+    pub(crate) fn only_document(&mut self) -> Option<&Document> {
+        self.end_file();
+        self.documents.first().filter(|_| self.documents.len() == 1 && self.logs.is_none())
+    }
+
+    /// Returns the format-independent errors found in the files, such as corrupt gzip.
+    pub(crate) fn problems(&self) -> &[String] {
+        &self.problems
+    }
+
+    fn inflate(&mut self, step: &[u8]) {
+        let Compression::Gzip { decoder, packed, inflated } = &mut self.compression else { return };
+        if matches!(self.content, Content::Rejected) {
+            return;
+        }
+        let result = decoder.write_all(step);
+        let text = std::mem::take(decoder.get_mut());
+        *packed += step.len() as u64;
+        *inflated += text.len() as u64;
+        let is_bomb = *inflated > HARMLESS_BYTES.max(*packed * MAX_GZIP_RATIO);
+        self.take(&text);
+        if is_bomb {
+            self.stop(&format!(
+                "expands to over {MAX_GZIP_RATIO} times its size; if that is expected, decompress it first"
+            ));
+        } else if result.is_err() {
+            self.stop("is a corrupt gzip file; only the part before the corruption was read");
+        }
+    }
+
+    /// Keeps what has been read of the current file and ignores the rest.
+    fn stop(&mut self, why: &str) {
+        self.problems.push(format!("{} {why}.", self.name));
+        self.compression = Compression::Plain;
+        self.end_content();
+        self.content = Content::Rejected;
+    }
+
+    fn take(&mut self, text: &[u8]) {
+        match &mut self.content {
+            Content::Head(head) => {
+                let (first, rest) = text.split_at(text.len().min(HEAD_BYTES - head.len()));
+                head.extend_from_slice(first);
+                if head.len() == HEAD_BYTES {
+                    self.choose();
+                    self.take(rest);
+                }
+            }
+            Content::Log => self.logs.get_or_insert_default().push(text),
+            Content::Buffered(format, held) if self.buffered_bytes + held.len() + text.len() > MAX_BUFFERED_BYTES => {
+                let (name, format, mib) = (&self.name, format.name(), MAX_BUFFERED_BYTES >> 20);
+                self.problems.push(format!(
+                    "Skipped {name} ({format}): such files are limited to {mib} MiB in total. Open a smaller part."
+                ));
+                self.content = Content::Rejected;
+            }
+            Content::Buffered(_, held) => held.extend_from_slice(text),
+            Content::Closed | Content::Rejected => {}
+        }
+    }
+
+    /// Detects the format from the buffered head of the file.
+    fn choose(&mut self) {
+        let Content::Head(head) = &mut self.content else { return };
+        let head = std::mem::take(head);
+        if let Some(format) = Format::of(&String::from_utf8_lossy(&head)) {
+            self.content = Content::Buffered(format, Vec::new());
+        } else {
+            let logs = self.logs.get_or_insert_default();
+            logs.begin_file(&self.name);
+            logs.if_no_log(guess(&head));
+            self.content = Content::Log;
+        }
+        self.take(&head);
+    }
+
+    fn end_file(&mut self) {
+        if let Compression::Gzip { mut decoder, .. } = std::mem::take(&mut self.compression) {
+            let result = decoder.try_finish();
+            let text = decoder.get_ref();
+            // Drop the partial line before the truncation, which would otherwise be reported as a separate problem.
+            let last_line_end = text.iter().rposition(|byte| *byte == b'\n').filter(|_| result.is_err());
+            self.take(last_line_end.map_or(&text[..], |end| &text[..=end]));
+            if result.is_err() && !matches!(self.content, Content::Rejected) {
+                self.stop("is a truncated or corrupt gzip file; only its first part was read");
+                self.compression = Compression::Unknown;
+            }
+        }
+        self.end_content();
+    }
+
+    fn end_content(&mut self) {
+        if matches!(&self.content, Content::Head(head) if head.is_empty()) && matches!(self.compression, Compression::Plain) {
+            // Corrupt gzip produced no text, and the error has already been reported.
+            self.content = Content::Closed;
+        }
+        self.choose();
+        if let Content::Buffered(format, held) = std::mem::take(&mut self.content) {
+            let text = String::from_utf8_lossy(&held).trim_start_matches('\u{feff}').replace("\r\n", "\n");
+            if let Some(first) = self.documents.iter().find(|document| document.text == text) {
+                self.problems.push(format!("{} has the same content as {} and was skipped.", self.name, first.name));
+                return;
+            }
+            self.buffered_bytes += held.len();
+            self.documents.push(Document { name: self.name.clone(), format, text });
+        }
+    }
+}
+
+/// Reads documents of one format. Errors are user-facing messages.
+fn read(documents: &[Document], history_start: Option<Timestamp>) -> Vec<Result<Analysis, String>> {
+    let each = |read: fn(&Document) -> Result<Analysis, String>| documents.iter().map(read).collect();
+    let elsewhere = |command: &str| {
+        let sentence = |it: &Document| Err(format!("{} is a {}; use `{command}`.", it.name, it.format.name()));
+        documents.iter().map(sentence).collect()
+    };
+    match documents[0].format {
+        Format::Analysis => each(saved::read),
+        Format::EtcdTrace => vec![etcd_trace::read(documents)],
+        Format::CcfTrace => vec![ccf_trace::read(documents)],
+        Format::Otlp => vec![otlp::read(documents)],
+        Format::ShiViz => vec![shiviz::read(documents)],
+        Format::Jepsen => jepsen::read(documents, history_start),
+        Format::Porcupine => each(porcupine::read),
+        Format::Itf => each(|document| behaviour::draw(document, &itf::read(document))),
+        Format::Tlc => each(|document| behaviour::draw(document, &tlc::read(&document.text))),
+        Format::Journal => each(journal::open),
+        Format::CcfScenario => elsewhere("quorumscope trace convert --format scenario` and then `quorumscope run"),
+        Format::OwnTrace => elsewhere("quorumscope trace show"),
+        Format::OwnScenario => elsewhere("quorumscope run"),
+    }
+}

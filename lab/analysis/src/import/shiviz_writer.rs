@@ -1,0 +1,88 @@
+//! Exports an analysis with arrows as a ShiViz log.
+//!
+//! Each lane becomes a host. Everything that happens in one lane at one time is a single event, and the vector clocks
+//! follow the arrows. ShiViz draws an arrow only if it advances the receiver's clock, and cannot draw lost messages.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+use std::rc::Rc;
+
+use crate::{Timestamp, Lane, LaneId, Analysis};
+
+use super::shiviz::CLOCK_FIRST;
+
+/// The output size limit, well above what ShiViz can display. Each event repeats its whole clock, so the log can be far
+/// larger than the analysis.
+const MAX_WRITTEN_BYTES: usize = 256 << 20;
+
+type Clock<'a> = BTreeMap<&'a str, u64>;
+
+#[derive(Default)]
+struct Event<'a> {
+    marks: Vec<&'a str>,
+    /// Indexes into the analysis's arrows.
+    sends: Vec<usize>,
+    receives: Vec<usize>,
+}
+
+pub(crate) fn write(analysis: &Analysis) -> Result<String, String> {
+    // A message with zero latency is received in a second round, after all sends at that time.
+    let mut events: BTreeMap<(Timestamp, bool, LaneId), Event<'_>> = BTreeMap::new();
+    for (mark, lane) in analysis.marks.iter().filter_map(|mark| Some((mark, mark.lane?))) {
+        events.entry((mark.at, false, lane)).or_default().marks.push(&mark.text);
+    }
+    for (index, arrow) in analysis.arrows.iter().enumerate() {
+        events.entry((arrow.sent, false, arrow.from)).or_default().sends.push(index);
+        if let Some(received) = arrow.received {
+            let key = (received.max(arrow.sent), received <= arrow.sent, arrow.to);
+            events.entry(key).or_default().receives.push(index);
+        }
+    }
+    let hosts = hosts(analysis);
+    let host = |lane: LaneId| hosts[lane.0 as usize].as_str();
+    let mut clocks: BTreeMap<LaneId, Clock<'_>> = BTreeMap::new();
+    let mut carried: BTreeMap<usize, Rc<Clock<'_>>> = BTreeMap::new();
+    let mut log = format!("{CLOCK_FIRST}\n\n");
+    for ((_, _, lane), event) in events {
+        let clock = clocks.entry(lane).or_default();
+        for sent in event.receives.iter().filter_map(|arrow| carried.remove(arrow)) {
+            for (other, count) in sent.iter() {
+                clock.entry(other).and_modify(|known| *known = *count.max(known)).or_insert(*count);
+            }
+        }
+        *clock.entry(host(lane)).or_default() += 1;
+        let shared = Rc::new(clock.clone());
+        carried.extend(event.sends.iter().map(|arrow| (*arrow, shared.clone())));
+        let receives = event.receives.iter().map(|index| &analysis.arrows[*index]);
+        let sends = event.sends.iter().map(|index| &analysis.arrows[*index]);
+        let mut texts: Vec<_> = event.marks.iter().map(|text| (*text).to_owned()).collect();
+        if texts.is_empty() {
+            texts.extend(receives.map(|arrow| format!("receive {} from {}", arrow.text, host(arrow.from))));
+            texts.extend(sends.map(|arrow| format!("send {} to {}", arrow.text, host(arrow.to))));
+        }
+        // JavaScript also treats U+2028 and U+2029 as line terminators.
+        let text = texts.join("; ").replace(['\n', '\r', '\u{2028}', '\u{2029}'], " ");
+        let _ = writeln!(log, "{} {}\n{text}", host(lane), serde_json::to_string(clock).unwrap_or_default());
+        if log.len() > MAX_WRITTEN_BYTES {
+            return Err(format!(
+                "The ShiViz log would exceed {} MiB; convert a smaller part.",
+                MAX_WRITTEN_BYTES >> 20
+            ));
+        }
+    }
+    Ok(log)
+}
+
+/// Returns a unique host name without whitespace for each lane.
+fn hosts(analysis: &Analysis) -> Vec<String> {
+    let mut taken = BTreeSet::new();
+    let host = |(index, lane): (usize, &Lane)| {
+        let mut name =
+            lane.name.replace(|sign: char| sign.is_whitespace() || sign.is_control() || "\"\\".contains(sign), "_");
+        while name.is_empty() || !taken.insert(name.clone()) {
+            name += &format!("_{index}");
+        }
+        name
+    };
+    analysis.lanes.iter().enumerate().map(host).collect()
+}

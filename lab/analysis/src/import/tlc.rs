@@ -1,0 +1,69 @@
+//! Reads the counterexamples that TLC writes with `-dumpTrace json`.
+//!
+//! TLC's JSON loses types. A set, a sequence and a function over 1..n are all arrays. A record and any other function
+//! are objects, and a model value is a string. An object whose keys are all numbers is certainly a function.
+
+use std::collections::BTreeMap;
+
+use crate::Timestamp;
+use serde_json::{Map, Value, json};
+
+use super::behaviour::{Behaviour, State};
+use super::draft::plain;
+use super::itf::show;
+use super::slices::Notation::Json;
+
+pub(crate) fn read(text: &str) -> Behaviour<'_> {
+    // TLC dumps a trace only after an error.
+    let mut behaviour = Behaviour { is_counterexample: Some(true), ..Behaviour::default() };
+    let trace = Json.field(text.trim_start(), "counterexample").unwrap_or(text.trim_start());
+    let mut states = BTreeMap::new();
+    for text in Json.list(trace, "state") {
+        state(text).map_or_else(|| behaviour.damaged.push(text), |state| drop(states.insert(state.number, state)));
+    }
+    // Each action includes its source and target states, so states can be recovered from a truncated file.
+    for text in Json.list(trace, "action") {
+        let mut parts = Json.items(text);
+        let (before, action, after) = (parts.next().and_then(state), parts.next(), parts.next().and_then(state));
+        let (Some(before), Some(action), Some(after)) = (before, action, after) else {
+            behaviour.damaged.push(text);
+            continue;
+        };
+        if after.number <= before.number {
+            behaviour.lasso = Some((after.number, text));
+        } else {
+            states.entry(after.number).or_insert(after).action = call(action);
+        }
+        states.entry(before.number).or_insert(before);
+    }
+    behaviour.states = states.into_values().collect();
+    behaviour
+}
+
+fn state(text: &str) -> Option<State<'_>> {
+    let (number, variables): (Timestamp, Map<String, Value>) = serde_json::from_str(text).ok()?;
+    let variables = variables.into_iter().map(|(name, value)| (name, to_itf(value))).collect();
+    Some(State { number, text, variables, action: None })
+}
+
+/// An action's name and arguments.
+fn call(text: &str) -> Option<(String, Vec<(String, String)>)> {
+    let action: Value = serde_json::from_str(text).ok()?;
+    let names = action["parameters"].as_array().into_iter().flatten().map(plain);
+    let arguments = names.filter_map(|name| Some((name.clone(), show(action["context"].get(name)?))));
+    Some((plain(action.get("name")?), arguments.collect()))
+}
+
+fn to_itf(value: Value) -> Value {
+    let integer = |digits: String| json!({ "#bigint": digits });
+    match value {
+        Value::Number(number) => integer(number.to_string()),
+        Value::Array(items) => items.into_iter().map(to_itf).collect(),
+        Value::Object(fields) if !fields.is_empty() && fields.keys().all(|key| key.parse::<i64>().is_ok()) => {
+            let pairs = fields.into_iter().map(|(key, value)| json!([integer(key), to_itf(value)]));
+            json!({ "#map": pairs.collect::<Value>() })
+        }
+        Value::Object(fields) => Value::Object(fields.into_iter().map(|(key, value)| (key, to_itf(value))).collect()),
+        Value::Null | Value::Bool(_) | Value::String(_) => value,
+    }
+}

@@ -1,0 +1,140 @@
+//! Troubleshooting advice: what to check for each cause, and what would resolve the analysis's remaining uncertainty.
+
+use super::cause::Finding;
+use super::cluster::Cluster;
+use super::detail::Detail;
+use super::event::{Event, Failure, EventKind, MemberIndex};
+use super::leaderless;
+use super::leaders::LeaderTerm;
+use super::incident::{BEFORE, MAX_READ, Incident};
+use super::system::System;
+use crate::time::of_day;
+use crate::{Cause, Analysis};
+
+/// The number of most recent connection failures that are checked for a later success.
+const MAX_BROKEN: usize = 32;
+
+/// Returns advice on what to check next.
+pub(super) fn advice(incident: &Incident, found: &Finding, system: &System) -> String {
+    let (name, disk) = (incident.name, &system.disk);
+    let suspect = found.suspect.map_or("that member", |member| incident.cluster.name(member));
+    let rest = incident.log_end().filter(|_| !found.sure && !incident.cluster.mixed);
+    let rest = rest.map(|end| format!("The log of {name} ends at {}; add the rest, if there is any. ", of_day(end)));
+    let initialised = found.lines.iter().any(|line| line.kind == EventKind::Initialised);
+    let is_open = found.cause == Cause::Unknown && (incident.cluster.mixed || !incident.has_log());
+    if let Some(own) = incident.cluster.reader.server.filter(|_| !is_open).and_then(|it| (it.advice)(found.cause, name)) {
+        return rest.unwrap_or_default() + &own;
+    }
+    let advice = match found.cause {
+        Cause::ProcessEnded => format!(
+            "On the host of {name}, look for an out-of-memory kill (journalctl -k), a failed health check, a panic or \
+             a reboot."
+        ),
+        Cause::Shutdown if initialised => "No action is needed; every new cluster does this once.".to_owned(),
+        Cause::Shutdown => {
+            format!("Find out what stopped {name}: a deployment, a drain, a failed health check or an operator.")
+        }
+        Cause::Paused => format!(
+            "On the host of {name}, check for CPU throttling, steal time, swapping, and a VM snapshot or migration."
+        ),
+        Cause::SlowDisk => {
+            format!("Look at {disk} on that host, and check for backups or other writers on the same disk.")
+        }
+        Cause::NetworkCut => {
+            format!("Check the links, routes and firewall rules between {name} and the others on the peer port.")
+        }
+        Cause::OneWayCut => format!(
+            "Test the peer port both from and to {name}; look for a firewall rule or network policy that blocks \
+             one direction."
+        ),
+        Cause::Transfer => format!("Find out who requested the transfer: an operator or {}.", system.transfers),
+        Cause::ConfigurationChange => format!("Find out who removed {name}: {}.", system.removes),
+        Cause::QuorumLost => format!("Check the followers first; {name} only detected that they were unreachable."),
+        Cause::Disrupted => {
+            format!(
+                "Find out why {suspect} lost contact with the leader. Possible causes are a restart, a stall or a \
+                 partition."
+            )
+        }
+        Cause::QuorumChanged => "Read the log of the member that was outside the quorum.".to_owned(),
+        Cause::Clock => format!("Check time synchronization on {name}, and whether its VM was suspended or migrated."),
+        Cause::Unknown if incident.cluster.mixed => "Provide a separate log file for each member.".to_owned(),
+        Cause::Unknown if !incident.has_log() => format!("Add the log of {name} for this period."),
+        Cause::Unknown => {
+            format!("Check CPU load, packet loss, {disk} on the host of {name}; short stalls are not logged.")
+        }
+    };
+    let first = found.sync.filter(|_| found.cause != Cause::SlowDisk).map(|sync| incident.cluster.name(sync.me));
+    let first = first.map(|slow| format!("First check the disk of {slow}, using {disk}. "));
+    rest.unwrap_or_default() + &first.unwrap_or_default() + &advice
+}
+
+/// Returns a request for the log that would confirm this finding, if there is one.
+pub(super) fn log_request(incident: &Incident, found: &Finding) -> Option<String> {
+    let (cluster, at) = (incident.cluster, of_day(incident.onset));
+    let covers = |member: &MemberIndex| {
+        cluster.members[*member].log.is_some_and(|(first, last)| first <= incident.onset - BEFORE && last >= incident.lost)
+    };
+    if found.cause == Cause::Transfer && !found.sure {
+        let name = incident.name;
+        return Some(format!("Add the whole log of {name}, from a minute before {at} to a minute after it."));
+    }
+    let order = found.suspect.into_iter().chain([incident.leader]).chain(incident.next.map(|next| next.leader));
+    let unlogged = |member: &MemberIndex| cluster.members[*member].log.is_none();
+    let all = order.chain(0..cluster.members.len());
+    let member = all.clone().take(1).find(|member| !covers(member)).or_else(|| all.clone().find(unlogged));
+    let name = cluster.name(member.or_else(|| all.clone().find(|member| !covers(member))).filter(|_| !found.sure)?);
+    Some(format!("Add the log of {name}, from a minute before {at} to a minute after it."))
+}
+
+/// Returns the log or command that would resolve the remaining uncertainty. `analysis.to_settle` already holds the request
+/// of the latest unconfirmed cause.
+pub(super) fn next_evidence(cluster: &Cluster, leaders: &[LeaderTerm], analysis: &Analysis) -> String {
+    let (system, last) = (System::of(cluster), leaders.last());
+    let is_unlogged = |member: &MemberIndex| cluster.members[*member].log.is_none();
+    let recent = || {
+        cluster.events.iter().rev().take_while(|event| last.is_none_or(|led| event.at > led.from + BEFORE || !led.won))
+    };
+    let is_mended = |line: &Event| {
+        let mut later = cluster.since(line.me, line.at).filter(|event| event.peer == line.peer);
+        line.failure != Failure::ClusterId && later.any(|event| event.kind == EventKind::Reached)
+    };
+    let broken = recent().take(MAX_READ).filter(|event| match (event.kind, event.failure) {
+        (EventKind::Rejected, Failure::Certificate | Failure::ClusterId) => true,
+        (EventKind::Unreachable, Failure::Closed) => event.refused,
+        (EventKind::Unreachable, failure) => failure != Failure::Other,
+        _ => false,
+    });
+    let broken = broken.take(MAX_BROKEN).find(|line| line.last > analysis.end - 2 * BEFORE && !is_mended(line));
+    let refused = recent().take(MAX_READ).find(|event| {
+        let reasoned = matches!(event.detail, Detail::HasLeader | Detail::LogBehind | Detail::NonMember);
+        let won = last.is_some_and(|led| event.peer == Some(led.leader));
+        event.kind == EventKind::GotVoteRequest && reasoned && !won && event.at > analysis.end - 2 * BEFORE
+    });
+    let alone = leaderless::periods(cluster, last).iter().find(|stretch| !stretch.open).map(|stretch| stretch.member);
+    if cluster.mixed {
+        "Provide a separate log file for each member.".to_owned()
+    } else if let Some(leaderless) = &analysis.leaderless {
+        let peers = cluster.events.iter().rev().filter(|event| matches!(event.kind, EventKind::Unreachable | EventKind::VoteRejected));
+        let all = last.map(|led| led.leader).into_iter().chain(peers.filter_map(|event| event.peer));
+        let wanted = all.chain(0..cluster.members.len()).find(is_unlogged).map(|member| cluster.name(member));
+        let since = of_day(leaderless.since);
+        wanted.map_or_else(|| system.query_advice(), |name| format!("Add the log of {name}, starting a minute before {since}."))
+    } else if !analysis.to_settle.is_empty() {
+        analysis.to_settle.clone()
+    } else if let Some(member) = refused.and_then(|event| event.peer).filter(is_unlogged) {
+        format!(
+            "Add the log of {}. It requests votes but gets none, and its log shows why it starts elections.",
+            cluster.name(member)
+        )
+    } else if let Some(member) = alone {
+        format!("Check that {} is a voter and that the leader can reach it.", cluster.name(member))
+    } else if let Some(line) = broken.filter(|_| leaders.len() < 2) {
+        let peer = line.peer.map_or("the others", |peer| cluster.name(peer));
+        system.remedy(line.failure, line.refused, cluster.name(line.me), peer)
+    } else if last.is_some_and(|led| led.until.is_none()) {
+        String::new()
+    } else {
+        system.query_advice()
+    }
+}

@@ -1,0 +1,414 @@
+//! Builds a cluster's analysis: leaderships and their endings, marks, arrows, values, checks, and missing information.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::advice::{advice, next_evidence, log_request};
+use super::cluster::{Cluster, WRITER};
+use super::detail::Detail;
+use super::event::{Event, Failure, EventKind, MemberIndex, Priority};
+use super::leaders::{self, LeaderTerm};
+use super::incident::Incident;
+use super::stamp::SECOND;
+use super::system::System;
+use super::votes::{causes_first, voters};
+use super::{cause, leaderless, roles};
+use crate::time::{self, count, duration, of_day};
+use crate::{
+    Arrow, Timestamp, Axis, Cause, Check, Ending, LaneId, Leadership, Line, LineId, Mark, MarkKind, Span, SpanKind, Analysis,
+    Value,
+};
+
+/// The maximum number of marks, about one per pixel and lane on a wide screen. The merge window widens until they fit.
+const MAX_MARKS: usize = 5000;
+/// The maximum number of leader changes diagnosed, latest first. Each costs a search and about a kilobyte of text.
+const MAX_ENDINGS: usize = 2000;
+/// The successive window widths within which similar marks are merged.
+const MERGE_WINDOWS: [i64; 6] = [10 * SECOND, 60 * SECOND, 600 * SECOND, 3600 * SECOND, 86_400 * SECOND, i64::MAX];
+
+pub(super) fn lane(who: MemberIndex) -> LaneId {
+    LaneId(who as u32)
+}
+
+/// The deduplicated lines that the analysis quotes.
+pub(super) struct Quotes<'a> {
+    files: &'a [usize],
+    ids: BTreeMap<(usize, u64, Box<str>), LineId>,
+    lines: Vec<Line>,
+}
+
+impl Quotes<'_> {
+    /// Quotes the lines of `events` in chronological order.
+    pub fn all<'e>(&mut self, events: impl IntoIterator<Item = &'e Event>) -> Vec<LineId> {
+        let mut events: Vec<&Event> = events.into_iter().collect();
+        events.sort_by_key(|event| (event.at, event.source, event.number));
+        events.dedup_by(|a, b| (a.source, a.number, &a.text) == (b.source, b.number, &b.text));
+        let quote = |event: &Event| {
+            let file = self.files[event.source];
+            // One line may hold two records.
+            *self.ids.entry((file, event.number, event.text.clone())).or_insert_with(|| {
+                self.lines.push(Line { file: file as u32, number: event.number, text: event.text.to_string() });
+                LineId(self.lines.len() as u32 - 1)
+            })
+        };
+        events.into_iter().map(quote).collect()
+    }
+}
+
+pub(super) fn build(cluster: &Cluster, analysis: &mut Analysis) {
+    let logs = || cluster.members.iter().filter_map(|member| member.log);
+    analysis.begin = logs().map(|(first, _)| first).min().unwrap_or(0);
+    analysis.end = logs().map(|(_, last)| last).max().unwrap_or(0);
+    analysis.lanes = cluster.members.iter().map(|member| member.lane.clone()).collect();
+    let mut quotes = Quotes { files: &cluster.files, ids: BTreeMap::new(), lines: Vec::new() };
+    let leaders = leaders::find(cluster);
+    let deaths = leaderships(cluster, &leaders, &mut quotes, analysis);
+    roles::add_spans(cluster, &leaders, &deaths, &mut quotes, analysis);
+    for sync in cluster.events.iter().rev().filter(|event| event.kind == EventKind::SlowSync).take(MAX_MARKS) {
+        let text = format!("sync took {}", duration(sync.duration));
+        analysis.spans.push(fault(sync.me, (sync.at - sync.duration).max(analysis.begin), sync.at, text, quotes.all([sync])));
+    }
+    analysis.spans.sort_by_key(|span| span.from);
+    analysis.marks = marks(cluster, &mut quotes);
+    analysis.arrows = votes(cluster, &mut quotes);
+    analysis.values = values(cluster);
+    analysis.values.extend(voters(cluster, analysis.begin));
+    analysis.values.sort_by_key(|value| value.at);
+    analysis.checks.extend(election_safety(cluster, &leaders, &mut quotes));
+    analysis.leaderless = leaderless::explain(cluster, &leaders, &mut quotes);
+    missing(cluster, &leaders, analysis);
+    analysis.to_settle = next_evidence(cluster, &leaders, analysis);
+    analysis.lines = quotes.lines;
+    let endings = analysis.leaders.iter_mut().filter_map(|led| led.ending.as_mut()).map(|it| &mut it.explanation);
+    let leaderless = analysis
+        .leaderless
+        .iter_mut()
+        .flat_map(|it| it.facts.iter_mut().map(|fact| &mut fact.text).chain([&mut it.explanation]));
+    let marks = analysis.marks.iter_mut().map(|mark| &mut mark.text);
+    endings.chain(leaderless).chain(marks).chain(&mut analysis.missing).for_each(capitalize);
+}
+
+fn fault(who: MemberIndex, from: Timestamp, until: Timestamp, text: String, lines: Vec<LineId>) -> Span {
+    Span { lane: lane(who), from: from.min(until), until, kind: SpanKind::Fault, term: None, text, lines }
+}
+
+/// Adds the leaderships to the analysis. Returns the times at which leaders were found to have exited.
+fn leaderships(cluster: &Cluster, leaders: &[LeaderTerm], quotes: &mut Quotes, analysis: &mut Analysis) -> Vec<(MemberIndex, Timestamp)> {
+    let lease = cluster.events.iter().filter(|event| event.kind == EventKind::Silent).map(|event| event.duration).min();
+    let (mut deaths, skipped) = (Vec::new(), leaders.len().saturating_sub(MAX_ENDINGS));
+    let system = System::of(cluster);
+    if skipped > 0 {
+        analysis.problems.push(format!(
+            "Only the last {MAX_ENDINGS} leader changes were diagnosed; open a shorter period for the others."
+        ));
+    }
+    for (n, led) in leaders.iter().enumerate() {
+        let ending = led.until.filter(|_| n >= skipped).map(|until| {
+            let incident = Incident::new(cluster, led, leaders.get(n + 1).filter(|next| next.life == led.life), until);
+            let found = cause::explain(&incident, lease);
+            let next = advice(&incident, &found, &system);
+            if !found.sure {
+                analysis.to_settle = log_request(&incident, &found).unwrap_or_else(|| next.clone());
+            }
+            let lines =
+                quotes.all(found.lines.into_iter().chain(incident.missed.is_none().then_some(led.own_end).flatten()));
+            match found.fault {
+                Some((from, ..)) if found.cause == Cause::ProcessEnded => deaths.push((led.leader, from)),
+                Some((from, until, text)) => {
+                    analysis.spans.push(fault(led.leader, from.max(analysis.begin), until, text, lines.clone()))
+                }
+                None => {}
+            }
+            Ending { cause: found.cause, sure: found.sure, explanation: found.explanation, next, lines }
+        });
+        let lines = quotes.all([led.line]);
+        analysis.leaders.push(Leadership {
+            term: led.term,
+            leader: lane(led.leader),
+            from: led.from,
+            until: led.until,
+            lines,
+            ending,
+        });
+    }
+    deaths
+}
+
+/// Returns the mark kind and text for an event, or `None` if the timeline does not show it.
+fn sentence(cluster: &Cluster, event: &Event) -> Option<(MarkKind, String)> {
+    let (me, took) = (cluster.name(event.me), duration(event.duration));
+    let peer = event.peer.map_or("another member", |peer| cluster.name(peer));
+    let term = event.term.map(|term| format!(" in term {term}")).unwrap_or_default();
+    Some(match event.kind {
+        EventKind::Started => (MarkKind::Process, format!("{me} started.")),
+        EventKind::Stopping => (MarkKind::Process, format!("{me} began shutting down.")),
+        EventKind::PreCandidate => (MarkKind::Election, format!("{me} requested pre-votes.")),
+        EventKind::Candidate => (MarkKind::Election, format!("{me} started an election{term}.")),
+        EventKind::Won => (MarkKind::Election, format!("{me} won the election{term}.")),
+        EventKind::Voted => (MarkKind::Election, format!("{me} voted for {peer}{term}.")),
+        EventKind::GotVoteRequest => (
+            MarkKind::Election,
+            match event.detail {
+                Detail::Granted => format!("{me} granted {peer} a pre-vote."),
+                Detail::HasLeader => format!("{me} did not vote for {peer} because it has a leader."),
+                Detail::LogBehind => format!("{me} rejected a vote request from {peer}, whose log is behind."),
+                Detail::NonMember => format!("{me} rejected a vote request from {peer}, which is not among its voters."),
+                _ => format!("{me} rejected a vote request from {peer}."),
+            },
+        ),
+        EventKind::SteppedDown => (MarkKind::Election, format!("{me} stepped down without a quorum.")),
+        EventKind::Transferring => (MarkKind::Election, format!("{me} transferred leadership to {peer}.")),
+        EventKind::TakesOver => (MarkKind::Election, format!("{me} was asked to take over leadership.")),
+        EventKind::TimedOut | EventKind::LostLeader => {
+            let leader = cluster.name(event.leader.filter(|&leader| leader != event.me)?);
+            (MarkKind::Election, format!("{me} lost its leader {leader}."))
+        }
+        EventKind::Silent => (MarkKind::Contact, format!("{me} had not heard from {peer} for {took}.")),
+        EventKind::Unreachable => match event.failure {
+            Failure::Closed => (MarkKind::Contact, format!("{me} found its connection to {peer} closed or refused.")),
+            Failure::TimedOut => (MarkKind::Contact, format!("The connection from {me} to {peer} timed out.")),
+            Failure::Name => (MarkKind::Contact, format!("{me} could not resolve the name of {peer}.")),
+            Failure::Certificate => {
+                (MarkKind::Contact, format!("TLS between {me} and {peer} failed with a certificate error."))
+            }
+            Failure::ClusterId => (MarkKind::Contact, format!("{me} found that {peer} has a different cluster id.")),
+            Failure::Other => (MarkKind::Contact, format!("{me} lost its connection to {peer}.")),
+        },
+        EventKind::Rejected => match event.failure {
+            Failure::Certificate => {
+                (MarkKind::Contact, format!("{me} rejected a connection because of a TLS certificate error."))
+            }
+            Failure::ClusterId => (MarkKind::Contact, format!("{me} rejected a request with a different cluster id.")),
+            Failure::Closed | Failure::TimedOut | Failure::Name | Failure::Other => return None,
+        },
+        EventKind::VoteRejected => (MarkKind::Election, format!("{me} was denied a vote by {peer}.")),
+        EventKind::NoVoter => (MarkKind::Election, format!("{me} did not start an election because it is not a voter.")),
+        EventKind::NoLeader => (MarkKind::Election, format!("{me} had no leader.")),
+        EventKind::Announced if event.leader.is_none() => (MarkKind::Election, format!("{me} learned of a new leader.")),
+        EventKind::GotPreVote | EventKind::Tally | EventKind::Announced | EventKind::Resigned | EventKind::LowerTerm => return None,
+        EventKind::Reached => (MarkKind::Contact, format!("{me} reached {peer} again.")),
+        EventKind::SlowSync => (MarkKind::Slow, format!("The disk of {me} took {took} to sync.")),
+        EventKind::LateHeartbeat => (MarkKind::Slow, format!("{me} sent a heartbeat {took} late.")),
+        EventKind::SlowRequest => (MarkKind::Slow, format!("A request on {me} took too long: {took}.")),
+        EventKind::Drift => (MarkKind::Step, format!("{me} found the clock of {peer} off by {took}.")),
+        EventKind::ClockJump => (MarkKind::Step, format!("The clock of {me} jumped back by {took}.")),
+        EventKind::Voters | EventKind::Configured => {
+            (MarkKind::Members, format!("The voters became {}.", cluster.names(event.voters.iter().copied())))
+        }
+        EventKind::Added => (MarkKind::Members, format!("{peer} was added.")),
+        EventKind::Removed => (MarkKind::Members, format!("{peer} was removed.")),
+        EventKind::RemovedSelf => (MarkKind::Members, format!("{me} was removed.")),
+        EventKind::SnapshotSaved => (MarkKind::Snapshot, format!("{me} saved a snapshot.")),
+        EventKind::SnapshotSent => (MarkKind::Snapshot, format!("{me} sent a snapshot to {peer}.")),
+        EventKind::SnapshotInstalled => (MarkKind::Snapshot, format!("{me} installed a snapshot.")),
+        EventKind::Specific(sign) => return sign.sentence(event, me, peer),
+        EventKind::Names | EventKind::Joined | EventKind::Replayed | EventKind::Initialised | EventKind::TransferBegun => return None,
+        EventKind::Follower | EventKind::Follows | EventKind::HigherTerm | EventKind::StopsSending => return None,
+        EventKind::Campaign | EventKind::PreVoteWon | EventKind::RequestedVote | EventKind::GotVote | EventKind::Leads => return None,
+    })
+}
+
+/// Returns the events worth a mark: each shutdown and membership change once, and a connection only after a failure.
+fn notable_events(cluster: &Cluster) -> Vec<&Event> {
+    let (mut lost, mut changes, mut voters) = (BTreeSet::new(), BTreeSet::new(), None);
+    let mut stopping = BTreeSet::new();
+    let is_news = |event: &&Event| match event.kind {
+        EventKind::Stopping => stopping.insert(event.me),
+        EventKind::Started => {
+            stopping.remove(&event.me);
+            true
+        }
+        EventKind::Silent | EventKind::Unreachable => {
+            lost.insert((event.me, event.peer));
+            true
+        }
+        EventKind::Reached => lost.remove(&(event.me, event.peer)),
+        EventKind::Added | EventKind::Removed => changes.insert((event.kind, event.peer)),
+        EventKind::Configured => true,
+        EventKind::Voters => {
+            let now = BTreeSet::from_iter(event.voters.iter().copied());
+            voters.replace(now.clone()).is_some_and(|before| before != now)
+        }
+        _ => true,
+    };
+    cluster.events.iter().filter(is_news).filter(|event| sentence(cluster, event).is_some()).collect()
+}
+
+fn marks(cluster: &Cluster, quotes: &mut Quotes) -> Vec<Mark> {
+    let news = notable_events(cluster);
+    // Each group of merged events: its first timestamp, its slowest event and its count.
+    let mut folds: Vec<(Timestamp, &Event, u32)> = Vec::new();
+    for width in MERGE_WINDOWS {
+        let mut open = BTreeMap::<_, usize>::new();
+        folds.clear();
+        for &event in &news {
+            let single = width == MERGE_WINDOWS[0] && event.kind.priority() == Priority::Essential && event.kind != EventKind::PreCandidate;
+            let key = (event.me, event.kind, event.peer, event.failure, event.detail);
+            match open.get(&key).map(|&n| &mut folds[n]).filter(|fold| !single && event.at - fold.0 < width) {
+                Some((_, worst, count)) => {
+                    *count = count.saturating_add(event.count);
+                    *worst = if event.duration > worst.duration { event } else { worst };
+                }
+                None => {
+                    open.insert(key, folds.len());
+                    folds.push((event.at, event, event.count));
+                }
+            }
+        }
+        if folds.len() <= MAX_MARKS {
+            break;
+        }
+    }
+    for instant in folds.chunk_by_mut(|one, other| one.0 == other.0) {
+        causes_first(instant, |fold| fold.1);
+    }
+    let mark = |(at, event, count): (Timestamp, &Event, u32)| {
+        let (kind, text) = sentence(cluster, event)?;
+        Some(Mark { lane: Some(lane(event.me)), at, kind, text, count, lines: quotes.all([event]) })
+    };
+    folds.into_iter().filter_map(mark).collect()
+}
+
+/// Returns one arrow per vote. If only the candidate logged the vote, the arrow starts when it began campaigning.
+fn votes(cluster: &Cluster, quotes: &mut Quotes) -> Vec<Arrow> {
+    let (mut votes, mut stood) = (BTreeMap::<_, [Option<&Event>; 2]>::new(), BTreeMap::new());
+    for event in &cluster.events {
+        match (event.kind, event.peer.filter(|&peer| peer != event.me)) {
+            (EventKind::Candidate, _) => _ = stood.insert((event.me, event.term), event.at),
+            (EventKind::Voted, Some(candidate)) => {
+                votes.entry((event.term, event.me, candidate)).or_default()[0] = Some(event)
+            }
+            (EventKind::GotVote, Some(voter)) => votes.entry((event.term, voter, event.me)).or_default()[1] = Some(event),
+            _ => {}
+        }
+    }
+    let arrow = |((term, voter, candidate), [cast, got]): (_, [Option<&Event>; 2])| {
+        let sent = cast.map(|cast| cast.at).or(stood.get(&(candidate, term)).copied()).or(got.map(|got| got.at))?;
+        let (received, lines) = (got.map(|got| got.at.max(sent)), quotes.all(cast.into_iter().chain(got)));
+        Some(Arrow {
+            from: lane(voter),
+            to: lane(candidate),
+            sent,
+            received,
+            is_lost: false,
+            text: "vote".to_owned(),
+            lines,
+        })
+    };
+    let mut arrows: Vec<Arrow> = votes.into_iter().filter_map(arrow).collect();
+    arrows.sort_by_key(|arrow| arrow.sent);
+    arrows
+}
+
+fn values(cluster: &Cluster) -> Vec<Value> {
+    let (mut values, mut known) = (Vec::new(), BTreeMap::new());
+    for event in &cluster.events {
+        let (term, index, commit) = match event.kind {
+            EventKind::Started => (event.term, event.index, event.commit),
+            EventKind::SnapshotSaved => (None, None, event.index),
+            EventKind::SnapshotInstalled => (None, event.index, event.index),
+            EventKind::RequestedVote | EventKind::Voted | EventKind::GotVoteRequest => (None, event.index, None),
+            EventKind::TimedOut | EventKind::TakesOver | EventKind::Transferring => (event.old_term, None, None),
+            EventKind::Follower | EventKind::Follows | EventKind::Candidate | EventKind::Won => (event.term, None, None),
+            _ => continue,
+        };
+        for (name, number) in [("term", term), ("last_index", index), ("commit", commit)] {
+            if let Some(number) = number.filter(|&number| known.insert((event.me, name), number) != Some(number)) {
+                values.push(Value {
+                    lane: Some(lane(event.me)),
+                    at: event.at,
+                    name: name.to_owned(),
+                    value: number.to_string(),
+                });
+            }
+        }
+    }
+    values
+}
+
+/// Checks that each term has at most one leader (Raft paper, Figure 3). Concurrent leaders of different terms are
+/// allowed.
+fn election_safety(cluster: &Cluster, leaders: &[LeaderTerm], quotes: &mut Quotes) -> Option<Check> {
+    let terms = leaders.iter().filter(|led| led.term.is_some()).count();
+    let mut check = Check {
+        name: "election safety".to_owned(),
+        holds: Some(true),
+        text: String::new(),
+        at: None,
+        lines: Vec::new(),
+    };
+    check.text = format!("The logs show a leader in {}, and never two in one term.", count(terms, "term"));
+    let mut pairs = leaders.iter().zip(leaders.iter().skip(1));
+    if let Some((a, b, term)) =
+        pairs.find_map(|(a, b)| Some((a, b, a.term.filter(|_| (a.life, a.term) == (b.life, b.term))?)))
+    {
+        let names = cluster.names([a.leader, b.leader]);
+        check.text = format!(
+            "{names} both led term {term}. Check that the files are from the same cluster and that no member lost \
+             its data."
+        );
+        (check.holds, check.at, check.lines) = (Some(false), Some(b.from), quotes.all([a.line, b.line]));
+    }
+    (terms > 0).then_some(check)
+}
+
+fn missing(cluster: &Cluster, leaders: &[LeaderTerm], analysis: &mut Analysis) {
+    let members = |test: &dyn Fn(MemberIndex) -> bool| cluster.names((0..cluster.members.len()).filter(|&who| test(who)));
+    let has = |kind: EventKind| cluster.events.iter().any(|event| event.kind == kind);
+    // Servers log a step-down at level WARN.
+    let is_info =
+        |event: &Event| (event.kind.sets_role() && event.kind != EventKind::SteppedDown) || event.kind == EventKind::Follows;
+    let unlogged = members(&|who| cluster.members[who].log.is_none());
+    let zoneless = members(&|who| cluster.members[who].zoneless);
+    let mut sentences = vec![
+        (!unlogged.is_empty()).then(|| format!("The input has no log of {unlogged}; add it to confirm the causes.")),
+        (!zoneless.is_empty())
+            .then(|| format!("The lines of {zoneless} have no time zone; their local time is shown as UTC.")),
+        cluster
+            .events
+            .iter()
+            .any(|event| event.coarse)
+            .then(|| "Some timestamps have only one-second resolution.".to_owned()),
+        (has(EventKind::Won) && !has(EventKind::GotVote) && analysis.arrows.is_empty() && cluster.members.len() > 1)
+            .then(|| cluster.reader.without_votes.to_owned()),
+        (!cluster.verbose && !cluster.events.iter().any(is_info)).then(|| {
+            "No role changes found. If the logs contain only warnings, collect them at level INFO.".to_owned()
+        }),
+        (leaders.is_empty() && analysis.leaderless.is_none())
+            .then(|| "No line names a leader. Members log the leader only when it changes.".to_owned()),
+    ];
+    let election = leaders.iter().rfind(|led| led.won && !cluster.mixed).map_or(Timestamp::MIN, |led| led.from - 2 * SECOND);
+    sentences.extend(cluster.members.iter().enumerate().map(|(who, member)| {
+        let (_, last) = member.log.filter(|&(_, last)| last < election)?;
+        let (name, last) = (cluster.name(who), of_day(last));
+        Some(format!(
+            "The log of {name} ends at {last}, before the last election. If {name} kept running, add the rest."
+        ))
+    }));
+    for alone in
+        leaderless::periods(cluster, leaders.last()).iter().filter(|it| !it.open && analysis.leaderless.is_none())
+    {
+        let (name, since) = (cluster.name(alone.member), of_day(alone.first.at));
+        sentences.push(Some(format!("{name} has no leader from {since} until its log ends, but the others have one.")));
+    }
+    let unseen: Vec<&LeaderTerm> = leaders.iter().filter(|led| !led.won).collect();
+    sentences.push(unseen.first().map(|first| {
+        let (name, more) = (cluster.name(first.leader), unseen.len() - 1);
+        let more = if more > 0 { format!(" or of {}", count(more, "later leader")) } else { String::new() };
+        format!("The logs do not show the election of {name}{more}; each leadership is shown from its first mention.")
+    }));
+    analysis.missing.splice(0..0, sentences.into_iter().flatten());
+    if let Some(first) = leaders.iter().find(|led| led.life > 0) {
+        let at = time::format(Axis::Wall, first.from);
+        analysis
+            .problems
+            .push(format!("Terms restart at {at}: the cluster was recreated, or the files are from two clusters."));
+    }
+}
+
+/// Capitalizes the placeholder [`WRITER`] at the start of a sentence. Real names keep their case.
+pub(crate) fn capitalize(text: &mut String) {
+    let starts = text.match_indices(WRITER).map(|(at, _)| at).filter(|&at| at == 0 || text[..at].ends_with(". "));
+    for at in starts.collect::<Vec<_>>() {
+        text.replace_range(at..=at, "T");
+    }
+}

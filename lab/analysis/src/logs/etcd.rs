@@ -1,0 +1,155 @@
+//! Log patterns for etcd 3.4 to 3.6: zap's JSON and console formats, and the default text format of 3.4.
+//!
+//! The Raft library's messages are the same in all formats. The server's messages have one wording with structured
+//! fields and one without.
+
+use std::borrow::Cow;
+
+use super::event::EventKind;
+use super::record::Layout;
+use super::stamp::MS;
+use super::table::{Member, LogFormat, PatternRow};
+
+pub(super) const READER: LogFormat = LogFormat {
+    format: "etcd log",
+    layouts: &[Layout::Zap, Layout::Capnslog],
+    patterns: PATTERNS,
+    member,
+    members,
+    // The leader checks its quorum once per election timeout, which is 1 s.
+    steps_down_within_us: 1200 * MS,
+    logs_silence: false,
+    shortest_stall_us: 500 * MS,
+    followers_name_leaders: true,
+    logs_transfers: true,
+    without_votes: "The logs contain no votes. etcd logs them at level INFO.",
+    disk_metric: "etcd_disk_wal_fsync_duration_seconds",
+    server: None,
+};
+
+const ME: (&str, &str) = ("local-member-id", "<me>");
+const PEER: (&str, &str) = ("remote-peer-id", "<peer>");
+const CLUSTER: (&str, &str) = ("cluster-id", "<cluster>");
+const ERROR: (&str, &str) = ("error", "<error>");
+const TOOK: (&str, &str) = ("took", "<took>");
+
+#[rustfmt::skip]
+const PATTERNS: &[PatternRow] = &[
+    // The Raft library.
+    (EventKind::Started, "newRaft <me> [peers: <_>, term: <term>, commit: <commit>, <_>lastindex: <index>, <_>", &[]),
+    (EventKind::Follower, "<me> became follower at term <term>", &[]),
+    // This line is also logged for a pre-vote, and contains the old term.
+    (EventKind::TimedOut, "<me> is starting a new election at term <was>", &[]),
+    (EventKind::PreCandidate, "<me> became pre-candidate at term <was>", &[]),
+    (EventKind::Candidate, "<me> became candidate at term <term>", &[]),
+    (EventKind::Won, "<me> became leader at term <term>", &[]),
+    (EventKind::RequestedVote, "<me> [logterm: <_>, index: <index>] sent MsgVote request to <peer> at term <term>", &[]),
+    (EventKind::Voted, "<me> [logterm: <_>, index: <index>, <_>] cast MsgVote for <peer> [<_>] at term <term>", &[]),
+    (EventKind::GotVoteRequest, "<me> [logterm: <_>, index: <index>, <_>] cast MsgPreVote for <peer> [<_>", &[]),
+    (EventKind::GotVoteRequest, "<me> [logterm: <_>, index: <index>, <_>] rejected Msg<_> from <peer> [<_>", &[]),
+    (EventKind::GotVoteRequest, "<me> [logterm: <_>, index: <index>, <_>] ignored Msg<_> from <peer> [<_>", &[]),
+    (EventKind::GotVote, "<me> received MsgVoteResp from <peer> at term <term>", &[]),
+    (EventKind::RequestedVote, "<me> [logterm: <_>, index: <index>] sent MsgPreVote request to <peer> at term <was>", &[]),
+    (EventKind::GotPreVote, "<me> received MsgPreVoteResp from <peer> at term <was>", &[]),
+    (EventKind::VoteRejected, "<me> received MsgVoteResp rejection from <peer> at term <_>", &[]),
+    (EventKind::VoteRejected, "<me> received MsgPreVoteResp rejection from <peer> at term <_>", &[]),
+    (EventKind::LowerTerm, "<me> [term: <was>] ignored a <_> with lower term from <peer> [term: <term>]", &[]),
+    (EventKind::NoLeader, "<me> no leader at term <_>", &[]),
+    // The wording before 3.1.
+    (EventKind::RequestedVote, "<me> [logterm: <_>, index: <index>] sent vote request to <peer> at term <term>", &[]),
+    (EventKind::Voted, "<me> [logterm: <_>, index: <index>, <_>] voted for <peer> [<_>] at term <term>", &[]),
+    (EventKind::GotVoteRequest, "<me> [logterm: <_>, index: <index>, <_>] rejected vote from <peer> [<_>", &[]),
+    (EventKind::GotVoteRequest, "<me> [logterm: <_>, index: <index>, <_>] ignored vote from <peer> [<_>", &[]),
+    (EventKind::GotVote, "<me> received vote from <peer> at term <term>", &[]),
+    (EventKind::VoteRejected, "<me> received vote rejection from <peer> at term <_>", &[]),
+    (EventKind::HigherTerm, "<me> [term: <was>] received a <_> with higher term from <peer> [term: <term>]", &[]),
+    (EventKind::SteppedDown, "<me> stepped down to follower since quorum is not active", &[]),
+    (EventKind::Transferring, "<me> [term <was>] starts to transfer leadership to <peer>", &[]),
+    (EventKind::TakesOver, "<me> [term <was>] received MsgTimeoutNow from <peer> and starts<_>", &[]),
+    (EventKind::Follows, "raft.node: <me> elected leader <leader> at term <term>", &[]),
+    (EventKind::Follows, "raft.node: <me> changed leader from <peer> to <leader> at term <term>", &[]),
+    // The term in this line is this member's, not the lost leader's.
+    (EventKind::LostLeader, "raft.node: <me> lost leader <leader> at term <term>", &[]),
+    (EventKind::Voters, "<me> switched to configuration voters=(<voters>)<_>", &[]),
+    (EventKind::SnapshotInstalled, "<me> [commit: <_>, lastindex: <_>] restored snapshot [index: <index>, <_>", &[]),
+    // The server, with zap.
+    (EventKind::Names, "starting an etcd server", &[("initial-cluster", "<roster>")]),
+    (EventKind::Names, "starting local member", &[ME, CLUSTER]),
+    (EventKind::Names, "restarting local member", &[ME, CLUSTER]),
+    (EventKind::Names, "added remote peer", &[ME, PEER, ("remote-peer-urls", "<peer>")]),
+    (EventKind::Names, "triggering snapshot", &[ME]),
+    (EventKind::Replayed, "published local member to cluster through raft",
+        &[ME, CLUSTER, ("local-member-attributes", "{Name:<my_name> <_>")]),
+    (EventKind::Stopping, "received signal; shutting down", &[]),
+    // An embedded etcd, as in k3s, does not log the signal.
+    (EventKind::Stopping, "closing etcd server", &[]),
+    (EventKind::TransferBegun, "leadership transfer starting", &[ME]),
+    (EventKind::Announced, "leadership transfer finished", &[ME, ("new-leader-member-id", "<leader>")]),
+    (EventKind::Unreachable, "lost TCP streaming connection with remote peer", &[ME, PEER, ERROR]),
+    (EventKind::Unreachable, "peer became inactive<_>", &[("peer-id", "<peer>"), ERROR]),
+    (EventKind::Unreachable, "prober detected unhealthy status", &[PEER, ERROR]),
+    (EventKind::Unreachable, "failed to reach the peer URL", &[("remote-member-id", "<peer>"), ERROR]),
+    (EventKind::Unreachable, "request sent was ignored (<error>[<peer>]<_>", &[]),
+    (EventKind::Unreachable, "request sent was ignored<error>", &[ME, PEER, ERROR]),
+    (EventKind::Rejected, "request cluster<error>", &[ME]),
+    (EventKind::Rejected, "rejected connection<error>", &[ERROR]),
+    (EventKind::Names, "failed to publish local member to cluster through raft", &[ME]),
+    (EventKind::Reached, "peer became active", &[("peer-id", "<peer>")]),
+    (EventKind::SlowSync, "slow fdatasync", &[TOOK]),
+    (EventKind::LateHeartbeat, "leader failed to send out heartbeat on time<_>", &[("exceeded-duration", "<took>")]),
+    (EventKind::SlowRequest, "apply request took too long", &[TOOK]),
+    (EventKind::Drift, "prober found high clock drift", &[PEER, ("clock-drift", "<took>")]),
+    (EventKind::Added, "added member", &[ME, CLUSTER, ("added-peer-id", "<peer>"), ("added-peer-peer-urls", "<peer>")]),
+    (EventKind::Removed, "removed member", &[ME, CLUSTER, ("removed-remote-peer-id", "<peer>")]),
+    (EventKind::SnapshotSaved, "saved snapshot", &[("snapshot-index", "<index>")]),
+    (EventKind::SnapshotSaved, "saved snapshot to disk", &[("snapshot-index", "<index>")]),
+    (EventKind::SnapshotSent, "sending merged snapshot", &[("from", "<me>"), ("to", "<peer>")]),
+    // The server of 3.4, without zap.
+    (EventKind::Names, "starting member <me> in cluster <cluster>", &[]),
+    (EventKind::Names, "restarting member <me> in cluster <cluster> at <_>", &[]),
+    (EventKind::Names, "initial cluster = <roster>", &[]),
+    (EventKind::Names, "added member <peer> [<peer>] to cluster <cluster> from store", &[]),
+    (EventKind::Replayed, "published {Name:<my_name> <_> to cluster <cluster>", &[]),
+    (EventKind::Stopping, "received <_> signal, shutting down...", &[]),
+    (EventKind::TransferBegun, "<me> starts leadership transfer from <_>", &[]),
+    (EventKind::Announced, "<me> finished leadership transfer from <_> to <leader> (<_>", &[]),
+    (EventKind::Unreachable, "lost the TCP streaming connection with peer <peer> (<_>", &[]),
+    (EventKind::Unreachable, "failed to reach the peerURL(<_>) of member <peer> (<error>", &[]),
+    (EventKind::Unreachable, "failed to read <peer> on <error>", &[]),
+    (EventKind::Unreachable, "failed to dial <peer> on <error>", &[]),
+    (EventKind::Unreachable, "failed to write <peer> on <error>", &[]),
+    (EventKind::Unreachable, "health check for peer <peer> could not connect: <error>", &[]),
+    (EventKind::Reached, "peer <peer> became active", &[]),
+    (EventKind::SlowSync, "sync duration of <took>, <_>", &[]),
+    (EventKind::LateHeartbeat, "failed to send out heartbeat on time (exceeded the <_> timeout for <took>, <_>", &[]),
+    (EventKind::LateHeartbeat, "failed to send out heartbeat on time (exceeded the <_> timeout for <took>)", &[]),
+    (EventKind::LateHeartbeat, "failed to send out heartbeat on time (deadline exceeded for <took>)", &[]),
+    (EventKind::Rejected, "streaming request ignored (<error>", &[]),
+    (EventKind::Rejected, "request received was ignored (<error>", &[]),
+    (EventKind::RemovedSelf, "the member has been permanently removed from the cluster", &[]),
+    (EventKind::SlowRequest, "request <_> took too long (<took>) to execute", &[]),
+    (EventKind::SlowRequest, "read-only range request <_> took too long (<took>) to execute", &[]),
+    (EventKind::Drift, "the clock difference against peer <peer> is too high [<took> <_>", &[]),
+    (EventKind::Added, "added member <peer> [<peer>] to cluster <cluster>", &[]),
+    (EventKind::Removed, "removed member <peer> from cluster <cluster>", &[]),
+    (EventKind::SnapshotSaved, "saved snapshot at index <index>", &[]),
+    (EventKind::SnapshotSent, "start to send database snapshot [index: <index>, to <peer>, <_>", &[]),
+];
+
+/// Parses a hexadecimal id, or the first URL of a list. The id 0 means no member.
+fn member(text: &str) -> Member<'_> {
+    if text != "0" && text.len() <= 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        return Member { id: Cow::Borrowed(text), ..Member::default() };
+    }
+    let address = text.split_once("://").and_then(|(_, rest)| rest.split(['"', ' ', ',', '/']).next());
+    Member { address: address.unwrap_or_default().into(), ..Member::default() }
+}
+
+/// Parses decimal ids, as in `voters=(…)`, or `name=URL` pairs.
+fn members(text: &str) -> Vec<Member<'_>> {
+    let items = text.split([' ', ',']).filter_map(|item| match item.split_once('=') {
+        Some((name, url)) => Some(Member { name, ..member(url) }),
+        None => Some(Member { id: Cow::Owned(format!("{:x}", item.parse::<u64>().ok()?)), ..Member::default() }),
+    });
+    items.collect()
+}

@@ -1,0 +1,173 @@
+//! Log patterns for hashicorp/raft in Consul, Nomad and Vault: go-hclog text and JSON, and the wording before 1.1.2.
+//!
+//! The library logs neither who won an election nor its own shutdown, and its JSON does not name the writer. A few
+//! application messages fill these gaps.
+
+use std::borrow::Cow;
+
+use super::event::EventKind;
+use super::fields::Fields;
+use super::record::Layout;
+use super::stamp::MS;
+use super::table::{Member, LogFormat, PatternRow};
+
+pub(super) const READER: LogFormat = LogFormat {
+    format: "hashicorp/raft log",
+    layouts: &[Layout::Hclog],
+    patterns: PATTERNS,
+    member,
+    members,
+    // The leader's lease is never longer than the followers' timeout.
+    steps_down_within_us: 250 * MS,
+    // After three leases that line is logged at DEBUG, so a leader that resumes from a pause steps down without it.
+    logs_silence: true,
+    shortest_stall_us: 500 * MS,
+    followers_name_leaders: false,
+    logs_transfers: false,
+    without_votes: "The logs contain no votes. hashicorp/raft logs them only at level DEBUG.",
+    disk_metric: "raft.leader.dispatchLog",
+    server: None,
+};
+
+const TERM: (&str, &str) = ("term", "<term>");
+const PEER: (&str, &str) = ("peer", "<peer>");
+const ERROR: (&str, &str) = ("error", "<error>");
+const VOTERS: (&str, &str) = ("servers", "<voters>");
+
+#[rustfmt::skip]
+const PATTERNS: &[PatternRow] = &[
+    // The index of the configuration stands in for the term: both are 0 at a first start.
+    (EventKind::Started, "initial configuration", &[("index", "<was>"), VOTERS]),
+    (EventKind::Follower, "entering follower state", &[("follower", "<me>"),
+        ("leader", "<leader>"), ("leader-address", "<leader>"), ("leader-id", "<leader>")]),
+    (EventKind::TimedOut, "heartbeat timeout reached, starting election",
+        &[("last-leader", "<leader>"), ("last-leader-addr", "<leader>"), ("last-leader-id", "<leader>")]),
+    (EventKind::TimedOut, "Election timeout reached, restarting election", &[]),
+    (EventKind::Campaign, "entering candidate state", &[("node", "<me>"), TERM]),
+    (EventKind::PreVoteWon, "pre-vote successful, starting election", &[TERM]),
+    (EventKind::Names, "voting for self", &[("id", "<me>")]),
+    (EventKind::Names, "pre-voting for self", &[("id", "<me>")]),
+    (EventKind::GotVote, "vote granted", &[("from", "<peer>"), TERM]),
+    (EventKind::GotVoteRequest, "rejecting <_> request since <_>", &[("from", "<peer>"), ("candidate", "<peer>"),
+        ("leader", "<leader>"), ("leader-id", "<leader>"), ("last-index", "<index>")]),
+    (EventKind::GotVoteRequest, "duplicate requestVote for same term", &[]),
+    (EventKind::RequestedVote, "asking for <_>", &[("from", "<peer>"), ("address", "<peer>")]),
+    (EventKind::GotPreVote, "pre-vote granted", &[("from", "<peer>")]),
+    (EventKind::VoteRejected, "pre-vote denied", &[("from", "<peer>")]),
+    (EventKind::Tally, "pre-vote campaign failed, <_>", &[("tally", "<got>"), ("votesNeeded", "<needed>")]),
+    (EventKind::NoVoter, "no known peers, aborting election", &[]),
+    (EventKind::NoVoter, "not part of stable configuration, aborting election", &[]),
+    (EventKind::NoVoter, "heartbeat timeout reached, not part of <_>", &[]),
+    (EventKind::Won, "election won", &[TERM]),
+    (EventKind::Leads, "entering leader state", &[("leader", "<me>")]),
+    // Every new leader logs this line; it is not a membership change.
+    (EventKind::Names, "added peer, starting replication", &[PEER]),
+    (EventKind::HigherTerm, "peer has newer term, stopping replication", &[PEER]),
+    (EventKind::SteppedDown, "failed to contact quorum of nodes, stepping down", &[]),
+    (EventKind::Silent, "failed to contact", &[("server-id", "<peer>"), ("time", "<took>")]),
+    (EventKind::Unreachable, "failed to heartbeat to", &[PEER, ERROR]),
+    (EventKind::Unreachable, "failed to appendEntries to", &[PEER, ERROR]),
+    (EventKind::Unreachable, "failed to pipeline appendEntries", &[PEER, ERROR]),
+    (EventKind::Unreachable, "failed to make requestVote RPC", &[("target", "<peer>"), ERROR]),
+    (EventKind::Reached, "pipelining replication", &[PEER]),
+    (EventKind::StopsSending, "aborting pipeline replication", &[PEER]),
+    // `command` is a word in text but a number in JSON. The server list carries the same information.
+    (EventKind::Configured, "updating configuration", &[VOTERS]),
+    (EventKind::RemovedSelf, "removed ourself, <_>", &[]),
+    (EventKind::SnapshotSaved, "snapshot complete up to", &[("index", "<index>")]),
+    (EventKind::SnapshotSent, "installing snapshot on", &[PEER]),
+    (EventKind::SnapshotInstalled, "Installed remote snapshot", &[]),
+    // The wording before 1.1.2.
+    (EventKind::Started, "Initial configuration (index<_>): <voters>", &[]),
+    (EventKind::Follower, "Node at <me> [<_>] entering Follower state (Leader: <leader>)", &[]),
+    (EventKind::TimedOut, "Heartbeat timeout from <leader> reached, starting election", &[]),
+    (EventKind::Campaign, "Node at <me> [<_>] entering Candidate state in term <term>", &[]),
+    (EventKind::TimedOut, "Heartbeat timeout reached, starting election", &[]),
+    (EventKind::Campaign, "Node at <me> [<_>] entering Candidate state", &[]),
+    (EventKind::Follower, "Node at <me> [<_>] entering Follower state", &[]),
+    (EventKind::GotVoteRequest, "Rejecting vote from <peer> since we have a leader: <leader>", &[]),
+    (EventKind::GotVoteRequest, "Rejecting vote from <peer> since <_>", &[]),
+    (EventKind::GotVoteRequest, "Duplicate RequestVote for same term<_>", &[]),
+    (EventKind::NoVoter, "EnableSingleNode disabled, <_>", &[]),
+    (EventKind::StopsSending, "aborting pipeline replication to peer <peer>", &[]),
+    (EventKind::GotVote, "Vote granted from <peer> in term <term>. <_>", &[]),
+    (EventKind::GotVoteRequest, "Rejecting vote request from <peer> since we have a leader: <leader>", &[]),
+    (EventKind::GotVoteRequest, "Rejecting vote request from <peer> since <_>", &[]),
+    (EventKind::Won, "Election won. <_>", &[]),
+    (EventKind::Leads, "Node at <me> [<_>] entering Leader state", &[]),
+    (EventKind::HigherTerm, "peer <peer> has newer term, stopping replication", &[]),
+    (EventKind::SteppedDown, "Failed to contact quorum of nodes, stepping down", &[]),
+    (EventKind::Silent, "Failed to contact <peer> in <took>", &[]),
+    (EventKind::Unreachable, "Failed to heartbeat to <peer>: <error>", &[]),
+    (EventKind::Unreachable, "Failed to AppendEntries to <peer>: <error>", &[]),
+    (EventKind::Unreachable, "Failed to make RequestVote RPC to <peer>: <error>", &[]),
+    (EventKind::Reached, "pipelining replication to peer <peer>", &[]),
+    (EventKind::Configured, "Updating configuration with <_>) to <voters>", &[]),
+    (EventKind::RemovedSelf, "Removed ourself, <_>", &[]),
+    (EventKind::SnapshotSaved, "Snapshot to <index> complete", &[]),
+    // The applications.
+    (EventKind::Names, "starting", &[("raft-address", "<me>")]),
+    (EventKind::Names, "creating Raft", &[("config", "<_> LocalID:<me>, <_>")]),
+    (EventKind::Initialised, "root token generated", &[]),
+    (EventKind::Joined, "Adding LAN server", &[("server", "<peer_name> (Addr: tcp/<peer>)<_>")]),
+    (EventKind::Joined, "adding server",
+        &[("server", "<peer_name> (Addr: <peer>)<_>"), ("name", "<peer_name>"), ("addr", "<peer>")]),
+    (EventKind::Leads, "cluster leadership acquired", &[]),
+    (EventKind::Resigned, "cluster leadership lost", &[]),
+    (EventKind::Announced, "New leader elected", &[("payload", "<leader>")]),
+    (EventKind::Announced, "New leader elected: <leader>", &[]),
+    (EventKind::TransferBegun, "transferred leadership", &[]),
+    (EventKind::Stopping, "caught signal, shutting down", &[]),
+    (EventKind::Stopping, "Gracefully shutting down agent<_>", &[]),
+    (EventKind::Stopping, "Graceful shutdown disabled<_>", &[]),
+    (EventKind::Stopping, "server starting leave", &[]),
+    (EventKind::Stopping, "shutting down server", &[]),
+    (EventKind::Stopping, "marked as sealed", &[]),
+];
+
+/// Parses an id, an address, `Node at ADDRESS [Leader]`, `{Voter ID ADDRESS}`, or a server or address in JSON.
+fn member(text: &str) -> Member<'_> {
+    let field = |name| Fields::Json(text).find(|&(key, _)| key == name).map_or("", |(_, value)| value);
+    let (id, address) = if text.starts_with("{\"IP\"") {
+        return Member { address: Cow::Owned(format!("{}:{}", field("IP"), field("Port"))), ..Member::default() };
+    } else if text.starts_with("{\"") {
+        (field("ID"), field("Address"))
+    } else if let Some(inside) = text.strip_prefix('{') {
+        let mut words = inside.trim_end_matches('}').split(' ').skip(1);
+        (words.next().unwrap_or_default(), words.next().unwrap_or_default())
+    } else {
+        let bare = text.strip_prefix("Node at ").map_or(text, |rest| rest.split(' ').next().unwrap_or_default());
+        let bare = bare.trim_matches(['"', '\\']);
+        // A wildcard address does not identify a member.
+        let bare = if bare.starts_with("[::]:") || bare.starts_with("0.0.0.0:") { "" } else { bare };
+        if bare.contains(':') { ("", bare) } else { (bare, "") }
+    };
+    Member { id: id.into(), address: unless_blanked(address).into(), ..Member::default() }
+}
+
+/// Returns an empty string for a redacted address, which is the same for all members and so identifies none.
+fn unless_blanked(address: &str) -> &str {
+    let host = address.split(':').next().unwrap_or_default().trim_matches(['<', '>', '[', ']']);
+    let last = host.rsplit('.').next().unwrap_or_default();
+    let crossed = !last.is_empty() && last.bytes().all(|byte| b"xX*".contains(&byte));
+    if crossed || host.eq_ignore_ascii_case("redacted") { "" } else { address }
+}
+
+/// `[{Suffrage:Voter ID:n1 Address:127.0.0.1:23801} …]`, or the JSON of that list.
+fn members(text: &str) -> Vec<Member<'_>> {
+    let servers = text.split_inclusive('}').filter_map(|server| {
+        let server = &server[server.find('{')?..];
+        if server.starts_with("{\"") {
+            return Some(Member { learner: !server.contains("\"Suffrage\":0"), ..member(server) });
+        }
+        let (suffrage, rest) = server.split_once(" ID:")?;
+        let (id, address) = rest.strip_suffix('}')?.split_once(" Address:")?;
+        Some(Member {
+            id: id.into(),
+            address: unless_blanked(address).into(),
+            name: "",
+            learner: !suffrage.ends_with(":Voter"),
+        })
+    });
+    servers.collect()
+}

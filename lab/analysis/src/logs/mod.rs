@@ -1,0 +1,181 @@
+//! Converts server logs into an analysis.
+//!
+//! While streaming, `frame` splits lines, `lines` repairs copy-and-paste damage, `record` parses each line, a
+//! per-server pattern table (`etcd`, `hashicorp`) maps it to an `event`, and `gather` stores the events in bounded
+//! memory.
+//!
+//! At the end of the input, `writers` and `mixed` attribute lines to members, `cluster` joins the files, `complete`
+//! infers missing fields from neighbouring lines, and `clocks` corrects clock skew. Then `leaders` finds the
+//! leaderships, `cause` explains why each ended, `leaderless` explains a missing leader, and `roles` and `build` build
+//! the analysis. `servers` covers the servers that use neither etcd's nor HashiCorp's Raft library.
+
+mod advice;
+mod cause;
+mod clocks;
+mod cluster;
+mod complete;
+mod detail;
+mod build;
+mod etcd;
+mod event;
+mod excerpt;
+mod fields;
+mod frame;
+mod gather;
+mod hashicorp;
+mod announcements;
+mod hints;
+mod leaderless;
+mod leaders;
+mod lines;
+mod mixed;
+mod paste;
+mod quorumscope;
+mod record;
+mod roles;
+mod incident;
+mod servers;
+pub(crate) mod stamp;
+mod system;
+mod table;
+mod votes;
+mod wrapper;
+mod writers;
+
+pub(crate) use self::build::capitalize;
+use self::frame::{Frame, Framed};
+use self::lines::LineParser;
+use self::table::LogFormat;
+use crate::{Axis, Analysis, time};
+
+/// A file up to this size (about 10,000 lines) is buffered completely so that its lines can be reordered.
+const MAX_BUFFERED_BYTES: usize = 2 << 20;
+/// Also limits the line count, because each buffered line has a fixed memory overhead.
+const MAX_BUFFERED_LINES: usize = 40_000;
+/// The maximum number of files deferred until another file supplies the year that their timestamps lack.
+const MAX_WAITING: usize = 8;
+
+/// The servers whose logs can be read.
+const READERS: [&LogFormat; 9] = [
+    &etcd::READER,
+    &hashicorp::READER,
+    &quorumscope::READER,
+    &servers::MONGODB,
+    &servers::OVSDB,
+    &servers::ZOOKEEPER,
+    &servers::CEPH,
+    &servers::NATS,
+    &servers::RABBITMQ,
+];
+
+/// Reads the logs of one cluster's members.
+///
+/// Call [`LogReader::begin_file`] for each file and [`LogReader::push`] for its bytes, then [`LogReader::finish`]. Invalid input never
+/// causes a failure: it is reported in [`Analysis::problems`].
+#[derive(Default)]
+pub struct LogReader {
+    frame: Frame,
+    /// The contents of the current file, as long as it is within `MAX_BUFFERED_BYTES`.
+    held: Option<Vec<u8>>,
+    waiting: Vec<(usize, Vec<u8>)>,
+    lines: LineParser,
+    analysis: Analysis,
+}
+
+impl LogReader {
+    /// Starts the next file.
+    pub fn begin_file(&mut self, name: &str) {
+        self.end_file();
+        self.lines.begin_file(self.analysis.files.len());
+        self.held = Some(Vec::new());
+        self.analysis.files.push(name.to_owned());
+    }
+
+    /// Sets the message to show after the current file's name if the file contains no log record.
+    pub(crate) fn if_no_log(&mut self, guess: Option<String>) {
+        self.lines.guesses.extend(guess.map(|guess| (self.analysis.files.len().saturating_sub(1), guess)));
+    }
+
+    /// Reads the next bytes of the current file. A chunk may end anywhere.
+    pub fn push(&mut self, bytes: &[u8]) {
+        if self.analysis.files.is_empty() {
+            self.begin_file("-");
+        }
+        if let Some(held) = self.held.as_mut().filter(|held| held.len() + bytes.len() <= MAX_BUFFERED_BYTES) {
+            return held.extend_from_slice(bytes);
+        }
+        for bytes in [&self.held.take().unwrap_or_default(), bytes] {
+            self.frame.push(bytes, &mut |line| self.lines.read(&line));
+        }
+    }
+
+    /// Analyzes all files and returns the analysis.
+    pub fn finish(mut self) -> Analysis {
+        self.end_file();
+        for (file, bytes) in std::mem::take(&mut self.waiting) {
+            self.lines.begin_file(file);
+            let frame = self.lines.read_whole(&bytes, true).unwrap_or_default();
+            self.lines.end_file(&frame, &mut self.analysis);
+        }
+        if self.lines.assumed {
+            self.analysis.missing.push("The lines have no year; the year 2000 is assumed.".to_owned());
+        }
+        let (mut analysis, mut gathered, mut memory) = (self.analysis, self.lines.gathered, self.lines.memory);
+        memory.attach_reasons(&mut gathered);
+        servers::identity::identify(&mut gathered, &analysis.files);
+        let dropped = ["slow requests and snapshots", "connection losses and stalls", "all lines"];
+        let mut horizons = gathered.horizons.iter().zip(dropped).rev();
+        if let Some((at, kind)) = horizons.find_map(|(&at, kind)| Some((time::format(Axis::Wall, at?), kind))) {
+            analysis.problems.push(format!(
+                "The logs are too large for one analysis, so {kind} up to {at} were skipped; open a shorter \
+                 period to see them."
+            ));
+        }
+        if gathered.crowded {
+            analysis.problems.push(
+                "The input switches between members or jumps back in time too often, so some lines were skipped; \
+                 provide a separate log file for each member."
+                    .to_owned(),
+            );
+        }
+        if let Some(mut cluster) = cluster::assemble(gathered, &mut analysis) {
+            servers::identity::name(&mut cluster);
+            if cluster.reader.server.is_some_and(|server| server.has_groups) {
+                return servers::groups::tell(cluster, &memory, analysis);
+            }
+            complete::complete(&mut cluster);
+            servers::complete(&mut cluster);
+            clocks::align(&mut cluster, &mut analysis);
+            build::build(&cluster, &mut analysis);
+        }
+        analysis
+    }
+
+    fn end_file(&mut self) {
+        let Some(file) = self.analysis.files.len().checked_sub(1) else { return };
+        let mut frame = std::mem::take(&mut self.frame);
+        match self.held.take() {
+            Some(bytes) if memchr::memchr_iter(b'\n', &bytes).count() > MAX_BUFFERED_LINES => {
+                frame.push(&bytes, &mut |line| self.lines.read(&line));
+                frame.finish(&mut |line| self.lines.read(&line));
+            }
+            Some(bytes) => match self.lines.read_whole(&bytes, self.waiting.len() == MAX_WAITING) {
+                Some(whole) => frame = whole,
+                None => return self.waiting.push((file, bytes)),
+            },
+            None => frame.finish(&mut |line| self.lines.read(&line)),
+        }
+        self.lines.end_file(&frame, &mut self.analysis);
+    }
+}
+
+/// Whether a file that begins with these bytes is a server's log. Some kilobytes are enough.
+pub fn is_log(head: &[u8]) -> bool {
+    let (mut found, mut lines) = (false, LineParser::default());
+    // etcd-io/raft writes its state trace with zap too.
+    let mut look = |line: Framed| found = found || (lines.is_record(line.text) && !line.text.contains("\"event\":{"));
+    let mut frame = Frame::default();
+    frame.push(head, &mut look);
+    frame.finish(&mut look);
+    found
+}

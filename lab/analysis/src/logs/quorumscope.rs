@@ -1,0 +1,51 @@
+//! Log patterns for Quorumscope's own Raft nodes.
+//!
+//! Only the first line of a process names its writer. Votes are not logged.
+
+use super::event::EventKind;
+use super::record::Layout;
+use super::stamp::MS;
+use super::table::{Member, LogFormat, PatternRow};
+
+pub(super) const READER: LogFormat = LogFormat {
+    format: "Quorumscope node log",
+    layouts: &[Layout::Tracing],
+    patterns: PATTERNS,
+    member: |id| Member { id: id.into(), ..Member::default() },
+    members: |_| Vec::new(),
+    // The leader checks its quorum once per maximum election timeout, which is 300 ms.
+    steps_down_within_us: 600 * MS,
+    shortest_stall_us: 100 * MS,
+    followers_name_leaders: true,
+    logs_transfers: true,
+    logs_silence: false,
+    without_votes: "The logs contain no votes. Quorumscope nodes do not log them.",
+    disk_metric: "consensus_disk_wait_seconds",
+    server: None,
+};
+
+const TERM: (&str, &str) = ("term", "<term>");
+const PEER: (&str, &str) = ("peer", "<peer>");
+const LEADER: (&str, &str) = ("leader", "<leader>");
+const TOOK: (&str, &str) = ("took", "<took>");
+
+#[rustfmt::skip]
+const PATTERNS: &[PatternRow] = &[
+    (EventKind::Started, "started", &[("node", "<me>"), ("cluster", "<cluster>"), ("last_index", "<index>")]),
+    (EventKind::Stopping, "stopping", &[]),
+    (EventKind::Follower, "became follower", &[TERM]),
+    (EventKind::PreCandidate, "became pre-candidate", &[("term", "<was>")]),
+    (EventKind::Candidate, "became candidate", &[TERM]),
+    (EventKind::Won, "became leader", &[TERM]),
+    (EventKind::SteppedDown, "stepped down", &[]),
+    (EventKind::Follows, "knows a leader", &[LEADER, TERM]),
+    (EventKind::LostLeader, "lost the leader", &[LEADER, TERM]),
+    (EventKind::TransferBegun, "was asked to hand over", &[]),
+    (EventKind::Transferring, "hands over", &[PEER]),
+    (EventKind::LateHeartbeat, "the leader stalled", &[TOOK]),
+    (EventKind::SlowSync, "slow sync", &[TOOK]),
+    (EventKind::Unreachable, "peer disconnected", &[PEER, ("reason", "<error>")]),
+    (EventKind::Reached, "peer connected", &[PEER]),
+    (EventKind::SnapshotSaved, "made a snapshot", &[("index", "<index>")]),
+    (EventKind::SnapshotInstalled, "restored a snapshot", &[("index", "<index>")]),
+];

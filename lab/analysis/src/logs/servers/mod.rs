@@ -1,0 +1,249 @@
+//! Log readers for servers that have their own consensus implementation.
+//!
+//! etcd's and HashiCorp's libraries log every Raft step. These servers log less, and each does so differently. Each
+//! file therefore has a pattern table, a function that infers what the lines omit, and a list of diagnosis `rules`.
+//!
+//! `identity` infers writers that no line names. `groups` separates the consensus groups that one server runs.
+
+mod ceph;
+mod end;
+pub(super) mod groups;
+pub(super) mod identity;
+mod mongodb;
+pub(super) mod mongodb_text;
+mod nats;
+mod ovsdb;
+mod rabbitmq;
+mod rules;
+mod server_event;
+mod zookeeper;
+
+use std::collections::{BTreeMap, VecDeque};
+
+pub(super) use self::ceph::READER as CEPH;
+use self::end::LeadershipEnd;
+pub(super) use self::mongodb::{READER as MONGODB, record as mongodb_record};
+pub(super) use self::nats::READER as NATS;
+pub(super) use self::ovsdb::READER as OVSDB;
+pub(super) use self::rabbitmq::READER as RABBITMQ;
+pub(super) use self::server_event::ServerEvent;
+pub(super) use self::zookeeper::READER as ZOOKEEPER;
+use super::cause::Finding;
+use super::cluster::Cluster;
+use super::event::{Event, EventKind};
+use super::fields::Fields;
+use super::gather::Collector;
+use super::record::{Layout, Record};
+use super::incident::Incident;
+use super::stamp::{self, Stamp};
+use super::table::{LogFormat, Matched};
+use crate::Cause;
+
+/// The maximum number of groups. Lines of additional groups are dropped.
+const MAX_GROUPS: usize = 5000;
+/// The maximum length of a group name: a queue and its virtual host have at most 255 bytes each.
+const MAX_GROUP_NAME: usize = 550;
+/// The number of most recent exceptions kept, and the maximum length of each in bytes.
+const MAX_EXCEPTIONS: usize = 30_000;
+const MAX_EXCEPTION: usize = 200;
+/// The start of Linux's ephemeral port range. An address with such a port does not identify a member.
+const FIRST_EPHEMERAL_PORT: u16 = 32_768;
+
+/// A diagnosis rule, which looks for evidence of one cause.
+type Rule = for<'a> fn(&LeadershipEnd<'_, 'a>) -> Option<Finding<'a>>;
+
+/// The parts of a reader that only these servers need.
+pub(super) struct Server {
+    /// Extracts what a pattern cannot capture: the line's prefix, hexadecimal numbers, or data from the previous line.
+    pub amend: for<'a> fn(&mut ParserState, &Record<'a>, &mut Matched<'a>),
+    /// Infers missing fields in one member's events, given by index, from their neighbours. May add events.
+    complete: fn(&mut [Event], &[usize], &mut Vec<Event>),
+    /// The diagnosis rules. The first match wins.
+    rules: &'static [Rule],
+    /// With default settings, the maximum time from the election until a running but partitioned leader logs a problem.
+    notices_within_us: i64,
+    /// How long a campaign may last before it indicates a missing leader, given that losers may log no result.
+    pub elects_within_us: i64,
+    /// Whether to name members after their files, because the ids are only numbers.
+    pub named_by_files: bool,
+    /// Whether the server runs several groups, each with its own leader.
+    pub has_groups: bool,
+    /// A message that lists the possible causes if the old leader's log shows none.
+    ambiguous_causes: &'static str,
+    /// Server-specific advice for a cause. `None` selects the generic advice for Raft libraries.
+    pub advice: fn(Cause, &str) -> Option<String>,
+}
+
+/// Default values shared by most of these servers.
+const READER: LogFormat = LogFormat {
+    format: "",
+    layouts: &[],
+    patterns: &[],
+    member: |_| super::table::Member::default(),
+    members: |_| Vec::new(),
+    steps_down_within_us: 0,
+    logs_silence: false,
+    // These leaders keep sending heartbeats during fsync, so a slow fsync is never the cause.
+    shortest_stall_us: i64::MAX,
+    followers_name_leaders: false,
+    logs_transfers: false,
+    without_votes: "",
+    disk_metric: "",
+    server: None,
+};
+
+/// The parser state that persists across lines.
+#[derive(Default)]
+pub(super) struct ParserState {
+    /// A key and a value that one line stores for a later one.
+    note: (String, String),
+    /// The number of each group, from 1.
+    groups: BTreeMap<String, u16>,
+    /// Whether any group was dropped because of `MAX_GROUPS`.
+    crowded: bool,
+    /// The first line of each Java exception, keyed by the file and line number of the failure that it explains.
+    exceptions: VecDeque<((usize, u64), Box<str>)>,
+}
+
+impl ParserState {
+    /// Clears the note. Called when another member's lines start.
+    pub fn forget_note(&mut self) {
+        self.note = Default::default();
+    }
+
+    /// Stores `line`, which follows the failure at line number `failure`, if it is an exception.
+    pub fn note_reason(&mut self, file: usize, failure: u64, line: &str) {
+        let Some(exception) = zookeeper::exception(line) else { return };
+        if self.exceptions.len() == MAX_EXCEPTIONS {
+            self.exceptions.pop_front();
+        }
+        self.exceptions.push_back(((file, failure), exception[..exception.floor_char_boundary(MAX_EXCEPTION)].into()));
+    }
+
+    /// Attaches the stored exceptions to their failure events.
+    pub fn attach_reasons(&mut self, gathered: &mut Collector) {
+        let exceptions: BTreeMap<_, _> = self.exceptions.drain(..).collect();
+        for event in &mut gathered.events {
+            if let Some(exception) = exceptions.get(&(gathered.sources[event.source].file, event.number)) {
+                zookeeper::explain(event, exception);
+            }
+        }
+    }
+
+    fn put_in_group(&mut self, event: &mut Event, name: &str) {
+        let name = &name[..name.floor_char_boundary(MAX_GROUP_NAME)];
+        if let Some(&number) = self.groups.get(name) {
+            event.group = number;
+        } else if self.groups.len() < MAX_GROUPS {
+            event.group = self.groups.len() as u16 + 1;
+            self.groups.insert(name.to_owned(), event.group);
+        } else {
+            (self.crowded, event.kind) = (true, EventKind::Names);
+        }
+    }
+}
+
+/// Parses a text line after its timestamp. `after` is the rest of `line`; its first two bytes rule out most other
+/// formats.
+pub(super) fn record<'a>(stamp: Stamp, after: &'a str, line: &'a str, tag: &'a str) -> Option<Record<'a>> {
+    let record = |layout, message| Record { layout, stamp, message, fields: Fields::Text(""), tag, text: line };
+    match after.as_bytes() {
+        [b'|', ..] => Some(record(Layout::Vlog, ovsdb::message(after)?)),
+        [b' ', b'[', b'A'..=b'Z', _, _, b']', b' ', ..] => {
+            Some(Record { tag: nats::without_pid(tag), ..record(Layout::Nats, nats::message(after)?) })
+        }
+        [b' ', b'[', b'a'..=b'z', ..] if !after.starts_with(" [myid:") => {
+            Some(record(Layout::Erlang, rabbitmq::message(after)?))
+        }
+        [b' ', b'0'..=b'9' | b'a'..=b'f', ..] => Some(record(Layout::Ceph, ceph::message(after)?)),
+        [b' ', b'm', b'o', b'n', b'.', ..] => {
+            let (writer, message) = ceph::cluster_log(after)?;
+            Some(Record { tag: writer, ..record(Layout::Ceph, message) })
+        }
+        [b',', ..] | [b' ', b'-', ..] | [b' ', b'[', b'm', ..] => {
+            let (stamp, message) = zookeeper::message(stamp, after)?;
+            Some(Record { stamp, ..record(Layout::Log4j, message) })
+        }
+        _ => None,
+    }
+}
+
+/// Parses a ZooKeeper line in Kafka's log format, which has the timestamp in brackets.
+pub(super) fn bracketed<'a>(line: &'a str, tag: &'a str) -> Option<Record<'a>> {
+    let (stamp, after) = stamp::leading(line.strip_prefix('[')?).filter(|(_, after)| after.starts_with(','))?;
+    record(stamp, after, line, tag)
+}
+
+/// Takes the writer from the prefix of a line, for the servers that write it there.
+pub(super) fn attribute_writer<'a>(record: &Record<'a>, matched: &mut Matched<'a>) {
+    if matched.me.id.is_empty() && record.layout == Layout::Log4j {
+        matched.me = zookeeper::writer(record);
+    } else if matched.me.id.is_empty() && record.layout == Layout::Ceph {
+        matched.me = ceph::writer(record);
+    }
+}
+
+/// Whether the reason for this failure is on the next line.
+pub(super) fn awaits_reason(record: &Record, matched: &Matched) -> bool {
+    record.layout == Layout::Log4j && matches!(matched.event.kind, EventKind::LostLeader | EventKind::Specific(ServerEvent::Failed))
+}
+
+/// Whether a line is a part of a Java stack trace.
+pub(super) fn is_stack_trace(line: &str) -> bool {
+    line.contains(".java:")
+        || line.contains("(Native Method)")
+        || line.contains("(Unknown Source)")
+        || zookeeper::exception(line).is_some()
+}
+
+/// Completes the events of one group.
+pub(super) fn complete(cluster: &mut Cluster) {
+    let Some(server) = cluster.reader.server else { return };
+    let mut added = Vec::new();
+    for member in &cluster.members {
+        (server.complete)(&mut cluster.events, &member.events, &mut added);
+    }
+    // The stable sort keeps each added event before the line that implies it.
+    added.retain(|event| cluster.members[event.me].log.is_some());
+    cluster.events.splice(0..0, added);
+    trust_winners(cluster);
+    cluster.events.retain(|event| event.kind != EventKind::Names);
+    cluster.sort();
+}
+
+/// Drops followers' lines that contradict the winner's own line, because they may pair a stale leader with a new term.
+fn trust_winners(cluster: &mut Cluster) {
+    let victories = cluster.events.iter().filter(|e| e.kind == EventKind::Won && !cluster.members[e.me].anonymous);
+    let mut winners = BTreeMap::<u64, Vec<_>>::new();
+    victories.filter_map(|e| Some((e.term?, e.me))).for_each(|(term, me)| winners.entry(term).or_default().push(me));
+    for event in cluster.events.iter_mut().filter(|event| event.kind == EventKind::Follows) {
+        let known = event.term.and_then(|term| winners.get(&term));
+        if known.zip(event.leader).is_some_and(|(winners, leader)| !winners.contains(&leader)) {
+            event.kind = EventKind::Names;
+        }
+    }
+}
+
+/// Diagnoses the end of one leadership.
+pub(super) fn explain<'a>(server: &'static Server, incident: &Incident<'a>) -> Finding<'a> {
+    let end = LeadershipEnd::new(server, incident);
+    server.rules.iter().find_map(|rule| rule(&end)).unwrap_or_else(|| rules::unknown(&end))
+}
+
+/// The part of a line before its message.
+fn prefix<'a>(record: &Record<'a>) -> &'a str {
+    record.text.rfind(record.message).map_or("", |start| &record.text[..start])
+}
+
+/// Whether `address` can identify a member: it is not a wildcard and its port is not ephemeral.
+fn is_listener(address: &str) -> bool {
+    address.rsplit_once(':').is_some_and(|(host, port)| {
+        !matches!(host, "" | "0.0.0.0" | "[::]" | "[0:0:0:0:0:0:0:0]")
+            && port.parse::<u16>().is_ok_and(|port| port < FIRST_EPHEMERAL_PORT)
+    })
+}
+
+/// Creates an additional event that `line` implies.
+fn implied(kind: EventKind, line: &Event) -> Event {
+    Event { kind, peer: None, leader: None, voters: Box::default(), ..line.clone() }
+}

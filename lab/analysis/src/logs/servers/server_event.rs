@@ -1,0 +1,92 @@
+//! Server-specific event types, which are used by those servers' own rules.
+
+use crate::MarkKind;
+use crate::logs::event::{Event, Priority};
+use crate::logs::stamp::SECOND;
+use crate::time::{count, duration};
+
+/// A server-specific event type. "The member" is `me`, the writer. Each variant names the other fields that it sets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::logs) enum ServerEvent {
+    /// The member's term is `term`. For Ceph, this is the epoch that its election would produce.
+    Term,
+    /// The leader of `term` has announced itself.
+    Announced,
+    /// The member connected to `leader` but is not yet in sync with it.
+    Connected,
+    /// The member is in sync with its leader.
+    InSync,
+    /// The member closed its connection to `leader`, with which it was in sync.
+    Disconnected,
+    /// The member is, or was until now, leader of term `was`.
+    Leading,
+    /// The member is leader and has noticed an election.
+    HearsElection,
+    /// The member is not the leader, although it may have been until now.
+    NotLeader,
+    /// In `term`, the member rejected `peer`, the leader of term `was`.
+    Ahead,
+    /// The member campaigns because it has a higher priority.
+    Outranks,
+    /// The member campaigns because its log is ahead of the new leader's.
+    FurtherAhead,
+    /// The process stalled for `duration`.
+    Stalled,
+    /// A request lasted `duration`, which is about an election timeout or longer.
+    Waited,
+    /// The member's connection to `peer` failed. The next line gives the reason.
+    Failed,
+    /// A reconfiguration transfers leadership to another member.
+    Reconfigured,
+    /// The member is entering maintenance mode.
+    Draining,
+    /// The leader's process was shut down gracefully.
+    LeaderStopped,
+    /// The leader's process left the group.
+    LeaderLeft,
+    /// The member leaves its own single-node cluster to join another.
+    Joins,
+    /// The member rolled back `index` entries.
+    RolledBack,
+}
+
+impl ServerEvent {
+    /// Returns the window in microseconds within which similar lines are merged, or `None` if they are never merged.
+    pub fn merge_window(self) -> Option<i64> {
+        match self {
+            Self::Leading | Self::InSync | Self::HearsElection | Self::Waited => Some(SECOND),
+            _ => None,
+        }
+    }
+
+    /// Returns the retention priority. Low-priority events are dropped first when memory is full.
+    pub fn priority(self) -> Priority {
+        match self {
+            Self::Leading | Self::InSync | Self::Waited => Priority::Noise,
+            Self::HearsElection | Self::Ahead | Self::Failed => Priority::Evidence,
+            _ => Priority::Essential,
+        }
+    }
+
+    /// Returns the mark kind and text for an event, or `None` if the timeline does not show it.
+    pub fn sentence(self, event: &Event, me: &str, peer: &str) -> Option<(MarkKind, String)> {
+        let took = duration(event.duration);
+        Some(match self {
+            Self::HearsElection => (MarkKind::Election, format!("{me} received a vote request while it was leader.")),
+            Self::Ahead => (MarkKind::Election, format!("{me} had a higher term and rejected the leader {peer}.")),
+            Self::Outranks => (MarkKind::Election, format!("{me} started an election because of its higher priority.")),
+            Self::FurtherAhead => (MarkKind::Election, format!("{me} started an election because its log was ahead.")),
+            Self::Stalled => (MarkKind::Slow, format!("{me} stalled for up to {took}.")),
+            Self::Waited => (MarkKind::Slow, format!("A request on {me} took {took}.")),
+            Self::Reconfigured => (MarkKind::Members, format!("{me} learned of a new configuration.")),
+            Self::Draining => (MarkKind::Process, format!("{me} went into maintenance.")),
+            Self::RolledBack => {
+                let lost = count(usize::try_from(event.index?).ok()?, "operation");
+                (MarkKind::Step, format!("{me} rolled back {lost}."))
+            }
+            Self::Term | Self::Announced | Self::Connected | Self::InSync | Self::Disconnected => return None,
+            Self::Leading | Self::NotLeader | Self::Failed => return None,
+            Self::LeaderStopped | Self::LeaderLeft | Self::Joins => return None,
+        })
+    }
+}

@@ -1,0 +1,238 @@
+//! Log patterns for ZooKeeper 3.8. The epoch, which is the upper half of a zxid, serves as the term.
+//!
+//! The line prefix is configurable, and the reason for a failure is on the next line, which has no timestamp. A
+//! follower names its leader in its votes, but the epoch only appears in later zxids.
+
+use std::borrow::Cow;
+
+use super::end::LeadershipEnd;
+use super::rules::{self, MAX_TRANSFER_TIME};
+use super::{ParserState, Server, ServerEvent, implied, is_listener, prefix};
+use crate::Cause;
+use crate::logs::cause::{Finding, finding};
+use crate::logs::event::{Event, Failure, EventKind};
+use crate::logs::record::{Layout, Record};
+use crate::logs::stamp::{MS, SECOND, Stamp};
+use crate::logs::table::{Member, LogFormat, Matched, PatternRow};
+use crate::time::of_day;
+
+pub(in crate::logs) const READER: LogFormat = LogFormat {
+    format: "ZooKeeper log",
+    layouts: &[Layout::Log4j],
+    patterns: PATTERNS,
+    member,
+    without_votes: "Votes are not shown, because a ZooKeeper server changes its vote until all agree.",
+    disk_metric: "the \"fsync-ing the write ahead log\" warnings",
+    server: Some(&Server {
+        amend,
+        complete,
+        rules: &[
+            reconfigured,
+            rules::process_ended,
+            rules::restarted,
+            rules::stalled,
+            rules::quorum_lost,
+            rules::partitioned,
+            rules::one_way_partition,
+            rules::paused,
+        ],
+        // Both sides wait for syncLimit ticks, and the leader checks its quorum once per tick of 2 s.
+        notices_within_us: 2500 * MS,
+        elects_within_us: 0,
+        named_by_files: true,
+        has_groups: false,
+        ambiguous_causes: "Possible causes are a stall of syncLimit ticks or packet loss.",
+        advice,
+    }),
+    ..super::READER
+};
+
+#[rustfmt::skip]
+const PATTERNS: &[PatternRow] = &[
+    (EventKind::Started, "Starting quorum peer, myid=<me>", &[]),
+    (EventKind::Started, "Starting quorum peer", &[]),
+    (EventKind::Names, "<me> is accepting connections now, my election bind port: <me>", &[]),
+    (EventKind::Names, "Follower sid: <peer> : info : <peer>", &[]),
+    (EventKind::Candidate, "New election. My id = <me>, <_>", &[]),
+    (EventKind::NoLeader, "Notification time out: <_>", &[]),
+    (EventKind::Names, "Notification: my state:<_>", &[]),
+    (EventKind::Names, "Suggested leader: <leader>", &[]),
+    (EventKind::Won, "Have quorum of supporters, <_>", &[]),
+    (EventKind::Specific(ServerEvent::Connected), "Successfully connected to leader, using address: <leader>", &[]),
+    (EventKind::Specific(ServerEvent::InSync), "Learner received UPTODATE message", &[]),
+    (EventKind::Specific(ServerEvent::InSync), "Peer state changed: following - broadcast", &[]),
+    (EventKind::Specific(ServerEvent::Term), "Got zxid <_>", &[]),
+    (EventKind::LostLeader, "Exception when following the leader", &[]),
+    (EventKind::Specific(ServerEvent::Disconnected), "Disconnected from leader (with address: <leader>). <_>Sync state: true", &[]),
+    (EventKind::SteppedDown, "Shutdown called. For the reason Not sufficient followers<_>", &[]),
+    (EventKind::Specific(ServerEvent::Reconfigured), "Committing a reconfiguration <_>not the designated leader<_>", &[]),
+    (EventKind::Specific(ServerEvent::Failed), "Unexpected exception in LearnerHandler<_>", &[]),
+    (EventKind::Specific(ServerEvent::Failed), "Unexpected exception causing shutdown while sock still open", &[]),
+    (EventKind::Specific(ServerEvent::Failed), "Cannot open <_>channel to <peer> at election address <peer>", &[]),
+    (EventKind::SlowSync, "fsync-ing the write ahead log in <_> took <took> which<_>", &[]),
+    (EventKind::Specific(ServerEvent::Stalled), "Detected pause in JVM <_>approximately <index> ms<_>", &[]),
+];
+
+/// The message of `,131 [myid:] - INFO  [THREAD@1549] - message`, or of Kafka's `,131] INFO message (LOGGER)`.
+pub(super) fn message(mut stamp: Stamp, mut after: &str) -> Option<(Stamp, &str)> {
+    if let Some(rest) = after.strip_prefix(',') {
+        let ms = rest.get(..3)?.parse::<u16>().ok()?;
+        (stamp, after) = (Stamp { at: stamp.at + i64::from(ms) * MS, coarse: false, ..stamp }, &rest[3..]);
+    }
+    if let Some((matched, _)) = after.rsplit_once(" (org.apache.zookeeper.") {
+        return Some((stamp, matched.trim_start_matches([']', ' ']).split_once(' ')?.1.trim_ascii()));
+    }
+    let level = after.split_once(" - ").filter(|(head, _)| head.is_empty() || head.starts_with(" [myid:"))?.1;
+    let (thread, message) = level.split_once("] -")?;
+    thread.contains('@').then_some((stamp, message.trim_ascii()))
+}
+
+/// Returns the Java exception that starts on this line, after any collector prefix.
+pub(super) fn exception(line: &str) -> Option<&str> {
+    let mut starts = line.match_indices("java").map(|(start, _)| &line[start..]);
+    starts.find(|rest| rest.split(':').next().is_some_and(|name| name.ends_with("Exception") && !name.contains(' ')))
+}
+
+/// Sets a failure event's reason from the exception on the following line.
+pub(super) fn explain(event: &mut Event, exception: &str) {
+    event.failure = Failure::of(exception);
+    event.refused = exception.contains("refused");
+    event.text = format!("{} {exception}", event.text).into();
+    if exception.contains("changes proposed in reconfig") {
+        event.kind = EventKind::Specific(ServerEvent::Reconfigured);
+    }
+}
+
+/// Takes the writer from the name of the thread, or from the field `myid`.
+pub(super) fn writer<'a>(record: &Record<'a>) -> Member<'a> {
+    let ids = [value(record.text, "[myid="), value(prefix(record), "[myid:")];
+    member(ids.into_iter().find(|id| !id.is_empty()).unwrap_or_default())
+}
+
+/// Parses an id, `name/IP:PORT` or `HOST:2888:3888:participant`. The election port is mapped to the quorum port.
+fn member(text: &str) -> Member<'_> {
+    let text = text.trim_ascii();
+    if text.parse::<u32>().is_ok() {
+        return Member { id: format!("server.{text}").into(), ..Member::default() };
+    }
+    let (name, rest) = text.split_once('/').unwrap_or(("", text));
+    let host =
+        rest.split_once(":2888").or(rest.split_once(":3888")).map(|(ip, _)| if name.is_empty() { ip } else { name });
+    let address = host.map(|host| format!("{host}:2888")).filter(|address| is_listener(address));
+    Member { address: address.map_or(Cow::Borrowed(""), Cow::Owned), ..Member::default() }
+}
+
+/// The letters and digits that follow `key`.
+fn value<'a>(text: &'a str, key: &str) -> &'a str {
+    let rest = text.split_once(key).map_or("", |(_, rest)| rest);
+    rest.split(|c: char| !c.is_ascii_alphanumeric()).next().unwrap_or_default()
+}
+
+fn hex(text: &str, key: &str) -> Option<u64> {
+    u64::from_str_radix(value(text, key).strip_prefix("0x")?, 16).ok()
+}
+
+/// Extracts epochs and votes. `memory.note` holds the id of the voting server and the id that it votes for.
+fn amend<'a>(memory: &mut ParserState, record: &Record<'a>, matched: &mut Matched<'a>) {
+    let (message, event, (voter, choice)) = (record.message, &mut matched.event, &mut memory.note);
+    let is_voter = matched.me.id.is_empty() || matched.me.id == *voter;
+    match event.kind {
+        EventKind::Won => event.term = hex(message, "zxid: ").map(|zxid| zxid >> 32),
+        EventKind::Specific(ServerEvent::Term) => event.term = hex(message, "zxid ").map(|zxid| zxid >> 32),
+        EventKind::Specific(ServerEvent::Stalled) => event.duration = event.index.take().map_or(0, |ms| i64::from(ms as u32) * MS),
+        EventKind::Candidate => (*voter, *choice) = (matched.me.id.to_string(), String::new()),
+        EventKind::Specific(ServerEvent::Connected) if is_voter && choice != voter => matched.leader.id = std::mem::take(choice).into(),
+        EventKind::Names if !matched.leader.id.is_empty() => {
+            (*voter, *choice) = (matched.me.id.to_string(), matched.leader.id.to_string())
+        }
+        EventKind::Names => {
+            let (from, vote) = (member(value(message, "n.sid:")).id, member(value(message, "n.leader:")).id);
+            match (value(message, "my state:"), value(message, "n.state:")) {
+                ("LEADING", "LOOKING") if from != matched.me.id => event.kind = EventKind::Specific(ServerEvent::HearsElection),
+                ("LOOKING", "LEADING") if is_voter => *choice = vote.into_owned(),
+                ("LOOKING", "LOOKING") if is_voter && from == *voter => {
+                    // A server first votes for itself, with the epoch that it last followed.
+                    if choice.is_empty() && vote == from {
+                        (event.kind, event.term) = (EventKind::Specific(ServerEvent::Term), hex(message, "n.peerEpoch:"));
+                    }
+                    *choice = vote.into_owned();
+                }
+                _ => {}
+            }
+        }
+        _ => {}
+    }
+}
+
+/// Assigns a leader and an epoch to each follower event.
+fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
+    let (mut connected, mut following, mut lost) = (None, None::<usize>, None::<usize>);
+    let (mut has_role, mut reconfigured) = (false, false);
+    for &n in own {
+        match events[n].kind {
+            EventKind::Specific(ServerEvent::Failed) if events[n].peer.is_some() => events[n].kind = EventKind::Unreachable,
+            EventKind::Specific(ServerEvent::HearsElection | ServerEvent::Failed) if !has_role => {
+                added.push(implied(EventKind::Specific(ServerEvent::Leading), &events[n]));
+                has_role = true;
+            }
+            EventKind::Started | EventKind::Won => (connected, following, lost, reconfigured) = (None, None, None, false),
+            EventKind::Specific(ServerEvent::Connected) => (connected, following, lost) = (events[n].leader, None, None),
+            EventKind::Specific(ServerEvent::InSync) if connected.is_some() => {
+                (events[n].kind, events[n].leader) = (EventKind::Follower, connected.take());
+                following = Some(n);
+            }
+            EventKind::LostLeader => {
+                events[n].leader = following.and_then(|m| events[m].leader);
+                events[n].old_term = following.and_then(|m| events[m].term);
+                (connected, lost) = (None, Some(n));
+            }
+            EventKind::Specific(ServerEvent::Disconnected) => {
+                if let Some(m) = lost {
+                    events[m].leader = events[m].leader.or(events[n].leader);
+                }
+            }
+            EventKind::Specific(ServerEvent::Term) => {
+                let term = events[n].term;
+                if let Some(m) = following.filter(|&m| events[m].term.is_none() && term.is_some()) {
+                    (events[m].kind, events[m].term) = (EventKind::Follows, term);
+                    added.push(implied(EventKind::Follower, &events[m]));
+                }
+                if let Some(m) = lost.take() {
+                    events[m].old_term = term;
+                }
+                events[n].kind = EventKind::Names;
+            }
+            EventKind::Specific(ServerEvent::Reconfigured) => reconfigured = true,
+            // The same message is logged after a reconfiguration, when no quorum was lost.
+            EventKind::SteppedDown if reconfigured => events[n].kind = EventKind::Follower,
+            _ => {}
+        }
+        has_role |= events[n].kind.sets_role();
+    }
+}
+
+fn reconfigured<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
+    let line = end.shortly_before(EventKind::Specific(ServerEvent::Reconfigured), MAX_TRANSFER_TIME + SECOND, |_| true)?;
+    let analysis = format!("A reconfiguration at {} removed {} or changed its address.", of_day(line.at), end.name);
+    Some(finding(Cause::ConfigurationChange, true, analysis, [Some(line)]))
+}
+
+fn advice(cause: Cause, name: &str) -> Option<String> {
+    Some(match cause {
+        Cause::ProcessEnded => format!(
+            "On the host of {name}, look for a shutdown or deployment, an out-of-memory kill (journalctl -k), or \
+             an OutOfMemoryError on standard output."
+        ),
+        Cause::Paused | Cause::Unknown => format!(
+            "Check the GC log of {name}, and CPU throttling and swapping on its host. Followers wait for \
+             syncLimit × tickTime."
+        ),
+        Cause::NetworkCut | Cause::OneWayCut => format!(
+            "Test both server ports (2888 and 3888 by default) from and to {name}, and check the firewall rules."
+        ),
+        Cause::ConfigurationChange => {
+            "Find the client that sent reconfig. The config command shows the result.".to_owned()
+        }
+        _ => return None,
+    })
+}

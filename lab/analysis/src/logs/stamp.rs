@@ -1,0 +1,170 @@
+//! Parses the timestamps and durations that Go programs and log collectors write.
+//!
+//! This code runs for every line. A date library would need one format per variant and would try them in turn.
+
+use time::{Date, Month};
+
+use crate::Timestamp;
+
+/// One millisecond in microseconds.
+pub(super) const MS: i64 = 1000;
+/// One second in microseconds.
+pub(super) const SECOND: i64 = 1000 * MS;
+/// Every time zone offset is a multiple of this.
+pub(super) const ZONE_STEP: i64 = 900 * SECOND;
+/// The Julian day of 1970-01-01.
+const EPOCH_DAY: i64 = 2_440_588;
+/// The cap on parsed durations: one year, in microseconds. Keeps timestamp arithmetic far from overflow.
+const MAX_DURATION: f64 = 365.0 * 86_400e6;
+
+/// A parsed timestamp.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Stamp {
+    /// UTC; local time if `zoned` is false.
+    pub at: Timestamp,
+    pub zoned: bool,
+    /// Whether the timestamp has one-second resolution.
+    pub coarse: bool,
+}
+
+impl Stamp {
+    /// Fills in a missing time zone or fractional second from the collector's timestamp `outer`.
+    pub fn refined(self, outer: Option<Stamp>) -> Stamp {
+        let Some(outer) = outer else { return self };
+        let mut stamp = self;
+        // Two local times may also differ. Prefer the collector's, because some lines have no other timestamp.
+        if !self.zoned {
+            stamp = Stamp { at: self.at - nearest_zone(self.at - outer.at), zoned: outer.zoned, ..self };
+        }
+        if stamp.coarse && !outer.coarse && (0..SECOND).contains(&(outer.at - stamp.at)) {
+            stamp = Stamp { at: outer.at, coarse: false, ..stamp };
+        }
+        stamp
+    }
+}
+
+/// Rounds `us` to the nearest possible difference between time zones.
+pub(super) fn nearest_zone(us: i64) -> i64 {
+    (us + ZONE_STEP / 2).div_euclid(ZONE_STEP) * ZONE_STEP
+}
+
+/// Reads `2026-12-18T22:53:38.599+0530` or `2026/12/18 22:53:38` from the start of `text`, and returns the rest.
+pub(crate) fn leading(text: &str) -> Option<(Stamp, &str)> {
+    let head: &[u8; 11] = text.as_bytes().first_chunk()?;
+    if !matches!((head[4], head[7], head[10]), (b'-', b'-', b'T' | b' ') | (b'/', b'/', b' ')) {
+        return None;
+    }
+    on_day(digits(&head[..4])?, digits(&head[5..7])?, digits(&head[8..10])?, text.get(11..)?)
+}
+
+/// Parses journald's `Dec 18 22:53:38`, which has no year. If `near` is `None`, returns only the remaining text.
+pub(super) fn syslog(text: &str, near: Option<Timestamp>) -> Option<(Option<Stamp>, &str)> {
+    const MONTHS: [&str; 12] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
+    let name = text.get(..3)?;
+    let month = MONTHS.iter().position(|&month| month == name)? as i64 + 1;
+    // A browser collapses two spaces into one.
+    let (day, clock) = text.get(3..)?.strip_prefix(' ')?.trim_ascii_start().split_once(' ')?;
+    // Kibana writes `May 6, 2030 @ 10:00:01.123`.
+    if let Some((day, (year, clock))) = day.strip_suffix(',').zip(clock.split_at_checked(4)) {
+        let day = day.parse::<u8>().ok()?.into();
+        let (stamp, rest) = on_day(digits(year.as_bytes())?, month, day, clock.strip_prefix(" @ ")?)?;
+        return Some((Some(stamp), rest));
+    }
+    without_year(month, digits(day.as_bytes().get(..day.len().min(3))?)?, clock, near)
+}
+
+/// Parses a timestamp without a year, choosing the year that puts it closest to `near`.
+pub(super) fn without_year(month: i64, day: i64, clock: &str, near: Option<Timestamp>) -> Option<(Option<Stamp>, &str)> {
+    let (in_leap_year, rest) = on_day(1972, month, day, clock)?;
+    let stamp = near.and_then(|near| {
+        const YEAR: i64 = 31_556_952 * SECOND;
+        on_day(1972 + (near - in_leap_year.at + YEAR / 2).div_euclid(YEAR), month, day, clock)
+    });
+    Some((stamp.map(|(stamp, _)| stamp), rest))
+}
+
+fn on_day(year: i64, month: i64, day: i64, text: &str) -> Option<(Stamp, &str)> {
+    let date = Date::from_calendar_date(year as i32, Month::try_from(month as u8).ok()?, day as u8).ok()?;
+    let (clock, mut rest) = text.as_bytes().split_first_chunk::<8>()?;
+    if (clock[2], clock[5]) != (b':', b':') {
+        return None;
+    }
+    let minutes =
+        (i64::from(date.to_julian_day()) - EPOCH_DAY) * 1440 + digits(&clock[..2])? * 60 + digits(&clock[3..5])?;
+    let mut stamp = Stamp { at: (minutes * 60 + digits(&clock[6..])?) * SECOND, zoned: true, coarse: true };
+    if let [b'.', fraction @ ..] = rest {
+        let length = fraction.iter().take_while(|byte| byte.is_ascii_digit()).count();
+        stamp.at += digits(&fraction[..length.min(6)])? * 10_i64.pow(6 - length.min(6) as u32);
+        (stamp.coarse, rest) = (false, &fraction[length..]);
+    }
+    match rest {
+        [b'Z', after @ ..] => rest = after,
+        [sign @ (b'+' | b'-'), a, b, b':', c, d, after @ ..] | [sign @ (b'+' | b'-'), a, b, c, d, after @ ..] => {
+            let zone = (digits(&[*a, *b])? * 60 + digits(&[*c, *d])?) * 60 * SECOND;
+            stamp.at -= if *sign == b'+' { zone } else { -zone };
+            rest = after;
+        }
+        _ => stamp.zoned = false,
+    }
+    Some((stamp, text.get(text.len() - rest.len()..)?))
+}
+
+fn digits(bytes: &[u8]) -> Option<i64> {
+    let sum = bytes.iter().try_fold(0, |sum, byte| byte.is_ascii_digit().then(|| sum * 10 + i64::from(byte - b'0')));
+    sum.filter(|_| !bytes.is_empty())
+}
+
+/// Parses a timestamp field: a date, or seconds since the Unix epoch.
+pub(super) fn field(text: &str) -> Option<Stamp> {
+    leading(text).map(|(stamp, _)| stamp).or_else(|| {
+        let seconds = text.parse::<f64>().ok().filter(|seconds| (1e9..1e10).contains(seconds))?;
+        Some(Stamp { at: (seconds * 1e6) as Timestamp, zoned: true, coarse: false })
+    })
+}
+
+/// Parses a Go duration such as `1m2.5s` into microseconds. A bare integer is in nanoseconds (hclog), and a bare
+/// decimal is in seconds (zap).
+pub(super) fn duration(text: &str) -> Option<i64> {
+    let (mut sum, mut rest) = (0.0, text);
+    while !rest.is_empty() {
+        let numeric = |byte: &u8| byte.is_ascii_digit() || *byte == b'.';
+        let (number, after) = rest.split_at(rest.bytes().take_while(numeric).count());
+        let (unit, after) = after.split_at(after.bytes().take_while(|byte| !numeric(byte)).count());
+        let us = match unit {
+            "" if number.contains('.') => 1e6,
+            "" | "ns" => 1e-3,
+            "µs" | "us" => 1.0,
+            "ms" => 1e3,
+            "s" => 1e6,
+            "m" => 60e6,
+            "h" => 3600e6,
+            _ => return None,
+        };
+        sum += number.parse::<f64>().ok()? * us;
+        rest = after;
+    }
+    Some(sum.min(MAX_DURATION) as i64)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn zone_offset_parses_with_or_without_colon() {
+        let times = ["2026-12-18T23:29:33.308Z", "2026-12-19T04:59:33.308+0530", "2026-12-18T18:29:33.308000-05:00"];
+        assert_eq!(times.map(|text| field(text).unwrap().at), [1_797_636_573_308_000; 3]);
+    }
+
+    #[test]
+    fn missing_year_resolves_to_nearest() {
+        let near = field("2027-01-01T00:00:05Z").unwrap().at;
+        assert_eq!(syslog("Dec 31 23:59:59 host", Some(near)).unwrap().0.unwrap().at, near - 6 * SECOND);
+    }
+
+    #[test]
+    fn duration_parses_go_units() {
+        let read = ["1m2.5s", "502.5ms", "250µs", "501000000", "1.5"].map(|text| duration(text).unwrap());
+        assert_eq!(read, [62_500_000, 502_500, 250, 501_000, 1_500_000]);
+    }
+}

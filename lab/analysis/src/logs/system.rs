@@ -1,0 +1,93 @@
+//! Product-specific terms and commands for troubleshooting advice.
+//!
+//! Consul, Nomad and Vault share one reader and are distinguished by the module names in their lines.
+
+use super::cluster::Cluster;
+use super::event::Failure;
+use super::incident::MAX_READ;
+
+/// The parts of advice that depend on the product.
+pub(super) struct System {
+    /// The command that shows the members and their leader.
+    status: Option<&'static str>,
+    /// The metrics and tools that show disk latency.
+    pub disk: String,
+    /// Typical initiators of a leadership transfer.
+    pub transfers: &'static str,
+    /// Typical initiators of a member's removal.
+    pub removes: &'static str,
+}
+
+/// Per product: the reader's format, substrings unique to its lines, its status command, and its metric prefix.
+const PRODUCTS: [(&str, &[&str], &str, &str); 12] = [
+    ("etcd log", &["module=raft"], "docker node ls", ""),
+    ("etcd log", &[""], "etcdctl endpoint status --cluster -w table", ""),
+    ("hashicorp/raft log", &["storage.raft", " core: "], "vault operator raft list-peers", "vault."),
+    ("hashicorp/raft log", &["nomad", ":4647"], "nomad operator raft list-peers -stale", "nomad."),
+    ("hashicorp/raft log", &["agent.server", "consul", ":8300"], "consul operator raft list-peers -stale", "consul."),
+    ("Quorumscope node log", &[""], "quorumscope watch", ""),
+    ("MongoDB log", &[""], "mongosh --eval 'rs.status()'", ""),
+    ("ovsdb-server log", &[""], "ovs-appctl cluster/status", ""),
+    ("ZooKeeper log", &[""], "zkServer.sh status", ""),
+    ("Ceph monitor log", &[""], "ceph daemon mon.NAME mon_status", ""),
+    ("NATS log", &[""], "quorumscope watch nats", ""),
+    ("RabbitMQ log", &[""], "rabbitmq-queues quorum_status QUEUE", ""),
+];
+
+impl System {
+    pub fn of(cluster: &Cluster) -> Self {
+        let lines = || cluster.events.iter().take(MAX_READ).map(|event| &*event.text);
+        let has = |word: &&str| lines().chain(cluster.tags.iter().map(String::as_str)).any(|text| text.contains(word));
+        let product =
+            PRODUCTS.iter().find(|(format, words, ..)| *format == cluster.reader.format && words.iter().any(has));
+        let (status, prefix) = (product.map(|product| product.2), product.map_or("", |product| product.3));
+        let (is_etcd, is_swarm) = (status == Some(PRODUCTS[1].2), status == Some(PRODUCTS[0].2));
+        let metric = cluster.reader.disk_metric;
+        Self {
+            status,
+            disk: if is_swarm || metric.is_empty() {
+                "iostat".to_owned()
+            } else {
+                format!("{prefix}{metric} and iostat")
+            },
+            transfers: if is_etcd { "an upgrade or defragmentation tool" } else { "an upgrade tool" },
+            removes: if prefix.is_empty() {
+                "an operator or an autoscaler"
+            } else {
+                "an operator, an autoscaler or autopilot"
+            },
+        }
+    }
+
+    /// Returns advice on how to query the running cluster for its leader.
+    pub fn query_advice(&self) -> String {
+        match self.status {
+            Some(command) => format!("Run `{command}` to see which members respond and which one is the leader."),
+            None => "Query each member's status to find the current leader.".to_owned(),
+        }
+    }
+
+    /// Returns advice on how to repair the connections from `name` to `peers`.
+    pub fn remedy(&self, failure: Failure, refused: bool, name: &str, peers: &str) -> String {
+        match failure {
+            Failure::Closed if refused => {
+                format!(
+                    "Start {peers}. If already running, check that the listen address is the one that {name} dials."
+                )
+            }
+            Failure::Closed | Failure::Other => format!("Check the logs of {peers} for restarts and TLS errors."),
+            Failure::TimedOut => format!(
+                "Check that the hosts of {peers} are up, and check the routes and firewall rules from {name} to \
+                 the peer port."
+            ),
+            Failure::Name => format!("Check the DNS records of {peers}, and the resolver of {name}."),
+            Failure::Certificate => {
+                format!("Check the validity dates, host names and CA of the certificates of {name} and {peers}.")
+            }
+            Failure::ClusterId => format!(
+                "{name} and {peers} were bootstrapped as different clusters. Decide which side's data to keep, \
+                 and re-add the other with an empty data directory."
+            ),
+        }
+    }
+}

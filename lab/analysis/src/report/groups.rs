@@ -1,0 +1,42 @@
+//! Report sections for servers that run several groups: one summary line per group, then each group's leaders.
+
+use super::render::Block;
+use super::{summary, changes, checks, leaderless, leaders};
+use crate::Analysis;
+use crate::time::count;
+
+/// The number of other groups whose leader changes are described in detail. A fault usually affects all groups alike.
+const MAX_DETAILED: usize = 2;
+
+/// Returns the summary of each other group, prefixed with its name.
+pub(super) fn other_groups(analysis: &Analysis) -> Vec<String> {
+    analysis.other_groups.iter().map(|group| named(group, &summary(group))).collect()
+}
+
+/// Prefixes a summary with the name of its group.
+pub(super) fn named(analysis: &Analysis, summary: &str) -> String {
+    let mut letters = analysis.group.chars();
+    let Some(first) = letters.next() else { return summary.to_owned() };
+    let more = match analysis.other_groups.len() {
+        0 => String::new(),
+        n => format!(" The logs also cover {}.", count(n, "other group")),
+    };
+    format!("{}{}: {summary}{more}", first.to_uppercase(), letters.as_str())
+}
+
+/// Returns the title and body of each other group's section. Groups with a single, lasting leader are skipped.
+pub(super) fn sections(analysis: &Analysis) -> impl Iterator<Item = (String, Vec<Block>)> {
+    let eventful = analysis
+        .other_groups
+        .iter()
+        .filter(|group| group.leaderless.is_some() || group.leaders.iter().any(|led| led.until.is_some()));
+    eventful.enumerate().map(|(n, group)| {
+        let mut body = leaderless(group);
+        body.extend(leaders(group));
+        if n < MAX_DETAILED {
+            body.extend(changes(group));
+        }
+        body.extend(checks(group, true));
+        (format!("Leaders of {}", group.group), body)
+    })
+}

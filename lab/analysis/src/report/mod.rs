@@ -1,0 +1,336 @@
+//! Renders an analysis as a report: the summary first, then the evidence.
+//!
+//! The report's length is bounded for any analysis. It states how much it omits; the analysis's JSON has the rest.
+
+mod groups;
+mod render;
+mod unchanged;
+mod verdict;
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use self::render::Block;
+pub use self::unchanged::findings as troubles;
+pub use self::verdict::verdict as of_checks;
+use crate::time::{self, count};
+use crate::{Axis, Cause, Ending, LaneId, LaneKind, Leadership, LineId, MarkKind, Span, SpanKind, Analysis};
+
+/// The maximum number of rows in a table or list: about one screen.
+const MAX_ROWS: usize = 40;
+/// The maximum number of leader changes described in detail: a few screens.
+const MAX_DETAILS: usize = 12;
+/// The maximum number of lines quoted per finding.
+const MAX_QUOTED: usize = 10;
+
+/// Renders the report as Markdown.
+pub fn markdown(analysis: &Analysis) -> String {
+    render::markdown(&blocks(analysis))
+}
+
+/// Renders the report for a terminal. The output contains no control characters except line feeds.
+pub fn text(analysis: &Analysis) -> String {
+    render::text(&blocks(analysis))
+}
+
+/// Renders one finding for a terminal: two paragraphs followed by the evidence.
+pub(crate) fn finding(head: &str, text: &str, lines: &[String]) -> String {
+    let mut blocks = vec![Block::Paragraph(head.to_owned()), Block::Paragraph(text.to_owned())];
+    blocks.extend((!lines.is_empty()).then(|| Block::Quote(lines.to_vec())));
+    render::text(&blocks)
+}
+
+fn blocks(analysis: &Analysis) -> Vec<Block> {
+    let mut out = vec![Block::Paragraph(groups::named(analysis, &summary(analysis)))];
+    if !analysis.lanes.is_empty() {
+        out.push(Block::Paragraph(scope(analysis)));
+    }
+    let mut section = |title: &str, body: Vec<Block>| {
+        if !body.is_empty() {
+            out.push(Block::Heading(2, title.to_owned()));
+            out.extend(body);
+        }
+    };
+    section("Violations", checks(analysis, true));
+    section("Why is there no leader?", leaderless(analysis));
+    section("Other groups", list(&groups::other_groups(analysis)));
+    section("Causes", causes(analysis));
+    let title = if analysis.group.is_empty() { "Leaders".to_owned() } else { format!("Leaders of {}", analysis.group) };
+    section(&title, leaders(analysis));
+    section("Why each leadership ended", changes(analysis));
+    section("Checks", checks(analysis, false));
+    section("Events", events(analysis));
+    groups::sections(analysis).for_each(|(title, body)| section(&title, body));
+    section("Members", members(analysis));
+    section("Missing information", list(&analysis.missing));
+    section("Problems with the input", list(&analysis.problems));
+    section(
+        "How to confirm",
+        Vec::from_iter((!analysis.to_settle.is_empty()).then(|| Block::Paragraph(analysis.to_settle.clone()))),
+    );
+    out
+}
+
+fn summary(analysis: &Analysis) -> String {
+    let mut sentences = of_checks(analysis);
+    sentences.extend(analysis.leaderless.iter().map(|leaderless| leaderless.explanation.clone()));
+    if let Some(last) = analysis.leaders.last() {
+        let leader = format!("{}{}", name(analysis, last.leader), in_term(last));
+        sentences.push(match analysis.leaders.len() - 1 {
+            _ if !sentences.is_empty() => format!("The last leader was {leader}."),
+            0 if last.ending.is_some() => {
+                let until = last.until.map(|at| time::format(analysis.axis, at)).unwrap_or_default();
+                let term = last.term.map(|term| format!(" term {term}")).unwrap_or_default();
+                format!("{} led{term} until {until}, and the input shows no later leader.", name(analysis, last.leader))
+            }
+            0 => format!("The input shows one leader, {leader}."),
+            1 => format!("The leader changed once. The last leader was {leader}."),
+            n => format!("The leader changed {n} times. The last leader was {leader}."),
+        });
+        let mut verdicts = BTreeMap::<String, usize>::new();
+        endings(analysis).for_each(|(_, ending)| *verdicts.entry(verdict(ending)).or_default() += 1);
+        let mut verdicts: Vec<_> = verdicts.into_iter().collect();
+        verdicts.sort_by_key(|&(_, times)| Reverse(times));
+        let listed: Vec<String> = verdicts.iter().map(|(verdict, times)| format!("{times} × {verdict}")).collect();
+        match endings(analysis).collect::<Vec<_>>()[..] {
+            [] => {}
+            [(_, only)] => sentences.push(format!("Cause: {}.", verdict(only))),
+            _ => sentences.push(format!("Causes: {}.", listed.join(", "))),
+        }
+    } else if sentences.is_empty() {
+        let held = analysis.checks.iter().filter(|check| check.holds == Some(true));
+        sentences.extend(held.map(|check| format!("Holds: {}.", check.name)));
+    }
+    if sentences.is_empty() {
+        let empty = analysis.lanes.is_empty() && analysis.marks.is_empty() && analysis.values.is_empty();
+        sentences.push(
+            if empty { "The input contains nothing to analyze." } else { "The input names no leader." }.to_owned(),
+        );
+    }
+    sentences.extend(troubles(analysis));
+    if !analysis.problems.is_empty() {
+        sentences.push(format!("The input has {}, listed at the end.", count(analysis.problems.len(), "problem")));
+    }
+    sentences.iter_mut().for_each(crate::logs::capitalize);
+    sentences.join(" ")
+}
+
+fn scope(analysis: &Analysis) -> String {
+    let lanes = [(LaneKind::Member, "member"), (LaneKind::Client, "client")].map(|(kind, noun)| {
+        let n = analysis.lanes.iter().filter(|lane| lane.kind == kind).count();
+        if n == 0 { String::new() } else { format!("{}, ", count(n, noun)) }
+    });
+    // The last state is drawn one step wide, so `analysis.end` lies past the last step.
+    let last_step = analysis.marks.last().filter(|_| analysis.axis == Axis::Step);
+    format!(
+        "The input has {} ({}): {}from {} to {}{}.",
+        count(analysis.files.len(), "file"),
+        analysis.formats.join(", "),
+        lanes.concat(),
+        time::format(analysis.axis, analysis.begin),
+        time::format(analysis.axis, last_step.map_or(analysis.end, |mark| mark.at)),
+        if analysis.axis == Axis::Wall { " UTC" } else { "" },
+    )
+}
+
+fn endings(analysis: &Analysis) -> impl DoubleEndedIterator<Item = (&Leadership, &Ending)> {
+    analysis.leaders.iter().filter_map(|led| Some((led, led.ending.as_ref()?)))
+}
+
+fn leaderless(analysis: &Analysis) -> Vec<Block> {
+    let Some(leaderless) = &analysis.leaderless else { return Vec::new() };
+    let since = time::format(analysis.axis, leaderless.since);
+    let mut out = vec![Block::Paragraph(format!("The logs show no leader since {since}."))];
+    for fact in leaderless.facts.iter().take(MAX_ROWS) {
+        out.push(Block::Paragraph(fact.text.clone()));
+        out.extend(quote(analysis, &fact.lines));
+    }
+    out.extend(omitted(leaderless.facts.len().saturating_sub(MAX_ROWS), "more fact"));
+    out.push(Block::Paragraph(format!("Next: {}", leaderless.next)));
+    out
+}
+
+/// Groups the ended leaderships by cause, most frequent first.
+fn by_cause(analysis: &Analysis) -> Vec<(Cause, Vec<&Leadership>)> {
+    let mut causes = BTreeMap::<Cause, Vec<&Leadership>>::new();
+    for (led, ending) in endings(analysis) {
+        causes.entry(ending.cause).or_default().push(led);
+    }
+    let mut causes: Vec<_> = causes.into_iter().collect();
+    causes.sort_by_key(|(_, all)| Reverse(all.len()));
+    causes
+}
+
+/// Returns a summary table by cause, if there are too many leader changes to list in detail.
+fn causes(analysis: &Analysis) -> Vec<Block> {
+    if endings(analysis).count() <= MAX_DETAILS {
+        return Vec::new();
+    }
+    let mut rows = vec![head(&["cause", "times", "confirmed", "leaders", "latest"])];
+    for (cause, all) in by_cause(analysis) {
+        let sure = all.iter().filter(|led| led.ending.as_ref().is_some_and(|ending| ending.sure)).count();
+        let mut leaders = BTreeMap::<&str, usize>::new();
+        all.iter().for_each(|led| *leaders.entry(name(analysis, led.leader)).or_default() += 1);
+        let leaders: Vec<String> = leaders.iter().map(|(name, n)| format!("{name} ({n})")).collect();
+        let latest = all.iter().filter_map(|led| led.until).max().map(|at| time::format(analysis.axis, at));
+        let (times, sure) = (all.len().to_string(), sure.to_string());
+        rows.push(vec![cause.name().to_owned(), times, sure, leaders.join(", "), latest.unwrap_or_default()]);
+    }
+    vec![Block::Table(rows)]
+}
+
+fn leaders(analysis: &Analysis) -> Vec<Block> {
+    if analysis.leaders.is_empty() {
+        return Vec::new();
+    }
+    let mut rows = vec![head(&["term", "leader", "from", "led for", "ended by"])];
+    let skipped = analysis.leaders.len().saturating_sub(MAX_ROWS);
+    for led in &analysis.leaders[skipped..] {
+        let length = led.until.unwrap_or(analysis.end).saturating_sub(led.from);
+        let seen = is_seen_to_begin(analysis, led);
+        rows.push(vec![
+            led.term.map_or("?".to_owned(), |term| term.to_string()),
+            name(analysis, led.leader).to_owned(),
+            format!("{}{}", if seen { "" } else { "by " }, time::format(analysis.axis, led.from)),
+            match analysis.axis {
+                _ if !seen => "?".to_owned(),
+                Axis::Step => count(usize::try_from(length).unwrap_or(0), "step"),
+                Axis::Wall | Axis::Elapsed => time::duration(length),
+            },
+            match (&led.ending, led.until) {
+                (Some(ending), _) => verdict(ending),
+                (None, Some(_)) => "unknown".to_owned(),
+                (None, None) => "(the input ends)".to_owned(),
+            },
+        ]);
+    }
+    [Block::Table(rows)].into_iter().chain(omitted(skipped, "earlier leader")).collect()
+}
+
+/// Whether the input shows the leader's previous role. If not, the leadership may have started earlier.
+fn is_seen_to_begin(analysis: &Analysis, led: &Leadership) -> bool {
+    let unknown = |span: &Span| (span.lane, span.kind, span.until) == (led.leader, SpanKind::Unknown, led.from);
+    analysis.axis != Axis::Wall || (led.from > analysis.begin && !analysis.spans.iter().any(unknown))
+}
+
+/// Describes the latest leader change for each cause, plus the most recent others up to `MAX_DETAILS`.
+fn changes(analysis: &Analysis) -> Vec<Block> {
+    let all: Vec<_> = endings(analysis).collect();
+    let mut seen = BTreeSet::new();
+    let mut chosen: Vec<usize> = (0..all.len()).rev().collect();
+    chosen.sort_by_cached_key(|&n| !seen.insert(all[n].1.cause));
+    chosen.truncate(MAX_DETAILS);
+    chosen.sort_unstable();
+    let (mut out, mut advised) = (Vec::new(), BTreeSet::new());
+    for &n in &chosen {
+        let (led, ending) = all[n];
+        let when = led.until.map(|at| format!(", {}", time::format(analysis.axis, at))).unwrap_or_default();
+        out.push(Block::Heading(3, format!("{}{}{when}: {}", name(analysis, led.leader), in_term(led), verdict(ending))));
+        out.push(Block::Paragraph(ending.explanation.clone()));
+        out.extend(quote(analysis, &ending.lines));
+        if !ending.next.is_empty() && advised.insert(&ending.next) {
+            out.push(Block::Paragraph(format!("Next: {}", ending.next)));
+        }
+    }
+    out.extend(omitted(all.len() - chosen.len(), "earlier change"));
+    out
+}
+
+/// Lists the last events of an analysis without a diagnosed leader change, such as a counterexample's steps.
+fn events(analysis: &Analysis) -> Vec<Block> {
+    let told = |kind| analysis.leaders.is_empty() || !matches!(kind, MarkKind::Step | MarkKind::Election);
+    let marks: Vec<_> = analysis.marks.iter().filter(|mark| told(mark.kind)).collect();
+    if marks.is_empty() || endings(analysis).next().is_some() {
+        return Vec::new();
+    }
+    let skipped = marks.len().saturating_sub(MAX_ROWS);
+    let mut rows = vec![head(&["when", "where", "what"])];
+    rows.extend(marks[skipped..].iter().map(|mark| {
+        let times = if mark.count > 1 { format!(" ({} times)", mark.count) } else { String::new() };
+        let lane = mark.lane.map_or("", |lane| name(analysis, lane));
+        vec![time::format(analysis.axis, mark.at), lane.to_owned(), format!("{}{times}", mark.text)]
+    }));
+    [Block::Table(rows)].into_iter().chain(omitted(skipped, "earlier event")).collect()
+}
+
+fn checks(analysis: &Analysis, violated: bool) -> Vec<Block> {
+    let mut out = Vec::new();
+    for check in analysis.checks.iter().filter(|check| (check.holds == Some(false)) == violated).take(MAX_ROWS) {
+        let result = match check.holds {
+            Some(true) => "passed",
+            Some(false) => "failed",
+            None => "is inconclusive",
+        };
+        let at = check.at.map(|at| format!(" at {}", time::format(analysis.axis, at))).unwrap_or_default();
+        out.push(Block::Paragraph(format!("The check of {} {result}{at}. {}", check.name, check.text)));
+        out.extend(quote(analysis, &check.lines));
+    }
+    out
+}
+
+/// Returns a table of the members' names, clock offsets and problem counts. Empty columns are omitted.
+fn members(analysis: &Analysis) -> Vec<Block> {
+    let mut rows =
+        vec![head(&["member", "id", "address", "clock ahead by", "slowness warnings", "connection changes", "down"])];
+    let lanes = (0..).map(LaneId).zip(&analysis.lanes).filter(|(_, lane)| lane.kind == LaneKind::Member);
+    for (id, lane) in lanes.take(MAX_ROWS) {
+        let tally = |n: usize, noun| if n == 0 { String::new() } else { count(n, noun) };
+        let marks = |kind| {
+            let marks = analysis.marks.iter().filter(|mark| mark.lane == Some(id) && mark.kind == kind);
+            tally(marks.fold(0, |sum: usize, mark| sum.saturating_add(mark.count as usize)), "time")
+        };
+        let clock = lane.clock.map(|clock| match (clock.ahead_us, clock.uncertainty_us) {
+            (0, 0) => "(the reference)".to_owned(),
+            (ahead, uncertainty) => format!("{} ± {}", time::duration(ahead), time::duration(uncertainty)),
+        });
+        rows.push(vec![
+            lane.name.clone(),
+            lane.id.clone().unwrap_or_default(),
+            lane.address.clone().unwrap_or_default(),
+            clock.unwrap_or_default(),
+            marks(MarkKind::Slow),
+            marks(MarkKind::Contact),
+            tally(analysis.spans.iter().filter(|span| span.lane == id && span.kind == SpanKind::Down).count(), "time"),
+        ]);
+    }
+    let filled: Vec<usize> = (0..rows[0].len()).filter(|&n| rows[1..].iter().any(|row| !row[n].is_empty())).collect();
+    if filled.len() < 2 {
+        return Vec::new();
+    }
+    vec![Block::Table(rows.iter().map(|row| filled.iter().map(|&n| row[n].clone()).collect()).collect())]
+}
+
+fn list(sentences: &[String]) -> Vec<Block> {
+    let shown = (!sentences.is_empty()).then(|| Block::List(sentences.iter().take(MAX_ROWS).cloned().collect()));
+    shown.into_iter().chain(omitted(sentences.len().saturating_sub(MAX_ROWS), "more sentence")).collect()
+}
+
+fn quote(analysis: &Analysis, ids: &[LineId]) -> Option<Block> {
+    let lines = ids.iter().filter_map(|id| analysis.lines.get(id.0 as usize)).take(MAX_QUOTED);
+    let file = |n: u32| analysis.files.get(n as usize).map_or("?", String::as_str);
+    let lines: Vec<String> = lines.map(|line| format!("{}:{}: {}", file(line.file), line.number, line.text)).collect();
+    (!lines.is_empty()).then_some(Block::Quote(lines))
+}
+
+fn omitted(n: usize, noun: &str) -> Option<Block> {
+    (n > 0).then(|| {
+        Block::Paragraph(format!("Omitted: {}. The web page and the JSON output show everything.", count(n, noun)))
+    })
+}
+
+fn verdict(ending: &Ending) -> String {
+    let doubt = if ending.sure || ending.cause == Cause::Unknown { "" } else { " (unconfirmed)" };
+    format!("{}{doubt}", ending.cause.name())
+}
+
+fn head(titles: &[&str]) -> Vec<String> {
+    titles.iter().map(|&title| title.to_owned()).collect()
+}
+
+fn name(analysis: &Analysis, lane: LaneId) -> &str {
+    analysis.lanes.get(lane.0 as usize).map_or("?", |lane| &lane.name)
+}
+
+fn in_term(led: &Leadership) -> String {
+    led.term.map(|term| format!(" in term {term}")).unwrap_or_default()
+}

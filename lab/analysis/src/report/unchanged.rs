@@ -1,0 +1,42 @@
+//! Additional summary sentences for logs without a leader change: a long election, and the most frequent problem.
+
+use std::collections::BTreeMap;
+
+use crate::{Axis, MarkKind, SpanKind, Analysis, time};
+
+/// The minimum duration of an election that is worth reporting.
+const LONG_ELECTION_US: i64 = 3_000_000;
+
+/// Returns additional summary sentences. Empty if the leader changed or if there is no leader.
+pub fn findings(analysis: &Analysis) -> Vec<String> {
+    if analysis.axis != Axis::Wall || analysis.leaderless.is_some() || analysis.leaders.iter().any(|led| led.until.is_some()) {
+        return Vec::new();
+    }
+    election(analysis).into_iter().chain(trouble(analysis)).collect()
+}
+
+fn election(analysis: &Analysis) -> Option<String> {
+    let first = analysis.spans.iter().find(|span| matches!(span.kind, SpanKind::PreCandidate | SpanKind::Candidate))?;
+    let length = analysis.leaders.first()?.from.saturating_sub(first.from);
+    (length >= LONG_ELECTION_US).then(|| format!("The election took {}.", time::duration(length)))
+}
+
+/// Describes the most frequent problem. A single occurrence is reported only if no leader is known.
+fn trouble(analysis: &Analysis) -> Option<String> {
+    let mut counts = BTreeMap::<&str, u32>::new();
+    for mark in &analysis.marks {
+        let is_trouble =
+            mark.kind == MarkKind::Slow || (mark.kind == MarkKind::Contact && !mark.text.ends_with("again."));
+        // The election that produced the leader is not a problem.
+        let is_vain = mark.kind == MarkKind::Election
+            && analysis.leaders.first().is_none_or(|led| mark.at > led.from + LONG_ELECTION_US);
+        if is_trouble || is_vain {
+            let count = counts.entry(&mark.text).or_default();
+            *count = count.saturating_add(mark.count);
+        }
+    }
+    match counts.into_iter().max_by_key(|&(_, count)| count)? {
+        (text, 1) => analysis.leaders.is_empty().then(|| text.to_owned()),
+        (text, count) => Some(format!("Most frequent event ({count} times): {text}")),
+    }
+}

@@ -1,0 +1,174 @@
+//! Replays responses from real three-node clusters: etcd 3.4.23, and nats-server 2.9.10 and 2.15.1.
+//!
+//! Each file has three rounds of three lines: a stable cluster, just after its leader was killed, and after the
+//! election and some writes. A line holds one server's responses without statistics, or `null` if it did not respond.
+
+use serde_json::Value as Json;
+
+use super::{ResponseError, Recording, Status, etcd, nats};
+use crate::{Cause, SpanKind, Analysis};
+
+const ETCD: &str = include_str!("answers/etcd-3.4.ndjson");
+const OLD_NATS: &str = include_str!("answers/nats-2.9.ndjson");
+const NEW_NATS: &str = include_str!("answers/nats-2.15.ndjson");
+
+fn bodies(line: &str) -> Option<Vec<Vec<u8>>> {
+    let responses: Option<Vec<Json>> = serde_json::from_str(line).unwrap();
+    Some(responses?.iter().map(|response| response.to_string().into_bytes()).collect())
+}
+
+fn stream(name: &str) -> nats::Stream {
+    nats::Stream { account: "$G".into(), name: name.into() }
+}
+
+fn statuses(file: &str) -> Vec<Result<Status, String>> {
+    let read = |line| match bodies(line).ok_or("connection refused")?.as_slice() {
+        [varz, jsz, raftz] => Ok(nats::status(Some(&stream("ORDERS")), varz, jsz, raftz).unwrap()),
+        both => Ok(etcd::status(&both[0], &both[1]).unwrap()),
+    };
+    file.lines().map(read).collect()
+}
+
+fn recording() -> Recording {
+    Recording::new("status", ["a", "b", "c"].map(String::from), 0)
+}
+
+/// Records the given lines of a file at times 1, 2, 3 and so on.
+fn replay(file: &str, lines: impl IntoIterator<Item = usize>) -> (Analysis, Vec<String>) {
+    let (statuses, mut recording) = (statuses(file), recording());
+    let changes =
+        (1..).zip(lines).flat_map(|(at, line)| recording.take(line % 3, at, statuses[line].clone())).collect();
+    (recording.analysis(), changes)
+}
+
+fn leaders(analysis: &Analysis) -> Vec<(&str, Option<u64>)> {
+    analysis.leaders.iter().map(|it| (analysis.lanes[it.leader.0 as usize].name.as_str(), it.term)).collect()
+}
+
+fn values<'a>(analysis: &'an Analysis, member: &str, name: &str) -> Vec<&'a str> {
+    let own = analysis.values.iter().filter(|it| it.lane.is_some_and(|lane| analysis.lanes[lane.0 as usize].name == member));
+    own.filter(|it| it.name == name).map(|it| it.value.as_str()).collect()
+}
+
+#[test]
+fn leader_change_is_detected_with_unknown_cause() {
+    let cases = [
+        (ETCD, [("m3", Some(2)), ("m2", Some(3))]),
+        (OLD_NATS, [("n1", None), ("n3", None)]),
+        (NEW_NATS, [("n1", Some(1)), ("n3", Some(2))]),
+    ];
+    for (file, expected) in cases {
+        let (analysis, changes) = replay(file, 0..9);
+        assert_eq!(leaders(&analysis), expected);
+        assert_eq!(analysis.leaders[0].ending.as_ref().map(|it| it.cause), Some(Cause::Unknown));
+        assert!(analysis.leaders[0].until.is_some_and(|until| until <= 3) && analysis.leaders[1].until.is_none());
+        assert_eq!(changes.iter().filter(|change| change.starts_with("LEADER")).count(), 2, "{changes:?}");
+    }
+}
+
+#[test]
+fn leadership_ends_at_last_evidence() {
+    let ends = |lines: &[(i64, usize)]| {
+        let (statuses, mut recording) = (statuses(ETCD), recording());
+        lines.iter().for_each(|(s, line)| drop(recording.take(line % 3, s * 1_000_000, statuses[*line].clone())));
+        recording.analysis().leaders[0].until.map(|at| at / 1_000_000)
+    };
+    // Line 2 is the leader, 5 its missing response, 0 a follower that names it, and 6 that follower after the election.
+    assert_eq!(ends(&[(1, 0), (2, 2), (3, 5), (4, 0), (9, 6)]), Some(2), "a follower remembers a dead leader");
+    assert_eq!(ends(&[(1, 0), (2, 2), (3, 5), (600, 0), (609, 6)]), Some(600), "only the watcher has lost it");
+    assert_eq!(ends(&[(1, 0), (2, 0), (600, 6)]), Some(2), "only a follower is watched");
+    assert_eq!(ends(&[(1, 2), (2, 2), (600, 5)]), Some(2), "no member answers");
+    assert_eq!(ends(&[(1, 2), (2, 5), (3, 2)]), None, "it answers again");
+}
+
+#[test]
+fn unresponsive_member_is_unknown_after_last_response() {
+    let (analysis, _) = replay(ETCD, [0, 1, 2, 2, 5, 8]);
+    let m3 = analysis.spans.iter().filter(|span| span.lane == analysis.leaders[0].leader).skip(1);
+    let states: Vec<_> = m3.map(|span| (span.kind, span.from, span.until)).collect();
+    assert_eq!(states, [(SpanKind::Leader, 3, 4), (SpanKind::Unknown, 4, 6)]);
+    assert_eq!(analysis.marks.len(), 1);
+}
+
+#[test]
+fn stale_term_leader_is_ignored() {
+    let (analysis, _) = replay(ETCD, [0, 1, 2, 6, 7, 2]);
+    assert_eq!(leaders(&analysis), [("m3", Some(2)), ("m2", Some(3))]);
+    assert_eq!(values(&analysis, "m1", "match"), ["8", "10"]);
+}
+
+#[test]
+fn stale_leader_without_terms_is_outvoted() {
+    let (analysis, _) = replay(OLD_NATS, [0, 1, 2, 7, 8, 0]);
+    assert_eq!(leaders(&analysis), [("n1", None), ("n3", None)]);
+}
+
+#[test]
+fn dead_member_lag_is_unknown_to_new_leader() {
+    for (file, dead) in [(ETCD, "m3"), (NEW_NATS, "n1")] {
+        assert_eq!(values(&replay(file, 0..9).0, dead, "lag"), ["0", "unknown"]);
+    }
+}
+
+/// The dead server had 6 of the 11 entries.
+#[test]
+fn old_nats_reports_whole_log_as_lag() {
+    let progress = statuses(OLD_NATS).remove(8).unwrap().progress;
+    assert_eq!(
+        progress.iter().map(|it| (it.id.as_str(), it.lag)).collect::<Vec<_>>(),
+        [("n1", Some(11)), ("n2", Some(0))]
+    );
+}
+
+#[test]
+fn nats_follower_lag_is_ignored() {
+    assert!(OLD_NATS.lines().nth(1).unwrap().contains("\"lag\":6"));
+    assert_eq!(values(&replay(OLD_NATS, 0..3).0, "n3", "lag"), ["0"]);
+}
+
+#[test]
+fn single_follower_identifies_leaders() {
+    assert_eq!(leaders(&replay(ETCD, [0, 3, 6]).0), [("m3", Some(2)), ("m2", Some(3))]);
+}
+
+#[test]
+fn etcd_command_line_is_not_recorded() {
+    assert!(ETCD.contains("--logger"));
+    assert!(!serde_json::to_string(&replay(ETCD, 0..9).0).unwrap().contains("--logger"));
+}
+
+#[test]
+fn member_of_other_cluster_is_ignored() {
+    let (own, mut recording) = (statuses(ETCD).remove(0).unwrap(), recording());
+    let other = Status { id: "1".into(), cluster: Some("2".into()), term: Some(9), ..own.clone() };
+    recording.take(0, 1, Ok(own));
+    recording.take(1, 2, Ok(other));
+    let analysis = recording.analysis();
+    assert_eq!((analysis.lanes.len(), analysis.leaders.len()), (3, 1));
+    assert!(analysis.problems[0].contains("one cluster at a time"));
+}
+
+#[test]
+fn wrong_server_or_stream_is_an_error() {
+    let (nats, etcd) =
+        (bodies(NEW_NATS.lines().next().unwrap()).unwrap(), bodies(ETCD.lines().next().unwrap()).unwrap());
+    assert_eq!(etcd::status(&nats[0], b""), Err(ResponseError::NotEtcd));
+    assert_eq!(nats::status(None, &etcd[0], &etcd[0], b""), Err(ResponseError::NotNats));
+    let other = nats::status(Some(&stream("OTHER")), &nats[0], &nats[1], &nats[2]);
+    assert!(matches!(other, Err(ResponseError::NoStream { .. })));
+}
+
+#[test]
+fn recording_size_is_bounded() {
+    let (status, mut recording) = (statuses(ETCD).remove(2).unwrap(), recording());
+    let mut sizes = Vec::new();
+    for term in 1..=40_000 {
+        recording.take(0, term as i64, Ok(Status { term: Some(term), commit: Some(term), ..status.clone() }));
+        if term % 20_000 == 0 {
+            let analysis = recording.analysis();
+            sizes.push([analysis.values.len(), analysis.spans.len(), analysis.leaders.len(), analysis.lines.len()]);
+            assert_eq!(analysis.leaders.last().unwrap().term, Some(term));
+        }
+    }
+    assert_eq!(sizes[0], sizes[1]);
+}

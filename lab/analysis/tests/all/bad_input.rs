@@ -1,0 +1,147 @@
+//! Tests invalid input: each problem is reported once, the rest is still analyzed, and the result has a bounded size.
+
+use proptest::prelude::*;
+use proptest::sample::Index;
+use proptest::test_runner::{Config, RngSeed};
+use quorumscope_analysis::{LogReader, MarkKind, report};
+
+use crate::{etcd, fault, hashicorp, read, rows};
+
+/// Returns the problems reported for the etcd sample plus one extra file, which must not change the leaders.
+fn problems_with(name: &str, bytes: impl Into<Vec<u8>>) -> Vec<String> {
+    let mut files: Vec<(String, Vec<u8>)> = etcd().into_iter().map(|(name, text)| (name, text.into())).collect();
+    files.push((name.to_owned(), bytes.into()));
+    let (analysis, plain) = (read(&files), read(&etcd()));
+    assert_eq!((rows(&analysis), analysis.marks.len()), (rows(&plain), plain.marks.len()));
+    analysis.problems
+}
+
+#[test]
+fn non_log_file_reports_one_problem() {
+    assert_eq!(problems_with("a", ""), ["a is empty; check the command that collected it."]);
+    assert_eq!(
+        problems_with("a", *b"\x7fELF\0\x01\n\xff\xfe"),
+        ["a is a binary file and was skipped; provide logs as UTF-8 text."]
+    );
+    let unknown = "a has no line in a known format (etcd log, hashicorp/raft log, Quorumscope node log, MongoDB log, ovsdb-server log, ZooKeeper log, Ceph monitor log, NATS log, RabbitMQ log) and was skipped; open a member's own log, with timestamps.";
+    assert_eq!(problems_with("a", "Dear diary\n"), [unknown]);
+}
+
+#[test]
+fn duplicate_member_logs_count_once() {
+    let expected = "etcd-server-e1.log and copy are overlapping logs of e1; shared lines are counted once.";
+    assert_eq!(problems_with("copy", etcd().remove(0).1), [expected]);
+}
+
+#[test]
+fn log_of_other_cluster_is_ignored() {
+    let expected = "a has lines from another cluster, which were skipped; open them separately.";
+    assert_eq!(problems_with("a", fault("etcd-3.4-killed").remove(0).1), [expected]);
+    let mut files = hashicorp();
+    files.insert(0, ("a".to_owned(), fault("consul-paused").remove(0).1));
+    let analysis = read(&files);
+    assert_eq!((rows(&analysis), analysis.problems), (rows(&read(&hashicorp())), vec![expected.to_owned()]));
+}
+
+#[test]
+fn log_in_other_format_is_ignored() {
+    let expected = "a has lines from another cluster in another format (hashicorp/raft log), which are left out; open \
+                    them on their own.";
+    assert_eq!(problems_with("a", hashicorp().remove(0).1), [expected]);
+}
+
+#[test]
+fn truncated_line_is_ignored_and_reported() {
+    let mut files = etcd();
+    files[1].1 = files[1].1.replacen("at term 2\"}", "at te", 1);
+    assert_eq!(read(&files).problems, ["etcd-server-e2.log:12 is truncated and was skipped."]);
+    // The term was truncated from 23 to 2; accepting it would cause a false election safety violation.
+    let mut files = hashicorp();
+    files[1].1 += "2026-12-18T23:29:51.000Z [INFO]  raft: election won: term=2";
+    let analysis = read(&files);
+    assert_eq!(analysis.problems, ["hashicorp-raft-2.log:217 is truncated and was skipped."]);
+    assert_eq!(analysis.checks[0].holds, Some(true));
+}
+
+#[test]
+fn rebuilt_cluster_is_not_a_violation() {
+    let again = |text: &str| text.replace("2026-12-18", "2026-12-20").replace("2026-12-19", "2026-12-21");
+    let swap = |text: String| text.replace("term=2", "term=3");
+    let files: Vec<_> = hashicorp()
+        .into_iter()
+        .map(|(name, text)| (name, text.clone() + &swap(again(&text[..text.find(":28:5").unwrap() - 13]))))
+        .collect();
+    let analysis = read(&files);
+    assert_eq!(analysis.checks[0].holds, Some(true));
+    assert!(analysis.problems[0].starts_with("Terms restart"), "{:?}", analysis.problems);
+}
+
+#[test]
+fn backward_clock_jump_is_marked() {
+    let mut files = etcd();
+    files[0].1 = files[0].1.replace("22:53:46", "22:53:40");
+    assert!(read(&files).marks.iter().any(|mark| mark.text == "The clock of e1 jumped back by 2.6 s."));
+}
+
+#[test]
+fn repeated_lines_are_folded_and_counted() {
+    let mut files = etcd();
+    let line = |ms: u32| {
+        let (ts, took) = (format!("2026-12-18T22:53:47.{ms:03}Z"), format!("{ms}ms"));
+        format!(r#"{{"level":"warn","ts":"{ts}","msg":"apply request took too long","took":"{took}"}}"#)
+    };
+    files[0].1.extend((0..1000).map(|ms| line(ms) + "\n"));
+    let analysis = read(&files);
+    let slow =
+        analysis.marks.iter().filter(|mark| mark.kind == MarkKind::Slow).map(|mark| (mark.count, mark.text.as_str()));
+    assert_eq!(Vec::from_iter(slow), [(1000, "A request on e1 took too long: 999 ms.")]);
+}
+
+#[test]
+fn election_flood_keeps_latest_and_warns() {
+    let mut logs = LogReader::default();
+    for term in 1..=61_000 {
+        let (seconds, what) = (1_797_634_418 + term, if term % 100 == 0 { "leader" } else { "candidate" });
+        logs.push(format!("{{\"ts\":{seconds}.5,\"msg\":\"a1 became {what} at term {term}\"}}\n").as_bytes());
+    }
+    let analysis = logs.finish();
+    assert_eq!((analysis.leaders.len(), analysis.leaders[309].term), (310, Some(61_000)));
+    assert!(analysis.problems[0].starts_with("The logs are too large for one analysis"));
+    assert!(analysis.marks.len() <= 5000 && report::text(&analysis).lines().count() < 250);
+}
+
+/// A file, a target offset, a source offset to copy from, and a byte that selects the mutation.
+type Mutation = (Index, Index, Index, u8);
+
+fn mutate(bytes: &mut Vec<u8>, (_, at, from, byte): Mutation) {
+    let (at, from) = (at.index(bytes.len()), from.index(bytes.len()));
+    let copied: Vec<u8> = bytes[from..].iter().take(byte.into()).copied().collect();
+    let digit = bytes[at..].iter().position(u8::is_ascii_digit).map_or(at, |n| at + n);
+    match byte % 4 {
+        0 => bytes[at] = byte,
+        1 => _ = bytes.splice(at..at, copied),
+        2 => _ = bytes.splice(at..at, "é".bytes()),
+        _ => bytes[digit] = b'0' + byte / 4 % 10,
+    }
+}
+
+/// Mutated logs cause no panic, no out-of-range ID and no control character in the report.
+#[test]
+fn mutated_logs_keep_ids_in_range() {
+    let samples = [etcd(), hashicorp(), fault("etcd-3.4-text-slow-disk"), fault("nomad-json-killed")];
+    let config = Config {
+        cases: crate::sweep::cases(96),
+        rng_seed: RngSeed::Fixed(21),
+        failure_persistence: None,
+        ..Config::default()
+    };
+    proptest!(config, |(sample in 0..samples.len(), mutations in prop::collection::vec(any::<Mutation>(), 1..200))| {
+        let mut files = Vec::from_iter(samples[sample].iter().cloned().map(|(name, text)| (name, text.into_bytes())));
+        mutations.into_iter().for_each(|mutation| mutate(&mut files[mutation.0.index(3)].1, mutation));
+        let analysis = read(&files);
+        let (lanes, lines) = (analysis.lanes.len() as u32, analysis.lines.len() as u32);
+        prop_assert!(analysis.spans.iter().all(|span| span.from <= span.until && span.lane.0 < lanes));
+        prop_assert!(analysis.marks.iter().flat_map(|mark| &mark.lines).all(|id| id.0 < lines));
+        prop_assert!(!report::text(&analysis).contains(|c: char| c.is_control() && c != '\n'));
+    });
+}

@@ -1,0 +1,215 @@
+//! Tests `Reader`: gzip, saved analyses, size limits and deliberately corrupted input.
+
+use std::io::Write as _;
+
+use quorumscope_core::rng::Rng;
+use quorumscope_lab::scenario::Scenario;
+use quorumscope_analysis::import::{MAX_BUFFERED_BYTES, Reader, Target, what_if};
+use quorumscope_analysis::{Analysis, report};
+
+use super::{ETCD_TRACE, JEPSEN, ccf, converted, open, reader, sample};
+
+const DOCUMENTS: [&str; 8] = [
+    ETCD_TRACE,
+    JEPSEN,
+    "govector-shiviz.log",
+    "tlc-two-leaders.json",
+    "tlc-lasso.json",
+    "quint-two-leaders.itf.json",
+    "porcupine-data.json",
+    "otlp-rust-http.json",
+];
+
+fn gzip(bytes: &[u8]) -> Vec<u8> {
+    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::default());
+    encoder.write_all(bytes).expect("a vector takes all");
+    encoder.finish().expect("a vector takes all")
+}
+
+fn saved(analysis: &Analysis) -> String {
+    serde_json::to_string(analysis).expect("an analysis is JSON")
+}
+
+#[test]
+fn multi_member_gzip_reads_in_any_chunk_size() {
+    for text in [sample(ETCD_TRACE), sample("hashicorp-raft-1.log")] {
+        let (first, second) = text.as_bytes().split_at(1_000);
+        for size in [1, 777, usize::MAX] {
+            let mut reader = Reader::default();
+            reader.begin_file("file1");
+            [gzip(first), gzip(second)].concat().chunks(size).for_each(|chunk| reader.push(chunk));
+            assert!(reader.finish() == open(&text), "chunks of {size}");
+        }
+    }
+}
+
+#[test]
+fn truncated_gzip_yields_its_prefix() {
+    let packed = gzip(sample(ETCD_TRACE).as_bytes());
+    let analysis = reader(&[&packed[..packed.len() / 2]]).finish();
+    assert_eq!(analysis.leaders.len(), 1);
+    assert!(analysis.problems.iter().any(|problem| problem.starts_with("file1 is a truncated or corrupt gzip file")));
+    assert_eq!(reader(&[b"\x1f\x8bnot gzip at all"]).finish().problems.len(), 1);
+}
+
+/// Each is reported as one problem, and the next file is still read.
+#[test]
+fn oversized_input_and_gzip_bomb_are_skipped() {
+    let (head, spaces) = (b"{\"quorumscope_trace\":2}", vec![b' '; 1 << 20]);
+    let mut reader = Reader::default();
+    reader.begin_file("huge");
+    reader.push(head);
+    (0..MAX_BUFFERED_BYTES >> 20).for_each(|_| reader.push(&spaces));
+    reader.begin_file("bomb");
+    reader.push(&[gzip(head), gzip(&spaces).repeat(1_000)].concat());
+    reader.begin_file("good");
+    reader.push(sample(JEPSEN).as_bytes());
+    let analysis = reader.finish();
+    assert!(analysis.problems[0].starts_with("Skipped huge (Quorumscope trace)"), "{:?}", analysis.problems);
+    assert!(analysis.problems[1].starts_with("bomb expands to over"));
+    assert_eq!(analysis.files, ["good"]);
+}
+
+#[test]
+fn saved_analysis_round_trips() {
+    let logs = reader(&["etcd-server-e1.log", "etcd-server-e2.log", "etcd-server-e3.log", JEPSEN].map(sample)).finish();
+    assert_eq!(super::lanes(&logs)[..4], ["client 0", "client 1", "client 2", "nemesis"]);
+    assert_eq!((logs.lanes.len(), logs.formats.len()), (7, 2));
+    for analysis in DOCUMENTS.map(|name| open(&sample(name))).into_iter().chain([logs]) {
+        assert!(open(&saved(&analysis)) == analysis, "{:?}", analysis.formats);
+    }
+}
+
+#[test]
+fn saved_analysis_rejects_out_of_range_values() {
+    let damages: [fn(&mut Analysis); 4] = [
+        |analysis| analysis.arrows[0].to.0 = 4,
+        |analysis| analysis.leaders[0].lines[0].0 = u32::MAX,
+        |analysis| analysis.lines[0].file = 1,
+        |analysis| analysis.marks[0].at = i64::MIN,
+    ];
+    let whole = open(&sample(ETCD_TRACE));
+    for damage in damages {
+        let mut analysis = whole.clone();
+        damage(&mut analysis);
+        let opened = open(&saved(&analysis));
+        assert!(opened.lanes.is_empty() && opened.problems[0].starts_with("file1 is a corrupt analysis file"));
+    }
+}
+
+#[test]
+fn file_with_incompatible_time_axis_is_skipped() {
+    let analysis = reader(&["tlc-lasso.json", ETCD_TRACE].map(sample)).finish();
+    assert_eq!(analysis.problems, ["Skipped file1: its times cannot be aligned with file2; open it separately."]);
+    assert_eq!(analysis.leaders.len(), 2);
+}
+
+#[test]
+fn scenario_file_suggests_run_command() {
+    let analysis = open("# A run.\nname = \"x\"\nprotocol = \"raft\"\nnodes = 3\n");
+    assert_eq!(analysis.problems, ["file1 is a Quorumscope scenario; use `quorumscope run`."]);
+}
+
+#[test]
+fn unsupported_conversion_lists_valid_targets() {
+    let rejection = |text: &str, target| converted(text, target).expect_err("it cannot").to_string();
+    assert_eq!(
+        rejection(&sample(JEPSEN), Target::ShiViz),
+        "shiviz cannot represent this input; convert it to analysis or porcupine"
+    );
+    assert_eq!(rejection(ccf::SCENARIO, Target::Analysis), "analysis cannot represent this input; convert it to scenario");
+}
+
+#[test]
+fn deep_nesting_does_not_overflow_the_stack() {
+    let deep = "[".repeat(50_000) + &"]".repeat(50_000);
+    for form in [
+        r#"{"states":[{"x":@}]}"#,
+        r#"{"counterexample":{"state":[[1,{"x":@}]]}}"#,
+        r#"{"resourceSpans":[{"resource":@,"scopeSpans":[{"spans":[@]}]}]}"#,
+        r#"{"axis":"wall","other":@}"#,
+        "{:process 0, :type :invoke, :f :write, :value @}",
+        "(?<clock>@)\n\n",
+    ] {
+        let analysis = open(&form.replace('@', &deep));
+        let is_unchecked = analysis.checks.iter().any(|check| check.holds.is_none());
+        assert!(!analysis.problems.is_empty() || !analysis.missing.is_empty() || is_unchecked, "{form}");
+    }
+}
+
+#[test]
+fn mutated_input_yields_valid_analysis() {
+    const PIECES: [&str; 14] = [
+        "",
+        "\"",
+        "\\",
+        "{",
+        "]",
+        "\n",
+        ",",
+        "é",
+        "#",
+        "-1",
+        "0",
+        "9223372036854775807",
+        "-9223372036854775808",
+        "18446744073709551615",
+    ];
+    let head =
+        |text: String| text.lines().take(if text.len() > 10_000 { 30 } else { 999 }).collect::<Vec<_>>().join("\n");
+    let others = [ccf::SCENARIO.to_owned(), ccf::trace(3), saved(&open(&ccf::trace(3)))];
+    for (kind, text) in (0..).zip(DOCUMENTS.map(sample).map(head).into_iter().chain(others)) {
+        for seed in crate::sweep::seeds(0..20) {
+            let (mut rng, mut text) = (Rng::new(seed, kind), text.clone());
+            for _ in 0..=rng.below(4) {
+                let from = text.floor_char_boundary(rng.below(text.len() as u64) as usize);
+                // Half of the mutations replace an entire number, which keeps the syntax valid.
+                let number = text[from..].find(|sign: char| sign.is_ascii_digit()).filter(|_| seed % 2 == 0);
+                let from = from + number.unwrap_or(0);
+                let length = number
+                    .map_or(rng.below(9) as usize, |_| text[from..].bytes().take_while(u8::is_ascii_digit).count());
+                let piece = number.map_or(rng.below(14), |_| 9 + rng.below(5));
+                text.replace_range(from..text.floor_char_boundary(from + length), PIECES[piece as usize]);
+            }
+            let analysis = open(&text);
+            assert_eq!(open(&saved(&analysis)).lanes, analysis.lanes, "{text}");
+            assert!(!report::text(&analysis).is_empty());
+            let scenarios =
+                [what_if(&analysis, analysis.end).ok(), converted(&text, Target::Scenario).ok().map(|it| it.text)];
+            scenarios.iter().flatten().for_each(|toml| assert!(Scenario::from_toml(toml).is_ok(), "{toml}"));
+            for target in [Target::ShiViz, Target::Jepsen, Target::Porcupine, Target::Itf] {
+                let _ = converted(&text, target);
+            }
+        }
+    }
+}
+
+#[test]
+fn duplicate_document_counts_once() {
+    for text in DOCUMENTS.map(sample) {
+        let mut once = open(&text);
+        once.problems.push("file2 has the same content as file1 and was skipped.".into());
+        assert!(reader(&[&text, &text]).finish() == once, "{:?}", once.formats);
+    }
+}
+
+#[test]
+fn member_log_takes_precedence_over_saved_analysis() {
+    let log = sample("etcd-server-e1.log");
+    let changes: [fn(&mut quorumscope_analysis::Lane); 2] = [|lane| lane.id = None, |lane| lane.name.insert(0, 'x')];
+    for change in changes {
+        let mut watched = open(&log);
+        watched.lanes.iter_mut().for_each(change);
+        let analysis = reader(&[&log, &saved(&watched)]).finish();
+        assert_eq!((analysis.lanes, analysis.leaders), (open(&log).lanes, open(&log).leaders));
+        assert!(analysis.problems.last().is_some_and(|problem| problem.starts_with("Skipped file2")));
+    }
+    assert_eq!(reader(&[saved(&open(&sample(ETCD_TRACE))), log]).finish().formats.len(), 2);
+}
+
+#[test]
+fn truncated_gzip_log_reports_one_problem() {
+    let packed = gzip(sample("etcd-server-e1.log").as_bytes());
+    let problems = reader(&[&packed[..packed.len() * 3 / 4]]).finish().problems;
+    assert_eq!(problems, ["file1 is a truncated or corrupt gzip file; only its first part was read."]);
+}

@@ -1,0 +1,243 @@
+//! Tests the import of Jepsen and Porcupine histories, and the linearizability checker.
+
+use quorumscope_core::rng::Rng;
+use quorumscope_analysis::import::Target;
+use quorumscope_analysis::{Axis, SpanKind};
+
+use super::{JEPSEN, alarms, check, converted, lanes, numbers, open, reader, sample};
+
+const PORCUPINE: &str = "porcupine-data.json";
+
+/// Builds an EDN history from semicolon-separated entries such as `0 invoke write 1`.
+fn edn(entries: &str) -> String {
+    let line = |entry: &str| match entry.trim().splitn(4, ' ').collect::<Vec<_>>()[..] {
+        [process, kind, f, value] => format!("{{:process {process}, :type :{kind}, :f :{f}, :value {value}}}\n"),
+        _ => panic!("{entry} needs four words"),
+    };
+    entries.split(';').map(line).collect()
+}
+
+fn holds(history: &str) -> Option<bool> {
+    check(&open(history), "linearizability").holds
+}
+
+#[test]
+fn jepsen_sample_is_linearizable() {
+    let analysis = open(&sample(JEPSEN));
+    assert_eq!((analysis.axis, lanes(&analysis)), (Axis::Elapsed, vec!["client 0", "client 1", "client 2", "nemesis"]));
+    assert_eq!(check(&analysis, "linearizability").text, "All 97 operations that did not fail are linearizable.");
+    let faults: Vec<_> = analysis.spans.iter().filter(|span| span.kind == SpanKind::Fault).collect();
+    assert_eq!(faults.iter().map(|span| (span.from, span.until)).collect::<Vec<_>>(), [(1_817_161, 4_662_171)]);
+    assert!(analysis.problems.is_empty() && analysis.spans.iter().all(|span| !span.lines.is_empty()));
+}
+
+#[test]
+fn injected_stale_read_is_first_violation() {
+    let mut lines: Vec<_> = sample(JEPSEN).lines().map(str::to_owned).collect();
+    let place =
+        40 + lines[40..].iter().position(|line| line.contains(":ok") && line.contains(":read")).expect("a read");
+    lines[place] = format!("{}:value 1}}", lines[place].split(":value").next().expect("it has a value"));
+    let analysis = open(&lines.join("\n"));
+    let found = check(&analysis, "linearizability");
+    assert_eq!((found.holds, numbers(&analysis, &found.lines)[1]), (Some(false), place as u64 + 1));
+}
+
+#[test]
+fn all_history_formats_give_same_verdict() {
+    let plain = edn("0 invoke write 1; 0 ok write 1; 1 invoke read nil; 1 ok read 2");
+    let logged = |prefix: &str| {
+        let entries = ["0\t:invoke\t:write\t1", "0\t:ok\t:write\t1", "1\t:invoke\t:read\tnil", "1\t:ok\t:read\t2"];
+        entries.map(|entry| format!("{prefix}{entry}\n")).concat()
+    };
+    let json = r#"[{"process":0,"type":"invoke","f":"write","value":1},{"process":0,"type":"ok","f":"write","value":1},
+        {"process":1,"type":"invoke","f":"read","value":null},{"process":1,"type":"ok","f":"read","value":2}]"#;
+    for form in [
+        format!("; a comment with a [\n[{plain} ; and a \"\n]"),
+        format!("({plain})"),
+        plain.replace('{', "#jepsen.history.Op{:error #object[x \"}\\u0000\" #{1.5 \\]}], "),
+        plain.replace(", ", "\n "),
+        logged(""),
+        logged("INFO  jepsen.util - "),
+        logged("2026-12-18 22:53:39,812{GMT}\tINFO\t[jepsen worker 0] jepsen.print: "),
+        plain.lines().map(|map| format!("INFO  jepsen.core - {map}\n")).collect(),
+        format!("INFO [2026-12-18 22:53:39,800] jepsen test runner - jepsen.core Running test\n{plain}"),
+        json.to_owned(),
+    ] {
+        let analysis = open(&form);
+        assert!(
+            check(&analysis, "linearizability").text.starts_with("No linearization explains \"read 2\" by process 1."),
+            "{form}"
+        );
+        assert_eq!(analysis.problems, [""; 0], "{form}");
+    }
+}
+
+#[test]
+fn independent_keys_are_separate_registers() {
+    let history = |read: &str| {
+        edn(&format!(
+            "0 invoke write [:a 1]; 0 ok write [:a 1]; 0 invoke write [:b 2]; 0 ok write [:b 2]; \
+             0 invoke cas [:a [1 3]]; 0 ok cas [:a [1 3]]; 1 invoke read [:b nil]; 1 ok read [:b {read}]"
+        ))
+    };
+    assert_eq!([holds(&history("2")), holds(&history("3"))], [Some(true), Some(false)]);
+}
+
+#[test]
+fn register_may_start_at_zero() {
+    let analysis = open(&edn("0 invoke read nil; 0 ok read 0"));
+    assert!(alarms(&analysis).is_empty() && analysis.checks[0].text.ends_with("is initially 0."));
+    assert_eq!(holds(&edn("0 invoke read nil; 0 ok read nil; 0 invoke read nil; 0 ok read 0")), Some(false));
+}
+
+#[test]
+fn unknown_workload_is_shown_but_unchecked() {
+    let analysis = open(&edn("0 invoke txn [[:append 1 2]]; 0 ok txn [[:append 1 2]]"));
+    assert!(analysis.checks[0].holds.is_none() && analysis.checks[0].text.starts_with("The history was not checked"));
+    assert_eq!(analysis.spans[0].text, "txn [[:append 1 2]]");
+}
+
+#[test]
+fn truncated_write_is_not_a_violation() {
+    let analysis = open(&edn("1 invoke read nil; 0 invoke write 1; 1 ok read 1").replace(":write, :value 1}", ":wr"));
+    assert_eq!((analysis.checks[0].holds, analysis.spans.len()), (None, 1));
+    assert_eq!(analysis.problems, ["Skipped line 2 of file1, which is truncated or corrupt."]);
+}
+
+/// An operation for the brute-force search: the expected value, the written value, the index of its invocation, and the
+/// index of its response, if any.
+type Plain = (Option<u64>, Option<u64>, usize, Option<usize>);
+
+fn has_order(left: &[Plain], value: u64) -> bool {
+    left.iter().all(|operation| operation.3.is_none())
+        || left.iter().enumerate().any(|(place, (finds, leaves, call, _))| {
+            let may_go = finds.is_none_or(|it| it == value) && left.iter().all(|it| it.3.is_none_or(|end| end > *call));
+            may_go && has_order(&[&left[..place], &left[place + 1..]].concat(), leaves.unwrap_or(value))
+        })
+}
+
+/// Both must agree on the verdict and on the first point of failure.
+#[test]
+fn linearizability_checker_agrees_with_brute_force() {
+    let mut linearizable = 0;
+    for seed in 0..600 {
+        let mut rng = Rng::new(seed, 1);
+        let mut entries = vec!["9 invoke write 1".to_owned(), "9 ok write 1".to_owned()];
+        let (mut operations, mut open_calls) = (Vec::<Plain>::new(), Vec::new());
+        while operations.len() < 6 || !open_calls.is_empty() {
+            if operations.len() < 6 && (open_calls.is_empty() || rng.below(2) == 0) {
+                let (process, a, b) = (operations.len(), 1 + rng.below(2), 1 + rng.below(3));
+                let kinds = [
+                    (Some(a), None, format!("read {a}")),
+                    (None, Some(b), format!("write {b}")),
+                    (Some(b), Some(a), format!("cas [{b} {a}]")),
+                ];
+                let (finds, leaves, text) = kinds[rng.below(3) as usize].clone();
+                operations.push((finds, leaves, entries.len(), None));
+                entries.push(format!("{process} invoke {text}"));
+                open_calls.push((process, text));
+            } else {
+                let (process, text) = open_calls.swap_remove(rng.below(open_calls.len() as u64) as usize);
+                operations[process].3 = (rng.below(3) > 0).then_some(entries.len());
+                entries.push(format!("{process} {} {text}", operations[process].3.map_or("info", |_| "ok")));
+            }
+        }
+        let fails = |end: &usize| {
+            let called = operations.iter().filter(|it| it.2 <= *end);
+            !has_order(&called.map(|it| (it.0, it.1, it.2, it.3.filter(|at| at <= end))).collect::<Vec<_>>(), 1)
+        };
+        let first = (0..entries.len()).find(fails);
+        let found = open(&edn(&entries.join(";"))).checks.remove(0);
+        assert_eq!((found.holds, found.at), (Some(first.is_none()), first.map(|at| at as i64)), "{entries:?}");
+        linearizable += u32::from(first.is_none());
+    }
+    assert!((100..500).contains(&linearizable), "{linearizable} of 600 are linearizable");
+}
+
+#[test]
+fn porcupine_json_and_html_show_stale_read() {
+    let data = sample(PORCUPINE);
+    let page =
+        format!("<!doctype html>\n<title>Porcupine</title>\n<script>\nconst data = {data}\nrender(data)</script>");
+    for (text, line) in [(data.clone(), 1), (page, 4)] {
+        let analysis = open(&text);
+        assert_eq!(lanes(&analysis), ["client 0", "client 1", "client 2", "n1"]);
+        assert_eq!(alarms(&analysis), ["linearizability", "Porcupine's own model"]);
+        let found = &analysis.checks[0];
+        assert!(found.text.contains("by client 1") && !found.text.contains("process"), "{}", found.text);
+        assert_eq!((found.at, numbers(&analysis, &found.lines)), (Some(55_000), vec![line, line]));
+        let outlined = analysis.spans.iter().filter(|span| found.lines.contains(&span.lines[0]));
+        assert_eq!(outlined.map(|span| &span.text).collect::<Vec<_>>(), ["write(2)", "read() = 1"]);
+        assert_eq!((analysis.spans.len(), analysis.marks.len()), (6, 1));
+    }
+}
+
+#[test]
+fn jepsen_porcupine_conversion_preserves_verdicts() {
+    let to = |text: &str, target| converted(text, target).expect("it converts").text;
+    let data = to(&sample(JEPSEN), Target::Porcupine);
+    assert_eq!(open(&data).checks, open(&sample(JEPSEN)).checks);
+    assert_eq!(open(&to(&data, Target::Jepsen)).checks, open(&sample(JEPSEN)).checks);
+    let analysis = open(&to(&sample(PORCUPINE), Target::Jepsen));
+    assert_eq!((analysis.checks[0].holds, analysis.checks[0].at), (Some(false), Some(55_000)));
+}
+
+/// The start time comes from the option, else from Jepsen's log, else from the servers' files.
+#[test]
+fn history_start_time_follows_precedence() {
+    let history = "{:process 0, :type :invoke, :f :write, :value 1, :time 2000000}";
+    let log = "2026-12-18 22:53:39,802{GMT}\tINFO\t[jepsen worker 0] jepsen.util: 0\t:invoke\t:write\t1";
+    let servers = sample(super::ETCD_TRACE);
+    let call = |files: &[&str], start: Option<i64>| {
+        let mut reader = reader(files);
+        start.into_iter().for_each(|start| reader.start_history_at(start));
+        let analysis = reader.finish();
+        assert_eq!((lanes(&analysis), &analysis.problems), (vec!["client 0", "1", "2", "3", "4"], &vec![]));
+        let call = analysis.spans.iter().find(|span| span.text == "write 1").expect("it is drawn");
+        assert_eq!(analysis.lines[call.lines[0].0 as usize].text, history);
+        (call.from, analysis.missing.iter().any(|sentence| sentence.contains("--history-start")))
+    };
+    assert_eq!(call(&[&servers, history, log], Some(7_000)), (9_000, false));
+    assert_eq!(call(&[&servers, history, log], None), (1_797_634_419_802_000, false));
+    assert_eq!(call(&[&servers, history], None), (open(&servers).begin + 2_000, true));
+}
+
+/// Generates a linearizable history of five concurrent clients and five values. Each operation takes effect between its
+/// invocation and its response.
+fn long_history(operations: usize) -> Vec<String> {
+    let (mut rng, mut value, mut entries) = (Rng::new(7, 1), 0, vec!["0 invoke write 0".into(), "0 ok write 0".into()]);
+    let mut clients = [const { None::<(u64, u64, u64, Option<String>)> }; 5];
+    while entries.len() < 2 * operations {
+        let client = rng.below(5) as usize;
+        let text =
+            |kind, a, b| [format!("read {a}"), format!("write {a}"), format!("cas [{a} {b}]")][kind as usize].clone();
+        clients[client] = match clients[client].take() {
+            None => {
+                let (kind, a, b) = (rng.below(3), rng.below(5), rng.below(5));
+                entries.push(format!("{client} invoke {}", text(kind, a, b)));
+                Some((kind, a, b, None))
+            }
+            Some((kind, a, b, None)) => {
+                let outcome = if kind == 2 && a != value { "fail" } else { "ok" };
+                let response = format!("{client} {outcome} {}", text(kind, if kind == 0 { value } else { a }, b));
+                value = [value, a, if a == value { b } else { value }][kind as usize];
+                Some((kind, a, b, Some(response)))
+            }
+            Some((.., Some(response))) => {
+                entries.push(response);
+                None
+            }
+        };
+    }
+    entries
+}
+
+#[test]
+fn long_history_detects_late_invalid_read() {
+    let mut entries = long_history(1_000);
+    assert_eq!(holds(&edn(&entries.join(";"))), Some(true));
+    let place = entries.iter().rposition(|entry| entry.starts_with("1 ok read")).expect("client 1 reads");
+    entries[place] = "1 ok read 9".into();
+    let found = open(&edn(&entries.join(";"))).checks.remove(0);
+    assert_eq!((found.at, found.text.contains("step limit")), (Some(place as i64), false));
+}

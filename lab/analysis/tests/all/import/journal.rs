@@ -1,0 +1,166 @@
+//! Tests that each journal check detects its own violation and nothing else. The journals are hand-written.
+
+use quorumscope_core::types::Time;
+use quorumscope_lab::maelstrom::journal::{Response, ClientIndex, Event, Fate, Header, Journal, Message, NodeIndex, Operation};
+use quorumscope_analysis::journal::{PROTOCOL, verdict};
+use serde_json::{Value, json};
+
+use super::{alarms, check, leaders, numbers, open};
+
+fn message(from: u32, to: u32, body: &Value) -> Event {
+    Event::Message(Message { from: NodeIndex(from), to: NodeIndex(to), body: body.to_string(), fate: Fate::Lost, is_copy: false })
+}
+
+/// Builds an `AppendEntries` message that carries the whole log. Each entry is a term and a key.
+fn append(from: u32, term: u64, log: &[(u64, u64)], commit: u64) -> Event {
+    let entries: Vec<_> = log.iter().map(|(term, key)| json!({ "term": term, "key": key })).collect();
+    let body = json!({
+        "type": "append", "term": term, "prev_log_index": 0, "prev_log_term": 0, "entries": entries, "leader_commit": commit,
+    });
+    message(from, 2, &body)
+}
+
+fn vote(kind: &str, candidate: u32, term: u64) -> Event {
+    message(2, candidate, &json!({ "type": kind, "term": term, "voteGranted": true }))
+}
+
+fn call(id: u64, operation: Operation, response: Response) -> Vec<Event> {
+    let (client, node) = (ClientIndex(0), NodeIndex(0));
+    vec![Event::Request { client, id, node, operation }, Event::Outcome { client, id, node: Some(node), response }]
+}
+
+fn write(response: Response) -> Vec<Event> {
+    call(2, Operation::Write { key: 1, value: 7 }, response)
+}
+
+fn read(value: &str) -> Vec<Event> {
+    call(3, Operation::Read { key: 1 }, Response::Value(value.into()))
+}
+
+fn error(code: u64) -> Response {
+    Response::Error { code, text: String::new() }
+}
+
+/// Builds a journal with one event per millisecond, followed by `Event::End`.
+fn journal(events: Vec<Event>) -> Journal {
+    let mut journal = Journal::new(Header { nodes: 3, ..Header::default() });
+    for (at, event) in (1..).zip(events.into_iter().chain([Event::End])) {
+        journal.push(Time(at * 1_000), event);
+    }
+    journal
+}
+
+/// Returns the name of the failing check, and asserts that it is the same for the journal and its serialized form.
+#[track_caller]
+fn failed(events: Vec<Event>) -> Option<String> {
+    let journal = journal(events);
+    let in_file = open(&journal.to_string()).checks.into_iter().find(|check| check.holds == Some(false));
+    let failed = verdict(&journal).failure.map(|failure| failure.check);
+    assert_eq!(failed, in_file.map(|check| check.name));
+    failed
+}
+
+#[test]
+fn raft_checks_flag_only_violating_messages() {
+    let first = || append(0, 1, &[(1, 5)], 1);
+    for (property, one, wrong, right) in [
+        ("vote uniqueness", vote("vote_res", 0, 1), vote("vote_res", 1, 1), vote("vote_res", 1, 2)),
+        ("vote uniqueness", vote("vote_res", 0, 1), vote("vote_res", 1, 1), vote("pre_vote_res", 1, 1)),
+        ("election safety", first(), append(1, 1, &[], 0), append(1, 2, &[], 0)),
+        ("leader append-only", append(1, 2, &[(1, 5)], 0), append(1, 2, &[(2, 5)], 0), append(1, 3, &[(3, 5)], 0)),
+        ("log matching", first(), append(1, 2, &[(1, 6)], 0), append(1, 2, &[(1, 5)], 0)),
+        ("leader completeness", first(), append(1, 2, &[(2, 6)], 0), append(1, 2, &[(1, 5), (2, 6)], 0)),
+    ] {
+        let run = |last: &Event| vec![append(0, 1, &[], 0), one.clone(), last.clone()];
+        assert_eq!(failed(run(&wrong)).as_deref(), Some(property));
+        assert_eq!(failed(run(&right)), None, "{property}");
+    }
+}
+
+#[test]
+fn unusual_valid_messages_pass_checks() {
+    let append = |from, term: i64, (index, of): (Value, i64), entries: Value, commit: i64| {
+        let body = json!({
+            "type": "append", "term": term, "prev_log_index": index, "prev_log_term": of, "entries": entries, "leader_commit": commit,
+        });
+        message(from, 2, &body)
+    };
+    let first = || append(0, 1, (json!(0), 0), json!([]), 0);
+    let rejection = |kind, entries| {
+        message(2, 0, &json!({ "type": kind, "term": 1, "success": false, "prev_log_index": 0, "entries": entries }))
+    };
+    let pre_vote = json!({ "type": "vote_res", "term": 1, "vote_granted": true, "phase": "PRE_VOTE" });
+    let cases = [
+        vec![first(), rejection("append_entries", json!(7)), rejection("append_entries_back", json!([]))],
+        vec![vote("vote_res", 0, 1), message(2, 1, &pre_vote)],
+        vec![message(1, 2, &json!({ "type": "pre_vote", "term": 1 })), vote("vote_res", 0, 1), vote("vote_res", 1, 1)],
+        // Entries encoded as (index, entry) pairs.
+        [(0, 1, 5), (1, 2, 6)]
+            .map(|(from, term, key)| append(from, term, (json!(0), 0), json!([[1, { "term": term, "key": key }]]), 0))
+            .into(),
+        // A zero-based log, whose commit index is a count of entries.
+        vec![
+            append(0, 1, (Value::Null, 0), json!([{ "term": 1 }]), 0),
+            append(0, 1, (json!(0), 1), json!([]), 0),
+            append(0, 1, (json!(0), 1), json!([{ "term": 1 }]), 1),
+            append(1, 2, (json!(0), 1), json!([{ "term": 2 }]), 1),
+        ],
+    ];
+    for (number, events) in cases.into_iter().enumerate() {
+        assert_eq!(failed(events), None, "case {number}");
+    }
+}
+
+#[test]
+fn failure_quotes_both_conflicting_messages() {
+    let said = Event::Stderr { node: NodeIndex(1), text: "I \"lead\"".into() };
+    let journal = journal(vec![append(0, 1, &[], 0), append(0, 1, &[(1, 5)], 1), said, append(1, 2, &[(2, 6)], 0)]);
+    let failure = verdict(&journal).failure.expect("an entry is lost");
+    assert!(failure.to_string().starts_with("Violated: leader completeness"), "{failure}");
+    assert!(failure.evidence.len() == 2 && failure.evidence[1].contains("entries=[1 of term 2]"), "{failure}");
+    let analysis = open(&journal.to_string());
+    assert_eq!(numbers(&analysis, &check(&analysis, "leader completeness").lines), [3, 5]);
+    assert_eq!(leaders(&analysis), [(1, "n0"), (2, "n1")]);
+    assert!(analysis.arrows.len() == 3 && analysis.arrows.iter().all(|arrow| arrow.is_lost));
+    assert_eq!(analysis.stderr[0].text, "I \"lead\"");
+}
+
+#[test]
+fn only_definite_error_rules_out_write() {
+    for (response, value, holds) in [
+        (Response::Ok, "7", true),
+        (Response::Ok, "null", false),
+        (Response::Timeout, "7", true),
+        (Response::Timeout, "null", true),
+        (error(13), "7", true),
+        (error(11), "7", false),
+    ] {
+        let failed = failed([write(response.clone()), read(value)].concat());
+        assert_eq!(failed.as_deref(), (!holds).then_some("linearizability"), "{response:?}, {value}");
+    }
+}
+
+#[test]
+fn progress_requires_success_after_heal() {
+    let run = |response| [read("null"), vec![Event::Heal], write(response)].concat();
+    assert_eq!(failed(run(error(11))).as_deref(), Some("progress"));
+    assert_eq!(verdict(&journal(run(Response::Ok))).held, ["linearizability", "progress"]);
+    let stores_nothing = [run(Response::Ok), call(4, Operation::Read { key: 1 }, error(11))].concat();
+    assert_eq!(failed(stores_nothing).as_deref(), Some("progress"));
+}
+
+#[test]
+fn protocol_failure_takes_precedence() {
+    let exit = Event::Misbehaviour { node: NodeIndex(0), text: "n0 exited.".into() };
+    assert_eq!(failed([read("7"), vec![exit]].concat()).as_deref(), Some(PROTOCOL));
+}
+
+#[test]
+fn damaged_journal_reports_no_violation() {
+    let text = journal([vec![append(0, 1, &[], 0)], write(Response::Ok), read("7")].concat()).to_string();
+    assert_eq!(alarms(&open(&text)), [""; 0]);
+    let gap = text.replace(r#""type":"write""#, r#""type":"wr"#);
+    for damaged in (0..text.len()).map(|end| &text[..end]).chain([gap.as_str()]) {
+        assert!(open(damaged).checks.iter().all(|check| check.holds != Some(false)), "{damaged}");
+    }
+}

@@ -1,0 +1,74 @@
+//! Tests every import format through the public API. `tests/samples/README.md` lists each sample's expected result.
+
+mod ccf;
+mod door;
+mod histories;
+mod journal;
+mod models;
+mod shiviz;
+mod traces;
+mod what_if;
+
+use quorumscope_analysis::import::{ConvertError, Converted, Reader, Target, convert};
+use quorumscope_analysis::{Check, LaneId, LineId, Analysis};
+
+const ETCD_TRACE: &str = "etcd-raft-state-trace.ndjson";
+const JEPSEN: &str = "jepsen-etcd-register.edn";
+
+fn sample(name: &str) -> String {
+    std::fs::read_to_string(format!("{}/../../tests/samples/{name}", env!("CARGO_MANIFEST_DIR")))
+        .expect("the sample exists")
+}
+
+fn reader<T: AsRef<[u8]>>(files: &[T]) -> Reader {
+    let mut reader = Reader::default();
+    for (number, file) in (1..).zip(files) {
+        reader.begin_file(&format!("file{number}"));
+        reader.push(file.as_ref());
+    }
+    reader
+}
+
+fn open(text: &str) -> Analysis {
+    reader(&[text]).finish()
+}
+
+fn converted(text: &str, target: Target) -> Result<Converted, ConvertError> {
+    convert(reader(&[text]), target)
+}
+
+fn check<'a>(analysis: &'an Analysis, name: &str) -> &'a Check {
+    analysis.checks.iter().find(|check| check.name == name).unwrap_or_else(|| panic!("no {name} in {:?}", analysis.checks))
+}
+
+/// The names of the checks that do not hold.
+fn alarms(analysis: &Analysis) -> Vec<&str> {
+    analysis.checks.iter().filter(|check| check.holds != Some(true)).map(|check| check.name.as_str()).collect()
+}
+
+fn numbers(analysis: &Analysis, lines: &[LineId]) -> Vec<u64> {
+    lines.iter().map(|line| analysis.lines[line.0 as usize].number).collect()
+}
+
+fn name(analysis: &Analysis, lane: LaneId) -> &str {
+    &analysis.lanes[lane.0 as usize].name
+}
+
+fn lanes(analysis: &Analysis) -> Vec<&str> {
+    analysis.lanes.iter().map(|lane| lane.name.as_str()).collect()
+}
+
+fn leaders(analysis: &Analysis) -> Vec<(u64, &str)> {
+    analysis.leaders.iter().map(|it| (it.term.expect("it has a term"), name(analysis, it.leader))).collect()
+}
+
+/// The sender and the receiver of each arrow.
+fn arrows(analysis: &Analysis) -> Vec<(&str, &str)> {
+    analysis.arrows.iter().map(|arrow| (name(analysis, arrow.from), name(analysis, arrow.to))).collect()
+}
+
+/// Returns the last value of `variable`. An empty `lane` selects the global variables.
+fn last<'a>(analysis: &'an Analysis, lane: &str, variable: &str) -> &'a str {
+    let mut values = analysis.values.iter().filter(|value| value.lane.map_or("", |id| name(analysis, id)) == lane);
+    &values.rfind(|value| value.name == variable).expect("it has a value").value
+}

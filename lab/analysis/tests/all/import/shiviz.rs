@@ -1,0 +1,84 @@
+//! Tests the import and export of ShiViz logs.
+
+use quorumscope_lab::scenario::{ProtocolName, Run, Scenario};
+use quorumscope_lab::trace::file;
+use quorumscope_analysis::import::Target;
+
+use super::{ETCD_TRACE, alarms, arrows, converted, lanes, numbers, open, reader, sample};
+
+const SAMPLE: &str = "govector-shiviz.log";
+const ARROWS: [(&str, &str); 4] = [("n1", "n2"), ("n2", "n1"), ("n1", "n3"), ("n3", "n1")];
+
+#[test]
+fn govector_sample_parses_with_lf_and_crlf() {
+    for text in [sample(SAMPLE), sample(SAMPLE).replace('\n', "\r\n")] {
+        let analysis = open(&text);
+        assert_eq!((analysis.marks.len(), arrows(&analysis), alarms(&analysis)), (13, ARROWS.to_vec(), vec![]));
+        assert_eq!(analysis.marks[12].text, "INFO leader of term 1");
+        assert_eq!(numbers(&analysis, &analysis.arrows[0].lines), [8, 20]);
+    }
+}
+
+#[test]
+fn per_host_files_need_no_regex() {
+    let text = sample(SAMPLE);
+    let lines: Vec<_> = text.lines().skip(3).collect();
+    assert_eq!(
+        arrows(&reader(&[&lines[..14], &lines[14..20], &lines[20..]].map(|part| part.join("\n"))).finish()),
+        ARROWS
+    );
+    assert_eq!(arrows(&open("sends\na {\"a\":1}\nreceives\nb {\"a\":1, \"b\":1}\n")), [("a", "b")]);
+}
+
+#[test]
+fn custom_regex_and_delimiter_are_used() {
+    let analysis = open(
+        "\\[(?<id>\\d{1,2})\\] (?<host>\\w+)\\/(?<clock>{[^}]*}) (?<event>.*)\n=== (?<trace>.*) ===\n=== one ===\n\
+         [1] a/{\"a\":1} sends\n[22] b/{\"a\":1,\"b\":1} receives\n=== two ===\n[1] c/{\"c\":1} alone\n",
+    );
+    assert_eq!((lanes(&analysis), arrows(&analysis)), (vec!["a", "b"], vec![("a", "b")]));
+    assert_eq!(analysis.problems, ["file1 contains 2 executions, and only the first is shown; split the file."]);
+    assert!(open("(?=x)(?<host>.)(?<clock>.)\n\n").problems[0].starts_with("The regular expression in file1"));
+}
+
+#[test]
+fn inconsistent_vector_clocks_are_reported() {
+    for (old, new, line) in [
+        (r#"{"n1":7,"#, r#"{"n1":8,"#, 16),
+        (r#"{"n1":2}"#, r#"{"n1":2, "n2":3}"#, 8),
+        (r#"{"n1":5, "n2":3, "n3":2}"#, r#"{"n1":5, "n2":2, "n3":2}"#, 26),
+    ] {
+        let analysis = open(&sample(SAMPLE).replace(old, new));
+        assert_eq!((analysis.marks.len(), numbers(&analysis, &analysis.checks[0].lines)), (13, vec![line]), "{new}");
+    }
+}
+
+#[test]
+fn exported_log_has_header_and_consistent_clocks() {
+    let written = |text: &str| converted(text, Target::ShiViz).expect("it has arrows").text;
+    let log = written(&sample(SAMPLE));
+    assert!(log.starts_with("(?<host>\\S*) (?<clock>{.*})\\n(?<event>.*)\n\nn1 {\"n1\":1}\n"));
+    assert_eq!((open(&log).marks.len(), arrows(&open(&log))), (13, ARROWS.to_vec()));
+    let analysis = open(&written(&sample(ETCD_TRACE)));
+    assert_eq!((lanes(&analysis), alarms(&analysis)), (vec!["1", "2", "3", "4"], vec![]));
+    assert!(analysis.arrows.len() > 100);
+}
+
+#[test]
+fn native_trace_converts_but_does_not_open() {
+    let mut run = Run::new(&Scenario::new(ProtocolName::Raft, 3, 1)).expect("it is valid");
+    run.set_recording(true);
+    run.run_until(quorumscope_core::types::Time(500_000));
+    let trace = file::write(file::Header::recording("raft", "a run"), &run.take_records());
+    let analysis = open(&converted(&trace, Target::ShiViz).expect("it converts").text);
+    assert_eq!((lanes(&analysis), alarms(&analysis)), (vec!["n1", "n2", "n3"], vec![]));
+    assert!(analysis.arrows.iter().any(|arrow| arrow.text.contains("send AppendEntries to")));
+    assert_eq!(open(&trace).problems, ["file1 is a Quorumscope trace; use `quorumscope trace show`."]);
+}
+
+#[test]
+fn truncated_log_is_not_a_violation() {
+    let analysis = open(&sample(SAMPLE).lines().take(21).collect::<Vec<_>>().join("\n"));
+    assert_eq!(alarms(&analysis), [""; 0]);
+    assert_eq!(analysis.problems, ["Event 3 of n2 is missing; a file may be truncated or missing."]);
+}

@@ -1,0 +1,110 @@
+//! Tests the import of etcd-io/raft state traces and OTLP spans.
+
+use quorumscope_analysis::{Axis, MarkKind, SpanKind};
+
+use super::{ETCD_TRACE, alarms, arrows, check, lanes, last, leaders, name, numbers, open, reader, sample};
+
+/// Returns the sample state trace with `old` replaced by `new` on line `number` (starting at 1).
+fn doctored(number: usize, old: &str, new: &str) -> String {
+    let mut lines: Vec<_> = sample(ETCD_TRACE).lines().map(str::to_owned).collect();
+    assert!(lines[number - 1].contains(old));
+    lines[number - 1] = lines[number - 1].replace(old, new);
+    lines.join("\n")
+}
+
+#[test]
+fn etcd_state_trace_passes_all_checks() {
+    let analysis = open(&sample(ETCD_TRACE));
+    assert_eq!((analysis.axis, lanes(&analysis)), (Axis::Wall, vec!["1", "2", "3", "4"]));
+    assert_eq!(leaders(&analysis), [(1, "1"), (2, "2")]);
+    assert_eq!(numbers(&analysis, &analysis.leaders[1].lines), [366]);
+    for lane in lanes(&analysis) {
+        assert_eq!(["last_index", "commit"].map(|variable| last(&analysis, lane, variable)), ["11", "11"]);
+    }
+    assert_eq!((analysis.checks.len(), alarms(&analysis), &analysis.problems), (5, vec![], &vec![]));
+    let snapshots: Vec<_> = analysis.marks.iter().filter(|mark| mark.kind == MarkKind::Snapshot).collect();
+    assert_eq!(snapshots.iter().map(|mark| numbers(&analysis, &mark.lines)).collect::<Vec<_>>(), [[254]]);
+    let down: Vec<_> = analysis.spans.iter().filter(|span| span.kind == SpanKind::Down).collect();
+    assert_eq!(down.iter().map(|span| name(&analysis, span.lane)).collect::<Vec<_>>(), ["1"]);
+    assert!(analysis.leaders[0].until.is_some_and(|until| until < analysis.leaders[1].from));
+    let arrived = analysis.arrows.iter().filter(|arrow| arrow.received.is_some_and(|at| at >= arrow.sent)).count();
+    let from_others = |line: &&str| {
+        line.contains("\"Receive")
+            && !["1", "2"].iter().any(|id| line.contains(&format!(r#""from":"{id}","to":"{id}""#)))
+    };
+    assert_eq!(arrived, sample(ETCD_TRACE).lines().filter(from_others).count());
+}
+
+#[test]
+fn state_trace_checks_cite_modified_line() {
+    for (number, old, new, property) in [
+        (20, "StateFollower", "StateLeader", "election safety"),
+        (358, r#""state":{"term":2"#, r#""state":{"term":1"#, "term monotonicity"),
+        (450, r#""term":1"#, r#""term":0"#, "term monotonicity"),
+        (358, r#""commit":9"#, r#""commit":3"#, "commit monotonicity"),
+        (358, r#""log":9"#, r#""log":8"#, "commit bounds"),
+        (358, r#""MsgVoteResp","term":2"#, r#""MsgVoteResp","term":1"#, "vote uniqueness"),
+    ] {
+        let analysis = open(&doctored(number, old, new));
+        assert_eq!(alarms(&analysis), [property], "line {number}");
+        assert!(numbers(&analysis, &check(&analysis, property).lines).contains(&(number as u64)));
+    }
+}
+
+#[test]
+fn restart_may_roll_back_unannounced_term() {
+    let event = |name: &str, term: u64, role: &str| {
+        format!(
+            r#"{{"event":{{"name":"{name}","nid":"1","state":{{"term":{term},"commit":0}},"role":"State{role}","log":0}}}}"#
+        )
+    };
+    let (stands, follows) = (event("BecomeCandidate", 5, "Candidate"), event("BecomeFollower", 4, "Follower"));
+    assert!(alarms(&open(&[&*stands, &event("InitState", 0, "Follower"), &follows].join("\n"))).is_empty());
+    assert_eq!(alarms(&open(&[stands, follows].join("\n"))), ["term monotonicity"]);
+}
+
+#[test]
+fn per_member_files_match_combined_trace() {
+    let whole = sample(ETCD_TRACE);
+    let of = |id| {
+        whole.lines().filter(|line| line.contains(&format!(r#""nid":"{id}","state""#))).collect::<Vec<_>>().join("\n")
+    };
+    let (parts, whole) = (reader(&[4, 2, 3, 1].map(of)).finish(), open(&whole));
+    assert_eq!((leaders(&parts), arrows(&parts), alarms(&parts)), (leaders(&whole), arrows(&whole), vec![]));
+}
+
+#[test]
+fn truncated_line_is_reported_and_skipped() {
+    let text = sample(ETCD_TRACE);
+    let analysis = open(&text[..text.len() - 40]);
+    assert_eq!(analysis.problems, ["Skipped line 476 of file1, which is truncated or corrupt."]);
+    assert_eq!(analysis.leaders.len(), 2);
+}
+
+#[test]
+fn otlp_spans_cite_their_starting_lines() {
+    let text = sample("otlp-rust-http.json");
+    let analysis = open(&text);
+    assert_eq!((lanes(&analysis), analysis.spans.len()), (vec!["unknown_service:o"], 2));
+    assert!(analysis.arrows.is_empty() && analysis.problems.is_empty() && analysis.missing.is_empty());
+    let child = analysis.spans.iter().find(|span| span.text == "receive").expect("the child is there");
+    assert_eq!(child.from, 1_797_634_654_498_579);
+    let after_its_brace = text.lines().nth(numbers(&analysis, &child.lines)[0] as usize + 1);
+    assert!(after_its_brace.is_some_and(|line| line.contains("9844b33c1bf2407d")));
+}
+
+/// The arrow is drawn even if the child precedes its parent in the file.
+#[test]
+fn cross_instance_child_span_gets_arrow() {
+    let request = |instance: &str, id: &str, parent: &str, start: u64| {
+        let attribute = |key, value| serde_json::json!({ "key": key, "value": { "stringValue": value } });
+        let span = serde_json::json!({ "traceId": "aa", "spanId": id, "parentSpanId": parent, "name": "append",
+            "startTimeUnixNano": start.to_string(), "endTimeUnixNano": "9000", "status": { "code": 2 } });
+        let attributes = [attribute("service.name", "kv"), attribute("service.instance.id", instance)];
+        serde_json::json!({ "resourceSpans": [{ "resource": { "attributes": attributes }, "scopeSpans": [{ "spans": [span] }] }] })
+    };
+    let analysis = open(&format!("{}\n{}\n", request("b", "02", "01", 3_000), request("a", "01", "", 1_000)));
+    assert_eq!(arrows(&analysis), [("kv a", "kv b")]);
+    assert_eq!((analysis.arrows[0].received, numbers(&analysis, &analysis.arrows[0].lines)), (Some(3), vec![2, 1]));
+    assert!(analysis.spans.iter().all(|span| span.kind == SpanKind::Failed));
+}

@@ -1,0 +1,85 @@
+//! Tests what-if scenarios, which start a simulation from a point in time of an analysis.
+
+use quorumscope_lab::scenario::{Run, Scenario};
+use quorumscope_analysis::import::{WhatIfError, what_if};
+use quorumscope_analysis::{SpanKind, Analysis};
+
+use super::{ETCD_TRACE, JEPSEN, name, open, sample};
+
+fn start(analysis: &Analysis, at: i64) -> Run {
+    let toml = what_if(analysis, at).expect("it has members");
+    Run::new(&Scenario::from_toml(&toml).unwrap_or_else(|error| panic!("{error}\n{toml}"))).expect("it is valid")
+}
+
+/// The term and the log length of each node.
+fn states(run: &Run) -> Vec<(u64, usize)> {
+    run.simulation().view().nodes.iter().map(|(_, node)| (node.status.term.0, node.log.len())).collect()
+}
+
+/// The scenario has the terms, the log lengths and the crashed member of that time.
+#[test]
+fn scenario_starts_from_state_at_given_time() {
+    let analysis = open(&sample(ETCD_TRACE));
+    let down = analysis.spans.iter().find(|span| span.kind == SpanKind::Down).expect("member 1 restarts");
+    let mut run = start(&analysis, down.until - 1);
+    assert_eq!(states(&run), [(1, 9), (2, 11), (2, 11), (2, 11)]);
+    run.run_until(quorumscope_core::types::Time(100_000));
+    assert_eq!(run.leader().map(|node| node.0), Some(2));
+    assert_eq!(states(&run).iter().map(|state| state.1).collect::<Vec<_>>(), [9, 12, 12, 12]);
+}
+
+/// A member that joins later is absent from earlier scenarios.
+#[test]
+fn every_trace_time_gives_valid_scenario() {
+    let analysis = open(&sample(ETCD_TRACE));
+    let sizes: std::collections::BTreeSet<_> =
+        analysis.values.iter().map(|it| states(&start(&analysis, it.at)).len()).collect();
+    assert_eq!(Vec::from_iter(sizes), [3, 4]);
+}
+
+#[test]
+fn long_logs_are_trimmed_or_scaled() {
+    for (lengths, expected, comment) in [
+        (["5000", "4990", "5000", "5000"], [100, 90, 100, 100], "The first 4900 entries"),
+        (["5000", "0", "2500", "1"], [100, 0, 50, 1], "One entry represents 50 entries"),
+    ] {
+        let mut analysis = open(&sample(ETCD_TRACE));
+        for value in analysis.values.iter_mut().filter(|value| value.name == "last_index") {
+            value.value = lengths[value.lane.expect("it is a member's").0 as usize].into();
+        }
+        assert_eq!(states(&start(&analysis, analysis.end)), expected.map(|length| (2, length)));
+        assert!(what_if(&analysis, analysis.end).is_ok_and(|toml| toml.contains(comment)));
+    }
+}
+
+#[test]
+fn scenario_keeps_leader_and_requires_members() {
+    let analysis = super::reader(&[1, 2, 3].map(|member| sample(&format!("hashicorp-raft-{member}.log")))).finish();
+    let leadership = &analysis.leaders[2];
+    let mut run = start(&analysis, leadership.from + 1_000);
+    assert_eq!(states(&run)[leadership.leader.0 as usize].0, 4, "the term of {}", name(&analysis, leadership.leader));
+    run.run_until(quorumscope_core::types::Time(100_000));
+    assert_eq!(run.leader().map(|node| node.0), Some(leadership.leader.0 + 1));
+    assert_eq!(what_if(&open(&sample(JEPSEN)), 0), Err(WhatIfError::NoMembers));
+}
+
+#[test]
+fn stale_logged_indexes_are_not_log_lengths() {
+    let analysis = super::reader(&[1, 2, 3].map(|member| sample(&format!("hashicorp-raft-{member}.log")))).finish();
+    assert!(analysis.values.iter().any(|value| value.name == "last_index" && value.value != "0"));
+    assert!(states(&start(&analysis, analysis.end)).iter().all(|(_, length)| *length == 0));
+    assert!(what_if(&analysis, analysis.end).is_ok_and(|toml| toml.contains("log lengths at this time are unknown")));
+}
+
+#[test]
+fn match_indexes_require_leader_and_are_capped() {
+    let mut analysis = open(&sample(ETCD_TRACE));
+    analysis.formats = vec!["etcd status".into()];
+    for value in analysis.values.iter_mut().filter(|value| value.name == "last_index") {
+        value.name = "match".into();
+        value.value = ["0", "8", "9", "5"][value.lane.expect("it is a member's").0 as usize].into();
+    }
+    assert_eq!(states(&start(&analysis, analysis.end)), [5, 8, 8, 5].map(|length| (2, length)));
+    analysis.leaders.clear();
+    assert_eq!(states(&start(&analysis, analysis.end)), [(2, 0); 4]);
+}

@@ -1,0 +1,73 @@
+//! Integration tests of the analyzer on real logs and on modified copies of them.
+
+mod bad_input;
+mod collectors;
+mod excerpts;
+mod import;
+mod partial;
+mod pasted;
+mod pasted_damage;
+mod reports;
+mod samples;
+mod servers;
+#[path = "../../../../tests/sweep.rs"]
+mod sweep;
+mod systems;
+mod systems_pasted;
+mod votes;
+
+use quorumscope_analysis::{Cause, LogReader, Analysis};
+
+/// The name and the text of each file.
+type Files = Vec<(String, String)>;
+
+/// A leadership: its term, its leader, the cause of its end, and whether that cause is certain.
+type Row = (Option<u64>, String, Option<(Cause, bool)>);
+
+fn load(names: [String; 3]) -> Files {
+    let text =
+        |name: &str| std::fs::read_to_string(format!("{}/../../tests/samples/{name}", env!("CARGO_MANIFEST_DIR")));
+    names.map(|name| (name.clone(), text(&name).unwrap())).into()
+}
+
+fn etcd() -> Files {
+    load([1, 2, 3].map(|n| format!("etcd-server-e{n}.log")))
+}
+
+fn hashicorp() -> Files {
+    load([1, 2, 3].map(|n| format!("hashicorp-raft-{n}.log")))
+}
+
+fn fault(run: &str) -> Files {
+    load([1, 2, 3].map(|n| format!("faults/{run}/m{n}.log")))
+}
+
+fn read(files: &[(String, impl AsRef<[u8]>)]) -> Analysis {
+    let mut logs = LogReader::default();
+    for (name, bytes) in files {
+        logs.begin_file(name);
+        logs.push(bytes.as_ref());
+    }
+    logs.finish()
+}
+
+/// Replaces each line with `change(file_index, line)`.
+fn edit(files: &Files, change: impl Fn(usize, &str) -> String) -> Files {
+    let lines = |n: usize, text: &str| text.lines().map(|line| change(n, line)).collect();
+    files.iter().enumerate().map(|(n, (name, text))| (name.clone(), lines(n, text))).collect()
+}
+
+fn keep(files: &Files, test: impl Fn(&str) -> bool) -> Files {
+    edit(files, |_, line| if test(line) { format!("{line}\n") } else { String::new() })
+}
+
+fn rows(analysis: &Analysis) -> Vec<Row> {
+    let name = |lane: u32| analysis.lanes[lane as usize].name.clone();
+    let rows =
+        analysis.leaders.iter().map(|led| (led.term, name(led.leader.0), led.ending.as_ref().map(|e| (e.cause, e.sure))));
+    rows.collect()
+}
+
+fn row(term: u64, leader: &str, ending: Option<(Cause, bool)>) -> Row {
+    (Some(term), leader.to_owned(), ending)
+}

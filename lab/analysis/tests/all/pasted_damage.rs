@@ -1,0 +1,117 @@
+//! Tests pasted logs that were altered by a mail client, a pager, a log collector or redaction.
+
+use quorumscope_analysis::{Analysis, report};
+
+use crate::{etcd, hashicorp, read, rows};
+
+const A: &str = "8e9e05c52164694d";
+const B: &str = "91bc3c398fb3c146";
+
+fn open(text: &str) -> Analysis {
+    read(&[("incident.log".to_owned(), text)])
+}
+
+fn told(text: &str) -> String {
+    report::text(&open(text)).split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+fn leaders(text: &str) -> Vec<String> {
+    rows(&open(text)).into_iter().map(|(_, name, _)| name).collect()
+}
+
+/// Formats each message with the template `form`, at one-second intervals.
+fn written(form: &str, messages: &[&str]) -> String {
+    let line = |(n, message): (usize, &&str)| form.replace("SS", &format!("{n:02}")).replace("TEXT", message) + "\n";
+    messages.iter().enumerate().map(line).collect::<String>().replace("$A", A).replace("$B", B)
+}
+
+const ZAP: &str = r#"{"level":"info","ts":"2030-05-06T10:00:SS.000Z","msg":"TEXT"}"#;
+const HCLOG: &str = "2030-05-06T10:00:SS.000Z [INFO]  nomad.raft: TEXT";
+const ELECTION: [&str; 3] =
+    ["$A became candidate at term 5", "raft.node: $A lost leader $B at term 5", "$A became leader at term 5"];
+
+#[test]
+fn wrapped_records_are_rejoined() {
+    let at_column = |line: &str, width: usize| -> String {
+        line.chars().collect::<Vec<_>>().chunks(width).map(|part| String::from_iter(part) + "\n").collect()
+    };
+    let at_spaces = |line: &str, width: usize| {
+        let mut parts = vec![">".to_owned()];
+        for word in line.split(' ') {
+            if parts.last().is_some_and(|last| last.len() > 1 && last.len() + word.len() >= width) {
+                parts.push(">".to_owned());
+            }
+            *parts.last_mut().unwrap() += &format!(" {word}");
+        }
+        parts.join("\n") + "\n"
+    };
+    for (_, text) in [&etcd()[0], &hashicorp()[0]] {
+        for width in [72, 80, 120] {
+            let hard: String = text.lines().map(|line| at_column(line, width)).collect();
+            let soft: String = text.lines().map(|line| at_spaces(line, width)).collect();
+            assert_eq!(rows(&open(&hard)), rows(&open(text)), "at column {width}");
+            assert_eq!(rows(&open(&soft)), rows(&open(text)), "at spaces before {width}");
+        }
+    }
+}
+
+#[test]
+fn truncated_line_names_no_member() {
+    let cut = written(HCLOG, &["election won: term=3 tally=2", "entering leader state: leader=\"Node at"]);
+    assert_eq!(leaders(&cut), ["the writer"]);
+    let paged = written("May 06 10:00:SS cp1 etcd[3]: TEXT", &[ELECTION[0], "raft.node: $A lost lea>", ELECTION[2]]);
+    assert!(told(&paged).contains("incident.log:2 is truncated"));
+}
+
+#[test]
+fn syslog_and_other_wrappers_preserve_leaders() {
+    let forms = [
+        ("Mon 2030-05-06 10:00:SS UTC cp1 etcd[3]: TEXT", "cp1"),
+        ("Mon 2030-05-06 10:00:SS CEST cp1 k3s[3]: TEXT", "cp1"),
+        ("<30>May  6 10:00:SS cp1 etcd[3]: TEXT", "cp1"),
+        ("<30>1 2030-05-06T10:00:SS.1Z cp1 etcd 3 - - TEXT", "cp1"),
+        ("May 6, 2030 @ 10:00:SS.123\tTEXT", "8e9e05c5"),
+        (&ZAP.replace("msg", "message"), "8e9e05c5"),
+        (&ZAP.replace('"', "\\\""), "8e9e05c5"),
+    ];
+    for (form, name) in forms {
+        assert_eq!(leaders(&written(form, &ELECTION)), ["91bc3c39", name], "{form}");
+    }
+}
+
+#[test]
+fn redacted_address_does_not_merge_members() {
+    let lines = [
+        "peer has newer term, stopping replication: peer=\"{Voter 3f2a HOST:4647}\"",
+        "entering follower state: follower=\"Node at HOST:4647 [Follower]\" leader=",
+    ];
+    for host in ["<redacted>", "x.x.x.x", "10.0.XX.XX", "***"] {
+        assert_eq!(leaders(&written(HCLOG, &lines).replace("HOST", host)), ["the writer"], "{host}");
+    }
+}
+
+#[test]
+fn discovered_leader_is_not_backdated() {
+    let rejection = "$A [logterm: 5, index: 9, vote: 0] ignored MsgVote from $B [logterm: 5, index: 8] at term 5: lease \
+                   is not expired (remaining ticks: 4)";
+    let heartbeat = "$A [term: 5] received a MsgHeartbeat message with higher term from $B [term: 8]";
+    for found in [heartbeat, "raft.node: $A elected leader $B at term 8"] {
+        let told = told(&written(ZAP, &[rejection, found]));
+        assert!(told.contains("91bc3c39 by 2030-05-06 10:00:01.000") && !told.contains("gets none"), "{told}");
+    }
+}
+
+#[test]
+fn finished_transfer_identifies_next_leader() {
+    let lines =
+        ["$A starts leadership transfer from $A to $B", "$A finished leadership transfer from $A to $B (took 1s)"];
+    assert_eq!(leaders(&written("2030-05-06 10:00:SS.000000 I | etcdserver: TEXT", &lines)), ["8e9e05c5", "91bc3c39"]);
+}
+
+#[test]
+fn health_checks_and_step_down_show_no_leader() {
+    assert!(told(&written(ZAP, &["serving /health false; no leader"; 3])).starts_with("No leader for 2.0 s"));
+    let lines = ["failed to contact quorum of nodes, stepping down", "failed to dequeue: error=\"No cluster leader\""];
+    let explanation = open(&written(HCLOG, &lines)).leaderless.unwrap().explanation;
+    assert!(explanation.contains("stepped down without a quorum at 10:00:00.000"), "{explanation}");
+}

@@ -1,0 +1,89 @@
+//! The timeline entries of a sharding run and their text form.
+
+use core::fmt::{self, Display, Formatter};
+
+use quorumscope_core::types::NodeId;
+use quorumscope_federation::shard::{GroupId, RangeMove, MoveId, Range, MapRejection, Slot, MoveOutcome};
+
+use super::Action;
+use crate::sim::length;
+
+/// One entry of the timeline.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TimelineEntry {
+    /// A step of the script.
+    Action(Action),
+    /// A node starts to drive a move.
+    Drives(NodeId, MoveId),
+    /// A group applied a log entry.
+    Decided(GroupId, Decision),
+}
+
+/// An applied entry that changed the shard map or the state of a move, or a rejected attempt to do so.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Decision {
+    /// The global group rejects an operator command.
+    Declined(MapRejection),
+    /// The shard map has a new range that starts at this slot.
+    Split(Slot),
+    /// A new move is added to the shard map.
+    Ordered(RangeMove),
+    /// The target prepares to receive the range.
+    Expected(MoveId),
+    /// The source stops serving the range.
+    Frozen(MoveId, Range),
+    /// The target rejects the range.
+    Rejected(MoveId),
+    /// The target accepts a chunk. The array holds the numbers of keys and sessions; the flag marks the last chunk.
+    Took(MoveId, [usize; 2], bool),
+    /// The target's verdict is recorded in the shard map.
+    Recorded(MoveId, MoveOutcome),
+    /// The source drops the range or resumes serving it, depending on the verdict.
+    Released(MoveId, MoveOutcome),
+    /// The move is removed from the shard map.
+    Finished(MoveId),
+}
+
+impl Display for TimelineEntry {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Action(action) => write!(f, "script  {action}"),
+            Self::Drives(node, order) => write!(f, "{:<7} coordinates {order}", node.to_string()),
+            Self::Decided(group, decision) => write!(f, "{:<7} {decision}", group.to_string()),
+        }
+    }
+}
+
+impl Display for Action {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Crash(nodes, lasts) => write!(f, "a crash stops {} for {}", nodes.names(f), length(*lasts)),
+            Self::Disturb(fault) => fault.fmt(f),
+            Self::Stall(node, fault) => write!(f, "the disk of {node} {fault}"),
+            Self::Split(at) => write!(f, "the operator splits at slot {}", at.0),
+            Self::Move(slot, to) => write!(f, "the operator moves the range with slot {} to g{to}", slot.0),
+        }
+    }
+}
+
+impl Display for Decision {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Declined(rejection) => write!(f, "rejects the operator's command: {rejection}"),
+            Self::Split(at) => write!(f, "starts a new range at slot {}", at.0),
+            Self::Ordered(RangeMove { id, range, from, to, .. }) => write!(f, "starts {id}: {range} from g{from} to g{to}"),
+            Self::Expected(order) => write!(f, "prepares to receive {order}"),
+            Self::Frozen(order, range) => write!(f, "freezes {range} for {order}"),
+            Self::Rejected(order) => write!(f, "rejects {order}"),
+            Self::Took(order, [keys, sessions], is_last) => {
+                let end = if *is_last { ", and serves the range" } else { "" };
+                write!(f, "receives a chunk of {order} (keys: {keys}, sessions: {sessions}){end}")
+            }
+            Self::Recorded(order, MoveOutcome::Installed) => write!(f, "assigns the range of {order} to the target"),
+            Self::Recorded(order, MoveOutcome::Refused) => write!(f, "leaves the range of {order} with the source"),
+            Self::Released(order, MoveOutcome::Installed) => write!(f, "drops the range of {order}"),
+            Self::Released(order, MoveOutcome::Refused) => write!(f, "serves the range of {order} again"),
+            Self::Finished(order) => write!(f, "finishes {order}"),
+        }
+    }
+}

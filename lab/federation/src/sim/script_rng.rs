@@ -1,0 +1,58 @@
+//! Random choices shared by the script generators.
+
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::{NodeId, TimeDelta};
+
+use super::{Disturbance, NodeSet, Stall, Traffic};
+
+pub struct ScriptRng(pub Rng);
+
+impl ScriptRng {
+    pub fn number(&mut self, low: u32, high: u32) -> u32 {
+        low + self.0.below((high - low + 1).into()) as u32
+    }
+
+    pub fn one_in(&mut self, count: u32) -> bool {
+        self.number(1, count) == 1
+    }
+
+    pub fn millis(&mut self, low: u64, high: u64) -> TimeDelta {
+        self.0.duration((TimeDelta::from_millis(low), TimeDelta::from_millis(high)))
+    }
+
+    pub fn pick<T: Copy, const N: usize>(&mut self, choices: [T; N]) -> T {
+        choices[self.0.below(N as u64) as usize]
+    }
+
+    /// A fault duration: either too short for the node to be declared down, or long enough to confirm the failure.
+    pub fn length(&mut self) -> TimeDelta {
+        if self.one_in(3) { self.millis(20, 1_200) } else { self.millis(1_200, 6_000) }
+    }
+
+    /// The sync latency range of an instant, fast or slow disk.
+    pub fn sync(&mut self) -> (TimeDelta, TimeDelta) {
+        self.pick([
+            (TimeDelta(0), TimeDelta(0)),
+            (TimeDelta(100), TimeDelta(2_000)),
+            (TimeDelta(1_000), TimeDelta(20_000)),
+        ])
+    }
+
+    /// A disk that hangs or syncs slowly. The delay can exceed what a node tolerates.
+    pub fn stall(&mut self) -> Stall {
+        Stall { delay: self.one_in(2).then(|| self.millis(50, 1_500)), lasts: self.millis(300, 8_000) }
+    }
+
+    pub fn disturbance(&mut self, nodes: u32, node: NodeId) -> Disturbance {
+        use Traffic::{Any, Commands, Control, Data, Probes, Views};
+        let all = (2 << nodes) - 1;
+        let from = if self.one_in(4) { self.0.below(all) & !1 } else { 1 << node.0 };
+        // Usually keep the clients connected: an isolated node that clients can still reach does the most harm.
+        let to = all & !from & !u64::from(!self.one_in(4)) & if self.one_in(5) { self.0.bits() } else { all };
+        let traffic = self.pick([Any, Any, Any, Control, Control, Control, Probes, Commands, Views, Data]);
+        let delay = self.one_in(3).then(|| self.millis(50, 3_500));
+        let (from, to) = if self.one_in(2) { (from, to) } else { (to, from) };
+        let both_ways = !self.one_in(3);
+        Disturbance { from: NodeSet(from), to: NodeSet(to), both_ways, traffic, delay, lasts: self.length() }
+    }
+}

@@ -1,0 +1,125 @@
+//! The catalogue of Byzantine attacks.
+//!
+//! Scenarios select attacks by name, and explorations pick them at random. Each attack has a coverage counter.
+
+use crate::protocols::ProtocolName;
+
+/// Defines `Attack` from a list of variants and their names in scenario files.
+macro_rules! tricks {
+    ($($(#[$doc:meta])* $trick:ident = $name:literal,)+) => {
+        /// A Byzantine attack. A node applies its attacks to each message, in order.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+        pub enum Attack {
+            $($(#[$doc])* $trick,)+
+        }
+
+        impl Attack {
+            /// All attacks.
+            pub const ALL: [Self; [$($name),+].len()] = [$(Self::$trick),+];
+
+            /// The names of the attacks' coverage counters, in the order of `ALL`.
+            pub(crate) const COUNTERS: [&str; Self::ALL.len()] = [$(concat!("lies: ", $name)),+];
+
+            /// The name in scenario files.
+            #[must_use]
+            pub fn name(self) -> &'static str {
+                [$($name),+][self as usize]
+            }
+        }
+    };
+}
+
+tricks! {
+    /// Runs two honest copies with one key. Each copy talks to one part of the cluster, so the node can equivocate in
+    /// every phase of every protocol ("Twins: BFT Systems Made Robust", Bano et al. 2021).
+    Twins = "twins",
+    /// Withholds its messages from its victims.
+    Withhold = "withhold",
+    /// Delays some messages.
+    Delay = "delay",
+    /// Sends old messages again.
+    Replay = "replay",
+    /// Signs its messages for another cluster.
+    OtherCluster = "other-cluster",
+    /// Flips bits in some messages.
+    Corrupt = "corrupt",
+    /// Sends some messages many times.
+    Repeat = "repeat",
+    /// Sends nothing.
+    Silent = "silent",
+    /// Ignores a client's requests.
+    Censor = "censor",
+    /// Claims view numbers far ahead of the current view.
+    Inflate = "inflate",
+    /// Sends certificates with forged signatures of other nodes.
+    Forge = "forge",
+    /// Sends false results to clients.
+    FalseReply = "false-reply",
+    /// PBFT: omits prepared requests from its view-change messages. Hybrid: also from votes and stop statements.
+    HidePrepared = "hide-prepared",
+    /// PBFT: sends a new-view message that does not follow from the view-change messages.
+    FalseNewView = "false-new-view",
+    /// Hybrid: raises an alarm although there is no threat.
+    FalseAlarm = "false-alarm",
+    /// HotStuff: proposes a block that does not extend the highest certified block.
+    BadParent = "bad-parent",
+    /// HotStuff: votes for two blocks in the same view.
+    VoteTwice = "vote-twice",
+    /// HotStuff: votes for every proposal.
+    VoteAll = "vote-all",
+    /// HotStuff: as leader, proposes a block that extends the genesis block, with a QC made of forged signatures.
+    ForgeRival = "forge-rival",
+    /// HotStuff: like `ForgeRival`, but the QC repeats the node's own signature to reach a quorum.
+    SignThrice = "sign-thrice",
+    /// HotStuff: relabels an old QC with a later view number.
+    Rename = "rename",
+    /// HotStuff: proposes a block with timestamp zero.
+    FalseTime = "false-time",
+    /// Hybrid: orders something other than stop statements at the start of PBFT.
+    FalseOpening = "false-opening",
+    /// Hybrid: claims that PBFT has ended, with an empty state.
+    FalseEnd = "false-end",
+}
+
+impl Attack {
+    /// Looks up an attack by its name in scenario files.
+    #[must_use]
+    pub fn named(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|attack| attack.name() == name)
+    }
+
+    /// Returns whether the attack applies to `protocol`. Crash-tolerant protocols such as Raft support none: their
+    /// nodes trust each other, so a single Byzantine node breaks them.
+    #[must_use]
+    pub fn applies_to(self, protocol: ProtocolName) -> bool {
+        let only: &[ProtocolName] = match self {
+            Self::HidePrepared | Self::FalseNewView => &[ProtocolName::Pbft, ProtocolName::Hybrid],
+            Self::FalseAlarm | Self::FalseOpening | Self::FalseEnd => &[ProtocolName::Hybrid],
+            Self::BadParent
+            | Self::VoteTwice
+            | Self::VoteAll
+            | Self::ForgeRival
+            | Self::SignThrice
+            | Self::Rename
+            | Self::FalseTime => &[ProtocolName::HotStuff],
+            Self::Twins
+            | Self::Withhold
+            | Self::Delay
+            | Self::Replay
+            | Self::OtherCluster
+            | Self::Corrupt
+            | Self::Repeat
+            | Self::Silent
+            | Self::Censor
+            | Self::Inflate
+            | Self::Forge
+            | Self::FalseReply => &ProtocolName::ALL,
+        };
+        protocol.signs() && only.contains(&protocol)
+    }
+
+    /// Returns the attacks that apply to `protocol`.
+    pub fn of(protocol: ProtocolName) -> impl Iterator<Item = Self> {
+        Self::ALL.into_iter().filter(move |attack| attack.applies_to(protocol))
+    }
+}

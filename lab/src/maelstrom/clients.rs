@@ -1,0 +1,59 @@
+//! The clients of the `lin-kv` workload: their pending requests, and the final requests after the faults.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use super::journal::{Response, ClientIndex, Operation};
+use super::scenario::{Action, Scenario};
+use super::wire::INIT_ID;
+
+/// Maelstrom's error for a key that does not exist.
+const NO_SUCH_KEY: u64 = 20;
+
+/// Each client has at most one pending request. A new request goes to the first idle client.
+#[derive(Default)]
+pub(super) struct Clients {
+    waiting: Vec<Option<(u64, Operation)>>,
+    requests: u64,
+}
+
+impl Clients {
+    /// Assigns a client and a `msg_id` to a request.
+    pub(super) fn begin(&mut self, operation: Operation) -> (ClientIndex, u64) {
+        self.requests += 1;
+        let id = INIT_ID + self.requests;
+        let free = self.waiting.iter().position(Option::is_none).unwrap_or_else(|| {
+            self.waiting.push(None);
+            self.waiting.len() - 1
+        });
+        self.waiting[free] = Some((id, operation));
+        (ClientIndex(free as u32), id)
+    }
+
+    /// Completes a request and returns its operation, if the client is still waiting for it.
+    pub(super) fn end(&mut self, client: ClientIndex, id: u64) -> Option<Operation> {
+        let request = self.waiting.get_mut(client.0 as usize)?.take_if(|(awaited, _)| *awaited == id);
+        request.map(|(_, operation)| operation)
+    }
+}
+
+/// The requests after the faults: a write to a new key shows progress, and a read of each key shows lost writes.
+pub(super) fn closing_requests(scenario: &Scenario) -> VecDeque<Operation> {
+    let changed = scenario.steps.iter().filter_map(|step| match step.action {
+        Action::Request(_, Operation::Write { key, .. } | Operation::Cas { key, .. }) => Some(key),
+        Action::Request(_, Operation::Read { .. }) | Action::Cut(..) | Action::Pause(..) | Action::MessageFault(_) => None,
+    });
+    let mut keys: BTreeSet<u64> = changed.collect();
+    let key = keys.last().map_or(0, |last| last + 1);
+    keys.insert(key);
+    let reads = keys.into_iter().map(|key| Operation::Read { key });
+    [Operation::Write { key, value: 0 }].into_iter().chain(reads).collect()
+}
+
+/// Whether the cluster served the request. A read of a key that does not exist counts.
+pub(super) fn is_success(operation: Operation, response: &Response) -> bool {
+    match response {
+        Response::Value(_) | Response::Ok => true,
+        Response::Error { code, .. } => *code == NO_SUCH_KEY && matches!(operation, Operation::Read { .. }),
+        Response::Timeout => false,
+    }
+}

@@ -1,0 +1,91 @@
+//! Shrinks a scenario while the run still fails in the same way.
+//!
+//! The caller runs and checks each candidate, and decides when to stop the search.
+
+use quorumscope_core::types::{Time, TimeDelta};
+
+use super::scenario::{Action, Scenario, Step};
+use crate::explore::Bisection;
+
+/// The result of one candidate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Trial {
+    /// The candidate fails the same check, at this time.
+    Fails(Time),
+    /// The candidate passes, or fails a different check.
+    Passes,
+    /// The caller ends the search.
+    Stop,
+}
+
+/// Shrinks a scenario that fails at `failed_at`. Returns the last failing candidate, or else the original.
+///
+/// Each round removes everything after the failure, and then groups of steps, from halves down to single steps.
+pub fn shrink(scenario: &Scenario, failed_at: Time, trial: impl FnMut(&Scenario) -> Trial) -> Scenario {
+    let mut search = Search { best: scenario.clone(), failed_at, trial };
+    while search.round() == Some(true) {}
+    search.best
+}
+
+struct Search<F> {
+    best: Scenario,
+    failed_at: Time,
+    trial: F,
+}
+
+impl<F: FnMut(&Scenario) -> Trial> Search<F> {
+    /// Whether the round dropped a step. `None` if the caller ends the search.
+    fn round(&mut self) -> Option<bool> {
+        let before = self.best.steps.len();
+        self.cut_tail()?;
+        let mut halves = Bisection::of(self.best.steps.len());
+        while let Some(part) = halves.next(self.best.steps.len()) {
+            // Group steps by kind, because a failure often needs no losses at all, or only a few requests.
+            let mut indexes: Vec<usize> = (0..self.best.steps.len()).collect();
+            indexes.sort_by_key(|index| kind(&self.best.steps[*index]));
+            let dropped = &mut indexes[part];
+            dropped.sort_unstable();
+            let mut candidate = self.best.clone();
+            for index in dropped.iter().rev() {
+                candidate.steps.remove(*index);
+            }
+            if self.try_candidate(candidate)? {
+                self.cut_tail()?;
+            } else {
+                halves.keep();
+            }
+        }
+        Some(self.best.steps.len() < before)
+    }
+
+    fn cut_tail(&mut self) -> Option<()> {
+        let until = self.failed_at + TimeDelta(1);
+        if until < self.best.until {
+            let mut candidate = self.best.clone();
+            candidate.end_at(until);
+            self.try_candidate(candidate)?;
+        }
+        Some(())
+    }
+
+    /// Accepts a candidate if it still fails.
+    fn try_candidate(&mut self, candidate: Scenario) -> Option<bool> {
+        match (self.trial)(&candidate) {
+            Trial::Fails(at) => {
+                (self.best, self.failed_at) = (candidate, at);
+                Some(true)
+            }
+            Trial::Passes => Some(false),
+            Trial::Stop => None,
+        }
+    }
+}
+
+fn kind(step: &Step) -> u8 {
+    match step.action {
+        Action::Request(..) => 0,
+        Action::MessageFault(mishap) => 1 + u8::from(mishap.delay.is_some()),
+        Action::Pause(..) => 3,
+        Action::Cut(..) => 4,
+    }
+}

@@ -1,0 +1,128 @@
+//! State-space reductions.
+//!
+//! Two reductions merge equivalent states: the search drops messages that can have no effect, and it ignores node names
+//! (symmetry reduction). Each function explains why it is sound, and `tests` checks both.
+
+use quorumscope_core::small_sort;
+use quorumscope_core::protocols::raft::{AppendOutcome, Message};
+
+use super::{Model, NodeSummary};
+use crate::model_check::hash::Hash128;
+use crate::model_check::local::small;
+
+impl NodeSummary {
+    /// Whether the node is permanently done with `term`: its durable term is higher, or equal and the node no longer
+    /// `uses` the message. A node never returns to a role that it has left in a durable term.
+    fn has_left(&self, term: u8, uses: bool) -> bool {
+        self.durable_term > term || self.durable_term == term && (!uses || self.term > term)
+    }
+}
+
+/// All permutations of `0..count`.
+pub(super) fn permutations(count: u8) -> Vec<Vec<u8>> {
+    let mut all = vec![Vec::new()];
+    for name in 0..count {
+        let wider = |order: Vec<u8>| {
+            (0..=order.len()).rev().map(move |at| {
+                let mut order = order.clone();
+                order.insert(at, name);
+                order
+            })
+        };
+        all = all.into_iter().flat_map(wider).collect();
+    }
+    all
+}
+
+impl Model {
+    /// Whether a message enables no new behaviour, so that the search can treat it as lost. A node in a lower term, or
+    /// one that has not voted, can do everything that it could do afterwards. A message that only raises a term or uses
+    /// up a vote is therefore idle.
+    pub(super) fn is_idle(&self, message: u32, from: usize, to: usize, state: &[u32]) -> bool {
+        if self.keeps_idle {
+            return false;
+        }
+        let (sender, receiver) = (&self.summaries[state[from] as usize], &self.summaries[state[to] as usize]);
+        match self.message(message) {
+            // The candidate can no longer use a response, or the receiver voted for another node.
+            Some(Message::RequestVote(request)) => {
+                let term = small(request.term.0);
+                let voted =
+                    receiver.durable_term == term && ![0, small(from as u64) + 1].contains(&receiver.durable_vote);
+                receiver.durable_term > term || sender.has_left(term, sender.campaigns) || (self.votes_are_final && voted)
+            }
+            Some(Message::RequestVoteReply(reply)) => {
+                let term = small(reply.term.0);
+                receiver.has_left(term, receiver.campaigns && reply.vote_granted)
+            }
+            Some(Message::AppendEntries(append)) => receiver.durable_term > small(append.term.0),
+            Some(Message::FeedEdge(feed)) => receiver.durable_term > small(feed.append.term.0),
+            Some(Message::Relayed(relayed)) => receiver.durable_term > small(relayed.append.term.0),
+            Some(Message::Relay(order)) => receiver.durable_term > small(order.append.term.0),
+            Some(Message::AppendEntriesReply(reply)) => {
+                let asks = (receiver.leads || receiver.campaigns) && reply.outcome != AppendOutcome::StaleTerm;
+                receiver.has_left(small(reply.term.0), asks)
+            }
+            Some(
+                Message::PreVote(_)
+                | Message::PreVoteReply(_)
+                | Message::InstallSnapshot(_)
+                | Message::InstallSnapshotReply(_)
+                | Message::ReadIndex(_)
+                | Message::ReadIndexReply(_)
+                | Message::TimeoutNow(_),
+            )
+            | None => false,
+        }
+    }
+
+    /// Drops the idle messages to and from a node.
+    pub(super) fn drop_idle(&self, state: &mut [u32], node: usize) {
+        for other in (0..self.nodes()).filter(|other| *other != node) {
+            for (from, to) in [(other, node), (node, other)] {
+                for slot in self.link(from, to) {
+                    if state[slot] != 0 && self.is_idle(state[slot], from, to, state) {
+                        state[slot] = 0;
+                    }
+                }
+            }
+        }
+    }
+
+    /// The state's canonical key: the lowest hash over the node permutations that sort the nodes by `class`. Usually
+    /// all classes differ, so there is only one such permutation.
+    pub(in crate::model_check) fn key(&self, state: &[u32]) -> u128 {
+        let class = |node: u8| self.summaries[state[usize::from(node)] as usize].class;
+        let mut sorted = [0, 1, 2, 3, 4];
+        let sorted = &mut sorted[..self.nodes()];
+        small_sort::sort(sorted, |a, b| class(*a) < class(*b));
+        if sorted.windows(2).all(|pair| class(pair[0]) < class(pair[1])) {
+            let order = self.permutation_of[permutation_index(sorted)];
+            return self.hash_in_order(state, usize::from(order), sorted);
+        }
+        let orders = self.permutations.iter().enumerate();
+        let in_order = orders.filter(|(_, (_, who))| who.is_sorted_by_key(|node| class(*node)));
+        in_order.map(|(order, (_, who))| self.hash_in_order(state, order, who)).min().unwrap_or_default()
+    }
+
+    fn hash_in_order(&self, state: &[u32], order: usize, who: &[u8]) -> u128 {
+        let mut hash = Hash128::new();
+        for node in who {
+            hash.wide(self.summaries[state[usize::from(*node)] as usize].hashes[order]);
+        }
+        for from in who {
+            for to in who.iter().filter(|to| *to != from) {
+                for slot in self.link(usize::from(*from), usize::from(*to)) {
+                    hash.word(u64::from(state[slot]));
+                }
+            }
+        }
+        hash.word(u64::from(state[state.len() - 2]) << 32 | u64::from(state[state.len() - 1]));
+        hash.value()
+    }
+}
+
+/// The table index of a permutation, obtained by reading its elements as base-5 digits.
+pub(super) fn permutation_index(who: &[u8]) -> usize {
+    who.iter().fold(0, |index, node| index * 5 + usize::from(*node))
+}

@@ -1,0 +1,351 @@
+//! The state and the transitions of one node with its disk.
+//!
+//! A node's reaction to an input does not depend on the other nodes. So equal states are stored once, and the outcome
+//! of each input is computed once. A cluster is then a few numbers (`cluster`).
+//!
+//! Two states are equal if their *projections* are: role, term, vote, leader, votes, progress, log, commit index,
+//! applied entries, disk, and the writes and messages that wait for the disk. The projection omits times, deadlines,
+//! generators, rounds, incarnations and pending client requests. Tickets count from the last durable one. Without
+//! leases, check-quorum and pre-vote, the omitted fields affect no decision. A test checks that states with the same
+//! projection behave alike, however they were reached (`tests`).
+
+use std::collections::VecDeque;
+
+use quorumscope_core::entry::{DurabilityClass, EntryKind, EntryRef, Proposal, Tags};
+use quorumscope_core::membership::Membership;
+use quorumscope_core::protocol::{Effect, Effects, Input, Protocol};
+use quorumscope_core::protocols::raft::{Config, HardState, Message, Raft, Switches};
+use quorumscope_core::record::{NodeStatus, Role};
+use quorumscope_core::storage::{DiskImage, Write};
+use quorumscope_core::types::{ClientId, Incarnation, LogIndex, MonoTime, NodeId, Now, RequestNumber, Term, WallTime};
+
+use super::hash::Hash128;
+
+/// The parts of an entry that matter here: its term and its command's number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct EntrySummary {
+    pub(super) term: u8,
+    /// 0 for a no-op.
+    pub(super) command: u8,
+}
+
+impl EntrySummary {
+    pub(super) fn of(entry: EntryRef<'_>) -> Self {
+        let command = match entry.kind {
+            EntryKind::Command | EntryKind::Elided => small(entry.number.0),
+            EntryKind::NoOp | EntryKind::Configuration | EntryKind::Tick => 0,
+        };
+        Self { term: small(entry.term.0), command }
+    }
+}
+
+/// Terms, indexes and commands are bounded far below 256.
+pub(super) fn small(number: u64) -> u8 {
+    u8::try_from(number).unwrap_or(u8::MAX)
+}
+
+/// An input to a node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum NodeInput {
+    /// The node's timer fires.
+    TimesOut,
+    /// A client command arrives.
+    Command(u8),
+    /// The oldest pending write becomes durable.
+    Syncs,
+    /// The node crashes and restarts. The first `kept` pending writes reach the disk.
+    Crashes { kept: u8 },
+    /// The node crashes and restarts with an empty disk.
+    LosesStore,
+    /// A message arrives.
+    Receives { from: NodeId, message: Message },
+}
+
+/// The disk model.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum DiskModel {
+    /// Each write completes before the next input, unless the node crashes after `cut` writes.
+    Lockstep { cut: Option<u8> },
+    /// Each write completes in a step of its own.
+    Overlapping,
+}
+
+/// A pending write, and the node's term and last entry when it began.
+#[derive(Clone, Debug)]
+struct PendingWrite {
+    write: Write<HardState>,
+    node_term: Term,
+    last_index: LogIndex,
+    last_term: Term,
+}
+
+/// A message that waits for a write.
+#[derive(Clone, Debug, PartialEq)]
+struct HeldMessage {
+    to: NodeId,
+    message: Message,
+    sequence: u64,
+}
+
+/// One node and its disk.
+#[derive(Clone, Debug)]
+pub(super) struct LocalState {
+    pub(super) raft: Raft<Switches>,
+    pub(super) image: DiskImage<HardState>,
+    writes: VecDeque<PendingWrite>,
+    durable: u64,
+    waiting: Vec<HeldMessage>,
+    apply_requested: LogIndex,
+    mono: MonoTime,
+}
+
+/// The effects of an input that other nodes or the properties can observe.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Outcome {
+    /// The messages sent.
+    pub(super) sends: Vec<(NodeId, Message)>,
+    /// The term in which the node became leader.
+    pub(super) elected: Option<u8>,
+    /// The entries that the node committed as leader.
+    pub(super) committed: Vec<(LogIndex, EntrySummary)>,
+    /// The entries that the node applied.
+    pub(super) applied: Vec<(LogIndex, EntrySummary)>,
+    /// The index from which the node truncated its own log while leader.
+    pub(super) overwrote: Option<LogIndex>,
+    /// The internal invariant that the node violated.
+    pub(super) broken: Option<&'static str>,
+    /// The number of writes completed by a `DiskModel::Lockstep` disk.
+    pub(super) syncs: u8,
+}
+
+impl LocalState {
+    /// A node with a freshly bootstrapped disk.
+    pub(super) fn fresh(config: &Config<Switches>, node: NodeId) -> Self {
+        Self::start(config, node, DiskImage::formatted(1, node, Membership::of(config.voters.clone())), MonoTime(0))
+    }
+
+    fn start(config: &Config<Switches>, node: NodeId, mut image: DiskImage<HardState>, mono: MonoTime) -> Self {
+        image.incarnation = Incarnation(image.incarnation.0 + 1);
+        let now = Now { mono, wall: WallTime(0) };
+        // Valid bounds give valid settings, and checking them again in each state would be slow.
+        let raft = Protocol::recover(config, node, &image, u64::from(node.0), now);
+        let (writes, waiting) = (VecDeque::new(), Vec::new());
+        Self { raft, image, writes, durable: 0, waiting, apply_requested: LogIndex::ZERO, mono }
+    }
+
+    /// The number of pending writes.
+    pub(super) fn pending(&self) -> u8 {
+        small(self.writes.len() as u64)
+    }
+
+    /// The entries of the in-memory log.
+    pub(super) fn log(&self) -> Vec<EntrySummary> {
+        self.raft.log().iter().map(EntrySummary::of).collect()
+    }
+
+    /// The node's state after the input `what`, and the outcome. A disk in lockstep finishes every write first; with a
+    /// `cut`, the node crashes after that many writes.
+    pub(super) fn after(&self, config: &Config<Switches>, what: &NodeInput, disk: DiskModel) -> (Self, Outcome) {
+        let (mut next, mut outcome) = self.handle(config, what);
+        let DiskModel::Lockstep { cut } = disk else { return (next, outcome) };
+        while !next.writes.is_empty() {
+            if cut == Some(outcome.syncs) {
+                return (Self::start(config, self.raft.id(), next.image, next.mono), outcome);
+            }
+            next.sync(&mut outcome);
+            outcome.syncs += 1;
+        }
+        (next, outcome)
+    }
+
+    fn handle(&self, config: &Config<Switches>, what: &NodeInput) -> (Self, Outcome) {
+        let mut next = self.clone();
+        let mut outcome = Outcome::default();
+        match what {
+            NodeInput::TimesOut => {
+                next.mono = next.raft.next_deadline().unwrap_or(next.mono).max(next.mono);
+                next.step(Input::DeadlineReached, &mut outcome);
+            }
+            NodeInput::Command(number) => {
+                let (client, number) = (ClientId(1), RequestNumber(u64::from(*number)));
+                let (class, tags, payload) = (DurabilityClass::Critical, Tags::new(), bytes::Bytes::new());
+                next.step(Input::Propose(vec![Proposal { client, number, class, tags, payload }]), &mut outcome);
+            }
+            NodeInput::Syncs => next.sync(&mut outcome),
+            NodeInput::Crashes { kept } => {
+                for pending in self.writes.iter().take(usize::from(*kept)) {
+                    outcome.apply(&mut next.image, &pending.write);
+                }
+                next = Self::start(config, self.raft.id(), next.image, self.mono);
+            }
+            NodeInput::LosesStore => {
+                let empty = DiskImage { incarnation: self.image.incarnation, ..DiskImage::empty() };
+                next = Self::start(config, self.raft.id(), empty, self.mono);
+            }
+            NodeInput::Receives { from, message } => {
+                next.step(Input::Receive { from: *from, message: message.clone() }, &mut outcome);
+            }
+        }
+        (next, outcome)
+    }
+
+    fn sync(&mut self, outcome: &mut Outcome) {
+        let Some(PendingWrite { write, .. }) = self.writes.pop_front() else { return };
+        outcome.apply(&mut self.image, &write);
+        self.durable = write.ticket.sequence;
+        let durable = self.durable;
+        let ready = self.waiting.extract_if(.., |waiting| waiting.sequence <= durable);
+        outcome.sends.extend(ready.map(|waiting| (waiting.to, waiting.message)));
+        self.step(Input::Written(write.ticket), outcome);
+    }
+
+    /// Runs one protocol step. The state machine applies committed entries immediately.
+    fn step(&mut self, input: Input<Message>, outcome: &mut Outcome) {
+        let led = (self.raft.role() == Role::Leader).then(|| self.raft.current_term());
+        let committed = self.raft.commit_index();
+        let mut out = Effects::new();
+        self.raft.step(Now { mono: self.mono, wall: WallTime(0) }, input, &mut out);
+        let leads = (self.raft.role() == Role::Leader).then(|| self.raft.current_term());
+        if leads.is_some() && leads != led {
+            outcome.elected = leads.map(|term| small(term.0));
+        }
+        if leads.is_some() {
+            let new = (committed.0 + 1..=self.raft.commit_index().0).map(LogIndex);
+            let held = new.filter_map(|index| Some((index, EntrySummary::of(self.raft.log().get(index)?))));
+            outcome.committed.extend(held);
+        }
+        let mut applied = None;
+        for effect in out.drain() {
+            match effect {
+                Effect::Send { to, message, after } => {
+                    let message = without_round(message);
+                    match after.map(|write_id| write_id.sequence).filter(|sequence| *sequence > self.durable) {
+                        None => outcome.sends.push((to, message)),
+                        Some(sequence) => self.hold(HeldMessage { to, message, sequence }),
+                    }
+                }
+                Effect::Write(write) => {
+                    if leads.is_some() && leads == led {
+                        outcome.overwrote = outcome.overwrote.or(write.truncate);
+                    }
+                    let log = self.raft.log();
+                    let (last_index, last_term) = (log.last_index(), log.last_term());
+                    self.writes.push_back(PendingWrite {
+                        write,
+                        node_term: self.raft.current_term(),
+                        last_index,
+                        last_term,
+                    });
+                }
+                Effect::Apply { from, through } => {
+                    let entries = self.image.entries(from, through);
+                    outcome.applied.extend(entries.iter().map(|entry| (entry.index, EntrySummary::of(entry.borrowed()))));
+                    self.apply_requested = through;
+                    applied = Some(through);
+                }
+                Effect::Fatal(fact) => outcome.broken = outcome.broken.or(Some(fact)),
+                // The search ignores clients and never requests snapshots or reads.
+                Effect::Respond { .. }
+                | Effect::RespondToOperator(_)
+                | Effect::Snapshot { .. }
+                | Effect::Restore { .. }
+                | Effect::Project { .. }
+                | Effect::Read { .. }
+                | Effect::Note(_) => {}
+            }
+        }
+        if let Some(through) = applied {
+            self.step(Input::Applied { through, results: Vec::new() }, outcome);
+        }
+    }
+
+    /// Holds a message until its write is durable. Drops a duplicate, which the link would lose anyway.
+    fn hold(&mut self, waiting: HeldMessage) {
+        if !self.waiting.contains(&waiting) {
+            self.waiting.push(waiting);
+        }
+    }
+
+    /// Hashes the node's projection after renaming the nodes. `names` holds each node's new name.
+    pub(super) fn projection(&self, status: &NodeStatus, names: &[u8]) -> u128 {
+        let name = |node: NodeId| usize::try_from(node.0 - 1).ok().and_then(|at| names.get(at)).map_or(0, |n| n + 1);
+        let name_of = |node: Option<NodeId>| u64::from(node.map_or(0, name));
+        let mut hash = Hash128::new();
+        let numbers = [
+            u64::from(name(self.raft.id())),
+            status.role as u64,
+            status.term.0,
+            name_of(status.voted_for),
+            name_of(status.leader),
+            status.commit.0,
+            status.applied.0,
+            status.durable.0,
+            self.apply_requested.0,
+            self.image.hard.current_term.0,
+            name_of(self.image.hard.voted_for),
+            u64::from(self.image.format.is_some()),
+        ];
+        numbers.into_iter().for_each(|number| hash.word(number));
+        // One integer per node, indexed by its new name: votes and progress.
+        let mut peers = [0; 5];
+        for (node, granted) in &status.votes {
+            peers[usize::from(name(*node)) - 1] = 1 + u64::from(*granted);
+        }
+        for peer in &status.progress {
+            let word = (peer.next.0 << 16 | peer.matched.0) << 8 | u64::from(peer.probing) << 4 | 4;
+            peers[usize::from(name(peer.node)) - 1] = word;
+        }
+        peers.into_iter().for_each(|word| hash.word(word));
+        let entries = |hash: &mut Hash128, entries: &mut dyn Iterator<Item = EntrySummary>| {
+            entries.for_each(|entry| hash.word(1 << 32 | u64::from(entry.term) << 8 | u64::from(entry.command)));
+            hash.word(0);
+        };
+        entries(&mut hash, &mut self.raft.log().iter().map(EntrySummary::of));
+        entries(&mut hash, &mut self.image.log.iter().map(|entry| EntrySummary::of(entry.borrowed())));
+        for PendingWrite { write, node_term, last_index, last_term } in &self.writes {
+            let hard = write.hard.as_ref().map_or(0, |hard| 1 + (hard.current_term.0 << 8 | name_of(hard.voted_for)));
+            let truncate = write.truncate.map_or(0, |from| from.0);
+            [1, hard, truncate, node_term.0, last_index.0, last_term.0].into_iter().for_each(|word| hash.word(word));
+            entries(&mut hash, &mut write.append.iter().map(EntrySummary::of));
+        }
+        hash.word(0);
+        // Links are independent of each other, so only the order of messages to one node counts.
+        let mut waiting: Vec<_> = self.waiting.iter().map(|waiting| (name(waiting.to), waiting)).collect();
+        waiting.sort_by_key(|(to, _)| *to);
+        for (to, waiting) in waiting {
+            hash.word(u64::from(to) << 32 | (waiting.sequence - self.durable));
+            hash.wide(Hash128::of(&waiting.message));
+        }
+        hash.value()
+    }
+}
+
+impl Outcome {
+    /// Applies a write to the disk. A write that leaves a gap is a broken invariant.
+    fn apply(&mut self, image: &mut DiskImage<HardState>, write: &Write<HardState>) {
+        if image.apply(write).is_err() {
+            self.broken = Some("writes leave no gap in the log");
+        }
+    }
+}
+
+/// Clears the round. Rounds serve leases and reads, which the search does not model.
+fn without_round(mut message: Message) -> Message {
+    match &mut message {
+        Message::AppendEntries(append) => append.round = 0,
+        Message::AppendEntriesReply(reply) => reply.round = 0,
+        Message::FeedEdge(feed) => feed.append.round = 0,
+        Message::Relay(order) => order.append.round = 0,
+        Message::Relayed(relayed) => relayed.append.round = 0,
+        Message::InstallSnapshot(install) => install.round = 0,
+        Message::InstallSnapshotReply(reply) => reply.round = 0,
+        Message::PreVote(_)
+        | Message::PreVoteReply(_)
+        | Message::RequestVote(_)
+        | Message::RequestVoteReply(_)
+        | Message::ReadIndex(_)
+        | Message::ReadIndexReply(_)
+        | Message::TimeoutNow(_) => {}
+    }
+    message
+}

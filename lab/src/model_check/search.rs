@@ -1,0 +1,203 @@
+//! The search over reachable states.
+//!
+//! The search is breadth-first, so the first counterexample is a shortest one. For each visited state it keeps only the
+//! key and the predecessor, and it replays the path to a violation from the start. The caller limits time and memory:
+//! [`Search::advance`] does a bounded amount of work.
+
+use super::bounds::{Bounds, BoundsError};
+use super::check::Finding;
+use super::cluster::{Model, Successors};
+use super::hash::HashIndex;
+use super::moves::Move;
+use super::describe;
+
+/// The status of a search.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SearchStatus {
+    /// There is more to explore.
+    Running,
+    /// Every state within the bounds was visited without a violation.
+    Exhausted,
+    /// A property is violated.
+    Violated,
+}
+
+/// The statistics of a search.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SearchStats {
+    /// The number of distinct states.
+    pub states: u64,
+    /// Transitions taken, including those to known states.
+    pub transitions: u64,
+    /// The search depth: all states up to this many steps from the initial state have been explored.
+    pub depth: u64,
+    /// Unexplored states of the current level and the next.
+    pub waiting: u64,
+    /// The number of distinct single-node states.
+    pub node_states: u64,
+    /// The number of distinct single-node transitions.
+    pub node_steps: u64,
+    /// The approximate memory use in bytes.
+    pub bytes: u64,
+}
+
+/// A shortest path to a violation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Counterexample {
+    /// The name of the violated property.
+    pub property: &'static str,
+    /// A description of the violation.
+    pub detail: String,
+    /// The steps, as text.
+    pub steps: Vec<String>,
+}
+
+/// An exhaustive search.
+pub struct Search {
+    model: Model,
+    seen: HashIndex,
+    /// The first predecessor of each state.
+    parents: Vec<u32>,
+    /// The states of this level that are still to be explored, and their numbers.
+    level: Vec<u32>,
+    level_numbers: Vec<u32>,
+    at: usize,
+    /// The states of the next level.
+    deeper: Vec<u32>,
+    deeper_numbers: Vec<u32>,
+    next: Successors,
+    depth: u64,
+    transitions: u64,
+    found: Option<(u32, Move, Finding)>,
+}
+
+impl Search {
+    /// Creates a search at the initial state.
+    ///
+    /// # Errors
+    /// Fails if a bound is out of range.
+    pub fn new(bounds: Bounds) -> Result<Self, BoundsError> {
+        bounds.validate()?;
+        let mut model = Model::new(bounds);
+        let first = model.first();
+        let mut seen = HashIndex::new();
+        seen.insert(model.key(&first));
+        Ok(Self {
+            model,
+            seen,
+            parents: vec![0],
+            level: first,
+            level_numbers: vec![0],
+            at: 0,
+            deeper: Vec::new(),
+            deeper_numbers: Vec::new(),
+            next: Successors::default(),
+            depth: 0,
+            transitions: 0,
+            found: None,
+        })
+    }
+
+    /// Keeps idle messages in flight, which enlarges the state space.
+    #[cfg(test)]
+    pub(super) fn keep_idle_messages(&mut self) {
+        self.model.keeps_idle = true;
+    }
+
+    /// Explores `states` more states, stopping early if the search ends.
+    pub fn advance(&mut self, states: u32) -> SearchStatus {
+        for _ in 0..states {
+            if self.found.is_some() {
+                return SearchStatus::Violated;
+            }
+            if self.at == self.level_numbers.len() && !self.descend() {
+                return SearchStatus::Exhausted;
+            }
+            self.explore_one();
+        }
+        if self.found.is_some() { SearchStatus::Violated } else { SearchStatus::Running }
+    }
+
+    /// Goes on to the next level. Returns whether it has any states.
+    fn descend(&mut self) -> bool {
+        if self.deeper_numbers.is_empty() {
+            return false;
+        }
+        self.depth += 1;
+        self.at = 0;
+        self.level = std::mem::take(&mut self.deeper);
+        self.level_numbers = std::mem::take(&mut self.deeper_numbers);
+        true
+    }
+
+    fn explore_one(&mut self) {
+        let (width, number) = (self.model.width(), self.level_numbers[self.at]);
+        let state = &self.level[self.at * width..(self.at + 1) * width];
+        self.at += 1;
+        self.model.successors(state, &mut self.next);
+        self.transitions += self.next.moves.len() as u64;
+        if let Some((step, finding)) = self.next.broken.take() {
+            self.transitions += 1;
+            self.found = Some((number, step, finding));
+            return;
+        }
+        for next in self.next.states.chunks_exact(width) {
+            let (reached, new) = self.seen.insert(self.model.key(next));
+            if new {
+                self.parents.push(number);
+                self.deeper.extend_from_slice(next);
+                self.deeper_numbers.push(reached);
+            }
+        }
+    }
+
+    /// The statistics so far.
+    #[must_use]
+    pub fn stats(&self) -> SearchStats {
+        let (node_states, node_steps) = self.model.interned_counts();
+        let words = self.parents.capacity()
+            + self.level.capacity()
+            + self.level_numbers.capacity()
+            + self.deeper.capacity()
+            + self.deeper_numbers.capacity();
+        SearchStats {
+            states: self.seen.len() as u64,
+            transitions: self.transitions,
+            depth: self.depth,
+            waiting: (self.level_numbers.len() - self.at + self.deeper_numbers.len()) as u64,
+            node_states,
+            node_steps,
+            bytes: self.seen.bytes() + 4 * words as u64 + self.model.bytes(),
+        }
+    }
+
+    /// The bounds that are explored.
+    #[must_use]
+    pub fn bounds(&self) -> &Bounds {
+        &self.model.bounds
+    }
+
+    /// The path to the violation, if one was found.
+    pub fn counterexample(&mut self) -> Option<Counterexample> {
+        let (last, step, (property, detail)) = self.found.clone()?;
+        let mut keys = Vec::new();
+        let mut at = last;
+        while at != 0 {
+            keys.push(self.seen.key(at));
+            at = self.parents[at as usize];
+        }
+        let mut state = self.model.first();
+        let (mut steps, mut next) = (Vec::new(), Successors::default());
+        for key in keys.into_iter().rev() {
+            self.model.successors(&state, &mut next);
+            let width = self.model.width();
+            // The search expanded the first successor with this key, so take the same one.
+            let position = next.states.chunks_exact(width).position(|next| self.model.key(next) == key)?;
+            let after = next.states[position * width..(position + 1) * width].to_vec();
+            steps.push(describe::step(&self.model, &state, next.moves[position], &after));
+            state = after;
+        }
+        steps.push(describe::last(&self.model, &state, step));
+        Some(Counterexample { property, detail, steps })
+    }
+}

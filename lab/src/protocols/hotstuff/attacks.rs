@@ -1,0 +1,209 @@
+//! Byzantine behaviour of HotStuff replicas.
+//!
+//! A Byzantine leader proposes a block with the wrong parent, a Byzantine voter casts conflicting votes, and any
+//! replica can forge certificates.
+//!
+//! Each attack matches only the messages that it alters. All others pass through unchanged.
+
+use std::sync::Arc;
+
+use quorumscope_core::crypto::{Domain, Hash256};
+use quorumscope_core::protocols::hotstuff::{
+    Block, BlockId, HotStuff, Message, Proposal, QuorumCertificate, SignedCheckpoint, Timeout, TimeoutCertificate,
+    Vote, proposal_statement, timeout_statement, vote_statement,
+};
+use quorumscope_core::replica::evidence::Attestation;
+use quorumscope_core::replica::{Checkpoint, StableCheckpoint};
+use quorumscope_core::rules::{Rule, Rules as _, Switches};
+use quorumscope_core::types::{NodeId, Term};
+
+use super::rival;
+use crate::adversary::frame::frame;
+use crate::adversary::{Attack, Attacker, Attackable};
+
+/// The replica type under attack.
+pub(super) type Replica = HotStuff<Switches>;
+
+/// The maximum amount by which `Attack::Inflate` raises a view.
+const FAR: u64 = 1_000;
+
+impl Attackable for HotStuff<Switches> {
+    fn attack(attack: Attack, message: &Message, attacker: &mut Attacker<'_, Self>) -> Option<Vec<Message>> {
+        match attack {
+            Attack::BadParent => bad_parent(message, attacker),
+            Attack::VoteTwice => vote_twice(message, attacker),
+            Attack::OtherCluster => for_other_cluster(message, attacker).map(|message| vec![message]),
+            Attack::Inflate => inflate(message, attacker),
+            Attack::Forge => forge(message, attacker),
+            Attack::ForgeRival => rival::forged(message, attacker),
+            Attack::SignThrice => rival::signed_thrice(message, attacker),
+            Attack::Rename => rival::renamed(message, attacker),
+            Attack::FalseTime => rival::with_zero_log_time(message, attacker),
+            _ => None,
+        }
+    }
+
+    fn react(attack: Attack, received: &Message, attacker: &mut Attacker<'_, Self>) -> Vec<(NodeId, Message)> {
+        let (Attack::VoteAll, Message::Proposal(proposal)) = (attack, received) else { return Vec::new() };
+        let vote = vote(proposal.block.view(), proposal.block.hash(), attacker);
+        let leader = attacker.plan.quorum.primary_of(vote.view).filter(|leader| *leader != attacker.me);
+        leader.map(|leader| (leader, Message::Vote(vote))).into_iter().collect()
+    }
+
+    fn should_store(received: &Message) -> bool {
+        matches!(received, Message::Proposal(_))
+    }
+}
+
+pub(super) fn domain(attacker: &Attacker<'_, Replica>) -> Domain {
+    attacker.config.domain()
+}
+
+fn vote_of(domain: &Domain, view: Term, block: Hash256, attacker: &mut Attacker<'_, Replica>) -> Vote {
+    let names_view = attacker.config.rules.on(Rule::HotStuffCertificateNamesView);
+    let signature = attacker.sign(&vote_statement(domain, view, &block, names_view));
+    Vote { view, block, signature }
+}
+
+pub(super) fn vote(view: Term, block: Hash256, attacker: &mut Attacker<'_, Replica>) -> Vote {
+    vote_of(&domain(attacker), view, block, attacker)
+}
+
+/// A forged quorum certificate for a block that has no votes.
+fn forged(view: Term, block: Hash256, attacker: &mut Attacker<'_, Replica>) -> Arc<QuorumCertificate> {
+    let (domain, names_view) = (domain(attacker), attacker.config.rules.on(Rule::HotStuffCertificateNamesView));
+    let certificate = attacker.certificate(|_| vote_statement(&domain, view, &block, names_view));
+    Arc::new(QuorumCertificate { view, block, certificate })
+}
+
+/// The blocks that the attacker has received or proposed.
+pub(super) fn known<'a>(attacker: &'a Attacker<'_, Replica>) -> Vec<&'a Arc<Block>> {
+    (0..).map_while(|index| attacker.memory.at(index)).filter_map(proposed).collect()
+}
+
+/// The block that a message proposes, in any epoch.
+fn proposed(message: &Message) -> Option<&Arc<Block>> {
+    match message {
+        Message::Proposal(proposal) => Some(&proposal.block),
+        Message::Later { message, .. } => proposed(message),
+        _ => None,
+    }
+}
+
+fn bad_parent(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
+    let Message::Proposal(honest) = message else { return None };
+    let block = &honest.block;
+    if attacker.plan.quorum.primary_of(block.view()) != Some(attacker.me) {
+        return None;
+    }
+    let highest = block.justify();
+    let older: Vec<_> = known(attacker).into_iter().map(|block| Arc::clone(block.justify())).collect();
+    let older = older.into_iter().filter(|other| other.view < highest.view).max_by_key(|other| other.view);
+    let justify = match (attacker.rng.below(3), older) {
+        (0, Some(older)) => older,
+        (1, _) => Arc::new(QuorumCertificate { view: highest.view, block: block.hash(), ..highest.as_ref().clone() }),
+        (_, _) => Arc::new(QuorumCertificate::genesis()),
+    };
+    let lie = Block::new(block.view(), justify, block.batch().clone());
+    (lie.hash() != block.hash()).then(|| vec![propose(lie, honest, attacker)])
+}
+
+fn propose(block: Block, honest: &Proposal, attacker: &mut Attacker<'_, Replica>) -> Message {
+    let signature = attacker.sign(&proposal_statement(&domain(attacker), block.view(), &block.hash()));
+    Message::Proposal(Arc::new(Proposal { block: Arc::new(block), signature, entered_by: honest.entered_by.clone() }))
+}
+
+fn vote_twice(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
+    let Message::Vote(honest) = message else { return None };
+    let others = known(attacker);
+    let other = others.iter().rev().map(|block| block.hash()).find(|hash| *hash != honest.block);
+    let other = other.unwrap_or_else(|| Hash256::of(&honest.block.0));
+    let second = Message::Vote(vote(honest.view, other, attacker));
+    Some(if attacker.one_in(2) { vec![message.clone(), second] } else { vec![second, message.clone()] })
+}
+
+/// Signs the message for another cluster.
+fn for_other_cluster(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
+    let here = domain(attacker);
+    let there = Domain { cluster: here.cluster.wrapping_add(1), ..here };
+    Some(match message {
+        Message::Proposal(said) => {
+            let signature = attacker.sign(&proposal_statement(&there, said.block.view(), &said.block.hash()));
+            Message::Proposal(Arc::new(Proposal { signature, ..said.as_ref().clone() }))
+        }
+        Message::Vote(said) => Message::Vote(vote_of(&there, said.view, said.block, attacker)),
+        Message::Timeout(said) => {
+            let signature = attacker.sign(&timeout_statement(&there, said.view, said.high.view));
+            Message::Timeout(Box::new(Timeout { signature, ..said.as_ref().clone() }))
+        }
+        Message::Checkpoint(said) => {
+            let signature = attacker.sign(&said.checkpoint.statement(&there));
+            Message::Checkpoint(Box::new(SignedCheckpoint { signature, ..**said }))
+        }
+        _ => return None,
+    })
+}
+
+/// Adds a message for a view far ahead.
+fn inflate(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
+    let ahead = 1 + attacker.rng.below(FAR);
+    let far = |view: Term| Term(view.0.saturating_add(ahead).min(Term::MAX.0 - 1));
+    let lie = match message {
+        Message::Vote(said) => Message::Vote(vote(far(said.view), said.block, attacker)),
+        Message::Timeout(said) => {
+            let view = far(said.view);
+            let signature = attacker.sign(&timeout_statement(&domain(attacker), view, said.high.view));
+            Message::Timeout(Box::new(Timeout { view, signature, ..said.as_ref().clone() }))
+        }
+        Message::Proposal(said) if attacker.plan.quorum.primary_of(said.block.view()) == Some(attacker.me) => {
+            let block =
+                Block::new(far(said.block.view()), Arc::clone(said.block.justify()), said.block.batch().clone());
+            propose(block, said, attacker)
+        }
+        _ => return None,
+    };
+    Some(vec![message.clone(), lie])
+}
+
+/// Adds a forged certificate.
+fn forge(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
+    let lie = match message {
+        Message::Vote(said) => Message::Certificate(forged(said.view, Hash256::of(&said.block.0), attacker)),
+        Message::Proposal(said) if attacker.plan.quorum.primary_of(said.block.view()) == Some(attacker.me) => {
+            let made_up = forged(said.block.justify().view, Hash256::of(&said.block.hash().0), attacker);
+            propose(Block::new(said.block.view(), made_up, said.block.batch().clone()), said, attacker)
+        }
+        Message::Timeout(said) => forged_timeouts(said, attacker),
+        Message::Checkpoint(said) => forged_checkpoint(said.checkpoint, attacker),
+        _ => return None,
+    };
+    let framed = framed(message, attacker);
+    Some(framed.into_iter().chain([lie, message.clone()]).collect())
+}
+
+/// Forges evidence that an honest replica has voted twice.
+fn framed(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
+    let Message::Vote(Vote { view, block, .. }) = message else { return None };
+    if !attacker.config.settings.evidence {
+        return None;
+    }
+    let vote = |block| Attestation::Vote(BlockId { view: *view, block });
+    frame(&domain(attacker), [vote(*block), vote(Hash256::of(&block.0))], attacker).map(Message::Evidence)
+}
+
+/// A forged timeout certificate for the next view.
+fn forged_timeouts(said: &Timeout, attacker: &mut Attacker<'_, Replica>) -> Message {
+    let (domain, view, high) = (domain(attacker), said.view.next(), said.high.view);
+    let certificate = attacker.certificate(|_| timeout_statement(&domain, view, high));
+    let highs = certificate.signatures().iter().map(|_| high).collect();
+    Message::TimeoutCertificate(Arc::new(TimeoutCertificate { view, highs, certificate }))
+}
+
+fn forged_checkpoint(mut checkpoint: Checkpoint, attacker: &mut Attacker<'_, Replica>) -> Message {
+    checkpoint.sequence.0 += u64::from(attacker.config.settings.checkpoint_interval);
+    checkpoint.index.0 += 1;
+    checkpoint.digest.0 ^= 1;
+    let domain = domain(attacker);
+    let certificate = attacker.certificate(|_| checkpoint.statement(&domain));
+    Message::Stable(Box::new(StableCheckpoint { checkpoint, certificate }))
+}

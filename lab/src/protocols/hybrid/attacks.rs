@@ -1,0 +1,276 @@
+//! Byzantine behaviour of the hybrid's replicas.
+//!
+//! In the two-round mode, an attacker omits prepare certificates from its votes and stop statements, and sends wishes
+//! for terms far ahead. It raises false alarms, falsely claims that PBFT has ended, and sends certificates in which
+//! only its own signature is valid. In PBFT mode it uses PBFT's attacks. Leader equivocation is covered by twins.
+//!
+//! Each attack matches only the messages that it alters. All others pass through unchanged.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use quorumscope_core::crypto::{Domain, Family, Hash256, Signature};
+use quorumscope_core::membership::Membership;
+use quorumscope_core::protocols::hybrid::history::Stop;
+use quorumscope_core::protocols::hybrid::rounds::{
+    Ack, Append, ChainLink, Committed, Decided, Mark, Message as Round, Prepared, Rounds, StatusReport, Vote, Wish,
+};
+use quorumscope_core::protocols::hybrid::{Hybrid, Message, alarm, root};
+use quorumscope_core::protocols::pbft::{self, Pbft, PrePrepare, Value, VoteTarget};
+use quorumscope_core::replica::evidence::Attestation;
+use quorumscope_core::replica::{Batch, Checkpoint};
+use quorumscope_core::rules::Switches;
+use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, Sequence, Term, WallTime};
+
+use crate::adversary::frame::frame;
+use crate::adversary::{Attack, Attacker, Attackable};
+
+/// The replica type under attack.
+type Replica = Hybrid<Switches>;
+
+/// The maximum amount by which `Attack::Inflate` raises a term.
+const FAR: u64 = 1_000;
+
+/// A placeholder until the message is signed.
+const UNSIGNED: Signature = Signature([0; 64]);
+
+impl Attackable for Hybrid<Switches> {
+    fn attack(attack: Attack, message: &Message, attacker: &mut Attacker<'_, Self>) -> Option<Vec<Message>> {
+        let Message::Later { era, message } = message else { return attack_in(0, attack, message, attacker) };
+        let lies = attack_in(*era, attack, message, attacker)?;
+        Some(lies.into_iter().map(|lie| Message::Later { era: *era, message: Box::new(lie) }).collect())
+    }
+
+    fn censor(message: Message, censored: &dyn Fn(ClientId) -> bool) -> Option<Message> {
+        match message {
+            Message::Rounds(Round::Requests(mut bundles)) => {
+                bundles.retain(|bundle| !censored(bundle.client()));
+                (!bundles.is_empty()).then_some(Message::Rounds(Round::Requests(bundles)))
+            }
+            Message::Bft(message) => Pbft::<Switches>::censor(message, censored).map(Message::Bft),
+            Message::Later { era, message } => {
+                let message = Box::new(Self::censor(*message, censored)?);
+                Some(Message::Later { era, message })
+            }
+            _ => Some(message),
+        }
+    }
+}
+
+/// The Byzantine messages to send in place of `message`, which belongs to `era`.
+fn attack_in(era: u64, attack: Attack, message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
+    match message {
+        Message::Opening(message) => {
+            if attack == Attack::FalseOpening {
+                return false_opening(message, &attacker.config.opening(era), attacker)
+                    .map(|lie| vec![Message::Opening(lie)]);
+            }
+            let lies = attack_in_pbft(attack, message, &attacker.config.opening(era), attacker)?;
+            return Some(lies.into_iter().map(Message::Opening).collect());
+        }
+        Message::Bft(message) => {
+            if attack == Attack::FalseEnd {
+                return false_end(era, message, attacker).map(|lie| vec![Message::Bft(message.clone()), lie]);
+            }
+            let lies = attack_in_pbft(attack, message, &attacker.config.bft(era), attacker)?;
+            return Some(lies.into_iter().map(Message::Bft).collect());
+        }
+        _ => {}
+    }
+    let domain = Rounds::domain(&attacker.config.rounds(era));
+    match attack {
+        Attack::HidePrepared => hide_prepared(message, &domain, attacker).map(|message| vec![message]),
+        Attack::FalseAlarm => {
+            let lie = Message::Alarms(vec![(attacker.me, attacker.sign(&alarm(&domain)))]);
+            Some(vec![lie, message.clone()])
+        }
+        Attack::OtherCluster => for_other_cluster(message, &domain, attacker).map(|message| vec![message]),
+        Attack::Inflate => inflate(message, &domain, attacker).map(|lie| vec![message.clone(), lie]),
+        Attack::Forge => {
+            let lie = forge(message, &domain, attacker)?;
+            let framed = framed(message, &domain, attacker);
+            Some(framed.into_iter().chain([lie, message.clone()]).collect())
+        }
+        _ => None,
+    }
+}
+
+/// Proposes an empty batch instead of the stop statements.
+fn false_opening(
+    message: &pbft::Message,
+    config: &pbft::Config<Switches>,
+    attacker: &mut Attacker<'_, Replica>,
+) -> Option<pbft::Message> {
+    let pbft::Message::PrePrepare(said) = message else { return None };
+    let batch = Batch::new(said.value.batch().log_time(), Vec::new());
+    let value = Arc::new(Value::new(said.value.origin(), batch));
+    let subject = VoteTarget { hash: value.hash(), ..said.target() };
+    let signature = attacker.sign(&subject.pre_prepare(&config.settings.domain()));
+    Some(pbft::Message::PrePrepare(PrePrepare { value, signature, ..said.clone() }))
+}
+
+/// Turns a PBFT commit into a claim that PBFT ended with an empty state, from which the two-round mode would resume.
+fn false_end(era: u64, message: &pbft::Message, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
+    let pbft::Message::Commit(_) = message else { return None };
+    let domain = attacker.config.domain(era.saturating_add(1), 0, Family::Hybrid);
+    let nothing = Checkpoint {
+        sequence: Sequence(0),
+        index: LogIndex::ZERO,
+        term: Term(0),
+        log_time: WallTime::default(),
+        membership: Checkpoint::membership_hash(&Membership::of(attacker.plan.quorum.voters().to_vec())),
+        digest: Digest(0),
+        bytes: 0,
+        snapshot: Hash256::ZERO,
+    };
+    let sealed = root(nothing, &domain);
+    let signature = attacker.sign(&sealed.statement(&domain));
+    Some(Message::Root(Box::new((sealed, signature))))
+}
+
+/// Applies PBFT's attacks to a message of this PBFT instance.
+fn attack_in_pbft(
+    attack: Attack,
+    message: &pbft::Message,
+    config: &pbft::Config<Switches>,
+    attacker: &mut Attacker<'_, Replica>,
+) -> Option<Vec<pbft::Message>> {
+    let (plan, me, memory) = (attacker.plan, attacker.me, VecDeque::new());
+    let mut inner: Attacker<'_, Pbft<Switches>> = Attacker { config, plan, me, rng: attacker.rng, memory: &memory };
+    Pbft::attack(attack, message, &mut inner)
+}
+
+/// Removes the prepare certificate from the attacker's vote or stop statement.
+fn hide_prepared(message: &Message, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
+    match message {
+        Message::Rounds(Round::Vote(vote)) if vote.by == attacker.me && vote.prepared.is_some() => {
+            Some(voted(Vote { prepared: None, ..vote.as_ref().clone() }, domain, attacker))
+        }
+        Message::Stop(stop) if stop.replica == attacker.me && stop.prepared.is_some() => {
+            Some(stopped(Stop { prepared: None, ..stop.as_ref().clone() }, domain, attacker))
+        }
+        _ => None,
+    }
+}
+
+fn voted(mut vote: Vote, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Message {
+    vote.signature = attacker.sign(&vote.statement(domain));
+    Message::Rounds(Round::Vote(Arc::new(vote)))
+}
+
+fn stopped(mut stop: Stop, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Message {
+    stop.signature = attacker.sign(&stop.statement(domain));
+    Message::Stop(Arc::new(stop))
+}
+
+fn acknowledged(ack: &Ack, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Ack {
+    Ack { signature: attacker.sign(&ack.mark.acknowledge(domain, ack.named)), ..*ack }
+}
+
+/// Signs the message for another cluster.
+fn for_other_cluster(message: &Message, here: &Domain, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
+    let there = Domain { cluster: here.cluster.wrapping_add(1), ..*here };
+    Some(match message {
+        Message::Rounds(Round::Append(append)) => {
+            let ack = acknowledged(&append.ack, &there, attacker);
+            Message::Rounds(Round::Append(Box::new(Append { ack, ..append.as_ref().clone() })))
+        }
+        Message::Rounds(Round::Ack(ack)) => Message::Rounds(Round::Ack(Box::new(acknowledged(ack, &there, attacker)))),
+        Message::Rounds(Round::Vote(vote)) if vote.by == attacker.me => voted(vote.as_ref().clone(), &there, attacker),
+        Message::Stop(stop) if stop.replica == attacker.me => stopped(stop.as_ref().clone(), &there, attacker),
+        Message::Alarms(_) => Message::Alarms(vec![(attacker.me, attacker.sign(&alarm(&there)))]),
+        _ => return None,
+    })
+}
+
+/// A wish, a vote or a history for a term far ahead of the other replicas.
+fn inflate(message: &Message, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
+    let far = |term: Term, attacker: &mut Attacker<'_, Replica>| {
+        Term(term.0.saturating_add(1 + attacker.rng.below(FAR)).min(Term::MAX.0))
+    };
+    let Message::Rounds(message) = message else { return None };
+    Some(match message {
+        Round::Ack(ack) => {
+            let term = far(ack.mark.term, attacker);
+            let signature = attacker.sign(&Wish::statement(domain, term));
+            Message::Rounds(Round::Wishes(vec![(attacker.me, Wish { term, signature })]))
+        }
+        Round::Append(append) => {
+            let mark = Mark { term: far(append.ack.mark.term, attacker), ..append.ack.mark };
+            let ack = acknowledged(&Ack { mark, ..append.ack }, domain, attacker);
+            Message::Rounds(Round::Append(Box::new(Append { ack, ..append.as_ref().clone() })))
+        }
+        Round::Vote(vote) if vote.by == attacker.me => {
+            voted(Vote { term: far(vote.term, attacker), ..vote.as_ref().clone() }, domain, attacker)
+        }
+        Round::StatusReport(report) => {
+            let committed = Sequence(report.committed.0 + attacker.rng.below(FAR));
+            Message::Rounds(Round::StatusReport(StatusReport {
+                term: far(report.term, attacker),
+                committed,
+                ..*report
+            }))
+        }
+        _ => return None,
+    })
+}
+
+/// Builds a message with a forged certificate.
+fn forge(message: &Message, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
+    match message {
+        Message::Rounds(Round::Append(append)) => {
+            let prepared = Some(forged_prepared(append.ack.mark, domain, attacker));
+            Some(Message::Rounds(Round::Append(Box::new(Append { prepared, ..append.as_ref().clone() }))))
+        }
+        Message::Rounds(Round::Ack(ack)) => Some(forged_decision(ack.mark, domain, attacker)),
+        Message::Rounds(Round::Vote(vote)) if vote.by == attacker.me => {
+            let below = Mark { term: Term(vote.term.0.saturating_sub(1)), sequence: Sequence(0), hash: Hash256::ZERO };
+            let prepared = Some(forged_prepared(below, domain, attacker));
+            Some(voted(Vote { prepared, ..vote.as_ref().clone() }, domain, attacker))
+        }
+        Message::Stop(stop) if stop.replica == attacker.me => {
+            let known = stop.prepared.as_ref().map(|prepared| prepared.mark);
+            let known = known.unwrap_or(Mark { term: Term(0), sequence: Sequence(0), hash: Hash256::ZERO });
+            let prepared = Some(forged_prepared(known, domain, attacker));
+            Some(stopped(Stop { prepared, ..stop.as_ref().clone() }, domain, attacker))
+        }
+        _ => None,
+    }
+}
+
+/// Forges evidence that an honest replica has acknowledged two histories.
+fn framed(message: &Message, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Option<Message> {
+    let Message::Rounds(Round::Ack(ack)) = message else { return None };
+    if !attacker.config.settings.bft.evidence {
+        return None;
+    }
+    let said = |mark| Attestation::Acknowledged { mark, named: None };
+    let other = Mark { hash: Hash256::of(&ack.mark.hash.0), ..ack.mark };
+    frame(domain, [said(ack.mark), said(other)], attacker).map(Message::Evidence)
+}
+
+/// A fabricated history that extends `mark`.
+fn fabricated(mark: Mark) -> Mark {
+    Mark { sequence: Sequence(mark.sequence.0 + 1), hash: Hash256::of(&mark.hash.0), ..mark }
+}
+
+/// Acknowledgements from a quorum, in which only the attackers' signatures are valid.
+fn acks(ack: &Ack, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Vec<(NodeId, Ack)> {
+    let statement = ack.mark.acknowledge(domain, ack.named);
+    let signed = attacker.certificate(|_| statement.clone());
+    signed.signatures().iter().map(|(node, signature)| (*node, Ack { signature: *signature, ..*ack })).collect()
+}
+
+fn forged_prepared(known: Mark, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Arc<Prepared> {
+    let mark = fabricated(known);
+    Arc::new(Prepared { mark, acks: acks(&Ack { mark, named: None, signature: UNSIGNED }, domain, attacker) })
+}
+
+/// Forges a proof that an empty batch is committed after `known`.
+fn forged_decision(known: Mark, domain: &Domain, attacker: &mut Attacker<'_, Replica>) -> Message {
+    let link = ChainLink::new(known.term, Sequence(known.sequence.0 + 1), known.hash, Batch::null());
+    let mark = Mark { sequence: link.sequence(), hash: link.hash(), ..known };
+    let acks = acks(&Ack { mark, named: Some(mark), signature: UNSIGNED }, domain, attacker);
+    let committed = Arc::new(Committed { mark, acks });
+    Message::Rounds(Round::Decided(Box::new(Decided { links: vec![Arc::new(link)], committed })))
+}

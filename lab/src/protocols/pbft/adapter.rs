@@ -1,0 +1,51 @@
+//! The simulator's adapter for PBFT.
+
+use quorumscope_core::log::Log;
+use quorumscope_core::protocols::pbft::{Event, Message, Pbft};
+use quorumscope_core::record::Role;
+use quorumscope_core::replica::epoch::Epochs;
+use quorumscope_core::rules::Switches;
+use quorumscope_core::types::{Term, TimeDelta};
+
+pub(crate) use crate::check::property::BYZANTINE as PROPERTIES;
+use crate::sim::{Coverage, Replica, Routing};
+
+/// A simulated node.
+pub(crate) type ProtocolNode = Epochs<Pbft<Switches>>;
+
+impl Replica for Pbft<Switches> {
+    const NAME: &str = "pbft";
+    const ROUTING: Routing = Routing::Primary;
+
+    fn rules(config: &Self::Config) -> Switches {
+        config.rules
+    }
+
+    fn clock_tolerance(config: &Self::Config) -> TimeDelta {
+        config.settings.tolerance.clocks
+    }
+
+    fn observe(&self) -> ((Role, Term), &Log) {
+        ((self.role(), self.term()), self.log())
+    }
+
+    fn is_chunk(message: &Message) -> bool {
+        matches!(message, Message::Chunk(_))
+    }
+}
+
+/// Updates the coverage counters for an event.
+pub(crate) fn count(event: &Event, coverage: &mut Coverage) {
+    let is = |yes: bool| u64::from(yes);
+    coverage.view_changes += is(matches!(event, Event::ViewChangeBegan { .. }));
+    coverage.new_views += is(matches!(event, Event::NewViewMade { .. }));
+    coverage.stable_checkpoints += is(matches!(event, Event::CheckpointStable { .. }));
+    coverage.caught_up += is(matches!(event, Event::CaughtUp { .. }));
+    if let Event::Proposed { requests, .. } = event {
+        coverage.proposals += 1;
+        coverage.shared_batches += is(*requests > 1);
+    }
+    if let Event::NewViewMade { after, through, .. } = event {
+        coverage.reordered_again += through.0.saturating_sub(after.0);
+    }
+}

@@ -1,0 +1,250 @@
+//! Explains a Raft node's vote, and why an entry is committed or not.
+//!
+//! Votes are found in the records. Copies of an entry are counted in the view at the cursor.
+
+use std::collections::BTreeSet;
+
+use quorumscope_core::event::{CommitReason, Event as AnyEvent};
+use quorumscope_core::protocols::raft::{Event, Message};
+use quorumscope_core::quorum::{Majority, QuorumSystem as _, majority};
+use quorumscope_core::record::{AnyMessage, Body, Record};
+use quorumscope_core::rules::Rule;
+use quorumscope_core::types::{LogIndex, NodeId, RecordId, Term, WriteId};
+
+use super::rationale;
+use crate::protocols::ProtocolName;
+use crate::text::{of_term, text};
+use crate::trace::describe::{Description, with};
+use crate::trace::explanation::committed::CommitSupport;
+use crate::trace::explanation::{ExplainedRecord, Records, explain};
+use crate::view::View;
+
+/// Explains why `voter` granted or rejected its latest vote, optionally filtered by `candidate` and `term`. Pre-votes
+/// are excluded, and a candidate's vote for itself is included. The explanation also says whether the reply waited for
+/// the disk.
+pub(super) fn explain_vote<'a>(
+    newest_first: impl Iterator<Item = &'a Record>,
+    lookup: impl Fn(RecordId) -> Option<&'a Record>,
+    voter: NodeId,
+    candidate: Option<NodeId>,
+    term: Option<Term>,
+) -> Option<ExplainedRecord> {
+    let is_response = |id: RecordId| lookup(id).is_some_and(|record| reply_to(record, voter).is_some());
+    let mut left = BTreeSet::new();
+    let mut responses = Vec::new();
+    let mut decided: Option<(&Record, NodeId)> = None;
+    for record in newest_first {
+        if let Some((vote, _)) = decided
+            && (vote.cause.is_none() || record.cause != vote.cause)
+        {
+            break; // The records of one step are contiguous and share one cause.
+        }
+        match &record.body {
+            Body::Departed { message, .. } if is_response(*message) => {
+                left.insert(*message);
+            }
+            Body::Sent { .. } if reply_to(record, voter).is_some() => responses.push(record),
+            Body::Noted(AnyEvent::Raft(Event::VoteDecided { pre_vote: false, candidate: asked, term: of, .. }))
+                if decided.is_none()
+                    && record.node == Some(voter)
+                    && candidate.is_none_or(|candidate| candidate == *asked)
+                    && term.is_none_or(|term| term == *of) =>
+            {
+                decided = Some((record, *asked));
+            }
+            Body::Noted(AnyEvent::Raft(Event::BecameCandidate { term: of }))
+                if decided.is_none()
+                    && record.node == Some(voter)
+                    && candidate.is_none_or(|candidate| candidate == voter)
+                    && term.is_none_or(|term| term == *of) =>
+            {
+                let explanation = with!(Description::new(voter, true), term = of)
+                    .set_sentence("{node} voted for itself in term {term}.")
+                    .because(rationale::CANDIDATE)
+                    .to_explanation();
+                return Some(ExplainedRecord { record: record.id, explanation });
+            }
+            _ => {}
+        }
+    }
+    let (vote, asked) = decided?;
+    let mut explanation = explain(vote, ProtocolName::Raft, &lookup);
+    let response = responses.iter().find(|record| vote.cause.is_some() && record.cause == vote.cause);
+    if let Some((record, (to, after))) = response.and_then(|record| Some((record, reply_to(record, voter)?)))
+        && to == asked
+        && matches!(&vote.body, Body::Noted(AnyEvent::Raft(Event::VoteDecided { refusal: None, .. })))
+    {
+        let template = match after {
+            None => " The reply did not wait for a write.",
+            Some(_) if left.contains(&record.id) => " The reply was sent after write {ticket} reached the disk.",
+            Some(_) => " The reply is held until write {ticket} is on disk.",
+        };
+        let ticket = after.map_or(0, |ticket| ticket.sequence);
+        explanation.sentence.push_str(&text!(template, ticket));
+        explanation.rules.push(Rule::PersistVoteBeforeReply.name());
+    }
+    Some(ExplainedRecord { record: vote.id, explanation })
+}
+
+/// The receiver of `voter`'s vote reply in `record`, and the write that it waits for.
+fn reply_to(record: &Record, voter: NodeId) -> Option<(NodeId, Option<WriteId>)> {
+    match &record.body {
+        Body::Sent { to, message: AnyMessage::Raft(Message::RequestVoteReply(_)), after }
+            if record.node == Some(voter) =>
+        {
+            Some((*to, *after))
+        }
+        _ => None,
+    }
+}
+
+/// The members that hold an entry.
+#[derive(Default)]
+struct Copies {
+    durable: Vec<NodeId>,
+    unsynced: Vec<NodeId>,
+    lacking: Vec<NodeId>,
+    /// Learners, observers and edges: their copies do not count.
+    voteless: Vec<NodeId>,
+    is_quorum: bool,
+    is_joint: bool,
+}
+
+/// Counts the copies of an entry. Fills `{nodes}`; `{have}`, `{of}` and `{needed}` for the voters; and the same with
+/// `old_` for the outgoing half of a joint configuration.
+fn count(view: &View, index: LogIndex, term: Term, out: &mut Description) -> Copies {
+    let members = view.members();
+    let mut copies = Copies { is_joint: members.is_joint(), ..Copies::default() };
+    for member in members.members() {
+        // A snapshot counts for the entries that it replaced.
+        let holder =
+            view.nodes.get(&member).filter(|node| node.term_at(index) == Some(term) || index < node.base.index);
+        match (members.is_voter(member), holder) {
+            (true, Some(node)) if node.durable >= index => copies.durable.push(member),
+            (true, Some(_)) => copies.unsynced.push(member),
+            (true, None) => copies.lacking.push(member),
+            (false, Some(_)) => copies.voteless.push(member),
+            (false, None) => {}
+        }
+    }
+    copies.is_quorum = Majority::of(&members, false).is_quorum(|voter| copies.durable.contains(&voter));
+    let tally = |half: &[NodeId]| {
+        let have = half.iter().filter(|voter| copies.durable.contains(voter)).count();
+        (have, half.len(), majority(u32::try_from(half.len()).unwrap_or(u32::MAX)))
+    };
+    let ((have, of, needed), (old_have, old_of, old_needed)) = (tally(&members.voters), tally(&members.outgoing));
+    with!(out, nodes = copies.durable, have, of, needed, old_have, old_of, old_needed);
+    let on_disk =
+        out.fill(if copies.is_joint { "{have} of {of} and {old_have} of {old_of}" } else { "{have} of {of}" });
+    let needed = out.fill(if copies.is_joint { "{needed} and {old_needed}" } else { "{needed}" });
+    out.shows("on disk", &on_disk).shows("needed", &needed);
+    copies
+}
+
+pub(super) fn support(_: Records<'_, '_>, view: &View, index: LogIndex, term: Term) -> CommitSupport {
+    let mut out = Description::new(NodeId::default(), true);
+    let copies = count(view, index, term, &mut out);
+    let words = out.fill(match copies.is_joint {
+        true => "on {have} of {of} new and {old_have} of {old_of} old disks",
+        false => "on {have} of {of} disks",
+    });
+    CommitSupport { by: copies.durable, words }
+}
+
+pub(super) fn committed(records: Records<'_, '_>, view: &View, index: LogIndex, term: Term, out: &mut Description) {
+    // An entry of an older term is committed with a later entry of the leader's own term.
+    let counted = counted_with(records, index).filter(|(with, _)| *with > index);
+    let own = |with: LogIndex| view.nodes.values().find_map(|node| node.term_at(with));
+    let counted = counted.and_then(|(with, known)| Some((with, known.or_else(|| own(with))?)));
+    let (with, of_leader) = counted.filter(|(_, of_leader)| *of_leader > term).unwrap_or((index, term));
+    let copies = count(view, with, of_leader, out);
+    with!(out, with = of_term(with, of_leader), term = of_leader).set_sentence(match (with == index, copies.is_joint) {
+        _ if !copies.is_quorum => {
+            "Entry {entry} is committed: a majority stored it during term {term}. Now {have} of {of} voters hold it on \
+             disk ({nodes})."
+        }
+        (true, false) => {
+            "Entry {entry} is committed: {have} of {of} voters hold it on disk ({nodes}), and a majority stored it \
+             during term {term}."
+        }
+        (true, true) => {
+            "Entry {entry} is committed: {have} of {of} new voters and {old_have} of {old_of} old voters hold it on \
+             disk ({nodes}). Joint consensus needs a majority of both."
+        }
+        (false, _) => {
+            "Entry {entry} is committed together with entry {with}: {have} of {of} voters hold that one on disk \
+             ({nodes}), and a majority stored it during term {term}."
+        }
+    });
+}
+
+/// The last entry that was committed together with the one at `index`, and its term if the records have it.
+fn counted_with<'a>(
+    newest_first: impl Iterator<Item = &'a Record>,
+    index: LogIndex,
+) -> Option<(LogIndex, Option<Term>)> {
+    let mut batch: Option<(Option<RecordId>, LogIndex, Term)> = None;
+    let mut counted = None;
+    for record in newest_first {
+        match &record.body {
+            // Entries that are committed together share one cause. The scan meets the last of them first.
+            Body::Decided { index: last, term } => {
+                let begun = batch.filter(|(cause, ..)| *cause == record.cause);
+                let (_, with, of_leader) = *batch.insert(begun.unwrap_or((record.cause, *last, *term)));
+                if *last == index {
+                    return Some((with, Some(of_leader)));
+                }
+            }
+            Body::Noted(AnyEvent::Raft(Event::CommitAdvanced { from, to, reason: CommitReason::QuorumHolds }))
+                if *from < index && index <= *to =>
+            {
+                counted = Some((*to, None));
+            }
+            _ => {}
+        }
+    }
+    counted
+}
+
+pub(super) fn uncommitted(view: &View, index: LogIndex, term: Term, out: &mut Description) {
+    let copies = count(view, index, term, out);
+    let leader = view.leader().and_then(|leader| Some((leader, view.nodes.get(&leader)?.status.term)));
+    with!(out, held = copies.durable.len()).clause("who", if copies.durable.is_empty() { "" } else { " ({nodes})" });
+    match leader.filter(|(_, leads)| *leads > term) {
+        _ if !copies.is_quorum && copies.is_joint => out.set_sentence(
+            "Entry {entry} is not committed: joint consensus needs {needed} new and {old_needed} old voters, but \
+             {have} and {old_have} hold it on disk{who}.",
+        ),
+        _ if !copies.is_quorum => {
+            out.set_sentence("Entry {entry} is not committed: {have} of the {needed} required voters hold it on disk{who}.")
+        }
+        Some((leader, term)) => with!(out, leader, term)
+            .set_sentence(
+                "Entry {entry} is not committed although {held} hold it on disk ({nodes}): it is from an older term, \
+                 and {leader} leads term {term}.",
+            )
+            .because(rationale::OLDER_TERM)
+            .by(&[Rule::CommitOwnTermOnly]),
+        None => with!(out, term).set_sentence(
+            "Entry {entry} is not committed although {held} hold it on disk now ({nodes}): a copy counts only on a \
+             node that is still in term {term}, and no node's commit index covers it.",
+        ),
+    };
+    let others = [
+        (!copies.is_quorum, copies.unsynced, "In memory only: {nodes}."),
+        (!copies.is_quorum, copies.lacking, "Missing on: {nodes}."),
+        (true, copies.voteless, "Copies on non-voters, which do not count: {nodes}."),
+    ];
+    for (matters, nodes, template) in &others {
+        if *matters && !nodes.is_empty() {
+            out.add_sentence(&text!(template, nodes));
+        }
+    }
+    if copies.is_joint {
+        out.by(&[Rule::JointConsensus]);
+    }
+}
+
+#[cfg(test)]
+#[path = "why_tests.rs"]
+mod tests;

@@ -1,0 +1,52 @@
+//! Generates wall-clock jumps and multi-day downtime.
+//!
+//! Half of the seeds get one of four clock faults. These use a separate RNG stream, so they do not affect a seed's
+//! other faults.
+
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::{Time, TimeDelta};
+
+use super::FaultGenerator;
+use crate::scenario::document::{Selector, StepCommand};
+
+const RNG_STREAM: u64 = 0x_C10C;
+
+const HOURS: (TimeDelta, TimeDelta) = (TimeDelta::from_secs(3_600), TimeDelta::from_secs(12 * 3_600));
+const DAYS: (TimeDelta, TimeDelta) = (TimeDelta::from_secs(86_400), TimeDelta::from_secs(30 * 86_400));
+
+impl FaultGenerator<'_> {
+    /// Must be called after all other faults are generated, because it replaces the RNG stream.
+    pub(super) fn clocks(&mut self, seed: u64) {
+        self.rng = Rng::new(seed, RNG_STREAM);
+        let (fault, back, by) = (self.rng.below(8), self.rng.below(2) == 0, self.rng.duration(HOURS));
+        let (begin, end) = self.window(0, 1, self.plan.cut_time);
+        let node = match fault {
+            // One clock is wrong, temporarily or permanently.
+            0 | 1 => self.target(),
+            // All clocks are temporarily wrong.
+            2 => Selector::All,
+            3 => return self.downtime(),
+            _ => return,
+        };
+        // Clocks start at 0, so advance them first to allow a backward jump.
+        self.push(Time(0), StepCommand::Jump { node: vec![Selector::All], by: DAYS.0, back: false });
+        let name = String::from("wrong-clock");
+        let wrong = || vec![Selector::Bound(name.clone())];
+        self.push(begin, StepCommand::Jump { node: wrong(), by, back });
+        self.steps.last_mut().into_iter().for_each(|step| step.bind = vec![(name.clone(), node.clone())]);
+        if fault != 1 {
+            self.push(end, StepCommand::Jump { node: wrong(), by, back: !back });
+        }
+    }
+
+    /// Crashes all initial voters and restarts them with clocks that are days ahead. This is scheduled between two
+    /// other crashes, while all voters are up.
+    fn downtime(&mut self) {
+        let slots = u64::from((self.plan.crashes + self.plan.pauses).max(1));
+        let at = Time(self.from.0 + (self.fault_free_at - self.from).0 / slots * (1 + self.rng.below(slots)) - 1);
+        let (nodes, by) = (self.nodes.iter().copied().map(Selector::Node).collect::<Vec<_>>(), self.rng.duration(DAYS));
+        self.push(at, StepCommand::Crash(nodes.clone()));
+        self.push(at, StepCommand::Jump { node: vec![Selector::All], by, back: false });
+        self.push(at, StepCommand::Restart(nodes));
+    }
+}

@@ -1,0 +1,167 @@
+//! Random membership changes for explorations.
+//!
+//! Nodes leave and rejoin, observe for a while, replace a node that lost its disk, or hold part of the state as an
+//! edge. Every change goes through the log, so a fault may lose it. The schedule repeats the important requests.
+
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::{NodeId, Time, TimeDelta};
+
+use super::{FaultGenerator, crashed, reconfigure};
+use crate::scenario::document::{MemberChange, Scenario, Selector, Step, StepCommand};
+use crate::scenario::profile::FaultPlan;
+
+/// The RNG stream for voter changes.
+const RNG_STREAM: u64 = 0x_E70C;
+
+/// Whether voters change in this seed's run, if its protocol has epochs.
+pub(super) fn swaps(seed: u64) -> bool {
+    Rng::new(seed, RNG_STREAM).below(2) == 0
+}
+
+/// Generates `plan.epochs` rounds in which the spare node replaces a voter and the voter then returns. In about half of
+/// the seeds with Byzantine nodes, the replaced voter is Byzantine. Each request is sent three times, because a fault
+/// may drop the first. A request for a past epoch has no effect.
+pub(super) fn epochs(scenario: &Scenario, plan: &FaultPlan, seed: u64, fault_free_at: Time, byzantine: &[Step]) -> Vec<Step> {
+    let mut rng = Rng::new(seed, RNG_STREAM);
+    let _ = rng.below(2);
+    let mut one_of = |nodes: &[NodeId]| {
+        let index = usize::try_from(rng.below(nodes.len().max(1) as u64)).unwrap_or_default();
+        nodes.get(index).copied().unwrap_or(NodeId(1))
+    };
+    let named = byzantine.iter().filter_map(|step| match &step.command {
+        Some(StepCommand::Byzantine { nodes, .. }) => Some(nodes.iter().filter_map(|selector| match selector {
+            Selector::Node(node) => Some(*node),
+            _ => None,
+        })),
+        _ => None,
+    });
+    let byzantine: Vec<NodeId> = named.flatten().collect();
+    let honest: Vec<NodeId> = scenario.voters.iter().filter(|node| !byzantine.contains(node)).copied().collect();
+    let Some(spare) = scenario.nodes.iter().find(|node| !scenario.voters.contains(node)) else { return Vec::new() };
+    let leaves_a_liar = !byzantine.is_empty() && one_of(&[NodeId(1), NodeId(2)]) == NodeId(1);
+    let slot = fault_free_at.0 / u64::from(plan.epochs + 1);
+    let mut steps = Vec::new();
+    for number in 0..plan.epochs {
+        let leaves = one_of(if leaves_a_liar { &byzantine } else { &honest });
+        let begins = slot / 2 + slot * u64::from(number);
+        for (part, promote, remove) in [(0, *spare, leaves), (1, leaves, *spare)] {
+            for again in 0..3 {
+                let at = Time(begins + slot / 2 * part + slot / 8 * again);
+                let (promote, remove) = (vec![Selector::Node(promote)], vec![Selector::Node(remove)]);
+                let command = reconfigure(MemberChange { promote, remove, ..MemberChange::default() });
+                steps.push(Step::new(at, command));
+            }
+        }
+    }
+    steps
+}
+
+impl FaultGenerator<'_> {
+    /// Removes the first node that lost its disk and replaces it with a new node (thesis §4.4). Each request is
+    /// repeated, because a fault may drop the first.
+    pub(super) fn replacement(&mut self, spare: NodeId) {
+        let lost = vec![Selector::Bound(crashed(0))];
+        let restarts = Some(StepCommand::Restart(lost.clone()));
+        let Some(restart) = self.steps.iter().find(|step| step.command == restarts).map(|step| step.at) else { return };
+        let spare = vec![Selector::Node(spare)];
+        for begin in [restart.0, restart.0 + 4_000_000, self.fault_free_at.0] {
+            for (after, add, promote, remove) in [
+                (300_000, vec![], vec![], lost.clone()),
+                (1_300_000, spare.clone(), vec![], vec![]),
+                (2_800_000, vec![], spare.clone(), vec![]),
+            ] {
+                let change = reconfigure(MemberChange { add, promote, remove, ..MemberChange::default() });
+                self.push(Time(begin + after), change);
+            }
+        }
+    }
+
+    /// One or two nodes leave, rejoin as learners and are promoted. Some requests are sent twice, because a fault may
+    /// lose the first. A single-node cluster has no node to remove.
+    pub(super) fn changes(&mut self) {
+        let count = if self.nodes.len() > 1 { self.plan.changes } else { 0 };
+        for number in 0..count {
+            let (out, back) =
+                self.window(number, count, (TimeDelta::from_millis(1_500), TimeDelta::from_millis(4_000)));
+            let node = self.one_or_two();
+            let asked = |add: &[Selector], promote: &[Selector], remove: &[Selector]| {
+                reconfigure(MemberChange {
+                    add: add.to_vec(),
+                    promote: promote.to_vec(),
+                    remove: remove.to_vec(),
+                    ..MemberChange::default()
+                })
+            };
+            let between = (back - out).0 / 4;
+            for (quarter, command) in [
+                (0, asked(&[], &[], &node)),
+                (1, asked(&[], &[], &node)),
+                (2, asked(&node, &[], &[])),
+                (3, asked(&node, &[], &[])),
+                (4, asked(&[], &node, &[])),
+            ] {
+                self.push(Time(out.0 + between * quarter), command);
+            }
+        }
+    }
+
+    /// One or two nodes leave and temporarily rejoin as observers. Some requests are sent twice.
+    pub(super) fn observers(&mut self) {
+        let count = if self.nodes.len() > 1 { self.plan.observers } else { 0 };
+        for number in 0..count {
+            let (out, back) = self.window(number, count, self.plan.observing);
+            let node = self.one_or_two();
+            let asked = |remove: &[Selector], observe: &[Selector]| {
+                reconfigure(MemberChange { remove: remove.to_vec(), observe: observe.to_vec(), ..MemberChange::default() })
+            };
+            let between = (back - out).0 / 10;
+            for (tenth, command) in [
+                (0, asked(&node, &[])),
+                (1, asked(&node, &[])),
+                (2, asked(&[], &node)),
+                (3, asked(&[], &node)),
+                (10, asked(&node, &[])),
+            ] {
+                self.push(Time(out.0 + between * tenth), command);
+            }
+        }
+    }
+
+    /// A spare node joins as an edge, crashes, restarts and leaves, with new random keys in each round. The node stays
+    /// after the last round. Each request is repeated, because a fault may drop the first.
+    pub(super) fn edges(&mut self, edge: NodeId) {
+        let count = self.plan.edges;
+        let node = vec![Selector::Node(edge)];
+        for number in 0..count {
+            let (joins, leaves) = self.window(number, count, self.plan.observing);
+            let all = u64::from(self.plan.keys.max(1));
+            let first = self.rng.below(all);
+            let keys = (first..=first + all / 3).map(|key| format!("k{}", key % all + 1)).collect();
+            let subscribe = StepCommand::Subscribe { node: Selector::Foremost, edges: node.clone(), keys };
+            let remove = reconfigure(MemberChange { remove: node.clone(), ..MemberChange::default() });
+            let tenth = (leaves - joins).0 / 10;
+            let at = |part: u64| Time(joins.0 + tenth * part);
+            for part in [0, 1, 2] {
+                self.push(at(part), subscribe.clone());
+            }
+            self.push(at(5), StepCommand::Crash(node.clone()));
+            self.push(at(6), StepCommand::Restart(node.clone()));
+            if number + 1 < count {
+                self.push(at(9), remove.clone());
+                self.push(at(10), remove);
+            } else {
+                self.push(self.fault_free_at, subscribe);
+            }
+        }
+    }
+
+    /// Picks one node, or two if enough remain and the plan allows it.
+    fn one_or_two(&mut self) -> Vec<Selector> {
+        let mut node = vec![Selector::Node(self.node())];
+        let other = Selector::Node(self.node());
+        if self.nodes.len() > 3 && !self.plan.one_by_one && !node.contains(&other) {
+            node.push(other);
+        }
+        node
+    }
+}

@@ -1,0 +1,453 @@
+//! Generates random fault schedules for explorations.
+//!
+//! The seed determines the schedule. The result is a scenario with one step per fault, so a user can inspect, share and
+//! shrink a failed run. Faults occur in the first 60 % of a run. The rest is fault-free, so that liveness can be
+//! checked. `members` generates membership changes, and the plan (see `profile`) sets the number of faults.
+
+mod clocks;
+pub(super) mod variation;
+mod byzantine;
+mod members;
+#[cfg(test)]
+mod tests;
+
+use quorumscope_core::small_sort;
+use quorumscope_core::machine::any::{AnyCommand, MachineKind};
+use quorumscope_core::machine::kv::Operation;
+use quorumscope_core::protocol::ReadConsistency;
+use quorumscope_core::protocols::raft::Rule;
+use quorumscope_core::quorum::max_faulty;
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::{ClientId, NodeId, Time, TimeDelta};
+
+use self::variation::Variation;
+use super::document::{
+    MemberChange, Groups, Links, MAX_NODES, ProtocolName, Scenario, Selector, Step, StepCommand, unsupported,
+};
+use super::profile::{ByzantineCount, FaultPlan};
+use crate::protocols::Feature;
+use crate::sim::{ClientSetup, HUNG_LATENCY, Network, Workload};
+
+/// The RNG stream for faults.
+const RNG_STREAM: u64 = 0x_FA17;
+
+/// The duration of a temporary disk hang: up to many default election timeouts.
+const HANG_TIME: (TimeDelta, TimeDelta) = (TimeDelta::from_millis(200), TimeDelta::from_millis(5_000));
+
+/// Generates a scenario. The same arguments always give the same one.
+#[must_use]
+pub fn generate(
+    protocol: ProtocolName,
+    nodes: u32,
+    seed: u64,
+    plan: &FaultPlan,
+    until: Time,
+    rules_off: &[Rule],
+) -> Scenario {
+    let plan = &plan.fit(protocol);
+    let shortest = plan.shortest(protocol, nodes);
+    let mut scenario = Scenario::new(protocol, nodes, seed);
+    scenario.name = format!("Seed {seed}");
+    scenario.until = until.max(shortest);
+    scenario.rules_off = rules_off.iter().chain(&plan.rules_off).copied().collect();
+    small_sort::sort(&mut scenario.rules_off, |a, b| a < b);
+    scenario.rules_off.dedup();
+    let drawn = Variation::of(seed);
+    let plan = constrain_hangs(plan.clone(), scenario.protocol, nodes, &drawn);
+    let plan = &constrain_single_node(constrain_leases(constrain_disks(&plan, nodes, &drawn), protocol, &drawn), nodes);
+    configure(&mut scenario, plan, &drawn);
+    let nodes_drawn = scenario.nodes.clone();
+    let spare = NodeId(nodes.saturating_add(1));
+    if (plan.replaced || plan.edges > 0) && nodes < MAX_NODES {
+        scenario.nodes.push(spare);
+    }
+    let swaps = plan.epochs > 0 && nodes < MAX_NODES && members::swaps(seed);
+    if swaps {
+        scenario.voters = nodes_drawn.clone();
+        scenario.nodes.push(spare);
+    }
+    if plan.zones && drawn.zones {
+        let (here, elsewhere) = scenario.nodes.iter().partition(|node| node.0 % 2 == 1);
+        scenario.zones = vec![here, elsewhere];
+        scenario.zones.retain(|zone| !zone.is_empty());
+    }
+    let fault_free_at = Time(scenario.until.0 / 10 * 6);
+    let mut draw = FaultGenerator {
+        rng: Rng::new(seed, RNG_STREAM),
+        nodes: nodes_drawn,
+        // Leave time to elect a leader before the first fault.
+        from: Time(scenario.until.0.min(shortest.0) / 30),
+        fault_free_at,
+        until: scenario.until,
+        steps: Vec::new(),
+        machine: scenario.machine.kind,
+        plan,
+    };
+    draw.faults(scenario.nodes.contains(&spare).then_some(spare));
+    if plan.jumps {
+        draw.clocks(seed);
+    }
+    let mut steps = draw.steps;
+    // Drop unsupported steps. In a protocol without learners, the promotion alone adds a node.
+    steps.retain(|step| step.command.as_ref().is_none_or(|command| unsupported(command, protocol).is_none()));
+    let byzantine = byzantine::generate(&scenario, plan, seed, fault_free_at);
+    if swaps {
+        steps.extend(members::epochs(&scenario, plan, seed, fault_free_at, &byzantine));
+    }
+    steps.extend(byzantine);
+    steps.sort_by_key(|step| step.at);
+    scenario.steps = steps;
+    scenario
+}
+
+/// Generates only the plan's partitions, one-way cuts and pauses, between `from` and `fault_free_at`. Each step that starts a
+/// fault is followed by the step that ends it.
+pub(crate) fn cuts_and_pauses(nodes: u32, seed: u64, plan: &FaultPlan, from: Time, fault_free_at: Time) -> Vec<Step> {
+    let (rng, nodes) = (Rng::new(seed, RNG_STREAM), (1..=nodes).map(NodeId).collect());
+    let mut draw = FaultGenerator { rng, nodes, from, fault_free_at, until: fault_free_at, steps: Vec::new(), machine: MachineKind::Kv, plan };
+    draw.pauses();
+    draw.cuts();
+    draw.steps
+}
+
+/// Applies the plan's network, settings and clients.
+fn configure(scenario: &mut Scenario, plan: &FaultPlan, drawn: &Variation) {
+    let protocol = scenario.protocol;
+    scenario.signer = if protocol.signs() { plan.signer } else { scenario.signer };
+    scenario.network = Network {
+        latency: plan.latency,
+        drop_ppm: plan.drop_ppm,
+        duplicate_ppm: plan.duplicate_ppm,
+        ..Network::default()
+    };
+    scenario.disk = plan.disk;
+    let mut settings = plan.settings.clone();
+    settings.for_each(|settings| settings.vary(plan, drawn, &scenario.voters));
+    scenario.settings = settings.only(protocol);
+    scenario.clients = clients(plan);
+    if plan.varied {
+        drawn.vary(scenario, plan.swaps);
+    }
+    if !protocol.supports(Feature::EarlyAcks) {
+        let workloads = scenario.clients.iter_mut().filter_map(|client| client.workload.as_mut());
+        workloads.for_each(|workload| workload.mixed = false);
+    }
+}
+
+/// A run either loses a disk or removes members, because both together could destroy the quorum. A two-node cluster
+/// cannot tolerate a lost disk.
+fn constrain_disks(plan: &FaultPlan, nodes: u32, drawn: &Variation) -> FaultPlan {
+    let mut plan = plan.clone();
+    if plan.lost_disks > 0 && plan.changes + plan.observers > 0 {
+        if drawn.loses_disk && nodes > 2 {
+            (plan.changes, plan.observers) = (0, 0);
+            plan.replaced = true;
+        } else {
+            plan.lost_disks = 0;
+        }
+    }
+    plan
+}
+
+/// Allows a permanent disk hang only if the cluster can tolerate losing that node: no other node is absent for long,
+/// and no node is Byzantine.
+fn constrain_hangs(plan: FaultPlan, protocol: ProtocolName, nodes: u32, drawn: &Variation) -> FaultPlan {
+    let spare = if protocol.signs() { max_faulty(nodes) } else { nodes.saturating_sub(1) / 2 };
+    if !plan.hangs_on || !drawn.hangs || spare == 0 || plan.byzantine != ByzantineCount::None {
+        return FaultPlan { hangs_on: false, ..plan };
+    }
+    FaultPlan { changes: 0, observers: 0, lost_disks: 0, epochs: 0, ..plan }
+}
+
+/// Keeps lease reads only if leases are safe: with check-quorum, and without clock jumps.
+fn constrain_leases(mut plan: FaultPlan, protocol: ProtocolName, drawn: &Variation) -> FaultPlan {
+    let has_leases = plan.settings.sweep(protocol).has_leases();
+    let by_lease = plan.reads.contains(&Some(ReadConsistency::Lease));
+    let jumps = plan.skews + plan.timeouts > 0;
+    if by_lease && has_leases && jumps && drawn.leases {
+        (plan.skews, plan.timeouts) = (0, 0);
+    } else if by_lease && (jumps || !has_leases) {
+        plan.reads =
+            plan.reads.map(|how| if how == Some(ReadConsistency::Lease) { Some(ReadConsistency::Index) } else { how });
+    }
+    plan
+}
+
+/// A single node cannot transfer leadership, and cannot be partitioned unless an edge joins.
+fn constrain_single_node(mut plan: FaultPlan, nodes: u32) -> FaultPlan {
+    if nodes == 1 {
+        (plan.transfers, plan.timeouts) = (0, 0);
+        if plan.edges == 0 {
+            (plan.partitions, plan.one_way_cuts) = (0, 0);
+        }
+    }
+    plan
+}
+
+fn clients(plan: &FaultPlan) -> Vec<ClientSetup> {
+    let count = plan.clients.max(1);
+    let share = |number: u64| {
+        let operations = u64::from(plan.operations);
+        u32::try_from(operations / count + u64::from(number <= operations % count)).unwrap_or(u32::MAX)
+    };
+    (1..=count)
+        .zip(plan.reads.into_iter().zip(plan.attempts).zip(plan.classes).cycle())
+        .map(|(number, ((reads, attempts), class))| ClientSetup {
+            workload: Some(Workload { reads, ..Workload::of(share(number), plan.keys, plan.think) }),
+            timeout: plan.client_timeout,
+            attempts,
+            class,
+            ..ClientSetup::manual(ClientId(number))
+        })
+        .collect()
+}
+
+/// Returns the first or second command to propose in the fault-free period.
+fn liveness_command(machine: MachineKind, number: u64) -> AnyCommand {
+    let text = match (machine, number) {
+        (MachineKind::Kv, _) => String::new(),
+        (MachineKind::Workflow, 1) => "create case calm w1".into(),
+        (MachineKind::Workflow, number) => format!("update case calm v{number} w{number}"),
+        (MachineKind::Cluster, number) => format!("configure setting calm v {number}"),
+    };
+    let set = || Operation::Set { key: "calm".into(), value: number.to_string() }.into();
+    AnyCommand::read(machine, &text).unwrap_or_else(|_| set())
+}
+
+/// Builds a membership change request for the leader.
+fn reconfigure(change: MemberChange) -> StepCommand {
+    StepCommand::Reconfigure { node: Selector::Foremost, change }
+}
+
+/// The name bound to the node that crash `number` targets.
+fn crashed(number: u32) -> String {
+    format!("crashed-{}", number + 1)
+}
+
+/// The state of the fault generator.
+struct FaultGenerator<'a> {
+    rng: Rng,
+    nodes: Vec<NodeId>,
+    from: Time,
+    fault_free_at: Time,
+    until: Time,
+    steps: Vec<Step>,
+    machine: MachineKind,
+    plan: &'a FaultPlan,
+}
+
+impl FaultGenerator<'_> {
+    /// Generates all faults. Changing the order changes every seed's run.
+    fn faults(&mut self, spare: Option<NodeId>) {
+        self.crashes();
+        self.pauses();
+        if let Some(spare) = spare.filter(|_| self.plan.replaced) {
+            self.replacement(spare);
+        }
+        self.cuts();
+        self.conditions();
+        self.changes();
+        self.observers();
+        if let Some(spare) = spare.filter(|_| !self.plan.replaced) {
+            self.edges(spare);
+        }
+        self.hanging_disks();
+        self.end_faults();
+    }
+
+    fn node(&mut self) -> NodeId {
+        let chosen = self.rng.below(self.nodes.len() as u64);
+        usize::try_from(chosen).ok().and_then(|chosen| self.nodes.get(chosen)).copied().unwrap_or(NodeId(1))
+    }
+
+    /// The leader, or a random node.
+    fn target(&mut self) -> Selector {
+        if self.at_leader() { Selector::Foremost } else { Selector::Node(self.node()) }
+    }
+
+    /// Whether a fault targets the leader. A single node is always named by id, because `foremost` matches no node
+    /// while it is down.
+    fn at_leader(&mut self) -> bool {
+        self.rng.below(100) < self.plan.at_leader_percent && self.nodes.len() > 1
+    }
+
+    /// The time window of fault `number` of `count`. Faults of one kind do not overlap.
+    fn window(&mut self, number: u32, count: u32, length: (TimeDelta, TimeDelta)) -> (Time, Time) {
+        let slot = (self.fault_free_at - self.from).0 / u64::from(count.max(1));
+        let begin = self.from.0 + slot * u64::from(number);
+        let length = self.rng.duration(length).0.clamp(1, slot * 3 / 4);
+        let start = begin + self.rng.below(slot * 7 / 8 - length + 1);
+        (Time(start), Time(start + length))
+    }
+
+    fn push(&mut self, at: Time, command: StepCommand) {
+        self.steps.push(Step::new(at, command));
+    }
+
+    /// Generates non-overlapping crashes and restarts. The node's disk is slowed first, so that the crash loses writes.
+    fn crashes(&mut self) {
+        let FaultPlan { crashes, pauses, .. } = *self.plan;
+        for number in 0..crashes {
+            let slot = if number < crashes / 2 { number } else { number + pauses };
+            let (crash, restart) = self.window(slot, crashes + pauses, self.plan.downtime);
+            let name = crashed(number);
+            let slow = Time(crash.0.saturating_sub(300_000).max(self.from.0));
+            let target = self.target();
+            let victim = || vec![Selector::Bound(name.clone())];
+            let slowly = StepCommand::Disk { node: victim(), latency: self.plan.slow_disk };
+            self.steps.push(Step { bind: vec![(name.clone(), target)], ..Step::new(slow, slowly) });
+            self.push(crash, StepCommand::Crash(victim()));
+            if number < self.plan.lost_disks {
+                self.push(crash, StepCommand::LoseDisk(victim()));
+            }
+            self.push(restart, StepCommand::Disk { node: victim(), latency: self.plan.disk });
+            self.push(restart, StepCommand::Restart(victim()));
+        }
+    }
+
+    /// Generates pauses. They are scheduled between the crashes, because a crashed node cannot resume.
+    fn pauses(&mut self) {
+        let FaultPlan { crashes, pauses, .. } = *self.plan;
+        for number in 0..pauses {
+            let (pause, resume) = self.window(crashes / 2 + number, crashes + pauses, self.plan.cut_time);
+            let name = format!("paused-{}", number + 1);
+            let bind = vec![(name.clone(), self.target())];
+            let node = vec![Selector::Bound(name)];
+            self.steps.push(Step { bind, ..Step::new(pause, StepCommand::Pause(node.clone())) });
+            self.push(resume, StepCommand::Resume(node));
+        }
+    }
+
+    /// Generates partitions and one-way cuts. They do not overlap, because a partition replaces all existing cuts.
+    fn cuts(&mut self) {
+        let count = self.plan.partitions + self.plan.one_way_cuts;
+        for number in 0..count {
+            let (cut, mend) = self.window(number, count, self.plan.cut_time);
+            // The two kinds alternate, so that both overlap with early and late crashes.
+            let one_way = number % 2 == 1 && number / 2 < self.plan.one_way_cuts
+                || number >= 2 * self.plan.partitions.min(self.plan.one_way_cuts)
+                    && self.plan.partitions < self.plan.one_way_cuts;
+            if one_way {
+                let lonely = self.target();
+                let name = format!("cut-{}", number + 1);
+                let alone = vec![Selector::Bound(name.clone())];
+                let (from, to) = match self.rng.below(2) {
+                    0 => (alone, vec![Selector::Rest]),
+                    _ => (vec![Selector::Rest], alone),
+                };
+                self.steps.push(Step {
+                    bind: vec![(name, lonely)],
+                    ..Step::new(cut, StepCommand::Cut(Links::one_way(from, to)))
+                });
+            } else {
+                let group = self.group();
+                self.push(cut, StepCommand::Partition(Groups::Listed(vec![group, vec![Selector::Rest]])));
+            }
+            self.push(mend, StepCommand::Heal);
+        }
+    }
+
+    /// Picks one side of a partition: at most half of the nodes, including the leader if the fault targets it.
+    fn group(&mut self) -> Vec<Selector> {
+        let most = (self.nodes.len() as u64 / 2).max(1);
+        let size = 1 + self.rng.below(most);
+        let mut pool = self.nodes.clone();
+        let mut group: Vec<Selector> = Vec::new();
+        for _ in 0..size {
+            let index = usize::try_from(self.rng.below(pool.len() as u64)).unwrap_or(0);
+            group.push(Selector::Node(pool.swap_remove(index)));
+        }
+        if self.at_leader() {
+            // `rest` must match a node, so the leader replaces one of the group.
+            group.pop();
+            group.push(Selector::Foremost);
+        }
+        group
+    }
+
+    /// Generates slow disks, clock faults, forced timeouts and leadership transfers.
+    fn conditions(&mut self) {
+        let plan = self.plan;
+        for number in 0..plan.slow_disks {
+            let (slow, healthy) = self.window(number, plan.slow_disks, plan.cut_time);
+            let node = vec![Selector::Node(self.node())];
+            self.push(slow, StepCommand::Disk { node: node.clone(), latency: plan.slow_disk });
+            self.push(healthy, StepCommand::Disk { node, latency: plan.disk });
+        }
+        for number in 0..plan.drifts {
+            let (at, _) = self.window(number, plan.drifts, (TimeDelta(1), TimeDelta(1)));
+            let drift = u64::from(plan.drift_ppm);
+            let rate_ppm = u32::try_from(1_000_000 - drift + self.rng.below(2 * drift + 1)).unwrap_or(1_000_000);
+            let node = vec![Selector::Node(self.node())];
+            self.push(at, StepCommand::Drift { node, rate_ppm });
+        }
+        for number in 0..plan.skews {
+            let (at, _) = self.window(number, plan.skews, (TimeDelta(1), TimeDelta(1)));
+            let by = self.rng.duration((TimeDelta::from_millis(10), TimeDelta::from_millis(500)));
+            let node = vec![Selector::Node(self.node())];
+            self.push(at, StepCommand::Skew { node, by });
+        }
+        for number in 0..plan.timeouts {
+            let (at, _) = self.window(number, plan.timeouts, (TimeDelta(1), TimeDelta(1)));
+            self.push(at, StepCommand::Timeout(vec![Selector::AnyFollower]));
+        }
+        for number in 0..plan.transfers {
+            let (at, _) = self.window(number, plan.transfers, (TimeDelta(1), TimeDelta(1)));
+            let to = Selector::Node(self.node());
+            self.push(at, StepCommand::Transfer { from: Selector::Foremost, to });
+        }
+    }
+
+    /// Generates disks that hang during a sync, temporarily or permanently.
+    fn hanging_disks(&mut self) {
+        let plan = self.plan;
+        for number in 0..plan.hung_disks {
+            let (hang, heal) = self.window(number, plan.hung_disks, HANG_TIME);
+            let node = self.hang(hang, number);
+            self.push(heal, StepCommand::Disk { node, latency: plan.disk });
+        }
+        if plan.hangs_on {
+            self.hang(self.fault_free_at, plan.hung_disks);
+        }
+    }
+
+    /// Hangs one disk and returns its node.
+    fn hang(&mut self, at: Time, number: u32) -> Vec<Selector> {
+        let name = format!("hung-{}", number + 1);
+        let (node, bind) = (vec![Selector::Bound(name.clone())], vec![(name, self.target())]);
+        let command = StepCommand::Disk { node: node.clone(), latency: (HUNG_LATENCY, HUNG_LATENCY) };
+        self.steps.push(Step { bind, ..Step::new(at, command) });
+        node
+    }
+
+    /// Ends all faults and sends two requests to test liveness.
+    fn end_faults(&mut self) {
+        let fault_free_at = self.fault_free_at;
+        if self.plan.drop_ppm > 0 {
+            self.push(fault_free_at, StepCommand::Loss { ppm: 0 });
+        }
+        if self.plan.duplicate_ppm > 0 {
+            self.push(fault_free_at, StepCommand::Duplication { ppm: 0 });
+        }
+        if self.plan.partitions + self.plan.one_way_cuts > 0 {
+            self.push(fault_free_at, StepCommand::Heal);
+        }
+        if self.plan.changes + self.plan.observers > 0 {
+            // Removed nodes rejoin after the liveness check.
+            let nodes = self.nodes.clone();
+            let late = (self.until - fault_free_at).0 / 10;
+            let pause = late * 5 / nodes.len() as u64;
+            for (index, node) in (0..).zip(nodes) {
+                let add = reconfigure(MemberChange { add: vec![Selector::Node(node)], ..MemberChange::default() });
+                let promote = reconfigure(MemberChange { promote: vec![Selector::Node(node)], ..MemberChange::default() });
+                let at = fault_free_at.0 + late * 4 + pause * index;
+                self.push(Time(at), add);
+                self.push(Time(at + pause / 2), promote);
+            }
+        }
+        for (after, number) in [(100_000, 1), (1_000_000, 2)] {
+            let operation = liveness_command(self.machine, number);
+            self.push(Time(fault_free_at.0 + after), StepCommand::Propose { to: None, operation: operation.encode() });
+        }
+    }
+}

@@ -1,0 +1,113 @@
+//! Tests of generated scenarios.
+
+use super::*;
+use crate::protocols::raft::setup::Settings;
+use crate::scenario::Run;
+use crate::scenario::profile::{Profile, SHORTEST_RUN};
+use quorumscope_core::protocols::raft;
+
+fn heavy(seed: u64) -> Scenario {
+    generate(ProtocolName::Raft, 5, seed, &Profile::Heavy.plan(), SHORTEST_RUN, &[])
+}
+
+#[test]
+fn generated_scenario_is_deterministic_and_round_trips() {
+    for seed in 0..50 {
+        let scenario = heavy(seed);
+        assert_eq!(scenario, heavy(seed));
+        assert_eq!(Scenario::from_toml(&scenario.to_toml()).as_ref(), Ok(&scenario));
+    }
+    assert_ne!(heavy(1).steps, heavy(2).steps);
+}
+
+#[test]
+fn generated_bft_scenarios_round_trip() {
+    for protocol in ProtocolName::ALL.into_iter().filter(|protocol| protocol.signs()) {
+        for seed in 0..20 {
+            let scenario = generate(protocol, 4, seed, &Profile::Heavy.plan(), SHORTEST_RUN, &[]);
+            assert_eq!(Scenario::from_toml(&scenario.to_toml()).as_ref(), Ok(&scenario));
+            assert!(scenario.steps.iter().any(|step| matches!(step.command, Some(StepCommand::Crash(_)))));
+        }
+    }
+}
+
+#[test]
+fn paced_plan_adopts_timeouts_and_keeps_overrides() {
+    let plan = Profile::Heavy.plan().paced(raft::Profile::Wan);
+    let (own, wan) = (Profile::Heavy.plan().settings.raft.config, Settings::of(raft::Profile::Wan).config);
+    let settings = &plan.settings.raft.config;
+    assert_eq!((settings.election_timeout, settings.heartbeat), (wan.election_timeout, wan.heartbeat));
+    assert_eq!(settings.max_entries_per_append, wan.max_entries_per_append);
+    assert_eq!((settings.snapshots, settings.max_bytes_in_flight), (own.snapshots, own.max_bytes_in_flight));
+    let scenario = generate(ProtocolName::Raft, 5, 1, &plan, SHORTEST_RUN, &[]);
+    assert_eq!(scenario.until, Time(200_000_000), "a hundred election timeouts");
+    assert_eq!(Scenario::from_toml(&scenario.to_toml()).as_ref(), Ok(&scenario));
+    assert_eq!(Profile::Heavy.plan().paced(raft::Profile::Lan), Profile::Heavy.plan());
+}
+
+#[test]
+fn operations_are_split_evenly_among_clients() {
+    let light = generate(ProtocolName::Raft, 5, 1, &Profile::Light.plan(), SHORTEST_RUN, &[]);
+    let shares: Vec<u32> = light.clients.iter().filter_map(|c| c.workload.map(|w| w.operations)).collect();
+    assert_eq!(shares, [67, 67, 66]);
+}
+
+#[test]
+fn heavy_profile_has_expected_fault_counts() {
+    let plan = FaultPlan { jumps: false, ..Profile::Heavy.plan() };
+    let steps = generate(ProtocolName::Raft, 5, 3, &plan, SHORTEST_RUN, &[]).steps;
+    let count = |wanted: fn(&StepCommand) -> bool| {
+        steps.iter().filter_map(|s| s.command.as_ref()).filter(|a| wanted(a)).count()
+    };
+    assert_eq!(count(|command| matches!(command, StepCommand::Partition(_))), 2);
+    assert_eq!(count(|command| matches!(command, StepCommand::Cut(_))), 2);
+    let edge = [Selector::Node(NodeId(6))];
+    let crashes = steps.iter().filter_map(|step| match &step.command {
+        Some(StepCommand::Crash(who)) => Some(who.as_slice() == edge),
+        Some(_) | None => None,
+    });
+    let (edges, others): (Vec<bool>, Vec<bool>) = crashes.partition(|is_edge| *is_edge);
+    assert_eq!((others.len(), edges.len()), (6, 2));
+}
+
+#[test]
+fn faults_end_at_sixty_percent_of_run() {
+    let scenario = heavy(4);
+    let is_fault =
+        |step: &&Step| !matches!(step.command, Some(StepCommand::Propose { .. } | StepCommand::Reconfigure { .. }));
+    let last = scenario.steps.iter().filter(is_fault);
+    assert_eq!(last.map(|step| step.at).max(), Some(Time(18_000_000)));
+}
+
+#[test]
+fn spare_replaces_node_that_lost_its_disk() {
+    for seed in 0..40 {
+        let scenario = heavy(seed);
+        let lost = |step: &Step| matches!(step.command, Some(StepCommand::LoseDisk(_)));
+        let loses = scenario.steps.iter().filter(|step| lost(step)).count();
+        // If a disk hangs permanently, no node loses its disk, because too few voters would remain.
+        let drawn = Variation::of(seed);
+        let loses_disk = drawn.loses_disk && !drawn.hangs;
+        assert_eq!((loses, scenario.nodes.len()), (usize::from(loses_disk), 6));
+        assert_eq!(scenario.voters.len(), 5);
+        let spare = vec![Selector::Node(NodeId(6))];
+        let joins = |step: &Step| matches!(&step.command, Some(StepCommand::Reconfigure { change: MemberChange { promote, .. }, .. }) if *promote == spare);
+        assert_eq!(scenario.steps.iter().any(joins), loses_disk);
+    }
+}
+
+#[test]
+fn generated_steps_resolve_in_small_clusters() {
+    for profile in Profile::ALL {
+        for nodes in [1, 2, 3] {
+            for seed in crate::sweep::seeds(0..60) {
+                let scenario = generate(ProtocolName::Raft, nodes, seed, &profile.plan(), SHORTEST_RUN, &[]);
+                let mut run = Run::new(&scenario).expect("a drawn scenario can run");
+                run.set_recording(false);
+                run.run_to_end();
+                assert_eq!(run.error(), None, "{} faults, {nodes} nodes, seed {seed}", profile.name());
+                assert_eq!(run.simulation().violations(), [], "{} faults, {nodes} nodes, seed {seed}", profile.name());
+            }
+        }
+    }
+}

@@ -1,0 +1,123 @@
+//! The settings that vary from seed to seed.
+//!
+//! Each choice is sampled independently, so every combination occurs, such as zones with leases or a lost disk with
+//! short sessions. All choices are sampled in a fixed order, even those that the plan does not use.
+
+use quorumscope_core::machine::any::MachineKind;
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::TimeDelta;
+
+use crate::scenario::document::Scenario;
+
+/// The RNG stream for these choices.
+const RNG_STREAM: u64 = 0x_0C0D;
+
+/// The RNG stream that decides whether clients use compare-and-swap.
+const SWAP_RNG_STREAM: u64 = 0x_0CA5;
+
+/// The random choices for one seed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Variation {
+    /// Whether nodes are placed in zones, some of them preferred.
+    pub(crate) zones: bool,
+    /// Whether clients use lease reads, which rules out monotonic clock jumps.
+    pub(super) leases: bool,
+    /// Whether a node loses its disk and is replaced by another node.
+    pub(super) loses_disk: bool,
+    /// Whether a disk hangs permanently once the other faults have ended.
+    pub(super) hangs: bool,
+    /// The state machine: the key-value store in half of the runs.
+    machine: MachineKind,
+    /// A short session timeout, if any.
+    session_timeout: Option<TimeDelta>,
+    /// The range of TTLs for written values, if they expire.
+    ttl: Option<(TimeDelta, TimeDelta)>,
+    /// Whether clients choose the class of each write at random.
+    mixed: bool,
+    /// Whether clients use compare-and-swap.
+    swaps: bool,
+    /// Which message limits are set low.
+    pub(crate) limits: Limits,
+    /// The trigger for snapshots.
+    pub(crate) snapshots: SnapshotTrigger,
+}
+
+/// Which message limits are set low.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Limits {
+    /// All limits in bytes. A command has about 20 bytes.
+    Bytes,
+    /// The limits in entries.
+    Entries,
+    /// The limits per append message, so that a backlog needs several messages.
+    Append,
+}
+
+/// The trigger for snapshots.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SnapshotTrigger {
+    Entries,
+    Bytes,
+    Interval,
+}
+
+impl Variation {
+    /// Samples the choices for a seed.
+    pub(super) fn of(seed: u64) -> Self {
+        let mut rng = Rng::new(seed, RNG_STREAM);
+        let mut one_in = |many: u64| rng.below(many) == 0;
+        let (zones, leases, loses_disk) = (one_in(2), one_in(2), one_in(4));
+        let machine = match (one_in(2), one_in(2)) {
+            (true, _) => MachineKind::Kv,
+            (false, true) => MachineKind::Workflow,
+            (false, false) => MachineKind::Cluster,
+        };
+        let (short, expiring, mixed) = (one_in(3), one_in(2), one_in(2));
+        let limits = match (one_in(2), one_in(2)) {
+            (true, _) => Limits::Bytes,
+            (false, true) => Limits::Entries,
+            (false, false) => Limits::Append,
+        };
+        let snapshots = match (one_in(2), one_in(2)) {
+            (true, _) => SnapshotTrigger::Entries,
+            (false, true) => SnapshotTrigger::Bytes,
+            (false, false) => SnapshotTrigger::Interval,
+        };
+        let timeout = rng.duration((TimeDelta::from_millis(1_500), TimeDelta::from_millis(5_000)));
+        let session_timeout = short.then_some(timeout);
+        let hangs = rng.below(4) == 0;
+        let ttl = expiring.then_some((TimeDelta::from_millis(50), TimeDelta::from_millis(3_000)));
+        let swaps = Rng::new(seed, SWAP_RNG_STREAM).below(2) == 0;
+        Self { zones, leases, loses_disk, hangs, machine, session_timeout, ttl, mixed, swaps, limits, snapshots }
+    }
+
+    /// Applies the choices to a scenario.
+    pub(super) fn vary(&self, scenario: &mut Scenario, may_swap: bool) {
+        scenario.machine.kind = self.machine;
+        scenario.machine.session_timeout = self.session_timeout;
+        for workload in scenario.clients.iter_mut().filter_map(|client| client.workload.as_mut()) {
+            workload.ttl = self.ttl.filter(|_| self.machine == MachineKind::Kv);
+            workload.mixed = self.mixed;
+            workload.swaps = may_swap && self.swaps && self.machine == MachineKind::Kv;
+        }
+        for client in &mut scenario.clients {
+            client.class = if self.mixed { Default::default() } else { client.class };
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_combination_of_choices_occurs() {
+        let mut met = std::collections::BTreeSet::new();
+        for seed in 0..100_000 {
+            let kind = Variation::of(seed);
+            let booleans = [kind.zones, kind.leases, kind.loses_disk, kind.session_timeout.is_some(), kind.mixed];
+            met.insert((booleans, kind.machine.name(), format!("{:?} {:?}", kind.limits, kind.snapshots)));
+        }
+        assert_eq!(met.len(), 32 * 3 * 9);
+    }
+}

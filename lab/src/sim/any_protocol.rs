@@ -1,0 +1,319 @@
+//! Enum dispatch over all protocols.
+//!
+//! [`AnyProtocol`] dispatches to the protocols of the registry, so the simulator is compiled once for all of them. The
+//! cost is a few extra message moves per step. Wrapped messages and hard states hash like the inner values, so the
+//! dispatch does not change a run's digest.
+
+use std::marker::PhantomData;
+
+use quorumscope_core::crypto::SignatureCheck;
+use quorumscope_core::event::Event;
+use quorumscope_core::log::Log;
+use quorumscope_core::membership::Membership;
+use quorumscope_core::protocol::{Effect, EffectsOf, Input, Protocol};
+use quorumscope_core::protocols::raft::Raft;
+use quorumscope_core::record::{AnyHard, AnyMessage, Detail, NodeStatus, Recordable as _, Role};
+use quorumscope_core::replica::Bundle;
+use quorumscope_core::rng::Rng;
+use quorumscope_core::rules::Switches;
+use quorumscope_core::storage::{DiskImage, Hard, Write};
+use quorumscope_core::types::{ClientId, LogIndex, MonoTime, NodeId, Now, Term, TimeDelta};
+
+use super::coverage::Coverage;
+use super::protocol::{Routing, SimProtocol};
+use crate::adversary::{Attack, Attacker, Attackable, MessageHistory};
+use crate::check::Checks;
+
+/// A registered protocol, with conversions from the type-erased message and hard state enums.
+trait Registered: SimProtocol {
+    /// Unwraps a message; `None` if it belongs to another protocol, which no node of the cluster sends.
+    fn into_message(message: AnyMessage) -> Option<Self::Message>;
+
+    /// Like `into_message`, by reference.
+    fn as_message(message: &AnyMessage) -> Option<&Self::Message>;
+
+    /// Unwraps a hard state; `None` if nothing was written yet.
+    fn as_hard_state(hard: &AnyHard) -> Option<&Self::Hard>;
+}
+
+fn recover<P: Registered>(config: &P::Config, node: NodeId, image: &DiskImage<AnyHard>, seed: u64, now: Now) -> Box<P> {
+    let DiskImage { format, incarnation, hard, log, base, snapshot } = image.clone();
+    let hard = P::as_hard_state(&hard).cloned().unwrap_or_default();
+    let image = DiskImage { format, incarnation, hard, log, base, snapshot };
+    Box::new(P::recover(config, node, &image, seed, now))
+}
+
+fn step<P: Registered>(protocol: &mut P, now: Now, input: Input<AnyMessage>, out: &mut EffectsOf<AnyProtocol>) {
+    let Some(input) = input.with_message(P::into_message) else { return };
+    let mut inner = out.empty_like();
+    protocol.step(now, input, &mut inner);
+    for effect in inner.drain() {
+        match effect {
+            Effect::Send { to, message, after } => out.send(to, message.into(), after),
+            Effect::Write(write) => out.write(|| any_write(write)),
+            Effect::Apply { from, through } => out.apply(from, through),
+            Effect::Snapshot { index } => out.snapshot(index),
+            Effect::Restore { index } => out.restore(index),
+            Effect::Project { index, edge } => out.project(index, edge),
+            Effect::Respond { client, number, outcome } => out.respond(client, number, outcome),
+            Effect::RespondToOperator(response) => out.respond_to_operator(response),
+            Effect::Fatal(fact) => {
+                out.check(false, fact);
+            }
+            Effect::Note(event) => out.note(|| event.into()),
+            Effect::Read { request, index, consistency } => out.read(request, index, consistency),
+        }
+    }
+}
+
+fn any_write<H: Hard + Into<AnyHard>>(write: Write<H>) -> Write<AnyHard> {
+    let Write { ticket: write_id, hard, truncate, append, snapshot, compact } = write;
+    Write { ticket: write_id, hard: hard.map(Into::into), truncate, append, snapshot, compact }
+}
+
+/// Adapts a Byzantine node's message history to the message type of protocol `P`.
+struct TypedHistory<'a, P>(&'a dyn MessageHistory<AnyMessage>, PhantomData<P>);
+
+impl<P: Registered> MessageHistory<P::Message> for TypedHistory<'_, P> {
+    fn at(&self, index: usize) -> Option<&P::Message> {
+        self.0.at(index).and_then(P::as_message)
+    }
+}
+
+/// Runs `make` with an attacker of the concrete protocol, which shares the random generator.
+fn with_own<P: Registered, T>(
+    config: &P::Config,
+    attacker: &mut Attacker<'_, AnyProtocol>,
+    make: impl FnOnce(&mut Attacker<'_, P>) -> T,
+) -> T {
+    let memory = &TypedHistory(attacker.memory, PhantomData::<P>);
+    make(&mut Attacker { config, plan: attacker.plan, me: attacker.me, rng: attacker.rng, memory })
+}
+
+/// Defines `AnyProtocol` and `AnyConfig`. Each argument pairs a variant name, which must match the variants of
+/// `AnyMessage` and `AnyHard`, with the protocol's type.
+macro_rules! one_of {
+    ($($name:ident: $protocol:ty),+ $(,)?) => {
+        /// An instance of any registered protocol.
+        #[derive(Clone)]
+        pub(crate) enum AnyProtocol {
+            $($name(Box<$protocol>),)+
+        }
+
+        /// The configuration of any registered protocol. All nodes of a run use the same variant.
+        #[derive(Clone, Debug)]
+        pub(crate) enum AnyConfig {
+            $($name(<$protocol as Protocol>::Config),)+
+        }
+
+        $(
+            impl Registered for $protocol {
+                fn into_message(message: AnyMessage) -> Option<Self::Message> {
+                    if let AnyMessage::$name(message) = message { Some(message) } else { None }
+                }
+
+                fn as_message(message: &AnyMessage) -> Option<&Self::Message> {
+                    if let AnyMessage::$name(message) = message { Some(message) } else { None }
+                }
+
+                fn as_hard_state(hard: &AnyHard) -> Option<&Self::Hard> {
+                    if let AnyHard::$name(hard) = hard { Some(hard) } else { None }
+                }
+            }
+        )+
+
+        impl Protocol for AnyProtocol {
+            type Message = AnyMessage;
+            type Hard = AnyHard;
+            type Event = Event;
+            type Detail = Detail;
+            type Config = AnyConfig;
+
+            fn recover(config: &AnyConfig, node: NodeId, image: &DiskImage<AnyHard>, seed: u64, now: Now) -> Self {
+                match config {
+                    $(AnyConfig::$name(config) => Self::$name(recover(config, node, image, seed, now)),)+
+                }
+            }
+
+            fn step(&mut self, now: Now, input: Input<AnyMessage>, out: &mut EffectsOf<AnyProtocol>) {
+                match self {
+                    $(Self::$name(protocol) => step(protocol.as_mut(), now, input, out),)+
+                }
+            }
+
+            fn next_deadline(&self) -> Option<MonoTime> {
+                match self {
+                    $(Self::$name(protocol) => protocol.next_deadline(),)+
+                }
+            }
+
+            fn clock_skipped(&mut self, time: TimeDelta) {
+                match self {
+                    $(Self::$name(protocol) => protocol.clock_skipped(time),)+
+                }
+            }
+
+            fn status(&self) -> NodeStatus {
+                match self {
+                    $(Self::$name(protocol) => protocol.node_status(),)+
+                }
+            }
+
+            fn claims(&self, from: NodeId, message: &AnyMessage, claims: &mut Vec<SignatureCheck>) {
+                match self {
+                    $(Self::$name(protocol) => {
+                        if let Some(message) = <$protocol>::as_message(message) {
+                            protocol.claims(from, message, claims);
+                        }
+                    })+
+                }
+            }
+
+            fn request_claims(&self, bundle: &Bundle, claims: &mut Vec<SignatureCheck>) {
+                match self {
+                    $(Self::$name(protocol) => protocol.request_claims(bundle, claims),)+
+                }
+            }
+        }
+
+        impl SimProtocol for AnyProtocol {
+            fn name(config: &AnyConfig) -> &'static str {
+                match config {
+                    $(AnyConfig::$name(config) => <$protocol>::name(config),)+
+                }
+            }
+
+            fn routing(config: &AnyConfig) -> Routing {
+                match config {
+                    $(AnyConfig::$name(config) => <$protocol>::routing(config),)+
+                }
+            }
+
+            fn checks(config: &AnyConfig) -> Box<dyn Checks> {
+                match config {
+                    $(AnyConfig::$name(config) => <$protocol>::checks(config),)+
+                }
+            }
+
+            fn rules(config: &AnyConfig) -> Switches {
+                match config {
+                    $(AnyConfig::$name(config) => <$protocol as SimProtocol>::rules(config),)+
+                }
+            }
+
+            fn time_tolerance(config: &AnyConfig) -> TimeDelta {
+                match config {
+                    $(AnyConfig::$name(config) => <$protocol>::time_tolerance(config),)+
+                }
+            }
+
+            fn voters(config: &AnyConfig) -> &[NodeId] {
+                match config {
+                    $(AnyConfig::$name(config) => <$protocol>::voters(config),)+
+                }
+            }
+
+            fn primary(config: &AnyConfig, voters: &[NodeId], view: Term) -> Option<NodeId> {
+                match config {
+                    $(AnyConfig::$name(config) => <$protocol as SimProtocol>::primary(config, voters, view),)+
+                }
+            }
+
+            fn epoch(&self) -> Option<u64> {
+                match self {
+                    $(Self::$name(protocol) => SimProtocol::epoch(protocol.as_ref()),)+
+                }
+            }
+
+            fn role_and_term(&self) -> (Role, Term) {
+                match self {
+                    $(Self::$name(protocol) => protocol.role_and_term(),)+
+                }
+            }
+
+            fn commit(&self) -> LogIndex {
+                match self {
+                    $(Self::$name(protocol) => SimProtocol::commit(protocol.as_ref()),)+
+                }
+            }
+
+            fn log(&self) -> &Log {
+                match self {
+                    $(Self::$name(protocol) => SimProtocol::log(protocol.as_ref()),)+
+                }
+            }
+
+            fn members(&self) -> Option<&Membership> {
+                match self {
+                    $(Self::$name(protocol) => SimProtocol::members(protocol.as_ref()),)+
+                }
+            }
+
+            fn count_sent(&self, message: &AnyMessage, config: &AnyConfig, coverage: &mut Coverage) {
+                match self {
+                    $(Self::$name(protocol) => {
+                        if let (AnyMessage::$name(message), AnyConfig::$name(config)) = (message, config) {
+                            protocol.count_sent(message, config, coverage);
+                        }
+                    })+
+                }
+            }
+
+            fn own_config(config: AnyConfig) -> Option<AnyConfig> {
+                Some(config)
+            }
+
+            fn initial_hard_state(term: Term, voted_for: Option<NodeId>) -> Option<AnyHard> {
+                Raft::<Switches>::initial_hard_state(term, voted_for).map(AnyHard::Raft)
+            }
+        }
+
+        impl Attackable for AnyProtocol {
+            fn attack(trick: Attack, message: &AnyMessage, attacker: &mut Attacker<'_, Self>) -> Option<Vec<AnyMessage>> {
+                match attacker.config {
+                    $(AnyConfig::$name(config) => {
+                        let message = <$protocol>::as_message(message)?;
+                        let lies = with_own(config, attacker, |attacker| <$protocol>::attack(trick, message, attacker))?;
+                        Some(lies.into_iter().map(Into::into).collect())
+                    })+
+                }
+            }
+
+            fn react(trick: Attack, heard: &AnyMessage, attacker: &mut Attacker<'_, Self>) -> Vec<(NodeId, AnyMessage)> {
+                match attacker.config {
+                    $(AnyConfig::$name(config) => {
+                        let Some(heard) = <$protocol>::as_message(heard) else { return Vec::new() };
+                        let said = with_own(config, attacker, |attacker| <$protocol>::react(trick, heard, attacker));
+                        said.into_iter().map(|(to, message)| (to, message.into())).collect()
+                    })+
+                }
+            }
+
+            fn censor(message: AnyMessage, censored: &dyn Fn(ClientId) -> bool) -> Option<AnyMessage> {
+                match message {
+                    $(AnyMessage::$name(message) => <$protocol>::censor(message, censored).map(Into::into),)+
+                }
+            }
+
+            fn should_store(heard: &AnyMessage) -> bool {
+                match heard {
+                    $(AnyMessage::$name(heard) => <$protocol>::should_store(heard),)+
+                }
+            }
+
+            fn corrupted(message: &AnyMessage, rng: &mut Rng) -> Option<AnyMessage> {
+                match message {
+                    $(AnyMessage::$name(message) => <$protocol>::corrupted(message, rng).map(Into::into),)+
+                }
+            }
+        }
+    };
+}
+
+macro_rules! all_protocols {
+    ($($variant:ident $module:ident,)+) => {
+        one_of! { $($variant: crate::protocols::$module::adapter::ProtocolNode),+ }
+    };
+}
+
+quorumscope_core::with_protocols!(all_protocols);

@@ -1,0 +1,194 @@
+//! Message handling for simulated Byzantine nodes.
+//!
+//! A Byzantine node's outgoing messages pass through its attacks and do not wait for disk writes. Incoming messages may
+//! go to a twin's second copy. The checkers ignore the node's state, and it goes silent if it violates an invariant.
+//! `adversary` implements the attacks, and `fault` makes a node Byzantine.
+
+use std::hash::Hash;
+
+use quorumscope_core::executor::Output;
+use quorumscope_core::protocol::{Input, Outcome};
+use quorumscope_core::record::{Body, Endpoint};
+use quorumscope_core::replica::Reply;
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::{ClientId, MonoTime, NodeId, RecordId, TimeDelta};
+
+use super::epochs::is_operator;
+use super::execute::tag;
+use super::network::Packet;
+use super::protocol::SimProtocol;
+use super::world::{SimNode, World, concern, number};
+use crate::adversary::{Attack, TwinCopy, ByzantineNode, Outgoing};
+
+impl<P: SimProtocol> SimNode<P> {
+    /// The node's next deadline; for a twin, the earlier one of its two copies.
+    pub(super) fn wanted_deadline(&self) -> Option<MonoTime> {
+        let own = self.protocol.as_ref().and_then(|protocol| protocol.next_deadline());
+        let Some(adversary) = &self.adversary else { return own };
+        let own = own.filter(|_| !adversary.broken);
+        let second = adversary.copy.as_ref().and_then(TwinCopy::deadline);
+        own.into_iter().chain(second).min()
+    }
+
+    /// Returns whether this is a Byzantine node that violated an invariant and is no longer stepped.
+    pub(super) fn is_broken_byzantine(&self) -> bool {
+        self.adversary.as_ref().is_some_and(|adversary| adversary.broken)
+    }
+}
+
+impl<P: SimProtocol> World<P> {
+    /// Returns whether node `index` is Byzantine.
+    pub(crate) fn is_byzantine(&self, index: usize) -> bool {
+        self.nodes.get(index).is_some_and(|node| node.adversary.is_some())
+    }
+
+    /// Calls `ask` with the node's adversary, if it has one, and counts the attacks used.
+    fn with_adversary<T>(
+        &mut self,
+        index: usize,
+        ask: impl FnOnce(&mut ByzantineNode<P>, &P::Config, &mut dyn FnMut(Attack)) -> T,
+    ) -> Option<T> {
+        let (config, coverage) = (self.config.as_ref(), &mut self.coverage);
+        let adversary = self.nodes.get_mut(index)?.adversary.as_mut()?;
+        Some(ask(adversary, config, &mut |attack| coverage.count_attack(attack)))
+    }
+
+    /// Resets the adversary when a node starts or turns Byzantine. A twin's second copy recovers from the first copy's
+    /// disk.
+    pub(crate) fn start_adversary(&mut self, index: usize) {
+        let blank = P::machine(&self.config, self.setup.machine);
+        let Some(node) = self.nodes.get_mut(index) else { return };
+        let now = node.agreed_time(self.now);
+        let Some(adversary) = &mut node.adversary else { return };
+        let seed =
+            Rng::new(self.setup.seed, concern::BYZANTINE + u64::from(node.id.0)).bits() ^ u64::from(node.incarnation.0);
+        adversary.broken = false;
+        adversary.copy = adversary
+            .plan
+            .has(Attack::Twins)
+            .then(|| TwinCopy::recover(self.config.as_ref(), node.id, &node.disk.image, blank, seed, now));
+    }
+
+    /// Silences a Byzantine node after an invariant violation, which is not an error. Returns false for an honest node.
+    pub(crate) fn silence(&mut self, index: usize) -> bool {
+        let adversary = self.nodes.get_mut(index).and_then(|node| node.adversary.as_mut());
+        adversary.map(|adversary| adversary.broken = true).is_some()
+    }
+
+    /// Applies a Byzantine node's attacks to an outgoing message and sends the resulting messages.
+    #[cold]
+    pub(super) fn send_byzantine(&mut self, index: usize, first: RecordId, to: NodeId, message: P::Message, second: bool) {
+        let said = Outgoing { to, message, delay: TimeDelta(0), second };
+        let saying = self.with_adversary(index, |adversary, config, done| adversary.on_send(config, said, done));
+        self.send_unsynced(index, first, saying.unwrap_or_default());
+    }
+
+    /// Sends a Byzantine node's messages without waiting for its disk.
+    fn send_unsynced(&mut self, index: usize, first: RecordId, saying: Vec<Outgoing<P::Message>>) {
+        let Some(from) = self.nodes.get(index).map(|node| Endpoint::Node(node.id)) else { return };
+        for Outgoing { to, message, delay: late, second } in saying {
+            (tag::SEND, number(index), to, late, second).hash(&mut self.chain);
+            message.hash(&mut self.chain);
+            let said = &message;
+            let id = self.recorder.emit(self.stamp(index, Some(first)), || Body::Sent {
+                to,
+                message: said.clone().into(),
+                after: None,
+            });
+            let packet = if second { Packet::Twin(message) } else { Packet::Peer(message) };
+            self.depart_late(id, from, Endpoint::Node(to), packet, late, first);
+        }
+    }
+
+    /// Delivers a peer's message to the node or its twin.
+    pub(super) fn receive_peer(
+        &mut self,
+        index: usize,
+        from: NodeId,
+        message: P::Message,
+        of_second: bool,
+        first: RecordId,
+    ) {
+        if !self.is_byzantine(index) {
+            return self.receive_verified(index, from, message, first);
+        }
+        let incoming = self.with_adversary(index, |adversary, config, done| adversary.on_receive(config, from, message, of_second, done));
+        let Some(incoming) = incoming else { return };
+        self.send_unsynced(index, first, incoming.reactions);
+        match incoming.message {
+            Some(message) if incoming.second => self.receive_second(index, from, message, first),
+            Some(message) => self.receive_verified(index, from, message, first),
+            None => {}
+        }
+    }
+
+    /// Delivers a message to the second copy, which verifies signatures like an honest node.
+    fn receive_second(&mut self, index: usize, from: NodeId, message: P::Message, first: RecordId) {
+        let mut claims = Vec::new();
+        let copy = self.nodes.get(index).and_then(|node| node.adversary.as_ref()?.copy.as_ref());
+        if let Some(copy) = copy {
+            copy.protocol().claims(from, &message, &mut claims);
+        }
+        let input = if self.verify(index, &claims) { Input::Receive { from, message } } else { Input::Forged { from } };
+        self.step_second(index, first, input);
+    }
+
+    /// Steps a twin's second copy with `input`. Does nothing if the node is not a twin.
+    pub(super) fn step_second(&mut self, index: usize, first: RecordId, input: Input<P::Message>) {
+        let Some(node) = self.nodes.get_mut(index) else { return };
+        let now = node.agreed_time(self.now);
+        let Some(copy) = node.adversary.as_mut().and_then(|adversary| adversary.copy.as_mut()) else { return };
+        for output in copy.step(now, input) {
+            match output {
+                Output::Send(to, message) => self.send_byzantine(index, first, to, message, true),
+                Output::Response(client, ..) if is_operator(client) => {}
+                Output::Response(client, request, outcome) => self.respond(index, first, client, request, outcome),
+                Output::Operator(_) | Output::Note(_) => {}
+            }
+        }
+        if let Some(node) = self.nodes.get_mut(index) {
+            node.armed_by = first;
+        }
+        self.arm(index);
+    }
+
+    /// Wakes a twin's second copy if its deadline has passed.
+    pub(super) fn wake_second(&mut self, index: usize, first: RecordId) {
+        let now = self.now;
+        let due = |node: &SimNode<P>| {
+            let deadline = node.adversary.as_ref()?.copy.as_ref()?.deadline()?;
+            (node.clock.time_of(deadline) <= now).then_some(())
+        };
+        if self.nodes.get(index).and_then(due).is_some() {
+            self.step_second(index, first, Input::DeadlineReached);
+        }
+    }
+
+    /// Returns the outcome to send to a client. A Byzantine node may falsify it.
+    pub(super) fn client_outcome(&mut self, index: usize, outcome: Outcome) -> Outcome {
+        let (Some(cluster), Outcome::Replied(reply)) = (self.signing.as_ref().map(|trust| trust.cluster()), &outcome)
+        else {
+            return outcome;
+        };
+        let lie: Option<Reply> = self
+            .with_adversary(index, |adversary, _, done| {
+                let lie = adversary.replies(cluster, reply);
+                lie.iter().for_each(|_| done(Attack::FalseReply));
+                lie
+            })
+            .flatten();
+        lie.map_or(outcome, |lie| Outcome::Replied(Box::new(lie)))
+    }
+
+    /// Returns whether the node accepts a request from `client`. A Byzantine node may censor it.
+    pub(super) fn accepts_request(&mut self, index: usize, client: ClientId) -> bool {
+        let takes = |adversary: &mut ByzantineNode<P>, _: &P::Config, done: &mut dyn FnMut(Attack)| {
+            let takes = adversary.accepts_client(client);
+            if !takes {
+                done(Attack::Censor);
+            }
+            takes
+        };
+        self.with_adversary(index, takes).unwrap_or(true)
+    }
+}

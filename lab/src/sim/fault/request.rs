@@ -1,0 +1,140 @@
+//! Requests from a user or an operator to a node.
+//!
+//! Proposals and reads go through a client. Membership changes, subscriptions, transfers and snapshots go directly to a
+//! node, which may reject them.
+
+use quorumscope_core::edge::Edge;
+use quorumscope_core::entry::DurabilityClass;
+use quorumscope_core::machine::any::AnyCommand;
+use quorumscope_core::machine::range_of;
+use quorumscope_core::membership::MembershipChange;
+use quorumscope_core::protocol::{Input, ReadConsistency};
+use quorumscope_core::record::{Body, Command, Endpoint};
+use quorumscope_core::replica::epoch::InvalidChange;
+use quorumscope_core::types::{ClientId, NodeId};
+
+use super::CommandError;
+use crate::sim::client::PendingRequest;
+use crate::sim::epochs::check_voters_only;
+use crate::sim::protocol::SimProtocol;
+use crate::sim::world::World;
+use crate::text;
+use crate::view::Liveness;
+
+/// A manually submitted client request.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct ManualRequest<'a> {
+    /// The client; `None` selects the default client for manual operations.
+    pub(super) client: Option<ClientId>,
+    /// The target node; `None` lets the client choose.
+    pub(super) to: Option<NodeId>,
+    /// The encoded operation.
+    pub(super) operation: &'a [u8],
+    /// Overrides the client's class.
+    pub(super) class: Option<DurabilityClass>,
+    /// The read consistency level; `None` if the request goes through the log.
+    pub(super) consistency: Option<ReadConsistency>,
+}
+
+impl<P: SimProtocol> World<P> {
+    /// Makes a client send a proposal or a read.
+    pub(super) fn submit_manual(&mut self, request: &ManualRequest<'_>, command: &Command) -> Result<(), CommandError> {
+        if let Some(to) = request.to {
+            self.known(to)?;
+        }
+        let client = match request.client {
+            None => self.manual_client().ok_or(CommandError::NoClient)?,
+            Some(id) => {
+                let position = self.clients.iter().position(|client| client.setup.id == id);
+                position.ok_or(CommandError::UnknownEndpoint(Endpoint::Client(id)))?
+            }
+        };
+        let operation = AnyCommand::decode(request.operation);
+        let operation = match request.consistency {
+            None => operation.ok_or(CommandError::Operation)?,
+            Some(_) => operation.filter(|query| query.queried_name().is_some()).ok_or(CommandError::Query)?,
+        };
+        if operation.kind() != self.setup.machine.kind {
+            return Err(CommandError::Operation);
+        }
+        self.admit(command);
+        let ManualRequest { consistency, to, class, .. } = *request;
+        self.submit(client, PendingRequest { operation, consistency, to, class, from_workload: false }, None);
+        Ok(())
+    }
+
+    /// Requests a leadership transfer from `from` to `to`. If `from` is not the leader, it only reports that.
+    pub(super) fn transfer(&mut self, from: NodeId, to: NodeId, command: &Command) -> Result<(), CommandError> {
+        self.known(to)?;
+        let index = self.require(from, &[Liveness::Up], "only a running node can transfer leadership")?;
+        self.admit(command);
+        let first = self.record_condition(Some(index), format!("{from} is asked to transfer leadership to {to}"));
+        self.step_node(index, first, Input::TransferLeadership { to });
+        Ok(())
+    }
+
+    pub(super) fn reconfigure(
+        &mut self,
+        node: NodeId,
+        change: &MembershipChange,
+        command: &Command,
+    ) -> Result<(), CommandError> {
+        let MembershipChange { add, promote, remove, observe, demote, edge: _ } = change;
+        for named in [add, promote, remove, observe, demote].into_iter().flatten() {
+            self.known(*named)?;
+        }
+        let index = self.require(node, &[Liveness::Up], "only a running node can accept a membership change")?;
+        let epoch = self.epoch_of(index);
+        if epoch.is_some() {
+            check_voters_only(change).map_err(CommandError::Value)?;
+        }
+        self.admit(command);
+        let request = self.record_condition(Some(index), text::membership_change(node, change));
+        match epoch {
+            Some(epoch) => self.change_voters(index, request, epoch, change.clone()),
+            None => self.step_node(index, request, Input::Reconfigure(Box::new(change.clone()))),
+        }
+        Ok(())
+    }
+
+    /// The epoch of a node, if its protocol has epochs.
+    fn epoch_of(&self, index: usize) -> Option<u64> {
+        self.nodes.get(index)?.protocol.as_ref()?.epoch()
+    }
+
+    pub(super) fn subscribe(
+        &mut self,
+        node: NodeId,
+        edges: &[NodeId],
+        keys: &[String],
+        command: &Command,
+    ) -> Result<(), CommandError> {
+        for edge in edges {
+            self.known(*edge)?;
+        }
+        let index = self.require(node, &[Liveness::Up], "only a running node can accept a membership change")?;
+        if self.epoch_of(index).is_some() {
+            return Err(CommandError::Value(InvalidChange::VotersOnly.to_string()));
+        }
+        self.admit(command);
+        let names: Vec<String> = edges.iter().map(ToString::to_string).collect();
+        let text = format!("{node} is asked to subscribe edges {} to {}", names.join(", "), keys.join(", "));
+        let request = self.record_condition(Some(index), text);
+        let ranges: Vec<u64> = keys.iter().map(|key| range_of(key)).collect();
+        let edge = edges.iter().map(|edge| Edge::new(*edge, ranges.iter().copied())).collect();
+        self.step_node(
+            index,
+            request,
+            Input::Reconfigure(Box::new(MembershipChange { edge, ..MembershipChange::default() })),
+        );
+        Ok(())
+    }
+
+    pub(super) fn take_snapshot(&mut self, node: NodeId, command: &Command) -> Result<(), CommandError> {
+        let index = self.require(node, &[Liveness::Up], "only a running node can take a snapshot")?;
+        self.admit(command);
+        let first = self.recorder.emit(self.stamp(index, None), || Body::SnapshotAsked);
+        self.step_node(index, first, Input::TakeSnapshot);
+        Ok(())
+    }
+}

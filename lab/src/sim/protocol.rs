@@ -1,0 +1,193 @@
+//! The simulator's interface to a protocol.
+//!
+//! The rest of `sim` is generic over this trait. It is instantiated in this crate, so that this crate's optimization
+//! level applies.
+
+use quorumscope_core::clocks;
+use quorumscope_core::log::Log;
+use quorumscope_core::machine::any::AnyMachine;
+use quorumscope_core::machine::session::Sessions;
+use quorumscope_core::membership::Membership;
+use quorumscope_core::quorum::ByzantineQuorum;
+use quorumscope_core::record::Role;
+use quorumscope_core::replica::epoch::{Epochs, Instance, ClassifiedRef};
+use quorumscope_core::rules::{Rule, Rules as _, Switches};
+use quorumscope_core::types::{LogIndex, NodeId, Term, TimeDelta};
+
+use super::coverage::Coverage;
+use super::setup::MachineSetup;
+use crate::adversary::Attackable;
+use crate::check::{ByzantineChecks, Checks};
+
+/// The nodes that a client sends a request to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Routing {
+    /// The presumed leader. The client accepts its reply.
+    PresumedLeader,
+    /// The primary first, then all replicas after a timeout. The client accepts f+1 matching replies.
+    Primary,
+    /// All replicas, because leadership rotates. The client accepts f+1 matching replies.
+    All,
+}
+
+/// A protocol that the simulator can run and inspect.
+pub(crate) trait SimProtocol: Attackable {
+    /// The protocol's name in records.
+    fn name(config: &Self::Config) -> &'static str;
+
+    /// The way in which clients route requests.
+    fn routing(_config: &Self::Config) -> Routing {
+        Routing::PresumedLeader
+    }
+
+    /// Creates the protocol's safety checkers.
+    fn checks(config: &Self::Config) -> Box<dyn Checks>;
+
+    /// The protocol rules that are enabled.
+    fn rules(config: &Self::Config) -> Switches;
+
+    /// The maximum amount by which log time may be ahead of a majority's clocks.
+    fn time_tolerance(_config: &Self::Config) -> TimeDelta {
+        clocks::TOLERANCE
+    }
+
+    /// Creates the initial state machine.
+    fn machine(config: &Self::Config, setup: MachineSetup) -> Sessions<AnyMachine> {
+        machine(Self::rules(config), setup)
+    }
+
+    /// The initial voters.
+    fn voters(config: &Self::Config) -> &[NodeId];
+
+    /// The leader of a view among these voters, if leaders are assigned in advance.
+    fn primary(_config: &Self::Config, _voters: &[NodeId], _view: Term) -> Option<NodeId> {
+        None
+    }
+
+    /// The current epoch, if the protocol changes voters through signed operator requests; otherwise `None`.
+    fn epoch(&self) -> Option<u64> {
+        None
+    }
+
+    /// The node's current role and term.
+    fn role_and_term(&self) -> (Role, Term);
+
+    /// The node's commit index.
+    fn commit(&self) -> LogIndex;
+
+    /// The node's in-memory log.
+    fn log(&self) -> &Log;
+
+    /// The active membership configuration; `None` if the protocol has no membership changes.
+    fn members(&self) -> Option<&Membership>;
+
+    /// Updates the coverage counters for a sent message.
+    fn count_sent(&self, message: &Self::Message, config: &Self::Config, coverage: &mut Coverage);
+
+    /// Extracts a per-node configuration. Only types that are used directly as a `World` parameter implement this.
+    fn own_config(_config: super::AnyConfig) -> Option<Self::Config> {
+        None
+    }
+
+    /// Builds an initial hard state; `None` if the protocol does not support one.
+    fn initial_hard_state(term: Term, voted_for: Option<NodeId>) -> Option<Self::Hard> {
+        let _ = (term, voted_for);
+        None
+    }
+}
+
+/// Creates the initial state machine, without the session safeguards that `rules` disables.
+fn machine(rules: Switches, setup: MachineSetup) -> Sessions<AnyMachine> {
+    let mut machine = setup.empty();
+    if !rules.on(Rule::ExactlyOnce) {
+        machine = machine.without_deduplication();
+    }
+    if !rules.on(Rule::EachNumberByItself) {
+        machine = machine.dropping_late_requests();
+    }
+    if !rules.on(Rule::NamedByItsOpening) {
+        machine = machine.accepting_any_session();
+    }
+    if rules.on(Rule::SnapshotCarriesSessions) { machine } else { machine.without_sessions_in_snapshots() }
+}
+
+/// The simulator's interface to a Byzantine protocol. Wrapping a replica in [`Epochs`] makes it a [`SimProtocol`].
+pub(crate) trait Replica: Instance + Attackable {
+    /// The protocol's name in records.
+    const NAME: &str;
+    /// Which replicas a client sends its requests to.
+    const ROUTING: Routing;
+
+    /// The protocol rules that are enabled.
+    fn rules(config: &Self::Config) -> Switches;
+
+    /// How far a stamp may be ahead of the time of a replica that accepts it.
+    fn clock_tolerance(config: &Self::Config) -> TimeDelta;
+
+    /// Maps a view to the round-robin counter that selects its leader.
+    fn turn(view: Term) -> Term {
+        view
+    }
+
+    /// The replica's role and view, and its log.
+    fn observe(&self) -> ((Role, Term), &Log);
+
+    /// Whether the message carries a chunk of a snapshot.
+    fn is_chunk(message: &Self::Message) -> bool;
+}
+
+impl<P: Replica> SimProtocol for Epochs<P> {
+    fn name(_config: &Self::Config) -> &'static str {
+        P::NAME
+    }
+
+    fn routing(_config: &Self::Config) -> Routing {
+        P::ROUTING
+    }
+
+    fn checks(_config: &Self::Config) -> Box<dyn Checks> {
+        Box::<ByzantineChecks>::default()
+    }
+
+    fn rules(config: &Self::Config) -> Switches {
+        P::rules(config)
+    }
+
+    fn time_tolerance(config: &Self::Config) -> TimeDelta {
+        TimeDelta(P::clock_tolerance(config).0.saturating_add(clocks::TOLERANCE.0))
+    }
+
+    fn voters(config: &Self::Config) -> &[NodeId] {
+        P::initial_voters(config)
+    }
+
+    fn primary(_config: &Self::Config, voters: &[NodeId], view: Term) -> Option<NodeId> {
+        ByzantineQuorum::of(voters, false).primary_of(P::turn(view))
+    }
+
+    fn epoch(&self) -> Option<u64> {
+        Some(self.epoch())
+    }
+
+    fn role_and_term(&self) -> (Role, Term) {
+        self.instance().observe().0
+    }
+
+    fn commit(&self) -> LogIndex {
+        self.log().last_index()
+    }
+
+    fn log(&self) -> &Log {
+        self.instance().observe().1
+    }
+
+    fn members(&self) -> Option<&Membership> {
+        Some(Epochs::members(self))
+    }
+
+    fn count_sent(&self, message: &Self::Message, _config: &Self::Config, coverage: &mut Coverage) {
+        if let ClassifiedRef::Own(message) | ClassifiedRef::Later(_, message) = P::see(message) {
+            coverage.snapshot_parts += u64::from(P::is_chunk(message));
+        }
+    }
+}

@@ -1,0 +1,193 @@
+//! Signed requests and replies in Byzantine runs.
+//!
+//! A client signs its requests, sends them to all nodes if the first one does not reply in time, and accepts f+1
+//! matching replies (PBFT §4.1). `epochs` determines which nodes count. The executor verifies a message's signatures
+//! before the protocol sees it. Keys derive from the run's seed.
+
+use std::sync::Arc;
+
+use quorumscope_core::crypto::{Identity, SignatureCheck, Signer, SignatureCache, Verifier};
+use quorumscope_core::entry::Proposal;
+use quorumscope_core::protocol::Input;
+use quorumscope_core::record::{Body, Endpoint};
+use quorumscope_core::replica::epoch::ChangeRequest;
+use quorumscope_core::replica::request::OPERATOR;
+use quorumscope_core::replica::{Bundle, Reply, Signers};
+use quorumscope_core::types::{NodeId, RecordId, RequestNumber};
+
+use super::client::{read_result, record_reply};
+use super::network::Packet;
+use super::recorder::Stamp;
+use super::setup::Setup;
+use super::protocol::{Routing, SimProtocol};
+use super::world::World;
+use crate::keys::{Keys, Scheme};
+use crate::view::ReplyView;
+
+/// The capacity of a node's cache of verified signatures.
+const CACHE_CAPACITY: usize = 1_024;
+
+/// The keys and the verifier of a Byzantine cluster.
+#[derive(Clone, Debug)]
+pub(crate) struct Signing {
+    cluster: u64,
+    keys: Keys,
+    verifier: Arc<dyn Verifier>,
+    /// Whether signatures are expensive enough for nodes to cache the valid ones.
+    remembers: bool,
+}
+
+/// The keys of the nodes of a run.
+#[derive(Debug)]
+struct NodeKeys(Keys);
+
+impl Signers for NodeKeys {
+    fn signer(&self, node: NodeId) -> Option<Arc<dyn Signer>> {
+        Some(self.0.signer(Identity::Node(node)))
+    }
+}
+
+/// Returns the nodes' signers for `keys`, without requiring a simulation.
+pub(crate) fn signers_of(keys: Keys) -> Arc<dyn Signers> {
+    Arc::new(NodeKeys(keys))
+}
+
+impl Signing {
+    /// Keys for all nodes and clients of a run, and for its operator.
+    pub(crate) fn new(setup: &Setup, cluster: u64) -> Self {
+        let keys = Keys::new(setup.seed, setup.signer);
+        let clients = setup.clients.iter().map(|client| client.id).chain([OPERATOR]);
+        let verifier = keys.verifier(setup.nodes.iter().copied(), clients);
+        Self { cluster, keys, verifier, remembers: setup.signer == Scheme::Real }
+    }
+
+    /// Replaces the signature verifier of nodes and clients, so that tests can make them accept forgeries.
+    #[cfg(test)]
+    pub(crate) fn set_verifier(&mut self, verifier: Arc<dyn Verifier>) {
+        self.verifier = verifier;
+    }
+
+    /// The cluster id in signed statements.
+    pub(crate) fn cluster(&self) -> u64 {
+        self.cluster
+    }
+
+    /// Returns the signers of the given Byzantine nodes.
+    pub(crate) fn keys_of(&self, byzantine: &[NodeId]) -> Vec<(NodeId, Arc<dyn Signer>)> {
+        byzantine.iter().map(|liar| (*liar, self.keys.signer(Identity::Node(*liar)))).collect()
+    }
+
+    /// An empty cache of verified signatures for one node.
+    pub(crate) fn new_cache(&self) -> SignatureCache {
+        SignatureCache::new(if self.remembers { CACHE_CAPACITY } else { 0 })
+    }
+
+    /// Signs a client's command.
+    pub(crate) fn sign(&self, proposal: Proposal) -> Arc<Bundle> {
+        let signer = self.keys.signer(Identity::Client(proposal.client));
+        Arc::new(Bundle::signed(self.cluster, core::iter::once(proposal).collect(), signer.as_ref()))
+    }
+
+    /// Signs the operator's request to change the voters.
+    pub(crate) fn sign_change(&self, request: &ChangeRequest, number: RequestNumber) -> Arc<Bundle> {
+        let signer = self.keys.signer(Identity::Client(OPERATOR));
+        Arc::new(request.signed(self.cluster, number, signer.as_ref()))
+    }
+
+    /// Whether a reply has a valid signature of the replica that it names.
+    pub(crate) fn is_valid_reply(&self, reply: &Reply) -> bool {
+        self.verifier.verify(&[reply.claim(self.cluster)]).is_ok()
+    }
+}
+
+impl<P: SimProtocol> World<P> {
+    /// Returns the recipients of a request attempt: the presumed leader or all voters, depending on the routing.
+    pub(super) fn recipients(&self, believed: NodeId, attempt: u32) -> Vec<NodeId> {
+        match P::routing(&self.config) {
+            Routing::PresumedLeader => vec![believed],
+            Routing::Primary if attempt == 1 => vec![believed],
+            Routing::Primary | Routing::All => self.voters().to_vec(),
+        }
+    }
+
+    /// Builds a request packet, which is signed if the protocol is Byzantine.
+    pub(super) fn request(&self, proposal: Proposal, text: &Arc<str>) -> Packet<P::Message> {
+        let text = Arc::clone(text);
+        match &self.signing {
+            Some(trust) => Packet::Signed { bundle: trust.sign(proposal), text },
+            None => Packet::Request { proposal, text },
+        }
+    }
+
+    /// Whether all these signatures are valid.
+    pub(super) fn verify(&mut self, index: usize, claims: &[SignatureCheck]) -> bool {
+        let (Some(trust), Some(node)) = (&self.signing, self.nodes.get_mut(index)) else { return true };
+        if claims.is_empty() {
+            return true;
+        }
+        let held = if trust.remembers {
+            node.verified.check(trust.verifier.as_ref(), claims)
+        } else {
+            trust.verifier.verify(claims)
+        };
+        self.coverage.forged += u64::from(held.is_err());
+        held.is_ok()
+    }
+
+    /// Delivers a peer's message to the node, or reports it as forged if a signature is invalid.
+    pub(super) fn receive_verified(&mut self, index: usize, from: NodeId, message: P::Message, first: RecordId) {
+        let mut claims = std::mem::take(&mut self.claims);
+        claims.clear();
+        if let Some(protocol) = self.nodes.get(index).and_then(|node| node.protocol.as_ref()) {
+            protocol.claims(from, &message, &mut claims);
+        }
+        let input = if self.verify(index, &claims) { Input::Receive { from, message } } else { Input::Forged { from } };
+        self.claims = claims;
+        self.step_node(index, first, input);
+    }
+
+    /// Delivers a client's requests to the node if their signature is valid.
+    pub(super) fn receive_signed(&mut self, index: usize, from: Endpoint, bundle: Arc<Bundle>, first: RecordId) {
+        let mut claims = Vec::new();
+        if let Some(protocol) = self.nodes.get(index).and_then(|node| node.protocol.as_ref()) {
+            protocol.request_claims(&bundle, &mut claims);
+        }
+        let number = bundle.proposals().first().map_or(RequestNumber(0), |proposal| proposal.number);
+        let client = bundle.client();
+        let proposed = self.recorder.emit(self.stamp(index, Some(first)), || Body::Proposed { client, number });
+        let own = from == Endpoint::Client(client);
+        if own && self.accepts_request(index, client) && self.verify(index, &claims) {
+            self.step_second(index, proposed, Input::Requests(vec![Arc::clone(&bundle)]));
+            self.step_node(index, proposed, Input::Requests(vec![bundle]));
+        }
+    }
+
+    /// Handles a replica's reply at the client. Completes the request once f+1 replies match.
+    pub(super) fn on_reply(&mut self, index: usize, request: RequestNumber, reply: Reply, first: RecordId) {
+        let (needed, counts) = (self.replies_needed(), self.voters().contains(&reply.by));
+        let (Some(trust), Some(client)) = (&self.signing, self.clients.get_mut(index)) else { return };
+        let of = (reply.client, reply.number) == (client.setup.id, request);
+        if !of || !trust.is_valid_reply(&reply) {
+            self.coverage.forged += 1;
+            return;
+        }
+        let (id, by, (_, result, _)) = (client.setup.id, reply.by, read_result(&reply.result));
+        let Some(open) = client.request(request).filter(|_| counts) else { return };
+        let believed = open.replies.add(reply, needed).cloned();
+        let equal = open.replies.matching();
+        if let Some(seen) = client.view.operations.iter_mut().rev().find(|seen| seen.number == request) {
+            record_reply(seen, ReplyView { by, result: result.clone(), equal, needed });
+        }
+        let stamp = Stamp { at: self.now, cause: Some(first), node: None };
+        self.recorder.emit(stamp, || Body::Heard { client: id, number: request, by, result, equal, needed });
+        let Some(believed) = believed else { return };
+        self.coverage.replies_believed += 1;
+        if let Some(primary) = P::primary(&self.config, self.voters(), believed.view)
+            && let Some(client) = self.clients.get_mut(index)
+            && let Some(open) = client.request(request)
+        {
+            open.to = primary;
+        }
+        self.on_result(index, request, &believed.result, first);
+    }
+}

@@ -1,0 +1,101 @@
+//! Explains why an entry is committed, or why not.
+//!
+//! This module finds the entry's status. The protocol's `Presentation` gives the reason: copies, votes or certificates.
+
+use quorumscope_core::record::Record;
+use quorumscope_core::types::{LogIndex, NodeId, Term};
+
+use super::Explanation;
+use crate::text::text;
+use crate::trace::describe::{Rationale, Description, with};
+use crate::trace::{view_model, record};
+use crate::view::View;
+
+/// The nodes whose copies or votes committed an entry.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct CommitSupport {
+    /// The nodes whose copies or votes count.
+    pub by: Vec<NodeId>,
+    /// The count as text: `on 3 of 5 disks`.
+    pub words: String,
+}
+
+/// The support of the entry at `index`. `newest_first` are the records up to the view.
+#[must_use]
+pub fn support<'a>(
+    mut newest_first: impl Iterator<Item = &'a Record>,
+    view: &View,
+    index: LogIndex,
+    term: Term,
+) -> CommitSupport {
+    (view.presentation().support)(&mut newest_first, view, index, term)
+}
+
+/// The voters whose commit index covers `index`.
+pub(crate) fn known_to(view: &View, index: LogIndex) -> CommitSupport {
+    let voters = view.members().voters;
+    let knows = |node: &NodeId| view.nodes.get(node).is_some_and(|node| node.status.commit >= index);
+    let by: Vec<NodeId> = voters.iter().copied().filter(knows).collect();
+    let words = if by.is_empty() { "no node knows yet" } else { "known to {have} of {of}" };
+    CommitSupport { words: text!(words, have = by.len(), of = voters.len()), by }
+}
+
+/// Why the entry that `node` holds at `index` is committed, or why not. `None` if the view does not know the node.
+#[must_use]
+pub fn explain_commit<'a>(
+    mut newest_first: impl Iterator<Item = &'a Record>,
+    view: &View,
+    node: NodeId,
+    index: LogIndex,
+) -> Option<Explanation> {
+    let (here, protocol) = (view.nodes.get(&node)?, view.presentation());
+    let out = &mut Description::new(node, true);
+    with!(out, index, base = here.base.index, last = here.last_index(), commit = here.status.commit);
+    if index <= here.base.index && index > LogIndex::ZERO {
+        out.set_sentence(
+            "Entry {index} is committed: {node} has applied it, and a snapshot has replaced its log up to index \
+             {base}.",
+        );
+        return Some(out.because(Rationale(record::SNAPSHOT, protocol.sections.snapshots)).to_explanation());
+    }
+    let Some(term) = here.term_at(index) else {
+        return Some(out.set_sentence("{node} holds no entry at index {index}: its log ends at {last}.").to_explanation());
+    };
+    let era = view_model::term(view.protocol_name(), view.epoch_of(term), term);
+    with!(
+        out,
+        entry = text!(if view.protocol_name().has_epochs() { "{index} ({era})" } else { "{index} of {era}" }, index, era)
+    );
+    match committed_term(view, index) {
+        Some(decided) if decided == term => {
+            (protocol.explain_committed)(&mut newest_first, view, index, term, out.because(protocol.commit));
+            if here.status.commit < index {
+                out.add_sentence("{node} has not learned it yet: its commit index is {commit}.");
+            }
+        }
+        Some(other) => {
+            with!(out, era = protocol.era, other = other.within_instance())
+                .set_sentence(
+                    "Entry {entry} of {node} can no longer be committed: an entry of {era} {other} is committed at \
+                     this index.",
+                )
+                .because(protocol.conflict);
+        }
+        None => (protocol.explain_uncommitted)(view, index, term, out.because(protocol.commit)),
+    }
+    let mut explained = out.to_explanation();
+    if explained.rules.is_empty() && explained.principle == protocol.commit.0 {
+        explained.rules = protocol.commit_rules.iter().map(|rule| rule.name()).collect();
+    }
+    Some(explained)
+}
+
+/// The term of the entry committed at `index`, from the oracle or else from a node's commit index.
+fn committed_term(view: &View, index: LogIndex) -> Option<Term> {
+    let known = || view.nodes.values().find(|node| node.status.commit >= index).and_then(|node| node.term_at(index));
+    view.decided.get(&index).copied().or_else(known)
+}
+
+#[cfg(test)]
+#[path = "committed_tests.rs"]
+mod tests;

@@ -1,0 +1,53 @@
+//! Tests that no sentence shows a raw term of the hybrid.
+//!
+//! The terms in entries and statuses count across the hybrid's instances: after a switch they exceed all terms of the
+//! first instance. Texts must show the term within its instance.
+
+use quorumscope_core::types::Term;
+
+use super::{committed, explain};
+use crate::scenario::{ProtocolName, Run, Scenario};
+use crate::trace::narrate;
+use crate::trace::timeline::Timeline;
+
+const SCENARIO: &str = include_str!("../../../../tests/scenarios/hybrid-convicted.toml");
+
+/// Whether the text contains a number so large that it must be a later instance's raw term. Sentences never contain log
+/// times.
+fn shows_a_raw_term(text: &str) -> bool {
+    let first_of_later = Term(0).in_instance(1).0;
+    let words = text.split(|c: char| !c.is_alphanumeric());
+    words.filter_map(|word| word.parse::<u64>().ok()).any(|number| number >= first_of_later)
+}
+
+#[test]
+fn hybrid_texts_never_show_raw_terms() {
+    let mut run = Run::new(&Scenario::from_toml(SCENARIO).expect("it is a scenario")).expect("it can run");
+    run.run_to_end();
+    let mut timeline = Timeline::default();
+    timeline.push(run.take_records());
+    let lookup = |id| timeline.find(id).and_then(|found| timeline.record(found));
+    let mut told = 0;
+    for record in (0..timeline.len()).filter_map(|at| timeline.record(at)) {
+        let explanation = explain(record, ProtocolName::Hybrid, lookup);
+        let values = explanation.values.iter().map(|(_, value)| value.as_str());
+        let line = narrate::line(record, ProtocolName::Hybrid, lookup);
+        let lines = line.iter().map(|line| line.text.as_str());
+        for text in values.chain(lines).chain([explanation.sentence.as_str()]) {
+            assert!(!shows_a_raw_term(text), "{text}");
+            told += 1;
+        }
+    }
+    let view = run.simulation().view();
+    let later =
+        view.nodes.values().flat_map(|node| &node.log).filter(|entry| entry.term.within_instance() < entry.term);
+    assert!(later.count() > 0 && told > 1_000, "entries of later instances, and {told} sentences");
+    for (id, node) in &view.nodes {
+        for entry in &node.log {
+            let why = committed::explain_commit(core::iter::empty(), &view, *id, entry.index).expect("it is held");
+            assert!(!shows_a_raw_term(&why.sentence), "{}", why.sentence);
+            let is_later = entry.term.instance() > 0;
+            assert!(!is_later || !why.sentence.contains(&entry.term.to_string()), "{}", why.sentence);
+        }
+    }
+}

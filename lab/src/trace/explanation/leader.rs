@@ -1,0 +1,179 @@
+//! Explains a leader change.
+//!
+//! The explanation has three parts: what happened to the old leader, how the new one reacted, and how it won. All three
+//! are derived from the records between the two leaders, using the `Succession` that `describe` assigns to each event.
+
+use quorumscope_core::record::{Body, Endpoint, Record};
+use quorumscope_core::types::{NodeId, RecordId, Time, TimeDelta};
+
+use super::{Explanation, CausalLink, chain, explain};
+use crate::protocols::ProtocolName;
+use crate::text::text;
+use crate::trace::describe::{Description, Succession};
+use crate::trace::record::{describe, is_lost_contact, restates};
+
+/// How far before the last contact to search for the old leader's failure.
+const IN_FLIGHT: TimeDelta = TimeDelta(1_000_000);
+
+/// The maximum number of steps listed for the winning campaign, enough for a pre-vote and a vote.
+const CAMPAIGN: usize = 9;
+
+/// The explanation of a change of leader.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LeaderChange {
+    /// When the new leader took over.
+    pub at: Time,
+    /// The explanation as text.
+    pub explanation: Explanation,
+    /// The events that led to it, latest first: the campaign, the last contact, and the fault.
+    pub causes: Vec<CausalLink>,
+}
+
+/// Findings from the records between two leaders.
+#[derive(Default)]
+struct Transition<'a> {
+    /// The new leader's takeover.
+    won: Option<&'a Record>,
+    /// The new leader's first campaign since it last heard from a leader, or the record that abandoned a view.
+    campaign: Option<&'a Record>,
+    /// The new leader's last contact with a leader.
+    last_contact: Option<&'a Record>,
+    /// Whether records are missing after that contact, or after the first campaign.
+    has_gap: bool,
+    /// Whether a step of the scenario fired the new leader's timer.
+    manual: bool,
+    /// Whether leadership was transferred to the new leader.
+    transferred: bool,
+    /// A template that describes what happened to the old leader.
+    fate: Option<&'static str>,
+    /// Whether the link from old to new leader was cut.
+    cut: Option<bool>,
+    /// The records behind `fate` and `cut`.
+    faults: Vec<&'a Record>,
+}
+
+/// Explains why leadership passed from `before` to `now`. `newest_first` are the records up to the cursor.
+#[must_use]
+pub fn explain_leader_change<'a>(
+    newest_first: impl Iterator<Item = &'a Record>,
+    lookup: impl Fn(RecordId) -> Option<&'a Record>,
+    protocol: ProtocolName,
+    before: NodeId,
+    now: NodeId,
+) -> Option<LeaderChange> {
+    let mut found = Transition::default();
+    for record in newest_first {
+        if found.won.is_none() {
+            found.won = Some(record).filter(|_| record.node == Some(now) && begins_to_lead(record, now));
+            continue;
+        }
+        // The old leader's last messages may arrive after its failure, but not long after.
+        let is_over = found.last_contact.is_some_and(|heard| record.at.0.saturating_add(IN_FLIGHT.0) < heard.at.0);
+        if is_over || record.node == Some(before) && begins_to_lead(record, before) {
+            break;
+        }
+        found.take(record, before, now);
+    }
+    let won = found.won?;
+    let victory = describe(won, protocol.presentation(), &lookup, true);
+    let Explanation { sentence, principle, rules, paper, .. } = victory.to_explanation();
+    let explanation = if let Some(Succession::Elected(how)) = victory.succession {
+        let sentence = [found.by_election(before, now, protocol), victory.fill(how)].join(" ");
+        Explanation { sentence, principle, rules, paper, ..Explanation::default() }
+    } else {
+        let fate = found.fate.map(|fate| text!(fate, before) + ".");
+        let gave_up = found.campaign.map(|asked| explain(asked, protocol, &lookup).sentence);
+        let sentences: Vec<String> = [fate, gave_up, Some(sentence)].into_iter().flatten().collect();
+        Explanation { sentence: sentences.join(" "), ..victory.to_explanation() }
+    };
+    // Stop the causal chain at the election timer. Its own causes are a long series of heartbeats.
+    let is_timer = |link: &CausalLink| lookup(link.id).is_some_and(|record| matches!(record.body, Body::DeadlineReached));
+    let campaign = chain(won.id, protocol, &lookup).map(|chain| chain.links).unwrap_or_default();
+    let steps = campaign.iter().position(is_timer).map_or(CAMPAIGN, |timer| timer.min(CAMPAIGN));
+    let mut causes: Vec<CausalLink> = campaign.into_iter().skip(1).take(steps).collect();
+    for record in found.campaign.into_iter().chain(found.faults).chain(found.last_contact) {
+        let index = causes.iter().position(|link| link.at < record.at).unwrap_or(causes.len());
+        let explanation = explain(record, protocol, &lookup);
+        causes.insert(index, CausalLink { id: record.id, at: record.at, node: record.node, explanation });
+    }
+    Some(LeaderChange { at: won.at, explanation, causes })
+}
+
+/// Whether the record shows `node` becoming leader.
+fn begins_to_lead(record: &Record, node: NodeId) -> bool {
+    succession(record).is_some_and(|part| matches!(part, Succession::Elected(_)) || part == Succession::TurnOf(node))
+}
+
+fn succession(record: &Record) -> Option<Succession> {
+    Description::facts(record)?.succession
+}
+
+impl<'a> Transition<'a> {
+    fn take(&mut self, record: &'a Record, before: NodeId, now: NodeId) {
+        let of_both = |cut: &[(Endpoint, Endpoint)]| cut.contains(&(Endpoint::Node(before), Endpoint::Node(now)));
+        let node = record.node;
+        match &record.body {
+            _ if restates(record) => {}
+            Body::Gap { .. } => self.has_gap = true,
+            Body::LinksCut { cut } if self.cut.is_none() && self.campaign.is_some() => {
+                self.cut = Some(of_both(cut));
+                self.faults.extend(of_both(cut).then_some(record));
+            }
+            Body::ConditionChanged { .. } => {
+                let ran_out = |asked: &Record| asked.cause.is_some_and(|cause| follows(cause, record.id));
+                self.manual |= node == Some(now) && self.campaign.is_some_and(ran_out);
+            }
+            Body::Crashed { .. } if node == Some(before) && is_lost_contact(record) => {
+                self.note_fate("{before} left the relay", record)
+            }
+            Body::Crashed { .. } if node == Some(before) => self.note_fate("{before} crashed", record),
+            Body::Broke { .. } if node == Some(before) => self.note_fate("{before} halted", record),
+            Body::Paused if node == Some(before) => self.note_fate("{before} was paused", record),
+            Body::Lies { .. } if node == Some(before) => self.note_fate("{before} is Byzantine", record),
+            _ => {}
+        }
+        let unheard = node == Some(now) && self.last_contact.is_none() && !self.has_gap;
+        match succession(record) {
+            Some(Succession::SteppedDown(explanation)) if node == Some(before) => self.note_fate(explanation, record),
+            Some(Succession::Campaigned) if unheard => self.campaign = Some(record),
+            Some(Succession::Transferred) if unheard => self.transferred = true,
+            Some(Succession::HeardLeader) if unheard => self.last_contact = Some(record),
+            // The first replica that abandoned the view has the original reason.
+            Some(Succession::GaveUp) => self.campaign = Some(record),
+            _ => {}
+        }
+    }
+
+    /// Keeps the old leader's last event before another node reacted.
+    fn note_fate(&mut self, template: &'static str, record: &'a Record) {
+        if self.campaign.is_some() && self.fate.is_none() {
+            self.fate = Some(template);
+            self.faults.push(record);
+        }
+    }
+
+    fn by_election(&self, before: NodeId, now: NodeId, protocol: ProtocolName) -> String {
+        let silence =
+            self.campaign.zip(self.last_contact).map(|(asked, heard)| TimeDelta((asked.at - heard.at).0 / 1_000 * 1_000));
+        let fate = self.fate.or((self.cut == Some(true)).then_some("The link from {before} to {now} was cut"));
+        let template = match (fate, silence) {
+            _ if self.transferred => "{before} transferred leadership to {now}, which {campaigned} at once.",
+            (None, _) if self.manual => "{now}'s timer was fired manually, and it {campaigned}.",
+            (Some(_), Some(_)) => "{fate}; {now} heard nothing for {silence} and {campaigned}.",
+            (Some(_), None) => "{fate}; {now}'s timer expired and it {campaigned}.",
+            (None, Some(_)) => "{now} heard nothing from {before} for {silence} and {campaigned}.",
+            (None, None) => "{now}'s timer expired and it {campaigned}.",
+        };
+        let fate = fate.map(|fate| text!(fate, before, now));
+        text!(template, fate, before, now, silence, campaigned = protocol.presentation().campaigned)
+    }
+}
+
+/// Whether one record directly follows another. A timer that a step fires expires at once.
+fn follows(id: RecordId, before: RecordId) -> bool {
+    id.origin == before.origin && id.sequence == before.sequence + 1
+}
+
+#[cfg(test)]
+#[path = "leader_tests.rs"]
+mod tests;

@@ -1,0 +1,220 @@
+//! Explanations of events.
+//!
+//! [`explain`] turns a record into a sentence with the deciding values, the rule and its section in the papers.
+//! [`chain`] follows a record's causes back to their origin. A sentence states only what its record holds. The general
+//! purpose of a rule is a separate text, the principle. [`role`], [`leader`] and [`committed`] answer a user's
+//! questions about a node or an entry. A closure looks up records, so the source can be a timeline, a live cluster or a
+//! file.
+
+use quorumscope_core::record::Record;
+use quorumscope_core::types::{NodeId, RecordId, Time};
+
+use crate::protocols::ProtocolName;
+
+pub mod committed;
+#[cfg(test)]
+mod instance_tests;
+pub mod leader;
+pub mod role;
+
+/// Records up to the cursor, newest first.
+pub type Records<'i, 'a> = &'i mut dyn Iterator<Item = &'a Record>;
+
+/// Finds a record by its id.
+pub type Lookup<'f, 'a> = &'f dyn Fn(RecordId) -> Option<&'a Record>;
+
+/// The maximum length of a causal chain.
+pub const MAX_LINKS: usize = 64;
+
+/// An explanation of an event, for display.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Explanation {
+    /// The event as a sentence, with the values that determined it.
+    pub sentence: String,
+    /// The purpose of the underlying rule; empty if there is none. Glossary terms are marked with double brackets.
+    pub principle: &'static str,
+    /// The values that determined the outcome, as name-value pairs.
+    pub values: Vec<(&'static str, String)>,
+    /// The names of the switchable rules that apply (`raft.up-to-date-check`).
+    pub rules: Vec<&'static str>,
+    /// The citation ("Raft §5.4.1"); empty if there is none.
+    pub paper: &'static str,
+}
+
+/// One record in a causal chain.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CausalLink {
+    /// The record's id.
+    pub id: RecordId,
+    /// The record's global time.
+    pub at: Time,
+    /// The node that emitted the record, if any.
+    pub node: Option<NodeId>,
+    /// The record's explanation.
+    pub explanation: Explanation,
+}
+
+/// The reason why a causal chain ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ChainEnd {
+    /// The last record has no cause: it is an external input or the passing of time.
+    Found,
+    /// The record of the next cause is not available.
+    Missing(RecordId),
+    /// The chain reached [`MAX_LINKS`] links. Holds the next cause.
+    TooFar(RecordId),
+}
+
+/// A record and its causes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CausalChain {
+    /// The record itself, followed by its causes from newest to oldest.
+    pub links: Vec<CausalLink>,
+    /// Why the chain ends.
+    pub origin: ChainEnd,
+}
+
+/// The record that answers a question, and its explanation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ExplainedRecord {
+    /// The record to jump to. The chain of causes starts there.
+    pub record: RecordId,
+    /// The answer as text.
+    pub explanation: Explanation,
+}
+
+/// A leader's heartbeat rounds in its term.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LeaderRounds {
+    /// The latest round that the leader has sent.
+    pub latest: u64,
+    /// Each node's latest acknowledged round and the time at which the response arrived, sorted by node.
+    pub acked: Vec<(NodeId, u64, Time)>,
+    /// The latest round that a quorum has acknowledged, and when it was sent.
+    pub proven: Option<(u64, Time)>,
+}
+
+/// Explains `record` in a run of `protocol`. `lookup` finds the record that sent a message.
+#[must_use]
+pub fn explain<'a>(
+    record: &Record,
+    protocol: ProtocolName,
+    lookup: impl Fn(RecordId) -> Option<&'a Record>,
+) -> Explanation {
+    super::record::describe(record, protocol.presentation(), &lookup, true).to_explanation()
+}
+
+/// Follows the causes of record `id` back to their origin. Returns `None` if `lookup` does not find the record.
+#[must_use]
+pub fn chain<'a>(
+    id: RecordId,
+    protocol: ProtocolName,
+    lookup: impl Fn(RecordId) -> Option<&'a Record>,
+) -> Option<CausalChain> {
+    let mut record = lookup(id)?;
+    let mut links = Vec::new();
+    loop {
+        let explanation = explain(record, protocol, &lookup);
+        links.push(CausalLink { id: record.id, at: record.at, node: record.node, explanation });
+        let Some(cause) = record.cause else { return Some(CausalChain { links, origin: ChainEnd::Found }) };
+        if links.len() >= MAX_LINKS {
+            return Some(CausalChain { links, origin: ChainEnd::TooFar(cause) });
+        }
+        match lookup(cause) {
+            Some(earlier) => record = earlier,
+            None => return Some(CausalChain { links, origin: ChainEnd::Missing(cause) }),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quorumscope_core::event::VoteRejection;
+    use quorumscope_core::protocols::raft::{Event, Message, RequestVote};
+    use quorumscope_core::record::AnyMessage;
+    use quorumscope_core::record::Body;
+    use quorumscope_core::types::{LogIndex, MonoTime, Term};
+
+    fn record(sequence: u64, cause: Option<u64>, node: u32, body: Body) -> Record {
+        Record {
+            id: RecordId { origin: NodeId(0), sequence },
+            cause: cause.map(|sequence| RecordId { origin: NodeId(0), sequence }),
+            at: Time(sequence * 1_000),
+            node: Some(NodeId(node)),
+            mono: MonoTime(0),
+            body,
+        }
+    }
+
+    fn a_refused_vote() -> Vec<Record> {
+        let request =
+            RequestVote { term: Term(2), last_log_index: LogIndex(5), last_log_term: Term(1), transfer: false };
+        let message = AnyMessage::Raft(Message::RequestVote(request));
+        let decided = Event::VoteDecided {
+            pre_vote: false,
+            term: Term(2),
+            candidate: NodeId(5),
+            candidate_last: (LogIndex(5), Term(1)),
+            own_last: (LogIndex(7), Term(1)),
+            refusal: Some(VoteRejection::LogBehind),
+        };
+        vec![
+            record(1, None, 5, Body::DeadlineReached),
+            record(2, Some(1), 5, Body::Sent { to: NodeId(4), message, after: None }),
+            record(3, Some(2), 4, Body::Delivered { message: RecordId { origin: NodeId(0), sequence: 2 } }),
+            record(4, Some(3), 4, Body::Noted(decided.into())),
+        ]
+    }
+
+    fn find<'a>(records: &'a [Record]) -> impl Fn(RecordId) -> Option<&'a Record> + use<'a> {
+        |id| records.iter().find(|record| record.id == id)
+    }
+
+    #[test]
+    fn chain_follows_causes_to_origin() {
+        let records = a_refused_vote();
+        let chain = chain(records[3].id, ProtocolName::Raft, find(&records)).expect("the record is there");
+        assert_eq!(chain.origin, ChainEnd::Found);
+        let sentences: Vec<_> = chain.links.iter().map(|link| link.explanation.sentence.as_str()).collect();
+        assert_eq!(
+            sentences,
+            [
+                "n4 did not vote for n5 in term 2: n5 is behind, as its log ends with entry 5 of term 1 and n4's ends with entry 7 of term 1.",
+                "RequestVote t2 from n5 reached n4.",
+                "n5 asks n4 for its vote in term 2.",
+                "n5's timer expired.",
+            ]
+        );
+        assert_eq!(chain.links[0].explanation.rules, ["raft.up-to-date-check"]);
+        assert_eq!(chain.links[0].explanation.paper, "Raft §5.4.1");
+    }
+
+    #[test]
+    fn chain_reports_missing_records() {
+        let records = a_refused_vote();
+        let chain_without = chain(records[3].id, ProtocolName::Raft, find(&records[2..])).expect("the record is there");
+        assert_eq!(chain_without.origin, ChainEnd::Missing(records[1].id));
+        assert_eq!(
+            chain_without.links[1].explanation.sentence,
+            "A message reached n4; its send record is missing from this trace."
+        );
+        assert_eq!(chain(RecordId { origin: NodeId(9), sequence: 1 }, ProtocolName::Raft, find(&records)), None);
+    }
+
+    #[test]
+    fn cyclic_chain_stops_at_max_links() {
+        let records = [record(1, Some(2), 1, Body::Paused), record(2, Some(1), 1, Body::Resumed)];
+        let chain = chain(records[0].id, ProtocolName::Raft, find(&records)).expect("the record is there");
+        assert_eq!((chain.links.len(), chain.origin), (MAX_LINKS, ChainEnd::TooFar(records[0].id)));
+    }
+
+    #[test]
+    fn every_record_kind_has_complete_sentence() {
+        let records = crate::trace::file::tests::records();
+        for record in &records {
+            let sentence = explain(record, ProtocolName::Raft, find(&records)).sentence;
+            assert!(!sentence.is_empty() && !sentence.contains(['{', '}']), "{:?}: {sentence}", record.body);
+        }
+    }
+}

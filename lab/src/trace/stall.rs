@@ -1,0 +1,157 @@
+//! Why a stalled cluster cannot commit.
+//!
+//! A decision needs a quorum of connected voters. If there is none, this module lists the voters that cannot take part,
+//! with the reason. `members` determines the voters.
+
+use quorumscope_core::small_sort;
+use quorumscope_core::quorum::{ByzantineQuorum, Majority, QuorumSystem as _};
+use quorumscope_core::record::Endpoint;
+use quorumscope_core::types::{NodeId, TimeDelta};
+
+use crate::text::text;
+use crate::view::{Liveness, NodeView, View};
+
+/// A disk counts as hung if it completes none of its pending writes for this long.
+const HANGS_AFTER: TimeDelta = TimeDelta::from_secs(1);
+
+/// Why a node cannot join a quorum.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Obstacle {
+    Down,
+    Broken,
+    Paused,
+    NewDisk,
+    DiskHangs,
+    CutOff,
+    NewerLog,
+    NoVote,
+}
+
+const OBSTACLES: [(Obstacle, &str); 8] = [
+    (Obstacle::Down, " Down: {nodes}."),
+    (Obstacle::Broken, " Halted: {nodes}."),
+    (Obstacle::Paused, " Paused: {nodes}."),
+    (Obstacle::NewDisk, " New disk, so no vote: {nodes}."),
+    (Obstacle::DiskHangs, " Disk stalled: {nodes}."),
+    (Obstacle::CutOff, " Cut off from {with}: {nodes}."),
+    (Obstacle::NewerLog, " Log newer than {with}'s, so votes only for others: {nodes}."),
+    (Obstacle::NoVote, " Running, but not a voter: {nodes}."),
+];
+
+impl View {
+    /// Explains a missing quorum: how many voters are needed, and why the others are unavailable. Returns `None` if a
+    /// quorum is available.
+    #[must_use]
+    pub fn explain_stall(&self) -> Option<String> {
+        let members = self.members();
+        let voters = small_sort::distinct(members.voters.iter().chain(&members.outgoing).copied());
+        let byzantine = self.is_bft().then(|| ByzantineQuorum::of(&members.voters, false));
+        let majority = Majority::of(&members, false);
+        let part = |with: NodeId| voters.iter().copied().filter(move |voter| self.obstacle(with, *voter).is_none());
+        let enough = |with: NodeId| match &byzantine {
+            Some(quorum) => quorum.is_quorum(part(with)),
+            None => majority.is_quorum(|voter| self.obstacle(with, voter).is_none()),
+        };
+        if voters.iter().any(|with| enough(*with)) {
+            return None;
+        }
+        // Report from the perspective of the voter that is closest to a quorum.
+        let nearest = voters.iter().rev().max_by_key(|with| part(**with).count())?;
+        let (have, needed) = (part(*nearest).count(), byzantine.map_or(majority.needed(), |quorum| quorum.needed()));
+        let mut text = match members.is_joint() {
+            true => text!(
+                "A decision needs a majority of {new} and a majority of {old}, but too few are available.",
+                new = members.voters,
+                old = members.outgoing
+            ),
+            false => text!(
+                "A decision needs {needed} of {all} voters, and {have} can take part.",
+                needed,
+                all = voters.len(),
+                have
+            ),
+        };
+        let others = self.nodes.iter().filter(|(id, node)| node.liveness == Liveness::Up && !voters.contains(id));
+        let without_vote = others.map(|(id, _)| (*id, Obstacle::NoVote));
+        let away = voters.iter().filter_map(|voter| Some((*voter, self.obstacle(*nearest, *voter)?)));
+        let away: Vec<(NodeId, Obstacle)> = away.chain(without_vote).collect();
+        for (reason, template) in OBSTACLES {
+            let whom: Vec<NodeId> = away.iter().filter(|(_, why)| *why == reason).map(|(node, _)| *node).collect();
+            if !whom.is_empty() {
+                text.push_str(&text!(template, nodes = whom, with = nearest));
+            }
+        }
+        Some(text)
+    }
+
+    /// Why `voter` cannot form a quorum together with the node `with`, if there is an obstacle.
+    fn obstacle(&self, with: NodeId, voter: NodeId) -> Option<Obstacle> {
+        let Some((node, other)) = self.nodes.get(&voter).zip(self.nodes.get(&with)) else {
+            return Some(Obstacle::Down);
+        };
+        let ends = (Endpoint::Node(with), Endpoint::Node(voter));
+        let refuses_log = self.presentation().rejects_log;
+        match node.liveness {
+            Liveness::Down | Liveness::Crashed => Some(Obstacle::Down),
+            Liveness::Broken => Some(Obstacle::Broken),
+            Liveness::Paused => Some(Obstacle::Paused),
+            Liveness::Up if self.abstains(node) => Some(Obstacle::NewDisk),
+            Liveness::Up if self.disk_hangs(node) => Some(Obstacle::DiskHangs),
+            // An unavailable node counts as cut off from every voter.
+            Liveness::Up if other.liveness != Liveness::Up || self.abstains(other) || self.disk_hangs(other) => {
+                Some(Obstacle::CutOff)
+            }
+            Liveness::Up if self.cut.contains(&ends) || self.cut.contains(&(ends.1, ends.0)) => Some(Obstacle::CutOff),
+            Liveness::Up if !self.leads(other) && refuses_log(node, other) => Some(Obstacle::NewerLog),
+            Liveness::Up => None,
+        }
+    }
+
+    /// Whether a node's disk hangs, which blocks its votes and acknowledgements.
+    fn disk_hangs(&self, node: &NodeView) -> bool {
+        node.writing_since.is_some_and(|since| self.at.0.saturating_sub(since.0) > HANGS_AFTER.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::scenario::{Run, Scenario};
+    use quorumscope_core::types::Time;
+
+    /// Runs a cluster with these steps, and explains a missing quorum at the end.
+    fn explain_stall(protocol: &str, nodes: u32, steps: &str) -> Option<String> {
+        let toml =
+            format!("name = \"lacks\"\nprotocol = \"{protocol}\"\nnodes = {nodes}\nseed = 1\nuntil = \"9s\"\n{steps}");
+        let mut run = Run::new(&Scenario::from_toml(&toml).expect("it is a scenario")).expect("it can run");
+        run.run_until(Time(9_000_000));
+        run.simulation().view().explain_stall()
+    }
+
+    #[test]
+    fn missing_quorum_names_unavailable_voters_and_reasons() {
+        assert_eq!(explain_stall("raft", 3, "[[step]]\nat = \"2s\"\ncrash = \"n1\"\n"), None);
+        let down = explain_stall("raft", 3, "[[step]]\nat = \"2s\"\ncrash = [\"n1\", \"n3\"]\n");
+        assert_eq!(down.as_deref(), Some("A decision needs 2 of 3 voters, and 1 can take part. Down: n1, n3."));
+        let wiped = "[[step]]\nat = \"2s\"\ncrash = \"n1\"\n[[step]]\nat = \"3s\"\nlose-disk = \"n1\"\n\
+                     [[step]]\nat = \"4s\"\nrestart = \"n1\"\n[[step]]\nat = \"5s\"\ncrash = \"n2\"\n";
+        let text = explain_stall("raft", 3, wiped).expect("n3 is alone");
+        assert!(text.contains(" Down: n2.") && text.contains(" New disk, so no vote: n1."), "{text}");
+        let apart = "[[step]]\nat = \"2s\"\npartition = [[\"n1\"], [\"n2\"], [\"n3\"]]\n";
+        let text = explain_stall("raft", 3, apart).expect("each is alone");
+        assert!(text.ends_with(" Cut off from n1: n2, n3."), "{text}");
+        let hang = "[[client]]\nid = \"c1\"\noperations = 1000\n[[step]]\nat = \"2s\"\ndisk = { node = \"n1\", latency = \"60s\" }\n\
+                    [[step]]\nat = \"2s\"\ndisk = { node = \"n3\", latency = \"60s\" }\n";
+        let text = explain_stall("raft", 3, hang).expect("n2 alone can write");
+        assert_eq!(text, "A decision needs 2 of 3 voters, and 1 can take part. Disk stalled: n1, n3.");
+    }
+
+    #[test]
+    fn byzantine_protocols_need_three_of_four() {
+        for protocol in ["pbft", "hotstuff", "hybrid"] {
+            assert_eq!(explain_stall(protocol, 4, "[[step]]\nat = \"2s\"\ncrash = \"n4\"\n"), None, "{protocol}");
+            let text = explain_stall(protocol, 4, "[[step]]\nat = \"2s\"\ncrash = [\"n3\", \"n4\"]\n");
+            let expected = "A decision needs 3 of 4 voters, and 2 can take part. Down: n3, n4.";
+            assert_eq!(text.as_deref(), Some(expected), "{protocol}");
+        }
+    }
+}

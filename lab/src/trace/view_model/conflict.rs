@@ -1,0 +1,126 @@
+//! Conflicting commits among honest nodes.
+//!
+//! Two nodes that commit different entries at one position violate the protocol's safety. This module reports the first
+//! such position, where the histories diverge.
+
+use quorumscope_core::types::{LogIndex, NodeId};
+
+use super::entries::entry;
+use crate::text::text;
+use crate::view::{NodeView, View};
+
+/// A log index at which honest nodes have committed different entries.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Conflict {
+    /// The index.
+    pub index: LogIndex,
+    /// The entries and their holders; empty if the entries differ only in log time.
+    pub sides: Vec<ConflictSide>,
+    /// The conflict as a sentence.
+    pub text: String,
+}
+
+/// An entry and its holders.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ConflictSide {
+    /// The entry's short label.
+    pub label: String,
+    /// The entry in full.
+    pub text: String,
+    /// The nodes that hold it.
+    pub nodes: Vec<NodeId>,
+}
+
+impl Conflict {
+    /// The entry that `node` holds, if it is part of the conflict.
+    #[must_use]
+    pub fn at(&self, node: NodeId) -> Option<&ConflictSide> {
+        self.sides.iter().find(|side| side.nodes.contains(&node))
+    }
+}
+
+/// The first index at which honest nodes committed different entries. Prefers a later difference in commands to one in
+/// log time only.
+#[must_use]
+pub fn conflict(view: &View) -> Option<Conflict> {
+    let honest = || view.nodes.iter().filter(|(_, node)| !node.is_byzantine);
+    let last = honest().map(|(_, node)| committed(node)).max()?;
+    let first = honest().map(|(_, node)| node.base.index.0).min()?;
+    let mut of_time = None;
+    for index in (first + 1..=last.0).map(LogIndex) {
+        let mut sides: Vec<ConflictSide> = Vec::new();
+        let mut held = Vec::new();
+        for (id, node) in honest().filter(|(_, node)| index <= committed(node)) {
+            let Some(entry_here) = node.entry(index) else { continue };
+            held.push(entry_here);
+            let look = entry(entry_here.borrowed());
+            match sides.iter_mut().find(|side| side.text == look.text) {
+                Some(side) => side.nodes.push(*id),
+                None => sides.push(ConflictSide { label: look.label, text: look.text, nodes: vec![*id] }),
+            }
+        }
+        if sides.len() > 1 {
+            return Some(describe_conflict(index, sides));
+        }
+        if of_time.is_none() && held.windows(2).any(|pair| pair[0] != pair[1]) {
+            of_time = Some(Conflict {
+                index,
+                text: text!(
+                    "Entry {index} differs: honest nodes hold the same command with different log times.",
+                    index
+                ),
+                sides: Vec::new(),
+            });
+        }
+    }
+    of_time
+}
+
+fn committed(node: &NodeView) -> LogIndex {
+    node.status.commit.min(node.last_index())
+}
+
+fn describe_conflict(index: LogIndex, sides: Vec<ConflictSide>) -> Conflict {
+    let side = |side: &ConflictSide| {
+        let holds = if side.nodes.len() == 1 { "{nodes} holds {entry}" } else { "{nodes} hold {entry}" };
+        text!(holds, nodes = side.nodes, entry = side.text)
+    };
+    let told: Vec<String> = sides.iter().map(side).collect();
+    let words = text!(
+        "Entry {index} differs: {sides}, and each considers its own committed.",
+        index,
+        sides = told.join(", but ")
+    );
+    Conflict { index, sides, text: words }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scenario::{Run, Scenario};
+    use quorumscope_core::types::Time;
+
+    fn view(scenario: &str, milliseconds: u64) -> View {
+        let mut run = Run::new(&Scenario::from_toml(scenario).expect("it is a scenario")).expect("it can run");
+        run.run_until(Time(milliseconds * 1_000));
+        run.simulation().view()
+    }
+
+    #[test]
+    fn conflict_reports_diverging_honest_replicas() {
+        let scenario = include_str!("../../../../tests/scenarios/pbft-two-liars.toml");
+        assert_eq!(conflict(&view(scenario, 900)), None, "nobody lies yet");
+        let found = conflict(&view(scenario, 3_000)).expect("they disagree");
+        let at = |node| found.at(NodeId(node)).expect("it holds something").text.clone();
+        assert!(at(3).contains("set coin = Ann"), "{found:?}");
+        assert!(at(4).contains("set coin = Bob"), "{found:?}");
+        assert!(found.text.contains("n3 holds") && found.text.contains("n4 holds"), "{}", found.text);
+        assert_eq!(found.at(NodeId(1)), None, "of who lies nothing is told");
+    }
+
+    #[test]
+    fn agreeing_replicas_have_no_conflict() {
+        let scenario = include_str!("../../../../tests/scenarios/pbft-members.toml");
+        assert_eq!(conflict(&view(scenario, 11_000)), None);
+    }
+}

@@ -1,0 +1,118 @@
+//! Display data for log entries.
+//!
+//! Each entry gets a short label and a full description, decoded from its payload. `outcomes` describes the client's
+//! result.
+
+use quorumscope_core::entry::{EntryKind, EntryRef};
+use quorumscope_core::machine::any::AnyCommand;
+use quorumscope_core::machine::session::Payload;
+use quorumscope_core::membership::Membership;
+use quorumscope_core::replica::epoch::change;
+
+use crate::text::text;
+
+/// The maximum length of an entry's label in characters, so that it fits a log cell.
+const MAX_LABEL: usize = 10;
+
+/// The purpose of an entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum EntryClass {
+    /// A client's operation.
+    Command,
+    /// Opens or closes a session.
+    Session,
+    /// A membership change.
+    Configuration,
+    /// A new leader's first entry, or one that advances log time.
+    NoOp,
+}
+
+/// Display data for a log entry.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EntryDisplay {
+    /// The entry's purpose.
+    pub class: EntryClass,
+    /// A label that fits a log cell: `x=1`.
+    pub label: String,
+    /// The full description.
+    pub text: String,
+}
+
+/// Builds the display data for a log entry.
+#[must_use]
+pub fn entry(entry: EntryRef<'_>) -> EntryDisplay {
+    match entry.kind {
+        EntryKind::NoOp => EntryDisplay {
+            class: EntryClass::NoOp,
+            label: "no-op".into(),
+            text: "no-op: a new leader appends it to commit in its own term, or to fill a gap".into(),
+        },
+        EntryKind::Configuration => {
+            let (label, text) = match Membership::decode(entry.payload) {
+                Some(members) => {
+                    (if members.is_joint() { "joint" } else { "members" }, text!("new membership: {members}", members))
+                }
+                None => ("members", "a membership change".into()),
+            };
+            EntryDisplay { class: EntryClass::Configuration, label: label.into(), text }
+        }
+        EntryKind::Tick => EntryDisplay {
+            class: EntryClass::NoOp,
+            label: "tick".into(),
+            text: "tick: advances log time, so that values and sessions expire at the same entry on all replicas"
+                .into(),
+        },
+        EntryKind::Command => command(entry),
+        EntryKind::Elided => EntryDisplay {
+            class: EntryClass::Command,
+            label: "·".into(),
+            text: text!(
+                "a command from {client} for ranges that this node does not store: only index, term and digest",
+                client = entry.client
+            ),
+        },
+    }
+}
+
+fn command(entry: EntryRef<'_>) -> EntryDisplay {
+    let client = entry.client;
+    let session =
+        |label, text| EntryDisplay { class: EntryClass::Session, label: text!(label, client), text: text!(text, client) };
+    let unreadable = |count: usize| EntryDisplay {
+        class: EntryClass::Command,
+        label: text!("{count} B", count),
+        text: text!("{count} bytes from {client} that are not a known operation", count, client),
+    };
+    if change::is_marked(entry.payload) {
+        let text =
+            text!("a membership change (request {number} of {client})", client, number = entry.number.to_string());
+        return EntryDisplay { class: EntryClass::Configuration, label: "members".into(), text };
+    }
+    match Payload::decode(entry.payload) {
+        Some(Payload::Open | Payload::OpenFor { .. }) => session("open {client}", "{client} opens its session"),
+        Some(Payload::Close) => session("close {client}", "{client} closes its session"),
+        Some(Payload::RaiseFormat { .. }) => session("upgrade", "{client} upgrades the disk format"),
+        Some(Payload::Command { command, .. }) => match AnyCommand::decode(&command) {
+            Some(operation) => EntryDisplay {
+                class: EntryClass::Command,
+                label: shortened(&operation.label()),
+                text: text!(
+                    "{operation} (request {number} of {client})",
+                    operation = operation.to_string(),
+                    number = entry.number.to_string(),
+                    client
+                ),
+            },
+            None => unreadable(command.len()),
+        },
+        None => unreadable(entry.payload.len()),
+    }
+}
+
+/// Truncates a label to fit a log cell.
+fn shortened(label: &str) -> String {
+    if label.chars().count() <= MAX_LABEL {
+        return label.into();
+    }
+    label.chars().take(MAX_LABEL - 1).chain(['…']).collect()
+}

@@ -1,0 +1,249 @@
+//! The shape, letter and name of each message kind.
+//!
+//! Kinds are defined by purpose, so that protocols can share them. A protocol adds its own with [`MessageKind::Own`].
+
+use quorumscope_core::types::Term;
+
+use super::vote_tag::VoteTag;
+use crate::protocols::ProtocolName;
+use crate::text::{Values, fill_texts};
+
+/// How a kind of message is drawn and named.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct MessageStyle {
+    pub(crate) shape: Shape,
+    pub(crate) letter: &'static str,
+    pub(crate) style: FillStyle,
+    /// The name in the legend.
+    pub(crate) label: &'static str,
+    /// The description in the help panel.
+    pub(crate) help: &'static str,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum FillStyle {
+    Filled,
+    Hollow,
+    /// Hollow, with the outcome symbol in place of the letter.
+    Response,
+}
+
+macro_rules! kinds {
+    ($($kind:ident: $shape:ident, $letter:literal, $style:ident, $words:literal, $help:literal;)+) => {
+        /// The purpose of a message, in legend order.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        pub enum MessageKind {
+            $(#[doc = $help] $kind,)+
+            /// A kind that one protocol defines for itself.
+            Own(&'static MessageStyle),
+        }
+
+        impl MessageKind {
+            const SHARED: &[Self] = &[$(Self::$kind),+];
+
+            fn row(self) -> &'static MessageStyle {
+                match self {
+                    $(Self::$kind => {
+                        &MessageStyle { shape: Shape::$shape, letter: $letter, style: FillStyle::$style, label: $words, help: $help }
+                    })+
+                    Self::Own(look) => look,
+                }
+            }
+        }
+    };
+}
+
+kinds! {
+    Append: Square, "A", Filled, "append", "Raft, hybrid: append with entries";
+    AppendReply: Square, "A", Response, "append reply", "the reply; hybrid: the acknowledgement";
+    Heartbeat: Dot, "", Hollow, "heartbeat", "append without entries: a heartbeat, or certificates";
+    VoteRequest: Diamond, "V", Filled, "vote request", "Raft: requests a vote";
+    VoteReply: Diamond, "V", Response, "vote reply", "the reply; hybrid: a vote for the next term";
+    PreVoteRequest: Triangle, "P", Filled, "pre-vote", "Raft: asks whether a vote would be granted";
+    PreVoteReply: Triangle, "P", Response, "pre-vote reply", "the reply";
+    ClientRequest: Pill, "C", Filled, "client's request", "a client's request";
+    ClientAnswer: Pill, "C", Response, "answer to a client", "the response: +, −, or ? if the outcome is unknown";
+    Snapshot: Block, "S", Filled, "snapshot chunk", "a chunk of a snapshot or of a checkpoint's state";
+    SnapshotReply: Block, "S", Response, "snapshot reply", "how much has been received, or which chunk is requested";
+    ReadIndex: Pill, "R", Filled, "read index request", "Raft: requests a read index";
+    ReadIndexReply: Pill, "R", Response, "read index reply", "the reply";
+    TimeoutNow: Diamond, "T", Filled, "timeout now", "Raft: tells a node to start an election at once";
+    Forwarded: Pill, "F", Filled, "forwarded request", "requests that a node forwards to the leader";
+    Proposal: Square, "P", Filled, "proposal", "PBFT: pre-prepare; HotStuff: proposal of a block";
+    Prepare: Diamond, "p", Hollow, "prepare", "PBFT: prepare";
+    Vote: Diamond, "v", Hollow, "vote", "HotStuff: vote for a block";
+    Commit: Diamond, "c", Filled, "commit", "PBFT: commit";
+    Certificate: Square, "Q", Hollow, "certificate", "HotStuff: a quorum's votes for a block (QC)";
+    Checkpoint: Block, "K", Hollow, "checkpoint",
+        "checkpoint: a replica's signed state; also the final state of an epoch or of PBFT";
+    ViewChange: Triangle, "V", Filled, "view change",
+        "PBFT: view change; HotStuff: timeout; hybrid: request for a later term";
+    NewView: Triangle, "N", Filled, "new view",
+        "PBFT: new view; HotStuff: a quorum's timeouts (TC); hybrid: a term begins";
+    Question: Dot, "", Hollow, "status or fetch", "a replica's status, or a request for missing data";
+    Proof: Square, "D", Hollow, "catch-up proof", "missing data with proof; misbehaviour evidence; epoch certificates";
+    Alarm: Triangle, "!", Filled, "alarm", "hybrid: replicas report a high threat, or that it is over";
+    Stop: Square, "X", Filled, "end of an instance", "hybrid: stop statement, which ends two-round mode";
+}
+
+/// The shape in which a message is drawn.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Shape {
+    /// Messages that carry entries or proposals.
+    Square,
+    /// Votes.
+    Diamond,
+    /// Pre-votes, view changes and alarms.
+    Triangle,
+    /// Heartbeats and status queries, drawn small.
+    Dot,
+    /// Client requests, reads and their responses.
+    Pill,
+    /// Snapshots and checkpoints.
+    Block,
+}
+
+/// The symbol that shows a reply's outcome.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Glyph {
+    /// Success or granted.
+    Plus,
+    /// Failure or rejected.
+    Minus,
+    /// Unknown.
+    Question,
+}
+
+impl Glyph {
+    /// The symbol as text.
+    #[must_use]
+    pub fn text(self) -> &'static str {
+        match self {
+            Self::Plus => "+",
+            Self::Minus => "−",
+            Self::Question => "?",
+        }
+    }
+}
+
+/// The part of a snapshot that a message carries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ChunkRange {
+    /// The offset within the snapshot, in bytes.
+    pub offset: u64,
+    /// The length of this chunk, in bytes.
+    pub bytes: u64,
+    /// The length of the whole snapshot, in bytes.
+    pub total: u64,
+}
+
+/// Display data for a message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MessageDisplay {
+    /// The message's purpose.
+    pub kind: MessageKind,
+    /// The shape to draw.
+    pub shape: Shape,
+    /// The letter inside the shape; empty for heartbeats. If `glyph` is set, it replaces the letter.
+    pub letter: &'static str,
+    /// Filled for requests, hollow for replies and heartbeats.
+    pub filled: bool,
+    /// The outcome, if this is a reply.
+    pub glyph: Option<Glyph>,
+    /// The term that determines the colour; `None` for client messages.
+    pub term: Option<Term>,
+    /// The target of a vote or proposal.
+    pub vote_tag: Option<VoteTag>,
+    /// The snapshot chunk that the message carries.
+    pub chunk: Option<ChunkRange>,
+    /// The display name, for example `AppendEntries 3–5`.
+    pub name: String,
+    /// The message's fields as name and value, using the paper's names.
+    pub fields: Vec<(&'static str, String)>,
+    /// The message as a sentence: a template over `{from}`, `{to}`, `{name}` and the fields.
+    pub(crate) summary: String,
+}
+
+impl MessageKind {
+    /// The kinds of all protocols.
+    pub fn all() -> impl Iterator<Item = Self> {
+        let own = ProtocolName::ALL.into_iter().flat_map(|protocol| protocol.presentation().kinds);
+        Self::SHARED.iter().copied().chain(own.copied().map(Self::Own))
+    }
+
+    /// The name in the legend.
+    #[must_use]
+    pub fn label(self) -> &'static str {
+        self.row().label
+    }
+
+    /// The description in the help panel.
+    #[must_use]
+    pub fn help(self) -> &'static str {
+        self.row().help
+    }
+
+    /// The shape, the letter, and whether the shape is filled.
+    #[must_use]
+    pub fn appearance(self) -> (Shape, &'static str, bool) {
+        let look = self.row();
+        (look.shape, look.letter, look.style == FillStyle::Filled)
+    }
+
+    /// Whether this kind is a response. A response shows its outcome symbol in place of its letter.
+    #[must_use]
+    pub fn is_response(self) -> bool {
+        self.row().style == FillStyle::Response
+    }
+
+    /// Builds the display data for a message of this kind. `name` is a template over `fields`.
+    pub(crate) fn display(self, name: &str, fields: Values<'_>) -> MessageDisplay {
+        let (shape, letter, filled) = self.appearance();
+        let display = MessageDisplay {
+            kind: self,
+            shape,
+            letter,
+            filled,
+            glyph: None,
+            term: None,
+            vote_tag: None,
+            chunk: None,
+            name: String::new(),
+            fields: Vec::new(),
+            summary: "{from} sends {to} “{name}”".into(),
+        };
+        display.with(fields).named(name)
+    }
+}
+
+impl MessageDisplay {
+    pub(crate) fn with(mut self, fields: Values<'_>) -> Self {
+        self.fields.extend(fields.iter().map(|(name, value)| (*name, value.text())));
+        self
+    }
+
+    pub(crate) fn named(self, template: &str) -> Self {
+        Self { name: fill_texts(template, &self.fields), ..self }
+    }
+
+    pub(crate) fn with_summary(self, template: &str) -> Self {
+        Self { summary: template.into(), ..self }
+    }
+
+    pub(crate) fn in_term(self, term: Term) -> Self {
+        Self { term: Some(term), ..self }
+    }
+
+    /// Marks a reply as granted or rejected.
+    pub(crate) fn granted(self, yes: bool) -> Self {
+        Self { glyph: Some(if yes { Glyph::Plus } else { Glyph::Minus }), ..self }
+    }
+
+    pub(crate) fn carrying(self, offset: u64, data: &[u8], total: u64) -> Self {
+        Self { chunk: (!data.is_empty()).then_some(ChunkRange { offset, bytes: data.len() as u64, total }), ..self }
+    }
+
+    pub(crate) fn about(self, subject: VoteTag) -> Self {
+        Self { vote_tag: Some(subject), ..self }
+    }
+}

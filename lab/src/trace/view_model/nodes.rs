@@ -1,0 +1,320 @@
+//! Display data and labels for nodes.
+//!
+//! Role and liveness determine the ring and the label. Membership, from `members`, adds to the label.
+
+use quorumscope_core::membership::Membership;
+use quorumscope_core::quorum::ByzantineQuorum;
+use quorumscope_core::record::{Endpoint, Role, TimerKind};
+use quorumscope_core::types::{NodeId, Term};
+
+use crate::adversary::Attack;
+use crate::protocols::ProtocolName;
+use crate::text::text;
+use crate::trace::members::MemberStatus;
+use crate::view::{Liveness, NodeView, View};
+
+/// The outline style of a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum RingStyle {
+    /// Follower: a plain circle.
+    Plain,
+    /// (Pre-)candidate: a dashed ring with vote dots.
+    Dashed,
+    /// Leader: a thick ring with a crown mark.
+    Crowned,
+    /// Learner, observer or edge: a smaller hollow circle.
+    Small,
+    /// Paused: the node does not react, but keeps its memory.
+    Paused,
+    /// Down: grey with a cross.
+    Crossed,
+}
+
+/// Display data for a node's role.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RoleDisplay {
+    /// The outline style.
+    pub ring: RingStyle,
+    /// Whether votes are shown as dots.
+    pub votes: bool,
+    /// The label, such as `leader` or `crashed`.
+    pub text: &'static str,
+}
+
+impl RoleDisplay {
+    /// The style of a node that has lost its disk and may not vote.
+    pub(crate) fn with_new_disk(self) -> Self {
+        Self { ring: RingStyle::Small, text: "new disk, no vote", ..self }
+    }
+
+    /// The style of a leader without followers, such as the leader of a past view.
+    pub(crate) fn left_behind(self, words: &'static str) -> Self {
+        Self { ring: RingStyle::Plain, text: words, ..self }
+    }
+}
+
+/// Builds the display data for a node with this role and liveness.
+#[must_use]
+pub fn role(protocol: ProtocolName, liveness: Liveness, role: Role) -> RoleDisplay {
+    let votes = matches!(role, Role::PreCandidate | Role::Candidate);
+    let ring = match role {
+        Role::Follower => RingStyle::Plain,
+        Role::PreCandidate | Role::Candidate => RingStyle::Dashed,
+        Role::Leader => RingStyle::Crowned,
+        Role::Learner | Role::Observer | Role::Edge => RingStyle::Small,
+    };
+    match liveness {
+        Liveness::Up => RoleDisplay { ring, votes, text: (protocol.presentation().role_label)(role) },
+        Liveness::Paused => RoleDisplay { ring: RingStyle::Paused, votes, text: "paused" },
+        Liveness::Down => RoleDisplay { ring: RingStyle::Crossed, votes: false, text: "not started" },
+        Liveness::Crashed => RoleDisplay { ring: RingStyle::Crossed, votes: false, text: "crashed" },
+        Liveness::Broken => RoleDisplay { ring: RingStyle::Crossed, votes: false, text: "halted" },
+    }
+}
+
+/// A node's label: its role, and a remark if its membership is changing or it has none.
+#[must_use]
+pub fn status_label(look: RoleDisplay, part: MemberStatus) -> String {
+    match (look.ring, part) {
+        (RingStyle::Small, MemberStatus::Standby) => "standby, no vote".into(),
+        (RingStyle::Small, MemberStatus::Retired) => "retired, no vote".into(),
+        // A node that is down or lagging may not know yet that it is retired.
+        (_, MemberStatus::Retired) => text!("{role}, retired", role = look.text),
+        (_, MemberStatus::Standby) => text!("{role}, no vote", role = look.text),
+        (RingStyle::Crossed | RingStyle::Paused, _) | (_, MemberStatus::Voter | MemberStatus::Learner | MemberStatus::Observer | MemberStatus::Edge) => {
+            look.text.into()
+        }
+        (_, MemberStatus::Joining) => text!("{role}, joining", role = look.text),
+        (_, MemberStatus::Leaving) => text!("{role}, leaving", role = look.text),
+        (RingStyle::Small, MemberStatus::Spare) => "not a member".into(),
+        // A leader that has removed itself stays leader until the change is committed.
+        (RingStyle::Crowned, MemberStatus::Spare) => text!("{role}, leaving", role = look.text),
+        // A removed node may not know it yet.
+        (RingStyle::Plain | RingStyle::Dashed, MemberStatus::Spare) => text!("{role}, not a member", role = look.text),
+    }
+}
+
+/// A node's role for narrow layouts: [`status_label`] without the remark that it has no vote.
+#[must_use]
+pub fn short_role(view: &View, id: NodeId, node: &NodeView) -> String {
+    let look = view.role_display(node);
+    match (look.ring, view.member_status(id)) {
+        (RingStyle::Small, MemberStatus::Standby) => "standby".into(),
+        (RingStyle::Small, MemberStatus::Retired) => "retired".into(),
+        (_, MemberStatus::Standby) => look.text.into(),
+        (RingStyle::Small, part) if view.abstains(node) => status_label(RoleDisplay { text: "new disk", ..look }, part),
+        (_, part) => status_label(look, part),
+    }
+}
+
+/// Extends a node's label if the node is Byzantine or the cluster has convicted it.
+#[must_use]
+pub fn marked(standing: &str, lies: bool, convicted: bool) -> String {
+    let marks = [(lies, "{role}, lies"), (convicted, "{role}, convicted")];
+    let told = marks.into_iter().filter(|(is_so, _)| *is_so).map(|(_, mark)| mark);
+    told.fold(standing.to_owned(), |standing, mark| text!(mark, role = standing))
+}
+
+/// The Byzantine attacks available in this run, as pairs of command name and description. Empty for crash-tolerant
+/// protocols.
+#[must_use]
+pub fn attacks(view: &View) -> Vec<(&'static str, &'static str)> {
+    Attack::of(view.protocol_name()).map(|attack| (attack.name(), attack_label(attack))).collect()
+}
+
+fn attack_label(attack: Attack) -> &'static str {
+    match attack {
+        Attack::Twins => {
+            "it runs as two copies with one key, each talking to one side, so it equivocates on everything"
+        }
+        Attack::Withhold => "it sends nothing to some nodes",
+        Attack::Delay => "it delays its messages",
+        Attack::Replay => "it replays old messages",
+        Attack::OtherCluster => "it signs its messages for another cluster",
+        Attack::Corrupt => "it flips bytes in its messages",
+        Attack::Repeat => "it sends each message many times",
+        Attack::Silent => "it sends no messages",
+        Attack::Censor => "it ignores a client's requests",
+        Attack::Inflate => "it claims to be in a much later view",
+        Attack::Forge => "its certificates contain forged signatures",
+        Attack::FalseReply => "it sends clients false results",
+        Attack::HidePrepared => "its view changes hide what it prepared",
+        Attack::FalseNewView => "its new views do not follow from the view changes",
+        Attack::FalseAlarm => "it raises alarms without a threat",
+        Attack::BadParent => "its blocks do not extend the highest certified block",
+        Attack::VoteTwice => "it votes for two blocks of one view",
+        Attack::VoteAll => "it votes for every proposal",
+        Attack::ForgeRival => "it starts a rival chain with forged certificates",
+        Attack::SignThrice => "it starts a rival chain whose certificates repeat its own signature",
+        Attack::Rename => "it relabels an old certificate with a later view",
+        Attack::FalseTime => "it stamps its blocks with time zero",
+        Attack::FalseOpening => "it proposes an initial state for PBFT without stop statements",
+        Attack::FalseEnd => "it claims that PBFT ended with an empty state",
+    }
+}
+
+/// The endpoints that `byzantine` can target with the attack `attack`: honest nodes or clients, depending on the attack.
+#[must_use]
+pub fn victims(view: &View, attack: &str, byzantine: &[NodeId]) -> Vec<Endpoint> {
+    let attack = Attack::of(view.protocol_name()).find(|known| known.name() == attack);
+    let (of_nodes, of_clients) =
+        attack.map_or((false, false), |attack| (attack.targets_nodes(), attack.targets_clients()));
+    let honest = |(id, node): &(&NodeId, &NodeView)| of_nodes && !node.is_byzantine && !byzantine.contains(id);
+    let nodes = view.nodes.iter().filter(honest).map(|(id, _)| Endpoint::Node(*id));
+    let clients = view.clients.keys().filter(|_| of_clients).map(|client| Endpoint::Client(*client));
+    nodes.chain(clients).collect()
+}
+
+/// The endpoints in `against` that at least one of these attacks can target.
+#[must_use]
+pub fn targeted(view: &View, attacks: &[String], against: &[Endpoint]) -> Vec<Endpoint> {
+    let attacks = || Attack::of(view.protocol_name()).filter(|attack| attacks.iter().any(|name| name == attack.name()));
+    let is_meant = |victim: &&Endpoint| match victim {
+        Endpoint::Node(_) => attacks().any(Attack::targets_nodes),
+        Endpoint::Client(_) => attacks().any(Attack::targets_clients),
+    };
+    against.iter().filter(is_meant).copied().collect()
+}
+
+/// Formats a term for display. In the hybrid, each instance numbers its own terms, and the label names the inner
+/// protocol. The epoch is included unless it is 0.
+#[must_use]
+pub fn term(protocol: ProtocolName, epoch: u64, term: Term) -> String {
+    let number = term.within_instance().0;
+    let shown = protocol.presentation();
+    let name = (shown.inner_era)(term).unwrap_or(shown.era);
+    match epoch {
+        0 => format!("{name} {number}"),
+        _ => text!("epoch {epoch}, {name} {number}", epoch, name, number),
+    }
+}
+
+/// The Byzantine voters of a run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ByzantineVoters {
+    /// The Byzantine voters.
+    pub nodes: Vec<NodeId>,
+    /// Whether they exceed f, which voids the protocol's guarantees.
+    pub too_many: bool,
+    /// A sentence that names them and the bound f.
+    pub text: String,
+}
+
+/// The Byzantine voters in this run; `None` if there are none.
+#[must_use]
+pub fn byzantine_voters(view: &View) -> Option<ByzantineVoters> {
+    let quorum = ByzantineQuorum::of(&view.voters, false);
+    let byzantine = view.nodes.iter().filter(|(id, node)| node.is_byzantine && quorum.is_voter(**id));
+    let nodes: Vec<NodeId> = byzantine.map(|(id, _)| *id).collect();
+    if nodes.is_empty() {
+        return None;
+    }
+    let too_many = nodes.len() > quorum.max_faulty() as usize;
+    let lie = if nodes.len() == 1 { "{nodes} is Byzantine" } else { "{nodes} are Byzantine" };
+    let subject = text!(lie, nodes);
+    let bound = if too_many {
+        "{they}, but only {most} of {voters} can be tolerated: no guarantee holds, and honest nodes may disagree."
+    } else {
+        "{they}. Up to {most} of {voters} can be tolerated, so all guarantees still hold."
+    };
+    let voters = quorum.voters().len();
+    let words = text!(bound, they = subject, most = quorum.max_faulty(), voters);
+    Some(ByzantineVoters { nodes, too_many, text: words })
+}
+
+/// The label for a membership status.
+#[must_use]
+pub fn member_status_label(part: MemberStatus) -> &'static str {
+    match part {
+        MemberStatus::Voter => "voter",
+        MemberStatus::Joining => "incoming voter",
+        MemberStatus::Leaving => "outgoing voter",
+        MemberStatus::Learner => "learner",
+        MemberStatus::Observer => "observer",
+        MemberStatus::Edge => "edge",
+        MemberStatus::Spare => "not a member",
+        MemberStatus::Standby => "standby, no vote",
+        MemberStatus::Retired => "retired, no vote",
+    }
+}
+
+/// Formats a configuration, for example `voters n1, n2; together with voters n3; learners n4`.
+#[must_use]
+pub fn members(members: &Membership) -> String {
+    crate::text::members(members)
+}
+
+/// The label of a timer.
+#[must_use]
+pub fn timer_label(kind: TimerKind) -> &'static str {
+    match kind {
+        TimerKind::Election => "election timeout",
+        TimerKind::Heartbeat => "next heartbeat",
+        TimerKind::Request => "request timeout",
+        TimerKind::Pacemaker => "view timeout",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn standing_labels_removed_nodes_by_role() {
+        let of = |of| status_label(role(ProtocolName::Raft, Liveness::Up, of), MemberStatus::Spare);
+        assert_eq!(of(Role::Leader), "leader, leaving");
+        assert_eq!([Role::Follower, Role::Candidate].map(of), ["follower, not a member", "candidate, not a member"]);
+        assert_eq!(of(Role::Learner), "not a member");
+    }
+
+    #[test]
+    fn role_labels_follow_each_paper() {
+        let of = |protocol| [Role::Leader, Role::Follower].map(|of| role(protocol, Liveness::Up, of).text);
+        assert_eq!(of(ProtocolName::Raft), ["leader", "follower"]);
+        assert_eq!(of(ProtocolName::Pbft), ["primary", "backup"]);
+        assert_eq!(of(ProtocolName::HotStuff), ["leader", "replica"]);
+    }
+
+    #[test]
+    fn byzantine_and_convicted_marks_are_independent() {
+        let told = [(false, false), (true, false), (false, true), (true, true)];
+        let words = told.map(|(lies, convicted)| marked("backup", lies, convicted));
+        assert_eq!(words, ["backup", "backup, lies", "backup, convicted", "backup, lies, convicted"]);
+    }
+
+    #[test]
+    fn term_label_names_instance_and_epoch() {
+        let of = |era, epoch, instance, number| term(era, epoch, Term(number).in_instance(instance));
+        let hybrid = |epoch, instance, number| of(ProtocolName::Hybrid, epoch, instance, number);
+        assert_eq!(
+            [hybrid(0, 0, 7), hybrid(0, 1, 0), hybrid(0, 2, 3), hybrid(0, 3, 1)],
+            ["term 7", "switch 0", "PBFT 3", "term 1"]
+        );
+        assert_eq!([hybrid(1, 6, 2), hybrid(2, 11, 3)], ["epoch 1, term 2", "epoch 2, PBFT 3"]);
+        let view = |epoch, number| of(ProtocolName::Pbft, epoch, epoch, number);
+        assert_eq!([view(0, 7), view(1, 0), view(2, 3)], ["view 7", "epoch 1, view 0", "epoch 2, view 3"]);
+    }
+
+    #[test]
+    fn byzantine_summary_warns_above_f() {
+        use crate::view::NodeView;
+        let mut view = View { voters: (1..=4).map(NodeId).collect(), ..View::default() };
+        for id in 1..=5 {
+            view.nodes.insert(NodeId(id), NodeView::default());
+        }
+        let mut told = Vec::new();
+        for liar in [5, 2, 4] {
+            view.nodes.get_mut(&NodeId(liar)).expect("it is there").is_byzantine = true;
+            told.push(byzantine_voters(&view).map(|byzantine| (byzantine.too_many, byzantine.text)));
+        }
+        assert_eq!(told[0], None, "who has no vote breaks nothing");
+        let (some, many) = (told[1].clone().expect("one lies"), told[2].clone().expect("two lie"));
+        assert_eq!((some.0, many.0), (false, true));
+        assert_eq!(some.1, "n2 is Byzantine. Up to 1 of 4 can be tolerated, so all guarantees still hold.");
+        assert!(
+            many.1.starts_with("n2, n4 are Byzantine, but only 1 of 4 can be tolerated: no guarantee holds"),
+            "{}",
+            many.1
+        );
+    }
+}

@@ -1,0 +1,105 @@
+//! Display data for the outcomes of client operations.
+//!
+//! A response is shown as a symbol (success, failure or unknown) and a short text. `messages` covers responses in
+//! flight.
+
+use quorumscope_core::machine::kv::{CommandResult, WriteResult};
+use quorumscope_core::machine::session::SessionResponse;
+use quorumscope_core::protocol::{Outcome, ReadConsistency};
+use quorumscope_core::record::{EarlyAckOutcome, Verdict};
+use quorumscope_core::types::NodeId;
+
+use super::kinds::Glyph;
+use crate::text::{OperationResult, text};
+use crate::view::OperationView;
+
+/// An operation's outcome, as its client knows it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OutcomeDisplay {
+    /// Success, failure or unknown.
+    pub glyph: Glyph,
+    /// The outcome as text.
+    pub text: String,
+}
+
+/// Builds the display data for a response to a client.
+#[must_use]
+pub fn outcome(outcome: &Outcome) -> OutcomeDisplay {
+    match outcome {
+        Outcome::Applied { result, .. } => applied(result),
+        Outcome::Replied(reply) => applied(&reply.result),
+        Outcome::NotLeader { leader } => OutcomeDisplay { glyph: Glyph::Minus, text: not_leader(*leader) },
+        Outcome::Overloaded => OutcomeDisplay { glyph: Glyph::Minus, text: "overloaded".into() },
+        Outcome::Unknown => OutcomeDisplay { glyph: Glyph::Question, text: "unknown".into() },
+        Outcome::TooLarge { bytes, limit } => {
+            OutcomeDisplay { glyph: Glyph::Minus, text: text!("too large: {bytes} bytes, limit {limit}", bytes, limit) }
+        }
+        Outcome::Accepted { index, term } => {
+            let term = term.within_instance().0;
+            OutcomeDisplay {
+                glyph: Glyph::Question,
+                text: text!("entry {index} of term {term}, not yet safe", index, term),
+            }
+        }
+        Outcome::Read { how: ReadConsistency::Index | ReadConsistency::Lease, result, .. } => applied(result),
+        Outcome::Read { how: ReadConsistency::Stale, result, .. } => {
+            let OutcomeDisplay { glyph: sign, text: value } = applied(result);
+            OutcomeDisplay { glyph: sign, text: text!("{value} (stale)", value) }
+        }
+    }
+}
+
+fn not_leader(leader: Option<NodeId>) -> String {
+    match leader {
+        Some(leader) => text!("not the leader, try {leader}", leader),
+        None => "not the leader".into(),
+    }
+}
+
+fn applied(result: &[u8]) -> OutcomeDisplay {
+    let (sign, words) = match SessionResponse::decode(result) {
+        Some(SessionResponse::Opened(_)) => (Glyph::Plus, "session opened".into()),
+        Some(SessionResponse::Closed) => (Glyph::Plus, "session closed".into()),
+        Some(SessionResponse::Result(bytes) | SessionResponse::Bound { result: bytes, .. }) => match CommandResult::decode(&bytes)
+        {
+            Some(CommandResult::Value(Some(value))) => (Glyph::Plus, value),
+            Some(CommandResult::Written { written: done @ WriteResult::Done { .. }, .. }) => (Glyph::Plus, done.to_string()),
+            Some(CommandResult::Written { written, .. }) => (Glyph::Minus, written.to_string()),
+            Some(CommandResult::Item(Some(item))) => (Glyph::Plus, item.to_string()),
+            Some(CommandResult::Value(None) | CommandResult::Item(None)) => (Glyph::Plus, OperationResult::Nothing.to_string()),
+            Some(CommandResult::Refused(rejection)) => (Glyph::Minus, text!("refused: {reason}", reason = rejection.to_string())),
+            Some(CommandResult::Malformed) => (Glyph::Minus, "malformed request".into()),
+            None => (Glyph::Plus, "done".into()),
+        },
+        Some(SessionResponse::NoSession) => (Glyph::Minus, "no session, nothing was executed".into()),
+        Some(SessionResponse::Forgotten) => (Glyph::Question, "already executed, result discarded".into()),
+        Some(SessionResponse::TooManyOutstanding) => (Glyph::Minus, "too many outstanding requests".into()),
+        Some(SessionResponse::Malformed) => (Glyph::Minus, "malformed request".into()),
+        Some(SessionResponse::NotHere) => (Glyph::Minus, "not stored on this node".into()),
+        None => (Glyph::Plus, "done".into()),
+    };
+    OutcomeDisplay { glyph: sign, text: words }
+}
+
+/// An operation's outcome symbol and status text. The symbol is `None` before the first reply.
+#[must_use]
+pub fn operation(operation: &OperationView) -> (Option<Glyph>, &'static str) {
+    match &operation.completion {
+        None if operation.replies.is_empty() => (None, "awaiting response"),
+        None => (Some(Glyph::Question), "unconfirmed"),
+        Some((_, Verdict::Ok, _)) => (Some(Glyph::Plus), "done"),
+        Some((_, Verdict::Failed, _)) => (Some(Glyph::Minus), "failed"),
+        Some((_, Verdict::Unknown, _)) => (Some(Glyph::Question), "unknown"),
+        Some((_, Verdict::Early, _)) => match operation.early {
+            Some(EarlyAckOutcome::Safe) => (Some(Glyph::Plus), "early ack, now safe"),
+            Some(EarlyAckOutcome::Lost) => (Some(Glyph::Minus), "early ack, then lost"),
+            Some(EarlyAckOutcome::Open) | None => (Some(Glyph::Question), "not yet safe"),
+        },
+    }
+}
+
+/// Whether a result text is a rejection by the state machine. In the key-value store, such a text is an ordinary value.
+#[must_use]
+pub fn is_rejection(told: &str) -> bool {
+    matches!(OperationResult::parse(told), OperationResult::Rejected(_))
+}

@@ -1,0 +1,162 @@
+//! Tests of the display data.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use quorumscope_core::entry::{DurabilityClass, Entries, Entry, EntryKind, Tags};
+use quorumscope_core::machine::kv::{CommandResult, Operation};
+use quorumscope_core::machine::session::{Payload, SessionResponse};
+use quorumscope_core::protocol::Outcome;
+use quorumscope_core::protocols::raft::{AppendEntries, AppendEntriesReply, AppendOutcome, Message, RequestVoteReply};
+use quorumscope_core::record::{AnyMessage, Endpoint, Role};
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumber, Term, Time, WallTime};
+
+use super::*;
+use crate::protocols::ProtocolName;
+use crate::view::{Content, Liveness, MessageView, View};
+
+fn an_entry(index: u64, kind: EntryKind, payload: Bytes) -> Entry {
+    Entry {
+        index: LogIndex(index),
+        term: Term(2),
+        kind,
+        log_time: WallTime(0),
+        client: ClientId(1),
+        number: RequestNumber(4),
+        class: DurabilityClass::Critical,
+        tags: Tags::new(),
+        payload,
+    }
+}
+
+#[test]
+fn operator_entry_displays_as_membership_change() {
+    let payload = Bytes::from_static(b"members\0 and what it asks for");
+    let asked = Entry { client: ClientId::OPERATOR, ..an_entry(3, EntryKind::Command, payload) };
+    let look = entry(asked.borrowed());
+    assert_eq!((look.label.as_str(), look.class), ("members", EntryClass::Configuration));
+    assert_eq!(look.text, "a membership change (request #4 of the operator)");
+}
+
+fn set(key: &str, value: &str) -> Bytes {
+    let command = Operation::Set { key: key.into(), value: value.into() }.encode();
+    Payload::Command { session: LogIndex(1), acknowledged: RequestNumber(0), command }.encode()
+}
+
+fn appending(indexes: core::ops::RangeInclusive<u64>) -> MessageDisplay {
+    let entries: Entries = indexes.map(|index| Arc::new(an_entry(index, EntryKind::Command, set("x", "1")))).collect();
+    peer(&AnyMessage::Raft(Message::AppendEntries(AppendEntries {
+        term: Term(2),
+        prev_log_index: LogIndex(2),
+        prev_log_term: Term(1),
+        entries,
+        leader_commit: LogIndex(2),
+        round: 1,
+    })))
+}
+
+#[test]
+fn append_shows_entry_range_and_paper_fields() {
+    let display = appending(3..=5);
+    assert_eq!(display.name, "AppendEntries 3–5");
+    assert_eq!((display.shape, display.letter, display.filled, display.glyph), (Shape::Square, "A", true, None));
+    assert_eq!(display.term, Some(Term(2)));
+    assert_eq!(display.fields[1], ("prevLogIndex", "2".into()));
+    assert_eq!(display.fields[3], ("entries", "(3, t2) x=1, (4, t2) x=1, (5, t2) x=1".into()));
+    assert_eq!(appending(3..=3).name, "AppendEntries 3");
+}
+
+#[test]
+fn long_append_truncates_entry_list() {
+    let display = appending(3..=12);
+    assert!(display.fields[3].1.ends_with("(10, t2) x=1, +2"), "{}", display.fields[3].1);
+}
+
+#[test]
+#[expect(clippy::reversed_empty_ranges, reason = "an append without entries")]
+fn empty_append_displays_as_heartbeat() {
+    let display = appending(1..=0);
+    assert_eq!((display.kind, display.shape, display.filled), (MessageKind::Heartbeat, Shape::Dot, false));
+}
+
+#[test]
+fn replies_are_hollow_and_show_outcome() {
+    for (granted, sign) in [(true, Glyph::Plus), (false, Glyph::Minus)] {
+        let reply = RequestVoteReply { term: Term(2), vote_granted: granted };
+        let display = peer(&AnyMessage::Raft(Message::RequestVoteReply(reply)));
+        assert_eq!((display.shape, display.filled, display.glyph), (Shape::Diamond, false, Some(sign)));
+    }
+    let outcome = AppendOutcome::Conflict { refused: LogIndex(5), term: None, first: LogIndex(3) };
+    let display =
+        peer(&AnyMessage::Raft(Message::AppendEntriesReply(AppendEntriesReply { term: Term(2), outcome, round: 1 })));
+    assert_eq!((display.shape, display.filled, display.glyph), (Shape::Square, false, Some(Glyph::Minus)));
+}
+
+#[test]
+fn message_kinds_are_distinct_without_colour() {
+    let kinds = [
+        MessageKind::Append,
+        MessageKind::AppendReply,
+        MessageKind::Heartbeat,
+        MessageKind::VoteRequest,
+        MessageKind::VoteReply,
+        MessageKind::PreVoteRequest,
+        MessageKind::PreVoteReply,
+        MessageKind::ClientRequest,
+        MessageKind::ClientAnswer,
+        MessageKind::Snapshot,
+        MessageKind::SnapshotReply,
+    ];
+    let mut looks: Vec<_> = kinds.iter().map(|kind| kind.appearance()).collect();
+    looks.sort_unstable();
+    looks.dedup();
+    assert_eq!(looks.len(), kinds.len());
+}
+
+#[test]
+fn entry_labels_decode_sessions_and_commands() {
+    assert_eq!(entry(an_entry(1, EntryKind::NoOp, Bytes::new()).borrowed()).label, "no-op");
+    assert_eq!(entry(an_entry(1, EntryKind::Command, Payload::Open.encode()).borrowed()).label, "open c1");
+    let command = entry(an_entry(1, EntryKind::Command, set("x", "1")).borrowed());
+    assert_eq!((command.label.as_str(), command.text.as_str()), ("x=1", "set x = 1 (request #4 of c1)"));
+    assert_eq!(entry(an_entry(1, EntryKind::Command, set("x", "a long value")).borrowed()).label, "x=a long …");
+    assert_eq!(entry(an_entry(1, EntryKind::Command, vec![9; 5].into()).borrowed()).label, "5 B");
+}
+
+#[test]
+fn crashed_leader_has_no_crown() {
+    assert_eq!(role(ProtocolName::Raft, Liveness::Up, Role::Leader).ring, RingStyle::Crowned);
+    let crashed = role(ProtocolName::Raft, Liveness::Crashed, Role::Leader);
+    assert_eq!((crashed.ring, crashed.text), (RingStyle::Crossed, "crashed"));
+}
+
+#[test]
+fn outcome_signs_distinguish_success_failure_unknown() {
+    let result = SessionResponse::Result(CommandResult::Value(Some("1".into())).encode()).encode();
+    let ok = outcome(&Outcome::Applied { index: LogIndex(3), result });
+    assert_eq!((ok.glyph, ok.text.as_str()), (Glyph::Plus, "1"));
+    let rejected = outcome(&Outcome::NotLeader { leader: Some(NodeId(2)) });
+    assert_eq!((rejected.glyph, rejected.text.as_str()), (Glyph::Minus, "not the leader, try n2"));
+    assert_eq!(outcome(&Outcome::Unknown).glyph, Glyph::Question);
+    let evicted = outcome(&Outcome::Applied { index: LogIndex(3), result: SessionResponse::NoSession.encode() });
+    assert_eq!(evicted.glyph, Glyph::Minus, "nothing was executed");
+}
+
+#[test]
+fn legend_lists_in_flight_kinds_once() {
+    let mut view = View::default();
+    assert_eq!(legend(&view), []);
+    let reply = RequestVoteReply { term: Term(2), vote_granted: true };
+    for sequence in 0..2 {
+        let message = MessageView {
+            from: Endpoint::Node(NodeId(1)),
+            to: Endpoint::Node(NodeId(2)),
+            content: Content::Peer(AnyMessage::Raft(Message::PreVoteReply(reply.clone()))),
+            departed: Time(0),
+            arrives: None,
+            held: false,
+        };
+        view.messages.insert((RecordId { origin: NodeId(0), sequence }, 0), message);
+    }
+    assert_eq!(legend(&view), [MessageKind::PreVoteReply]);
+}

@@ -1,0 +1,23 @@
+//! A replica's threat level, for protocols that measure one.
+
+use crate::view::{NodeView, View};
+
+/// The number of steps from no threat to the highest level.
+pub const STEPS: u8 = 4;
+
+/// A replica's threat level, for display.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ThreatDisplay {
+    /// From 0 up to [`STEPS`].
+    pub step: u8,
+    /// The level's name.
+    pub level: &'static str,
+    /// The reasons for the level, as text.
+    pub reasons: String,
+}
+
+/// A node's threat level; `None` if its protocol has none or the node does not run.
+#[must_use]
+pub fn threat(view: &View, node: &NodeView) -> Option<ThreatDisplay> {
+    (view.presentation().threat)(node).filter(|_| super::is_running(node))
+}

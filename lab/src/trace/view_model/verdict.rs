@@ -1,0 +1,80 @@
+//! Display data for the convictions of Byzantine nodes.
+//!
+//! Only the scenario knows which nodes are Byzantine. The cluster only knows which nodes it has convicted: it orders a
+//! conviction like a request, and each node records it on applying it. The display always distinguishes the two.
+
+use quorumscope_core::record::Detail;
+use quorumscope_core::types::{NodeId, Time};
+
+use crate::protocols::replica::describe::offence;
+use crate::text::text;
+use crate::view::{NodeView, View};
+
+/// Display data for a conviction.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct VerdictDisplay {
+    /// When the first honest node applied the conviction.
+    pub at: Time,
+    /// A sentence with the offence, the violated rule, and the nodes that know of the conviction.
+    pub text: String,
+}
+
+/// The conviction of `culprit`; `None` if it has not been convicted.
+#[must_use]
+pub fn verdict(view: &View, culprit: NodeId) -> Option<VerdictDisplay> {
+    let seen = view.convicted.get(&culprit)?;
+    let (what, paper) = offence(seen.conviction.offence);
+    let knows = |node: &NodeView| {
+        let told = node.status.detail.as_deref().map_or(&[][..], Detail::convictions);
+        told.iter().any(|conviction| conviction.culprit == culprit)
+    };
+    let nodes: Vec<NodeId> = view.nodes.iter().filter(|(_, node)| knows(node)).map(|(id, _)| *id).collect();
+    let words = text!(
+        "The cluster has convicted {culprit}: it {offence} ({paper}). {first} applied the conviction first; known to \
+         {nodes}.",
+        culprit,
+        offence = what,
+        paper,
+        first = seen.by,
+        nodes
+    );
+    Some(VerdictDisplay { at: seen.at, text: words })
+}
+
+#[cfg(test)]
+mod tests {
+    use quorumscope_core::crypto::Hash256;
+    use quorumscope_core::protocols::pbft;
+    use quorumscope_core::record::{Body, NodeStatus, Record};
+    use quorumscope_core::replica::evidence::{Conviction, Offence};
+    use quorumscope_core::types::{MonoTime, RecordId};
+
+    use super::*;
+
+    fn told(by: NodeId, at: u64, culprit: NodeId) -> Record {
+        let evidence = Hash256::of(b"two words");
+        let conviction = Conviction { culprit, offence: Offence::TwoValues, evidence, instance: 0 };
+        let detail = Detail::Pbft(pbft::ReplicaStatus { convictions: vec![conviction], ..pbft::ReplicaStatus::default() });
+        let status = NodeStatus { detail: Some(Box::new(detail)), ..NodeStatus::default() };
+        let (id, at) = (RecordId { origin: NodeId(0), sequence: at }, Time(at));
+        Record { id, cause: None, at, node: Some(by), mono: MonoTime(0), body: Body::Status(status) }
+    }
+
+    #[test]
+    fn verdict_uses_first_honest_report() {
+        let mut view = View::default();
+        view.nodes.extend((1..=4).map(|id| (NodeId(id), NodeView { is_byzantine: id == 1, ..NodeView::default() })));
+        view.fold(&told(NodeId(1), 1, NodeId(4)));
+        assert_eq!(verdict(&view, NodeId(4)), None, "what a liar tells is no verdict");
+        view.fold(&told(NodeId(3), 2, NodeId(1)));
+        view.fold(&told(NodeId(2), 3, NodeId(1)));
+        view.fold(&told(NodeId(2), 4, NodeId(9)));
+        assert_eq!(view.convicted.len(), 1, "nodes that are not there are not convicted");
+        let told = verdict(&view, NodeId(1)).expect("it is convicted");
+        assert_eq!(told.at, Time(2));
+        let sentence = "The cluster has convicted n1: it signed two batches for one sequence number of one view (PBFT \
+            §4.2). n3 applied the conviction first; known to n3.";
+        assert_eq!(told.text, sentence, "n2 tells of another one by now");
+        assert_eq!(verdict(&view, NodeId(2)), None);
+    }
+}

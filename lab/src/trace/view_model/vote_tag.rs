@@ -1,0 +1,95 @@
+//! Identifies the proposal that a vote is for.
+//!
+//! Each vote shows its sequence number. If a leader proposed several batches for that number, the vote also shows the
+//! batch's letter.
+
+use quorumscope_core::crypto::Hash256;
+use quorumscope_core::types::Term;
+
+use super::board::is_running;
+use super::kinds::MessageDisplay;
+use crate::view::{Content, View};
+
+/// The position and digest that a proposal or vote refers to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct VoteTag {
+    /// The prefix of the number: `s` for a sequence number, empty for a view.
+    pub prefix: &'static str,
+    /// The sequence number or view.
+    pub number: u64,
+    /// The digest of the proposal.
+    pub hash: Hash256,
+}
+
+/// All vote targets at one time, sorted so that their letters are the same for every viewer.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct VoteTags(Vec<(u64, VoteTag)>);
+
+impl VoteTags {
+    /// Collects the vote targets of these messages.
+    #[must_use]
+    pub fn of<'a>(displays: impl Iterator<Item = &'a MessageDisplay>) -> Self {
+        Self::sorted(displays.filter_map(|display| Some((instance(display.term), display.vote_tag?))).collect())
+    }
+
+    /// Collects the proposals that replicas have accepted and the vote targets of messages in flight.
+    #[must_use]
+    pub fn at(view: &View) -> Self {
+        let mut all = Vec::new();
+        // Only a Byzantine node proposes two values for one position.
+        if !view.is_bft() {
+            return Self::default();
+        }
+        for node in view.nodes.values().filter(|node| is_running(node)) {
+            let accepted = (view.presentation().vote_tags)(node);
+            all.extend(accepted.into_iter().map(|subject| (node.status.term.instance(), subject)));
+        }
+        for message in view.messages.values() {
+            if let Content::Peer(message) = &message.content {
+                let display = super::peer(message);
+                all.extend(display.vote_tag.map(|subject| (instance(display.term), subject)));
+            }
+        }
+        Self::sorted(all)
+    }
+
+    fn sorted(mut all: Vec<(u64, VoteTag)>) -> Self {
+        all.sort_unstable();
+        all.dedup();
+        Self(all)
+    }
+
+    /// A vote's label: its sequence number, and a letter if there are conflicting batches.
+    #[must_use]
+    pub fn tag(&self, display: &MessageDisplay) -> Option<String> {
+        let subject = display.vote_tag?;
+        let same = |(of, other): &&(u64, VoteTag)| *of == instance(display.term) && other.number == subject.number;
+        let there: Vec<&VoteTag> = self.0.iter().filter(same).map(|(_, other)| other).collect();
+        let letter = there.iter().position(|other| **other == subject).filter(|_| there.len() > 1);
+        let letter = letter.and_then(|number| ('A'..='Z').nth(number)).map(String::from).unwrap_or_default();
+        Some(format!("{}{}{letter}", subject.prefix, subject.number))
+    }
+}
+
+fn instance(term: Option<Term>) -> u64 {
+    term.map_or(0, Term::instance)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::MessageKind;
+    use super::*;
+
+    #[test]
+    fn conflicting_votes_get_order_independent_tags() {
+        let vote = |index, hash| MessageDisplay {
+            vote_tag: Some(VoteTag { prefix: "s", number: index, hash: Hash256([hash; 32]) }),
+            ..MessageKind::Prepare.display("", &[]).in_term(Term(0))
+        };
+        let votes = [vote(5, 9), vote(6, 1), vote(5, 2), vote(5, 9)];
+        let tags = |subjects: &VoteTags| votes.each_ref().map(|vote| subjects.tag(vote).expect("it votes"));
+        assert_eq!(tags(&VoteTags::of(votes.iter())), ["s5B", "s6", "s5A", "s5B"]);
+        assert_eq!(tags(&VoteTags::of(votes.iter().rev())), ["s5B", "s6", "s5A", "s5B"]);
+        assert_eq!(VoteTags::default().tag(&votes[1]).as_deref(), Some("s6"));
+    }
+}

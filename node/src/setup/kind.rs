@@ -1,0 +1,98 @@
+//! The kinds of cluster.
+
+use std::fmt;
+
+use quorumscope_core::types::NodeId;
+
+use crate::setup::config::{Cluster, ProtocolKind, Role};
+use crate::setup::keys::ClusterPlan;
+
+/// The kind of a cluster: what it stores and how it orders requests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClusterKind {
+    /// A key-value store in a single group that runs this protocol.
+    Keys(ProtocolKind),
+    /// A key-value store sharded across several Raft groups.
+    Shards,
+    /// A federation that runs agents.
+    Federation,
+}
+
+impl ClusterKind {
+    /// All kinds of cluster.
+    pub const ALL: [Self; 7] = [
+        Self::Keys(ProtocolKind::Raft),
+        Self::Keys(ProtocolKind::Paxos),
+        Self::Keys(ProtocolKind::Pbft),
+        Self::Keys(ProtocolKind::HotStuff),
+        Self::Keys(ProtocolKind::Hybrid),
+        Self::Shards,
+        Self::Federation,
+    ];
+
+    fn of(protocol: ProtocolKind, has_shards: bool, has_agents: bool) -> Self {
+        match (has_shards, has_agents) {
+            (_, true) => Self::Federation,
+            (true, false) => Self::Shards,
+            (false, false) => Self::Keys(protocol),
+        }
+    }
+
+    /// The protocol's name, `shards` or `federation`.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Keys(protocol) => protocol.name(),
+            Self::Shards => "shards",
+            Self::Federation => "federation",
+        }
+    }
+
+    /// The `config generate` option that creates this kind of cluster.
+    #[must_use]
+    pub fn option(self) -> String {
+        match self {
+            Self::Keys(protocol) => format!("--protocol {protocol}"),
+            Self::Shards => "--shards N".into(),
+            Self::Federation => "--federation".into(),
+        }
+    }
+
+    /// Whether the cluster tolerates Byzantine faults.
+    #[must_use]
+    pub fn is_byzantine(self) -> bool {
+        matches!(self, Self::Keys(protocol) if protocol.is_byzantine())
+    }
+}
+
+/// Formats a noun phrase such as "a pbft cluster".
+impl fmt::Display for ClusterKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Keys(protocol) => write!(f, "a {protocol} cluster"),
+            Self::Shards => f.write_str("a sharded cluster"),
+            Self::Federation => f.write_str("a federation"),
+        }
+    }
+}
+
+impl Cluster {
+    /// Whether `node` is in the initial membership.
+    pub(crate) fn is_initial_member(&self, node: NodeId) -> bool {
+        self.member(node).is_some_and(|member| member.role != Role::Joining)
+    }
+
+    /// The kind of this cluster.
+    #[must_use]
+    pub fn kind(&self) -> ClusterKind {
+        ClusterKind::of(self.protocol, self.shards.is_some(), self.agents.is_some())
+    }
+}
+
+impl ClusterPlan {
+    /// The kind of the planned cluster.
+    #[must_use]
+    pub fn kind(&self) -> ClusterKind {
+        ClusterKind::of(self.protocol, self.shards.is_some(), self.agents.is_some())
+    }
+}

@@ -1,0 +1,200 @@
+//! The file system interface of the store, and its real implementation.
+//!
+//! The power loss test runs the same store on a simulated directory.
+
+use std::cell::RefCell;
+use std::fs::{self, TryLockError};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::account::Space;
+use super::volume::Volume;
+
+/// Retry interval for a write that is waiting for disk space.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The unit of writing, in bytes. A power loss may keep, lose or corrupt each unsynced block.
+pub(super) const BLOCK: usize = 4096;
+
+/// A guard for the exclusive lock on a directory.
+pub(super) type Lock = Box<dyn Send>;
+
+/// A flat directory. Creating, renaming or removing a file is durable only after [`Directory::sync`].
+pub(super) trait Directory: Send + Sync {
+    /// Durably creates the directory if it does not exist.
+    fn create(&self) -> io::Result<()>;
+    /// Returns `None` if another store holds the lock.
+    fn lock(&self) -> io::Result<Option<Lock>>;
+    /// Returns the name and length of each file.
+    fn list(&self) -> io::Result<Vec<(String, u64)>>;
+    /// Opens a file without truncating it. If `create` is set, creates a missing file.
+    fn open(&self, name: &str, create: bool) -> io::Result<Box<dyn File>>;
+    fn rename(&self, from: &str, to: &str) -> io::Result<()>;
+    fn remove(&self, name: &str) -> io::Result<()>;
+    fn sync(&self) -> io::Result<()>;
+    fn space(&self) -> io::Result<Space>;
+    /// The directory's file system. Directories on the same file system return the same `Volume`.
+    fn volume(&self) -> io::Result<Arc<Volume>>;
+    /// Sleeps briefly while waiting for disk space.
+    fn pause(&self) -> io::Result<()>;
+}
+
+/// An open file. Its contents and length are durable only after [`File::sync`].
+pub(super) trait File: Send {
+    /// Fills the whole buffer. Reads are faster with a buffer from [`aligned`].
+    fn read(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()>;
+    fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()>;
+    /// Allocates space for `length` bytes without writing them.
+    fn allocate(&self, length: u64) -> io::Result<()>;
+    /// Truncates the file to `length` bytes.
+    fn truncate(&self, length: u64) -> io::Result<()>;
+    fn sync(&self) -> io::Result<()>;
+}
+
+/// A directory on the real file system.
+pub(super) struct RealDirectory(pub(super) PathBuf);
+
+impl Directory for RealDirectory {
+    fn create(&self) -> io::Result<()> {
+        let path = std::path::absolute(&self.0)?;
+        let missing = path.ancestors().take_while(|dir| !dir.exists()).count();
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(&path)?;
+        path.ancestors().skip(1).take(missing.max(1)).try_for_each(|parent| fs::File::open(parent)?.sync_all())
+    }
+
+    fn lock(&self) -> io::Result<Option<Lock>> {
+        let dir = fs::File::open(&self.0)?;
+        match dir.try_lock() {
+            Ok(()) => Ok(Some(Box::new(LockGuard(dir)))),
+            Err(TryLockError::WouldBlock) => Ok(None),
+            Err(TryLockError::Error(error)) => Err(error),
+        }
+    }
+
+    fn list(&self) -> io::Result<Vec<(String, u64)>> {
+        let describe = |file: fs::DirEntry| Ok((file.file_name().to_string_lossy().into(), file.metadata()?.len()));
+        fs::read_dir(&self.0)?.map(|file| describe(file?)).collect()
+    }
+
+    fn open(&self, name: &str, create: bool) -> io::Result<Box<dyn File>> {
+        let mut options = fs::File::options();
+        let path = self.0.join(name);
+        let file = options.read(true).write(true).create(create).mode(0o600).open(&path)?;
+        let direct = if name.starts_with(super::LOG) { open_direct(&path) } else { None };
+        Ok(Box::new(RealFile { file, direct, buffer: RefCell::default() }))
+    }
+
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        fs::rename(self.0.join(from), self.0.join(to))
+    }
+
+    fn remove(&self, name: &str) -> io::Result<()> {
+        fs::remove_file(self.0.join(name))
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        fs::File::open(&self.0)?.sync_all()
+    }
+
+    fn space(&self) -> io::Result<Space> {
+        let space = rustix::fs::statvfs(&self.0)?;
+        let bytes = |blocks: u64| blocks.saturating_mul(space.f_frsize);
+        Ok(Space { size: bytes(space.f_blocks), free: bytes(space.f_bavail) })
+    }
+
+    fn volume(&self) -> io::Result<Arc<Volume>> {
+        Ok(Volume::of(fs::metadata(&self.0)?.dev()))
+    }
+
+    fn pause(&self) -> io::Result<()> {
+        std::thread::sleep(RETRY_INTERVAL);
+        Ok(())
+    }
+}
+
+/// Unlocks explicitly on drop, because a child process shares the descriptor between fork and exec.
+struct LockGuard(fs::File);
+
+impl Drop for LockGuard {
+    fn drop(&mut self) {
+        let _ = self.0.unlock();
+    }
+}
+
+/// Returns a block-aligned slice of `length` bytes from `buffer`, for direct I/O. Reallocates
+/// `buffer` if it is too short.
+pub(super) fn aligned(buffer: &mut Vec<u8>, length: usize) -> &mut [u8] {
+    if buffer.len() < length + BLOCK {
+        *buffer = vec![0; length + BLOCK];
+    }
+    let start = buffer.as_ptr().addr().wrapping_neg() % BLOCK;
+    &mut buffer[start..start + length]
+}
+
+/// Maximum size of a single direct write, which bounds the copy buffer.
+const DIRECT_BYTES: usize = 1 << 20;
+
+struct RealFile {
+    file: fs::File,
+    /// The same file, opened for direct I/O. The log is only read at startup, so caching it would
+    /// waste memory and time.
+    direct: Option<fs::File>,
+    buffer: RefCell<Vec<u8>>,
+}
+
+#[cfg(target_os = "linux")]
+fn open_direct(path: &Path) -> Option<fs::File> {
+    let direct = rustix::fs::OFlags::DIRECT.bits().cast_signed();
+    fs::File::options().read(true).write(true).custom_flags(direct).open(path).ok()
+}
+
+#[cfg(not(target_os = "linux"))]
+fn open_direct(_: &Path) -> Option<fs::File> {
+    None
+}
+
+impl RealFile {
+    fn write_direct(&self, direct: &fs::File, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        let mut buffer = self.buffer.borrow_mut();
+        bytes.chunks(DIRECT_BYTES).zip((offset..).step_by(DIRECT_BYTES)).try_for_each(|(piece, offset)| {
+            let copy = aligned(&mut buffer, piece.len());
+            copy.copy_from_slice(piece);
+            direct.write_all_at(copy, offset)
+        })
+    }
+}
+
+impl File for RealFile {
+    fn read(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
+        match self.direct.as_ref().map(|direct| direct.read_exact_at(buffer, offset)) {
+            // The buffer or the offset is not aligned for this file system.
+            Some(Err(error)) if error.kind() == io::ErrorKind::InvalidInput => self.file.read_exact_at(buffer, offset),
+            Some(read) => read,
+            None => self.file.read_exact_at(buffer, offset),
+        }
+    }
+
+    fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        match self.direct.as_ref().map(|direct| self.write_direct(direct, offset, bytes)) {
+            // This file system needs a different alignment. Fall back to buffered I/O.
+            Some(Err(error)) if error.kind() == io::ErrorKind::InvalidInput => self.file.write_all_at(bytes, offset),
+            Some(written) => written,
+            None => self.file.write_all_at(bytes, offset),
+        }
+    }
+
+    fn allocate(&self, length: u64) -> io::Result<()> {
+        Ok(rustix::fs::fallocate(&self.file, rustix::fs::FallocateFlags::empty(), 0, length)?)
+    }
+
+    fn truncate(&self, length: u64) -> io::Result<()> {
+        self.file.set_len(length)
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        self.file.sync_data()
+    }
+}

@@ -1,0 +1,77 @@
+//! The cost of Byzantine fault tolerance when all nodes are honest.
+//!
+//! One loop compares the hybrid in its two-round mode, plain Raft and the Byzantine protocols. Raft's clients sign
+//! nothing and trust the leader. Replacing signatures with tags leaves the cost of messages, hashes and bookkeeping.
+//! Samples alternate, so a slow minute affects all contenders equally.
+
+use quorumscope_bench::median;
+use quorumscope_core::protocols::raft::{AllOn, Raft};
+use quorumscope_core::protocols::{hotstuff::HotStuff, hybrid::Hybrid, pbft::Pbft};
+use quorumscope_core::replica::epoch::Epochs;
+use quorumscope_lab::keys::Scheme;
+
+use crate::cluster::{Cluster, Setup, BenchProtocol};
+use crate::count::cpu_nanos;
+
+/// How requests are signed: the scheme, and whether one signature covers a whole batch from one client.
+#[derive(Clone, Copy)]
+struct Signing {
+    words: &'static str,
+    scheme: Scheme,
+    bundled: bool,
+}
+
+const SIGNINGS: [Signing; 3] = [
+    Signing { words: "tags", scheme: Scheme::Cheap, bundled: false },
+    Signing { words: "Ed25519, one by one", scheme: Scheme::Real, bundled: false },
+    Signing { words: "Ed25519, bundled", scheme: Scheme::Real, bundled: true },
+];
+
+/// Samples without real signatures run this many times more commands.
+const UNSIGNED: u64 = 50;
+
+type Contender = fn(u64, Signing, u64) -> f64;
+
+const CONTENDERS: [Contender; 4] = [
+    per_second::<Raft<AllOn>>,
+    per_second::<Epochs<Hybrid<AllOn>>>,
+    per_second::<Epochs<Pbft<AllOn>>>,
+    per_second::<Epochs<HotStuff<AllOn>>>,
+];
+
+pub fn print(samples: usize, commands: u64) {
+    println!("| batch | signed | Raft, unsigned | hybrid | PBFT | HotStuff | hybrid / PBFT |");
+    println!("| ---: | --- | ---: | ---: | ---: | ---: | ---: |");
+    for batch in [1, 64, 512] {
+        for signing in SIGNINGS.into_iter().filter(|signing| batch > 1 || !signing.bundled) {
+            row(batch, signing, samples, commands);
+        }
+    }
+}
+
+fn row(batch: u64, signing: Signing, samples: usize, commands: u64) {
+    let one_of_each = || CONTENDERS.map(|contender| contender(batch, signing, commands));
+    let all: Vec<[f64; CONTENDERS.len()]> = (0..samples).map(|_| one_of_each()).collect();
+    let [raft, hybrid, pbft, hotstuff] =
+        [0, 1, 2, 3].map(|which: usize| median(&mut Vec::from_iter(all.iter().map(|sample| sample[which]))));
+    println!(
+        "| {batch} | {} | {raft:.0} | {hybrid:.0} | {pbft:.0} | {hotstuff:.0} | {:.2} |",
+        signing.words,
+        hybrid / pbft
+    );
+}
+
+/// Returns the throughput in commands per second of thread CPU time.
+fn per_second<P: BenchProtocol>(batch: u64, signing: Signing, commands: u64) -> f64 {
+    let Signing { scheme, bundled, .. } = signing;
+    let setup = Setup { nodes: 4, batch, bundled, scheme, checkpoint_interval: 128 };
+    let mut cluster = Cluster::<P>::new(setup);
+    let is_signed = P::SIGNED && scheme == Scheme::Real;
+    let rounded = (if is_signed { commands } else { commands * UNSIGNED }).div_ceil(batch).max(8) * batch;
+    cluster.run(rounded.div_ceil(8).next_multiple_of(batch));
+    let (done, start) = (cluster.done, cpu_nanos());
+    cluster.run(rounded);
+    let nanos = cpu_nanos() - start;
+    cluster.check();
+    (cluster.done - done) as f64 * 1e9 / nanos as f64
+}

@@ -1,0 +1,238 @@
+//! The findings panel: violations, leaders with the cause of each change, checks, and the limits of the input.
+
+use std::collections::BTreeMap;
+
+use quorumscope_analysis::{Arrow, Check, Fact, Leadership, LineId, Analysis, report};
+use yew::prelude::*;
+
+use super::{Choice, MAX_LISTED, On, chooser, emits, hue, listed, quotes};
+use crate::index::Index;
+use crate::model::{Action, Finding};
+use crate::words;
+
+/// The number of leaders per page of the list.
+const PAGE: usize = 50;
+
+#[derive(PartialEq, Properties)]
+pub struct Props {
+    pub index: Index,
+    /// The analysis with all its groups.
+    pub whole: Index,
+    pub selected: Option<Finding>,
+    pub kept: Option<bool>,
+    pub on: On,
+}
+
+#[function_component]
+pub fn Answer(props: &Props) -> Html {
+    let analysis = &props.index.analysis;
+    let clocks: Vec<_> = analysis.lanes.iter().filter_map(|lane| Some(words::offset(&lane.name, lane.clock?))).collect();
+    html! {
+        <section class="answer scrolls" aria-label={words::ANSWER} tabindex="0">
+            { groups(props) }
+            <h2>{ words::headline(analysis) }</h2>
+            { for report::troubles(analysis).into_iter().map(|trouble| html! { <p>{ trouble }</p> }) }
+            <p class="quiet">{ words::extent(analysis) }</p>
+            if let Some(is_kept) = props.kept {
+                <p class="quiet kept" data-testid="kept" role="status">{ if is_kept { words::KEPT } else { words::NOT_KEPT } }
+                    if is_kept { <button data-testid="forget" onclick={|_| crate::js::forget_files()}>{ words::FORGET }</button> }
+                </p>
+            }
+            { sentences(words::PROBLEMS, "problems", &props.whole.analysis.problems) }
+            { checks(props, words::VIOLATIONS, true) }
+            { leaderless(analysis) }
+            { leaders(props) }
+            { checks(props, words::CHECKS, false) }
+            { sentences(words::MISSING, "missing", &analysis.missing) }
+            if !analysis.to_settle.is_empty() { { sentences(words::TO_SETTLE, "to-settle", std::slice::from_ref(&analysis.to_settle)) } }
+            { sentences(words::CLOCKS, "clocks", &clocks) }
+            <details>
+                <summary>{ words::files(analysis.files.len()) }</summary>
+                <ul class="sentences">{ listed(analysis.files.iter().map(Html::from)) }</ul>
+                { chooser(words::ADD_FILES.into(), Choice::More, "") }
+            </details>
+            <p class="quiet manual"><a href="docs/how-to/logs.html">{ words::MANUAL }</a></p>
+        </section>
+    }
+}
+
+/// Renders the group selector for a server that runs several consensus groups, with each group's headline.
+fn groups(props: &Props) -> Html {
+    let (whole, on) = (&props.whole.analysis, props.on.clone());
+    if whole.group.is_empty() {
+        return Html::default();
+    }
+    let chosen = move |event: Event| on.emit(Action::Group(crate::js::chosen_option(&event)).into());
+    let option = |group: &Analysis| {
+        html! { <option selected={group.group == props.index.analysis.group}>{ words::group(group) }</option> }
+    };
+    html! {
+        <label class="groups">{ words::groups(whole.other_groups.len() + 1) }
+            <select data-testid="groups" onchange={chosen}>{ for [whole].into_iter().chain(&whole.other_groups).map(option) }</select>
+        </label>
+    }
+}
+
+fn sentences(title: &'static str, name: &'static str, sentences: &[String]) -> Html {
+    html! {
+        if !sentences.is_empty() {
+            <h3>{ title }</h3>
+            <ul class={classes!("sentences", name)} data-testid={name}>{ listed(sentences.iter().map(Html::from)) }</ul>
+        }
+    }
+}
+
+/// Renders a finding. Selecting it moves the picture there and expands its evidence.
+fn finding(props: &Props, which: Finding, class: &'static str, summary: Html, proof: impl Fn() -> Html) -> Html {
+    let selected = props.selected == Some(which);
+    html! {
+        <li class={classes!("finding", class, selected.then_some("selected"))}>
+            <button aria-expanded={selected.to_string()} onclick={emits(&props.on, Action::Select(which))}>{ summary }</button>
+            if selected { <div class="proof">{ proof() }</div> }
+        </li>
+    }
+}
+
+fn checks(props: &Props, title: &'static str, violated: bool) -> Html {
+    let analysis = &props.index.analysis;
+    let chosen = analysis.checks.iter().enumerate().filter(|(_, check)| (check.holds == Some(false)) == violated);
+    let entries: Vec<_> = chosen.clone().take(MAX_LISTED).map(|(n, one)| check(props, n, one)).collect();
+    let rest = chosen.count() - entries.len();
+    html! {
+        if !entries.is_empty() {
+            <h3>{ title }</h3>
+            <ul data-testid={if violated { "violations" } else { "checks" }}>
+                { for entries }
+                if rest > 0 { <li class="quiet">{ words::more(rest) }</li> }
+            </ul>
+        }
+    }
+}
+
+fn check(props: &Props, position: usize, check: &Check) -> Html {
+    let class = check.holds.map_or("open", |holds| if holds { "holds" } else { "broken" });
+    let summary = html! {
+        <><span class="head"><b>{ &check.name }</b><span class="quiet">{ words::verdict(check) }</span></span><span>{ &check.text }</span></>
+    };
+    if check.at.is_none() && check.lines.is_empty() {
+        return html! { <li class={classes!("finding", class)}><div>{ summary }</div></li> };
+    }
+    finding(props, Finding::Check(position), class, summary, || evidence(props, check))
+}
+
+/// Renders the messages and input lines that show a violation. Clicking a message seeks to its send time.
+fn evidence(props: &Props, check: &Check) -> Html {
+    let index = &props.index;
+    let message = |arrow: &Arrow| {
+        html! {
+            <li><button onclick={emits(&props.on, Action::Seek(arrow.sent))}>
+                <span class="when">{ words::instant(&index.analysis, arrow.sent) }</span>
+                <span>{ words::message(&arrow.text, index.name(arrow.from), index.name(arrow.to)) }</span>
+            </button></li>
+        }
+    };
+    let all: Vec<_> = index.arrows_of(check).take(MAX_LISTED).map(message).collect();
+    let lines = quotes(&index.analysis, &check.lines);
+    if all.is_empty() {
+        return lines;
+    }
+    html! {
+        <>
+            <ol class="happenings" data-testid="contradiction">{ for all }</ol>
+            <details><summary>{ words::QUOTED_LINES }</summary>{ lines }</details>
+        </>
+    }
+}
+
+/// The answer to "Why is there no leader?". Each fact opens to the lines that show it.
+fn leaderless(analysis: &Analysis) -> Html {
+    let Some(answer) = &analysis.leaderless else { return Html::default() };
+    let fact = |fact: &Fact| {
+        html! {
+            if fact.lines.is_empty() {
+                { &fact.text }
+            } else {
+                <details><summary>{ &fact.text }</summary>{ quotes(analysis, &fact.lines) }</details>
+            }
+        }
+    };
+    html! {
+        <>
+            <h3>{ words::NO_LEADER }</h3>
+            <div class="finding leaderless" data-testid="leaderless">
+                <p class="cause">{ &answer.explanation }</p>
+                <ul>{ listed(answer.facts.iter().map(fact)) }</ul>
+                if !answer.next.is_empty() { <p><b>{ words::NEXT_STEP }</b>{ &answer.next }</p> }
+            </div>
+        </>
+    }
+}
+
+fn leaders(props: &Props) -> Html {
+    let all = &props.index.analysis.leaders;
+    let first = if let Some(Finding::Leader(n)) = props.selected { n / PAGE * PAGE } else { 0 };
+    let end = all.len().min(first + PAGE);
+    let turn = |label: &'static str, to: Option<usize>| {
+        html! {
+            <button disabled={to.is_none()} onclick={to.map(|n| emits(&props.on, Action::Select(Finding::Leader(n))))}>{ label }</button>
+        }
+    };
+    html! {
+        if !all.is_empty() {
+            <h3>{ words::LEADERS }</h3>
+            if all.len() > PAGE {
+                <p class="quiet">{ tally(all) }</p>
+                <div class="pages">
+                    { turn(words::EARLIER, first.checked_sub(PAGE)) }
+                    <span class="quiet">{ words::page(first + 1, end, all.len()) }</span>
+                    { turn(words::LATER, (end < all.len()).then_some(end)) }
+                </div>
+            }
+            <ol data-testid="leaders">{ for (first..end).map(|n| leader(props, n, &all[n])) }</ol>
+        }
+    }
+}
+
+/// Summarizes how often each cause of a leader change occurs, most frequent first.
+fn tally(leaders: &[Leadership]) -> String {
+    let mut counts = BTreeMap::new();
+    for ending in leaders.iter().filter_map(|leader| leader.ending.as_ref()) {
+        *counts.entry(ending.cause).or_insert(0_usize) += 1;
+    }
+    let mut counts: Vec<_> = counts.into_iter().collect();
+    counts.sort_by_key(|(_, times)| usize::MAX - times);
+    words::tally(&counts)
+}
+
+fn leader(props: &Props, position: usize, leadership: &Leadership) -> Html {
+    let (analysis, ending) = (&props.index.analysis, leadership.ending.as_ref());
+    let summary = html! {
+        <>
+            <span class="head">
+                if let Some(term) = leadership.term { <span class="chip" data-hue={hue(Some(term))}>{ words::term(term) }</span> }
+                <b>{ props.index.name(leadership.leader) }</b>
+                <span class="quiet">{ words::reign(analysis, leadership.from, leadership.until) }</span>
+            </span>
+            if let Some(ending) = ending {
+                <span><span class="cause">{ words::cause(ending) }</span>{ ": " }{ &ending.explanation }</span>
+            } else if leadership.until.is_none() {
+                <span>{ words::STILL_LEADS }</span>
+            }
+        </>
+    };
+    finding(props, Finding::Leader(position), "", summary, || {
+        html! {
+            <>
+                if let Some(ending) = ending {
+                    if !ending.next.is_empty() { <p><b>{ words::NEXT }</b>{ &ending.next }</p> }
+                    { proof(analysis, words::ENDING_LINES, &ending.lines) }
+                }
+                { proof(analysis, words::WINNING_LINES, &leadership.lines) }
+            </>
+        }
+    })
+}
+
+fn proof(analysis: &Analysis, title: &'static str, lines: &[LineId]) -> Html {
+    html! { if !lines.is_empty() { <h4>{ title }</h4>{ quotes(analysis, lines) } } }
+}

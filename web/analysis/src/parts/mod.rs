@@ -1,0 +1,175 @@
+//! The page's markup: the bar, the banner, the empty state, and what the other parts share.
+
+mod findings;
+mod now;
+mod picture;
+mod shapes;
+mod timeline;
+
+use quorumscope_core::types::Term;
+use quorumscope_analysis::{LaneKind, LineId, Analysis};
+use yew::prelude::*;
+
+use crate::app::Message;
+use crate::icons::{Icon, glyph};
+use crate::model::{Action, Model, Notice, View};
+use crate::{js, words};
+
+/// The maximum number of items in one list. The saved report has all of them.
+const MAX_LISTED: usize = 30;
+
+type On = Callback<Message>;
+
+pub fn page(model: &Model, on: &On) -> Html {
+    html! {
+        <>
+            { bar(model.view.as_ref(), model.pasting, on) }
+            if model.pasting { <section class="pasting" aria-label={words::PASTE.1}>{ paste_box(true) }</section> }
+            <section aria-label={words::NOTICE} aria-live="polite">{ model.notice.as_ref().map(|notice| banner(notice, on)).unwrap_or_default() }</section>
+            if let (Some(view), Some(whole)) = (&model.view, &model.whole) {
+                <main class="told">
+                    <findings::Answer index={view.index.clone()} whole={whole.clone()} selected={view.selected} kept={view.stored} on={on.clone()} />
+                    <picture::Picture view={view.clone()} on={on.clone()} />
+                    { now::now(view, on) }
+                </main>
+                <timeline::Timeline view={view.clone()} on={on.clone()} />
+            } else {
+                { welcome() }
+            }
+        </>
+    }
+}
+
+fn emits<E>(on: &On, message: impl Into<Message>) -> Callback<E> {
+    let (on, message) = (on.clone(), message.into());
+    Callback::from(move |_| on.emit(message.clone()))
+}
+
+/// The value of `data-hue` for a term, as in the laboratory.
+fn hue(term: Option<u64>) -> String {
+    quorumscope_figure::scene::ring::hue(Term(term.unwrap_or(0))).to_string()
+}
+
+fn bar(view: Option<&View>, pasting: bool, on: &On) -> Html {
+    let label = |(short, long): (&'static str, &'static str)| {
+        html! {
+            <><span class="brief">{ short }</span><span class="long">{ long }</span></>
+        }
+    };
+    let has_cluster =
+        |analysis: &Analysis| !analysis.leaders.is_empty() && analysis.lanes.iter().any(|lane| lane.kind == LaneKind::Member);
+    html! {
+        <div class="top">
+            <shell-header page="analysis" link={view.map(|_| "private")} offers={view.map(|_| "save-report save-analysis")} />
+            <section class={view.map(|_| "bar")} aria-label={words::TOOLS}>
+                <h1 class="aloud">{ words::TITLE }</h1>
+                if let Some(view) = view {
+                    if view.live { <span class="live" data-testid="live"><i></i>{ words::LIVE }</span> }
+                    { chooser(label(words::OPEN), Choice::Files, "") }
+                    <button data-testid="paste" aria-expanded={pasting.to_string()} onclick={emits(on, Action::TogglePaste)}>{ label(words::PASTE) }</button>
+                    if has_cluster(view.analysis()) {
+                        <button data-testid="continue" title={words::CONTINUE_HINT} onclick={emits(on, Message::Continue)}>{ label(words::CONTINUE) }</button>
+                    }
+                }
+            </section>
+        </div>
+    }
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Choice {
+    Files,
+    Directory,
+    /// Additional files for the current analysis.
+    More,
+}
+
+fn chooser(label: Html, choice: Choice, class: &'static str) -> Html {
+    let chosen = move |event: Event| js::open_chosen(&event, choice == Choice::More);
+    html! {
+        <label class={classes!("chooser", class)}>{ label }
+            <input class="aloud" type="file" multiple=true webkitdirectory={choice == Choice::Directory} onchange={chosen} />
+        </label>
+    }
+}
+
+/// Renders the text area for pasting log lines.
+fn paste_box(has_analysis: bool) -> Html {
+    html! {
+        <form class="paste" onsubmit={|event: SubmitEvent| js::open_pasted(&event, words::PASTED)}>
+            <label for="pasted">{ if has_analysis { words::PASTE_HERE } else { words::OR_PASTE_HERE } }</label>
+            <textarea id="pasted" rows="4" required=true spellcheck="false" autocapitalize="off" wrap="off" placeholder={words::PASTE_HINT} onkeydown={|event: KeyboardEvent| js::submit_by_key(&event)} />
+            <div>
+                <button data-testid="read-pasted" title={words::READ_KEY}>{ if has_analysis { words::READ_ALONE } else { words::READ } }</button>
+                if has_analysis { <button data-testid="add-pasted" value="add">{ words::ADD_PASTED }</button> }
+            </div>
+        </form>
+    }
+}
+
+fn banner(notice: &Notice, on: &On) -> Html {
+    let text = match notice {
+        Notice::Reading { done, total } => {
+            let share = (*total > 0.0).then(|| (done / total).to_string());
+            return html! {
+                <div class="banner" data-testid="reading" aria-live="off">
+                    <span>{ words::reading(*done, *total) }</span>
+                    <progress aria-label={words::READING} value={share} />
+                    <button onclick={emits(on, Message::CancelReading)}>{ words::CANCEL }</button>
+                </div>
+            };
+        }
+        Notice::Problems(problems) => html! { <ul class="scrolls">{ listed(problems.iter().map(Html::from)) }</ul> },
+        Notice::Offline(text) | Notice::Continued(text) => html! { <p>{ text }</p> },
+        Notice::Trace(name) => {
+            html! { <p>{ words::trace(name) }<a href="index.html">{ words::OPEN_IN_LABORATORY }</a></p> }
+        }
+    };
+    html! {
+        <div class={classes!("banner", (!matches!(notice, Notice::Continued(_))).then_some("problem"))} data-testid="notice">{ text }
+            <button class="plain square small" aria-label={words::CLOSE} onclick={emits(on, Action::SetNotice(None))}>{ glyph(Icon::Close) }</button>
+        </div>
+    }
+}
+
+fn welcome() -> Html {
+    html! {
+        <main class="welcome">
+            <h2>{ words::QUESTION }</h2>
+            <p>{ words::PROMISE }</p>
+            <div class="target">
+                <b>{ words::DROP }</b>
+                <div>
+                    { chooser(words::CHOOSE_FILES.into(), Choice::Files, "main") }
+                    { chooser(words::CHOOSE_DIRECTORY.into(), Choice::Directory, "") }
+                    <button data-testid="example" onclick={|_| js::open_example()}>{ words::EXAMPLE }</button>
+                </div>
+                { paste_box(false) }
+                <p class="quiet">{ words::PRIVATE }</p>
+            </div>
+            <dl class="formats">{ for words::FORMATS.iter().map(|(kind, which)| html! { <><dt>{ *kind }</dt><dd>{ *which }</dd></> }) }</dl>
+            <div class="manual"><a href="docs/how-to/logs.html">{ words::MANUAL }</a></div>
+        </main>
+    }
+}
+
+/// The first items of a list, and how many are left out.
+fn listed(items: impl ExactSizeIterator<Item = Html>) -> Html {
+    let rest = items.len().saturating_sub(MAX_LISTED);
+    html! {
+        <>
+            { for items.take(MAX_LISTED).map(|item| html! { <li>{ item }</li> }) }
+            if rest > 0 { <li>{ words::more(rest) }</li> }
+        </>
+    }
+}
+
+/// Renders input lines, each prefixed with its file name and line number.
+fn quotes(analysis: &Analysis, lines: &[LineId]) -> Html {
+    let quote = |id: &LineId| {
+        let line = analysis.lines.get(id.0 as usize)?;
+        let file = analysis.files.get(line.file as usize)?;
+        Some(html! { <><cite>{ format!("{file}:{}", line.number) }</cite>{ &line.text }</> })
+    };
+    html! { if !lines.is_empty() { <ul class="quotes">{ listed(lines.iter().map(|id| quote(id).unwrap_or_default())) }</ul> } }
+}

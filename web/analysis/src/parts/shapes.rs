@@ -1,0 +1,190 @@
+//! Renders a `Scene` and its legend as SVG.
+
+use quorumscope_analysis::{MarkKind, SpanKind};
+use yew::prelude::*;
+
+use super::{MAX_LISTED, hue};
+use crate::index::Index;
+use crate::model::change;
+use crate::scene::{self, Area, Bar, Flag, RowSubject, Row, Scene, Stroke};
+use crate::window::Scale;
+use crate::words;
+
+/// Above this many messages, arrows are drawn faintly so that the roles stay readable.
+const FEW_STROKES: usize = 40;
+/// The minimum distance between two timeline marks.
+const MARK_PX: f64 = 13.0;
+
+pub fn px(value: f64) -> String {
+    let tenths = (value * 10.0).round() as i64;
+    format!("{}{}.{}", if tenths < 0 { "-" } else { "" }, tenths.unsigned_abs() / 10, tenths.unsigned_abs() % 10)
+}
+
+pub fn lanes(index: &Index, scene: &Scene, scale: Scale, width: f64) -> Html {
+    let upright = |x: f64, top: f64| format!("M{} {}V{}", px(x), px(top), px(scene.height));
+    let grid: String = scale.ticks(index.analysis.axis).iter().map(|(x, _)| upright(*x, 0.0)).collect();
+    let changes: String =
+        scene.flags.iter().filter(|flag| flag.kind.is_none()).map(|flag| upright(flag.x, flag.y)).collect();
+    html! {
+        <svg width={px(width)} height={px(scene.height)} role="img" aria-label={words::PICTURE}>
+            <defs>
+                <pattern id="hatching" width="6" height="6" patternUnits="userSpaceOnUse" patternTransform="rotate(45)"><path d="M3 0v6" /></pattern>
+                <marker id="tip" viewBox="0 0 8 8" refX="7" refY="4" markerWidth="6" markerHeight="6" orient="auto"><path d="M0 0l8 4-8 4z" /></marker>
+                <marker id="bad-tip" viewBox="0 0 8 8" refX="6" refY="4" markerWidth="3.5" markerHeight="3.5" orient="auto"><path d="M0 0l8 4-8 4z" /></marker>
+                <marker id="bad-cross" viewBox="0 0 8 8" refX="4" refY="4" markerWidth="4" markerHeight="4"><path d="M1 1l6 6m0-6-6 6" /></marker>
+                <marker id="cross" viewBox="0 0 8 8" refX="4" refY="4" markerWidth="8" markerHeight="8" markerUnits="userSpaceOnUse"><path d="M1 1l6 6m0-6-6 6" /></marker>
+            </defs>
+            <path class="rule" d={grid} />
+            <g>{ for scene.rows.iter().map(|one| row(index, one, scale)) }</g>
+            <path class="drop-line" d={changes} />
+            <g>{ for scene.bars.iter().map(bar) }</g>
+            <g class={classes!((scene.strokes.len() > FEW_STROKES).then_some("crowded"))}>{ for scene.strokes.iter().map(stroke) }</g>
+            <g>{ for scene.flags.iter().map(flag) }</g>
+            <g>{ for scene.outlines.iter().map(outline) }</g>
+            { breaches(index, scale, scene.height) }
+        </svg>
+    }
+}
+
+pub fn overview(index: &Index, scale: Scale) -> Html {
+    let activity: String = scene::activity(index, scale).iter().map(|x| format!("M{} 52v5", px(*x + 1.0))).collect();
+    let band = |bar: &Bar| {
+        let Area { left, right, top, height } = bar.area;
+        html! {
+            <g class="band" data-hue={hue(bar.term)}>
+                <rect x={px(left)} width={px((right - left - 1.5).max(1.0))} y={px(top)} height={px(height)} rx="4" />
+                <text x={px(left + 5.0)} y={px(top + 16.0)}>{ &bar.label }</text>
+            </g>
+        }
+    };
+    let mut changes: Vec<_> = (0..index.analysis.leaders.len()).map(|n| scale.clipped(change(&index.analysis, n))).collect();
+    changes.dedup_by(|next, kept| (*next - *kept).abs() < MARK_PX);
+    let ticks =
+        scale.ticks(index.analysis.axis).into_iter().filter(|(x, _)| (scale.left + 20.0..scale.right - 20.0).contains(x));
+    html! {
+        <>
+            <g>{ for scene::leadership_bars(index, scale, 26.0, 24.0).iter().map(band) }</g>
+            <path class="activity" d={activity} />
+            <g class="mark leader">{ for changes.iter().map(|x| html! { <path d={format!("M{} 15{}", px(*x), sign(None).1)} /> }) }</g>
+            <g class="tick">{ for ticks.map(|(x, label)| html! { <><path d={format!("M{} 60v4", px(x))} /><text x={px(x)} y="75">{ label }</text></> }) }</g>
+            { breaches(index, scale, 60.0) }
+        </>
+    }
+}
+
+/// Renders a vertical line at each check violation.
+fn breaches(index: &Index, scale: Scale, height: f64) -> Html {
+    let points = index.analysis.checks.iter().filter(|check| check.holds == Some(false)).filter_map(|check| check.at);
+    let points = points.filter(|at| scale.window.contains(*at)).take(MAX_LISTED);
+    html! { <path class="breach" d={points.map(|at| format!("M{} 0V{}", px(scale.clipped(at)), px(height))).collect::<String>()} /> }
+}
+
+fn row(index: &Index, row: &Row, scale: Scale) -> Html {
+    let (name, minor) = match row.owner {
+        RowSubject::Changes => (words::CAUSE, true),
+        RowSubject::System => (words::SYSTEM, true),
+        RowSubject::Lane(lane) => (index.name(lane), false),
+    };
+    html! {
+        <g>
+            <text class={classes!("row-name", minor.then_some("minor"))} x={px(scale.left - 8.0)} y={px(row.middle + 4.0)}>{ scene::name(name, scale.left - 10.0) }</text>
+            if row.owner != RowSubject::Changes { <path class="thread" d={format!("M{} {}H{}", px(scale.left), px(row.middle), px(scale.right))} /> }
+        </g>
+    }
+}
+
+/// A tooltip. Yew makes an SVG `title` of it because it stands inside an `svg`.
+fn tooltip(text: &str, count: usize) -> Html {
+    html! { <title>{ words::merged(text, count) }</title> }
+}
+
+fn span_class(kind: SpanKind) -> &'static str {
+    match kind {
+        SpanKind::Follower => "follower",
+        SpanKind::PreCandidate => "pre-candidate",
+        SpanKind::Candidate => "candidate",
+        SpanKind::Leader => "leader",
+        SpanKind::Down => "stopped",
+        SpanKind::Unknown => "untold",
+        SpanKind::Fault => "fault",
+        SpanKind::Done => "succeeded",
+        SpanKind::Failed => "failed",
+        SpanKind::Indefinite => "indefinite",
+    }
+}
+
+fn bar(bar: &Bar) -> Html {
+    let Area { left, right, top, height } = bar.area;
+    html! {
+        <g class={classes!("piece", span_class(bar.kind))} data-hue={hue(bar.term)}>
+            { tooltip(&bar.title, bar.count) }
+            <rect x={px(left + 0.5)} width={px(right - left - 1.0)} y={px(top)} height={px(height)} rx="3" />
+            if !bar.label.is_empty() { <text x={px(left + 5.0)} y={px(top + height / 2.0 + 4.0)}>{ &bar.label }</text> }
+        </g>
+    }
+}
+
+fn outline(area: &Area) -> Html {
+    html! {
+        <rect class="outline" x={px(area.left - 2.0)} width={px((area.right - area.left).max(0.0) + 4.0)} y={px(area.top - 2.0)} height={px(area.height + 4.0)} rx="4" />
+    }
+}
+
+/// Returns the CSS class and the relative SVG path of a flag.
+fn sign(kind: Option<MarkKind>) -> (&'static str, &'static str) {
+    match kind {
+        None => ("change", "m0 5-6-10h12z"),
+        Some(MarkKind::Process) => ("process", "m-4.5-4.5h9v9h-9z"),
+        Some(MarkKind::Election) => ("election", "m0-6 5.5 6-5.5 6-5.5-6z"),
+        Some(MarkKind::Contact) => ("contact", "m0-2.5 3-3 2.5 2.5-3 3 3 3-2.5 2.5-3-3-3 3-2.5-2.5 3-3-3-3 2.5-2.5z"),
+        Some(MarkKind::Slow) => ("slow", "m0-4 4 8h-8z"),
+        Some(MarkKind::Members) => ("joining", "m-2-6h4v4h4v4h-4v4h-4v-4h-4v-4h4z"),
+        Some(MarkKind::Snapshot) => ("snapshot", "m-5-5h10v4h-10zm0 5h10v4h-10z"),
+        Some(MarkKind::Step) => ("other", "m-4 0a4 4 0 1 0 8 0a4 4 0 1 0-8 0"),
+    }
+}
+
+fn flag(flag: &Flag) -> Html {
+    let (class, path) = sign(flag.kind);
+    html! {
+        <g class={classes!("flag", class)} transform={format!("translate({} {})", px(flag.x), px(flag.y))}>
+            { tooltip(&flag.title, flag.count) }
+            <path d={path} />
+            if !flag.label.is_empty() { <text x="9" y={if flag.on_line { "-6" } else { "4" }}>{ &flag.label }</text> }
+        </g>
+    }
+}
+
+fn stroke(stroke: &Stroke) -> Html {
+    let path = format!("M{} {}L{} {}", px(stroke.from.0), px(stroke.from.1), px(stroke.to.0), px(stroke.to.1));
+    let fate = if stroke.is_lost { Some("lost") } else { (!stroke.received).then_some("unanswered") };
+    html! { <path class={classes!("sent", fate, stroke.violates.then_some("violates"))} d={path}>{ tooltip(&stroke.title, 1) }</path> }
+}
+
+/// Explains the kinds of shapes that the scene has.
+pub fn legend(scene: &Scene) -> Html {
+    let entry = |sample: Html, text: &'static str| html! { <li><svg width="18" height="14" aria-hidden="true">{ sample }</svg>{ text }</li> };
+    let area = Area { left: 1.0, right: 17.0, top: 2.0, height: 10.0 };
+    let mut spans: Vec<_> = scene.bars.iter().map(|bar| bar.kind).collect();
+    spans.sort_by_key(|kind| *kind as u8);
+    spans.dedup();
+    let mut marks: Vec<_> = scene.flags.iter().filter_map(|flag| flag.kind).collect();
+    marks.sort_by_key(|kind| *kind as u8);
+    marks.dedup();
+    html! {
+        <ul class="key-list" aria-label={words::LEGEND}>
+            { for spans.into_iter().map(|kind| {
+                entry(bar(&Bar { area, kind, term: None, label: String::new(), title: String::new(), count: 1 }), words::role(kind))
+            }) }
+            { for marks.into_iter().map(|kind| {
+                let (class, path) = sign(Some(kind));
+                entry(html! { <g class={classes!("flag", class)} transform="translate(10 7)"><path d={path} /></g> }, words::mark(kind))
+            }) }
+            if !scene.strokes.is_empty() { { entry(html! { <path class="sent" d="M1 7h16" /> }, words::MESSAGE) } }
+            if scene.strokes.iter().any(|stroke| stroke.is_lost) { { entry(html! { <path class="sent lost" d="M1 7h12" /> }, words::LOST) } }
+            if scene.strokes.iter().any(|stroke| stroke.violates) { { entry(html! { <path class="sent violates" d="M1 7h14" /> }, words::CONTRADICTION) } }
+            if !scene.outlines.is_empty() { { entry(html! { <rect class="outline" x="2" y="2" width="14" height="10" rx="3" /> }, words::VIOLATION) } }
+            if scene.hidden > 0 { <li><b>{ words::hidden(scene.hidden) }</b></li> }
+        </ul>
+    }
+}

@@ -1,0 +1,153 @@
+//! The visible time window, its mapping to pixels, and the ticks of its ruler.
+
+use quorumscope_analysis::{Timestamp, Axis, Analysis, time};
+
+/// The width reserved for one tick label.
+const TICK_PX: f64 = 90.0;
+/// The margin on each side of the content, as a fraction of its length.
+const MARGIN: f64 = 0.03;
+const SECOND: i64 = 1_000_000;
+const DAY: i64 = 86_400 * SECOND;
+/// Round tick intervals of ten seconds and more, in seconds.
+const ROUND_SECONDS: [i64; 13] = [10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 21_600, 43_200];
+
+/// An interval on the axis. An `f64` represents current Unix times in microseconds exactly.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Window {
+    pub from: f64,
+    pub until: f64,
+}
+
+/// Returns the minimum window length.
+fn min_length(axis: Axis) -> f64 {
+    match axis {
+        Axis::Wall | Axis::Elapsed => 100.0,
+        Axis::Step => 2.0,
+    }
+}
+
+impl Window {
+    /// Returns the window that shows the whole analysis.
+    pub fn whole(analysis: &Analysis) -> Self {
+        let length = (analysis.end as f64 - analysis.begin as f64).max(min_length(analysis.axis));
+        // A step's label is drawn to its right, so leave space after the last one.
+        let after = if analysis.axis == Axis::Step { 0.5 } else { 0.0 };
+        let from = analysis.begin as f64 - length * MARGIN;
+        Self { from, until: from + length * (1.0 + 2.0 * MARGIN) + after }
+    }
+
+    pub fn length(self) -> f64 {
+        self.until - self.from
+    }
+
+    pub fn contains(self, at: Timestamp) -> bool {
+        (self.from..=self.until).contains(&(at as f64))
+    }
+
+    pub fn overlaps(self, from: Timestamp, until: Timestamp) -> bool {
+        from as f64 <= self.until && until as f64 >= self.from
+    }
+
+    pub fn shifted(self, by: f64) -> Self {
+        Self { from: self.from + by, until: self.until + by }
+    }
+
+    pub fn centred(self, at: f64) -> Self {
+        self.shifted(at - self.from - self.length() / 2.0)
+    }
+
+    /// Multiplies the length by `factor`. The point `anchor` keeps its pixel.
+    pub fn zoomed(self, factor: f64, anchor: f64, axis: Axis) -> Self {
+        let factor = factor.max(min_length(axis) / self.length());
+        Self { from: anchor - (anchor - self.from) * factor, until: anchor + (self.until - anchor) * factor }
+    }
+
+    /// Clamps the window to the analysis's extent.
+    pub fn within(self, analysis: &Analysis) -> Self {
+        let whole = Self::whole(analysis);
+        let length = self.length().max(min_length(analysis.axis));
+        if length >= whole.length() {
+            return whole;
+        }
+        let from = self.from.min(whole.until - length).max(whole.from);
+        Self { from, until: from + length }
+    }
+}
+
+/// Returns the width reserved for lane names in a picture of this width.
+pub fn names_width(width: f64) -> f64 {
+    if width < 600.0 { 64.0 } else { 104.0 }
+}
+
+/// A linear mapping from a window to the pixel range `left..right`.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Scale {
+    pub window: Window,
+    pub left: f64,
+    pub right: f64,
+}
+
+impl Scale {
+    /// Creates the scale for a picture of this width, leaving space on the left for the lane names.
+    pub fn new(window: Window, width: f64) -> Self {
+        let left = names_width(width);
+        Self { window, left, right: (width - 16.0).max(left + 1.0) }
+    }
+
+    pub fn per_pixel(self) -> f64 {
+        self.window.length() / (self.right - self.left)
+    }
+
+    pub fn x(self, at: f64) -> f64 {
+        self.left + (at - self.window.from) / self.per_pixel()
+    }
+
+    /// Returns the x coordinate of `at`, clamped to the picture's edges.
+    pub fn clipped(self, at: Timestamp) -> f64 {
+        self.x(at as f64).max(self.left).min(self.right)
+    }
+
+    pub fn at(self, x: f64) -> f64 {
+        self.window.from + (x - self.left) * self.per_pixel()
+    }
+
+    /// Returns the x coordinate and label of each tick.
+    pub fn ticks(self, axis: Axis) -> Vec<(f64, String)> {
+        let step = round_step(self.per_pixel() * if axis == Axis::Step { TICK_PX / 2.0 } else { TICK_PX }, axis);
+        let first = (self.window.from / step as f64).ceil() as i64;
+        let most = ((self.right - self.left) / TICK_PX * 2.0) as i64 + 1;
+        let points = (0..most).filter_map(|count| first.checked_add(count)?.checked_mul(step));
+        points.filter(|at| self.window.contains(*at)).map(|at| (self.x(at as f64), label(axis, at, step))).collect()
+    }
+}
+
+/// Returns the smallest round tick interval that is at least `wanted`.
+fn round_step(wanted: f64, axis: Axis) -> i64 {
+    let decimal =
+        |unit: i64| (0..18).flat_map(move |power| [1, 2, 5].map(|n| unit.saturating_mul(n * 10_i64.pow(power))));
+    let enough = |step: &i64| *step as f64 >= wanted;
+    let step = if axis == Axis::Wall && wanted > 5.0 * SECOND as f64 {
+        ROUND_SECONDS.map(|seconds| seconds * SECOND).into_iter().chain(decimal(DAY)).find(enough)
+    } else {
+        decimal(1).find(enough)
+    };
+    step.unwrap_or(i64::MAX)
+}
+
+/// Formats a tick label with the precision that the interval `step` needs.
+fn label(axis: Axis, at: Timestamp, step: i64) -> String {
+    let digits = 6_usize.saturating_sub(step.ilog10() as usize);
+    let fraction = |us: u64| if digits == 0 { String::new() } else { format!(".{us:06}")[..=digits].to_owned() };
+    match axis {
+        Axis::Step => at.to_string(),
+        Axis::Elapsed => {
+            let (sign, us) = (if at < 0 { "-" } else { "" }, at.unsigned_abs());
+            format!("{sign}{}{} s", us / 1_000_000, fraction(us % 1_000_000))
+        }
+        Axis::Wall if step >= 60 * SECOND && at % DAY == 0 => time::format(axis, at).chars().take(10).collect(),
+        Axis::Wall => {
+            let clock: String = time::of_day(at).chars().take(8).collect();
+            clock + &fraction(at.rem_euclid(SECOND).unsigned_abs())
+        }
+    }
+}

@@ -1,0 +1,281 @@
+//! The page's static text. Descriptions of findings come from the `Analysis` itself.
+
+use quorumscope_analysis::{Timestamp, Axis, Cause, Check, Ending, MarkKind, Offset, Span, SpanKind, Analysis, report, time};
+
+pub const TITLE: &str = "Log analysis";
+pub const LIVE: &str = "Live";
+/// The bar's labels, for a narrow and for a wide window.
+pub const OPEN: (&str, &str) = ("Open", "Open files");
+pub const PASTE: (&str, &str) = ("Paste", "Paste lines");
+pub const CONTINUE: (&str, &str) = ("Continue", "Continue in the laboratory");
+pub const CONTINUE_HINT: &str = "Simulate this cluster from the cursor onwards, in a new tab";
+
+pub const QUESTION: &str = "Why did the leader change?";
+pub const PROMISE: &str =
+    "Open the logs of your cluster's members to see who was leader, why the leader changed, or why there is none.";
+pub const DROP: &str = "Drop files or folders anywhere on this page";
+pub const CHOOSE_FILES: &str = "Choose files";
+pub const CHOOSE_DIRECTORY: &str = "Choose a folder";
+pub const EXAMPLE: &str = "Open an example";
+pub const PASTE_HERE: &str = "Paste log lines";
+pub const OR_PASTE_HERE: &str = "Or paste log lines";
+pub const PASTE_HINT: &str = "A few lines from one member are enough to start.";
+/// The file name given to pasted lines.
+pub const PASTED: &str = "pasted";
+pub const READ: &str = "Analyze the lines";
+pub const READ_ALONE: &str = "Start a new analysis";
+pub const READ_KEY: &str = "Ctrl+Enter";
+pub const ADD_PASTED: &str = "Add to this analysis";
+pub const MANUAL: &str = "How to collect and read logs";
+pub const PRIVATE: &str =
+    "Your browser reads the files and keeps a copy until you tell it to forget them. Nothing is uploaded.";
+pub const KEPT: &str = "This browser keeps a copy of the files, so a reload opens them again.";
+pub const NOT_KEPT: &str = "This browser keeps no copy of the files. A reload closes this analysis.";
+pub const FORGET: &str = "Forget them";
+pub const FORMATS: [(&str, &str); 6] = [
+    (
+        "Server logs",
+        "etcd, Consul, Nomad, Vault, MongoDB, ZooKeeper, ovsdb-server, Ceph monitors, NATS JetStream and RabbitMQ: \
+         text or JSON, from journald or Kubernetes, or gzip",
+    ),
+    ("Histories", "Jepsen and Porcupine, checked for linearizability"),
+    ("Counterexamples", "TLC and ITF (Quint, Apalache), state by state"),
+    ("Traces", "etcd-io/raft, CCF, ShiViz and OTLP/JSON"),
+    ("Journals", "quorumscope test runs of your own nodes"),
+    ("Analyses", "saved here, or by quorumscope analyze and watch"),
+];
+
+pub const CLOSE: &str = "Close";
+pub const CANCEL: &str = "Cancel";
+pub const READING: &str = "Reading";
+pub const NOTICE: &str = "Notice";
+pub const NOTHING: &str = "The files are not in a supported format. Choose a log, a history or a trace.";
+pub const OFFLINE: &str = "The server is not responding. The page shows the last analysis and keeps retrying.";
+pub const FOREIGN: &str = "This page can only open files from its own server. Download the file and drop it here.";
+pub const NOT_HANDED: &str = "The browser could not transfer the files from the laboratory. Drop them here again.";
+pub const OPEN_IN_LABORATORY: &str = "Open it in the laboratory.";
+
+pub const ANSWER: &str = "Findings";
+pub const PROBLEMS: &str = "Problems with the input";
+pub const VIOLATIONS: &str = "Violations";
+pub const LEADERS: &str = "Leaders, and why each stopped";
+pub const NO_LEADER: &str = "Why is there no leader?";
+pub const NEXT_STEP: &str = "Next: ";
+pub const TO_SETTLE: &str = "How to confirm";
+pub const CHECKS: &str = "Checks";
+pub const MISSING: &str = "Missing information";
+pub const CLOCKS: &str = "Clocks";
+pub const ADD_FILES: &str = "Add files";
+pub const NEXT: &str = "Next step: ";
+pub const ENDING_LINES: &str = "Lines that show the cause";
+pub const WINNING_LINES: &str = "Lines that show the election";
+pub const QUOTED_LINES: &str = "Input lines";
+pub const STILL_LEADS: &str = "Still leader when the input ends.";
+pub const EARLIER: &str = "Earlier";
+pub const LATER: &str = "Later";
+
+pub const PICTURE: &str = "Lanes over time";
+pub const LANES: &str = "Lanes";
+pub const LEGEND: &str = "Legend";
+pub const TOOLS: &str = "Files";
+pub const TIMELINE: &str = "Timeline";
+pub const CURSOR: &str = "Time";
+pub const SLOW: &str = "slow";
+pub const NORMAL: &str = "normal";
+pub const FAST: &str = "fast";
+pub const CAUSE: &str = "cause";
+pub const SYSTEM: &str = "system";
+pub const MESSAGE: &str = "message";
+pub const CONTRADICTION: &str = "contradiction";
+pub const LOST: &str = "lost";
+pub const STDERR: &str = "stderr";
+pub const VIOLATION: &str = "violation";
+pub const ZOOM_IN: &str = "Zoom in";
+pub const ZOOM_OUT: &str = "Zoom out";
+pub const FIT: &str = "Show all";
+pub const STATE: &str = "State at the cursor";
+pub const EVENTS: &str = "Events near the cursor";
+pub const NO_EVENTS: &str = "This analysis has no events.";
+pub const CHANGED: &str = " (changed)";
+pub const IDLE: &str = "Nothing is in progress.";
+
+fn count(n: usize, noun: &str) -> String {
+    format!("{n} {noun}{}", if n == 1 { "" } else { "s" })
+}
+
+pub fn more(n: usize) -> String {
+    format!("and {n} more")
+}
+
+pub fn reading(done: f64, total: f64) -> String {
+    if total < 1e6 { format!("{READING}…") } else { format!("{READING} {:.0} of {:.0} MB", done / 1e6, total / 1e6) }
+}
+
+pub fn trace(name: &str) -> String {
+    format!("{name} is a Quorumscope trace. ")
+}
+
+pub fn too_many(most: u32) -> String {
+    format!("Too many files (more than {most}). Choose the folder that contains the logs.")
+}
+
+pub fn unreadable(reason: &str) -> String {
+    format!("The browser could not read the files ({reason}). Try again, or run quorumscope analyze on them.")
+}
+
+pub fn unreachable(address: &str, reason: &str) -> String {
+    format!("Could not fetch {address} ({reason}). Check that the server is running, then reload the page.")
+}
+
+pub fn no_what_if(reason: &str) -> String {
+    format!("The laboratory cannot continue from here: {}.", reason.trim_end_matches('.'))
+}
+
+/// Summarizes the findings in one line.
+pub fn headline(analysis: &Analysis) -> String {
+    let verdict = report::of_checks(analysis);
+    if !verdict.is_empty() {
+        // The list of checks has the reasons.
+        let firsts = verdict.iter().filter_map(|sentences| sentences.split(". ").next());
+        return firsts.map(|sentence| sentence.trim_end_matches('.')).collect::<Vec<_>>().join(". ");
+    }
+    if let Some(leaderless) = &analysis.leaderless {
+        return format!("No leader for the last {}", length(analysis.axis, leaderless.since, analysis.end));
+    }
+    match analysis.leaders.len() {
+        0 => "The input names no leader".into(),
+        1 => "The input shows one leader".into(),
+        2 => "The leader changed once".into(),
+        leaders => format!("The leader changed {} times", leaders - 1),
+    }
+}
+
+pub fn groups(n: usize) -> String {
+    format!("{} in these logs", count(n, "group"))
+}
+
+pub fn group(analysis: &Analysis) -> String {
+    format!("{}: {}", analysis.group, headline(analysis))
+}
+
+/// Describes the input formats and the time range that they cover.
+pub fn extent(analysis: &Analysis) -> String {
+    let (formats, length) = (analysis.formats.join(", "), length(analysis.axis, analysis.begin, analysis.end));
+    match analysis.axis {
+        Axis::Wall => format!("{formats} · {length} from {} UTC", time::format(analysis.axis, analysis.begin)),
+        Axis::Elapsed | Axis::Step => format!("{formats} · {length}"),
+    }
+}
+
+pub fn length(axis: Axis, from: Timestamp, until: Timestamp) -> String {
+    match axis {
+        Axis::Step => count(until.abs_diff(from) as usize, "step"),
+        Axis::Wall | Axis::Elapsed => time::duration(until.saturating_sub(from)),
+    }
+}
+
+/// Formats a time, omitting the date if the analysis is shorter than a day.
+pub fn instant(analysis: &Analysis, at: Timestamp) -> String {
+    let is_short = analysis.axis == Axis::Wall && analysis.end.abs_diff(analysis.begin) < 86_400_000_000;
+    if is_short { time::of_day(at) } else { time::format(analysis.axis, at) }
+}
+
+/// Formats the time at which a value was last reported, if that is before the cursor. Logs report an index only
+/// occasionally.
+pub fn reported_at(analysis: &Analysis, at: Timestamp, cursor: Timestamp) -> Option<String> {
+    (analysis.axis != Axis::Step && at < cursor).then(|| format!(" at {}", instant(analysis, at)))
+}
+
+pub fn reign(analysis: &Analysis, from: Timestamp, until: Option<Timestamp>) -> String {
+    format!("{} for {}", instant(analysis, from), length(analysis.axis, from, until.unwrap_or(analysis.end)))
+}
+
+pub fn term(term: u64) -> String {
+    format!("term {term}")
+}
+
+pub fn cause(ending: &Ending) -> String {
+    match ending.cause {
+        Cause::Unknown => "cause unknown".into(),
+        cause if ending.sure => cause.name().into(),
+        cause => format!("probably {}", cause.name()),
+    }
+}
+
+pub fn tally(causes: &[(Cause, usize)]) -> String {
+    causes.iter().map(|(cause, times)| format!("{times} × {}", cause.name())).collect::<Vec<_>>().join(", ")
+}
+
+pub fn page(first: usize, last: usize, all: usize) -> String {
+    format!("{first} to {last} of {all}")
+}
+
+pub fn verdict(check: &Check) -> &'static str {
+    match check.holds {
+        Some(true) => "holds",
+        Some(false) => "violated",
+        None => "undecided",
+    }
+}
+
+pub fn offset(name: &str, clock: Offset) -> String {
+    let side = if clock.ahead_us < 0 { "behind" } else { "ahead" };
+    let (by, within) = (time::duration(clock.ahead_us.saturating_abs()), time::duration(clock.uncertainty_us));
+    match (clock.ahead_us, clock.uncertainty_us) {
+        (0, 0) => format!("{name}: no offset"),
+        (0, _) => format!("{name}: no offset, ± {within}"),
+        _ => format!("{name}: {by} {side}, ± {within}"),
+    }
+}
+
+pub fn files(n: usize) -> String {
+    count(n, "file")
+}
+
+pub fn hidden(lanes: usize) -> String {
+    format!("{} not shown; zoom in or pan", count(lanes, "lane"))
+}
+
+pub fn merged(text: &str, count: usize) -> String {
+    if count > 1 { format!("{text} ({})", more(count - 1)) } else { text.into() }
+}
+
+pub fn message(text: &str, from: &str, to: &str) -> String {
+    format!("{from} → {to}: {text}")
+}
+
+pub fn role(kind: SpanKind) -> &'static str {
+    match kind {
+        SpanKind::Follower => "follower",
+        SpanKind::PreCandidate => "pre-candidate",
+        SpanKind::Candidate => "candidate",
+        SpanKind::Leader => "leader",
+        SpanKind::Down => "down",
+        SpanKind::Unknown => "unknown",
+        SpanKind::Fault => "fault",
+        SpanKind::Done => "succeeded",
+        SpanKind::Failed => "failed",
+        SpanKind::Indefinite => "outcome unknown",
+    }
+}
+
+pub fn span(span: &Span) -> String {
+    match (span.text.as_str(), span.term) {
+        ("", Some(number)) => format!("{}, {}", role(span.kind), term(number)),
+        ("", None) => role(span.kind).into(),
+        (text, _) if matches!(span.kind, SpanKind::Fault | SpanKind::Done) => text.into(),
+        (text, _) => format!("{text} ({})", role(span.kind)),
+    }
+}
+
+pub fn mark(kind: MarkKind) -> &'static str {
+    match kind {
+        MarkKind::Process => "start or stop",
+        MarkKind::Election => "election",
+        MarkKind::Contact => "connection",
+        MarkKind::Slow => "slow",
+        MarkKind::Members => "members",
+        MarkKind::Snapshot => "snapshot",
+        MarkKind::Step => "step",
+    }
+}

@@ -1,0 +1,91 @@
+//! Text fitting and wrapping helpers for the labels and legends of lanes, logs and boards.
+
+use crate::scene::geometry::Point;
+use crate::scene::layout::Anchor;
+use crate::shape::colour::MUTED;
+use crate::shape::{Font, Colour, Paint, Shape, font};
+
+/// The smallest regular font size, in pixels.
+pub(super) const SMALL: f64 = 10.5;
+/// The minimum font size for text that is shrunk instead of truncated.
+const TINY: f64 = 8.5;
+/// The height of a line of small text.
+pub(super) const LEADING: f64 = 15.0;
+/// The left and right margin of a picture, in pixels.
+pub(super) const MARGIN: f64 = 12.0;
+
+/// A small, left-aligned font.
+pub(super) fn small(colour: Colour) -> Font {
+    font(colour, SMALL).anchor(Anchor::Start)
+}
+
+/// A label that is vertically centred on `at`.
+pub(super) fn label(at: Point, text: impl Into<String>, font: Font) -> Shape {
+    Shape::text(at.moved(0.0, font.size * 0.35), text, font).label()
+}
+
+/// Returns the first of `texts` that fits into `max_width` pixels, or an empty string.
+pub(super) fn first_fit(texts: impl IntoIterator<Item = String>, font: Font, max_width: f64) -> String {
+    texts.into_iter().find(|text| font.width(text) <= max_width).unwrap_or_default()
+}
+
+/// Shrinks `font` so that `text` fits into `max_width` pixels. The size stops at `TINY`, so the text may still overflow.
+pub(super) fn shrunk(text: &str, font: Font, max_width: f64) -> Font {
+    let fitting = font.size * (max_width - 0.01) / font.width(text).max(1.0);
+    Font { size: fitting.max(TINY).min(font.size), ..font }
+}
+
+/// Wraps `text` to lines of `max_width` pixels. Each line but the last keeps its trailing space.
+pub(super) fn wrap(text: &str, font: Font, max_width: f64) -> Vec<String> {
+    let mut lines: Vec<String> = Vec::new();
+    for word in text.split_inclusive([' ', '-']) {
+        match lines.last_mut() {
+            Some(line) if font.width(line) + font.width(word.trim_end()) <= max_width => *line += word,
+            Some(_) | None => lines.push(word.into()),
+        }
+    }
+    lines
+}
+
+/// Draws `text` wrapped to at most `most` lines, starting at `at`. The last line is truncated if necessary.
+pub(super) fn lines(at: Point, text: &str, font: Font, max_width: f64, most: usize) -> Vec<Shape> {
+    let mut lines = wrap(text, font, max_width);
+    let rest = lines.split_off(lines.len().min(most.max(1)).saturating_sub(1)).concat();
+    lines.push(font.fit(&rest, max_width));
+    let line = |(number, line)| label(at.moved(0.0, number as f64 * (font.size + 2.0)), line, font);
+    lines.into_iter().enumerate().map(line).collect()
+}
+
+/// A legend swatch, centred on the origin.
+pub(super) fn swatch(paint: Paint) -> Option<Shape> {
+    Some(Shape::rect(Point::new(-6.0, -5.0), (12.0, 10.0), 2.5, paint))
+}
+
+/// Draws a legend of symbols and their descriptions below `top`. Items that do not fit into `most` lines are omitted.
+pub(super) fn legend(items: Vec<(Option<Shape>, &str)>, (left, top): (f64, f64), width: f64, most: usize) -> Shape {
+    let (mut shapes, mut x, mut line) = (Vec::new(), left, 0);
+    for (sample, text) in items {
+        let indent = if sample.is_some() { 17.0 } else { 0.0 };
+        let needed = indent + small(MUTED).width(text);
+        if x + needed > width - MARGIN / 2.0 {
+            if line + 1 >= most || MARGIN + needed > width {
+                continue;
+            }
+            (x, line) = (MARGIN, line + 1);
+        }
+        let at = Point::new(x, top + (line as f64 + 0.5) * LEADING);
+        shapes.extend(sample.map(|sample| Shape::placed(at.moved(6.0, 0.0), 1.0, vec![sample])));
+        shapes.push(label(at.moved(indent, 0.0), text, small(MUTED)));
+        x += needed + 14.0;
+    }
+    Shape::group(shapes).class("key")
+}
+
+/// Scales a picture and moves its upper left corner to `at`. Each shape is wrapped separately to preserve its layer.
+pub(super) fn scaled(shapes: Vec<Shape>, at: Point, scale: f64) -> Vec<Shape> {
+    let place = |shape: Shape| {
+        let layer = shape.layer;
+        Shape::placed(at, scale, vec![shape]).on(layer)
+    };
+    shapes.into_iter().map(place).collect()
+}

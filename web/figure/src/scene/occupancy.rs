@@ -1,0 +1,81 @@
+//! Collision-free placement of labels and menus: each takes the first candidate position that overlaps nothing.
+
+use core::f64::consts::FRAC_1_SQRT_2;
+
+use quorumscope_core::small_sort;
+
+use super::geometry::Point;
+use crate::shape::Bounds;
+
+/// The eight candidate directions, in tie-breaking order.
+const DIRECTIONS: [(f64, f64); 8] =
+    [(0.0, 1.0), (1.0, 0.0), (-1.0, 0.0), (0.0, -1.0), (1.0, -1.0), (-1.0, -1.0), (1.0, 1.0), (-1.0, 1.0)];
+
+/// The occupied regions of a picture.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Occupancy {
+    /// The occupied circles, as centre and radius.
+    pub discs: Vec<(Point, f64)>,
+    /// The occupied rectangles.
+    pub boxes: Vec<Bounds>,
+}
+
+/// A request to place a box next to a round shape.
+#[derive(Clone, Copy, Debug)]
+pub struct PlacementRequest {
+    /// The centre of the shape.
+    pub at: Point,
+    /// The distance to keep from `at`, in pixels.
+    pub reach: f64,
+    /// The centre of the ring. Positions that face away from it are preferred.
+    pub middle: Point,
+    /// The region that the box must stay in.
+    pub within: Bounds,
+    /// Whether positions that face `middle` are allowed.
+    pub inward: bool,
+}
+
+impl Occupancy {
+    /// Whether `bounds` lies inside `within` and overlaps no occupied region.
+    #[must_use]
+    pub fn is_free(&self, bounds: Bounds, within: Bounds) -> bool {
+        within.grown(0.01).with(bounds) == within.grown(0.01)
+            && self.discs.iter().all(|(at, radius)| bounds.distance(*at) >= *radius)
+            && self.boxes.iter().all(|other| !other.overlaps(bounds.grown(2.0)))
+    }
+
+    /// Finds a free position for a box of the given size, preferring the direction away from `request.middle`.
+    #[must_use]
+    pub fn beside(&self, request: PlacementRequest, (width, height): (f64, f64)) -> Option<Bounds> {
+        let PlacementRequest { at, reach, middle, within, inward } = request;
+        let length = at.distance(middle).max(1.0);
+        let slant = |(x, y): (f64, f64)| if x != 0.0 && y != 0.0 { FRAC_1_SQRT_2 } else { 1.0 };
+        // Prefer horizontal and vertical directions, which are easier to read than diagonal ones.
+        let merit = |(x, y): (f64, f64)| {
+            (x * (at.x - middle.x) + y * (at.y - middle.y)) / length * slant((x, y)) + 1.5 * (slant((x, y)) - 1.0)
+        };
+        let mut order: Vec<(f64, usize)> = DIRECTIONS.iter().map(|way| merit(*way)).zip(0..).collect();
+        small_sort::sort(&mut order, |a, b| if (a.0 - b.0).abs() < 0.01 { a.1 < b.1 } else { a.0 > b.0 });
+        let place = |(_, index): (f64, usize)| {
+            let (x, y) = DIRECTIONS[index];
+            let near = at.moved(x * reach * slant((x, y)), y * reach * slant((x, y)));
+            let corner = near.moved((x - 1.0) * width / 2.0, (y - 1.0) * height / 2.0);
+            // Clamp the box to the allowed region.
+            let left = corner.x.min(within.to.x - width).max(within.from.x);
+            let top = corner.y.min(within.to.y - height).max(within.from.y);
+            Bounds::new(Point::new(left, top), width, height)
+        };
+        let mut places = order.into_iter().filter(|(merit, _)| inward || *merit > -0.1).map(place);
+        places.find(|bounds| self.is_free(*bounds, within))
+    }
+
+    /// Finds a free position for a box of the given size, searching outwards from `at`.
+    #[must_use]
+    pub fn near(&self, at: Point, (width, height): (f64, f64), within: Bounds) -> Option<Bounds> {
+        let around =
+            |step: u8| DIRECTIONS.map(|(x, y)| at.moved(x * f64::from(step) * 14.0, y * f64::from(step) * 10.0));
+        let centres = core::iter::once(at).chain((1..16).flat_map(around));
+        let mut places = centres.map(|at| Bounds::new(at.moved(-width / 2.0, -height / 2.0), width, height));
+        places.find(|bounds| self.is_free(*bounds, within))
+    }
+}

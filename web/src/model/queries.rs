@@ -1,0 +1,134 @@
+//! The model's queries for the components.
+//!
+//! They derive their results from the model and change nothing.
+
+use quorumscope_core::types::Time;
+use quorumscope_lab::protocols::ProtocolName;
+use quorumscope_lab::trace::view_model;
+
+use super::selection::Views;
+use super::{Computing, Model};
+use crate::scenarios;
+use crate::scene::motion::Micros;
+use crate::source::{Expectation, Capabilities};
+
+/// How long a past event stays visible, in milliseconds of real time.
+const LINGER_MS: f64 = 1_400.0;
+
+impl Model {
+    /// The name of the run's board, if it has one.
+    #[must_use]
+    pub fn board_kind(&self) -> Option<&'static str> {
+        view_model::board_kind(&self.cursor.view).or_else(|| self.pair.as_ref()?.other.board_kind())
+    }
+
+    /// Whether a board or a log fits below the ring. HotStuff's single row of blocks also fits in lecture mode.
+    #[must_use]
+    pub fn has_both(&self) -> bool {
+        self.has_two || self.lecture && self.pair.is_none() && self.cursor.view.protocol_name() == ProtocolName::HotStuff
+    }
+
+    /// The views that the stage shows for this run.
+    #[must_use]
+    pub fn shown_views(&self) -> Views {
+        match self.views.shown(self.board_kind().is_some()) {
+            Views::Both if !self.has_both() => Views::Ring,
+            shown => shown,
+        }
+    }
+
+    /// In lecture mode, the latest event as one sentence.
+    #[must_use]
+    pub fn sentence(&self) -> Option<String> {
+        let line = self.cursor.lines.iter().find(|line| line.headline).map(|line| &line.text);
+        let told = if self.playing { Some(&self.narration) } else { line };
+        told.filter(|told| self.lecture && !told.is_empty()).cloned()
+    }
+
+    /// The capabilities that apply to the current view.
+    #[must_use]
+    pub fn offered(&self) -> Capabilities {
+        self.offers.within(&self.cursor.view)
+    }
+
+    /// The requested run, while it is not shown yet. The stage then shows another run, or nothing.
+    #[must_use]
+    pub fn computing(&self) -> Option<Computing> {
+        let (name, until) = self.opening.as_ref()?;
+        Some(Computing { name: name.clone(), known: self.cursor.known, until: *until })
+    }
+
+    /// Whether the cursor has reached its requested destination.
+    #[must_use]
+    pub fn has_arrived(&self) -> bool {
+        self.goal.is_none()
+    }
+
+    /// The name of the shown run. Before the first is shown, the name of the run being computed.
+    #[must_use]
+    pub fn name(&self) -> String {
+        match &self.opening {
+            Some((name, _)) if self.cursor.view.nodes.is_empty() => name.clone(),
+            Some(_) | None => self.cursor.view.name.clone(),
+        }
+    }
+
+    /// The first suggestion, while the run is still paused at its opening moment.
+    #[must_use]
+    pub fn first_suggestion(&self) -> Option<&'static str> {
+        if self.playing || self.key != Some(self.cursor.time) {
+            return None;
+        }
+        scenarios::by_name(&self.cursor.view.name)?.tries.first().copied()
+    }
+
+    /// The results of the expectations at the cursor. Those settled later count as open.
+    #[must_use]
+    pub fn verdicts(&self) -> Vec<Option<bool>> {
+        let settled = |expected: &Expectation| expected.settled.is_some_and(|at| at.0 as f64 <= self.cursor.time);
+        self.expectations.iter().map(|expected| expected.held.filter(|_| settled(expected))).collect()
+    }
+
+    /// Whether there is an edit to undo.
+    #[must_use]
+    pub fn can_undo(&self) -> bool {
+        self.pair.as_ref().map_or(!self.undo.is_empty(), |pair| !pair.undo.is_empty())
+    }
+
+    /// Whether there is an edit to redo.
+    #[must_use]
+    pub fn can_redo(&self) -> bool {
+        self.pair.as_ref().map_or(!self.redo.is_empty(), |pair| !pair.redo.is_empty())
+    }
+
+    /// How long a past event stays visible, in microseconds of the run.
+    #[must_use]
+    pub fn linger(&self) -> Micros {
+        self.speed.span(LINGER_MS).min(400_000.0)
+    }
+
+    /// The part of the run that the timeline shows.
+    #[must_use]
+    pub fn shown(&self) -> (Micros, Micros) {
+        let began = self.cursor.began;
+        let end = self.cursor.known.max(self.cursor.time).max(began + 1_000.0);
+        match self.window {
+            Some(window) if window < end - began => {
+                let from = (self.cursor.time - window * 0.6).clamp(began, end - window);
+                (from, from + window)
+            }
+            Some(_) | None => (began, end),
+        }
+    }
+
+    /// The operations requested up to the cursor that no client has sent yet.
+    #[must_use]
+    pub fn pending(&self) -> Vec<String> {
+        let sent = |at: &Time, text: &String| {
+            let mut operations = self.cursor.view.clients.values().flat_map(|client| &client.operations);
+            operations.any(|operation| operation.operation == *text && operation.invoked_at >= *at)
+        };
+        let here = self.pending.iter().filter(|(at, text)| at.0 as f64 <= self.cursor.time && !sent(at, text));
+        here.map(|(_, text)| text.clone()).collect()
+    }
+}

@@ -1,0 +1,144 @@
+//! The page's responsive breakpoints.
+//!
+//! A phone, browser zoom and lecture mode all give a small viewport and are handled alike. The style sheet uses the
+//! class names from here instead of widths. Lecture mode lays out a small viewport and scales it to fill the window.
+
+use quorumscope_figure::draw::cluster::Details;
+use quorumscope_figure::lessons::PageDisplay;
+use quorumscope_lab::protocols::ProtocolName;
+
+use super::layout::{Size, Space};
+
+/// The viewport size that lecture mode lays out for, so that everything is readable when projected.
+const LECTURE: Size = Size { width: 800.0, height: 450.0 };
+/// Up to this width, the scenario panel is a sheet that overlays the stage.
+const SNUG: f64 = 1180.0;
+/// Up to this width the inspector is a sheet too.
+const NARROW: f64 = 900.0;
+/// Up to this width, the page uses the phone layout, with bottom sheets.
+const PHONE: f64 = 560.0;
+/// Up to this height, the bars are more compact.
+const LOW: f64 = 760.0;
+/// Up to this height, only one view fits on the stage.
+const SHORT: f64 = 600.0;
+
+/// The page's viewport, in unscaled pixels.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Viewport {
+    size: Size,
+    /// The page's zoom factor. It is 1 outside lecture mode.
+    pub scale: f64,
+    lecture: bool,
+}
+
+impl Viewport {
+    /// Creates the viewport for a window of this size.
+    #[must_use]
+    pub fn new(window: Size, lecture: bool) -> Self {
+        let fills = (window.width / LECTURE.width).min(window.height / LECTURE.height).max(1.0);
+        let scale = if lecture { fills } else { 1.0 };
+        Self { size: Size { width: window.width / scale, height: window.height / scale }, scale, lecture }
+    }
+
+    /// Whether the scenario panel is an overlay sheet.
+    #[must_use]
+    pub fn is_snug(self) -> bool {
+        self.size.width <= SNUG
+    }
+
+    /// Whether the inspector is an overlay sheet.
+    #[must_use]
+    pub fn is_narrow(self) -> bool {
+        self.size.width <= NARROW
+    }
+
+    /// Whether the page uses the phone layout.
+    #[must_use]
+    pub fn is_phone(self) -> bool {
+        self.size.width <= PHONE
+    }
+
+    /// Whether the log fits below the picture.
+    #[must_use]
+    pub fn has_two(self) -> bool {
+        self.size.height > SHORT
+    }
+
+    /// Returns the optional elements of a lesson's cluster picture. In a small viewport with a panel below, the clients
+    /// and the legend are hidden.
+    #[must_use]
+    pub fn details(self, show: &PageDisplay) -> Details {
+        let is_roomy = show.below.is_none() || (self.has_two() && !self.is_phone());
+        Details { clients: show.details.clients && is_roomy, legend: show.details.legend && is_roomy, ..show.details }
+    }
+
+    /// Returns the unscaled width of a lesson's board on a stage of this width. Lessons do not scroll, so a phone
+    /// scales the board down. HotStuff's blocks need little height, so a tall viewport scales them up.
+    #[must_use]
+    pub fn board_width(self, stage: f64, protocol: ProtocolName) -> f64 {
+        /// The width at which the grids of four replicas fit in one row.
+        const FOUR_GRIDS: f64 = 488.0;
+        let scale = if protocol == ProtocolName::HotStuff && self.size.height > LOW { 1.6 } else { 1.0 };
+        (stage / scale).max(FOUR_GRIDS)
+    }
+
+    /// Returns the space for the cluster in a picture of this size, reserving a top row for the legend and the tools.
+    /// On a phone that row is outside the picture, and lecture mode has no tools.
+    #[must_use]
+    pub fn space(self, size: Size, details: Details) -> Space {
+        let head = match (details.controls && !self.lecture, details.legend) {
+            _ if self.is_phone() => 0.0,
+            (true, _) => 40.0,
+            (false, true) => 24.0,
+            (false, false) => 0.0,
+        };
+        let letters: f64 = match (self.is_phone(), self.lecture) {
+            (true, _) => 11.5,
+            (false, true) => 14.0,
+            (false, false) => 13.0,
+        };
+        // A picture without controls fills the stage, so its font size scales with it.
+        let letters =
+            if details.controls { letters } else { (size.width / 46.0).min(size.height / 34.0).clamp(letters, 20.0) };
+        Space { size, reserved: (head, 0.0), font_size: letters }
+    }
+
+    /// The class names for the style sheet.
+    #[must_use]
+    pub fn names(self) -> Vec<&'static str> {
+        let names = [
+            ("snug", self.is_snug()),
+            ("narrow", self.is_narrow()),
+            ("phone", self.is_phone()),
+            ("low", self.size.height <= LOW),
+            ("short", !self.has_two()),
+        ];
+        names.into_iter().filter(|(_, holds)| *holds).map(|(name, _)| name).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn viewport(width: f64, height: f64, lecture: bool) -> Viewport {
+        Viewport::new(Size { width, height }, lecture)
+    }
+
+    #[test]
+    fn lecture_layout_is_resolution_independent() {
+        for (width, height) in [(1280.0, 720.0), (1920.0, 1080.0), (3840.0, 2160.0)] {
+            let viewport = viewport(width, height, true);
+            assert_eq!(viewport.names(), ["snug", "narrow", "low", "short"]);
+            assert!(height / 450.0 - viewport.scale < 0.01, "{viewport:?}");
+        }
+        assert_eq!(viewport(390.0, 844.0, true).scale, 1.0, "nothing is made smaller");
+    }
+
+    #[test]
+    fn lecture_and_small_window_share_size_classes() {
+        assert_eq!(viewport(853.0, 480.0, false).names(), viewport(1280.0, 720.0, true).names());
+        assert!(viewport(1440.0, 900.0, false).names().is_empty());
+        assert!(viewport(390.0, 844.0, false).has_two() && !viewport(853.0, 480.0, false).has_two());
+    }
+}

@@ -1,0 +1,216 @@
+//! The counterexample search, split into slices of work.
+//!
+//! It generates, checks and shrinks runs with the functions of `quorumscope explore`. Each [`SearchRequest`] performs one slice
+//! and gets one [`SearchReply`], so the engine can serve the open run between slices, and the page cancels by sending no
+//! further request. The limits here count events; the page adds a time limit (`model::breaking`).
+
+use quorumscope_core::rules::{Rule, RuleKind};
+use quorumscope_core::types::{NodeId, Time};
+use quorumscope_lab::check::property;
+use quorumscope_lab::explore::{Shrinker, UNPLAYABLE, explore, targeted_search, violation_of};
+use quorumscope_lab::scenario::profile::{FaultPlan, SHORTEST_RUN, generate};
+use quorumscope_lab::scenario::{Expect, Fact, ProtocolName, Run, Scenario, When};
+use serde::{Deserialize, Serialize};
+
+use crate::words;
+
+/// A slice ends after the run that brings it to this many events, which takes about 100 ms.
+const SLICE_EVENTS: u64 = 20_000;
+/// The search gives up after this many events.
+const TRYING_EVENTS: u64 = 1_000_000;
+/// Shrinking ends after this many events.
+const SHRINKING_EVENTS: u64 = 1_500_000;
+
+/// The rules that have no witness scenario. `docs/reference/rules.md` explains why.
+const WITHOUT_WITNESS: [Rule; 10] = [
+    Rule::HotStuffVotesInTimeouts,
+    Rule::PbftNullRequests,
+    Rule::HybridCommitOwnTerm,
+    Rule::HybridAlarmsOfSeveral,
+    Rule::HybridLeaveOnWordsOfQuorum,
+    Rule::HybridDwellDoubles,
+    Rule::HybridConvictedNeverLeads,
+    Rule::HybridWishesOfSeveral,
+    Rule::EpochChangeByOperatorOnly,
+    Rule::EpochLinkOfQuorum,
+];
+
+/// A request to the search.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum SearchRequest {
+    /// Begin a search with the protocol and the rules of this scenario.
+    Begin(String),
+    /// Do one more slice.
+    More,
+    /// Stop, and reply with the best run so far.
+    Finish,
+    /// Find the violation in a witness.
+    Witness {
+        /// The name of its rule.
+        rule: String,
+        /// The witness as TOML.
+        scenario: String,
+    },
+}
+
+/// The state of the search after a request.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct SearchReply {
+    /// The number of seeds tried so far.
+    pub runs: usize,
+    /// The number of steps in the first failing run, before shrinking.
+    pub from: usize,
+    /// The search's phase or result.
+    pub progress: SearchProgress,
+}
+
+/// The phase or result of a search.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum SearchProgress {
+    /// No violation has been found yet.
+    Trying,
+    /// Shrinking is in progress. The shortest failing run so far has this many steps.
+    Shrinking(usize),
+    /// The search has ended with this counterexample.
+    Found(Counterexample),
+    /// The search has ended without a counterexample.
+    Nothing,
+}
+
+/// A run that violates a property, and that passes if the disabled rules are enabled.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Counterexample {
+    /// The scenario as TOML. It expects the violation.
+    pub scenario: String,
+    /// The property's name.
+    pub property: String,
+    /// The checker's description.
+    pub detail: String,
+    /// The node at which the violation occurred, if any.
+    pub node: Option<NodeId>,
+    /// The time of the violation.
+    pub at: Time,
+    /// The time of the decisive events: the violation itself, or the last fault for a liveness violation.
+    pub decisive: Time,
+}
+
+/// Returns the URL of a rule's witness relative to the wasm module, or `None` if the rule has none.
+#[must_use]
+pub fn witness_address(rule: Rule) -> Option<String> {
+    let name = rule.name().trim_start_matches("raft.").trim_start_matches("session.").replace('.', "-");
+    (!WITHOUT_WITNESS.contains(&rule)).then(|| format!("witness/{name}.toml"))
+}
+
+/// The engine's search, if one is under way.
+#[derive(Default)]
+pub struct Searcher(Option<TargetedSearch>);
+
+struct TargetedSearch {
+    protocol: ProtocolName,
+    off: Vec<Rule>,
+    plan: FaultPlan,
+    runs: usize,
+    events: u64,
+    from: usize,
+    shrinking: Option<Shrinker>,
+}
+
+impl Searcher {
+    /// Handles one request.
+    pub fn handle(&mut self, ask: SearchRequest) -> SearchReply {
+        let ended = |found: Option<Counterexample>| found.map_or(SearchProgress::Nothing, SearchProgress::Found);
+        let goes_on = ask != SearchRequest::Finish;
+        match ask {
+            SearchRequest::Begin(scenario) => self.0 = Scenario::from_toml(&scenario).ok().map(TargetedSearch::new),
+            SearchRequest::More | SearchRequest::Finish => {}
+            SearchRequest::Witness { rule, scenario } => {
+                return SearchReply { runs: 0, from: 0, progress: ended(witness(&rule, &scenario)) };
+            }
+        }
+        let Some(mut hunt) = self.0.take() else { return SearchReply { runs: 0, from: 0, progress: SearchProgress::Nothing } };
+        let goes_on = goes_on && hunt.slice();
+        let progress = match &hunt.shrinking {
+            _ if !goes_on => ended(hunt.result()),
+            Some(shrinking) => SearchProgress::Shrinking(shrinking.best().steps.len()),
+            None => SearchProgress::Trying,
+        };
+        let reply = SearchReply { runs: hunt.runs, from: hunt.from, progress };
+        self.0 = goes_on.then_some(hunt);
+        reply
+    }
+}
+
+impl TargetedSearch {
+    fn new(Scenario { protocol, rules_off: off, .. }: Scenario) -> Self {
+        Self { protocol, plan: targeted_search::plan_for(&off), off, runs: 0, events: 0, from: 0, shrinking: None }
+    }
+
+    /// Does one slice of work. Returns whether there is more to do.
+    fn slice(&mut self) -> bool {
+        if let Some(shrinking) = &mut self.shrinking {
+            let end = shrinking.events() + SLICE_EVENTS;
+            while shrinking.events() < end {
+                if !shrinking.step() {
+                    return false;
+                }
+            }
+            return shrinking.events() < SHRINKING_EVENTS;
+        }
+        // The targeted searches are tuned for these cluster sizes.
+        let nodes = if self.protocol.signs() { 4 } else { 5 };
+        let end = self.events + SLICE_EVENTS;
+        while self.events < end {
+            let scenario = generate(self.protocol, nodes, self.runs as u64, &self.plan, SHORTEST_RUN, &self.off);
+            let Ok(outcome) = explore(&scenario) else { return false };
+            self.runs += 1;
+            self.events += outcome.events.max(1);
+            // Prefer other violations: the picture shows the consequences of a premature commit, but not the commit
+            // itself.
+            let sought = outcome.violations.iter().filter(|found| self.seeks(&found.property));
+            if let Some(found) = sought.min_by_key(|found| found.property == property::COMMIT_IS_DECIDED) {
+                self.from = scenario.steps.len();
+                self.shrinking = Some(Shrinker::new(&scenario, &found.property));
+                return true;
+            }
+        }
+        self.events < TRYING_EVENTS
+    }
+
+    /// Whether a violation counts. With a safety rule disabled, liveness violations are ignored because they may have
+    /// unrelated causes.
+    fn seeks(&self, broken: &str) -> bool {
+        match broken {
+            UNPLAYABLE | property::CLIENT_REQUEST => false,
+            property::LIVENESS => self.off.iter().all(|rule| rule.kind() == RuleKind::Liveness),
+            _ => true,
+        }
+    }
+
+    fn result(&self) -> Option<Counterexample> {
+        let shrinking = self.shrinking.as_ref()?;
+        let (name, about) = words::rules::found(&self.off, shrinking.property());
+        counterexample(Scenario { name, about, ..shrinking.best().clone() }, shrinking.property(), &self.off)
+    }
+}
+
+/// The violation that a witness expects.
+fn witness(rule: &str, text: &str) -> Option<Counterexample> {
+    let (rule, mut scenario) = (Rule::named(rule)?, Scenario::from_toml(text).ok()?);
+    let Fact::Violation(Some(broken)) = scenario.expect.first()?.facts.first()?.clone() else { return None };
+    scenario.about = words::rules::witness(rule, &scenario.about);
+    counterexample(scenario, &broken, &[rule])
+}
+
+/// The violation of `broken` in a scenario, unless it also occurs with the `blamed` rules on.
+fn counterexample(mut scenario: Scenario, broken: &str, blamed: &[Rule]) -> Option<Counterexample> {
+    let found = violation_of(&scenario, broken)?;
+    let mut sound = scenario.clone();
+    sound.rules_off.retain(|rule| !blamed.contains(rule));
+    if !blamed.is_empty() && explore(&sound).ok()?.violates(broken) {
+        return None;
+    }
+    let decisive = if broken == property::LIVENESS { Run::new(&scenario).ok()?.fault_free_period().begins } else { found.at };
+    scenario.expect = vec![Expect { when: When::At(found.at), facts: vec![Fact::Violation(Some(broken.into()))] }];
+    let (property, detail) = (found.property, found.detail);
+    Some(Counterexample { scenario: scenario.to_toml(), property, detail, node: found.node, at: found.at, decisive })
+}

@@ -1,0 +1,182 @@
+//! The labels of the user's actions.
+
+/// Labels and hints of actions.
+pub mod act {
+    /// Button that crashes a node.
+    pub const CRASH: &str = "Crash";
+    /// Button that restarts a node.
+    pub const RESTART: &str = "Restart";
+    /// Opens the attack menu for an honest node.
+    pub const LIE: &str = "Make Byzantine…";
+    /// Opens the attack menu for a node that is already Byzantine.
+    pub const LIE_OTHERWISE: &str = "Change attack…";
+    /// Hint in the attack menu.
+    pub const LIE_HINT: &str = "The node is Byzantine from now on. It can sign with the keys of all Byzantine nodes. If you select no target, the seed picks one. With more Byzantine nodes than the protocol tolerates, agreement may fail.";
+    /// Replaces the attack menu for a non-voter.
+    pub const LIE_NO_VOTE: &str = "Only a voter can be Byzantine: make this node a voter first.";
+    /// Prefix of an attack's target list.
+    pub const AGAINST: &str = "against ";
+
+    /// The accessible name of an attack's target list.
+    #[must_use]
+    pub fn against(trick: &str) -> String {
+        format!("{trick}: {AGAINST}")
+    }
+
+    /// Button that pauses a node.
+    pub const PAUSE: &str = "Pause";
+    /// Button that resumes a paused node.
+    pub const RESUME: &str = "Resume";
+    /// Button that fires a node's timer immediately.
+    pub const TIMEOUT: &str = "Time out now";
+    /// Heading of the disk fault buttons.
+    pub const DISK: &str = "Disk speed";
+    /// Button that sets the disk latency to 100 ms.
+    pub const DISK_SLOW: &str = "Slow: 100 ms";
+    /// Button that stalls all disk writes.
+    pub const DISK_HANG: &str = "Hang";
+    /// Button that restores normal disk latency.
+    pub const DISK_NORMAL: &str = "Normal";
+    /// Button that makes a node take a snapshot.
+    pub const SNAPSHOT: &str = "Snapshot";
+    /// Button that transfers leadership to the selected node.
+    pub const TRANSFER: &str = "Transfer leadership";
+    /// Button that adds a node as a learner.
+    pub const ADD: &str = "Add as learner";
+    /// Button that adds a node as an observer.
+    pub const OBSERVE: &str = "Add as observer";
+    /// Button that adds a node as an edge replica.
+    pub const SUBSCRIBE: &str = "Add as edge";
+    /// The field for an edge's keys.
+    pub const KEYS: &str = "Subscribed keys";
+    /// Placeholder of the field for an edge's keys.
+    pub const KEYS_EXAMPLE: &str = "keys, e.g. x cart";
+    /// Explains that a key includes the keys below it.
+    pub const KEYS_HINT: &str =
+        "An edge receives the committed changes to these keys. “cart” includes “cart/1”, “cart/2” and so on.";
+    /// Button that promotes a node to voter.
+    pub const PROMOTE: &str = "Promote";
+    /// Button that demotes a voter to learner.
+    pub const DEMOTE: &str = "Demote to learner";
+    /// Button that removes a node from the cluster.
+    pub const REMOVE: &str = "Remove";
+    /// Title of the form for several membership changes.
+    pub const CHANGE_MEMBERS: &str = "Change members in one step";
+    /// The option that leaves a node unchanged.
+    pub const STAYS: &str = "no change";
+    /// Submit button of the membership form.
+    pub const PROPOSE_CHANGE: &str = "Send to leader";
+    /// Button that adds a voter in an epoch-based protocol.
+    pub const GIVE_VOTE: &str = "Add as voter";
+    /// Button that removes a voter in an epoch-based protocol.
+    pub const TAKE_VOTE: &str = "Remove as voter";
+    /// Title of the membership form in an epoch-based protocol.
+    pub const CHANGE_VOTERS: &str = "Change voters in one step";
+    /// Submit button of the membership form in an epoch-based protocol.
+    pub const ASK_AS_OPERATOR: &str = "Send as operator";
+    /// Explains how an epoch ends.
+    pub const EPOCH_HINT: &str = "The operator's request ends this epoch. A quorum of the old voters signs the final state, and the new voters start the next epoch.";
+    /// Error for a membership change that would leave no voters.
+    pub const NOBODY_VOTES: &str = "This change would leave no voter: keep or add at least one.";
+    /// Error for a membership form without any changes.
+    pub const NOTHING_CHOSEN: &str = "Nothing would change: choose a change for at least one node.";
+    /// Shown if no honest voter is running to receive a membership change.
+    pub const NOBODY_TO_ASK: &str = "No honest voter is running to receive the request.";
+    /// Shown if there is no leader to receive a membership change.
+    pub const NO_LEADER: &str = "A membership change needs a leader.";
+    /// The label of reads that bypass the log.
+    pub const READS: &str = "Read";
+    /// Button for a ReadIndex read, which a round of heartbeats confirms.
+    pub const READ_INDEX: &str = "ask a majority";
+    /// Button for a lease read.
+    pub const READ_LEASE: &str = "trust the leader's lease";
+    /// Button for a stale read of the node's local state.
+    pub const READ_STALE: &str = "may be stale";
+    /// Button that starts a network partition.
+    pub const PARTITION: &str = "Partition";
+    /// The hint while the user chooses a side.
+    pub const PARTITION_HINT: &str = "Choose the nodes of one side: click them, or draw a loop around them.";
+    /// Applies the partition.
+    pub const SPLIT: &str = "Partition off";
+    /// Cancels the partition.
+    pub const CANCEL: &str = "Cancel";
+    /// Button that heals all links.
+    pub const HEAL: &str = "Heal";
+    /// Button that cuts one direction of a link.
+    pub const CUT: &str = "Cut";
+    /// Button that heals one direction of a link.
+    pub const HEAL_LINK: &str = "Heal link";
+    /// Button that drops a message.
+    pub const DROP: &str = "Drop";
+    /// Button that holds a message in the network.
+    pub const HOLD: &str = "Hold";
+    /// Button that delivers a message immediately.
+    pub const DELIVER: &str = "Deliver now";
+    /// Button that duplicates a message.
+    pub const DUPLICATE: &str = "Duplicate";
+    /// Button that undoes the last edit.
+    pub const UNDO: &str = "Undo";
+    /// Button that redoes the last undone edit.
+    pub const REDO: &str = "Redo";
+    /// Button that sets a key.
+    pub const SET: &str = "Set";
+    /// Button that reads a key through the log.
+    pub const GET: &str = "Get";
+    /// Button that deletes a key.
+    pub const DELETE: &str = "Delete";
+    /// Label of the key field.
+    pub const KEY: &str = "key";
+    /// Label of the value field.
+    pub const VALUE: &str = "value";
+    /// Label of the command field.
+    pub const COMMAND: &str = "command";
+    /// Button that submits the command.
+    pub const ORDER: &str = "Send";
+
+    /// The initial text of the command field.
+    #[must_use]
+    pub fn example(machine: quorumscope_core::machine::any::MachineKind) -> &'static str {
+        use quorumscope_core::machine::any::MachineKind;
+        match machine {
+            MachineKind::Kv => "",
+            MachineKind::Workflow => "create case c2 open",
+            MachineKind::Cluster => "epoch 2 join node c zone-3 8",
+        }
+    }
+
+    /// Label of the field for the name to read.
+    pub const NAME: &str = "name";
+
+    /// The initial text of the name field.
+    #[must_use]
+    pub fn example_name(machine: quorumscope_core::machine::any::MachineKind) -> &'static str {
+        use quorumscope_core::machine::any::MachineKind;
+        match machine {
+            MachineKind::Kv => "",
+            MachineKind::Workflow => "c1",
+            MachineKind::Cluster => "node/a",
+        }
+    }
+
+    /// Shown while the key field is empty.
+    pub const NO_KEY: &str = "Enter a key first.";
+
+    /// Button that makes a node collude with the existing Byzantine nodes.
+    #[must_use]
+    pub fn together(others: &[quorumscope_core::types::NodeId]) -> String {
+        let names = crate::words::joined(others, ", ");
+        format!("with {names}")
+    }
+
+    /// The accessible name of the `together` button.
+    #[must_use]
+    pub fn together_in(trick: &str, others: &[quorumscope_core::types::NodeId]) -> String {
+        format!("{trick} {}", together(others))
+    }
+
+    /// Names the selected node as the target of a proposal.
+    #[must_use]
+    pub fn to(node: quorumscope_core::types::NodeId) -> String {
+        format!("to the selected node, {node}")
+    }
+}

@@ -1,0 +1,120 @@
+//! Checks the repository's architecture rules.
+//!
+//! Covers only what the compiler and lints cannot: allowed dependencies between crates and modules, and the
+//! existence of STATUS.md. Long files only get a note. Clocks, hash maps and printing in core and lab are banned by
+//! their `clippy.toml`.
+
+use crate::{cycles, paths};
+use anyhow::{Context as _, Result, bail};
+use serde_json::Value;
+use std::fs;
+use std::path::Path;
+
+/// The workspace crates that each crate may depend on. Unlisted crates are unrestricted.
+const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 16] = [
+    ("quorumscope-core", &[]),
+    ("quorumscope-lab", &["quorumscope-core"]),
+    ("quorumscope-lesson", &[]),
+    ("quorumscope-analysis", &["quorumscope-core", "quorumscope-lab"]),
+    ("quorumscope-federation", &["quorumscope-core"]),
+    ("quorumscope-federation-lab", &["quorumscope-core", "quorumscope-federation", "quorumscope-lesson"]),
+    ("quorumscope-wasm", &["quorumscope-core", "quorumscope-lab"]),
+    ("quorumscope-figure", &["quorumscope-core", "quorumscope-lab", "quorumscope-lesson"]),
+    ("quorumscope-web", &["quorumscope-core", "quorumscope-lab", "quorumscope-figure"]),
+    ("quorumscope-analysis-page", &["quorumscope-core", "quorumscope-lab", "quorumscope-figure", "quorumscope-analysis"]),
+    ("quorumscope-live", &["quorumscope-core"]),
+    ("quorumscope-tab", &["quorumscope-core", "quorumscope-live"]),
+    ("quorumscope-relay", &["quorumscope-core", "quorumscope-live"]),
+    ("quorumscope-node", &["quorumscope-core", "quorumscope-federation", "quorumscope-live"]),
+    (
+        "quorumscope",
+        &[
+            "quorumscope-core",
+            "quorumscope-lab",
+            "quorumscope-figure",
+            "quorumscope-live",
+            "quorumscope-node",
+            "quorumscope-relay",
+            "quorumscope-analysis",
+            "quorumscope-federation",
+            "quorumscope-federation-lab",
+        ],
+    ),
+    ("xtask", &[]),
+];
+
+/// The advised maximum number of lines in a Rust file. A longer file usually has more than one responsibility.
+const LINES_MAX: usize = 500;
+
+/// Reports all rule violations at once.
+pub fn check() -> Result<()> {
+    let metadata = paths::output(&mut paths::cargo(&["metadata", "--locked", "--no-deps", "--format-version", "1"]))?;
+    let metadata: Value = serde_json::from_slice(&metadata)?;
+    let mut broken = forbidden_dependencies(&metadata)?;
+    broken.extend(cycles::find(&paths::root())?);
+    note_long_files(&paths::root())?;
+    if !paths::root().join("STATUS.md").exists() {
+        broken.push("STATUS.md is missing: it lists what exists and what does not".into());
+    }
+    if !broken.is_empty() {
+        bail!("{}", broken.join("\n"));
+    }
+    Ok(())
+}
+
+fn forbidden_dependencies(metadata: &Value) -> Result<Vec<String>> {
+    let mut broken = Vec::new();
+    for package in metadata["packages"].as_array().context("cargo metadata lists no packages")? {
+        let name = package["name"].as_str().context("a package has no name")?;
+        let Some((_, allowed)) = ALLOWED_DEPENDENCIES.iter().find(|(from, _)| *from == name) else { continue };
+        for dependency in package["dependencies"].as_array().context("a package lists no dependencies")? {
+            let to = dependency["name"].as_str().context("a dependency has no name")?;
+            if dependency["path"].is_string() && dependency["kind"] != "dev" && !allowed.contains(&to) {
+                broken.push(format!("{name} may not depend on {to}: see the dependency rules in xtask/src/architecture.rs"));
+            }
+        }
+    }
+    Ok(broken)
+}
+
+fn note_long_files(dir: &Path) -> Result<()> {
+    for entry in fs::read_dir(dir)? {
+        let path = entry?.path();
+        let name = path.file_name().unwrap_or_default();
+        if path.is_dir() {
+            if name != "target" && name != "node_modules" && name != ".git" {
+                note_long_files(&path)?;
+            }
+        } else if path.extension().is_some_and(|end| end == "rs") {
+            let lines = fs::read_to_string(&path)?.lines().count();
+            let file = path.strip_prefix(paths::root())?.to_string_lossy();
+            if lines > LINES_MAX {
+                println!("note: {file} has {lines} lines; consider splitting it by responsibility");
+            }
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    fn using(from: &str, to: &str, kind: Value) -> Vec<String> {
+        let dependency = json!({ "name": to, "path": "/somewhere", "kind": kind });
+        let metadata = json!({ "packages": [{ "name": from, "dependencies": [dependency] }] });
+        forbidden_dependencies(&metadata).expect("the metadata is complete")
+    }
+
+    #[test]
+    fn core_cannot_depend_on_lab() {
+        assert_eq!(using("quorumscope-core", "quorumscope-lab", Value::Null).len(), 1);
+        assert!(using("quorumscope-lab", "quorumscope-core", Value::Null).is_empty());
+    }
+
+    #[test]
+    fn dev_dependencies_are_unrestricted() {
+        assert!(using("quorumscope-relay", "quorumscope-node", json!("dev")).is_empty());
+    }
+}

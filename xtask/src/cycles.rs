@@ -1,0 +1,131 @@
+//! Detects import cycles and layering violations between top-level modules.
+//!
+//! The check reads the `crate::` and `super::` paths of production code. It relies on rustfmt's layout to skip items
+//! under `#[cfg(test)]`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::{fs, io};
+
+/// The modules of `lab` that must not be part of a cycle. In `core`, this applies to all modules.
+const LAB_LAYERS: [&str; 4] = ["check", "scenario", "sim", "trace"];
+
+/// The top-level modules of the node. Each may import only those before it.
+const NODE_LAYERS: [&str; 7] = ["os", "storage", "setup", "net", "node", "groups", "server"];
+
+/// For each pair of importer and imported module, one file that shows the import.
+type Imports = BTreeMap<(String, String), String>;
+
+/// Returns one message for each import that is part of a cycle or violates the layer order of `node`.
+pub fn find(root: &Path) -> io::Result<Vec<String>> {
+    let (mut core, mut lab, mut node) = (Imports::new(), Imports::new(), Imports::new());
+    read(root, "core/src", &mut core)?;
+    read(root, "lab/src", &mut lab)?;
+    read(root, "node/src", &mut node)?;
+    lab.retain(|(from, _), _| LAB_LAYERS.contains(&from.as_str()));
+    Ok([cycles(&core), cycles(&lab), layer_violations(&node, &NODE_LAYERS)].concat())
+}
+
+fn read(root: &Path, path: &str, imports: &mut Imports) -> io::Result<()> {
+    if root.join(path).is_dir() {
+        for entry in fs::read_dir(root.join(path))? {
+            let name = entry?.file_name().to_string_lossy().into_owned();
+            let stem = name.trim_end_matches(".rs");
+            if !stem.ends_with("tests") && stem != "testing" {
+                read(root, &format!("{path}/{name}"), imports)?;
+            }
+        }
+    } else if let Some(stem) = path.strip_suffix(".rs") {
+        let module: Vec<_> = stem.split('/').skip(2).filter(|name| *name != "mod").collect();
+        for to in imported(&fs::read_to_string(root.join(path))?, module.len()) {
+            imports.insert((module[0].to_owned(), to), path.to_owned());
+        }
+    }
+    Ok(())
+}
+
+/// The source without comment lines and test items.
+fn production(source: &str) -> String {
+    let mut code = String::new();
+    let mut lines = source.lines().filter(|line| !line.trim_start().starts_with("//"));
+    while let Some(line) = lines.next() {
+        if let Some(indent) = line.strip_suffix("#[cfg(test)]") {
+            let ends_item = |rest: &str| !rest.starts_with(' ') && rest.ends_with([';', '}', ',']);
+            lines.find(|line| line.strip_prefix(indent).is_some_and(ends_item));
+        } else {
+            code.extend([line, "\n"]);
+        }
+    }
+    code
+}
+
+/// Returns the top-level names imported by a module that is `depth` levels below the crate root.
+fn imported(source: &str, depth: usize) -> BTreeSet<String> {
+    let code = production(source).replace(&"super::".repeat(depth), "crate::");
+    let name = |path: &str| path.trim_start().chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect();
+    let mut names = BTreeSet::new();
+    for path in code.split("crate::").skip(1) {
+        names.insert(name(path));
+        let mut braces = 0;
+        for (at, c) in path.char_indices() {
+            braces += i32::from(c == '{') - i32::from(c == '}');
+            match (braces, c) {
+                (0, _) => break,
+                (1, '{' | ',') => drop(names.insert(name(&path[at + 1..]))),
+                _ => {}
+            }
+        }
+    }
+    names.remove("");
+    names
+}
+
+fn cycles(imports: &Imports) -> Vec<String> {
+    let closing = imports.iter().filter(|((from, to), _)| from != to && reaches(imports, to, from));
+    closing.map(|((from, to), file)| format!("{file} imports `{to}`, which depends on `{from}`")).collect()
+}
+
+/// Reports imports of higher layers. Names outside `layers` count too, because a root re-export could hide any import.
+fn layer_violations(imports: &Imports, layers: &[&str]) -> Vec<String> {
+    let rank = |name: &str| layers.iter().position(|layer| *layer == name);
+    let wrong = imports.iter().filter(|((from, to), _)| rank(to).is_none() || rank(to) > rank(from));
+    wrong.map(|((from, to), file)| format!("{file} imports `{to}`, which is not in a layer below `{from}`")).collect()
+}
+
+fn reaches(imports: &Imports, start: &str, goal: &str) -> bool {
+    let (mut seen, mut open) = (BTreeSet::new(), vec![start]);
+    while let Some(module) = open.pop() {
+        if seen.insert(module) {
+            open.extend(imports.keys().filter(|(from, _)| from == module).map(|(_, to)| to.as_str()));
+        }
+    }
+    seen.contains(goal)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn import_scan_skips_comments_and_tests() {
+        let source = "//! crate::x\nuse crate::{a::{y, z}, b};\n#[cfg(test)]\nmod tests {\n    use crate::t;\n}\n\
+                      use super::sibling;\nuse super::super::c;\nfn f() { crate::d::g(1, h) }";
+        assert_eq!(Vec::from_iter(imported(source, 2)), ["a", "b", "c", "d"]);
+    }
+
+    #[test]
+    fn cycle_check_reports_only_cyclic_imports() {
+        let found = |pairs: &[(&str, &str)]| {
+            cycles(&pairs.iter().map(|&(from, to)| ((from.into(), to.into()), String::new())).collect()).len()
+        };
+        assert_eq!(found(&[("a", "a"), ("a", "b"), ("b", "c"), ("a", "c")]), 0);
+        assert_eq!(found(&[("a", "b"), ("b", "c"), ("c", "a"), ("d", "a")]), 3);
+    }
+
+    #[test]
+    fn layer_check_rejects_upward_imports() {
+        let found =
+            |(from, to): (&str, &str)| layer_violations(&[((from.into(), to.into()), String::new())].into(), &["a", "b"]).len();
+        assert_eq!([("b", "a"), ("b", "b"), ("a", "b"), ("b", "Root"), ("new", "a")].map(found), [0, 0, 1, 1, 1]);
+    }
+}
