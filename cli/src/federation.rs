@@ -18,7 +18,7 @@ use std::time::Instant;
 
 use quorumscope_core::types::Time;
 use quorumscope_federation::agent::Wasm;
-use quorumscope_federation::rules::{UnknownRule, Rule, Rules};
+use quorumscope_federation::rules::{Rule, Rules, UnknownRule};
 use quorumscope_federation::shard;
 use quorumscope_federation_lab::agents::{self, Options, Script, generate, named};
 use quorumscope_federation_lab::scenario::{self, Player, Scenario};

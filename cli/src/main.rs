@@ -3,14 +3,15 @@
 //! Exit codes: 0, success; 1, an expectation or a property failed; 2, invalid input; 3, environment error; 4,
 //! *undecided* (nothing failed, but a check exhausted its budget or cannot evaluate the input).
 
+mod analysis;
 mod completions;
-mod model_check;
 mod explore;
 mod failure;
 mod federation;
 mod figure;
 mod help;
 mod lesson;
+mod model_check;
 mod native;
 #[cfg(feature = "nats")]
 mod nats;
@@ -24,7 +25,6 @@ mod run;
 mod scenario;
 mod serve;
 mod show;
-mod analysis;
 mod test;
 #[cfg(test)]
 mod tests;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
 use quorumscope_core::protocols::raft::Rule;
-use quorumscope_lab::model_check::{Bounds, Counterexample, SearchStats, Search, SearchStatus};
+use quorumscope_lab::model_check::{Bounds, Counterexample, Search, SearchStats, SearchStatus};
 use quorumscope_lab::scenario::rule;
 use serde::Serialize;
 

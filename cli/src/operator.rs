@@ -7,8 +7,8 @@
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::scenario::ProtocolName;
-use quorumscope_lab::trace::operator::OperatorOutcome;
 use quorumscope_lab::trace::explanation;
+use quorumscope_lab::trace::operator::OperatorOutcome;
 use serde::Serialize;
 
 use crate::report;

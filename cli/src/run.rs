@@ -166,7 +166,8 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         || !violations.is_empty() && !expects_violation;
     let undecided = undecided || run.expectations().iter().any(ExpectationResult::is_undecided);
     let voters = voter_reports(&records);
-    let (refused, accepted) = responses(&records, scenario.protocol).into_iter().partition(ResponseReport::is_rejection);
+    let (refused, accepted) =
+        responses(&records, scenario.protocol).into_iter().partition(ResponseReport::is_rejection);
     let report = Report { accepted, refused, voters, undecided, ..make_report(&run, &violations, &arguments.base_url) };
     if arguments.format.json {
         report::print_json(&report)?;
@@ -179,7 +180,9 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
 /// Reports the voter changes of a Byzantine protocol, and whether more than f nodes are Byzantine.
 fn voter_reports(records: &[Record]) -> Vec<VotersReport> {
     let change = voters::changes(records).into_iter();
-    change.map(|change| VotersReport { at_ms: report::millis(change.at), warning: change.too_many, text: change.text }).collect()
+    change
+        .map(|change| VotersReport { at_ms: report::millis(change.at), warning: change.too_many, text: change.text })
+        .collect()
 }
 
 fn is_violation(fact: &Fact) -> bool {

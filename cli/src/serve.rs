@@ -16,9 +16,9 @@ use std::sync::Arc;
 use quorumscope_core::protocols::raft::{AllOn, Config, Profile, SnapshotConfig};
 use quorumscope_core::types::{NodeId, TimeDelta};
 use quorumscope_node::config::{ConfigError, NodeConfig};
-use quorumscope_node::{Daemon, Host, HostError, HostSettings, EntropyError, Presenter, ROOM, Tabs, random_token};
+use quorumscope_node::{Daemon, EntropyError, Host, HostError, HostSettings, Presenter, ROOM, Tabs, random_token};
 use quorumscope_relay::{
-    PresenterChannels, PEER_PATH, Page, Relay, RelayError, RoomSettings, Settings, Switch, SwitchSettings, Tokens,
+    PEER_PATH, Page, PresenterChannels, Relay, RelayError, RoomSettings, Settings, Switch, SwitchSettings, Tokens,
 };
 
 use crate::native::shutdown_signal;
@@ -177,9 +177,10 @@ async fn serve(arguments: &Serve) -> Result<(), ServeError> {
             (text, Host::for_daemons(settings, tabs, &config, cluster)?)
         }
         None if options.class => (options.startup_message(), Host::start_with(settings, tabs)?),
-        None => {
-            (startup_message(arguments.nodes, arguments.spares, arguments.profile, data), Host::start_with(settings, tabs)?)
-        }
+        None => (
+            startup_message(arguments.nodes, arguments.spares, arguments.profile, data),
+            Host::start_with(settings, tabs)?,
+        ),
     };
     let Presenter { link, overview, commands: wishes, mut error } = presenter;
     if options.class {
@@ -195,7 +196,9 @@ async fn serve(arguments: &Serve) -> Result<(), ServeError> {
             }
         }
     });
-    let relay = relay.with_presenter(PresenterChannels { overview, commands: wishes }, tokens).with_switch(Arc::new(Switch::new(switch)));
+    let relay = relay
+        .with_presenter(PresenterChannels { overview, commands: wishes }, tokens)
+        .with_switch(Arc::new(Switch::new(switch)));
     let served = tokio::select! {
         served = relay.run(shutdown_signal()) => served.map_err(ServeError::from),
         _ = &mut troubles => Err(ServeError::HostEnded),

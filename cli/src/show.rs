@@ -10,8 +10,8 @@ use std::path::PathBuf;
 use quorumscope_core::record::{Body, Endpoint, Record};
 use quorumscope_core::types::{NodeId, RecordId, Time};
 use quorumscope_lab::scenario::{ProtocolName, is_kind, parse_duration, unknown};
-use quorumscope_lab::trace::narrate;
 use quorumscope_lab::trace::explanation::{self, Explanation};
+use quorumscope_lab::trace::narrate;
 use quorumscope_lab::view::Content;
 use serde_json::json;
 
@@ -100,7 +100,12 @@ impl ShowOptions {
     }
 
     /// Formats the records that match the filters, in the given order.
-    pub fn format_records(&self, order: &[RecordId], records: &BTreeMap<RecordId, Record>, protocol: ProtocolName) -> String {
+    pub fn format_records(
+        &self,
+        order: &[RecordId],
+        records: &BTreeMap<RecordId, Record>,
+        protocol: ProtocolName,
+    ) -> String {
         let lookup = |id: RecordId| records.get(&id);
         let mut text = String::new();
         let in_time = |record: &&Record| {
@@ -143,7 +148,12 @@ impl ShowOptions {
         }
     }
 
-    fn matches_filters(&self, record: &Record, message: Option<&Message>, records: &BTreeMap<RecordId, Record>) -> bool {
+    fn matches_filters(
+        &self,
+        record: &Record,
+        message: Option<&Message>,
+        records: &BTreeMap<RecordId, Record>,
+    ) -> bool {
         let at = |node: &NodeId| {
             let end = Endpoint::Node(*node);
             record.node == Some(*node) || message.is_some_and(|message| message.ends.contains(&end))

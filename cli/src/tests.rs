@@ -158,6 +158,7 @@ fn old_spellings_are_aliases() {
         ("explore --protocol raft --page http://a/", "explore --protocol raft --base-url http://a/"),
         ("test --shrink 1s --out d -- node", "test --shrink-timeout 1s --out-dir d -- node"),
         ("figure s --from 1s --to 2s", "figure s --from 1s --until 2s"),
+        ("trace convert f --to story", "trace convert f --format analysis"),
         ("trace convert f --to itf", "trace convert f --format itf"),
         ("federation run --without zone-first --regions", "federation run --rule-off zone-first --multi-region"),
         ("federation run --shards", "federation run --sharded"),

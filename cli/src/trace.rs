@@ -13,11 +13,11 @@ use quorumscope_lab::scenario::{ProtocolName, Run, Scenario};
 use quorumscope_lab::trace::file::{MAX_LINE_BYTES, Reader, Summary};
 use serde_json::json;
 
+use crate::analysis::convert;
 use crate::failure::Failure;
 use crate::report::{self, Format, Output};
 use crate::run::{MAX_EVENTS, run_within};
 use crate::show::ShowOptions;
-use crate::analysis::convert;
 
 /// Print or verify a recorded run, or convert another system's trace
 #[derive(Debug, clap::Args)]

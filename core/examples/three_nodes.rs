@@ -22,7 +22,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let (client, first) = (ClientId(1), RequestNumber(1));
     let outputs = cluster.step(leader, Input::Propose(vec![Proposal::open_session(client, first)]))?;
     let [Output::Response(_, _, Outcome::Applied { result, .. })] = &outputs[..] else { Err("no response")? };
-    let Some(SessionResponse::Opened(session)) = SessionResponse::decode(result) else { Err("failed to open a session")? };
+    let Some(SessionResponse::Opened(session)) = SessionResponse::decode(result) else {
+        Err("failed to open a session")?
+    };
 
     let set = Operation::Set { key: "colour".into(), value: "green".into() };
     let write = Proposal::operation(client, RequestNumber(2), session, first, set.encode());

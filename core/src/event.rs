@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 pub use crate::protocol::{ChangeOutcome, ChangeRejection, TransferRejection};
 use crate::protocols::hybrid::{PartEvent, rounds};
 pub use crate::protocols::raft::{
-    CommitReason, FollowerReason, IgnoreReason, Limit, VoteRejection, SnapshotReason, TimerReason,
+    CommitReason, FollowerReason, IgnoreReason, Limit, SnapshotReason, TimerReason, VoteRejection,
 };
 use crate::protocols::{self, pbft};
 use crate::replica::{ReplicaEvent, epoch, evidence};

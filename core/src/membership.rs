@@ -309,7 +309,11 @@ mod tests {
         assert_eq!(join(&[], &edges[1..]).map(|next| next.edges), Ok(edges.clone()));
         assert_eq!(join(&[c], &[]).map(|next| next.edges), Ok(vec![]));
         assert_eq!(join(&[], &[Edge::new(c, [8])]), Err(InvalidMembershipChange::IsMember(c)));
-        assert_eq!(join(&[c], &[Edge::new(c, [8])]), Err(InvalidMembershipChange::IsMember(c)), "its removal comes first");
+        assert_eq!(
+            join(&[c], &[Edge::new(c, [8])]),
+            Err(InvalidMembershipChange::IsMember(c)),
+            "its removal comes first"
+        );
         assert_eq!(join(&[], &[Edge::new(b, [8])]), Err(InvalidMembershipChange::IsMember(b)));
         assert_eq!(join(&[], &[edges[1].clone(), edges[1].clone()]), Err(InvalidMembershipChange::IsMember(NodeId(4))));
         assert_eq!(join(&[], &[Edge::new(NodeId(4), [])]), Err(InvalidMembershipChange::NoSubscription(NodeId(4))));

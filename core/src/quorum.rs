@@ -7,8 +7,8 @@ use core::fmt::Debug;
 
 use smallvec::SmallVec;
 
-use crate::small_sort;
 use crate::membership::Membership;
+use crate::small_sort;
 use crate::types::{LogIndex, NodeId, Term};
 
 /// Defines which sets of voters form a quorum.

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::entry::{Entries, Entry};
 use crate::membership::Membership;
-use crate::snapshot::{LogBase, Blob, Snapshot};
+use crate::snapshot::{Blob, LogBase, Snapshot};
 use crate::types::{Incarnation, LogIndex, NodeId, WriteId};
 
 /// A protocol's durable state apart from its log.

@@ -11,7 +11,8 @@ use std::sync::Arc;
 
 use litemap::LiteMap;
 use quorumscope_core::crypto::{
-    Ed25519Ring, Ed25519Signer, InvalidSignature, Hasher256, Identity, Signature, SignatureCheck, Signer, Statement, Verifier,
+    Ed25519Ring, Ed25519Signer, Hasher256, Identity, InvalidSignature, Signature, SignatureCheck, Signer, Statement,
+    Verifier,
 };
 use quorumscope_core::types::{ClientId, NodeId};
 use serde::{Deserialize, Serialize};

@@ -30,10 +30,10 @@
 
 pub mod adversary;
 pub mod check;
-pub mod model_check;
 pub mod explore;
-pub mod maelstrom;
 pub mod keys;
+pub mod maelstrom;
+pub mod model_check;
 pub mod protocols;
 pub mod scenario;
 pub mod sim;

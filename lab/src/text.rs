@@ -236,7 +236,12 @@ mod tests {
 
     #[test]
     fn recorded_result_round_trips() {
-        for result in [OperationResult::Done, OperationResult::Nothing, OperationResult::Rejected("too old"), OperationResult::Value("1")] {
+        for result in [
+            OperationResult::Done,
+            OperationResult::Nothing,
+            OperationResult::Rejected("too old"),
+            OperationResult::Value("1"),
+        ] {
             assert_eq!(OperationResult::parse(&result.to_string()), result);
         }
     }

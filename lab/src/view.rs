@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use quorumscope_core::entry::Entry;
 use quorumscope_core::protocol::Outcome;
-use quorumscope_core::record::{AnyHard, AnyMessage, Endpoint, EarlyAckOutcome, NodeStatus, Verdict};
+use quorumscope_core::record::{AnyHard, AnyMessage, EarlyAckOutcome, Endpoint, NodeStatus, Verdict};
 use quorumscope_core::replica::epoch::EpochProof;
 use quorumscope_core::replica::evidence::Conviction;
 use quorumscope_core::snapshot::{LogBase, SnapshotMeta};

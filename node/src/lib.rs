@@ -64,7 +64,7 @@ mod storage;
 pub use groups::federation;
 pub use net::link::RelayAddress;
 pub use net::peers;
-pub use node::handle::{Commit, Commits, Compacted, ExecuteResponse, Handle, SessionRequest, Session};
+pub use node::handle::{Commit, Commits, Compacted, ExecuteResponse, Handle, Session, SessionRequest};
 pub use node::hooks::{Hooks, NoHooks};
 pub use node::keys::{GetResponse, ListResponse, UpdateResponse};
 pub use node::observed::{Counters, LATENCY_BOUNDS_US, Observation, TraceSpan};
@@ -82,7 +82,7 @@ pub use server::{api, telemetry};
 pub use setup::kind::ClusterKind;
 pub use setup::{advice, backup, config, keys, tls, token};
 pub use storage::disk::{
-    Damage, Disk, DiskFaults, DiskSettings, DiskStore, Identity, NEWEST_FORMAT, OLDEST_FORMAT, OpenedStore, RepairRejection,
-    SharedLog, StorableState, DiskUsage, repair,
+    Damage, Disk, DiskFaults, DiskSettings, DiskStore, DiskUsage, Identity, NEWEST_FORMAT, OLDEST_FORMAT, OpenedStore,
+    RepairRejection, SharedLog, StorableState, repair,
 };
 pub use storage::store::{MemoryStore, Store, StoreError};

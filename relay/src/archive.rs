@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bytes::Bytes;
 use quorumscope_core::record::{Body, Record, Role};
 use quorumscope_core::types::{NodeId, Term, Time, TimeDelta};
-use quorumscope_core::wire::{RecordBatch, MAX_MEMBERS};
+use quorumscope_core::wire::{MAX_MEMBERS, RecordBatch};
 
 /// Maximum number of archived records: about thirty key events in an idle three-node cluster.
 const MAX_RECORDS: usize = 32_768;
@@ -84,7 +84,11 @@ impl Archive {
                     self.last_states.clear();
                 }
                 let standing = (status.term, status.role == Role::Leader);
-                if self.last_states.insert(node, standing) == Some(standing) { Retention::Status(node) } else { Retention::KeyEvent }
+                if self.last_states.insert(node, standing) == Some(standing) {
+                    Retention::Status(node)
+                } else {
+                    Retention::KeyEvent
+                }
             }
             // If these have a cause, they only restate an existing condition at the start of a segment.
             (Body::LinksCut { .. } | Body::Paused, _) if record.cause.is_some() => Retention::StateChange,
@@ -206,7 +210,8 @@ mod tests {
     }
 
     fn add(chronicle: &mut Archive, segment: &[Entry]) {
-        let turns: Vec<Time> = segment.iter().filter(|entry| entry.kind == Retention::KeyEvent).map(|turn| turn.at).collect();
+        let turns: Vec<Time> =
+            segment.iter().filter(|entry| entry.kind == Retention::KeyEvent).map(|turn| turn.at).collect();
         chronicle.add(segment.iter(), &turns);
     }
 
@@ -220,16 +225,22 @@ mod tests {
         };
         kind(1, Role::Follower);
         assert_eq!([kind(1, Role::PreCandidate), kind(1, Role::Follower)], [Retention::Status(N1); 2]);
-        assert_eq!([kind(2, Role::Candidate), kind(2, Role::Leader), kind(2, Role::Follower)], [Retention::KeyEvent; 3]);
+        assert_eq!(
+            [kind(2, Role::Candidate), kind(2, Role::Leader), kind(2, Role::Follower)],
+            [Retention::KeyEvent; 3]
+        );
     }
 
     /// The state leading up to a key event is kept, and a segment without one becomes a gap.
     #[test]
     fn archive_keeps_only_segments_near_key_events() {
-        use Retention::{StateChange, Transient, Status, KeyEvent};
+        use Retention::{KeyEvent, StateChange, Status, Transient};
         let (mut chronicle, none) = (Archive::default(), Bytes::new());
         add(&mut chronicle, &segment(0, &[StateChange, Transient, Status(N1)], &none));
-        add(&mut chronicle, &segment(3, &[StateChange, Status(N1), Status(N1), Transient, Transient, KeyEvent, Transient], &none));
+        add(
+            &mut chronicle,
+            &segment(3, &[StateChange, Status(N1), Status(N1), Transient, Transient, KeyEvent, Transient], &none),
+        );
         let part = chronicle.read(0, 10, Time(10_000_000));
         let positions: Vec<u64> = part.records.iter().map(|entry| entry.position).collect();
         assert_eq!((part.missing, positions, part.next), (5, vec![3, 5, 7, 8], 9));

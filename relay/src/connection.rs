@@ -18,7 +18,8 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use crate::limits::{
-    HELLO_TIMEOUT, MAX_HELLO_BYTES, PING_INTERVAL, QUEUE_FRAMES, RateLimiter, IDLE_TIMEOUT, WRITE_TIMEOUT, frame_rate, max_frame_bytes,
+    HELLO_TIMEOUT, IDLE_TIMEOUT, MAX_HELLO_BYTES, PING_INTERVAL, QUEUE_FRAMES, RateLimiter, WRITE_TIMEOUT, frame_rate,
+    max_frame_bytes,
 };
 use crate::room::{Peer, Room, Rooms};
 use crate::stream::Cursor;
@@ -104,8 +105,13 @@ async fn close_requested(mut ended: watch::Receiver<CloseReason>) -> CloseReason
 }
 
 /// Waits for the hello frame and authenticates it.
-async fn authenticate<'a>(source: &mut Source, rooms: &'a Rooms, may_be_node: bool) -> Result<(Hello, &'a Room), CloseReason> {
-    let late = || Some(ErrorCode::HelloExpected.with("the first frame must be a hello and must arrive within 5 seconds"));
+async fn authenticate<'a>(
+    source: &mut Source,
+    rooms: &'a Rooms,
+    may_be_node: bool,
+) -> Result<(Hello, &'a Room), CloseReason> {
+    let late =
+        || Some(ErrorCode::HelloExpected.with("the first frame must be a hello and must arrive within 5 seconds"));
     let bytes = match timeout(HELLO_TIMEOUT, next_frame(source)).await {
         Ok(ControlFlow::Continue(Some(bytes))) => bytes,
         Ok(ControlFlow::Continue(None)) | Err(_) => return Err(late()),
@@ -137,9 +143,9 @@ async fn next_frame(source: &mut Source) -> ControlFlow<CloseReason, Option<Byte
     match source.next().await {
         Some(Ok(Message::Binary(bytes))) => ControlFlow::Continue(Some(bytes)),
         Some(Ok(Message::Ping(_) | Message::Pong(_))) => ControlFlow::Continue(None),
-        Some(Ok(Message::Text(_))) => {
-            ControlFlow::Break(Some(ErrorCode::Malformed.with("expected a binary WebSocket message, but received text")))
-        }
+        Some(Ok(Message::Text(_))) => ControlFlow::Break(Some(
+            ErrorCode::Malformed.with("expected a binary WebSocket message, but received text"),
+        )),
         Some(Ok(Message::Close(_))) | None => ControlFlow::Break(None),
         // The message exceeds this endpoint's size limit, or the WebSocket has failed.
         Some(Err(error)) => {

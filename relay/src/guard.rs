@@ -45,7 +45,12 @@ pub(crate) enum HeaderRejection {
     ForeignOrigin(String),
 }
 
-fn check(headers: &HeaderMap, version: Version, target: Option<&Authority>, allowed: &[String]) -> Result<(), HeaderRejection> {
+fn check(
+    headers: &HeaderMap,
+    version: Version,
+    target: Option<&Authority>,
+    allowed: &[String],
+) -> Result<(), HeaderRejection> {
     let mut named = headers.get_all(HOST).iter();
     let host = match (named.next(), named.next(), target) {
         (Some(host), None, _) => {
@@ -122,7 +127,10 @@ mod tests {
             "file://127.0.0.1:8080",
             "",
         ] {
-            assert!(matches!(check_headers("127.0.0.1:8080", Some(origin)), Err(HeaderRejection::ForeignOrigin(_))), "{origin}");
+            assert!(
+                matches!(check_headers("127.0.0.1:8080", Some(origin)), Err(HeaderRejection::ForeignOrigin(_))),
+                "{origin}"
+            );
         }
     }
 

@@ -40,29 +40,29 @@
 //! # }
 //! ```
 
-mod built_in;
+mod analysis;
 mod archive;
+mod built_in;
 mod clock;
 mod connection;
-mod presenter;
 mod embedding;
 mod guard;
 mod limits;
-mod reorder;
 mod page;
+mod presenter;
+mod reorder;
 mod room;
 mod server;
-mod analysis;
 mod stream;
 mod switch;
 mod tls;
 mod tokens;
 
-pub use built_in::{BuiltIn, Content};
-pub use presenter::PresenterChannels;
-pub use page::Page;
-pub use server::{LIVE_PATH, PEER_PATH, Relay, RelayError, Settings};
 pub use analysis::Published;
+pub use built_in::{BuiltIn, Content};
+pub use page::Page;
+pub use presenter::PresenterChannels;
+pub use server::{LIVE_PATH, PEER_PATH, Relay, RelayError, Settings};
 #[cfg(feature = "nats")]
 pub use switch::nats::NatsError;
 pub use switch::{Switch, SwitchSettings};

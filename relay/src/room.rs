@@ -15,7 +15,9 @@ use std::time::Instant;
 use bytes::Bytes;
 use quorumscope_core::record::{DropReason, Endpoint};
 use quorumscope_core::types::{NodeId, RecordId};
-use quorumscope_core::wire::{ClientResponse, ClusterInfo, ErrorCode, Envelope, Frame, Hello, Problem, ClientRead, RELAY, Request, Role};
+use quorumscope_core::wire::{
+    ClientRead, ClientResponse, ClusterInfo, Envelope, ErrorCode, Frame, Hello, Problem, RELAY, Request, Role,
+};
 use tokio::sync::{mpsc, watch};
 
 use crate::clock::RoomClock;
@@ -292,7 +294,9 @@ impl State {
             Some(last) if last.id != cluster.id => {
                 (self.stream, self.reorder) = (Stream::new(), None);
                 for watcher in std::mem::take(&mut self.observers).values() {
-                    watcher.end.send_replace(Some(ErrorCode::WrongCluster.with("a new round has begun; reload the page")));
+                    watcher
+                        .end
+                        .send_replace(Some(ErrorCode::WrongCluster.with("a new round has begun; reload the page")));
                 }
             }
             Some(_) | None => self.broadcast(&Frame::Cluster(cluster)),
@@ -365,7 +369,12 @@ impl State {
     }
 
     /// Forwards a controller's command to the host under a relay-assigned number.
-    fn forward_command(&mut self, watcher: u64, number: u64, command: quorumscope_core::record::Command) -> Result<(), Problem> {
+    fn forward_command(
+        &mut self,
+        watcher: u64,
+        number: u64,
+        command: quorumscope_core::record::Command,
+    ) -> Result<(), Problem> {
         let Some(host) = &self.host else {
             return Err(ErrorCode::NoHost.with("no connection in this room can execute commands"));
         };

@@ -22,13 +22,13 @@ use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::{Semaphore, watch};
 use tokio_rustls::TlsAcceptor;
 
+use crate::analysis::{self, Published};
 use crate::limits::{MAX_CONNECTIONS, SHUTDOWN_TIMEOUT, WRITE_TIMEOUT};
 use crate::room::{Room, Rooms};
-use crate::analysis::{self, Published};
 use crate::switch::{Switch, party};
 use crate::tls::TlsListener;
 use crate::tokens::{RoomSettings, Tokens};
-use crate::{PresenterChannels, connection, presenter, guard, page};
+use crate::{PresenterChannels, connection, guard, page, presenter};
 
 /// Where observers and controllers connect.
 pub const LIVE_PATH: &str = "/live";
@@ -120,8 +120,11 @@ impl Relay {
         let rooms = settings.rooms.into_iter().map(|room| (room.name.clone(), Room::new(room)));
         let rooms = Arc::new(rooms.collect::<BTreeMap<_, _>>());
         let (stop, stopped) = watch::channel(false);
-        let server =
-            ServerState { rooms: Arc::clone(&rooms), permits: Arc::new(Semaphore::new(MAX_CONNECTIONS)), stop: stopped };
+        let server = ServerState {
+            rooms: Arc::clone(&rooms),
+            permits: Arc::new(Semaphore::new(MAX_CONNECTIONS)),
+            stop: stopped,
+        };
         let hosts: guard::AllowedHosts = settings.allowed_hosts.into();
         let router =
             Router::new().route(LIVE_PATH, any(live)).route(PEER_PATH, any(peer)).with_state(server).merge(
@@ -260,5 +263,6 @@ fn open(server: ServerState, upgrade: WebSocketUpgrade, may_be_node: bool) -> Re
 
 /// A farewell fits into the time that stopping leaves for it.
 const _: () = assert!(
-    SHUTDOWN_TIMEOUT.as_millis() < WRITE_TIMEOUT.as_millis() && Duration::from_secs(1).as_millis() < SHUTDOWN_TIMEOUT.as_millis()
+    SHUTDOWN_TIMEOUT.as_millis() < WRITE_TIMEOUT.as_millis()
+        && Duration::from_secs(1).as_millis() < SHUTDOWN_TIMEOUT.as_millis()
 );

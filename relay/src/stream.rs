@@ -351,7 +351,8 @@ mod tests {
             }
         }
         assert_eq!(counted, stream.end());
-        let turns: Vec<Time> = past.iter().filter(|entry| entry.kind == Retention::KeyEvent).map(|turn| turn.at).collect();
+        let turns: Vec<Time> =
+            past.iter().filter(|entry| entry.kind == Retention::KeyEvent).map(|turn| turn.at).collect();
         assert_eq!(turns, [Time(fault * 1_000)]);
         assert_eq!(past.len(), 1_501, "a second before it, and half a second after");
     }

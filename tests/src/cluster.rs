@@ -10,7 +10,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::http::{Connection, Reply};
-use crate::process::{Process, Signal, Sandbox};
+use crate::process::{Process, Sandbox, Signal};
 use crate::{TIMEOUT, eventually};
 
 /// The names of the protocols.
@@ -267,7 +267,8 @@ impl Cluster {
     /// the others commit, but has no primary and is not ready until they change view too. In a federation or a sharded
     /// cluster, only readiness is checked.
     pub fn has_applied(&self, node: u16, index: u64) -> bool {
-        let is_ready = || self.connect(node, ATTEMPT_TIMEOUT).request("GET /ready", "").is_ok_and(|reply| reply.status == 200);
+        let is_ready =
+            || self.connect(node, ATTEMPT_TIMEOUT).request("GET /ready", "").is_ok_and(|reply| reply.status == 200);
         if self.plan.federation.is_some() || self.plan.shards.is_some() {
             return is_ready();
         }
@@ -305,7 +306,9 @@ impl Cluster {
     fn leader_at(&self, node: u16) -> Option<u16> {
         match self.plan.shards {
             None => number(&self.status(node)?["leader"]),
-            Some(_) => number(&self.connect(node, ATTEMPT_TIMEOUT).request("GET /shards", "").ok()?.json()["groups"][0]["leader"]),
+            Some(_) => number(
+                &self.connect(node, ATTEMPT_TIMEOUT).request("GET /shards", "").ok()?.json()["groups"][0]["leader"],
+            ),
         }
     }
 

@@ -149,7 +149,9 @@ pub fn operation(value: &JsValue, machine: MachineKind) -> Result<AnyCommand, Er
                 Ok(Operation::Set { key: key(&members)?, value }.into())
             }
             (None, Some(get), None) => Ok(Operation::Get { key: key(&Properties::of(&get, &["key"])?)? }.into()),
-            (None, None, Some(delete)) => Ok(Operation::Delete { key: key(&Properties::of(&delete, &["key"])?)? }.into()),
+            (None, None, Some(delete)) => {
+                Ok(Operation::Delete { key: key(&Properties::of(&delete, &["key"])?)? }.into())
+            }
             (None, None, None) => Err("no action specified".into()),
             (Some(_), ..) | (None, Some(_), Some(_)) => Err("more than one action specified".into()),
         }

@@ -13,8 +13,8 @@
 
 mod convert;
 mod error;
-mod memory;
 pub mod history;
+mod memory;
 pub mod shapes;
 mod simulation;
 

@@ -9,7 +9,7 @@ use quorumscope_core::types::{MonoTime, RecordId, Time};
 use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::scenario::ExpectationResult;
 use quorumscope_lab::trace::narrate::{self, Importance};
-use quorumscope_lab::trace::{view_model, file};
+use quorumscope_lab::trace::{file, view_model};
 use quorumscope_lab::view::{MessageView, NodeView, OperationView, View, Violation};
 use serde::Serialize;
 

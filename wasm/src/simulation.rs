@@ -14,8 +14,8 @@ use wasm_bindgen::prelude::wasm_bindgen;
 
 use crate::convert;
 use crate::error::Error;
+use crate::history::{History, ManualSteps};
 use crate::memory;
-use crate::history::{ManualSteps, History};
 use crate::shapes::{ExpectationShape, ViewShape, ViolationShape, millis};
 
 /// The default number of nodes: the smallest cluster that survives two crashes.
@@ -54,8 +54,11 @@ impl Simulation {
     ) -> Result<Self, Error> {
         let options = convert::options(options)?;
         let run = Run::new(&scenario(&options)?)?;
-        let mut simulation =
-            Self { run, by_hand: ManualSteps::default(), history: options.records.unwrap_or(true).then(History::default) };
+        let mut simulation = Self {
+            run,
+            by_hand: ManualSteps::default(),
+            history: options.records.unwrap_or(true).then(History::default),
+        };
         simulation.run.set_recording(simulation.history.is_some());
         simulation.collect();
         Ok(simulation)

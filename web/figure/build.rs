@@ -45,7 +45,7 @@ fn rows(file: &Path) -> Result<String, Box<dyn Error>> {
         let (start, end) = (&page.at.text, page.until.as_ref().map_or("", |until| &until.text));
         writeln!(
             rows,
-            "Named {{ id: {id:?}, page: {number}, toml: {toml:?}, at_ms: 0, span: [{start:?}, {end:?}], show: &{show:?} }},"
+            "NamedRun {{ id: {id:?}, page: {number}, toml: {toml:?}, at_ms: 0, span: [{start:?}, {end:?}], show: &{show:?} }},"
         )?;
     }
     Ok(rows)

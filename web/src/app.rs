@@ -311,7 +311,10 @@ impl App {
     fn dispatch(&mut self, context: &Context<Self>, action: Action) {
         if matches!(
             action,
-            Action::Open { .. } | Action::Trace(_) | Action::RunAgain | Action::Learn(LessonAction::Open(..) | LessonAction::Leave)
+            Action::Open { .. }
+                | Action::Trace(_)
+                | Action::RunAgain
+                | Action::Learn(LessonAction::Open(..) | LessonAction::Leave)
         ) || pair::is_new_page(&action)
         {
             self.leave_in_history();

@@ -21,7 +21,10 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 16] = [
     ("quorumscope-wasm", &["quorumscope-core", "quorumscope-lab"]),
     ("quorumscope-figure", &["quorumscope-core", "quorumscope-lab", "quorumscope-lesson"]),
     ("quorumscope-web", &["quorumscope-core", "quorumscope-lab", "quorumscope-figure"]),
-    ("quorumscope-analysis-page", &["quorumscope-core", "quorumscope-lab", "quorumscope-figure", "quorumscope-analysis"]),
+    (
+        "quorumscope-analysis-page",
+        &["quorumscope-core", "quorumscope-lab", "quorumscope-figure", "quorumscope-analysis"],
+    ),
     ("quorumscope-live", &["quorumscope-core"]),
     ("quorumscope-tab", &["quorumscope-core", "quorumscope-live"]),
     ("quorumscope-relay", &["quorumscope-core", "quorumscope-live"]),
@@ -70,7 +73,9 @@ fn forbidden_dependencies(metadata: &Value) -> Result<Vec<String>> {
         for dependency in package["dependencies"].as_array().context("a package lists no dependencies")? {
             let to = dependency["name"].as_str().context("a dependency has no name")?;
             if dependency["path"].is_string() && dependency["kind"] != "dev" && !allowed.contains(&to) {
-                broken.push(format!("{name} may not depend on {to}: see the dependency rules in xtask/src/architecture.rs"));
+                broken.push(format!(
+                    "{name} may not depend on {to}: see the dependency rules in xtask/src/architecture.rs"
+                ));
             }
         }
     }

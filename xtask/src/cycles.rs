@@ -124,8 +124,9 @@ mod tests {
 
     #[test]
     fn layer_check_rejects_upward_imports() {
-        let found =
-            |(from, to): (&str, &str)| layer_violations(&[((from.into(), to.into()), String::new())].into(), &["a", "b"]).len();
+        let found = |(from, to): (&str, &str)| {
+            layer_violations(&[((from.into(), to.into()), String::new())].into(), &["a", "b"]).len()
+        };
         assert_eq!([("b", "a"), ("b", "b"), ("a", "b"), ("b", "Root"), ("new", "a")].map(found), [0, 0, 1, 1, 1]);
     }
 }

@@ -7,7 +7,7 @@
 
 mod quick;
 
-use crate::{element, architecture, licences, package, page, paths, site, size, tools};
+use crate::{architecture, element, licences, package, page, paths, site, size, tools};
 use anyhow::{Result, bail};
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};

@@ -5,12 +5,12 @@
 //! libraries, so `Cargo.lock` pins them to the workspace's `wasm-bindgen` and nothing has to be installed. Read next:
 //! `gate.rs` for the test steps, `page.rs` for the web assets.
 
+mod architecture;
 mod cycles;
 mod dist;
 mod element;
 mod events;
 mod gate;
-mod architecture;
 mod install;
 mod licences;
 mod load;
@@ -19,8 +19,8 @@ mod median;
 mod native;
 mod package;
 mod page;
-mod peers;
 mod paths;
+mod peers;
 #[cfg(feature = "run")]
 mod run;
 mod site;

@@ -28,7 +28,9 @@ const BUDGETS: [(&str, u64, Files); 8] = [
 /// Whether a file counts towards the main page. This is the default for files that belong to no other download.
 fn opens_the_page(name: &str) -> bool {
     let others = ["quorum-scope.", "embed", "snippets.html", "map", "tab", "docs/", "example/", "laboratory/witness/"];
-    !others.iter().any(|other| name.starts_with(other)) && !name.contains(crate::page::TRACES) && !shows_an_analysis(name)
+    !others.iter().any(|other| name.starts_with(other))
+        && !name.contains(crate::page::TRACES)
+        && !shows_an_analysis(name)
 }
 
 fn shows_an_analysis(name: &str) -> bool {

@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use quorumscope_relay::Published;
 use quorumscope_analysis::import::what_if;
 use quorumscope_analysis::report::{markdown, text};
 use quorumscope_analysis::time::wall_time;
-use quorumscope_analysis::{Timestamp, Analysis};
+use quorumscope_analysis::{Analysis, Timestamp};
+use quorumscope_relay::Published;
 use tokio::sync::watch;
 
 use super::page::PageOptions;

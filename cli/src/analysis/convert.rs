@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::builder::{PossibleValuesParser, TypedValueParser as _};
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use quorumscope_analysis::import::{Target, convert};
 
 use super::input;
@@ -20,11 +20,17 @@ pub struct Arguments {
     inputs: Vec<PathBuf>,
     /// The format to write
     #[arg(long, alias = "to", value_name = "FORMAT")]
-    #[arg(value_parser = PossibleValuesParser::new(Target::ALL.map(Target::name)).try_map(|name| name.parse::<Target>()))]
+    #[arg(value_parser = format_parser())]
     format: Target,
     /// The file to write [default: standard output]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
+}
+
+fn format_parser() -> impl TypedValueParser<Value = Target> {
+    let names = Target::ALL.into_iter().map(|target| PossibleValue::new(target.name()));
+    let old_name = PossibleValue::new("story").hide(true);
+    PossibleValuesParser::new(names.chain([old_name])).try_map(|name| name.parse::<Target>())
 }
 
 /// Runs the command.

@@ -4,8 +4,8 @@ use std::fs::{self, File};
 use std::io::{self, IsTerminal as _, Read};
 use std::path::{Path, PathBuf};
 
-use quorumscope_lab::scenario::nearest;
 use quorumscope_analysis::import::Reader;
+use quorumscope_lab::scenario::nearest;
 use walkdir::{DirEntry, WalkDir};
 
 use crate::failure::Failure;

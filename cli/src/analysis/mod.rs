@@ -1,11 +1,11 @@
 //! The commands that analyze other systems: `analyze`, `watch` and `trace convert`.
 
+pub mod analyze;
 pub mod convert;
 mod input;
-mod time;
-pub mod analyze;
 mod page;
 mod source;
+mod time;
 pub mod watch;
 
 use quorumscope_analysis::Analysis;

@@ -43,7 +43,10 @@ impl PageOptions {
         let page = Some(page::choose(self.web_dir.as_deref()));
         let relay = Relay::bind(Settings { listen: self.listen, page, allowed_hosts: Vec::new(), rooms: Vec::new() });
         let relay = relay.await.map_err(|error| Failure::environment(error.to_string()))?.with_analysis(analysis);
-        report::print(&format!("page  http://{}/{PAGE}#analysis.json\nStop with Ctrl-C.\n", reachable(relay.address())))?;
+        report::print(&format!(
+            "page  http://{}/{PAGE}#analysis.json\nStop with Ctrl-C.\n",
+            reachable(relay.address())
+        ))?;
         tokio::spawn(relay.run(std::future::pending()));
         Ok(())
     }

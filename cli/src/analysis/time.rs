@@ -1,7 +1,7 @@
 //! Parses a point in time on an `Analysis`'s axis, in the format that the report uses.
 
+use quorumscope_analysis::{Analysis, Axis, Timestamp, time};
 use quorumscope_lab::scenario::parse_duration;
-use quorumscope_analysis::{Timestamp, Axis, Analysis, time};
 
 const DAY_US: Timestamp = 86_400_000_000;
 

@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
+use quorumscope_analysis::watch::{Recording, Status, nats};
+use quorumscope_analysis::{Axis, Timestamp, time};
 use quorumscope_node::config::parse_duration;
 use quorumscope_node::unix_now_us;
 use quorumscope_relay::Published;
-use quorumscope_analysis::watch::{Recording, Status, nats};
-use quorumscope_analysis::{Timestamp, Axis, time};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Interval, MissedTickBehavior, interval, sleep};
 
@@ -123,7 +123,13 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     })
 }
 
-async fn poll(index: usize, mut source: StatusClient, group: Group, every: Duration, responses: mpsc::Sender<MemberResponse>) {
+async fn poll(
+    index: usize,
+    mut source: StatusClient,
+    group: Group,
+    every: Duration,
+    responses: mpsc::Sender<MemberResponse>,
+) {
     let mut ticks = ticks(every);
     loop {
         ticks.tick().await;

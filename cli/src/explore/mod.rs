@@ -27,8 +27,8 @@ use quorumscope_node::config::parse_duration;
 use crate::failure::Failure;
 use crate::number::integer;
 use crate::report as output;
-use report::{FailureReport, to_text, make_report};
-use search::{SearchPlan, SearchOptions, command, validate};
+use report::{FailureReport, make_report, to_text};
+use search::{SearchOptions, SearchPlan, command, validate};
 pub(crate) use search::{seeds, settings};
 use shard::{Merge, Shard};
 pub(crate) use sweep::progress;
@@ -132,7 +132,12 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
 }
 
 /// Prints the report, and chooses the exit code.
-fn conclude(arguments: &Arguments, search_plan: &SearchPlan, sweep_result: SweepResult, shrinks: bool) -> Result<ExitCode, Failure> {
+fn conclude(
+    arguments: &Arguments,
+    search_plan: &SearchPlan,
+    sweep_result: SweepResult,
+    shrinks: bool,
+) -> Result<ExitCode, Failure> {
     let SweepResult { tally, failure, elapsed: took } = sweep_result;
     let first_failure =
         tally.first_failed.map(|seed| describe(arguments, search_plan, seed, failure, shrinks)).transpose()?;

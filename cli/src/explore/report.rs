@@ -9,9 +9,9 @@ use quorumscope_lab::scenario::{UNDECIDED, slug};
 use quorumscope_lab::sim::Coverage;
 use serde::Serialize;
 
-use super::search::{ENGINE, SearchPlan, SearchOptions};
+use super::search::{ENGINE, SearchOptions, SearchPlan};
 use super::shard::Shard;
-use super::tally::{ViolationCount, Tally};
+use super::tally::{Tally, ViolationCount};
 use crate::report::{self as output, ViolationReport};
 
 /// A sweep with at least this many runs must hit every coverage counter that its profile requires.
@@ -69,9 +69,12 @@ pub(super) fn make_report(
 ) -> Report {
     let seeds = shard.unwrap_or_default().of(&search_plan.seeds);
     // Check coverage only for a whole sweep, because another shard may cover what this one misses.
-    let enough = tally.runs >= COVERAGE_MIN_RUNS && search_plan.search.nodes >= COVERAGE_MIN_NODES && seeds == search_plan.seeds;
+    let enough =
+        tally.runs >= COVERAGE_MIN_RUNS && search_plan.search.nodes >= COVERAGE_MIN_NODES && seeds == search_plan.seeds;
     // With a fixed number of Byzantine nodes, runs may fail before they cover every fault.
-    let must = search_plan.profile.filter(|_| search_plan.rules_off.is_empty() && enough && search_plan.search.liars.is_none());
+    let must = search_plan
+        .profile
+        .filter(|_| search_plan.rules_off.is_empty() && enough && search_plan.search.liars.is_none());
     let must = must.filter(|_| search_plan.property.is_none());
     let must = must.map(|profile| profile.must_cover(search_plan.protocol)).unwrap_or_default();
     Report {

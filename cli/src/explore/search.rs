@@ -9,7 +9,7 @@ use quorumscope_lab::explore::{Outcome, targeted_search};
 use quorumscope_lab::keys::Scheme;
 use quorumscope_lab::scenario::profile::{ByzantineCount, FaultPlan, Profile, SHORTEST_RUN, generate};
 use quorumscope_lab::scenario::{
-    MAX_NODES, ProtocolName, Scenario, properties_of, property, protocol, parse_duration, rule, slug, unknown,
+    MAX_NODES, ProtocolName, Scenario, parse_duration, properties_of, property, protocol, rule, slug, unknown,
 };
 use serde::{Deserialize, Serialize};
 
@@ -91,8 +91,19 @@ impl SearchPlan {
     /// Formats every option canonically, so that equivalent values compare equal.
     fn options(&self) -> [String; 11] {
         // Destructure exhaustively, so that adding an option causes a compile error here.
-        let SearchOptions { protocol, nodes, seeds, faults, liars: byzantine, profile, until: _, signer, rule_off, keep_going, property } =
-            &self.search;
+        let SearchOptions {
+            protocol,
+            nodes,
+            seeds,
+            faults,
+            liars: byzantine,
+            profile,
+            until: _,
+            signer,
+            rule_off,
+            keep_going,
+            property,
+        } = &self.search;
         let optional = |name: &str, value: Option<&str>| match value {
             Some(value) => format!("--{name} {value}"),
             None => format!("no --{name}"),
@@ -172,7 +183,9 @@ fn byzantine_count(search: &SearchOptions, protocol: ProtocolName, plan: &FaultP
     }
     match search.liars {
         Some(_) if plan.byzantine == ByzantineCount::None => Err("--liars needs --faults byzantine".into()),
-        Some(byzantine) if byzantine >= search.nodes => Err(format!("--liars {byzantine}: at least one node must be honest")),
+        Some(byzantine) if byzantine >= search.nodes => {
+            Err(format!("--liars {byzantine}: at least one node must be honest"))
+        }
         Some(byzantine) => Ok(ByzantineCount::Exactly(byzantine)),
         None => Ok(plan.byzantine),
     }

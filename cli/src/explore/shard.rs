@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::search::{ENGINE, SearchPlan, SearchOptions, validate};
+use super::search::{ENGINE, SearchOptions, SearchPlan, validate};
 use super::sweep::SweepResult;
 use super::tally::Tally;
 

@@ -44,8 +44,9 @@ pub(super) fn sweep(search_plan: &SearchPlan, seeds: Range<u64>, threads: usize)
                     }
                     let scenario = search_plan.scenario(seed);
                     let has_spare = scenario.nodes.len() > search_plan.search.nodes as usize;
-                    let result = explore(&scenario)
-                        .map(|outcome| (Tally::of(seed, &outcome, has_spare, search_plan.is_failure(&outcome)), outcome));
+                    let result = explore(&scenario).map(|outcome| {
+                        (Tally::of(seed, &outcome, has_spare, search_plan.is_failure(&outcome)), outcome)
+                    });
                     let failed = result.as_ref().map_or(true, |(tally, _)| tally.seeds_failed > 0);
                     if result.is_err() || (failed && !search_plan.search.keep_going) {
                         stop.fetch_min(seed, Ordering::Relaxed);

@@ -44,7 +44,10 @@ impl Tally {
             with_spare: has_spare.into(),
             seeds_failed: failed.into(),
             first_failed: failed.then_some(seed),
-            broken: properties.into_iter().map(|property| ViolationCount { property, runs: 1, first_seed: seed }).collect(),
+            broken: properties
+                .into_iter()
+                .map(|property| ViolationCount { property, runs: 1, first_seed: seed })
+                .collect(),
             events: outcome.events,
             committed: outcome.committed,
             undecided: outcome.undecided.into(),

@@ -242,7 +242,8 @@ async fn call(client: &mut Client, call: &CallOptions) -> Result<Output, Failure
         request["session"] = json!({ "id": id, "number": 1, "seen": agent["record"] });
     }
     let digits = call.text.as_ref().filter(|text| text.parse::<u64>().is_ok());
-    let response = match (client.request(Method::POST, &path(&call.agent, "/call"), request.to_string()).await, digits) {
+    let response = match (client.request(Method::POST, &path(&call.agent, "/call"), request.to_string()).await, digits)
+    {
         (Err(ClientError::Rejected { status: 422, detail, .. }), Some(digits)) => {
             return Err(Failure::input(format!(
                 "{detail}; the request was sent as text; use `--number {digits}` to send a number"
@@ -296,7 +297,9 @@ fn rows(list: Value) -> Output {
 }
 
 fn mailboxes(list: Value) -> Output {
-    let row = |it: &Value| [text(&it["name"]), text(&it["agent"]), text(&it["bytes"]), format_backlog(it), text(&it["fault"])];
+    let row = |it: &Value| {
+        [text(&it["name"]), text(&it["agent"]), text(&it["bytes"]), format_backlog(it), text(&it["fault"])]
+    };
     let text = table(["NAME", "AGENT", "BYTES", "EFFECTS", "LAST-FAULT"], items(&list["mailboxes"]).map(row));
     Output::new(list, text)
 }

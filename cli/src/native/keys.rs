@@ -8,7 +8,7 @@ use quorumscope_core::types::NodeId;
 use quorumscope_node::backup::groups::GroupsBackup;
 use quorumscope_node::backup::{self, TrustAnchor, VerifiedBackup};
 use quorumscope_node::config::{Capacity, NodeConfig, ProtocolKind, Regions, parse_duration};
-use quorumscope_node::keys::{self, KeysError, ClusterPlan};
+use quorumscope_node::keys::{self, ClusterPlan, KeysError};
 use quorumscope_node::token::Operation;
 use quorumscope_node::{ClusterKind, advice};
 use serde_json::json;
@@ -167,7 +167,8 @@ impl ClusterOptions {
         }
         let trust = self.trust.as_deref().map(TrustAnchor::load).transpose();
         let voters = (!self.voters.is_empty()).then(|| self.voters.clone());
-        let trust = trust.map_err(|error| Failure::input(error.to_string()))?.map(|trust| TrustAnchor { voters, ..trust });
+        let trust =
+            trust.map_err(|error| Failure::input(error.to_string()))?.map(|trust| TrustAnchor { voters, ..trust });
         if let Some(VerifiedBackup { voters, signers }) = backup::verify(&bytes, trust.as_ref()).map_err(to_failure)? {
             let [voters, signers] =
                 [voters, signers].map(|nodes| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", "));
@@ -218,7 +219,8 @@ pub fn generate(dir: &Path, plan: &ClusterPlan) -> Result<Vec<PathBuf>, Failure>
 fn next_steps(dir: &Path, file: &Path) -> Result<String, Failure> {
     let NodeConfig { cluster, node, .. } =
         NodeConfig::load_with(file, []).map_err(|error| Failure::input(error.to_string()))?;
-    let (node_dir, client) = (file.parent().unwrap_or(file).display(), keys::client_file(dir, &cluster.regions, node.id));
+    let (node_dir, client) =
+        (file.parent().unwrap_or(file).display(), keys::client_file(dir, &cluster.regions, node.id));
     let line = |command: &String| format!("  quorumscope {command} --config {}\n", client.display());
     let admission: String = advice::admission(cluster.kind(), node.id).iter().map(line).collect();
     if cluster.kind() == ClusterKind::Federation {

@@ -160,7 +160,8 @@ mod tests {
     #[test]
     fn printed_qr_code_matches_modules() {
         let link = "http://192.168.1.7:8080/tab.html#join=abc";
-        let (rows, printed) = (qr_code(link), terminal_qr_code(link).replace("\x1b[30;107m", "").replace("\x1b[0m", ""));
+        let (rows, printed) =
+            (qr_code(link), terminal_qr_code(link).replace("\x1b[30;107m", "").replace("\x1b[0m", ""));
         let half = |line: &str, dark: char| {
             line.chars().map(|cell| if cell == '█' || cell == dark { '1' } else { '0' }).collect()
         };

@@ -18,10 +18,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
+use quorumscope_analysis::journal::Failure as Finding;
 use quorumscope_core::types::{Time, TimeDelta};
 use quorumscope_lab::maelstrom::{self, FaultLevel, MAX_NODES, MAX_UNTIL, Scenario, Trial};
 use quorumscope_lab::scenario::{format_duration, parse_duration};
-use quorumscope_analysis::journal::Failure as Finding;
 
 use crate::failure::Failure;
 use crate::number::integer;
@@ -86,7 +86,11 @@ pub struct Arguments {
 
 fn until(text: &str) -> Result<Time, String> {
     let until = Time(parse_duration(text)?.0);
-    if until <= MAX_UNTIL { Ok(until) } else { Err(format!("must be at most {}", format_duration(TimeDelta(MAX_UNTIL.0)))) }
+    if until <= MAX_UNTIL {
+        Ok(until)
+    } else {
+        Err(format!("must be at most {}", format_duration(TimeDelta(MAX_UNTIL.0))))
+    }
 }
 
 fn faults(text: &str) -> Result<FaultLevel, &'static str> {

@@ -8,7 +8,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use quorumscope_core::types::{Time, TimeDelta};
-use quorumscope_lab::maelstrom::{NodeUnderTest, Input, Output, NodeFailure};
+use quorumscope_lab::maelstrom::{Input, NodeFailure, NodeUnderTest, Output};
 use rustix::process::{Pid, Signal, kill_process_group};
 
 /// How often a node's output is polled.
@@ -52,7 +52,14 @@ impl RealTimeNode {
         };
         let (stdin, lines) = mpsc::channel::<String>();
         thread::Builder::new().spawn(move || lines.iter().try_for_each(|line| pipe.write_all(line.as_bytes())))?;
-        Ok(Self { reaper: keeper, node, started: began, stdin: Some(stdin), stdout: chunks(stdout)?, stderr: chunks(stderr)? })
+        Ok(Self {
+            reaper: keeper,
+            node,
+            started: began,
+            stdin: Some(stdin),
+            stdout: chunks(stdout)?,
+            stderr: chunks(stderr)?,
+        })
     }
 
     fn signal(&self, signal: Signal) {

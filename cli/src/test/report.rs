@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 use std::path::Path;
 
-use quorumscope_lab::maelstrom::Scenario;
 use quorumscope_analysis::journal::Failure as Finding;
+use quorumscope_lab::maelstrom::Scenario;
 use serde::Serialize;
 
 use super::runner::CheckedRun;
@@ -84,7 +84,10 @@ impl Report {
             lines.push(format!("Checked: {}.", self.checks.join(", ")));
         }
         if *seeds_undecided > 0 {
-            lines.push(format!("The linearizability check ran out of budget in {}.", pluralize(*seeds_undecided, "run")));
+            lines.push(format!(
+                "The linearizability check ran out of budget in {}.",
+                pluralize(*seeds_undecided, "run")
+            ));
         }
         lines.extend(self.first_failure.iter().map(|failed| self.repetition(failed)));
         lines.extend(self.journal.iter().map(|file| format!("to see:  quorumscope analyze {} --web", quoted(file))));
@@ -115,7 +118,13 @@ impl Report {
 }
 
 impl FailureReport {
-    pub fn new(checked: &CheckedRun, finding: &Finding, repeats: bool, command: String, shrunk: Option<ShrinkReport>) -> Self {
+    pub fn new(
+        checked: &CheckedRun,
+        finding: &Finding,
+        repeats: bool,
+        command: String,
+        shrunk: Option<ShrinkReport>,
+    ) -> Self {
         let (scenario, report) = (&checked.run.scenario, finding.to_string());
         let Finding { check, at, .. } = finding.clone();
         Self {

@@ -4,10 +4,10 @@ use std::io;
 use std::process::ExitCode;
 use std::time::Instant;
 
+use quorumscope_analysis::journal::{self, Verdict};
 use quorumscope_core::rng::Rng;
 use quorumscope_lab::maelstrom::journal::Header;
-use quorumscope_lab::maelstrom::{self, FaultLevel, NodeUnderTest, FinishedRun, Scenario};
-use quorumscope_analysis::journal::{self, Verdict};
+use quorumscope_lab::maelstrom::{self, FaultLevel, FinishedRun, NodeUnderTest, Scenario};
 
 use super::real_time::RealTimeNode;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
@@ -84,7 +84,8 @@ impl Runner {
             Failure::input(format!("cannot start {program}: {}; {advice}", error.trim_start_matches("quorumscope: ")))
         })?;
         let header = Header { nodes, seed, command: self.command.clone(), is_virtual: self.is_virtual };
-        maelstrom::run(header, scenario, faults, guests).map_err(|why| Failure::with_code(4, format!("seed {seed}: {why}")))
+        maelstrom::run(header, scenario, faults, guests)
+            .map_err(|why| Failure::with_code(4, format!("seed {seed}: {why}")))
     }
 }
 

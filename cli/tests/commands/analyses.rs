@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use super::{test_dir, quorumscope, expect_error, shipped, text};
+use super::{expect_error, quorumscope, shipped, test_dir, text};
 
 fn sample(name: &str) -> String {
     format!("{}/../tests/samples/{name}", env!("CARGO_MANIFEST_DIR"))
@@ -63,7 +63,10 @@ fn analyze_rejects_invalid_input() {
 #[test]
 fn analyze_suggests_sample_for_near_miss() {
     for typo in ["etcd-slow", "etcd-slow-dsik"] {
-        assert!(expect_error(&["analyze", typo]).contains("did you mean the built-in sample \"etcd-slow-disk\"?"), "{typo}");
+        assert!(
+            expect_error(&["analyze", typo]).contains("did you mean the built-in sample \"etcd-slow-disk\"?"),
+            "{typo}"
+        );
     }
     for unrelated in ["logs", "etcd-slow.log"] {
         assert!(!expect_error(&["analyze", unrelated]).contains("did you mean"), "{unrelated}");

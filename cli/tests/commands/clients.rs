@@ -7,7 +7,7 @@ use quorumscope_node::config::NodeConfig;
 use quorumscope_node::keys::{self, ClusterPlan};
 use serde_json::{Value, json};
 
-use super::{test_dir, quorumscope, expect_error, text};
+use super::{expect_error, quorumscope, test_dir, text};
 
 #[test]
 fn kv_and_admin_output_and_exit_codes() {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::{test_dir, quorumscope, expect_error, text};
+use super::{expect_error, quorumscope, test_dir, text};
 
 /// A running `quorumscope cluster`, killed on drop.
 struct Cluster {
@@ -111,7 +111,10 @@ fn cluster_survives_restarts_and_leaves_no_orphans() {
     let mut cluster = Cluster::start(&dir, port);
     let report_text = &cluster.announcement;
     // On an overloaded machine, the command may time out waiting for a leader and print "unknown".
-    assert!(has(report_text, "n4", "voter") && has(report_text, "n3", "removed") || report_text.contains("unknown"), "{report_text}");
+    assert!(
+        has(report_text, "n4", "voter") && has(report_text, "n3", "removed") || report_text.contains("unknown"),
+        "{report_text}"
+    );
     eventually("n3 is still removed", || has(&admin(&["status"]), "n3", "removed"));
     kill_process(cluster.nodes[0], Signal::KILL).expect("it runs");
     cluster.read_until("n1 stopped");

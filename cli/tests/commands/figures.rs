@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use super::{test_dir, quorumscope, expect_error, shipped, text};
+use super::{expect_error, quorumscope, shipped, test_dir, text};
 
 fn figure(arguments: &str) -> String {
     let output = quorumscope(&["figure"].into_iter().chain(arguments.split(' ')).collect::<Vec<_>>());

@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use super::{test_dir, quorumscope, expect_error, sweep, text};
+use super::{expect_error, quorumscope, sweep, test_dir, text};
 
 #[test]
 fn bash_completion_omits_hidden_commands() {

@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::Value;
 
-use super::{test_dir, quorumscope, shipped, text};
+use super::{quorumscope, shipped, test_dir, text};
 
 /// Runs a command with `--json`, checks its exit code, and parses each line of its output.
 #[track_caller]

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
 
-use super::{test_dir, quorumscope, expect_error, text};
+use super::{expect_error, quorumscope, test_dir, text};
 
 fn node(name: &str) -> String {
     format!("{}/../tests/nodes/{name}", env!("CARGO_MANIFEST_DIR"))

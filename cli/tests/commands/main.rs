@@ -8,15 +8,15 @@ use quorumscope_core::rng::Rng;
 use serde_json::Value;
 
 mod agents;
+mod analyses;
 mod clients;
 mod cluster;
+mod distributed;
 mod figures;
 mod install;
 mod json;
-mod distributed;
 mod maelstrom;
 mod properties;
-mod analyses;
 #[path = "../../../tests/sweep.rs"]
 mod sweep;
 mod traces;
@@ -196,9 +196,15 @@ fn run_reports_lost_disk_once_with_remedy() {
     fs::write(&path, format!("protocol = \"raft\"\nnodes = 3\nuntil = \"3s\"\n{steps}")).expect("it is written");
     let report_text = text(&quorumscope(&["run", &path.display().to_string()]).stdout);
     let line = "  new disk at 1200 ms: n2 started with a new disk. It has lost its earlier votes and promises";
-    assert!(report_text.contains(line) && report_text.contains("Remove n2 from the cluster and add a new node"), "{report_text}");
+    assert!(
+        report_text.contains(line) && report_text.contains("Remove n2 from the cluster and add a new node"),
+        "{report_text}"
+    );
     assert_eq!(report_text.matches("new disk at").count(), 1, "{report_text}");
-    assert!(report_text.contains("FAILED  at 1900ms: agree = true (") && report_text.contains("; n2 has lost its disk)"), "{report_text}");
+    assert!(
+        report_text.contains("FAILED  at 1900ms: agree = true (") && report_text.contains("; n2 has lost its disk)"),
+        "{report_text}"
+    );
 }
 
 #[test]
@@ -212,7 +218,8 @@ fn run_warns_when_removal_exceeds_fault_bound() {
     let report_text = text(&quorumscope(&["run", &path]).stdout);
     assert!(report_text.contains("epoch 1 with voters n1, n2, n3; no faults are tolerated"), "{report_text}");
     assert!(
-        report_text.contains("  warning: at ") && report_text.contains("n2 is Byzantine, but only 0 of 3 can be tolerated"),
+        report_text.contains("  warning: at ")
+            && report_text.contains("n2 is Byzantine, but only 0 of 3 can be tolerated"),
         "{report_text}"
     );
     let report: Value = serde_json::from_slice(&quorumscope(&["run", &path, "--json"]).stdout).expect("JSON");
@@ -239,7 +246,12 @@ fn run_reports_rolled_back_membership_change() {
 #[test]
 fn run_omits_automatic_leadership_transfer() {
     let report_text = text(&quorumscope(&["run", &shipped("leaders-disk-hangs.toml")]).stdout);
-    assert!(report_text.contains("held  ") && !report_text.contains(" accepted at ") && !report_text.contains(" handed over at "), "{report_text}");
+    assert!(
+        report_text.contains("held  ")
+            && !report_text.contains(" accepted at ")
+            && !report_text.contains(" handed over at "),
+        "{report_text}"
+    );
 }
 
 #[test]
@@ -258,7 +270,10 @@ fn run_reports_rejected_operator_requests() {
             && report_text.contains(" rejected the membership change: n1 is already a member"),
         "{report_text}"
     );
-    assert!(report_text.contains("refused at 2000 ms: ") && report_text.contains(" does not transfer leadership to n4: "), "{report_text}");
+    assert!(
+        report_text.contains("refused at 2000 ms: ") && report_text.contains(" does not transfer leadership to n4: "),
+        "{report_text}"
+    );
     let report: Value = serde_json::from_slice(&quorumscope(&["run", &path, "--json"]).stdout).expect("JSON");
     assert_eq!(report["refused"].as_array().map(Vec::len), Some(2), "{report}");
 }

@@ -6,7 +6,7 @@ use quorumscope_lab::scenario::{Run, share};
 use quorumscope_lab::trace::view_model;
 use serde_json::Value;
 
-use super::{test_dir, quorumscope, expect_error, text};
+use super::{expect_error, quorumscope, test_dir, text};
 
 /// Where voters change by epochs, whoever executes a request finds that nothing comes of it.
 #[test]

@@ -7,7 +7,7 @@ use quorumscope_core::types::{NodeId, Time};
 use quorumscope_lab::scenario::{Run, Scenario};
 use quorumscope_lab::trace::file::{self, Header};
 
-use super::{test_dir, quorumscope, expect_error, shipped, text};
+use super::{expect_error, quorumscope, shipped, test_dir, text};
 
 #[test]
 fn trace_is_written_shown_and_verified() {

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use super::{test_dir, quorumscope, expect_error, text};
+use super::{expect_error, quorumscope, test_dir, text};
 
 fn sample(name: &str) -> String {
     format!("{}/../tests/samples/{name}", env!("CARGO_MANIFEST_DIR"))

@@ -10,7 +10,7 @@
 //!
 //! [`shard::join`](crate::shard::join) does the same for a sharded cluster.
 
-use crate::cluster::{ClusterState, ClusterGroup};
+use crate::cluster::{ClusterGroup, ClusterState};
 use crate::data::DataGroup;
 
 /// The error returned if the groups' snapshots are inconsistent with each other.

@@ -12,10 +12,10 @@
 //!
 //! A record also contains the messages that the request sent. `mail` stores them until they are delivered.
 
-mod restore;
 mod load;
 mod mail;
 mod requests;
+mod restore;
 
 use core::ops::Bound::{Excluded, Unbounded};
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,7 +32,7 @@ use serde::{Deserialize, Serialize};
 pub use load::{LoadRequest, LoadResponse, LoadedState};
 pub use mail::{MAILBOX, MAILBOX_BYTES, Mail, Mailbox, QueuedMessage};
 
-use crate::agent::{AgentResponse, WriteSet, AgentMessage, Fault, is_name};
+use crate::agent::{AgentMessage, AgentResponse, Fault, WriteSet, is_name};
 use crate::rules::{Rule, Rules};
 use crate::types::{AgentId, Epoch, Seq, decode, digest, encode, sender};
 use load::{CHUNK_BYTES, StoredState};

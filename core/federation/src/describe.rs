@@ -2,7 +2,7 @@
 
 use core::fmt::{self, Display, Formatter};
 
-use crate::cluster::{AbortCause, PlacementReason, DataTask, Decision, CompletedStep, Role, VoterStatus};
+use crate::cluster::{AbortCause, CompletedStep, DataTask, Decision, PlacementReason, Role, VoterStatus};
 use crate::detector::{Cause, Verdict};
 use crate::join::Departure;
 use crate::node::Event;
@@ -42,7 +42,9 @@ impl Display for Decision {
                     Role::Leaving => write!(f, "{agent} leaves {node}"),
                 }?;
                 match choice {
-                    PlacementReason::Scheduled(explanation) => explanation.iter().try_for_each(|explanation| explanation.fmt(f)),
+                    PlacementReason::Scheduled(explanation) => {
+                        explanation.iter().try_for_each(|explanation| explanation.fmt(f))
+                    }
                     PlacementReason::Named => f.write_str(", at the operator's request"),
                     PlacementReason::Promoted(Role::Target) => f.write_str(": it was moving there"),
                     PlacementReason::Promoted(_) => f.write_str(": its standby is there"),
@@ -53,9 +55,13 @@ impl Display for Decision {
                 explanation.iter().try_for_each(|explanation| explanation.fmt(f))
             }
             Self::Reported(node, agent, CompletedStep::Quiesced(_)) => write!(f, "{node} has stopped serving {agent}"),
-            Self::Reported(node, agent, CompletedStep::Serialized(_)) => write!(f, "{node} has a checkpoint of {agent}"),
+            Self::Reported(node, agent, CompletedStep::Serialized(_)) => {
+                write!(f, "{node} has a checkpoint of {agent}")
+            }
             Self::Reported(node, agent, CompletedStep::Ready(_)) => write!(f, "{node} is ready for {agent}"),
-            Self::Reported(node, agent, CompletedStep::Cleaned(_)) => write!(f, "{node} has deleted its copy of {agent}"),
+            Self::Reported(node, agent, CompletedStep::Cleaned(_)) => {
+                write!(f, "{node} has deleted its copy of {agent}")
+            }
             Self::Resumed(node, agent, epoch) => write!(f, "{agent} has moved to {node} in {epoch}"),
             Self::Aborted(agent, epoch, cause) => {
                 let why = match cause {
@@ -110,7 +116,9 @@ impl Display for Event {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Self::Detected(verdict) => write!(f, "reports a failure: {verdict}"),
-            Self::Gossiped(verdict) => write!(f, "receives a failure report from {} about {}", verdict.by, verdict.node),
+            Self::Gossiped(verdict) => {
+                write!(f, "receives a failure report from {} about {}", verdict.by, verdict.node)
+            }
             Self::FoundDead => f.write_str("learns that it was declared down, and drops its copies"),
             Self::Stranded => f.write_str("drops its copies: the data group responds only to other nodes"),
             Self::Rejected(rejection) => write!(f, "is rejected: {rejection}"),

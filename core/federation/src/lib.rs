@@ -50,6 +50,7 @@ pub mod agent;
 pub mod backup;
 pub mod cluster;
 pub mod data;
+mod describe;
 pub mod detector;
 pub mod join;
 pub mod node;
@@ -57,7 +58,6 @@ pub mod process;
 pub mod rules;
 pub mod scheduler;
 pub mod shard;
-mod describe;
 pub mod topology;
 pub mod types;
 

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
 use crate::detector::{DetectorSettings, Verdict};
-use crate::types::{NodeKind, MAX_NODES, NodeProfile, digest};
+use crate::types::{MAX_NODES, NodeKind, NodeProfile, digest};
 
 /// The number of nodes that each node monitors in the gossip topology.
 const MONITORED: usize = 5;
@@ -163,7 +163,9 @@ impl GossipState {
         self.next_round = now + GOSSIP_INTERVAL;
         for _ in 0..FANOUT {
             let mut rumours = Vec::new();
-            for (verdict, verdicts) in self.known.values_mut().filter(|(_, verdicts)| *verdicts < peers.len()).take(MAX_RUMOURS) {
+            for (verdict, verdicts) in
+                self.known.values_mut().filter(|(_, verdicts)| *verdicts < peers.len()).take(MAX_RUMOURS)
+            {
                 rumours.push(*verdict);
                 *verdicts += 1;
             }
@@ -185,7 +187,8 @@ mod tests {
 
     #[test]
     fn gossip_node_watches_five_and_has_cross_zone_watcher() {
-        let profile = |id: u32| NodeProfile { zone: Zone(id % 3), kind: NodeKind::Observer, capacity: Resources::default() };
+        let profile =
+            |id: u32| NodeProfile { zone: Zone(id % 3), kind: NodeKind::Observer, capacity: Resources::default() };
         let nodes: Vec<_> = (1..=60).map(|id| (NodeId(id), profile(id))).collect();
         let links: Vec<_> = nodes.iter().map(|(id, _)| (*id, Topology::Gossip.links(*id, nodes.clone()))).collect();
         for (id, own) in &links {

@@ -15,7 +15,7 @@ use snow::resolvers::{CryptoResolver, DefaultResolver};
 use snow::types::{Cipher, Dh, Hash, Random};
 use snow::{Builder, HandshakeState};
 
-use crate::frame::{self, Lane, FRAGMENT_BYTES};
+use crate::frame::{self, FRAGMENT_BYTES, Lane};
 use crate::trust::{self, Address, Credential, Key, Room};
 
 const PATTERN: &str = "Noise_NN_25519_ChaChaPoly_SHA256";
@@ -194,8 +194,12 @@ impl Session {
     pub(crate) fn send(&mut self, lane: Lane, mark: JournalMark, message: &Bytes) -> Vec<Sealed> {
         let seal = |start: usize| {
             let end = message.len().min(start + FRAGMENT_BYTES);
-            let part =
-                Fragment { mark, is_first: start == 0, is_last: end == message.len(), bytes: message.slice(start..end) };
+            let part = Fragment {
+                mark,
+                is_first: start == 0,
+                is_last: end == message.len(),
+                bytes: message.slice(start..end),
+            };
             self.seal(lane, &frame::write(&part))
         };
         (0..message.len()).step_by(FRAGMENT_BYTES).map(seal).collect()

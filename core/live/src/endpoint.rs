@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use quorumscope_core::types::{MonoTime, TimeDelta};
 
-use crate::channel::{Hello, MAX_MESSAGE_BYTES, JournalMark, Handshake, Packet, Sealed, Session};
-use crate::frame::{self, DownFrame, Registration, Lane, RelayRejection, UpFrame};
+use crate::channel::{Handshake, Hello, JournalMark, MAX_MESSAGE_BYTES, Packet, Sealed, Session};
+use crate::frame::{self, DownFrame, Lane, Registration, RelayRejection, UpFrame};
 use crate::message::Message;
 use crate::trust::{Address, Credential, Entropy, Key, Room};
 
@@ -174,7 +174,8 @@ impl Endpoint {
 
     fn peer(&mut self, address: Address) -> &mut Peer {
         if self.peers.len() >= MAX_PEERS && !self.peers.contains_key(&address) {
-            let worth = |(address, peer): &(&Address, &Peer)| (!matches!(address, Address::Guest(_)), peer.last_contact);
+            let worth =
+                |(address, peer): &(&Address, &Peer)| (!matches!(address, Address::Guest(_)), peer.last_contact);
             let least = self.peers.iter().min_by_key(worth).map(|(address, _)| *address);
             self.peers.remove(&least.unwrap_or(address));
         }

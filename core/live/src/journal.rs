@@ -130,7 +130,8 @@ impl Journal {
     /// of them lost its last frames.
     pub(crate) fn was_written(&self, mark: JournalMark) -> bool {
         let writer = self.starts.iter().rfind(|start| start.frame <= mark.frame);
-        mark == JournalMark::default() || (mark.frame <= self.last && writer.is_some_and(|start| start.start == mark.start))
+        mark == JournalMark::default()
+            || (mark.frame <= self.last && writer.is_some_and(|start| start.start == mark.start))
     }
 
     fn count(&mut self, frame: &Frame, bytes: usize) {

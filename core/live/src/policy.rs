@@ -101,7 +101,8 @@ impl Room<'_> {
     /// Returns the learners that are eligible for promotion, in priority order.
     fn ready(&self) -> Vec<NodeHealth> {
         let learners = self.members.learners.iter().map(|node| self.health(*node));
-        let mut ready: Vec<NodeHealth> = learners.filter(|it| !it.is_native && it.is_responsive && it.is_caught_up).collect();
+        let mut ready: Vec<NodeHealth> =
+            learners.filter(|it| !it.is_native && it.is_responsive && it.is_caught_up).collect();
         ready.sort_by_key(|it| (!it.is_wanted, it.turns, it.node));
         ready
     }

@@ -28,9 +28,9 @@ use serde::{Deserialize, Serialize};
 
 pub use survey::ClockSurvey;
 
-use crate::small_sort;
 use crate::quorum::{half, majority};
 use crate::rules::{Rule, Rules};
+use crate::small_sort;
 use crate::types::{MonoTime, NodeId, Now, TimeDelta, WallTime};
 
 /// One wrong clock among three or more voters shifts an expiry by this much at most.
@@ -142,7 +142,8 @@ impl Clocks {
     /// readings.
     #[inline]
     pub fn on_reading(&mut self, now: MonoTime, from: NodeId, reading: ClockReading) {
-        self.has_new_readings |= self.confirmed.is_none_or(|anchor| abs_diff(extrapolate(anchor, now), reading.vote()) > SLACK);
+        self.has_new_readings |=
+            self.confirmed.is_none_or(|anchor| abs_diff(extrapolate(anchor, now), reading.vote()) > SLACK);
         match self.peers.iter_mut().find(|(peer, ..)| *peer == from) {
             Some(known) => *known = (from, now, reading),
             None => self.peers.push((from, now, reading)),
@@ -153,7 +154,9 @@ impl Clocks {
     #[inline]
     #[must_use]
     pub fn is_due(&self, now: Now) -> bool {
-        self.has_new_readings || now.mono - self.reviewed.mono >= REVIEW_INTERVAL || self.jump_us(now).unsigned_abs() > SLACK.0
+        self.has_new_readings
+            || now.mono - self.reviewed.mono >= REVIEW_INTERVAL
+            || self.jump_us(now).unsigned_abs() > SLACK.0
     }
 
     /// How far the node's wall clock has jumped since the last review, in microseconds. Negative for a backward jump.

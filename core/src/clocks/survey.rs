@@ -3,7 +3,7 @@
 //! A survey reports each clock's skew and whether the skew prevents progress. No protocol decision depends on it.
 
 use super::{Clocks, MAX_READING_AGE, TOLERANCE, ahead_us, latest};
-use crate::quorum::{max_faulty, majority};
+use crate::quorum::{majority, max_faulty};
 use crate::types::{NodeId, Now, TimeDelta, WallTime};
 
 /// The clocks of a cluster, as one node sees them.

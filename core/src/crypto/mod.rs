@@ -29,7 +29,7 @@ mod verified;
 
 use core::fmt::Debug;
 
-pub use ed25519::{MIN_BATCH_SIZE, Ed25519Ring, Ed25519Signer, KeyError};
+pub use ed25519::{Ed25519Ring, Ed25519Signer, KeyError, MIN_BATCH_SIZE};
 pub use hash::{Hash256, Hasher256};
 pub use identity::{Identity, PublicKey, Signature};
 pub use statement::{Domain, Family, Statement};

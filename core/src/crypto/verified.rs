@@ -7,7 +7,7 @@
 
 use std::collections::VecDeque;
 
-use super::{InvalidSignature, Hash256, Hasher256, SignatureCheck, Verifier};
+use super::{Hash256, Hasher256, InvalidSignature, SignatureCheck, Verifier};
 use crate::small_sort;
 
 /// At least this many new claims are merged in a single pass, because each individual insertion shifts half of the

@@ -6,9 +6,9 @@
 //!   that it depends on is durable.
 //! - [`RecordingExecutor`] is a durable key-value node that also publishes records.
 
+mod applier;
 mod cluster;
 mod durable;
-mod applier;
 mod recording;
 mod store;
 #[cfg(test)]
@@ -18,10 +18,10 @@ mod tests;
 
 use std::collections::VecDeque;
 
+pub use applier::LogApplier;
 pub use cluster::MemoryCluster;
 pub use durable::{DurableExecutor, FrozenState, Hook, Outbox, Outgoing};
-pub use applier::LogApplier;
-pub use recording::{Clock, Recorder, RecordingExecutor, NodeReport};
+pub use recording::{Clock, NodeReport, Recorder, RecordingExecutor};
 
 use self::store::ImageStore;
 use crate::protocol::{Effect, EffectOf, Effects, EffectsOf, Input, OperatorResponse, Outcome, Protocol};
@@ -180,7 +180,8 @@ impl<P: Protocol, M: LogApplier> Executor<P, M> {
                 return Err("a read is served only after its index is applied");
             }
             Effect::Read { request, consistency, .. } => {
-                let outcome = Outcome::Read { index: self.applied, how: consistency, result: self.machine.read(&request.query) };
+                let outcome =
+                    Outcome::Read { index: self.applied, how: consistency, result: self.machine.read(&request.query) };
                 emit(Output::Response(request.client, request.number, outcome));
             }
             Effect::Respond { client, number, outcome } => emit(Output::Response(client, number, outcome)),
@@ -193,7 +194,10 @@ impl<P: Protocol, M: LogApplier> Executor<P, M> {
 
     #[inline]
     fn apply(&mut self, from: LogIndex, through: LogIndex, report_all: bool) -> Result<(), &'static str> {
-        let log = self.store.log(&self.protocol).filter(|log| from == self.applied.next() && log.contains_range(from, through));
+        let log = self
+            .store
+            .log(&self.protocol)
+            .filter(|log| from == self.applied.next() && log.contains_range(from, through));
         let Some(log) = log else {
             return Err("only stored entries are applied, in order");
         };

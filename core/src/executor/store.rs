@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::log::Log;
 use crate::protocol::Protocol;
 use crate::snapshot::Snapshot;
-use crate::storage::{DiskImage, StoreIdentity, Hard, Write};
+use crate::storage::{DiskImage, Hard, StoreIdentity, Write};
 use crate::types::Incarnation;
 
 /// The content of a [`DiskImage`], with a log that shares the protocol's runs.

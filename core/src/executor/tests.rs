@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::testing::RecordingMachine;
-use super::{MemoryCluster, Executor, Fatal, Output};
+use super::{Executor, Fatal, MemoryCluster, Output};
 use crate::machine::kv::KeyValue;
 use crate::machine::session::Sessions;
 use crate::protocol::{Input, Outcome, Protocol};

@@ -14,11 +14,11 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::any::MachineKind;
-use super::expiry::{ExpiryTime, ExpiryQueue};
+use super::expiry::{ExpiryQueue, ExpiryTime};
 use super::kv::CommandResult;
 use super::lookup::LookupQuery;
 use super::table::Table;
-use super::{InvalidSnapshot, CommandRejection, StateMachine, read_state};
+use super::{CommandRejection, InvalidSnapshot, StateMachine, read_state};
 use crate::conviction::Conviction;
 use crate::entry::Tags;
 use crate::types::{Digest, LogIndex, TimeDelta, WallTime};
@@ -106,9 +106,10 @@ impl ClusterMachine {
                 Some(node) if node.zone == word && node.capacity == number => {}
                 Some(_) => return Err(CommandRejection::Taken),
                 None => {
-                    state
-                        .nodes
-                        .insert(name, NodeEntry { zone: word, capacity: number, used: 0, slashed: 0, quarantine: None });
+                    state.nodes.insert(
+                        name,
+                        NodeEntry { zone: word, capacity: number, used: 0, slashed: 0, quarantine: None },
+                    );
                 }
             },
             Verb::Leave => {
@@ -155,7 +156,13 @@ impl ClusterMachine {
         self.state.agents.remove(agent).map(drop).ok_or(CommandRejection::Unknown)
     }
 
-    fn allocate(&mut self, name: String, agent: String, amount: u64, expires: Option<ExpiryTime>) -> Result<(), CommandRejection> {
+    fn allocate(
+        &mut self,
+        name: String,
+        agent: String,
+        amount: u64,
+        expires: Option<ExpiryTime>,
+    ) -> Result<(), CommandRejection> {
         let node = self.state.agents.get(&agent).and_then(|node| self.state.nodes.get_mut(node));
         let node = node.ok_or(CommandRejection::Unknown)?;
         match self.state.resources.get_mut(&name) {
@@ -328,7 +335,10 @@ mod tests {
         let mut machine = with_agent();
         assert_eq!(apply_text(&mut machine, 0, "epoch 2 configure setting size big 1"), DONE);
         let before = machine.digest();
-        assert_eq!(apply_text(&mut machine, 0, "epoch 1 kill agent a1"), CommandResult::Refused(CommandRejection::Epoch(2)));
+        assert_eq!(
+            apply_text(&mut machine, 0, "epoch 1 kill agent a1"),
+            CommandResult::Refused(CommandRejection::Epoch(2))
+        );
         assert_eq!(apply_text(&mut machine, 0, "kill agent a1"), CommandResult::Refused(CommandRejection::Epoch(2)));
         assert_eq!(machine.digest(), before);
         assert_eq!(machine.lookup("epoch").as_deref(), Some("2"));
@@ -338,7 +348,10 @@ mod tests {
     fn allocation_expires_by_log_time_unless_renewed() {
         let mut machine = with_agent();
         assert_eq!(apply_text(&mut machine, 0, "allocate resource r1 a1 5 for 1"), DONE);
-        assert_eq!(apply_text(&mut machine, 500, "allocate resource r2 a1 4"), CommandResult::Refused(CommandRejection::Full(3)));
+        assert_eq!(
+            apply_text(&mut machine, 500, "allocate resource r2 a1 4"),
+            CommandResult::Refused(CommandRejection::Full(3))
+        );
         assert_eq!(apply_text(&mut machine, 500, "allocate resource r1 a1 5 for 1"), DONE);
         machine.advance(WallTime(1_499));
         assert_eq!(machine.lookup("node/n1").as_deref(), Some("zone-a 5/8"));
@@ -390,10 +403,16 @@ mod tests {
     #[test]
     fn setting_accepts_only_next_version() {
         let mut machine = ClusterMachine::default();
-        assert_eq!(apply_text(&mut machine, 0, "configure setting size big 2"), CommandResult::Refused(CommandRejection::Version(0)));
+        assert_eq!(
+            apply_text(&mut machine, 0, "configure setting size big 2"),
+            CommandResult::Refused(CommandRejection::Version(0))
+        );
         assert_eq!(apply_text(&mut machine, 0, "configure setting size big 1"), DONE);
         assert_eq!(apply_text(&mut machine, 0, "configure setting size big 1"), DONE);
-        assert_eq!(apply_text(&mut machine, 0, "configure setting size small 1"), CommandResult::Refused(CommandRejection::Version(1)));
+        assert_eq!(
+            apply_text(&mut machine, 0, "configure setting size small 1"),
+            CommandResult::Refused(CommandRejection::Version(1))
+        );
         assert_eq!(machine.lookup("setting/size").as_deref(), Some("big v1"));
     }
 
@@ -401,8 +420,14 @@ mod tests {
     fn quarantine_blocks_placement_and_evidence_counts_once() {
         let mut machine = with_agent();
         apply_text(&mut machine, 0, "quarantine node n1 lied");
-        assert_eq!(apply_text(&mut machine, 0, "spawn agent a2 n1"), CommandResult::Refused(CommandRejection::Quarantined));
-        assert_eq!(apply_text(&mut machine, 0, "allocate resource r1 a1 1"), CommandResult::Refused(CommandRejection::Quarantined));
+        assert_eq!(
+            apply_text(&mut machine, 0, "spawn agent a2 n1"),
+            CommandResult::Refused(CommandRejection::Quarantined)
+        );
+        assert_eq!(
+            apply_text(&mut machine, 0, "allocate resource r1 a1 1"),
+            CommandResult::Refused(CommandRejection::Quarantined)
+        );
         assert_eq!(apply_text(&mut machine, 0, "slash node n1 e1 5"), DONE);
         assert_eq!(apply_text(&mut machine, 0, "slash node n1 e1 5"), DONE);
         assert_eq!(apply_text(&mut machine, 0, "slash node n1 e1 6"), CommandResult::Refused(CommandRejection::Taken));

@@ -12,9 +12,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::entry::Tags;
-use crate::machine::expiry::{ExpiryTime, ExpiryQueue};
+use crate::machine::expiry::{ExpiryQueue, ExpiryTime};
 use crate::machine::stream::{Sink, collect, length_of, put};
-use crate::machine::{InvalidSnapshot, CommandRejection, StateMachine, encode, range_of, read_state};
+use crate::machine::{CommandRejection, InvalidSnapshot, StateMachine, encode, range_of, read_state};
 use crate::paged::PagedMap;
 use crate::types::{Digest, LogIndex, TimeDelta, WallTime};
 
@@ -29,7 +29,7 @@ pub use history::{HISTORY_BYTES, History, HistoryEvent, HistoryEventKind, SAVED_
 pub use page::{ListRequest, MAX_PAGE_KEYS, PAGE_BYTES, Page};
 pub use revisions::{RESTORE_REVISION_GAP, restored};
 pub use update::{Action, Condition, Item, MAX_REVISIONS, Revisions, Update, WriteResult};
-pub use watch::{KeyChange, ChangeBatch, Cursor, ChangeKind, BATCH_BYTES, WatchError};
+pub use watch::{BATCH_BYTES, ChangeBatch, ChangeKind, Cursor, KeyChange, WatchError};
 
 /// An operation on the key-value store.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -234,7 +234,12 @@ impl KeyValue {
     }
 
     fn put(&mut self, key: String, new: StoredValue) -> Option<Bytes> {
-        self.record_event(HistoryEvent { revision: new.revision, kind: HistoryEventKind::Set, key: &key, value: &new.value });
+        self.record_event(HistoryEvent {
+            revision: new.revision,
+            kind: HistoryEventKind::Set,
+            key: &key,
+            value: &new.value,
+        });
         match self.entries.get_mut(&key) {
             Some(stored) => {
                 let before = core::mem::replace(stored, new);
@@ -417,7 +422,10 @@ mod tests {
         let mut store = KeyValue::default();
         store.apply(LogIndex(1), WallTime(100), &set_for("1", 50));
         let get = Operation::Get { key: "x".into() }.encode();
-        assert_eq!(CommandResult::decode(&store.apply(LogIndex(2), WallTime(150), &get)), Some(CommandResult::Value(None)));
+        assert_eq!(
+            CommandResult::decode(&store.apply(LogIndex(2), WallTime(150), &get)),
+            Some(CommandResult::Value(None))
+        );
     }
 
     #[test]
@@ -483,7 +491,10 @@ mod tests {
     fn malformed_command_leaves_state_unchanged() {
         let mut store = KeyValue::default();
         let before = store.digest();
-        assert_eq!(CommandResult::decode(&store.apply(LogIndex(1), WallTime(0), &[9, 9, 9])), Some(CommandResult::Malformed));
+        assert_eq!(
+            CommandResult::decode(&store.apply(LogIndex(1), WallTime(0), &[9, 9, 9])),
+            Some(CommandResult::Malformed)
+        );
         assert_eq!(store.digest(), before);
     }
 }

@@ -23,7 +23,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::conviction::Conviction;
-use crate::entry::{EntryKind, EntryRef, ElidedPayload};
+use crate::entry::{ElidedPayload, EntryKind, EntryRef};
 use crate::machine::stream::{Sink, collect, put};
 use crate::machine::{InvalidSnapshot, StateMachine, read_state};
 use crate::protocol::ApplyResult;

@@ -84,7 +84,8 @@ fn run() -> impl Strategy<Value = (MachineKind, Vec<Step>)> {
 fn apply(machine: &mut AnyMachine, now: &mut Now, (passes, command): &Step) -> CommandResult {
     now.time += passes;
     now.index += 1;
-    CommandResult::decode(&machine.apply(LogIndex(now.index), WallTime(now.time), &command.encode())).expect("an answer")
+    CommandResult::decode(&machine.apply(LogIndex(now.index), WallTime(now.time), &command.encode()))
+        .expect("an answer")
 }
 
 /// A replica's log time and applied index.

@@ -18,7 +18,7 @@ use super::any::MachineKind;
 use super::kv::CommandResult;
 use super::lookup::LookupQuery;
 use super::table::Table;
-use super::{InvalidSnapshot, CommandRejection, StateMachine, is_word, range_of, read_state};
+use super::{CommandRejection, InvalidSnapshot, StateMachine, is_word, range_of, read_state};
 use crate::entry::Tags;
 use crate::types::{Digest, LogIndex, WallTime};
 
@@ -309,9 +309,15 @@ mod tests {
     #[test]
     fn case_advances_one_version_at_a_time() {
         let mut machine = Workflow::default();
-        assert_eq!(apply_text(&mut machine, "update case c1 v1 open"), CommandResult::Refused(CommandRejection::Unknown));
+        assert_eq!(
+            apply_text(&mut machine, "update case c1 v1 open"),
+            CommandResult::Refused(CommandRejection::Unknown)
+        );
         assert_eq!(apply_text(&mut machine, "create case c1 open"), value("open v1"));
-        assert_eq!(apply_text(&mut machine, "update case c1 v3 done"), CommandResult::Refused(CommandRejection::Version(1)));
+        assert_eq!(
+            apply_text(&mut machine, "update case c1 v3 done"),
+            CommandResult::Refused(CommandRejection::Version(1))
+        );
         assert_eq!(apply_text(&mut machine, "update case c1 v2 done"), value("done v2"));
         assert_eq!(apply_text(&mut machine, "apply policy c1 v3 strict"), value("done v3"));
         assert_eq!(apply_text(&mut machine, "deploy overlay c1 v4 eu"), value("done v4"));
@@ -331,7 +337,10 @@ mod tests {
         let before = machine.digest();
         assert_eq!(apply_text(&mut machine, "create case c1 open"), value("done v2"));
         assert_eq!(apply_text(&mut machine, "update case c1 v2 done"), value("done v2"));
-        assert_eq!(apply_text(&mut machine, "update case c1 v2 lost"), CommandResult::Refused(CommandRejection::Version(2)));
+        assert_eq!(
+            apply_text(&mut machine, "update case c1 v2 lost"),
+            CommandResult::Refused(CommandRejection::Version(2))
+        );
         assert_eq!(apply_text(&mut machine, "create case c1 other"), CommandResult::Refused(CommandRejection::Taken));
         assert_eq!(machine.digest(), before);
     }
@@ -346,7 +355,10 @@ mod tests {
         let now = MAX_RECENT_CHANGES as u64 + 1;
         assert_eq!(apply_text(&mut machine, "update case c1 v2 s2"), value(&format!("s{now} v{now}")));
         apply_text(&mut machine, &format!("update case c1 v{} late", now + 1));
-        assert_eq!(apply_text(&mut machine, "update case c1 v2 s2"), CommandResult::Refused(CommandRejection::Version(now + 1)));
+        assert_eq!(
+            apply_text(&mut machine, "update case c1 v2 s2"),
+            CommandResult::Refused(CommandRejection::Version(now + 1))
+        );
     }
 
     #[test]

@@ -278,10 +278,16 @@ impl<A: Addressing> CommandOf<A> {
             Self::ProposeAs { to, operation, class } => {
                 To::ProposeAs { to: asked(to)?, operation: operation.clone(), class: *class }
             }
-            Self::Read { to, how: consistency, query } => To::Read { to: asked(to)?, how: *consistency, query: query.clone() },
-            Self::Ask { client, to, operation, class, how: consistency } => {
-                To::Ask { client: *client, to: asked(to)?, operation: operation.clone(), class: *class, how: *consistency }
+            Self::Read { to, how: consistency, query } => {
+                To::Read { to: asked(to)?, how: *consistency, query: query.clone() }
             }
+            Self::Ask { client, to, operation, class, how: consistency } => To::Ask {
+                client: *client,
+                to: asked(to)?,
+                operation: operation.clone(),
+                class: *class,
+                how: *consistency,
+            },
             Self::Reconfigure { node, change } => To::Reconfigure {
                 change: with.change(change)?,
                 node: with.node(node, "a membership change must be sent to")?,

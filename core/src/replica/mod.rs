@@ -36,7 +36,7 @@ pub use checkpoint::{Checkpoint, CheckpointVotes, StableCheckpoint};
 pub use log_time::Tolerance;
 pub use note::ReplicaEvent;
 pub use pool::Pool;
-pub use reply::{ReplyQuorum, Reply};
+pub use reply::{Reply, ReplyQuorum};
 pub use request::Bundle;
 pub use transfer::{Chunk, FetchChunk, SnapshotTransfer};
 

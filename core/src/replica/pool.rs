@@ -197,7 +197,12 @@ impl Pool {
     }
 
     /// Like `take`, but skips bundles for which `waits` is true.
-    pub fn take_except(&mut self, max_requests: u32, max_bytes: u32, waits: impl Fn(&Bundle) -> bool) -> Vec<Arc<Bundle>> {
+    pub fn take_except(
+        &mut self,
+        max_requests: u32,
+        max_bytes: u32,
+        waits: impl Fn(&Bundle) -> bool,
+    ) -> Vec<Arc<Bundle>> {
         let (mut taken, mut requests, mut bytes, mut left_out) = (Vec::new(), 0, 0, false);
         let start = self.pending.partition_point(|pending| pending.sequence < self.proposed_before);
         for pending in self.pending.range_mut(start..) {

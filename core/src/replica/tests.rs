@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use proptest::prelude::*;
 
-use super::{Batch, Bundle, Certificate, ReplyQuorum, Reply, Tolerance};
+use super::{Batch, Bundle, Certificate, Reply, ReplyQuorum, Tolerance};
 use crate::crypto::{
     Domain, Ed25519Ring, Ed25519Signer, Family, Hash256, Identity, Signature, Signer, Statement, Verifier,
 };
@@ -17,7 +17,13 @@ const CLUSTER: u64 = 5;
 
 fn proposal(client: u64, number: u64, payload: &'static [u8]) -> Proposal {
     let (client, number) = (ClientId(client), RequestNumber(number));
-    Proposal { client, number, class: DurabilityClass::Critical, tags: Tags::new(), payload: Bytes::from_static(payload) }
+    Proposal {
+        client,
+        number,
+        class: DurabilityClass::Critical,
+        tags: Tags::new(),
+        payload: Bytes::from_static(payload),
+    }
 }
 
 fn client(id: u64) -> Ed25519Signer {

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::StableCheckpoint;
 use crate::crypto::Hash256;
 use crate::membership::Membership;
-use crate::snapshot::{SnapshotAssembler, Blob, Snapshot};
+use crate::snapshot::{Blob, Snapshot, SnapshotAssembler};
 use crate::types::NodeId;
 
 use super::Checkpoint;
@@ -93,7 +93,15 @@ impl SnapshotTransfer {
             return None;
         }
         let assembly = SnapshotAssembler::new(proof.checkpoint.meta(members.clone()), bytes, limit)?;
-        Some(Self { proof, members, assembly, source, is_single_source: true, needs_single_source: false, skips_hash_check: false })
+        Some(Self {
+            proof,
+            members,
+            assembly,
+            source,
+            is_single_source: true,
+            needs_single_source: false,
+            skips_hash_check: false,
+        })
     }
 
     /// Disables the hash check, so that any data of the right length is accepted. Lessons use this to show why the

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::rng::Rng;
-use crate::storage::{DiskImage, LogGap, Hard, Write};
+use crate::storage::{DiskImage, Hard, LogGap, Write};
 use crate::types::{LogIndex, RecordId, Time, TimeDelta, WriteId};
 
 /// The sync latency of a hung disk: longer than any run.
@@ -197,7 +197,10 @@ mod tests {
         disk.write(write(3), RecordId::default());
         assert_eq!(disk.begin_sync(Time(2), &mut rng), None);
         assert!(disk.complete(Time(5)).is_none());
-        assert!(matches!(disk.complete(Time(6)), Some(Ok(CompletedSync { write_id: WriteId { sequence: 2, .. }, .. }))));
+        assert!(matches!(
+            disk.complete(Time(6)),
+            Some(Ok(CompletedSync { write_id: WriteId { sequence: 2, .. }, .. }))
+        ));
         assert_eq!(disk.image.hard, Last(2));
         assert_eq!(disk.pending.len(), 1);
     }

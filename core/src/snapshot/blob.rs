@@ -160,7 +160,10 @@ impl Blob {
 
 impl From<Bytes> for Blob {
     fn from(bytes: Bytes) -> Self {
-        Self { length: bytes.len(), backing: Arc::new(Backing::Memory { bytes, source: None, is_released: false }.into()) }
+        Self {
+            length: bytes.len(),
+            backing: Arc::new(Backing::Memory { bytes, source: None, is_released: false }.into()),
+        }
     }
 }
 

@@ -14,7 +14,9 @@ impl core::str::FromStr for TimeDelta {
     fn from_str(text: &str) -> Result<Self, ParseDurationError> {
         let (number, unit) = text.split_at(text.bytes().take_while(|byte| matches!(byte, b'0'..=b'9' | b'.')).count());
         let unit = UNITS.iter().find(|(name, _)| *name == unit.trim());
-        unit.and_then(|(_, micros)| scaled_decimal(number, *micros)).map(Self).ok_or_else(|| ParseDurationError(text.into()))
+        unit.and_then(|(_, micros)| scaled_decimal(number, *micros))
+            .map(Self)
+            .ok_or_else(|| ParseDurationError(text.into()))
     }
 }
 

@@ -14,7 +14,9 @@ use crate::storage::Write;
 use crate::types::{
     ClientId, Digest, Incarnation, LogIndex, MonoTime, NodeId, RecordId, RequestNumber, Term, WallTime, WriteId,
 };
-use crate::wire::{Capability, ClientResponse, ErrorCode, Envelope, MAX_EXPANSION, ClientRead, Request, Role, StoreKind};
+use crate::wire::{
+    Capability, ClientRead, ClientResponse, Envelope, ErrorCode, MAX_EXPANSION, Request, Role, StoreKind,
+};
 
 fn entry(index: u64) -> Arc<Entry> {
     Arc::new(Entry {

@@ -3,7 +3,7 @@
 use ::time::UtcDateTime;
 
 use crate::logs::stamp;
-use crate::{Timestamp, Axis};
+use crate::{Axis, Timestamp};
 
 /// Formats a timestamp according to its axis: `2026-12-18 23:28:44.203` (UTC), `12.345 s` or `step 7`.
 pub fn format(axis: Axis, at: Timestamp) -> String {

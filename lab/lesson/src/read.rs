@@ -131,7 +131,13 @@ fn page(page: Value<'_>, before: Option<&Page>) -> ParseResult<Page> {
         text,
         question: ask,
         choices,
-        events: page.get("events").map(Value::items).unwrap_or_default().into_iter().map(event).collect::<ParseResult<_>>()?,
+        events: page
+            .get("events")
+            .map(Value::items)
+            .unwrap_or_default()
+            .into_iter()
+            .map(event)
+            .collect::<ParseResult<_>>()?,
         explanation: need("why", "the explanation of the answer")?.word()?,
         source: page.optional("source")?.unwrap_or_default().text,
         with: with.map(|with| Layer::of(page.file, with, &[])).unwrap_or_default(),

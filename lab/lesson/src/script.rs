@@ -35,7 +35,8 @@ impl Entry {
 
 fn inline(file: &str, value: &Spanned<DeValue<'_>>) -> String {
     if let Some(table) = value.get_ref().as_table() {
-        let pairs = Entry::all(file, table, &[]).into_iter().map(|entry| format!("{} = {}", entry.raw_key, entry.value));
+        let pairs =
+            Entry::all(file, table, &[]).into_iter().map(|entry| format!("{} = {}", entry.raw_key, entry.value));
         return format!("{{ {} }}", pairs.collect::<Vec<_>>().join(", "));
     }
     match value.get_ref().as_array() {

@@ -9,10 +9,12 @@ use std::sync::Arc;
 use quorumscope_core::crypto::Domain;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::replica::Checkpoint;
-use quorumscope_core::replica::epoch::{EndVote, EpochProof, Epochs, Instance, Message, ClassifiedRef, Classified, proof};
+use quorumscope_core::replica::epoch::{
+    Classified, ClassifiedRef, EndVote, EpochProof, Epochs, Instance, Message, proof,
+};
 use quorumscope_core::types::{ClientId, NodeId};
 
-use super::{Attack, Attacker, Attackable};
+use super::{Attack, Attackable, Attacker};
 
 impl<P: Instance + Attackable> Attackable for Epochs<P> {
     fn attack(attack: Attack, message: &P::Message, attacker: &mut Attacker<'_, Self>) -> Option<Vec<P::Message>> {

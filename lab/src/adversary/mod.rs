@@ -8,30 +8,30 @@
 //! an attack's targets, `epoch` carries attacks across membership changes, `frame` forges evidence, and `copy` runs a
 //! twin's second copy. `sim::attack` delivers the resulting messages. Crash-tolerant protocols have no Byzantine nodes.
 
-mod targets;
-mod twin;
+mod attack;
 mod epoch;
 pub(crate) mod frame;
 mod generic;
+mod targets;
 #[cfg(test)]
 mod tests;
-mod attack;
+mod twin;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use quorumscope_core::crypto::{Signature, Signer, Statement};
-use quorumscope_core::small_sort;
 use quorumscope_core::protocol::Protocol;
 use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::record::{Endpoint, Recordable};
 use quorumscope_core::replica::Certificate;
 use quorumscope_core::rng::Rng;
+use quorumscope_core::small_sort;
 use quorumscope_core::types::{ClientId, NodeId, TimeDelta};
 
+pub use attack::Attack;
 pub(crate) use targets::{check_effective, check_targeted};
 pub(crate) use twin::TwinCopy;
-pub use attack::Attack;
 
 /// The maximum number of messages that a Byzantine node keeps for replay.
 const MAX_HISTORY: usize = 32;
@@ -163,12 +163,20 @@ pub(crate) fn pick<'a, T>(rng: &mut Rng, list: &'a [T]) -> Option<&'a T> {
 /// The protocol-specific attacks. Crash-tolerant protocols keep the default methods, which do not attack.
 pub(crate) trait Attackable: Recordable {
     /// Returns the messages to send instead of `message`, or `None` if the attack does not apply to it.
-    fn attack(_attack: Attack, _message: &Self::Message, _means: &mut Attacker<'_, Self>) -> Option<Vec<Self::Message>> {
+    fn attack(
+        _attack: Attack,
+        _message: &Self::Message,
+        _means: &mut Attacker<'_, Self>,
+    ) -> Option<Vec<Self::Message>> {
         None
     }
 
     /// Returns extra messages to send in response to a received one.
-    fn react(_attack: Attack, _received: &Self::Message, _means: &mut Attacker<'_, Self>) -> Vec<(NodeId, Self::Message)> {
+    fn react(
+        _attack: Attack,
+        _received: &Self::Message,
+        _means: &mut Attacker<'_, Self>,
+    ) -> Vec<(NodeId, Self::Message)> {
         Vec::new()
     }
 

@@ -34,7 +34,12 @@ pub(crate) fn check_targeted(attacks: &[Attack], name: &str, is_client: bool) ->
 }
 
 /// Returns an error message if an attack has no effect on the victims in `against`. `others` are the honest nodes.
-pub(crate) fn check_effective(attacks: &[Attack], byzantine: &[NodeId], others: &[NodeId], against: &[Endpoint]) -> Option<String> {
+pub(crate) fn check_effective(
+    attacks: &[Attack],
+    byzantine: &[NodeId],
+    others: &[NodeId],
+    against: &[Endpoint],
+) -> Option<String> {
     if against.is_empty() {
         return None; // The victims are picked at random.
     }

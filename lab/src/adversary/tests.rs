@@ -54,7 +54,8 @@ fn f_byzantine_nodes_break_nothing_with_any_attack() {
 fn more_than_f_twins_break_agreement() {
     for protocol in PROTOCOLS {
         let breaks = |seed: &u64| {
-            explore(&drawn(protocol, ByzantineCount::Exactly(2), *seed)).is_ok_and(|outcome| outcome.violates(AGREEMENT))
+            explore(&drawn(protocol, ByzantineCount::Exactly(2), *seed))
+                .is_ok_and(|outcome| outcome.violates(AGREEMENT))
         };
         assert!((0..20).find(breaks).is_some(), "{}", protocol.name());
     }

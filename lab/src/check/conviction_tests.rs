@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use quorumscope_core::crypto::{InvalidSignature, Hash256, SignatureCheck, Verifier};
+use quorumscope_core::crypto::{Hash256, InvalidSignature, SignatureCheck, Verifier};
 use quorumscope_core::replica::evidence::Offence;
 
 use super::*;

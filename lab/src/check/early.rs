@@ -53,7 +53,13 @@ pub struct EarlyAcks {
 impl EarlyAcks {
     /// Records an early acknowledgement: the leader of `term` appended the request at `index`. Returns the outcome if
     /// an entry is already committed at that index.
-    pub fn record_ack(&mut self, name: RequestKey, index: LogIndex, term: Term, committed: &dyn CommittedLog) -> Option<EarlyOutcome> {
+    pub fn record_ack(
+        &mut self,
+        name: RequestKey,
+        index: LogIndex,
+        term: Term,
+        committed: &dyn CommittedLog,
+    ) -> Option<EarlyOutcome> {
         self.open.insert(name, (index, term));
         let there = committed.request_at(index)?;
         self.settle(name, there, committed)
@@ -66,7 +72,8 @@ impl EarlyAcks {
         }
         let Some(there) = committed.request_at(index) else { return Vec::new() };
         let found = self.lost.remove(&there).map(|place| judged(there, place, EarlyAckOutcome::Safe));
-        let meant = |(name, place): (&RequestKey, &(LogIndex, Term))| (*name == there || place.0 == index).then_some(*name);
+        let meant =
+            |(name, place): (&RequestKey, &(LogIndex, Term))| (*name == there || place.0 == index).then_some(*name);
         let names: Vec<RequestKey> = self.open.iter().filter_map(meant).collect();
         found.into_iter().chain(names.into_iter().filter_map(|name| self.settle(name, there, committed))).collect()
     }
@@ -137,7 +144,10 @@ mod tests {
     #[test]
     fn duplicate_committed_at_other_index_is_safe() {
         assert_eq!(run(&[request(8), request(9)]), [(7, EarlyAckOutcome::Lost), (8, EarlyAckOutcome::Safe)]);
-        assert_eq!(run(&[NOBODY, NOBODY, request(7)]), [(7, EarlyAckOutcome::Lost), (8, EarlyAckOutcome::Lost), (7, EarlyAckOutcome::Safe)]);
+        assert_eq!(
+            run(&[NOBODY, NOBODY, request(7)]),
+            [(7, EarlyAckOutcome::Lost), (8, EarlyAckOutcome::Lost), (7, EarlyAckOutcome::Safe)]
+        );
     }
 
     #[test]

@@ -49,7 +49,17 @@ impl History {
     pub fn invoke(&mut self, at: Time, client: ClientId, number: RequestNumber, operation: AnyCommand) {
         let order = self.next();
         let (log_time, heard, response) = (None, None, None);
-        let invoked = Invocation { client, number, operation, order, at, log_time, notified: heard, outcome: Outcome::Open, response };
+        let invoked = Invocation {
+            client,
+            number,
+            operation,
+            order,
+            at,
+            log_time,
+            notified: heard,
+            outcome: Outcome::Open,
+            response,
+        };
         Arc::make_mut(&mut self.operations).push(invoked);
     }
 

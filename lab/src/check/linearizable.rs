@@ -23,12 +23,12 @@
 
 use std::collections::BTreeMap;
 
-use quorumscope_core::small_sort;
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::kv::Operation;
+use quorumscope_core::small_sort;
 use quorumscope_core::types::{TimeDelta, WallTime};
 
-use super::block::{self, Block, NEVER, NOTHING, ValueId, Value};
+use super::block::{self, Block, NEVER, NOTHING, Value, ValueId};
 pub use super::history::History;
 use super::history::{Invocation, Outcome};
 use super::{order, swap};
@@ -192,7 +192,14 @@ impl<'a> KeyHistory<'a> {
                 leaves = None; // The write did not change the value.
             }
             let (must, asked) = (found.is_some(), invoked.order);
-            let step = Block { found, leaves, required: must, invoked: asked, responded: answered, log_time: (log_time, log_time) };
+            let step = Block {
+                found,
+                leaves,
+                required: must,
+                invoked: asked,
+                responded: answered,
+                log_time: (log_time, log_time),
+            };
             steps.push(step);
             // Without log time, a value may expire at any time or never. Model this as a pending delete of that value.
             if let Some((text, _)) = mortal.filter(|_| !self.has_log_time) {
@@ -236,7 +243,8 @@ impl<'a> KeyHistory<'a> {
         let since = replacing.map(|invoked| invoked.order).max().unwrap_or(0);
         let beside = writes().filter(|invoked| invoked.order < through && invoked.order != *asked);
         let beside = beside.filter(|invoked| response(invoked).is_none_or(|order| order > since));
-        let texts = small_sort::distinct(beside.filter_map(|invoked| written(invoked)?).map(|text| self.number(Some(text))));
+        let texts =
+            small_sort::distinct(beside.filter_map(|invoked| written(invoked)?).map(|text| self.number(Some(text))));
         let answered = format!("{client}{number} {operation} returned {}", self.text(found));
         if texts.len() > MAX_TRIED {
             return Some(format!("{answered}, which no linearization of the operations on {} allows", self.name));

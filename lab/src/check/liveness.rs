@@ -9,7 +9,7 @@ use quorumscope_core::quorum::max_faulty;
 use quorumscope_core::types::{NodeId, Time, TimeDelta};
 
 use super::linearizable::History;
-use super::property::{LIVENESS, CLIENT_REQUEST};
+use super::property::{CLIENT_REQUEST, LIVENESS};
 use crate::view::Violation;
 
 /// The liveness bound of a fault-free Raft cluster, in multiples of the maximum election timeout.

@@ -14,7 +14,9 @@ fn take_and_sync(oracle: &mut Oracle, node: u32, node_term: u64, from: u64, term
     let log = log_of(terms);
     let new = &log[usize::try_from(from - 1).expect("small")..];
     let lost = oracle.taken(NodeId(node), Term(node_term), LogBase::NONE, Some(LogIndex(from)), new);
-    lost.into_iter().chain(oracle.durable(NodeId(node), StoredLog::of(&image(node_term, terms)), LogIndex(from))).collect()
+    lost.into_iter()
+        .chain(oracle.durable(NodeId(node), StoredLog::of(&image(node_term, terms)), LogIndex(from)))
+        .collect()
 }
 
 #[test]

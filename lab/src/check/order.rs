@@ -9,8 +9,8 @@
 
 use std::collections::BTreeSet;
 
-use quorumscope_core::small_sort;
 use quorumscope_core::rng::Rng;
+use quorumscope_core::small_sort;
 use quorumscope_core::types::WallTime;
 
 use super::block::{Block, NEVER, NOTHING, UNSEEN, Value, to_index};
@@ -165,7 +165,8 @@ impl<'a> Search<'a> {
         for at in self.by_invocation.iter() {
             *left = left.checked_sub(1)?;
             let block = &self.blocks[at];
-            let others_answered = self.by_response.first_except(at).map_or(u64::MAX, |other| self.blocks[other].responded);
+            let others_answered =
+                self.by_response.first_except(at).map_or(u64::MAX, |other| self.blocks[other].responded);
             if others_answered < block.invoked {
                 // Only the block with the earliest response is not constrained by that response.
                 if self.by_response.iter().nth(1).is_none_or(|other| self.blocks[other].responded < block.invoked) {
@@ -205,7 +206,9 @@ impl<'a> Search<'a> {
             *left = left.checked_sub(choices.len() as u64 * self.by_invocation.iter().count() as u64)?;
             choices.retain(|choice| self.is_feasible(choice.block));
         }
-        small_sort::sort(&mut choices, |one, other| self.blocks[one.block].responded > self.blocks[other.block].responded);
+        small_sort::sort(&mut choices, |one, other| {
+            self.blocks[one.block].responded > self.blocks[other.block].responded
+        });
         // A pending operation with an earlier log time can block the search, so also try dropping it.
         if let Some(block) = self.blocking() {
             choices.insert(0, Choice { block, happens: false });

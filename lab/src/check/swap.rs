@@ -154,7 +154,8 @@ impl<'a> Search<'a> {
         taken: u64,
     ) -> Frame<'a> {
         let mut waiting = (first..self.responded).filter(|call| !self.is_taken[*call]).peekable();
-        let (first, mut deadline, mut moves) = (waiting.peek().copied().unwrap_or(self.responded), u64::MAX, Vec::new());
+        let (first, mut deadline, mut moves) =
+            (waiting.peek().copied().unwrap_or(self.responded), u64::MAX, Vec::new());
         let mut is_too_late = false;
         while let Some(next) = waiting.next_if(|next| self.calls[*next].invoked.order < deadline) {
             deadline = deadline.min(self.calls[next].responded);
@@ -258,13 +259,16 @@ impl<'a> Call<'a> {
     fn revision(&self) -> Option<u64> {
         match (&self.invoked.response, self.written()) {
             (Some(CommandResult::Item(Some(item))), _) => Some(item.revision),
-            (_, Some(WriteResult::Done { revision, .. } | WriteResult::Unmet { current: Some(revision) })) => Some(revision),
+            (_, Some(WriteResult::Done { revision, .. } | WriteResult::Unmet { current: Some(revision) })) => {
+                Some(revision)
+            }
             _ => None,
         }
     }
 
     fn is_read_only(&self) -> bool {
-        self.change == Mutation::Nothing || self.written().is_some_and(|written| !matches!(written, WriteResult::Done { .. }))
+        self.change == Mutation::Nothing
+            || self.written().is_some_and(|written| !matches!(written, WriteResult::Done { .. }))
     }
 
     /// Returns the revisions that the call's condition or response may attribute to the preceding value.

@@ -83,8 +83,9 @@ fn checker_rejects_inconsistent_revisions() {
     let written = |written| Some(CommandResult::Written { written, previous: None });
     let done = |revision, existed| written(WriteResult::Done { revision, existed });
     let unmet = |revision| written(WriteResult::Unmet { current: Some(revision) });
-    let item =
-        |value: &'static str, revision| Some(CommandResult::Item(Some(Item { value: value.into(), revision, expires: None })));
+    let item = |value: &'static str, revision| {
+        Some(CommandResult::Item(Some(Item { value: value.into(), revision, expires: None })))
+    };
     let first = || ("set x = 1 if absent", done(4, false));
     let open = || ("set x = 2 if revision 4", None);
     assert_eq!(

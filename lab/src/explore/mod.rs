@@ -4,10 +4,10 @@
 //! then `shrink`. `targeted_search` chooses faults that are likely to expose a disabled rule.
 
 mod halves;
-pub mod targeted_search;
 mod one_seed;
 mod shrink;
+pub mod targeted_search;
 
 pub(crate) use halves::Bisection;
 pub use one_seed::{Finding, Outcome, UNPLAYABLE, explore, violation_of};
-pub use shrink::{Shrinker, ShrinkResult, shrink};
+pub use shrink::{ShrinkResult, Shrinker, shrink};

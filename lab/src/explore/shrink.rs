@@ -74,7 +74,8 @@ impl Shrinker {
     #[must_use]
     pub fn new(scenario: &Scenario, property: &str) -> Self {
         let of_progress = [property::LIVENESS, property::CLIENT_REQUEST].contains(&property);
-        let remaining_faults = if of_progress { explore(scenario).ok().and_then(|outcome| outcome.remaining_faults) } else { None };
+        let remaining_faults =
+            if of_progress { explore(scenario).ok().and_then(|outcome| outcome.remaining_faults) } else { None };
         let (best, property) = (scenario.clone(), property.into());
         Self { best, property, remaining_faults, next: Attempt::Tail, improved: false, runs: 0, events: 0 }
     }

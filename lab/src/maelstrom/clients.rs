@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use super::journal::{Response, ClientIndex, Operation};
+use super::journal::{ClientIndex, Operation, Response};
 use super::scenario::{Action, Scenario};
 use super::wire::INIT_ID;
 
@@ -40,7 +40,9 @@ impl Clients {
 pub(super) fn closing_requests(scenario: &Scenario) -> VecDeque<Operation> {
     let changed = scenario.steps.iter().filter_map(|step| match step.action {
         Action::Request(_, Operation::Write { key, .. } | Operation::Cas { key, .. }) => Some(key),
-        Action::Request(_, Operation::Read { .. }) | Action::Cut(..) | Action::Pause(..) | Action::MessageFault(_) => None,
+        Action::Request(_, Operation::Read { .. }) | Action::Cut(..) | Action::Pause(..) | Action::MessageFault(_) => {
+            None
+        }
     });
     let mut keys: BTreeSet<u64> = changed.collect();
     let key = keys.last().map_or(0, |last| last + 1);

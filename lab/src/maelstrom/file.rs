@@ -33,8 +33,11 @@ impl Scenario {
         let mut text = format!("workload = \"{WORKLOAD}\"\nnodes = {nodes}\nseed = {seed}\n");
         text += &format!("until = \"{until}\"\nlatency = \"{latency}\"\n");
         for step in steps {
-            text +=
-                &format!("\n[[step]]\nat = \"{}\"\n{}\n", format_duration(TimeDelta(step.at.0)), write_action(&step.action));
+            text += &format!(
+                "\n[[step]]\nat = \"{}\"\n{}\n",
+                format_duration(TimeDelta(step.at.0)),
+                write_action(&step.action)
+            );
         }
         text
     }
@@ -46,7 +49,8 @@ fn read_scenario(document: Value<'_>) -> Result<Scenario> {
     }
     let document = document.table("a scenario", &["workload", "nodes", "seed", "until", "latency", "step"])?;
     document.require("workload")?.one_of("workload", vec![WORKLOAD])?;
-    let (nodes, until, latency) = (document.require("nodes")?, document.require("until")?, document.require("latency")?);
+    let (nodes, until, latency) =
+        (document.require("nodes")?, document.require("until")?, document.require("latency")?);
     let mut scenario = Scenario {
         nodes: nodes.count()?,
         seed: document.require("seed")?.integer(MAX_NUMBER)?,

@@ -8,8 +8,8 @@
 //! sessions.
 
 mod clients;
-mod generate;
 mod file;
+mod generate;
 pub mod journal;
 mod network;
 mod output;
@@ -23,7 +23,7 @@ mod wire;
 use quorumscope_core::types::Time;
 
 pub use generate::FaultLevel;
-pub use run::{Inconclusive, FinishedRun, run};
+pub use run::{FinishedRun, Inconclusive, run};
 pub use scenario::{Action, MAX_NODES, MAX_UNTIL, MessageFault, Scenario, Step};
 pub use shrink::{Trial, shrink};
 

@@ -12,13 +12,13 @@ use serde_json::Value;
 use siphasher::sip::SipHasher13;
 
 use super::clients::{Clients, closing_requests, is_success};
-use super::generate::{self, PlannedFault, FaultLevel};
-use super::journal::{Response, ClientIndex, Event, Fate, Fault, Header, Journal, Message, NodeIndex, Operation};
+use super::generate::{self, FaultLevel, PlannedFault};
+use super::journal::{ClientIndex, Event, Fate, Fault, Header, Journal, Message, NodeIndex, Operation, Response};
 use super::network::Network;
 use super::output::{ENTRY_BYTES, Streams};
 use super::scenario::{Action, Scenario, Step};
 use super::wire::{self, Dest, INIT_ID};
-use super::{NodeUnderTest, Input, NodeFailure};
+use super::{Input, NodeFailure, NodeUnderTest};
 
 /// The timeout for `init_ok`, as in Maelstrom.
 const INIT_SECONDS: u64 = 10;
@@ -55,7 +55,12 @@ pub struct Inconclusive(String);
 ///
 /// # Errors
 /// Fails if a node does something that is not supported in virtual time, or if the journal exceeds its size limit.
-pub fn run<G: NodeUnderTest>(header: Header, scenario: &Scenario, faults: FaultLevel, processes: Vec<G>) -> Result<FinishedRun, Inconclusive> {
+pub fn run<G: NodeUnderTest>(
+    header: Header,
+    scenario: &Scenario,
+    faults: FaultLevel,
+    processes: Vec<G>,
+) -> Result<FinishedRun, Inconclusive> {
     let mut run = Run {
         members: processes.into_iter().map(NodeSlot::new).collect(),
         network: Network::new(scenario, faults),

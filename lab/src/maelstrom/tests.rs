@@ -4,7 +4,7 @@ use quorumscope_core::types::{Time, TimeDelta};
 use serde_json::{Value, json};
 
 use super::journal::{Event, Header};
-use super::{Action, FaultLevel, NodeUnderTest, Input, Output, FinishedRun, Scenario, Trial, run, shrink};
+use super::{Action, FaultLevel, FinishedRun, Input, NodeUnderTest, Output, Scenario, Trial, run, shrink};
 
 /// A node that acknowledges every request and sends three messages to `n0` for each.
 struct Chatty;

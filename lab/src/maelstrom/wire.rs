@@ -4,7 +4,7 @@
 
 use serde_json::{Value, json};
 
-use super::journal::{Response, ClientIndex, NodeIndex, Operation};
+use super::journal::{ClientIndex, NodeIndex, Operation, Response};
 
 /// The `msg_id` of `init`. It is not 0, because some libraries treat 0 as a missing ID.
 pub(super) const INIT_ID: u64 = 1;
@@ -83,7 +83,9 @@ pub(super) fn parse_response(body: &Value, operation: Operation) -> Result<Respo
         Operation::Cas { .. } => "cas",
     };
     match (body["type"].as_str().unwrap_or_default(), body["code"].as_u64()) {
-        ("error", Some(code)) => Ok(Response::Error { code, text: shortened(body["text"].as_str().unwrap_or_default()) }),
+        ("error", Some(code)) => {
+            Ok(Response::Error { code, text: shortened(body["text"].as_str().unwrap_or_default()) })
+        }
         ("error", None) => Err("replied with an error that has no code. Set code to an integer".into()),
         ("read_ok", _) if asked == "read" => Ok(Response::Value(body["value"].to_string())),
         (kind, _) if kind.strip_suffix("_ok") == Some(asked) => Ok(Response::Ok),

@@ -152,7 +152,8 @@ mod tests {
 
     #[test]
     fn conflicting_apply_violates_state_machine_safety() {
-        let applied = |term| Outcome { applied: vec![(LogIndex(2), EntrySummary { term, command: 0 })], ..Outcome::default() };
+        let applied =
+            |term| Outcome { applied: vec![(LogIndex(2), EntrySummary { term, command: 0 })], ..Outcome::default() };
         assert_eq!(property(&mut past(&[1, 2]), &[], applied(2)), None);
         assert_eq!(property(&mut past(&[1, 2]), &[], applied(3)), Some(STATE_MACHINE_SAFETY));
     }

@@ -239,7 +239,9 @@ impl LocalState {
                 }
                 Effect::Apply { from, through } => {
                     let entries = self.image.entries(from, through);
-                    outcome.applied.extend(entries.iter().map(|entry| (entry.index, EntrySummary::of(entry.borrowed()))));
+                    outcome
+                        .applied
+                        .extend(entries.iter().map(|entry| (entry.index, EntrySummary::of(entry.borrowed()))));
                     self.apply_requested = through;
                     applied = Some(through);
                 }

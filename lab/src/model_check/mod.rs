@@ -15,14 +15,14 @@
 mod bounds;
 mod check;
 mod cluster;
+mod describe;
 mod hash;
 mod local;
 mod moves;
 mod search;
-mod describe;
 #[cfg(test)]
 mod tests;
 
 pub use bounds::{Bounds, BoundsError};
 pub use check::OWN_INVARIANT;
-pub use search::{Counterexample, SearchStats, Search, SearchStatus};
+pub use search::{Counterexample, Search, SearchStats, SearchStatus};

@@ -7,9 +7,9 @@
 use super::bounds::{Bounds, BoundsError};
 use super::check::Finding;
 use super::cluster::{Model, Successors};
+use super::describe;
 use super::hash::HashIndex;
 use super::moves::Move;
-use super::describe;
 
 /// The status of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -169,7 +169,8 @@ fn equal_projections_behave_identically() {
                 Some(alike) => {
                     for then in happenings(&next, &messages, &mut rng) {
                         let after = |local: &LocalState| {
-                            let (after, mut outcome): (LocalState, Outcome) = local.after(&config, &then, DiskModel::Overlapping);
+                            let (after, mut outcome): (LocalState, Outcome) =
+                                local.after(&config, &then, DiskModel::Overlapping);
                             // Links are independent of each other.
                             outcome.sends.sort_by_key(|(to, _)| *to);
                             (key(&after), outcome)

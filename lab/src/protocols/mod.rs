@@ -11,5 +11,5 @@ pub(crate) mod replica;
 
 mod spec;
 
-pub(crate) use spec::{Configure, SettingField, ProtocolSpec};
+pub(crate) use spec::{Configure, ProtocolSpec, SettingField};
 pub use spec::{Feature, ProtocolName, Settings, is_kind};

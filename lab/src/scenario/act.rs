@@ -3,12 +3,12 @@
 //! A step names its targets with selectors, while the simulator takes IDs. The reverse translation lets an interactive
 //! command be recorded as a step.
 
-use quorumscope_core::small_sort;
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::record::{Command, Direction, Endpoint, Ids, Translate};
+use quorumscope_core::small_sort;
 use quorumscope_core::types::{NodeId, RecordId};
 
-use super::document::{MemberChange, Groups, Links, MessageTarget, Pattern, Selector, Selectors, StepCommand, Targets};
+use super::document::{Groups, Links, MemberChange, MessageTarget, Pattern, Selector, Selectors, StepCommand, Targets};
 use super::select::{Bindings, nodes, resolve};
 use crate::protocols::is_kind;
 use crate::sim::{MessageEvent, Simulation};

@@ -17,7 +17,7 @@ use super::sentence::fate_name;
 use super::units::format_instant;
 use crate::check::linearizable::{self, Verdict};
 use crate::check::liveness::FaultFreePeriod;
-use crate::check::property::{LINEARIZABILITY, LIVENESS, CLIENT_REQUEST};
+use crate::check::property::{CLIENT_REQUEST, LINEARIZABILITY, LIVENESS};
 use crate::sim::{NodeRef, Simulation};
 use crate::text;
 use crate::view::{OperationView, Violation};
@@ -317,7 +317,10 @@ impl FactContext<'_> {
             }
             (
                 None,
-                ExpectedResponse::Text(_) | ExpectedResponse::Failed | ExpectedResponse::Unknown | ExpectedResponse::Early,
+                ExpectedResponse::Text(_)
+                | ExpectedResponse::Failed
+                | ExpectedResponse::Unknown
+                | ExpectedResponse::Early,
             ) => Err("the client is still waiting for a response".to_owned().into()),
         }
     }

@@ -11,11 +11,11 @@ mod byzantine_tests;
 #[cfg(test)]
 mod clock_tests;
 mod document;
-mod generate;
 mod error;
+mod evaluate;
 mod facts;
 mod file;
-mod evaluate;
+mod generate;
 #[cfg(test)]
 mod machine_tests;
 #[cfg(test)]
@@ -40,21 +40,21 @@ mod vocabulary;
 #[cfg(test)]
 mod wait_tests;
 
-use quorumscope_core::small_sort;
 use quorumscope_core::rules::Switches;
+use quorumscope_core::small_sort;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Time, TimeDelta};
 
 pub use document::{
-    Bound, MemberChange, CommitTarget, Comparison, Expect, ExpectedResponse, Fact, Groups, Links, MAX_CLIENTS, MAX_NODES,
-    MessageTarget, Pattern, ProtocolName, Scenario, Selector, Selectors, Step, StepCommand, Targets, Trigger, Wait,
-    When,
+    Bound, CommitTarget, Comparison, Expect, ExpectedResponse, Fact, Groups, Links, MAX_CLIENTS, MAX_NODES,
+    MemberChange, MessageTarget, Pattern, ProtocolName, Scenario, Selector, Selectors, Step, StepCommand, Targets,
+    Trigger, Wait, When,
 };
-pub(crate) use generate::cuts_and_pauses;
 pub use error::{ScenarioError, nearest, unknown};
+pub use evaluate::ExpectationResult;
 pub use facts::{LINEARIZABILITY_BUDGET, UNDECIDED};
 pub use file::MAX_DOCUMENT_BYTES;
 pub(crate) use file::{read_document, value};
-pub use evaluate::ExpectationResult;
+pub(crate) use generate::cuts_and_pauses;
 pub use properties::slug;
 pub use run::{Run, RunError};
 pub use units::{format_duration, parse_duration};

@@ -100,7 +100,12 @@ impl Profile {
                 transfers: 2,
                 reads: MIXED_READS,
                 attempts: [0, 0, 2, 0],
-                classes: [DurabilityClass::Critical, DurabilityClass::Critical, DurabilityClass::Critical, DurabilityClass::Relaxed],
+                classes: [
+                    DurabilityClass::Critical,
+                    DurabilityClass::Critical,
+                    DurabilityClass::Critical,
+                    DurabilityClass::Relaxed,
+                ],
                 varied: true,
                 swaps: true,
                 ..fault_free

@@ -9,20 +9,20 @@ mod waiting;
 
 use std::sync::Arc;
 
-use quorumscope_core::small_sort;
 use quorumscope_core::record::{Command, Record};
+use quorumscope_core::small_sort;
 use quorumscope_core::types::{NodeId, Time};
 
 use super::act::{self, Filter};
 use super::document::{Scenario, Step};
 use super::error::ScenarioError;
+use super::evaluate::{Evaluator, ExpectationResult};
 use super::facts::FactContext;
-use super::evaluate::{ExpectationResult, Evaluator};
 use super::select::{self, Bindings};
 use super::units::format_instant;
 use crate::check::liveness::FaultFreePeriod;
 use crate::sim::{CommandError, MessageEvent, Setup, SetupError, Simulation};
-use fault_free::{fault_free_period, fault_end};
+use fault_free::{fault_end, fault_free_period};
 use waiting::{WaitingStep, listens};
 
 /// A running scenario.
@@ -238,7 +238,11 @@ impl Run {
     /// Processes events that only the simulation's own checkers observe. Stops at `until`, before the next step, or
     /// before the next instant with an expectation. Does nothing if the run must check something after every event.
     fn run_unwatched(&mut self, until: Time) {
-        if self.finished() || self.evaluator.is_watching() || !self.active_patterns.is_empty() || !self.waiting.is_empty() {
+        if self.finished()
+            || self.evaluator.is_watching()
+            || !self.active_patterns.is_empty()
+            || !self.waiting.is_empty()
+        {
             return;
         }
         let step = self.scenario.steps.get(self.next).map(|step| step.at);
@@ -346,7 +350,8 @@ impl Run {
             self.bindings.insert(name.clone(), meant);
         }
         if !step.expect.is_empty() {
-            let scene = FactContext { simulation: &self.simulation, bindings: &self.bindings, fault_free: self.fault_free };
+            let scene =
+                FactContext { simulation: &self.simulation, bindings: &self.bindings, fault_free: self.fault_free };
             self.evaluator.step(&self.scenario, index, &step.expect, &scene);
         }
         let Some(written) = &step.command else { return Ok(()) };

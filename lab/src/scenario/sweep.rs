@@ -7,7 +7,7 @@ use quorumscope_core::protocols::raft;
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{NodeId, TimeDelta};
 
-pub(crate) use super::generate::variation::{SnapshotTrigger, Variation, Limits};
+pub(crate) use super::generate::variation::{Limits, SnapshotTrigger, Variation};
 use super::profile::{FaultPlan, Profile};
 use crate::adversary::Attack;
 use crate::protocols::{ProtocolName, Settings};

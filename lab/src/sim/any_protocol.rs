@@ -21,7 +21,7 @@ use quorumscope_core::types::{ClientId, LogIndex, MonoTime, NodeId, Now, Term, T
 
 use super::coverage::Coverage;
 use super::protocol::{Routing, SimProtocol};
-use crate::adversary::{Attack, Attacker, Attackable, MessageHistory};
+use crate::adversary::{Attack, Attackable, Attacker, MessageHistory};
 use crate::check::Checks;
 
 /// A registered protocol, with conversions from the type-erased message and hard state enums.

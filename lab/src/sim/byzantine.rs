@@ -18,7 +18,7 @@ use super::execute::tag;
 use super::network::Packet;
 use super::protocol::SimProtocol;
 use super::world::{SimNode, World, concern, number};
-use crate::adversary::{Attack, TwinCopy, ByzantineNode, Outgoing};
+use crate::adversary::{Attack, ByzantineNode, Outgoing, TwinCopy};
 
 impl<P: SimProtocol> SimNode<P> {
     /// The node's next deadline; for a twin, the earlier one of its two copies.
@@ -77,7 +77,14 @@ impl<P: SimProtocol> World<P> {
 
     /// Applies a Byzantine node's attacks to an outgoing message and sends the resulting messages.
     #[cold]
-    pub(super) fn send_byzantine(&mut self, index: usize, first: RecordId, to: NodeId, message: P::Message, second: bool) {
+    pub(super) fn send_byzantine(
+        &mut self,
+        index: usize,
+        first: RecordId,
+        to: NodeId,
+        message: P::Message,
+        second: bool,
+    ) {
         let said = Outgoing { to, message, delay: TimeDelta(0), second };
         let saying = self.with_adversary(index, |adversary, config, done| adversary.on_send(config, said, done));
         self.send_unsynced(index, first, saying.unwrap_or_default());
@@ -112,7 +119,9 @@ impl<P: SimProtocol> World<P> {
         if !self.is_byzantine(index) {
             return self.receive_verified(index, from, message, first);
         }
-        let incoming = self.with_adversary(index, |adversary, config, done| adversary.on_receive(config, from, message, of_second, done));
+        let incoming = self.with_adversary(index, |adversary, config, done| {
+            adversary.on_receive(config, from, message, of_second, done)
+        });
         let Some(incoming) = incoming else { return };
         self.send_unsynced(index, first, incoming.reactions);
         match incoming.message {

@@ -23,7 +23,7 @@ use quorumscope_core::types::{LogIndex, NodeId, RecordId, RequestNumber};
 
 use super::setup::ClientSetup;
 use crate::text::OperationResult;
-use crate::view::{ClientView, ReplyView, OperationView};
+use crate::view::{ClientView, OperationView, ReplyView};
 
 /// The maximum number of operations per client that are kept for display.
 pub(crate) const VISIBLE_OPERATIONS: usize = 1_024;
@@ -229,22 +229,30 @@ const CLIENT_RNG_STREAM: u64 = 1 << 32;
 /// Decodes a state machine response into the client's verdict, its display text and the decoded value.
 pub(crate) fn read_result(bytes: &[u8]) -> (Verdict, String, Option<CommandResult>) {
     match SessionResponse::decode(bytes) {
-        Some(SessionResponse::Opened(_) | SessionResponse::Closed) => (Verdict::Ok, OperationResult::Done.to_string(), None),
-        Some(SessionResponse::Result(result) | SessionResponse::Bound { result, .. }) => match CommandResult::decode(&result) {
-            Some(CommandResult::Value(value)) => {
-                let text = value.clone().unwrap_or_else(|| OperationResult::Nothing.to_string());
-                (Verdict::Ok, text, Some(CommandResult::Value(value)))
+        Some(SessionResponse::Opened(_) | SessionResponse::Closed) => {
+            (Verdict::Ok, OperationResult::Done.to_string(), None)
+        }
+        Some(SessionResponse::Result(result) | SessionResponse::Bound { result, .. }) => {
+            match CommandResult::decode(&result) {
+                Some(CommandResult::Value(value)) => {
+                    let text = value.clone().unwrap_or_else(|| OperationResult::Nothing.to_string());
+                    (Verdict::Ok, text, Some(CommandResult::Value(value)))
+                }
+                Some(CommandResult::Refused(rejection)) => (
+                    Verdict::Ok,
+                    OperationResult::Rejected(&rejection.to_string()).to_string(),
+                    Some(CommandResult::Refused(rejection)),
+                ),
+                Some(response @ CommandResult::Written { written, .. }) => {
+                    (Verdict::Ok, written.to_string(), Some(response))
+                }
+                Some(CommandResult::Item(item)) => {
+                    let text = item.as_ref().map_or_else(|| OperationResult::Nothing.to_string(), ToString::to_string);
+                    (Verdict::Ok, text, Some(CommandResult::Item(item)))
+                }
+                Some(CommandResult::Malformed) | None => (Verdict::Unknown, "malformed response".into(), None),
             }
-            Some(CommandResult::Refused(rejection)) => {
-                (Verdict::Ok, OperationResult::Rejected(&rejection.to_string()).to_string(), Some(CommandResult::Refused(rejection)))
-            }
-            Some(response @ CommandResult::Written { written, .. }) => (Verdict::Ok, written.to_string(), Some(response)),
-            Some(CommandResult::Item(item)) => {
-                let text = item.as_ref().map_or_else(|| OperationResult::Nothing.to_string(), ToString::to_string);
-                (Verdict::Ok, text, Some(CommandResult::Item(item)))
-            }
-            Some(CommandResult::Malformed) | None => (Verdict::Unknown, "malformed response".into(), None),
-        },
+        }
         Some(SessionResponse::NoSession) => (Verdict::Unknown, "failed to open a session".into(), None),
         Some(SessionResponse::Forgotten) => (Verdict::Unknown, "already executed, result discarded".into(), None),
         Some(SessionResponse::TooManyOutstanding) => (Verdict::Unknown, "too many outstanding requests".into(), None),

@@ -6,7 +6,7 @@
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::protocol::Input;
 use quorumscope_core::quorum::ByzantineQuorum;
-use quorumscope_core::replica::epoch::{InvalidChange, ChangeRequest};
+use quorumscope_core::replica::epoch::{ChangeRequest, InvalidChange};
 use quorumscope_core::replica::request::OPERATOR;
 use quorumscope_core::types::{NodeId, RecordId, RequestNumber};
 

@@ -10,16 +10,18 @@ use std::sync::Arc;
 use quorumscope_core::digest::DigestChain;
 use quorumscope_core::edge::Edge;
 use quorumscope_core::entry::EntryKind;
-use quorumscope_core::protocol::{ApplyResult, Effect, Effects, EffectsOf, Input, Outcome, ReadConsistency, ReadRequest};
+use quorumscope_core::protocol::{
+    ApplyResult, Effect, Effects, EffectsOf, Input, Outcome, ReadConsistency, ReadRequest,
+};
 use quorumscope_core::record::{Body, Endpoint, Role};
 use quorumscope_core::storage::{Hard as _, Write};
 use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RecordId, RequestNumber, Term, TimeDelta, WriteId};
 
 use super::epochs::is_operator;
 use super::network::Packet;
-use super::queue::Event;
 use super::protocol::SimProtocol;
-use super::world::{PendingSnapshot, HeldMessage, World, number};
+use super::queue::Event;
+use super::world::{HeldMessage, PendingSnapshot, World, number};
 use crate::view::Liveness;
 
 /// The virtual time that a background snapshot takes.
@@ -128,7 +130,8 @@ impl<P: SimProtocol> World<P> {
         input: Input<P::Message>,
         effects: &mut EffectsOf<P>,
     ) -> Option<Input<P::Message>> {
-        let node = self.nodes.get_mut(index).filter(|node| node.liveness == Liveness::Up && !node.is_broken_byzantine())?;
+        let node =
+            self.nodes.get_mut(index).filter(|node| node.liveness == Liveness::Up && !node.is_broken_byzantine())?;
         let now = node.agreed_time(self.now);
         node.protocol.as_mut()?.step(now, input, effects);
         self.watch_role(index);
@@ -360,7 +363,8 @@ impl<P: SimProtocol> World<P> {
     /// Starts a background snapshot of the current state.
     fn begin_snapshot(&mut self, index: usize, first: RecordId) {
         let Some(node) = self.nodes.get_mut(index) else { return };
-        node.pending_snapshot = Some(PendingSnapshot { index: node.applied, machine: Arc::clone(&node.machine), cause: first });
+        node.pending_snapshot =
+            Some(PendingSnapshot { index: node.applied, machine: Arc::clone(&node.machine), cause: first });
         let event = Event::SnapshotMade { node: number(index), incarnation: node.incarnation };
         self.queue.push(self.now + SNAPSHOT_TIME, event);
     }

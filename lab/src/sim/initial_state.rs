@@ -15,8 +15,8 @@ use quorumscope_core::snapshot::LogBase;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumber, Term, WallTime};
 
 use super::execute::tag;
-use super::setup::NodeSetup;
 use super::protocol::SimProtocol;
+use super::setup::NodeSetup;
 use super::world::World;
 
 /// The maximum number of entries in an initial log.
@@ -56,7 +56,10 @@ pub(crate) fn check(own: &[NodeSetup], voters: &[NodeId], committed: LogIndex) -
 
 fn check_node(NodeSetup { node, log, term, voted_for, .. }: &NodeSetup) -> Result<(), String> {
     if log.len() > MAX_INITIAL_ENTRIES {
-        return Err(format!("the initial log of {node} has {} entries, but the limit is {MAX_INITIAL_ENTRIES}", log.len()));
+        return Err(format!(
+            "the initial log of {node} has {} entries, but the limit is {MAX_INITIAL_ENTRIES}",
+            log.len()
+        ));
     }
     if log.first() == Some(&Term(0)) {
         return Err("terms start at 1".into());

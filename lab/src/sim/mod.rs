@@ -7,6 +7,7 @@
 
 mod active_faults;
 mod any_protocol;
+mod byzantine;
 pub(crate) mod client;
 mod count;
 mod coverage;
@@ -14,21 +15,20 @@ mod epochs;
 mod execute;
 mod fault;
 mod initial_state;
-mod byzantine;
 mod network;
 #[cfg(all(test, not(feature = "one-world")))]
 mod one_world_tests;
+mod protocol;
 mod queue;
 mod recorder;
 mod serve;
 mod setup;
+mod signing;
 mod snapshot;
-mod protocol;
 #[cfg(test)]
 mod tests;
 mod time;
 mod transit;
-mod signing;
 mod watch;
 mod workload;
 mod world;
@@ -46,18 +46,18 @@ use quorumscope_core::types::{Digest, Incarnation, LogIndex, NodeId, Term, Time}
 pub use active_faults::ActiveFaults;
 pub(crate) use any_protocol::AnyConfig;
 use any_protocol::AnyProtocol;
-pub(crate) use client::{record_request, record_reply};
+pub(crate) use client::{record_reply, record_request};
 pub use coverage::Coverage;
 pub use fault::CommandError;
 pub(crate) use fault::MAX_RATE_PPM;
 pub use initial_state::{InvalidStart, MAX_INITIAL_ENTRIES};
 pub(crate) use network::{Fate, Links, choose_copy};
-pub use quorumscope_core::sim::{HUNG_LATENCY, TRUE_RATE_PPM};
-pub use setup::{ZoneLatency, ClientSetup, MachineSetup, Network, NodeSetup, Setup, SetupError, Workload};
 pub(crate) use protocol::{Replica, Routing, SimProtocol};
-pub(crate) use transit::MessageEvent;
+pub use quorumscope_core::sim::{HUNG_LATENCY, TRUE_RATE_PPM};
+pub use setup::{ClientSetup, MachineSetup, Network, NodeSetup, Setup, SetupError, Workload, ZoneLatency};
 use signing::Signing;
 pub(crate) use signing::signers_of;
+pub(crate) use transit::MessageEvent;
 pub(crate) use watch::MAX_VIOLATIONS;
 pub(crate) use world::CLUSTER;
 use world::World;
@@ -273,7 +273,11 @@ impl Simulation {
     #[must_use]
     pub fn waiting(&self) -> usize {
         let clients = world!(self, world => world.clients.as_slice());
-        clients.iter().flat_map(|client| &client.outstanding).filter(|open| open.wait_state != client::WaitState::Result).count()
+        clients
+            .iter()
+            .flat_map(|client| &client.outstanding)
+            .filter(|open| open.wait_state != client::WaitState::Result)
+            .count()
     }
 
     /// The clients' recent operations, as the clients see them.

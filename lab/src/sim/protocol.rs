@@ -10,7 +10,7 @@ use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::record::Role;
-use quorumscope_core::replica::epoch::{Epochs, Instance, ClassifiedRef};
+use quorumscope_core::replica::epoch::{ClassifiedRef, Epochs, Instance};
 use quorumscope_core::rules::{Rule, Rules as _, Switches};
 use quorumscope_core::types::{LogIndex, NodeId, Term, TimeDelta};
 

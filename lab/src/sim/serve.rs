@@ -8,15 +8,15 @@ use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::kv::{CommandResult, Operation};
 use quorumscope_core::machine::session::SessionResponse;
 use quorumscope_core::protocol::{Outcome, ReadConsistency, ReadRequest};
-use quorumscope_core::record::{Body, Endpoint, EarlyAckOutcome, Verdict};
+use quorumscope_core::record::{Body, EarlyAckOutcome, Endpoint, Verdict};
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, RequestNumber, Term};
 
 use super::client::{Client, PendingRequest, WaitState, read_result, record_request};
 use super::execute::tag;
 use super::network::{Flight, Packet};
+use super::protocol::{Routing, SimProtocol};
 use super::queue::Event;
 use super::recorder::Stamp;
-use super::protocol::{Routing, SimProtocol};
 use super::world::{World, number};
 use crate::view::OperationView;
 
@@ -55,7 +55,8 @@ impl<P: SimProtocol> World<P> {
         }
         let to = pending.to.unwrap_or(client.presumed_leader);
         let (id, operation) = (client.setup.id, pending.operation.clone());
-        let request = client.begin(Some(pending.operation), pending.consistency, pending.class, to, pending.from_workload);
+        let request =
+            client.begin(Some(pending.operation), pending.consistency, pending.class, to, pending.from_workload);
         // Stale reads need not be linearizable, so they are left out of the history.
         if pending.consistency != Some(ReadConsistency::Stale) {
             self.watch_invoked(id, request, &operation);
@@ -102,7 +103,16 @@ impl<P: SimProtocol> World<P> {
                 client.acted = Some(asked);
                 let (number, attempts) = (request, attempt);
                 let (heard, told, early) = (Vec::new(), None, None);
-                let seen = OperationView { number, operation, invoked_at: now, attempts, to, replies: heard, completion: told, early };
+                let seen = OperationView {
+                    number,
+                    operation,
+                    invoked_at: now,
+                    attempts,
+                    to,
+                    replies: heard,
+                    completion: told,
+                    early,
+                };
                 record_request(&mut client.view, seen);
             }
             self.depart(asked, Endpoint::Client(id), Endpoint::Node(to), packet.clone(), asked);

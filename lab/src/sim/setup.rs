@@ -12,7 +12,7 @@ use quorumscope_core::sim::TRUE_RATE_PPM;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Term, TimeDelta, WallTime};
 
 use super::initial_state::{self, InvalidStart};
-pub use super::network::{ZoneLatency, Network};
+pub use super::network::{Network, ZoneLatency};
 use crate::keys::{Keys, Scheme};
 use crate::protocols::{ProtocolName, Settings};
 
@@ -291,7 +291,8 @@ impl Setup {
         if let Some(voter) = self.voters.iter().find(|voter| !self.nodes.contains(voter)) {
             return Err(SetupError::UnknownVoter(*voter));
         }
-        if let Some(client) = self.clients.iter().find(|client| client.reads().is_some_and(|consistency| !protocol.reads(consistency)))
+        if let Some(client) =
+            self.clients.iter().find(|client| client.reads().is_some_and(|consistency| !protocol.reads(consistency)))
         {
             let error = if protocol.signs() { SetupError::ReadsBypassLog } else { SetupError::UnsupportedReads };
             return Err(error(client.id, protocol.name()));

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use quorumscope_core::crypto::{Identity, SignatureCheck, Signer, SignatureCache, Verifier};
+use quorumscope_core::crypto::{Identity, SignatureCache, SignatureCheck, Signer, Verifier};
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::protocol::Input;
 use quorumscope_core::record::{Body, Endpoint};
@@ -17,9 +17,9 @@ use quorumscope_core::types::{NodeId, RecordId, RequestNumber};
 
 use super::client::{read_result, record_reply};
 use super::network::Packet;
+use super::protocol::{Routing, SimProtocol};
 use super::recorder::Stamp;
 use super::setup::Setup;
-use super::protocol::{Routing, SimProtocol};
 use super::world::World;
 use crate::keys::{Keys, Scheme};
 use crate::view::ReplyView;

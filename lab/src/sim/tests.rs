@@ -5,7 +5,7 @@ use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::protocols::raft::{SnapshotConfig, Switches};
-use quorumscope_core::record::{Body, Command, Direction, Endpoint, EarlyAckOutcome, Record, Verdict};
+use quorumscope_core::record::{Body, Command, Direction, EarlyAckOutcome, Endpoint, Record, Verdict};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, Time, TimeDelta};
 
@@ -87,7 +87,11 @@ fn draw(rng: &mut Rng, simulation: &Simulation) -> Command {
         31 | 32 => {
             // This test makes clocks jump, so lease reads would be unsafe.
             let consistency = if rng.below(3) == 0 { ReadConsistency::Stale } else { ReadConsistency::Index };
-            Command::Read { to: Some(node(rng)), how: consistency, query: Operation::Get { key: "hand".into() }.encode() }
+            Command::Read {
+                to: Some(node(rng)),
+                how: consistency,
+                query: Operation::Get { key: "hand".into() }.encode(),
+            }
         }
         _ => {
             let value = rng.bits().to_string();

@@ -3,12 +3,12 @@
 //! Each message between nodes carries its sender's clock reading. The monotonic time passed to the core's `Clocks`
 //! excludes the jumps caused by manually fired timers.
 
-use quorumscope_core::clocks::{Clocks, ClockReading};
+use quorumscope_core::clocks::{ClockReading, Clocks};
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{LogIndex, MonoTime, Now, RecordId, Time, TimeDelta, WallTime};
 
-use super::recorder::Stamp;
 use super::protocol::SimProtocol;
+use super::recorder::Stamp;
 use super::world::{SimNode, World};
 use crate::check::property::LOG_TIME;
 

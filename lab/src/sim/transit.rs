@@ -10,10 +10,10 @@ use quorumscope_core::types::{RecordId, Time, TimeDelta};
 
 use super::execute::tag;
 use super::network::{Fate, Flight, Packet};
+use super::protocol::SimProtocol;
 use super::queue::Event;
 use super::recorder::Stamp;
 use super::snapshot::content_of;
-use super::protocol::SimProtocol;
 use super::world::World;
 use crate::view::{Content, Liveness};
 

@@ -14,8 +14,8 @@ use quorumscope_core::storage::Write;
 use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RecordId, RequestNumber, Term, WallTime};
 use smallvec::SmallVec;
 
-use super::recorder::Stamp;
 use super::protocol::SimProtocol;
+use super::recorder::Stamp;
 use super::world::{SimNode, World};
 use crate::check::early::{EarlyOutcome, RequestKey};
 use crate::check::property::NO_HONEST_CONVICTED;

@@ -78,9 +78,14 @@ impl Client {
         let deletes = matches!(operation, Operation::Update(update) if update.action == Action::Delete);
         let revision = match response {
             CommandResult::Item(item) => item.as_ref().map(|item| item.revision),
-            CommandResult::Written { written: WriteResult::Done { revision, .. }, .. } => (!deletes).then_some(*revision),
+            CommandResult::Written { written: WriteResult::Done { revision, .. }, .. } => {
+                (!deletes).then_some(*revision)
+            }
             CommandResult::Written { written: WriteResult::Unmet { current }, .. } => *current,
-            CommandResult::Written { .. } | CommandResult::Value(_) | CommandResult::Refused(_) | CommandResult::Malformed => return,
+            CommandResult::Written { .. }
+            | CommandResult::Value(_)
+            | CommandResult::Refused(_)
+            | CommandResult::Malformed => return,
         };
         self.versions.insert(operation.key().into(), revision.unwrap_or(0));
     }
@@ -141,7 +146,11 @@ impl Client {
             // Another client created the case: continue from its version.
             CommandResult::Refused(CommandRejection::Taken) => self.versions.get(name).copied().unwrap_or(1),
             CommandResult::Refused(
-                CommandRejection::Unknown | CommandRejection::Epoch(_) | CommandRejection::InUse | CommandRejection::Quarantined | CommandRejection::Full(_),
+                CommandRejection::Unknown
+                | CommandRejection::Epoch(_)
+                | CommandRejection::InUse
+                | CommandRejection::Quarantined
+                | CommandRejection::Full(_),
             )
             | CommandResult::Written { .. }
             | CommandResult::Item(_)

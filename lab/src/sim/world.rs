@@ -6,19 +6,19 @@
 
 use quorumscope_core::clocks::Clocks;
 use quorumscope_core::edge::Edge;
-use quorumscope_core::small_sort;
 use quorumscope_core::sim::{Clock, Disk};
+use quorumscope_core::small_sort;
 use std::collections::VecDeque;
 use std::hash::{Hash, Hasher as _};
 use std::sync::Arc;
 
-use quorumscope_core::crypto::{SignatureCheck, SignatureCache};
+use quorumscope_core::crypto::{SignatureCache, SignatureCheck};
 use quorumscope_core::digest::DigestChain;
 use quorumscope_core::machine::any::AnyMachine;
 use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::EffectsOf;
-use quorumscope_core::record::{AnyMessage, StreamStart, Body, NodeStatus, Role};
+use quorumscope_core::record::{AnyMessage, Body, NodeStatus, Role, StreamStart};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{Digest, Incarnation, LogIndex, NodeId, RecordId, Term, Time, WallTime, WriteId};
@@ -27,12 +27,12 @@ use super::NodeRef;
 use super::client::Client;
 use super::coverage::Coverage;
 use super::network::Links;
+use super::protocol::SimProtocol;
 use super::queue::{Due, Event, Queue};
 use super::recorder::{Recorder, Stamp};
 use super::setup::Setup;
-use super::protocol::SimProtocol;
-use super::transit::MessageEvent;
 use super::signing::Signing;
+use super::transit::MessageEvent;
 use crate::adversary::ByzantineNode;
 use crate::check::Checks;
 use crate::check::early::EarlyAcks;

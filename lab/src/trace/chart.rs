@@ -9,9 +9,9 @@ use quorumscope_core::entry::EntryRef;
 use quorumscope_core::record::{AnyMessage, Body, Endpoint};
 use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Term, Time};
 
-use super::view_model;
-use super::lanes::{FlightEnd, Flight};
+use super::lanes::{Flight, FlightEnd};
 use super::timeline::{MarkKind, Timeline};
+use super::view_model;
 use crate::protocols;
 use crate::text::text;
 use crate::view::Content;
@@ -20,7 +20,7 @@ mod sort;
 #[cfg(test)]
 mod tests;
 
-use sort::{ChartDraft, Round, ColumnKind, Trip};
+use sort::{ChartDraft, ColumnKind, Round, Trip};
 
 /// The number of records before and after the cursor that are searched for rounds.
 const WINDOW_RECORDS: u64 = 4_096;
@@ -181,7 +181,8 @@ impl Charts {
     /// Returns the chart for `time`, or `None` if it is unchanged since the last call.
     pub fn follow(&mut self, timeline: &Timeline, time: Time) -> Option<Chart> {
         let middle = timeline.position_at(time) / STRIDE * STRIDE;
-        let (first, last) = (middle.saturating_sub(WINDOW_RECORDS), (middle + STRIDE + WINDOW_RECORDS).min(timeline.len()));
+        let (first, last) =
+            (middle.saturating_sub(WINDOW_RECORDS), (middle + STRIDE + WINDOW_RECORDS).min(timeline.len()));
         let is_new = self.searched.replace((first, last)) != Some((first, last));
         if is_new {
             self.rounds = sort::rounds(timeline, first..last);
@@ -277,6 +278,8 @@ impl Chart {
     #[must_use]
     pub fn has_reached(&self, node: NodeId, time: Time) -> bool {
         let mut of_peers = self.flights().filter(|flight| matches!(flight.from, Endpoint::Node(_)));
-        of_peers.any(|flight| flight.to == Endpoint::Node(node) && matches!(flight.end, FlightEnd::Arrived(at) if at <= time))
+        of_peers.any(|flight| {
+            flight.to == Endpoint::Node(node) && matches!(flight.end, FlightEnd::Arrived(at) if at <= time)
+        })
     }
 }

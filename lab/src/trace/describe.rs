@@ -11,12 +11,12 @@ use quorumscope_core::record::{Body, Record};
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{LogIndex, NodeId, Sequence, Term};
 
+use super::explanation::Explanation;
 use super::lanes::{PhaseStep, Track};
 use super::narrate::{EventLine, Importance};
 use super::operator::OperatorOutcome;
 use super::present::Presentation;
 use super::timeline::MarkKind;
-use super::explanation::Explanation;
 use crate::protocols::{self, hybrid, replica};
 use crate::text::{Value, Values, fill_texts};
 

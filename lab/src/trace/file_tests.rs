@@ -13,7 +13,7 @@ use quorumscope_core::protocols::raft::{
     Message, ReadIndex, ReadIndexReply, ReadToken, RequestVote, RequestVoteReply, TimeoutNow,
 };
 use quorumscope_core::record::{
-    AnyHard, AnyMessage, StreamStart, DropReason, Endpoint, NodeState, NodeStatus, Progress, Role, Timer, TimerKind,
+    AnyHard, AnyMessage, DropReason, Endpoint, NodeState, NodeStatus, Progress, Role, StreamStart, Timer, TimerKind,
     TransferProgress, Verdict,
 };
 use quorumscope_core::rng::Rng;

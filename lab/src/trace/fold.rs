@@ -3,22 +3,22 @@
 //! The fold accepts any stream, because a file may be corrupt and a live source may lose records. A record that refers
 //! to something unknown has no effect, and memory use is bounded. Read `timeline` next.
 
-use quorumscope_core::small_sort;
 use quorumscope_core::replica::epoch;
 use quorumscope_core::sim::lowest_changed;
+use quorumscope_core::small_sort;
 use std::sync::Arc;
 
 use quorumscope_core::entry::Entry;
 use quorumscope_core::event::Event;
-use quorumscope_core::record::{AnyHard, Body, Endpoint, EarlyAckOutcome, NodeState, NodeStatus, Record, Verdict};
+use quorumscope_core::record::{AnyHard, Body, EarlyAckOutcome, Endpoint, NodeState, NodeStatus, Record, Verdict};
 use quorumscope_core::snapshot::LogBase;
 use quorumscope_core::storage::Hard as _;
 use quorumscope_core::storage::{Write, change_log};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumber, Time, WriteId};
 
-use crate::sim::{MAX_VIOLATIONS, TRUE_RATE_PPM, choose_copy, record_request, record_reply};
+use crate::sim::{MAX_VIOLATIONS, TRUE_RATE_PPM, choose_copy, record_reply, record_request};
 use crate::view::{
-    ClockView, Content, ConvictedView, ReplyView, Liveness, MessageView, NodeView, OperationView, View, Violation,
+    ClockView, Content, ConvictedView, Liveness, MessageView, NodeView, OperationView, ReplyView, View, Violation,
     WaitingMessage,
 };
 
@@ -51,7 +51,16 @@ impl View {
                 if let Some(view) = self.clients.get_mut(client) {
                     let (number, to, attempts, operation) = (*number, *to, *attempt, operation.clone());
                     let (heard, told, early) = (Vec::new(), None, None);
-                    let seen = OperationView { number, operation, invoked_at: at, attempts, to, replies: heard, completion: told, early };
+                    let seen = OperationView {
+                        number,
+                        operation,
+                        invoked_at: at,
+                        attempts,
+                        to,
+                        replies: heard,
+                        completion: told,
+                        early,
+                    };
                     record_request(view, seen);
                 }
                 let content = Content::Request { number: *number, operation: operation.clone() };

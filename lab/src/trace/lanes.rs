@@ -8,8 +8,8 @@ use litemap::LiteMap;
 use quorumscope_core::record::{Body, DropReason, Endpoint, Record};
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, Term, Time};
 
-use super::view_model::{self, MessageDisplay, RingStyle};
 use super::timeline::Timeline;
+use super::view_model::{self, MessageDisplay, RingStyle};
 use crate::view::{Liveness, NodeView, View};
 
 mod phases;
@@ -147,7 +147,12 @@ impl WindowFold {
             span.depart(key);
         }
         for (id, node) in &span.view.nodes {
-            span.lanes.intervals.push(StateInterval { node: *id, from, to: None, state: LaneState::of(&span.view, node) });
+            span.lanes.intervals.push(StateInterval {
+                node: *id,
+                from,
+                to: None,
+                state: LaneState::of(&span.view, node),
+            });
         }
         span
     }
@@ -197,7 +202,9 @@ impl WindowFold {
     /// The network drops some messages on departure, such as on a cut link. The view never has those in flight.
     fn drop_on_departure(&mut self, message: RecordId, departed: Time, end: FlightEnd) {
         let sender = self.view.nodes.iter().find_map(|(id, node)| Some((*id, node.waiting.get(&message)?)));
-        let (Some((from, sent)), FlightEnd::Lost(_, DropReason::Cut | DropReason::Loss)) = (sender, end) else { return };
+        let (Some((from, sent)), FlightEnd::Lost(_, DropReason::Cut | DropReason::Loss)) = (sender, end) else {
+            return;
+        };
         if self.lanes.flights.len() >= MAX_FLIGHTS {
             self.lanes.omitted += 1;
             return;

@@ -2,10 +2,9 @@
 
 pub mod chart;
 pub(crate) mod describe;
-pub mod view_model;
+pub mod explanation;
 pub mod file;
 mod fold;
-mod stall;
 pub mod lanes;
 pub mod members;
 pub mod narrate;
@@ -15,11 +14,12 @@ pub(crate) mod record;
 #[cfg(test)]
 mod run_tests;
 pub mod search;
+mod stall;
 pub mod state;
 pub mod timeline;
 #[cfg(test)]
 mod timeline_tests;
 #[cfg(test)]
 mod told_tests;
+pub mod view_model;
 pub mod voters;
-pub mod explanation;

@@ -8,10 +8,10 @@ use quorumscope_core::record::{AnyMessage, Record, Role};
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
-use super::describe::{Rationale, Description};
-use super::view_model::{Board, MessageDisplay, MessageStyle, VoteTag, ThreatDisplay};
+use super::describe::{Description, Rationale};
 use super::explanation::committed::{self, CommitSupport};
-use super::explanation::{ExplainedRecord, Lookup, Records, LeaderRounds, role};
+use super::explanation::{ExplainedRecord, LeaderRounds, Lookup, Records, role};
+use super::view_model::{Board, MessageDisplay, MessageStyle, ThreatDisplay, VoteTag};
 use crate::protocols;
 use crate::protocols::ProtocolName;
 use crate::view::{NodeView, View};
@@ -190,7 +190,7 @@ quorumscope_core::with_protocols!(dispatch);
 mod tests {
     use super::*;
     use crate::scenario::{Run, Scenario};
-    use crate::trace::{narrate, explanation};
+    use crate::trace::{explanation, narrate};
 
     #[test]
     fn texts_have_no_unfilled_placeholders() {

@@ -2,16 +2,16 @@
 //!
 //! One arm for each kind of [`Body`] gives its sentence, line and principle. Events go to their protocol's `describe`.
 
+use quorumscope_core::record::{AnyHard, AnyMessage, Body, DropReason, EarlyAckOutcome, Endpoint, Record, Verdict};
 use quorumscope_core::small_sort;
-use quorumscope_core::record::{AnyHard, AnyMessage, Body, DropReason, Endpoint, EarlyAckOutcome, Record, Verdict};
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, WriteId};
 use quorumscope_core::wire::RELAY;
 
-use super::describe::{self, Rationale, Description, with};
-use super::view_model;
-use super::present::Presentation;
+use super::describe::{self, Description, Rationale, with};
 use super::explanation::{Lookup, MAX_LINKS};
+use super::present::Presentation;
+use super::view_model;
 use crate::text::{OperationResult, Value, display_result, entries, list, of_term, text};
 
 pub(crate) const STORE_LOST: &str =
@@ -57,7 +57,8 @@ pub(super) fn describe(
         Body::Started { incarnation, .. } => {
             out.because(durable).by(durable_rules);
             if incarnation.0 > 1 {
-                out.set_sentence("{node} restarted from the state on its disk.").headline("{node} restarted from its store")
+                out.set_sentence("{node} restarted from the state on its disk.")
+                    .headline("{node} restarted from its store")
             } else {
                 out.set_sentence("{node} started for the first time.").detail("{node} started")
             }
@@ -67,9 +68,8 @@ pub(super) fn describe(
             false => out.set_sentence("A message reached {node}; its send record is missing from this trace."),
         },
         Body::DeadlineReached => out.set_sentence("{node}'s timer expired."),
-        Body::Written { ticket: write_id } => {
-            with!(out, ticket = write_id.sequence).set_sentence("{node}'s disk has stored all writes up to number {ticket}.")
-        }
+        Body::Written { ticket: write_id } => with!(out, ticket = write_id.sequence)
+            .set_sentence("{node}'s disk has stored all writes up to number {ticket}."),
         Body::Proposed { client, number } => {
             with!(out, client, number = number.0).set_sentence("Request {number} of {client} reached {node}.")
         }
@@ -107,7 +107,8 @@ pub(super) fn describe(
             if name_message(*message, lookup, out) && !matches!(reason, DropReason::Cut | DropReason::ReceiverDown) {
                 out.detail("{message} from {from} to {to} lost");
             }
-            out.set_sentence("{message} from {from} to {to} was lost: {reason}.").because(Rationale(UNRELIABLE, sections.network));
+            out.set_sentence("{message} from {from} to {to} was lost: {reason}.")
+                .because(Rationale(UNRELIABLE, sections.network));
             match reason {
                 DropReason::Loss => out.reason("the network dropped it at random"),
                 DropReason::Cut => out.reason("the link from {from} to {to} is cut"),
@@ -127,11 +128,13 @@ pub(super) fn describe(
         Body::Asked { client, number, to, operation, attempt } => {
             with!(out, client, number = number.0, to, operation, attempt).because(Rationale(RETRY, sections.retries));
             match attempt {
-                0 | 1 => {
-                    out.set_sentence("{client} asked {to} to {operation} (request {number}).").detail("{client}: {operation}")
-                }
+                0 | 1 => out
+                    .set_sentence("{client} asked {to} to {operation} (request {number}).")
+                    .detail("{client}: {operation}"),
                 _ => out
-                    .set_sentence("{client} retried and asked {to} to {operation} (request {number}, attempt {attempt}).")
+                    .set_sentence(
+                        "{client} retried and asked {to} to {operation} (request {number}, attempt {attempt}).",
+                    )
                     .detail("{client} has no result yet and asks {to} to {operation}"),
             }
         }
@@ -287,7 +290,9 @@ fn sent<'a>(to: NodeId, message: &AnyMessage, after: Option<WriteId>, out: &'a m
     }
     out.clause("said", &display.summary);
     match after {
-        Some(write_id) => out.set_sentence("{said}, once its disk write completes.").shows("waits for write", &write_id.sequence),
+        Some(write_id) => {
+            out.set_sentence("{said}, once its disk write completes.").shows("waits for write", &write_id.sequence)
+        }
         None => out.set_sentence("{said}."),
     }
 }

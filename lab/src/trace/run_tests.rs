@@ -6,7 +6,7 @@ use quorumscope_core::protocols::raft::Switches;
 use quorumscope_core::record::{Command, Record};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, Time, TimeDelta};
 
-use super::{file, narrate, explanation};
+use super::{explanation, file, narrate};
 use crate::protocols::ProtocolName;
 use crate::sim::{ClientSetup, MachineSetup, Network, Setup, Simulation, Workload};
 

@@ -7,7 +7,7 @@
 use quorumscope_core::record::{Body, Endpoint, Record};
 use quorumscope_core::types::{ClientId, NodeId, RecordId};
 
-use super::{view_model, narrate};
+use super::{narrate, view_model};
 use crate::protocols::ProtocolName;
 
 /// A search query.

@@ -3,8 +3,8 @@
 use quorumscope_core::record::{Body, Verdict};
 use quorumscope_core::types::{ClientId, NodeId};
 
-use super::view_model::{self, Glyph};
 use super::narrate;
+use super::view_model::{self, Glyph};
 use crate::scenario::{Run, Scenario};
 use crate::view::{OperationView, View};
 

@@ -9,7 +9,7 @@ use quorumscope_core::record::{Body, Record};
 use quorumscope_core::replica::epoch;
 use quorumscope_core::types::Time;
 
-use super::{view_model, narrate};
+use super::{narrate, view_model};
 use crate::view::View;
 
 /// A voter change, or a warning that there are too many Byzantine nodes.

@@ -71,7 +71,8 @@ impl<P: SimProtocol> World<P> {
         let views = parting.sides.len() as u64 + 8;
         let until = now + TimeDelta(super::VIEW.0 * views);
         let parting = parting.clone();
-        let mut world = Self { copies, schedule: parting, first_view, now, events: BTreeMap::new(), armed, count: 0, until };
+        let mut world =
+            Self { copies, schedule: parting, first_view, now, events: BTreeMap::new(), armed, count: 0, until };
         let bundles: Vec<_> = (1..=CLIENTS).map(request).collect();
         for at in 0..world.copies.len() {
             world.step(at, Input::Requests(bundles.clone()));

@@ -20,7 +20,11 @@ pub(crate) struct StateCopy<M> {
 impl<M: LogApplier + Clone> Group<M> {
     /// Returns `None` before the first entry is applied and while a snapshot is being installed.
     pub(super) fn copy(&self) -> Option<StateCopy<M>> {
-        Some(StateCopy { meta: self.executor.applied_meta()?, state: self.executor.freeze(), blank: self.blank.clone() })
+        Some(StateCopy {
+            meta: self.executor.applied_meta()?,
+            state: self.executor.freeze(),
+            blank: self.blank.clone(),
+        })
     }
 }
 
@@ -44,7 +48,8 @@ pub(super) fn damaged() -> DaemonError {
 
 /// Builds the initial snapshot of a restored group from `machine`, at an index above that of the backup's snapshot.
 pub(super) fn initial_snapshot(saved: &Snapshot, machine: &impl LogApplier, voters: Vec<NodeId>) -> Snapshot {
-    let (index, (digest, data)) = (LogIndex(saved.meta.index.0.saturating_add(RESTORE_INDEX_GAP)), machine.snapshot(None));
+    let (index, (digest, data)) =
+        (LogIndex(saved.meta.index.0.saturating_add(RESTORE_INDEX_GAP)), machine.snapshot(None));
     let meta = SnapshotMeta { index, term: Term(0), membership: Membership::of(voters), digest, ..saved.meta.clone() };
     Snapshot { meta, data: data.into() }
 }

@@ -28,7 +28,11 @@ impl GroupCounters {
         });
     }
 
-    pub(super) fn on_response(&mut self, now: MonoTime, ClientResponse { client, number, outcome, .. }: &ClientResponse) {
+    pub(super) fn on_response(
+        &mut self,
+        now: MonoTime,
+        ClientResponse { client, number, outcome, .. }: &ClientResponse,
+    ) {
         if matches!(outcome, Outcome::Read { .. }) {
             return self.counters.reads += 1;
         }

@@ -10,8 +10,8 @@ use quorumscope_core::quorum;
 use quorumscope_core::types::{MonoTime, NodeId, TimeDelta};
 
 use super::{FOR_DISK_NOTICE, GroupId, Groups, send};
-use crate::node::reclaim::connected;
 use crate::node::disk_pressure::RECLAIM_INTERVAL;
+use crate::node::reclaim::connected;
 
 /// Interval between disk space checks.
 const DISK_CHECK_INTERVAL: TimeDelta = TimeDelta::from_millis(100);

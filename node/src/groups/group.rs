@@ -10,8 +10,8 @@ use quorumscope_core::snapshot::TakenSnapshot;
 use quorumscope_core::types::{LogIndex, MonoTime, NodeId, Now, WriteId};
 use tokio::sync::{Notify, oneshot, watch};
 
-use super::shared::{Shared, start_writer};
 use super::counters::GroupCounters;
+use super::shared::{Shared, start_writer};
 use super::{Event, GroupId};
 use crate::node::StartError;
 use crate::node::observed::Observation;
@@ -20,7 +20,7 @@ use crate::node::tracker::ProgressTracker;
 use crate::storage::disk::Disk;
 use crate::storage::router::Lane;
 use crate::storage::store::Store;
-use crate::storage::writer::{SLOW_DISK, Writer, WriteProgress, make_snapshot};
+use crate::storage::writer::{SLOW_DISK, WriteProgress, Writer, make_snapshot};
 
 /// The local replica of one Raft group.
 #[derive(Debug)]
@@ -113,8 +113,13 @@ impl<M: LogApplier + Clone + Send + 'static> Group<M> {
 
     pub(super) fn observe(&self, now: MonoTime) -> Observation {
         let GroupCounters { counters, pending, .. } = &self.executor.hook;
-        let observed =
-            Observation::of(&self.executor, &self.tracker, pending.len(), self.writer.oldest_wait(now), counters.clone());
+        let observed = Observation::of(
+            &self.executor,
+            &self.tracker,
+            pending.len(),
+            self.writer.oldest_wait(now),
+            counters.clone(),
+        );
         Observation { members: self.raft().membership().clone(), ..observed }
     }
 
@@ -180,7 +185,9 @@ impl<M: LogApplier + Clone + Send + 'static> Group<M> {
             return;
         }
         let sign = match &input {
-            Input::Receive { from, message } => <Raft as NativeProtocol>::progress_hint(message).map(|sign| (*from, sign)),
+            Input::Receive { from, message } => {
+                <Raft as NativeProtocol>::progress_hint(message).map(|sign| (*from, sign))
+            }
             _ => None,
         };
         self.executor.step(now, input);

@@ -11,13 +11,13 @@
 //! Not supported: records for the web app, edge nodes, tracing spans, and repairing a corrupt log from a peer.
 
 mod backup;
+mod counters;
+mod disk_pressure;
 pub mod federation;
 mod format;
 mod group;
-mod disk_pressure;
 pub(crate) mod shards;
 mod shared;
-mod counters;
 #[cfg(test)]
 mod tests;
 
@@ -37,16 +37,16 @@ use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinSet;
 
 use crate::net::peers::Peers;
-use crate::node::observed::ReplicaReading;
 use crate::node::disk_pressure::DiskPressure;
+use crate::node::observed::ReplicaReading;
 use crate::node::{StartError, settings};
 use crate::os::clock::Clock;
 use crate::setup::config::NodeConfig;
 use crate::storage::disk::{DiskSettings, SharedLog};
 use crate::storage::store::Store;
+use counters::GroupCounters;
 pub use group::Group;
 use shared::Shared;
-use counters::GroupCounters;
 
 /// Maximum number of packets per turn, so that timers and disks are not starved.
 const PACKETS_PER_TURN: usize = 1_024;
@@ -161,8 +161,15 @@ impl<M: LogApplier + Clone + Send + 'static> Groups<M> {
         seed: u64,
     ) -> Result<(), StartError> {
         config.validate()?;
-        let executor =
-            DurableExecutor::recover(config, self.node, image, blank.clone(), GroupCounters::default(), seed, self.clock.now());
+        let executor = DurableExecutor::recover(
+            config,
+            self.node,
+            image,
+            blank.clone(),
+            GroupCounters::default(),
+            seed,
+            self.clock.now(),
+        );
         let mut group = Group::start(id, executor, store, blank, self.work.clone())?;
         group.default_zones.clone_from(&config.leader_zones);
         self.groups.insert(id, group);

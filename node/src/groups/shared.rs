@@ -10,7 +10,7 @@ use crate::node::StartError;
 use crate::storage::disk::{Disk, SharedLog};
 use crate::storage::router::Router;
 use crate::storage::store::Store;
-use crate::storage::writer::{Writer, WriteProgress};
+use crate::storage::writer::{WriteProgress, Writer};
 
 #[derive(Debug)]
 pub(super) struct Shared {

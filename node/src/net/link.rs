@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use quorumscope_core::record::Record;
 use quorumscope_core::types::Time;
-use quorumscope_core::wire::{RecordBatch, Frame, Hello};
+use quorumscope_core::wire::{Frame, Hello, RecordBatch};
 
 use super::socket::Socket;
 

@@ -4,7 +4,7 @@
 //! batch that always ends on an entry boundary.
 
 use quorumscope_core::entry::EntryRef;
-use quorumscope_core::machine::kv::{Action, Cursor, ChangeKind, Operation};
+use quorumscope_core::machine::kv::{Action, ChangeKind, Cursor, Operation};
 use quorumscope_core::machine::session::Payload;
 use quorumscope_core::types::{LogIndex, TimeDelta};
 

@@ -42,7 +42,12 @@ impl DiskPressure {
     }
 
     /// Updates the state of the local disk. Returns the peers to notify now.
-    pub(crate) fn poll(&mut self, now: MonoTime, has_space: bool, connected: impl FnOnce() -> Vec<NodeId>) -> &[NodeId] {
+    pub(crate) fn poll(
+        &mut self,
+        now: MonoTime,
+        has_space: bool,
+        connected: impl FnOnce() -> Vec<NodeId>,
+    ) -> &[NodeId] {
         self.full.retain(|_, heard| now - *heard < NOTICE_TTL);
         let changed = self.since.is_none() != has_space;
         if changed && has_space {
@@ -92,7 +97,13 @@ impl DiskPressure {
         let successors = self.successors(now, voters);
         let may_lead = |node: &NodeId| if *node == self.own { successors.is_empty() } else { !self.is_full(*node) };
         let mut zones: Vec<Vec<_>> = usual.iter().map(|zone| zone.iter().copied().filter(may_lead).collect()).collect();
-        zones.push(successors.iter().copied().filter(|successor| !usual.iter().flatten().any(|node| node == successor)).collect());
+        zones.push(
+            successors
+                .iter()
+                .copied()
+                .filter(|successor| !usual.iter().flatten().any(|node| node == successor))
+                .collect(),
+        );
         zones.retain(|zone| !zone.is_empty());
         zones
     }

@@ -23,6 +23,7 @@ use tokio::time::Instant;
 
 use crate::net::link::RelayLink;
 use crate::net::peers::Peers;
+use crate::node::disk_pressure::{DiskPressure, RECLAIM_INTERVAL};
 use crate::node::gateway::Gateway;
 use crate::node::handle::Control;
 use crate::node::monitor::Monitor;
@@ -30,12 +31,11 @@ use crate::node::propose::ProposeError;
 use crate::node::protocols::NativeProtocol;
 use crate::node::reclaim::ReclaimState;
 use crate::node::reports::ProgressReports;
-use crate::node::disk_pressure::{RECLAIM_INTERVAL, DiskPressure};
 use crate::node::tracker::ProgressTracker;
 use crate::os::clock::Clock;
 use crate::storage::disk::Disk;
 use crate::storage::store::StoreError;
-use crate::storage::writer::{Writer, WriteProgress, make_snapshot};
+use crate::storage::writer::{WriteProgress, Writer, make_snapshot};
 
 /// Interval at which the loop checks the clock and pending requests. Polling is needed because the clock includes time
 /// spent suspended and a sleep does not.
@@ -193,7 +193,8 @@ impl<P: NativeProtocol> EventLoop<P> {
     /// finished or blocked by a full disk.
     fn may_stop(&self) -> bool {
         let is_stuck = self.work.paused || self.executor.fatal_error().is_some();
-        self.work.stop_deadline.is_some() && is_stuck || self.is_draining() && (self.writer.is_idle() || self.disk.is_stalled())
+        self.work.stop_deadline.is_some() && is_stuck
+            || self.is_draining() && (self.writer.is_idle() || self.disk.is_stalled())
     }
 
     /// Whether shutdown is only waiting for the disk. The node then accepts no new work, or a busy
@@ -256,7 +257,8 @@ impl<P: NativeProtocol> EventLoop<P> {
             let (made, disk, is_signed) = (self.snapshot_results.clone(), self.disk.clone(), self.signer.is_some());
             tokio::task::spawn_blocking(move || {
                 // Byzantine protocols sign the hash. Computing it during a step would block the event loop.
-                let hashed = |taken: TakenSnapshot| TakenSnapshot { hash: is_signed.then(|| taken.data.sha256()), ..taken };
+                let hashed =
+                    |taken: TakenSnapshot| TakenSnapshot { hash: is_signed.then(|| taken.data.sha256()), ..taken };
                 let taken = make_snapshot(state, Sessions::default(), &disk, is_signed);
                 // The node may have stopped by now.
                 drop(made.send(taken.map(|taken| taken.map(|taken| (now, hashed(taken))))));

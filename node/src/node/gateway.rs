@@ -16,7 +16,7 @@ use quorumscope_core::protocol::{Outcome, ReadConsistency, ReadRequest};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumber, Term, TimeDelta};
 
-use crate::node::handle::{Caller, ExecuteResponse, SessionRequest, Session};
+use crate::node::handle::{Caller, ExecuteResponse, Session, SessionRequest};
 use crate::node::propose::{ProposeError, ProposeResponse, to_response};
 
 /// Maximum number of unacknowledged requests in the internal session.
@@ -140,7 +140,9 @@ impl Gateway {
             return self.backlog.push_back((command, caller, now));
         };
         match self.waiting.get_mut(&(session.client, number)) {
-            Some(PendingEntry { proposal, .. }) if owned::command_of(proposal.as_ref()).is_some_and(|it| it != command) => {
+            Some(PendingEntry { proposal, .. })
+                if owned::command_of(proposal.as_ref()).is_some_and(|it| it != command) =>
+            {
                 drop(caller.send(Err(ProposeError::NumberReused)));
             }
             // A retry replaces the in-flight attempt. That attempt may still commit, so report a timeout.
@@ -167,11 +169,18 @@ impl Gateway {
         self.submit(now, proposal, PendingRequest::Raw(caller));
     }
 
-    pub(crate) fn read(&mut self, now: MonoTime, key: String, consistency: ReadConsistency, caller: Caller<ExecuteResponse>) {
+    pub(crate) fn read(
+        &mut self,
+        now: MonoTime,
+        key: String,
+        consistency: ReadConsistency,
+        caller: Caller<ExecuteResponse>,
+    ) {
         self.reader.1 += 1;
         let (client, number) = (self.reader.0, RequestNumber(self.reader.1));
         self.reads.push(ReadRequest { client, number, how: consistency, query: Operation::Read { key }.encode() });
-        let waiting = PendingEntry { request: PendingRequest::Read(caller), since: now, proposal: None, resubmitted: None };
+        let waiting =
+            PendingEntry { request: PendingRequest::Read(caller), since: now, proposal: None, resubmitted: None };
         self.waiting.insert((client, number), waiting);
     }
 
@@ -361,7 +370,10 @@ fn executed(result: Result<ProposeResponse, ProposeError>) -> Result<ExecuteResp
         Some(SessionResponse::TooManyOutstanding) => Err(ProposeError::Unacknowledged),
         Some(SessionResponse::NotHere) => Err(ProposeError::NotLeader { leader: None }),
         Some(
-            SessionResponse::Forgotten | SessionResponse::Opened(_) | SessionResponse::Closed | SessionResponse::Malformed,
+            SessionResponse::Forgotten
+            | SessionResponse::Opened(_)
+            | SessionResponse::Closed
+            | SessionResponse::Malformed,
         )
         | None => Err(ProposeError::Forgotten),
     }

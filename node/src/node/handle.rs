@@ -122,7 +122,11 @@ impl Handle {
     /// # Errors
     /// Fails if the operation is rejected or its outcome is unknown. [`ProposeError::is_rejection`]
     /// distinguishes the two.
-    pub async fn execute(&self, operation: Operation, session: Option<SessionRequest>) -> Result<ExecuteResponse, ProposeError> {
+    pub async fn execute(
+        &self,
+        operation: Operation,
+        session: Option<SessionRequest>,
+    ) -> Result<ExecuteResponse, ProposeError> {
         self.request(|caller| Control::Execute(operation, session, caller)).await
     }
 

@@ -7,7 +7,7 @@ use core::fmt;
 
 use bytes::Bytes;
 use quorumscope_core::machine::kv::{
-    CommandResult, ChangeBatch, Cursor, Item, KeyValue, ListRequest, Operation, Page, Update, WatchError, WriteResult,
+    ChangeBatch, CommandResult, Cursor, Item, KeyValue, ListRequest, Operation, Page, Update, WatchError, WriteResult,
 };
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::types::{LogIndex, Term};
@@ -73,7 +73,11 @@ impl Handle {
     ///
     /// # Errors
     /// As for [`Self::execute`].
-    pub async fn update(&self, update: Update, session: Option<SessionRequest>) -> Result<UpdateResponse, ProposeError> {
+    pub async fn update(
+        &self,
+        update: Update,
+        session: Option<SessionRequest>,
+    ) -> Result<UpdateResponse, ProposeError> {
         let ExecuteResponse { index, term, result: response, .. } = self.execute(update.into(), session).await?;
         // Any other result means that the request number was already used for another operation.
         let Some(CommandResult::Written { written, previous }) = response else { return Err(ProposeError::Forgotten) };
@@ -85,7 +89,7 @@ impl Handle {
     /// # Errors
     /// Fails if the node cannot currently serve a read at this consistency level.
     pub async fn get(&self, key: String, consistency: ReadConsistency) -> Result<GetResponse, ProposeError> {
-        self.request(|caller| Control::Read(key, consistency, caller)).await.and_then(found)
+        self.request(|caller| Control::Read(key, consistency, caller)).await.and_then(get_response)
     }
 
     /// Reads a key through the log.
@@ -93,7 +97,7 @@ impl Handle {
     /// # Errors
     /// As for [`Self::execute`].
     pub async fn get_in_log(&self, key: String, session: Option<SessionRequest>) -> Result<GetResponse, ProposeError> {
-        self.execute(Operation::Read { key }, session).await.and_then(found)
+        self.execute(Operation::Read { key }, session).await.and_then(get_response)
     }
 
     /// Reads one page of keys, with the same freshness guarantee as a get.
@@ -102,8 +106,11 @@ impl Handle {
     /// As for [`Self::get`].
     pub async fn list(&self, list: ListRequest, consistency: ReadConsistency) -> Result<ListResponse, ProposeError> {
         self.get(BARRIER_KEY.into(), consistency).await?;
-        let listed =
-            self.local_read(move |view| ListResponse { index: view.index, page: view.store.list(&list), cursor: view.now() });
+        let listed = self.local_read(move |view| ListResponse {
+            index: view.index,
+            page: view.store.list(&list),
+            cursor: view.now(),
+        });
         listed.await.ok_or(ProposeError::Stopped)
     }
 
@@ -138,8 +145,12 @@ impl Handle {
         self.local_read(move |view| view.store.changes(&prefix, &after, view.store.revision_at(view.index))).await
     }
 
-    async fn local_read<T: Send + 'static>(&self, read: impl FnOnce(&ReplicaView<'_>) -> T + Send + 'static) -> Option<T> {
-        let local_read = |response: oneshot::Sender<T>| LocalRead(Box::new(move |view| drop(response.send(read(view)))));
+    async fn local_read<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&ReplicaView<'_>) -> T + Send + 'static,
+    ) -> Option<T> {
+        let local_read =
+            |response: oneshot::Sender<T>| LocalRead(Box::new(move |view| drop(response.send(read(view)))));
         self.call(|response| Control::LocalRead(local_read(response))).await
     }
 }
@@ -156,7 +167,9 @@ impl<P: NativeProtocol> EventLoop<P> {
     }
 }
 
-fn get_response(ExecuteResponse { index, term, result: response, .. }: ExecuteResponse) -> Result<GetResponse, ProposeError> {
+fn get_response(
+    ExecuteResponse { index, term, result: response, .. }: ExecuteResponse,
+) -> Result<GetResponse, ProposeError> {
     // Any other result means that the request number was already used for another operation.
     let Some(CommandResult::Item(item)) = response else { return Err(ProposeError::Forgotten) };
     Ok(GetResponse { index, term, item })

@@ -9,7 +9,7 @@ use quorumscope_core::record::{AnyMessage, Recordable};
 use quorumscope_core::replica::epoch::{EpochProof, Epochs};
 use quorumscope_core::types::{LogIndex, NodeId};
 
-use super::tracker::{ResponseOrder, ProgressHint};
+use super::tracker::{ProgressHint, ResponseOrder};
 
 /// A protocol that the native node can run.
 pub(crate) trait NativeProtocol:

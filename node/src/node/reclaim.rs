@@ -15,12 +15,12 @@ use quorumscope_core::record::Role;
 use quorumscope_core::types::{LogIndex, MonoTime, NodeId, TimeDelta};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
+use super::disk_pressure::RECLAIM_INTERVAL;
 use super::event_loop::EventLoop;
 use super::handle::{BARRIER_KEY, ExecuteResponse};
 use super::packet::Packet;
 use super::propose::ProposeError;
 use super::protocols::NativeProtocol;
-use super::disk_pressure::RECLAIM_INTERVAL;
 use crate::net::peers::Peers;
 use crate::storage::writer::SLOW_DISK;
 
@@ -116,7 +116,9 @@ impl<P: NativeProtocol> EventLoop<P> {
 
     fn yield_leadership(&mut self, now: MonoTime) {
         let successors = self.pressure.successors(now, &self.executor.members().voters);
-        let Some(successor) = successors.get(self.work.reclaim.transfers % successors.len().max(1)).copied() else { return };
+        let Some(successor) = successors.get(self.work.reclaim.transfers % successors.len().max(1)).copied() else {
+            return;
+        };
         self.work.reclaim.transfers += 1;
         self.work.reclaim.next_transfer = now + TRANSFER_INTERVAL;
         if let (None, Some(peers)) = (self.transfer_leadership(successor), &self.peers) {

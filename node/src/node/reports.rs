@@ -59,7 +59,9 @@ impl ProgressReports {
 
     /// Whether a quorum of voters, not counting this replica, recently reported having a leader.
     pub(super) fn peers_have_leader(&self, now: MonoTime, voters: &[NodeId]) -> bool {
-        let led = voters.iter().filter(|voter| self.leader_seen.get(voter).is_some_and(|reported_at| now - *reported_at < REPORT_TTL));
+        let led = voters
+            .iter()
+            .filter(|voter| self.leader_seen.get(voter).is_some_and(|reported_at| now - *reported_at < REPORT_TTL));
         !self.leader_seen.is_empty() && led.count() as u32 >= quorum::byzantine_quorum(voters.len() as u32)
     }
 }
@@ -82,7 +84,8 @@ impl<P: NativeProtocol> EventLoop<P> {
         let Some(peers) = self.peers.as_ref().filter(|_| is_due) else { return };
         let (status, reports) = (&self.monitor.status, &mut self.work.reports);
         let ((incarnation, began), commit) = (reports.start, status.commit);
-        let report = ProgressReport { incarnation, began, commit, durable: status.durable, is_led: status.leader.is_some() };
+        let report =
+            ProgressReport { incarnation, began, commit, durable: status.durable, is_led: status.leader.is_some() };
         let packet = Packet::<P::Message>::Progress(report).encode();
         reports.next_report = now + REPORT_INTERVAL;
         reports.commits.insert(self.node, LogIndex::ZERO);

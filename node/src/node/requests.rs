@@ -93,7 +93,13 @@ impl<P: NativeProtocol> EventLoop<P> {
         }
     }
 
-    fn execute(&mut self, now: MonoTime, operation: &Operation, session: Option<SessionRequest>, caller: Caller<ExecuteResponse>) {
+    fn execute(
+        &mut self,
+        now: MonoTime,
+        operation: &Operation,
+        session: Option<SessionRequest>,
+        caller: Caller<ExecuteResponse>,
+    ) {
         self.monitor.counters.submitted += 1;
         let (adds, command) = (operation.adds_data(), operation.encode());
         let is_full = || self.is_stalled() || adds && !self.admits(command.len());
@@ -110,7 +116,8 @@ impl<P: NativeProtocol> EventLoop<P> {
         match (self.rejection(), consistency) {
             (Some(reason), _) => drop(caller.send(Err(reason))),
             (None, ReadConsistency::Stale) => {
-                let (index, response) = (self.executor.applied(), Some(CommandResult::Item(self.executor.values().item(&key))));
+                let (index, response) =
+                    (self.executor.applied(), Some(CommandResult::Item(self.executor.values().item(&key))));
                 let term = self.executor.log().term_at(index).unwrap_or_default();
                 self.monitor.counters.reads += 1;
                 drop(caller.send(Ok(ExecuteResponse { index, term, value: None, result: response })));
@@ -229,9 +236,21 @@ impl<P: NativeProtocol> EventLoop<P> {
     fn observe(&self, now: MonoTime) -> Observation {
         let counters = Counters { forged: self.executor.forged(), ..self.monitor.counters.clone() };
         let epoch = self.executor.protocol().epochs().map(|(proofs, _)| proofs.len() as u64);
-        let of = Observation::of(&self.executor, &self.work.tracker, self.gateway.len(), self.writer.oldest_wait(now), counters);
+        let of = Observation::of(
+            &self.executor,
+            &self.work.tracker,
+            self.gateway.len(),
+            self.writer.oldest_wait(now),
+            counters,
+        );
         let others_are_led = self.work.reports.peers_have_leader(now, &self.members().voters);
-        Observation { members: self.members().clone(), full_peers: self.pressure.full_peers(), epoch, peers_have_leader: others_are_led, ..of }
+        Observation {
+            members: self.members().clone(),
+            full_peers: self.pressure.full_peers(),
+            epoch,
+            peers_have_leader: others_are_led,
+            ..of
+        }
     }
 }
 

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorumscope_core::crypto::{
-    Ed25519Ring, Ed25519Signer, InvalidSignature, Hash256, Identity, KeyError, PublicKey, Signature, SignatureCheck, Signer,
-    Statement, Verifier,
+    Ed25519Ring, Ed25519Signer, Hash256, Identity, InvalidSignature, KeyError, PublicKey, Signature, SignatureCheck,
+    Signer, Statement, Verifier,
 };
 use quorumscope_core::replica::{Reply, Signers, session};
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Term};

@@ -14,12 +14,14 @@ use quorumscope_core::executor::NodeReport;
 use quorumscope_core::protocols::raft::{AllOn, Config, ConfigError};
 use quorumscope_core::record::{Body, DropReason, Endpoint, Record};
 use quorumscope_core::types::{ClientId, MonoTime, NodeId, RecordId, TimeDelta};
-use quorumscope_core::wire::{Capability, ClientResponse, ClusterInfo, Frame, Hello, ClientRead, Records, Request, Role, StoreKind};
-use quorumscope_live::client::{ClientAction, Client, RequestKind};
+use quorumscope_core::wire::{
+    Capability, ClientRead, ClientResponse, ClusterInfo, Frame, Hello, Records, Request, Role, StoreKind,
+};
+use quorumscope_live::client::{Client, ClientAction, RequestKind};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
-use crate::net::link::{RelayAddress, RelayLink, LinkEvent};
+use crate::net::link::{LinkEvent, RelayAddress, RelayLink};
 use crate::node::hooks::NoHooks;
 use crate::node::{Node, NodeSettings, StartError};
 use crate::os::clock::{Clock, unix_now_us};

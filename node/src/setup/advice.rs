@@ -40,9 +40,12 @@ fn steps_for(kind: ClusterKind) -> RecoverySteps {
         ClusterKind::Keys(ProtocolKind::Pbft | ProtocolKind::HotStuff | ProtocolKind::Hybrid) => {
             RecoverySteps { admit: &["admin add NEW"], replace: &["admin add NEW --replaces OLD"], ..learner }
         }
-        ClusterKind::Shards => {
-            RecoverySteps { before: &["admin remove OLD"], admit: &["admin add NEW"], replace: &["admin add NEW"], ..learner }
-        }
+        ClusterKind::Shards => RecoverySteps {
+            before: &["admin remove OLD"],
+            admit: &["admin add NEW"],
+            replace: &["admin add NEW"],
+            ..learner
+        },
         ClusterKind::Federation => RecoverySteps {
             before: &["federation demote OLD", "federation leave OLD"],
             format: &["federation invite", "federation join"],
@@ -105,9 +108,10 @@ mod tests {
                         _ => &["--init", "admin add", "--replaces n2"],
                     },
                 ),
-                ClusterKind::Shards => {
-                    (ClusterPlan { shards: Some(2), ..ClusterPlan::default() }, &["--init", "admin add", "admin remove n2"])
-                }
+                ClusterKind::Shards => (
+                    ClusterPlan { shards: Some(2), ..ClusterPlan::default() },
+                    &["--init", "admin add", "admin remove n2"],
+                ),
                 ClusterKind::Federation => {
                     (ClusterPlan { agents: AGENTS, ..ClusterPlan::default() }, &["federation join", "demote n2"])
                 }
@@ -126,7 +130,8 @@ mod tests {
     #[test]
     fn gateway_advice_is_restore_not_replace() {
         let regions = Regions(["a", "b", "c"].map(String::from).into());
-        let text = remedy(&cluster(&ClusterPlan { nodes: 1, agents: AGENTS, regions, ..ClusterPlan::default() }), NodeId(1));
+        let text =
+            remedy(&cluster(&ClusterPlan { nodes: 1, agents: AGENTS, regions, ..ClusterPlan::default() }), NodeId(1));
         assert!(!text.contains("config add-node") && text.contains("restore a backup"), "{text}");
     }
 

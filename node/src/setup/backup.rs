@@ -32,7 +32,7 @@ pub enum Layout {
     /// One snapshot.
     Plain = 4,
     /// One snapshot, and a quorum's signatures over it.
-    RequestSignature = 5,
+    Signed = 5,
     /// The states of several groups.
     Groups = 6,
 }

@@ -130,7 +130,8 @@ impl ClusterPlan {
     /// The ports on which the nodes listen.
     #[must_use]
     pub fn ports(&self) -> Vec<u16> {
-        let offsets = (1..PEER_PORT_OFFSET).take(self.placements().len()).flat_map(|node| [node, node + PEER_PORT_OFFSET]);
+        let offsets =
+            (1..PEER_PORT_OFFSET).take(self.placements().len()).flat_map(|node| [node, node + PEER_PORT_OFFSET]);
         offsets.filter_map(|offset| self.port.checked_add(offset)).collect()
     }
 

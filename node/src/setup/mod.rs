@@ -4,7 +4,7 @@ pub mod advice;
 pub mod backup;
 pub mod config;
 pub mod keys;
-pub(crate) mod secret;
 pub mod kind;
+pub(crate) mod secret;
 pub mod tls;
 pub mod token;

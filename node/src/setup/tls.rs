@@ -81,9 +81,14 @@ pub(crate) fn peer_tls(config: &NodeConfig) -> Result<(TlsAcceptor, TlsConnector
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider()).build();
     let verifier = verifier.map_err(|error| invalid_certificate(config, &error))?;
     if let Some((own, intermediates)) = chain.split_first() {
-        verifier.verify_client_cert(own, intermediates, UnixTime::now()).map_err(|error| invalid_certificate(config, &error))?;
+        verifier
+            .verify_client_cert(own, intermediates, UnixTime::now())
+            .map_err(|error| invalid_certificate(config, &error))?;
         if certified_key(own, config.node.id, config.cluster.id).is_none() {
-            return Err(invalid_certificate(config, &format!("it does not name {}", node_name(config.node.id, config.cluster.id))));
+            return Err(invalid_certificate(
+                config,
+                &format!("it does not name {}", node_name(config.node.id, config.cluster.id)),
+            ));
         }
     }
     let server = server().with_client_cert_verifier(verifier);
@@ -123,7 +128,11 @@ impl Issuer {
         let ca = &config.federation.tls.ca;
         let verifier = WebPkiClientVerifier::builder_with_provider(roots(ca)?, provider()).build();
         let key = certificates(ca)?.first().and_then(|first| key_of(&ParsedCertificate::try_from(first).ok()?));
-        Ok(Self { cluster: config.cluster.id, verifier: verifier.map_err(|error| invalid_certificate(config, &error))?, key })
+        Ok(Self {
+            cluster: config.cluster.id,
+            verifier: verifier.map_err(|error| invalid_certificate(config, &error))?,
+            key,
+        })
     }
 
     /// The key of the first certificate in `ca.crt`, if it is an Ed25519 key.

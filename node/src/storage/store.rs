@@ -9,7 +9,7 @@
 use std::sync::{Arc, Mutex};
 
 use quorumscope_core::membership::Membership;
-use quorumscope_core::storage::{DiskImage, ForeignStore, LogGap, Hard, Write};
+use quorumscope_core::storage::{DiskImage, ForeignStore, Hard, LogGap, Write};
 use quorumscope_core::types::{Incarnation, NodeId, WriteId};
 
 use crate::os::lock;

@@ -6,9 +6,9 @@
 use std::time::Instant;
 
 use bytes::Bytes;
-use quorumscope_core::record::{StreamStart, Body, DropReason, Record};
+use quorumscope_core::record::{Body, DropReason, Record, StreamStart};
 use quorumscope_core::types::{MonoTime, NodeId, RecordId, Time};
-use quorumscope_core::wire::{RecordBatch, ClusterInfo, ErrorCode, Frame, Problem, RELAY, Records, Role};
+use quorumscope_core::wire::{ClusterInfo, ErrorCode, Frame, Problem, RELAY, RecordBatch, Records, Role};
 
 use super::State;
 use crate::clock::record_time;

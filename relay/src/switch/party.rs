@@ -11,13 +11,13 @@ use axum::response::Response;
 use bytes::Bytes;
 use futures_util::stream::{SplitSink, SplitStream};
 use futures_util::{SinkExt as _, StreamExt as _};
-use quorumscope_live::frame::{self, DownFrame, Registration, Lane, MAX_FRAME_BYTES, RelayRejection, UpFrame};
+use quorumscope_live::frame::{self, DownFrame, Lane, MAX_FRAME_BYTES, Registration, RelayRejection, UpFrame};
 use quorumscope_live::trust::Address;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
 use super::{PartyHandle, Switch};
-use crate::limits::{HELLO_TIMEOUT, RateLimiter, IDLE_TIMEOUT, WRITE_TIMEOUT};
+use crate::limits::{HELLO_TIMEOUT, IDLE_TIMEOUT, RateLimiter, WRITE_TIMEOUT};
 
 type Sink = SplitSink<WebSocket, Message>;
 type Source = SplitStream<WebSocket>;

@@ -207,7 +207,11 @@ impl Source<'_> {
                     1 => AppendOutcome::StaleTerm,
                     _ => {
                         let (rejected, first) = (LogIndex(self.number()), LogIndex(self.number()));
-                        AppendOutcome::Conflict { refused: rejected, term: self.flag().then(|| Term(self.number())), first }
+                        AppendOutcome::Conflict {
+                            refused: rejected,
+                            term: self.flag().then(|| Term(self.number())),
+                            first,
+                        }
                     }
                 };
                 Message::AppendEntriesReply(AppendEntriesReply { term, outcome, round: self.number() })

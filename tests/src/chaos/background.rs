@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use super::counter::{self, CLIENTS, KEY, PREFIX, CounterClient, Tally};
+use super::counter::{self, CLIENTS, CounterClient, KEY, PREFIX, Tally};
 use super::watcher::{self, Watcher};
 use super::{ChaosRng, Report, Stop};
 use crate::cluster::Cluster;

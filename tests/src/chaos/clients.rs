@@ -13,7 +13,7 @@ use quorumscope_lab::check::linearizable::{self, History, Verdict};
 
 use super::ChaosRng;
 use crate::cluster::{self, Cluster};
-use crate::http::{Connection, RequestError, Reply};
+use crate::http::{Connection, Reply, RequestError};
 
 /// The timeout of one request.
 pub const TIMEOUT: Duration = Duration::from_secs(1);

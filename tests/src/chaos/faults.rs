@@ -193,8 +193,7 @@ impl Nemesis<'_> {
 
     /// Restarts each node without its format limit, and then raises the format.
     fn upgrade(&mut self, nodes: &[u16]) {
-        let raise =
-            |cluster: &Cluster| cluster.retry("POST /raft/format", "", &json!({ "level": FORMAT }).to_string());
+        let raise = |cluster: &Cluster| cluster.retry("POST /raft/format", "", &json!({ "level": FORMAT }).to_string());
         let format = |cluster: &Cluster, node| cluster.status(node)?["format"].as_u64();
         self.cluster.plan.overrides.remove("NODE_MAX_FORMAT");
         for node in nodes {

@@ -27,7 +27,7 @@ use rand_core::{Rng as _, SeedableRng as _};
 use rand_xoshiro::Xoshiro256PlusPlus;
 
 use crate::cluster::{Cluster, ClusterPlan};
-use clients::{Client, Recorder, ClientStyle, UniqueWrites};
+use clients::{Client, ClientStyle, Recorder, UniqueWrites};
 pub use faults::Fault;
 use faults::Nemesis;
 pub use report::Report;

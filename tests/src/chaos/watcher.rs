@@ -47,7 +47,14 @@ impl Watcher {
     /// Creates a watcher that starts at the current revision of the first node that accepts the watch.
     pub(super) fn new(cluster: &Cluster, seed: u64) -> Self {
         let ports = cluster.nodes().into_iter().map(|node| cluster.sandbox.port + node).collect();
-        Self { ports, token: cluster.token.clone(), cursor: None, rng: ChaosRng::new(seed), seen: Vec::new(), streams: 0 }
+        Self {
+            ports,
+            token: cluster.token.clone(),
+            cursor: None,
+            rng: ChaosRng::new(seed),
+            seen: Vec::new(),
+            streams: 0,
+        }
     }
 
     /// Whether the watcher has a cursor to resume from.
@@ -107,11 +114,19 @@ fn change_of(data: &str) -> WatchEvent {
     let event: Value = serde_json::from_str(data).expect("an event is JSON");
     let text = |name: &str| event[name].as_str().map(str::to_owned);
     assert_eq!(event["type"], if text("value").is_some() { "set" } else { "delete" }, "{event}");
-    WatchEvent { key: text("key").expect("an event has a key"), revision: event["revision"].as_u64(), value: text("value") }
+    WatchEvent {
+        key: text("key").expect("an event has a key"),
+        revision: event["revision"].as_u64(),
+        value: text("value"),
+    }
 }
 
 /// Compares the events with each key's acknowledged changes. `is_one_log` also requires a total order across keys.
-pub(super) fn check(seen: &[WatchEvent], written: &BTreeMap<String, Vec<WatchEvent>>, is_one_log: bool) -> Result<(), String> {
+pub(super) fn check(
+    seen: &[WatchEvent],
+    written: &BTreeMap<String, Vec<WatchEvent>>,
+    is_one_log: bool,
+) -> Result<(), String> {
     let mut expected: BTreeMap<_, _> = written.iter().map(|(key, changes)| (key, changes.iter())).collect();
     let mut last = BTreeMap::new();
     for event in seen {
@@ -130,7 +145,8 @@ pub(super) fn check(seen: &[WatchEvent], written: &BTreeMap<String, Vec<WatchEve
 #[cfg(test)]
 #[test]
 fn check_detects_lost_duplicate_and_reordered_events() {
-    let change = |key: &str, revision| WatchEvent { key: key.into(), revision: Some(revision), value: Some("v".into()) };
+    let change =
+        |key: &str, revision| WatchEvent { key: key.into(), revision: Some(revision), value: Some("v".into()) };
     let all = [change("a", 1), change("b", 2), change("a", 3)];
     let written = BTreeMap::from([("a".into(), vec![all[0].clone(), all[2].clone()]), ("b".into(), all[1..2].into())]);
     let passes = |order: &[usize]| {

@@ -37,8 +37,9 @@ impl Class {
         );
         let mut run = Run::new(&Scenario::from_toml(&toml).unwrap()).unwrap();
         run.set_recording(false);
-        let seen: Vec<NodeHealth> =
-            (1..=PHONES + 1).map(|id| NodeHealth { node: NodeId(id), is_native: id == 1, ..NodeHealth::default() }).collect();
+        let seen: Vec<NodeHealth> = (1..=PHONES + 1)
+            .map(|id| NodeHealth { node: NodeId(id), is_native: id == 1, ..NodeHealth::default() })
+            .collect();
         Self {
             run,
             rng: Rng::new(seed, 35),
@@ -54,7 +55,12 @@ impl Class {
     }
 
     fn commit(&self) -> LogIndex {
-        self.seen.iter().filter_map(|seen| self.run.simulation().node(seen.node)).map(|state| state.commit).max().unwrap()
+        self.seen
+            .iter()
+            .filter_map(|seen| self.run.simulation().node(seen.node))
+            .map(|state| state.commit)
+            .max()
+            .unwrap()
     }
 
     /// A phone locks or wakes about every four seconds, and now and then the presenter rotates a seat.
@@ -76,7 +82,8 @@ impl Class {
         let mut leader = None;
         for (seen, known) in self.seen.iter_mut().zip(&mut self.members) {
             let state = self.run.simulation().node(seen.node).unwrap();
-            seen.silent_for = if state.members.is_some() { TimeDelta(0) } else { TimeDelta(seen.silent_for.0 + TICK.0) };
+            seen.silent_for =
+                if state.members.is_some() { TimeDelta(0) } else { TimeDelta(seen.silent_for.0 + TICK.0) };
             seen.is_responsive = seen.silent_for < NOTICED_AFTER;
             if let Some(members) = state.members {
                 seen.is_caught_up = state.commit.0 > 0 && state.commit.0 + 256 >= commit.0;
@@ -88,7 +95,9 @@ impl Class {
         let members = &self.members[leader.0 as usize - 1];
         self.seen.iter_mut().for_each(|seen| seen.is_dismissed &= members.voters.contains(&seen.node));
         match policy::next(Mode::Class { seats: SEATS }, members, &self.seen, false) {
-            Some(PolicyAction::Trust(tabs)) => tabs.iter().for_each(|tab| self.seen[tab.0 as usize - 1].may_vote = true),
+            Some(PolicyAction::Trust(tabs)) => {
+                tabs.iter().for_each(|tab| self.seen[tab.0 as usize - 1].may_vote = true)
+            }
             Some(PolicyAction::Change(change)) => {
                 let voters = members.after(&change).unwrap().voters;
                 assert!(voters == [NodeId(1)] || voters.len() == SEATS && !voters.contains(&NodeId(1)), "{voters:?}");

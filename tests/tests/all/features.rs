@@ -14,7 +14,7 @@ use quorumscope_core::protocols::raft::{self, Rule};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{NodeId, Time, TimeDelta};
 use quorumscope_lab::scenario::{
-    MemberChange, Links, MessageTarget, Pattern, ProtocolName, Run, Scenario, Selector, Step, StepCommand,
+    Links, MemberChange, MessageTarget, Pattern, ProtocolName, Run, Scenario, Selector, Step, StepCommand,
 };
 
 use crate::sweep;
@@ -130,7 +130,9 @@ const CASES: [Case; 75] = [
     ("compare-and-swap", "writes without conditions", |scenario| {
         edit_commands(scenario, |text| text.replace(" if absent", ""))
     }),
-    ("cluster-state", "allocations that last", |scenario| edit_commands(scenario, |text| text.replace(" for 1000", ""))),
+    ("cluster-state", "allocations that last", |scenario| {
+        edit_commands(scenario, |text| text.replace(" for 1000", ""))
+    }),
     ("cluster-state", "controllers without epochs", |scenario| {
         edit_commands(scenario, |text| text.replace("epoch 2 ", "epoch 1 "));
     }),
@@ -169,7 +171,9 @@ const CASES: [Case; 75] = [
             }
         }
     }),
-    ("class-of-a-command", "all of the client's relaxed", |scenario| scenario.clients[0].class = DurabilityClass::Relaxed),
+    ("class-of-a-command", "all of the client's relaxed", |scenario| {
+        scenario.clients[0].class = DurabilityClass::Relaxed
+    }),
     ("leaders-disk-hangs", "a leader that leads on", |scenario| scenario.rules_off.push(Rule::LeaderDiskWorks)),
     ("check-quorum", "check-quorum off", |scenario| scenario.settings.raft.config.check_quorum = false),
     ("check-quorum", "its rule off", |scenario| scenario.rules_off.push(Rule::CheckQuorum)),
@@ -223,7 +227,8 @@ const CASES: [Case; 75] = [
     }),
     ("observers", "learners in their place", |scenario| {
         for step in &mut scenario.steps {
-            if let Some(StepCommand::Reconfigure { change: MemberChange { add, observe, .. }, .. }) = &mut step.command {
+            if let Some(StepCommand::Reconfigure { change: MemberChange { add, observe, .. }, .. }) = &mut step.command
+            {
                 std::mem::swap(add, observe);
             }
         }

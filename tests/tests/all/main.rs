@@ -4,13 +4,13 @@ mod browser;
 mod classes;
 mod features;
 mod fold;
-mod regressions;
 mod fuzz;
 mod heavy;
 mod live;
 mod native;
 mod parity;
 mod readme;
+mod regressions;
 mod snapshot;
 #[path = "../../sweep.rs"]
 mod sweep;

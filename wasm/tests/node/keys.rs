@@ -2,7 +2,7 @@
 //!
 //! These tests run only in Node, because the browser uses the same engine.
 
-use quorumscope_core::crypto::{Domain, Family, InvalidSignature, Identity, SignatureCheck, Statement};
+use quorumscope_core::crypto::{Domain, Family, Identity, InvalidSignature, SignatureCheck, Statement};
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::keys::{Keys, Scheme};
 use wasm_bindgen_test::wasm_bindgen_test;

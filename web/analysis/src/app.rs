@@ -1,8 +1,8 @@
 //! The root component, which applies actions to the model and performs browser side effects.
 
+use quorumscope_analysis::{Analysis, Timestamp, report};
 use quorumscope_lab::scenario::Scenario;
 use quorumscope_lab::scenario::share::{self, ShareLink};
-use quorumscope_analysis::{Timestamp, Analysis, report};
 use yew::prelude::*;
 
 use crate::model::{Action, Model, Notice};
@@ -78,7 +78,9 @@ impl Component for App {
                     js::open_tab(&address);
                     self.act(Action::SetNotice(Some(Notice::Continued(about))));
                 }
-                Err(reason) => self.act(Action::SetNotice(Some(Notice::Problems(vec![crate::words::no_what_if(&reason)])))),
+                Err(reason) => {
+                    self.act(Action::SetNotice(Some(Notice::Problems(vec![crate::words::no_what_if(&reason)]))))
+                }
             },
             (Message::SaveAnalysis | Message::SaveReport | Message::Continue, None) => {}
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::rc::Rc;
 
-use quorumscope_analysis::{Arrow, Timestamp, Axis, Check, LaneId, LineId, Mark, Span, SpanKind, Analysis, Value};
+use quorumscope_analysis::{Analysis, Arrow, Axis, Check, LaneId, LineId, Mark, Span, SpanKind, Timestamp, Value};
 
 /// Overlapping faults and operations of one lane get this many tracks. Further ones share the last.
 pub const MAX_TRACKS: u8 = 4;

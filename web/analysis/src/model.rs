@@ -1,6 +1,6 @@
 //! The page's state and its reducer.
 
-use quorumscope_analysis::{Timestamp, Axis, Analysis};
+use quorumscope_analysis::{Analysis, Axis, Timestamp};
 
 use crate::index::Index;
 use crate::window::{Scale, Window};
@@ -282,7 +282,11 @@ impl View {
 
     fn apply(&mut self, action: &Action) {
         match *action {
-            Action::SetNotice(_) | Action::Offline(_) | Action::Show { .. } | Action::TogglePaste | Action::Group(_) => {}
+            Action::SetNotice(_)
+            | Action::Offline(_)
+            | Action::Show { .. }
+            | Action::TogglePaste
+            | Action::Group(_) => {}
             Action::Stored(is_kept) => self.stored = Some(is_kept),
             Action::Resize(width) => self.width = width,
             Action::ResizeStrip(width) => self.strip = width,
@@ -407,11 +411,14 @@ impl View {
             Finding::Leader(n) => {
                 let Some(leadership) = analysis.leaders.get(n) else { return };
                 let at = change(analysis, n);
-                let next = analysis.leaders.get(n + 1).filter(|_| leadership.until.is_some()).map_or(at, |next| next.from);
+                let next =
+                    analysis.leaders.get(n + 1).filter(|_| leadership.until.is_some()).map_or(at, |next| next.from);
                 (at, at.min(next), at.max(next), CONTEXT_US)
             }
             Finding::Check(n) => {
-                let Some((check, at)) = analysis.checks.get(n).and_then(|check| Some((check, check.at?))) else { return };
+                let Some((check, at)) = analysis.checks.get(n).and_then(|check| Some((check, check.at?))) else {
+                    return;
+                };
                 let spans = self.index.violating.iter().map(|n| &analysis.spans[*n]);
                 let spans = spans.filter(|span| span.lines.iter().any(|line| check.lines.contains(line)));
                 let arrows =

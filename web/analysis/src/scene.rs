@@ -1,6 +1,6 @@
 //! The geometry of the picture. Shapes within a few pixels of each other merge, so the number of shapes is bounded.
 
-use quorumscope_analysis::{Timestamp, LaneId, LaneKind, MarkKind, Span, SpanKind};
+use quorumscope_analysis::{LaneId, LaneKind, MarkKind, Span, SpanKind, Timestamp};
 
 use crate::index::{Index, is_role};
 use crate::window::Scale;
@@ -135,7 +135,8 @@ pub fn shown_lanes(index: &Index, scale: Scale) -> Vec<LaneId> {
     let mut lanes: Vec<_> = (0..analysis.lanes.len() as u32).map(LaneId).collect();
     if lanes.len() > MAX_LANES {
         let mut weights = vec![0_u8; lanes.len()];
-        let all = analysis.spans.iter().map(|span| (span, 1)).chain(index.violating.iter().map(|n| (&analysis.spans[*n], 2)));
+        let all =
+            analysis.spans.iter().map(|span| (span, 1)).chain(index.violating.iter().map(|n| (&analysis.spans[*n], 2)));
         for (span, weight) in all.filter(|(span, _)| scale.window.overlaps(span.from, span.until)) {
             weights.get_mut(span.lane.0 as usize).into_iter().for_each(|old| *old = weight);
         }
@@ -277,7 +278,9 @@ impl Layout<'_> {
                 let max_width = limit - flag.x - 14.0;
                 flag.label = match flag.kind {
                     None => shorten(&flag.title, max_width / 1.15),
-                    Some(_) if max_width >= SENTENCE_PX || fits(&flag.title, max_width) => shorten(&flag.title, max_width),
+                    Some(_) if max_width >= SENTENCE_PX || fits(&flag.title, max_width) => {
+                        shorten(&flag.title, max_width)
+                    }
                     Some(_) => String::new(),
                 };
                 limit = flag.x;

@@ -1,8 +1,8 @@
 //! Tests of the geometry and the reducer on hand-written `Analysis` values.
 
 use quorumscope_analysis::{
-    Arrow, Timestamp, Axis, Cause, Check, Ending, Lane, LaneId, LaneKind, Leadership, LineId, Mark, MarkKind, Span, SpanKind,
-    Analysis, Value,
+    Analysis, Arrow, Axis, Cause, Check, Ending, Lane, LaneId, LaneKind, Leadership, LineId, Mark, MarkKind, Span,
+    SpanKind, Timestamp, Value,
 };
 
 use crate::index::{Event, Index};
@@ -94,7 +94,10 @@ fn overlapping_operations_get_tracks_above_members() {
     analysis.spans = [(0, 30), (10, 20), (30, 50)].map(|(a, b)| span(2, a * SECOND, b * SECOND, SpanKind::Done)).into();
     let scene = scene_of(&after(analysis, []));
     let owners: Vec<_> = scene.rows.iter().map(|row| row.owner).collect();
-    assert_eq!(owners, [RowSubject::Changes, RowSubject::Lane(LaneId(2)), RowSubject::Lane(LaneId(0)), RowSubject::Lane(LaneId(1))]);
+    assert_eq!(
+        owners,
+        [RowSubject::Changes, RowSubject::Lane(LaneId(2)), RowSubject::Lane(LaneId(0)), RowSubject::Lane(LaneId(1))]
+    );
     let [first, third, second] = [0, 1, 2].map(|n| scene.bars[n].area);
     assert!(first.top == third.top && second.top >= first.top + first.height);
 }
@@ -258,7 +261,8 @@ fn simultaneous_vote_precedes_election_win() {
 #[test]
 fn paste_box_stays_open_until_import_succeeds() {
     let mut model = Model::default();
-    for action in [show(change(60), false), Action::TogglePaste, show(Analysis::default(), false), show(change(70), true)]
+    for action in
+        [show(change(60), false), Action::TogglePaste, show(Analysis::default(), false), show(change(70), true)]
     {
         model.apply(action);
     }

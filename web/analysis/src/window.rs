@@ -1,6 +1,6 @@
 //! The visible time window, its mapping to pixels, and the ticks of its ruler.
 
-use quorumscope_analysis::{Timestamp, Axis, Analysis, time};
+use quorumscope_analysis::{Analysis, Axis, Timestamp, time};
 
 /// The width reserved for one tick label.
 const TICK_PX: f64 = 90.0;

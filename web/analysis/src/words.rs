@@ -1,6 +1,8 @@
 //! The page's static text. Descriptions of findings come from the `Analysis` itself.
 
-use quorumscope_analysis::{Timestamp, Axis, Cause, Check, Ending, MarkKind, Offset, Span, SpanKind, Analysis, report, time};
+use quorumscope_analysis::{
+    Analysis, Axis, Cause, Check, Ending, MarkKind, Offset, Span, SpanKind, Timestamp, report, time,
+};
 
 pub const TITLE: &str = "Log analysis";
 pub const LIVE: &str = "Live";

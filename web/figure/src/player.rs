@@ -4,8 +4,8 @@
 //! finished; if not, the caller repeats it. This lets a figure run on the main thread of a host page without blocking
 //! it.
 
-use quorumscope_core::small_sort;
 use quorumscope_core::record::Body;
+use quorumscope_core::small_sort;
 use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::share::{self, ShareLink};
 use quorumscope_lab::scenario::{RunError, Scenario};
@@ -15,7 +15,7 @@ use quorumscope_lab::trace::timeline::MarkKind;
 use quorumscope_lab::view::View;
 
 use crate::Error;
-use crate::draw::{FRAME_MS, Film, FrameOptions, FrameData, RingInputs, Panel};
+use crate::draw::{FRAME_MS, Film, FrameData, FrameOptions, Panel, RingInputs};
 use crate::recording::{Event, EventKind, Recording};
 use crate::scene::lanes;
 use crate::scene::layout::GLIDE_MS;
@@ -273,16 +273,22 @@ impl Figure {
         if options.panels.contains(&Panel::Lanes) && self.lanes.1 != key {
             self.lanes = (timeline.lanes(from, to), key);
         }
-        if let Some(chart) = options.panels.contains(&Panel::Round).then(|| self.chart.1.follow(timeline, at)).flatten() {
+        if let Some(chart) = options.panels.contains(&Panel::Round).then(|| self.chart.1.follow(timeline, at)).flatten()
+        {
             self.chart.0 = chart;
         }
         let position = timeline.position_at(at);
         let recent = (position.saturating_sub(RECENT)..position).filter_map(|back| timeline.record(back));
         let losses = recent.filter_map(|record| Loss::of(record, timeline)).collect();
-        let ahead =
-            if options.playing && options.pace == Pace::Smooth { timeline.position_at(Time(at.0 + glide as u64)) } else { 0 };
+        let ahead = if options.playing && options.pace == Pace::Smooth {
+            timeline.position_at(Time(at.0 + glide as u64))
+        } else {
+            0
+        };
         let change = (position..ahead).filter_map(|next| timeline.record(next)).find_map(|record| match &record.body {
-            Body::LinksCut { cut } => Some((small_sort::set(cut.iter().copied()), 1.0 - (record.at.0 as f64 - time) / glide)),
+            Body::LinksCut { cut } => {
+                Some((small_sort::set(cut.iter().copied()), 1.0 - (record.at.0 as f64 - time) / glide))
+            }
             _ => None,
         });
         let view = timeline.view_at(position);

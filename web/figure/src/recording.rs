@@ -90,7 +90,10 @@ impl Recording {
         let next = self.run.next_at().filter(|at| *at <= until);
         self.known = next.map_or(Some(until), |at| at.0.checked_sub(1).map(Time));
         if self.is_full() {
-            self.narrate(self.known.unwrap_or_default(), format!("The figure ends here: limit of {MAX_RECORDS} records"));
+            self.narrate(
+                self.known.unwrap_or_default(),
+                format!("The figure ends here: limit of {MAX_RECORDS} records"),
+            );
         }
         next.is_none()
     }

@@ -159,8 +159,9 @@ fn nodes_fit_without_overlap_at_any_size() {
         for (width, height) in [(340.0, None), (0.0, Some(-1.0)), (f64::NAN, Some(f64::INFINITY)), (900.0, None)] {
             let frame_options = FrameOptions { width, height, ..all_panels() };
             assert!(texts(&figure.frame(Time(u64::MAX), &frame_options)).contains(&NodeId(count).to_string()));
-            let layout =
-                frame_options.layout(figure.view(Time(0)), crate::draw::cluster::Details::default()).expect("a cluster");
+            let layout = frame_options
+                .layout(figure.view(Time(0)), crate::draw::cluster::Details::default())
+                .expect("a cluster");
             for (id, at) in layout.nodes() {
                 let margins = [at.x, at.y, layout.space.size.width - at.x, layout.space.size.height - at.y];
                 assert!(margins.iter().all(|margin| *margin > layout.radius), "{count} nodes, {frame_options:?}");
@@ -173,7 +174,8 @@ fn nodes_fit_without_overlap_at_any_size() {
 #[test]
 fn animation_endpoints_match_static_frames() {
     let (mut figure, frame_options) = (prepared("leader-crash", Time(0)), all_panels());
-    let mut calls = core::iter::repeat_with(|| figure.animation(ms(600), ms(900), &frame_options).expect("it is short"));
+    let mut calls =
+        core::iter::repeat_with(|| figure.animation(ms(600), ms(900), &frame_options).expect("it is short"));
     let svg = calls.find_map(|svg| svg).expect("it ends");
     let document = Document::parse(&svg).expect("well-formed XML");
     for node in document.descendants().filter(|node| node.has_attribute("keyTimes")) {

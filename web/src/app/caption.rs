@@ -12,7 +12,7 @@ use super::App;
 use super::Message;
 use crate::js;
 use crate::model::Action;
-use crate::model::pair::{PairAction, CompareWith};
+use crate::model::pair::{CompareWith, PairAction};
 use crate::model::selection::Tool;
 use crate::parts::connect::Door;
 use crate::parts::emits;
@@ -43,7 +43,11 @@ impl App {
             None if choosing => None,
             None => {
                 let silence = || model.is_fast_forwarding().then(|| hints::SILENCE.into());
-                model.first_suggestion().map(Into::into).or_else(|| model.sentence().map(|told| literal(&told))).or_else(silence)
+                model
+                    .first_suggestion()
+                    .map(Into::into)
+                    .or_else(|| model.sentence().map(|told| literal(&told)))
+                    .or_else(silence)
             }
         };
         // Only its own browser can crash or restart a tab, so no hint may suggest that.

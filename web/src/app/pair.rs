@@ -9,7 +9,7 @@ use super::{App, Message};
 use crate::model::pair::{Pair, PairAction, Side};
 use crate::model::selection::{Sheet, Views};
 use crate::model::{Action, Model};
-use crate::parts::pair::{self, AboutProps, MenuProps, DivergenceProps, TitleProps};
+use crate::parts::pair::{self, AboutProps, DivergenceProps, MenuProps, TitleProps};
 use crate::parts::part::part;
 use crate::parts::timeline::SecondRun;
 use crate::words::{self as all_words, pair as words};

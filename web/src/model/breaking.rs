@@ -15,7 +15,7 @@ use super::{Effect, Model};
 use crate::document::Document;
 use crate::scene::motion::Micros;
 use crate::source::Request;
-use crate::source::targeted_search::{SearchRequest, Counterexample, SearchProgress, SearchReply, witness_address};
+use crate::source::targeted_search::{Counterexample, SearchProgress, SearchReply, SearchRequest, witness_address};
 
 /// The search stops trying new seeds after this many milliseconds.
 const TRYING_MS: i32 = 2_500;
@@ -143,7 +143,10 @@ pub enum PinOrigin {
 impl PinnedViolation {
     /// Returns the cursor position shortly before the decisive events.
     fn opening(&self) -> CursorPosition {
-        CursorPosition { time: (self.found.decisive.0 as f64 - self.scenario.speed().span(LEAD_MS)).max(0.0), position: None }
+        CursorPosition {
+            time: (self.found.decisive.0 as f64 - self.scenario.speed().span(LEAD_MS)).max(0.0),
+            position: None,
+        }
     }
 }
 
@@ -246,7 +249,11 @@ impl Model {
     }
 
     /// Handles the response to one search slice and requests the next.
-    pub(super) fn on_search_reply(&mut self, number: u32, SearchReply { runs, from, progress }: SearchReply) -> Vec<Effect> {
+    pub(super) fn on_search_reply(
+        &mut self,
+        number: u32,
+        SearchReply { runs, from, progress }: SearchReply,
+    ) -> Vec<Effect> {
         let Some(search) = self.search_by_number(number) else { return Vec::new() };
         search.runs = search.runs.max(runs);
         let limit_ms = match (progress, search.phase) {
@@ -288,7 +295,8 @@ impl Model {
     }
 
     fn play(&mut self, found: Counterexample, blamed: Vec<Rule>, origin: PinOrigin) -> Vec<Effect> {
-        let pin = PinnedViolation { scenario: Document::from(found.scenario.as_str()).prolonged(), found, blamed, origin };
+        let pin =
+            PinnedViolation { scenario: Document::from(found.scenario.as_str()).prolonged(), found, blamed, origin };
         let effects = self.open(pin.scenario.clone(), Some(pin.opening()));
         (self.breaking.search, self.breaking.pin, self.breaking.autoplay) = (None, Some(pin), true);
         effects
@@ -316,7 +324,12 @@ impl Model {
         };
         let (scenario, property) = (self.scenario.text().into(), property.clone());
         let found = Counterexample { scenario, property, detail, node, at: *at, decisive: *at };
-        Some(PinnedViolation { scenario: self.scenario.clone(), found, blamed: blamed.to_vec(), origin: PinOrigin::Expected })
+        Some(PinnedViolation {
+            scenario: self.scenario.clone(),
+            found,
+            blamed: blamed.to_vec(),
+            origin: PinOrigin::Expected,
+        })
     }
 
     /// Runs after an action moved the cursor from `before`. Cancels a search whose run is no longer open, starts a

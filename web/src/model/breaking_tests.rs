@@ -8,9 +8,9 @@ use quorumscope_lab::scenario::ProtocolName;
 use super::*;
 use crate::link;
 use crate::model::Action;
-use crate::model::pair::{PairAction, CompareWith};
+use crate::model::pair::{CompareWith, PairAction};
 use crate::model::tests::Page;
-use crate::source::{Response, Capabilities};
+use crate::source::{Capabilities, Response};
 use crate::{sweep, words};
 
 /// The environment of a search. A slice count replaces the clock.
@@ -166,10 +166,13 @@ fn rule_toggle_ends_witness_comparison() {
 
 #[test]
 fn search_stops_on_cancel_or_rule_change() {
-    for end in [Action::Break(SearchAction::Cancel), Action::Undo, Action::Break(SearchAction::Switch(Rule::VoteLease, true))] {
+    for end in
+        [Action::Break(SearchAction::Cancel), Action::Undo, Action::Break(SearchAction::Switch(Rule::VoteLease, true))]
+    {
         let mut page = without(Rule::VoteLease);
         page.model.update(Action::Break(SearchAction::Find));
-        let slice = Action::Response(Response::Hunted(1, SearchReply { runs: 3, from: 0, progress: SearchProgress::Trying }));
+        let slice =
+            Action::Response(Response::Hunted(1, SearchReply { runs: 3, from: 0, progress: SearchProgress::Trying }));
         assert_eq!(page.model.update(slice.clone()), [Effect::Send(Request::Hunt(1, SearchRequest::More))]);
         page.run(end);
         assert_eq!((page.model.update(slice), page.model.active_search()), (Vec::new(), None));

@@ -4,8 +4,8 @@
 
 use quorumscope_core::record::Role;
 use quorumscope_core::types::NodeId;
-use quorumscope_lab::trace::view_model;
 use quorumscope_lab::trace::members::MemberStatus;
+use quorumscope_lab::trace::view_model;
 use quorumscope_lab::view::{Liveness, NodeView, View};
 
 use crate::scene::ring;
@@ -70,7 +70,10 @@ pub fn next(view: &View, playing: bool, offers: Capabilities, device: Device) ->
         (None, Some(_)) => words::NO_LEADER.into(),
         (Some(leader), None) if members.voters == [leader] => words::only_voter(leader, device),
         (Some(winner), _)
-            if view.nodes.get(&winner).is_some_and(|node| view.role_display(node).ring != view_model::RingStyle::Crowned) =>
+            if view
+                .nodes
+                .get(&winner)
+                .is_some_and(|node| view.role_display(node).ring != view_model::RingStyle::Crowned) =>
         {
             words::proposer(winner, device)
         }
@@ -83,10 +86,10 @@ pub fn next(view: &View, playing: bool, offers: Capabilities, device: Device) ->
 
 /// The hint for Byzantine protocols, which have view changes instead of elections.
 fn byzantine_hint(view: &View, down: Option<Stopped>, asked_for: bool, device: Device) -> String {
-    let spare = view
-        .nodes
-        .iter()
-        .find(|(id, node)| node.liveness == Liveness::Up && matches!(view.member_status(**id), MemberStatus::Standby | MemberStatus::Retired));
+    let spare = view.nodes.iter().find(|(id, node)| {
+        node.liveness == Liveness::Up
+            && matches!(view.member_status(**id), MemberStatus::Standby | MemberStatus::Retired)
+    });
     match (view.leader(), down) {
         (None, _) => without_a_leader(view),
         (Some(_), Some(Stopped { node, paused: false })) if let Some((spare, _)) = spare => {
@@ -94,7 +97,9 @@ fn byzantine_hint(view: &View, down: Option<Stopped>, asked_for: bool, device: D
         }
         (Some(leader), Some(down)) => words::leader_and_stopped(leader, down, device),
         (Some(leader), None) if !asked_for => words::leader(leader, device),
-        (Some(leader), None) if view.nodes.get(&leader).is_some_and(|node| node.is_byzantine) => words::byzantine_leader(leader),
+        (Some(leader), None) if view.nodes.get(&leader).is_some_and(|node| node.is_byzantine) => {
+            words::byzantine_leader(leader)
+        }
         (Some(leader), None) => words::leader_and_byzantine(leader, device),
     }
 }
@@ -246,7 +251,8 @@ mod tests {
         let mut view = View { protocol: "pbft".into(), voters: (1..=4).map(NodeId).collect(), ..View::default() };
         for id in 1..=4 {
             let lies = id > 2;
-            view.nodes.insert(NodeId(id), NodeView { liveness: Liveness::Up, is_byzantine: lies, ..NodeView::default() });
+            view.nodes
+                .insert(NodeId(id), NodeView { liveness: Liveness::Up, is_byzantine: lies, ..NodeView::default() });
         }
         assert!(next(&view, true, Capabilities::SIMULATION, Device::Keyboard).contains("no guarantee holds"));
     }

@@ -9,12 +9,12 @@ use litemap::LiteMap;
 use quorumscope_core::entry::Entry;
 use quorumscope_core::record::{Body, Endpoint, Record};
 use quorumscope_core::types::{LogIndex, NodeId, RecordId, Term, Time};
+use quorumscope_lab::trace::explanation::committed::{CommitSupport, explain_commit, support};
+use quorumscope_lab::trace::explanation::role::explain_role;
+use quorumscope_lab::trace::explanation::{self, CausalLink, Explanation, LeaderRounds, leader};
 use quorumscope_lab::trace::narrate::{self, Importance};
 use quorumscope_lab::trace::state::state_of;
 use quorumscope_lab::trace::timeline::{Mark, MarkKind, Timeline};
-use quorumscope_lab::trace::explanation::committed::{CommitSupport, support, explain_commit};
-use quorumscope_lab::trace::explanation::role::explain_role;
-use quorumscope_lab::trace::explanation::{self, Explanation, CausalLink, LeaderRounds, leader};
 use quorumscope_lab::view::View;
 
 use super::selection::Selection;
@@ -124,8 +124,13 @@ pub fn about(
         Explained { question, answer: answer.explanation, at }
     };
     if let Some((before, now)) = leader_change(timeline, view, selection)
-        && let Some(change) =
-            leader::explain_leader_change(records_at_election(timeline, position, now), lookup, view.protocol_name(), before, now)
+        && let Some(change) = leader::explain_leader_change(
+            records_at_election(timeline, position, now),
+            lookup,
+            view.protocol_name(),
+            before,
+            now,
+        )
     {
         insight.chain = change.causes;
         let question = words::LEADER_CHANGED.into();
@@ -202,7 +207,8 @@ pub fn about(
         }
         Some(Selection::Link(..) | Selection::Client(_)) | None => {}
     }
-    if let Some(chain) = origin.filter(|_| insight.chain.is_empty()).and_then(|id| explanation::chain(id, view.protocol_name(), lookup))
+    if let Some(chain) =
+        origin.filter(|_| insight.chain.is_empty()).and_then(|id| explanation::chain(id, view.protocol_name(), lookup))
     {
         insight.chain = chain.links.into_iter().skip(1).take(LINKS).collect();
     }

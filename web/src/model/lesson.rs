@@ -141,7 +141,9 @@ impl Model {
                 }
                 return self.open(self.scenario.clone(), Some(self.cursor.place()));
             }
-            (LessonAction::Forward | LessonAction::Back, Some(learning)) if learning.listing => learning.listing = false,
+            (LessonAction::Forward | LessonAction::Back, Some(learning)) if learning.listing => {
+                learning.listing = false
+            }
             (LessonAction::Predict(choice), Some(learning)) => {
                 if learning.phase == Phase::Asked && !learning.listing && choice < learning.words().choices.len() {
                     (learning.chosen, learning.phase, self.playing) = (Some(choice), Phase::Running, true);
@@ -177,7 +179,8 @@ impl Model {
         };
         self.sheet = None;
         let (chosen, phase) = (None, Phase::Asked);
-        self.learning = Some(LessonState { lesson, page, chosen, phase, listing: false, met_at: Vec::new(), judged: -1.0 });
+        self.learning =
+            Some(LessonState { lesson, page, chosen, phase, listing: false, met_at: Vec::new(), judged: -1.0 });
         self.begin(scenario.into(), Some(start))
     }
 

@@ -23,7 +23,9 @@ impl Model {
     pub fn age(&self) -> Option<String> {
         let now = instant(self.cursor.time);
         let gap = self.cursor.marks.gaps.iter().find(|(from, to)| (*from..*to).contains(&now));
-        gap.copied().map(words::gap).or_else(|| self.disconnected.then(|| words::disconnected(instant(self.cursor.known))))
+        gap.copied()
+            .map(words::gap)
+            .or_else(|| self.disconnected.then(|| words::disconnected(instant(self.cursor.known))))
     }
 }
 

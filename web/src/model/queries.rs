@@ -10,7 +10,7 @@ use super::selection::Views;
 use super::{Computing, Model};
 use crate::scenarios;
 use crate::scene::motion::Micros;
-use crate::source::{Expectation, Capabilities};
+use crate::source::{Capabilities, Expectation};
 
 /// How long a past event stays visible, in milliseconds of real time.
 const LINGER_MS: f64 = 1_400.0;
@@ -25,7 +25,8 @@ impl Model {
     /// Whether a board or a log fits below the ring. HotStuff's single row of blocks also fits in lecture mode.
     #[must_use]
     pub fn has_both(&self) -> bool {
-        self.has_two || self.lecture && self.pair.is_none() && self.cursor.view.protocol_name() == ProtocolName::HotStuff
+        self.has_two
+            || self.lecture && self.pair.is_none() && self.cursor.view.protocol_name() == ProtocolName::HotStuff
     }
 
     /// The views that the stage shows for this run.

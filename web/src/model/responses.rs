@@ -8,7 +8,7 @@ use super::playing::{AHEAD, SeekTarget};
 use super::{Effect, Model, Notice};
 use crate::document::Document;
 use crate::shared::Shared;
-use crate::source::{Response, Capabilities, Request};
+use crate::source::{Capabilities, Request, Response};
 use crate::words;
 
 impl Model {

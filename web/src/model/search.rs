@@ -65,7 +65,8 @@ impl Search {
         let lookup = |id: RecordId| timeline.find(id).and_then(|found| timeline.record(found));
         let protocol = timeline.protocol();
         for position in from.max(timeline.len().saturating_sub(SEARCHED))..timeline.len() {
-            let Some(record) = timeline.record(position).filter(|record| query.matches(record, protocol, lookup)) else {
+            let Some(record) = timeline.record(position).filter(|record| query.matches(record, protocol, lookup))
+            else {
                 continue;
             };
             if hits.len() < HITS {

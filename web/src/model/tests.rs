@@ -351,8 +351,8 @@ fn pbft_has_own_capabilities_and_checks() {
 /// The jump lands after the event, so the node's state matches the event's description.
 #[test]
 fn hybrid_board_matches_event_at_marks() {
-    use quorumscope_lab::trace::view_model::{Board, board};
     use quorumscope_lab::trace::timeline::MarkKind;
+    use quorumscope_lab::trace::view_model::{Board, board};
     let mut page = opened("hybrid-members", 20_000_000.0);
     page.seek(20_000_000.0);
     let marks = page.model.cursor.marks.marks.clone();
@@ -368,7 +368,9 @@ fn hybrid_board_matches_event_at_marks() {
         let position = page.model.cursor.position;
         assert!(position > before);
         for mark in marks.iter().filter(|mark| mark.position > before && mark.position <= position) {
-            let Some(node) = mark.node.filter(|node| !page.model.cursor.view.nodes[node].is_byzantine) else { continue };
+            let Some(node) = mark.node.filter(|node| !page.model.cursor.view.nodes[node].is_byzantine) else {
+                continue;
+            };
             let words = told(&page, node);
             match mark.kind {
                 MarkKind::Switch => assert!(words.starts_with("PBFT:"), "{words}"),

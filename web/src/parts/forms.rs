@@ -3,11 +3,11 @@
 //! This is the lower part of the right panel: the operations with their results, the form for a new one, and the
 //! checks.
 
-use quorumscope_core::small_sort;
 use quorumscope_core::machine::any::{AnyCommand, MachineKind};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::record::{Command, EarlyAckOutcome, Verdict};
+use quorumscope_core::small_sort;
 use quorumscope_core::types::{ClientId, NodeId, TimeDelta};
 use quorumscope_lab::check::property::EDGE_STATE;
 use quorumscope_lab::scenario::ProtocolName;
@@ -18,7 +18,7 @@ use yew::prelude::*;
 use crate::js;
 use crate::model::Action;
 use crate::shared::Shared;
-use crate::source::{Expectation, Capabilities};
+use crate::source::{Capabilities, Expectation};
 use crate::words::{act, checks as words, inspect};
 
 /// The props of the clients' section.
@@ -87,7 +87,8 @@ fn line(client: ClientId, operation: &OperationView, machine: MachineKind) -> Ht
         |(at, _, result)| {
             // The outcome of a command with an early response is known only after that response, so show no duration.
             let took = if judged(operation) { TimeDelta(0) } else { *at - operation.invoked_at };
-            words::outcome(result_text(operation, sign, verdict, machine, result), took) + &words::attempts(operation.attempts)
+            words::outcome(result_text(operation, sign, verdict, machine, result), took)
+                + &words::attempts(operation.attempts)
         },
     );
     html! {

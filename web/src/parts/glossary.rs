@@ -68,11 +68,13 @@ impl Component for Glossary {
             Message::Touch(touch) => {
                 self.turn = self.turn.wrapping_add(1);
                 // A tooltip opened by focus or tap stays open when the pointer moves elsewhere.
-                let stays =
-                    |touch: &TermEvent, open: TermEvent| !open.is_hover && (touch.word.is_none() || touch.word == open.word);
+                let stays = |touch: &TermEvent, open: TermEvent| {
+                    !open.is_hover && (touch.word.is_none() || touch.word == open.word)
+                };
                 let held = |touch: &TermEvent| touch.is_hover && self.open.is_some_and(|open| stays(touch, open));
                 let touch = touch.filter(|touch| !held(touch));
-                if let Some(touch) = touch.filter(|touch| touch.is_hover && (touch.word.is_some() || self.open.is_some()))
+                if let Some(touch) =
+                    touch.filter(|touch| touch.is_hover && (touch.word.is_some() || self.open.is_some()))
                 {
                     self.next = Some(touch);
                     let (link, turn) = (context.link().clone(), self.turn);

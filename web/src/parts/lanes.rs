@@ -75,7 +75,8 @@ impl Props {
             _ => return,
         };
         event.prevent_default();
-        if let Some((id, copy)) = neighbour(&self.flights(), self.chosen().map(|flight| flight.key), self.time, forward) {
+        if let Some((id, copy)) = neighbour(&self.flights(), self.chosen().map(|flight| flight.key), self.time, forward)
+        {
             self.on.emit(Action::Select(Some(Selection::Message(id, copy))));
         }
     }

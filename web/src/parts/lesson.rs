@@ -3,8 +3,8 @@
 use yew::prelude::*;
 
 use super::bar as bar_part;
-use super::glossary::explained;
 use super::custom_run::OwnRun;
+use super::glossary::explained;
 use super::steps::{steps, with_moments};
 use crate::document::Document;
 use crate::js;

@@ -4,13 +4,13 @@
 //! Byzantine protocol the operator signs it, and an honest node forwards it. The run shows the outcome and its reason.
 
 use litemap::LiteMap;
-use quorumscope_core::small_sort;
 use quorumscope_core::membership::MembershipChange;
 use quorumscope_core::record::Command;
+use quorumscope_core::small_sort;
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::protocols::{Feature, ProtocolName};
-use quorumscope_lab::trace::view_model;
 use quorumscope_lab::trace::members::{ChangeMechanism, MemberStatus};
+use quorumscope_lab::trace::view_model;
 use quorumscope_lab::view::{Liveness, View};
 use strum::IntoStaticStr;
 use yew::prelude::*;
@@ -61,7 +61,14 @@ impl MemberEdit {
             Self::Promote if part == MemberStatus::Spare => !learners,
             Self::Promote => matches!(part, MemberStatus::Learner | MemberStatus::Standby | MemberStatus::Retired),
             Self::Demote => matches!(part, MemberStatus::Voter | MemberStatus::Joining) && learners,
-            Self::Remove => matches!(part, MemberStatus::Voter | MemberStatus::Joining | MemberStatus::Learner | MemberStatus::Observer | MemberStatus::Edge),
+            Self::Remove => matches!(
+                part,
+                MemberStatus::Voter
+                    | MemberStatus::Joining
+                    | MemberStatus::Learner
+                    | MemberStatus::Observer
+                    | MemberStatus::Edge
+            ),
         }
     }
 }
@@ -86,7 +93,8 @@ fn leaves_no_voter(view: &View, wanted: &LiteMap<NodeId, MemberEdit>) -> bool {
         Some(MemberEdit::Remove | MemberEdit::Demote) => false,
         Some(MemberEdit::Promote) => true,
         Some(MemberEdit::Add | MemberEdit::Observe) | None => {
-            members.is_voter(*node) && matches!(view.member_status_in(*node, &members), MemberStatus::Voter | MemberStatus::Joining)
+            members.is_voter(*node)
+                && matches!(view.member_status_in(*node, &members), MemberStatus::Voter | MemberStatus::Joining)
         }
     };
     !wanted.is_empty() && !view.nodes.keys().any(votes)
@@ -120,7 +128,8 @@ pub fn actions_of_member(id: NodeId, view: &Shared<View>, subscribing: bool, on:
 /// The node that receives a change: the leader. In a Byzantine protocol, the leader if it is honest, or else the first
 /// honest voter that is up.
 fn asked(view: &View) -> Option<NodeId> {
-    let honest = |node: &NodeId| view.nodes.get(node).is_some_and(|node| !node.is_byzantine && node.liveness == Liveness::Up);
+    let honest =
+        |node: &NodeId| view.nodes.get(node).is_some_and(|node| !node.is_byzantine && node.liveness == Liveness::Up);
     match view.change_mechanism() {
         ChangeMechanism::ByLog => view.leader(),
         ChangeMechanism::ByEpochs => view.leader().filter(honest).or_else(|| view.voters.iter().copied().find(honest)),
@@ -213,7 +222,9 @@ mod tests {
     #[test]
     fn edits_combine_into_one_membership_change() {
         let mut wanted = LiteMap::new();
-        for (node, edit) in [(1, MemberEdit::Remove), (2, MemberEdit::Promote), (3, MemberEdit::Add), (4, MemberEdit::Observe)] {
+        for (node, edit) in
+            [(1, MemberEdit::Remove), (2, MemberEdit::Promote), (3, MemberEdit::Add), (4, MemberEdit::Observe)]
+        {
             wanted.insert(NodeId(node), edit);
         }
         let list = |node| vec![NodeId(node)];
@@ -247,13 +258,17 @@ mod tests {
 
     #[test]
     fn available_edits_depend_on_membership_role() {
-        let by = |protocol, part| MemberEdit::ALL.into_iter().filter(|edit| edit.fits(part, protocol)).collect::<Vec<_>>();
+        let by =
+            |protocol, part| MemberEdit::ALL.into_iter().filter(|edit| edit.fits(part, protocol)).collect::<Vec<_>>();
         let edits = |part| by(ProtocolName::Raft, part);
         assert_eq!(edits(MemberStatus::Voter), [MemberEdit::Demote, MemberEdit::Remove]);
         assert_eq!(by(ProtocolName::Pbft, MemberStatus::Voter), [MemberEdit::Remove]);
         assert_eq!(edits(MemberStatus::Learner), [MemberEdit::Promote, MemberEdit::Remove]);
         assert_eq!(edits(MemberStatus::Spare), [MemberEdit::Add, MemberEdit::Observe]);
         assert_eq!(edits(MemberStatus::Leaving), []);
-        assert_eq!([edits(MemberStatus::Standby), edits(MemberStatus::Retired)], [[MemberEdit::Promote], [MemberEdit::Promote]]);
+        assert_eq!(
+            [edits(MemberStatus::Standby), edits(MemberStatus::Retired)],
+            [[MemberEdit::Promote], [MemberEdit::Promote]]
+        );
     }
 }

@@ -3,8 +3,8 @@
 use quorumscope_core::record::{Command, Direction, Endpoint};
 use quorumscope_core::types::{NodeId, RecordId, TimeDelta};
 use quorumscope_lab::sim::HUNG_LATENCY;
-use quorumscope_lab::trace::view_model;
 use quorumscope_lab::trace::members::MemberStatus;
+use quorumscope_lab::trace::view_model;
 use quorumscope_lab::view::{Liveness, NodeView, View};
 use yew::prelude::*;
 

@@ -41,7 +41,8 @@ mod tests {
     #[test]
     fn keyword_finds_only_its_page() {
         let found = |typed| fitting(typed).iter().map(|page| page.0).collect::<Vec<_>>();
-        for (typed, address) in [("map", "map.html"), ("Agent", "map.html"), ("etcd", "analysis.html"), ("docs", "docs/")]
+        for (typed, address) in
+            [("map", "map.html"), ("Agent", "map.html"), ("etcd", "analysis.html"), ("docs", "docs/")]
         {
             assert_eq!(found(typed), [address]);
         }

@@ -1,8 +1,8 @@
 //! Components of a side-by-side comparison: the menu that opens it, each side's title, the first divergence, the
 //! metrics, and the list of differences between the scenarios.
 
-use quorumscope_core::small_sort;
 use quorumscope_core::rules::{Rule, RuleKind};
+use quorumscope_core::small_sort;
 use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::ProtocolName;
 use yew::prelude::*;
@@ -10,7 +10,7 @@ use yew::prelude::*;
 use super::emits;
 use super::icons::{Icon, glyph};
 use crate::model::Action;
-use crate::model::pair::{ScenarioChange, Difference, PairAction, ScenarioDiff, Side, Tally, CompareWith};
+use crate::model::pair::{CompareWith, Difference, PairAction, ScenarioChange, ScenarioDiff, Side, Tally};
 use crate::shared::Shared;
 use crate::words::marks::clock;
 use crate::words::{notice, pair as words, rules};

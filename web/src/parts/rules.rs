@@ -12,8 +12,8 @@ use super::icons::{Icon, glyph};
 use crate::document::Document;
 use crate::js;
 use crate::model::Action;
-use crate::model::breaking::{SearchAction, PinOrigin, PinnedViolation, Search, witnessed};
-use crate::model::pair::{PairAction, CompareWith};
+use crate::model::breaking::{PinOrigin, PinnedViolation, Search, SearchAction, witnessed};
+use crate::model::pair::{CompareWith, PairAction};
 use crate::words::{inspect, rules as words};
 
 /// The selector of the list's dialog.
@@ -116,7 +116,8 @@ pub fn strip(props: &StripProps) -> Html {
     }
     let busy = search.as_ref().is_some_and(|search| search.phase.is_busy());
     let pin = pin.as_ref().filter(|_| search.is_none());
-    let witness = pin.filter(|pin| matches!(pin.origin, PinOrigin::Search { .. })).and_then(|pin| witnessed(&pin.blamed));
+    let witness =
+        pin.filter(|pin| matches!(pin.origin, PinOrigin::Search { .. })).and_then(|pin| witnessed(&pin.blamed));
     // One button changes its function, so that it keeps the keyboard focus from the search to the violation.
     let first = match pin {
         _ if busy => switches.button(words::CANCEL, "cancel-search", SearchAction::Cancel),

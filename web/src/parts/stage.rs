@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use quorumscope_core::small_sort;
 use quorumscope_core::record::Command;
+use quorumscope_core::small_sort;
 use quorumscope_core::types::NodeId;
 use quorumscope_figure::draw::cluster::{ClusterPicture, Details, Highlights};
 use quorumscope_figure::draw::traffic::TrafficFrame;
@@ -17,7 +17,7 @@ use quorumscope_lab::trace::view_model;
 use quorumscope_lab::view::View;
 use yew::prelude::*;
 
-use super::canvas::{canvas, choosing, px, resting, selects, legend_icon};
+use super::canvas::{canvas, choosing, legend_icon, px, resting, selects};
 use super::glossary::{self, explained};
 use super::icons::{Icon, glyph};
 use super::menu;
@@ -29,7 +29,7 @@ use crate::model::selection::{Selection, Tool};
 use crate::model::{Action, hint};
 use crate::parts::emits;
 use crate::scene::geometry::{Point, inside};
-use crate::scene::glide::{Transition, LayoutInputs};
+use crate::scene::glide::{LayoutInputs, Transition};
 use crate::scene::glyph::cross;
 use crate::scene::layout::Space;
 use crate::scene::motion::{Micros, Pace, fade};
@@ -81,8 +81,13 @@ const WORDY: f64 = 720.0;
 pub fn Stage(props: &Props) -> Html {
     let Props { view, space, details, weakened, names, selection, tool, offers, .. } = props;
     let (lasso, glide, redraw) = (use_state(Vec::<Point>::new), use_mut_ref(Transition::default), use_force_update());
-    let wanted =
-        LayoutInputs { view: view.clone(), space: *space, details: *details, weakened: *weakened, names: names.clone() };
+    let wanted = LayoutInputs {
+        view: view.clone(),
+        space: *space,
+        details: *details,
+        weakened: *weakened,
+        names: names.clone(),
+    };
     let cluster = glide.borrow_mut().cluster(wanted, props.pace, js::now_ms());
     let waiting = use_mut_ref(bool::default);
     if glide.borrow().is_moving() && !waiting.replace(true) {
@@ -178,8 +183,9 @@ fn lasso_handlers(
     let up = {
         let (lasso, cluster, on) = (lasso.clone(), cluster.clone(), on.clone());
         Callback::from(move |_: PointerEvent| {
-            let held: BTreeSet<NodeId> =
-                small_sort::set(cluster.layout.nodes().filter(|(_, place)| inside(&lasso, *place)).map(|(node, _)| node));
+            let held: BTreeSet<NodeId> = small_sort::set(
+                cluster.layout.nodes().filter(|(_, place)| inside(&lasso, *place)).map(|(node, _)| node),
+            );
             // A short drag is a click on a node, which chooses it by itself.
             if lasso.len() > 8 && !held.is_empty() {
                 on.emit(Action::Tool(Tool::Partition(held)));

@@ -223,10 +223,13 @@ fn commit_text_fits_its_background() {
     while !figure.prepare(at) {}
     let view = figure.view(at);
     for space in spaces() {
-        let cluster = ClusterPicture::new(view, Layout::new(space, &Details::default().cast(view)), Details::default(), false);
+        let cluster =
+            ClusterPicture::new(view, Layout::new(space, &Details::default().cast(view)), Details::default(), false);
         let flash =
             cluster.commit(["entry 12 is committed", "on 3 of 5 disks"], &[NodeId(1)], 1.0).expect("it has room");
-        let Geometry::Rect(corner, (width, height), _) = flash.children()[0].geometry else { panic!("no plate: {flash:?}") };
+        let Geometry::Rect(corner, (width, height), _) = flash.children()[0].geometry else {
+            panic!("no plate: {flash:?}")
+        };
         let plate = Bounds::new(corner, width, height);
         for shape in flash.children() {
             let Geometry::Text(at, text, font) = &shape.geometry else { continue };

@@ -7,7 +7,7 @@ use quorumscope_core::types::NodeId;
 use quorumscope_figure::draw::cluster::{ClusterPicture, Details};
 use quorumscope_lab::view::View;
 
-use super::layout::{Participants, GLIDE_MS, Layout, Space};
+use super::layout::{GLIDE_MS, Layout, Participants, Space};
 use super::motion::Pace;
 use crate::shared::Shared;
 
@@ -59,8 +59,13 @@ impl Transition {
             Some((earlier, since)) => goal.coming_from(earlier, (now - since) / GLIDE_MS),
             None => goal.clone(),
         };
-        let cluster =
-            Shared::new(ClusterPicture::with_names(&wanted.view, layout, wanted.details, wanted.weakened, &wanted.names));
+        let cluster = Shared::new(ClusterPicture::with_names(
+            &wanted.view,
+            layout,
+            wanted.details,
+            wanted.weakened,
+            &wanted.names,
+        ));
         (self.shown, self.goal) = (Some((wanted, cluster.clone())), Some((cast, goal)));
         cluster
     }

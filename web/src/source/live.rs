@@ -17,7 +17,7 @@ use wasm_bindgen::prelude::*;
 use web_sys::{BinaryType, MessageEvent, WebSocket};
 use yew::Callback;
 
-use super::{Response, Capabilities, Request, Source};
+use super::{Capabilities, Request, Response, Source};
 use crate::js;
 use crate::words::{live as words, notice};
 

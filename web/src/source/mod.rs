@@ -11,9 +11,9 @@ use quorumscope_lab::view::View;
 use serde::{Deserialize, Serialize};
 
 pub mod file;
-pub mod targeted_search;
 pub mod live;
 pub mod simulation;
+pub mod targeted_search;
 pub mod worker;
 
 /// A request from the page to a source.

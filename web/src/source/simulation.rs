@@ -12,7 +12,7 @@ use quorumscope_core::types::{Time, TimeDelta};
 use quorumscope_lab::scenario::{Run, Scenario, ScenarioError};
 use yew::Callback;
 
-use super::{Response, Expectation, Capabilities, Request, Source};
+use super::{Capabilities, Expectation, Request, Response, Source};
 
 /// The interval between copies of the run. An edit in the past reruns at most this much.
 const KEYFRAME: TimeDelta = TimeDelta::from_millis(250);

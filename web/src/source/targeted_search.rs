@@ -127,7 +127,9 @@ impl Searcher {
                 return SearchReply { runs: 0, from: 0, progress: ended(witness(&rule, &scenario)) };
             }
         }
-        let Some(mut hunt) = self.0.take() else { return SearchReply { runs: 0, from: 0, progress: SearchProgress::Nothing } };
+        let Some(mut hunt) = self.0.take() else {
+            return SearchReply { runs: 0, from: 0, progress: SearchProgress::Nothing };
+        };
         let goes_on = goes_on && hunt.slice();
         let progress = match &hunt.shrinking {
             _ if !goes_on => ended(hunt.result()),
@@ -209,7 +211,8 @@ fn counterexample(mut scenario: Scenario, broken: &str, blamed: &[Rule]) -> Opti
     if !blamed.is_empty() && explore(&sound).ok()?.violates(broken) {
         return None;
     }
-    let decisive = if broken == property::LIVENESS { Run::new(&scenario).ok()?.fault_free_period().begins } else { found.at };
+    let decisive =
+        if broken == property::LIVENESS { Run::new(&scenario).ok()?.fault_free_period().begins } else { found.at };
     scenario.expect = vec![Expect { when: When::At(found.at), facts: vec![Fact::Violation(Some(broken.into()))] }];
     let (property, detail) = (found.property, found.detail);
     Some(Counterexample { scenario: scenario.to_toml(), property, detail, node: found.node, at: found.at, decisive })

@@ -9,7 +9,7 @@ use web_sys::{DedicatedWorkerGlobalScope, MessageEvent, Worker};
 use yew::{Callback, Properties};
 
 use super::simulation::{Engine, LocalSource};
-use super::{Response, Capabilities, Request, Source};
+use super::{Capabilities, Request, Response, Source};
 use crate::words::notice;
 
 /// The props of the page.

@@ -306,8 +306,8 @@ pub mod inspector {
 pub mod insight {
     use quorumscope_core::record::Role;
     use quorumscope_core::types::{LogIndex, NodeId};
-    use quorumscope_lab::trace::view_model::{self, RingStyle};
     use quorumscope_lab::trace::members::MemberStatus;
+    use quorumscope_lab::trace::view_model::{self, RingStyle};
     use quorumscope_lab::view::View;
 
     /// The question about a selected event.
@@ -325,7 +325,8 @@ pub mod insight {
         let Some(shown) = view.nodes.get(&node) else { return String::new() };
         let (look, part) = (view.role_display(shown), view.member_status(node));
         let is_voter = matches!(part, MemberStatus::Voter | MemberStatus::Joining | MemberStatus::Leaving);
-        if look.ring == RingStyle::Small && (is_voter || matches!(part, MemberStatus::Standby | MemberStatus::Retired)) {
+        if look.ring == RingStyle::Small && (is_voter || matches!(part, MemberStatus::Standby | MemberStatus::Retired))
+        {
             return format!("Why does {node} have no vote?");
         }
         if look.ring == RingStyle::Crossed {

@@ -6,7 +6,7 @@ use quorumscope_lab::check::property;
 use quorumscope_lab::scenario::ProtocolName;
 
 use super::{joined, marks};
-use crate::model::breaking::{PinOrigin, Phase, PinnedViolation, Search};
+use crate::model::breaking::{Phase, PinOrigin, PinnedViolation, Search};
 use crate::source::targeted_search::Counterexample;
 
 mod catalogue;

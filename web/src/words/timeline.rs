@@ -18,8 +18,8 @@ pub mod time {
 pub mod marks {
     use quorumscope_core::types::Term;
     use quorumscope_lab::scenario::ProtocolName;
-    use quorumscope_lab::trace::view_model;
     use quorumscope_lab::trace::timeline::TermBand;
+    use quorumscope_lab::trace::view_model;
 
     /// Formats a time in milliseconds, or in seconds from 10 s on.
     #[must_use]

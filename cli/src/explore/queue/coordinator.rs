@@ -9,11 +9,11 @@ use indicatif::ProgressBar;
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use super::ledger::{ClaimOutcome, Ledger, MAX_CLAIMS};
-use super::{CoordinatorResponse, COORDINATORS, JOBS, Job, Request, Server, encode};
+use super::{COORDINATORS, CoordinatorResponse, JOBS, Job, Request, Server, encode};
+use crate::analysis::block_on;
 use crate::explore::search::{ENGINE, SearchPlan};
 use crate::explore::sweep::{SweepResult, progress};
 use crate::failure::Failure;
-use crate::analysis::block_on;
 
 /// How often the coordinator checks whether the queue has lost its jobs.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -45,13 +45,18 @@ pub(in crate::explore) fn coordinate(url: &str, search_plan: &SearchPlan) -> Res
         coordinator.bar.finish_and_clear();
         // Best-effort cleanup: workers also drop the jobs of a coordinator that has exited.
         let _ = timeout(CHECK_INTERVAL, queue.purge().filter(&coordinator.subject)).await;
-        outcome.map(|()| SweepResult { tally: coordinator.ledger.tally().clone(), failure: None, elapsed: began.elapsed() })
+        outcome.map(|()| SweepResult {
+            tally: coordinator.ledger.tally().clone(),
+            failure: None,
+            elapsed: began.elapsed(),
+        })
     })
 }
 
 impl Coordinator<'_> {
     async fn serve(&mut self, address: String) -> Result<(), Failure> {
-        let mut requests = self.server.client.subscribe(address).await.map_err(|error| self.server.queue_error(&error))?;
+        let mut requests =
+            self.server.client.subscribe(address).await.map_err(|error| self.server.queue_error(&error))?;
         // Fail early: a server that rejects the first job will reject the others too.
         if let Some(seeds) = self.ledger.next_job() {
             self.publish(seeds).await?;

@@ -49,7 +49,13 @@ pub(super) enum ClaimOutcome {
 
 impl Ledger {
     pub(super) fn new(seeds: Range<u64>, keep_going: bool) -> Self {
-        Self { unassigned: seeds, keep_going, open: BTreeMap::new(), tally: Tally::default(), work_time: Duration::ZERO }
+        Self {
+            unassigned: seeds,
+            keep_going,
+            open: BTreeMap::new(),
+            tally: Tally::default(),
+            work_time: Duration::ZERO,
+        }
     }
 
     /// Returns the next job to enqueue, or `None` if no seeds are left or enough jobs are unclaimed.

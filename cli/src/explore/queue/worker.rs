@@ -10,13 +10,13 @@ use futures_util::StreamExt as _;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
-use super::{CoordinatorResponse, COORDINATORS, JOBS, Job, Request, Server, encode};
+use super::{COORDINATORS, CoordinatorResponse, JOBS, Job, Request, Server, encode};
+use crate::analysis::block_on;
 use crate::explore::search::{ENGINE, SearchOptions, validate};
 use crate::explore::sweep::sweep;
 use crate::explore::tally::Tally;
 use crate::failure::Failure;
 use crate::report;
-use crate::analysis::block_on;
 
 /// All workers share this consumer.
 const CONSUMER: &str = "workers";

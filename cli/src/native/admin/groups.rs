@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use quorumscope_node::api::client::Client;
-use quorumscope_node::backup::groups::{Level, GroupsBackup};
+use quorumscope_node::backup::groups::{GroupsBackup, Level};
 use serde_json::Value;
 
 use super::names;
@@ -28,7 +28,11 @@ pub(super) async fn change(client: &mut Client, change: &Value) -> Result<Value,
 }
 
 /// Adds each region's backup to a gateway's backup, except for the `skipped` regions.
-pub(super) async fn complete(client: &Client, saved: &mut Option<GroupsBackup>, skipped: &[String]) -> Result<(), Failure> {
+pub(super) async fn complete(
+    client: &Client,
+    saved: &mut Option<GroupsBackup>,
+    skipped: &[String],
+) -> Result<(), Failure> {
     let (parts, lacking) = match saved {
         Some(GroupsBackup::Federation { parts, lacking }) => (parts, lacking),
         Some(GroupsBackup::Shards { .. }) | None => (&mut Vec::new(), &mut Vec::new()),

@@ -6,7 +6,7 @@ use std::io::{self, Write as _};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use quorumscope_node::api::client::{WatchEvent, WatchEventKind, Entry};
+use quorumscope_node::api::client::{Entry, WatchEvent, WatchEventKind};
 use serde_json::{Value, json};
 
 use crate::failure::Failure;

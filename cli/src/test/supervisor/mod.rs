@@ -7,9 +7,9 @@
 //! This is not a sandbox: every other system call reaches the kernel. Threads are never preempted, so races between
 //! them are not detected.
 
-mod syscalls;
 mod launch;
 mod memory;
+mod syscalls;
 mod tree;
 mod wait;
 mod watchdog;
@@ -20,7 +20,7 @@ use std::process::ChildStdin;
 
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::Time;
-use quorumscope_lab::maelstrom::{NodeUnderTest, Input, Output, NodeFailure};
+use quorumscope_lab::maelstrom::{Input, NodeFailure, NodeUnderTest, Output};
 
 pub use launch::{become_node, pin, probe};
 use tree::ProcessTree;

@@ -18,8 +18,8 @@ use quorumscope_core::types::Time;
 use quorumscope_lab::maelstrom::NodeFailure;
 use rustix::process::{PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 
-use super::syscalls::{Timer, Scheduling};
 use super::memory::Memory;
+use super::syscalls::{Scheduling, Timer};
 use super::wait::{Thread, Wait, is_any_ready};
 use super::watchdog::Heartbeat;
 
@@ -185,7 +185,8 @@ impl ProcessTree {
     /// Waits until the running thread stops, or returns `None` when it has ended.
     fn next_stop(&mut self, thread: &Thread) -> Result<Option<WaitStatus>, NodeFailure> {
         loop {
-            let status = self.wait().map_err(|error| NodeFailure::Unsupported(format!("cannot be traced ({error})")))?;
+            let status =
+                self.wait().map_err(|error| NodeFailure::Unsupported(format!("cannot be traced ({error})")))?;
             let (id, end) = match status {
                 WaitStatus::Exited(id, code) => (id, NodeFailure::Exited(code)),
                 WaitStatus::Signaled(id, signal, _) => (id, NodeFailure::Killed(signal as i32)),

@@ -75,7 +75,8 @@ impl Watchdog {
         let watched = shared.clone();
         thread::Builder::new().spawn(move || {
             let mut stall = Stall::default();
-            while dropped.recv_timeout(Duration::from_millis(1_000 / TICKS_PER_SECOND)) == Err(RecvTimeoutError::Timeout)
+            while dropped.recv_timeout(Duration::from_millis(1_000 / TICKS_PER_SECOND))
+                == Err(RecvTimeoutError::Timeout)
             {
                 let mut shared = lock(&watched);
                 shared.drain();

@@ -9,7 +9,7 @@ use std::process::Output;
 
 use serde_json::Value;
 
-use super::{test_dir, quorumscope, expect_error, text};
+use super::{expect_error, quorumscope, test_dir, text};
 
 /// Seed 0 violates a property other than the requested one, so the first failure is at a later seed.
 const BYZANTINE: &str = "explore --protocol hotstuff --nodes 4 --faults byzantine --liars 2 --property agreement";

@@ -7,7 +7,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 use std::time::Duration;
 
-use super::{BYZANTINE, QUIET, test_dir, quorumscope, result, text, words};
+use super::{BYZANTINE, QUIET, quorumscope, result, test_dir, text, words};
 
 /// A generous timeout that only expires if a test hangs.
 const TIMEOUT: Duration = Duration::from_secs(300);

@@ -22,7 +22,8 @@ use wasmi::{
 };
 
 use super::{
-    WriteSet, AgentMessage, FUEL, Fault, KEY_OVERHEAD_BYTES, MAX_CHANGE_BYTES, MAX_NAME_BYTES, RunResult, Runtime, State, message_bytes,
+    AgentMessage, FUEL, Fault, KEY_OVERHEAD_BYTES, MAX_CHANGE_BYTES, MAX_NAME_BYTES, RunResult, Runtime, State,
+    WriteSet, message_bytes,
 };
 
 /// Instantiation costs this much fuel, plus one unit per `BYTES_PER_FUEL` bytes of program and memory.
@@ -165,7 +166,9 @@ fn in_one_line(error: &wat::Error) -> ProgramError {
 
 impl Runtime for Wasm {
     fn call(&self, program: &str, state: &State, request: &Bytes) -> RunResult {
-        let Some((module, length)) = self.programs.get(program) else { return RunResult::with_response(Err(Fault::NoProgram)) };
+        let Some((module, length)) = self.programs.get(program) else {
+            return RunResult::with_response(Err(Fault::NoProgram));
+        };
         let Ok((mut store, handle, memory)) = self.instantiate(module, state.clone(), request.clone()) else {
             return RunResult { fuel: FUEL, ..RunResult::with_response(Err(Fault::Trap)) };
         };

@@ -7,12 +7,12 @@ use quorumscope_core::executor::LogApplier as _;
 use quorumscope_core::types::{ClientId, Digest, NodeId, RequestNumber, WallTime};
 
 use super::*;
-use crate::agent::{WriteSet, AgentMessage};
-use crate::cluster::{DataTask, Command, CompletedStep, Mirror, MigrationMode, Role, Spec};
+use crate::agent::{AgentMessage, WriteSet};
+use crate::cluster::{Command, CompletedStep, DataTask, MigrationMode, Mirror, Role, Spec};
 use crate::data::{self, LoadedState, Operation, Outcome, Record};
 use crate::join::{Applicant, Genesis, Permissions};
 use crate::rules::Rules;
-use crate::types::{AgentId, Epoch, NodeKind, ProcessId, NodeProfile, Resources, Seq, Zone, decode, encode};
+use crate::types::{AgentId, Epoch, NodeKind, NodeProfile, ProcessId, Resources, Seq, Zone, decode, encode};
 
 const MOVED: AgentId = AgentId(1);
 const ENDED: AgentId = AgentId(2);
@@ -24,7 +24,8 @@ struct Federation {
 }
 
 fn founded(nonce: u64) -> ClusterGroup {
-    let profile = NodeProfile { zone: Zone(1), kind: NodeKind::Voter, capacity: Resources { cpu_milli: 9, memory_mib: 9 } };
+    let profile =
+        NodeProfile { zone: Zone(1), kind: NodeKind::Voter, capacity: Resources { cpu_milli: 9, memory_mib: 9 } };
     let founder =
         |node| Applicant { node: NodeId(node), key: PublicKey([0; 32]), profile, permissions: Permissions::ALL };
     ClusterGroup::new(&Genesis { nonce, founders: [1, 2, 3].map(founder).into(), topology: None }, Rules::default())
@@ -93,7 +94,14 @@ fn history() -> Vec<Federation> {
         |it| it.write(ENDED),
         |it| it.decide(Command::Up(NodeId(2), ProcessId::default())),
         |it| assert_eq!(it.tell(NodeId(1), MOVED, Operation::Ban(NodeId(3))), Outcome::Done),
-        |it| it.decide(Command::Migrate { agent: MOVED, epoch: Epoch(1), to: Some(NodeId(2)), mode: MigrationMode::Live }),
+        |it| {
+            it.decide(Command::Migrate {
+                agent: MOVED,
+                epoch: Epoch(1),
+                to: Some(NodeId(2)),
+                mode: MigrationMode::Live,
+            })
+        },
         |it| it.write(MOVED),
         |it| it.decide(Command::Report(NodeId(1), MOVED, CompletedStep::Serialized(Epoch(1)))),
         |it| it.decide(Command::Report(NodeId(2), MOVED, CompletedStep::Ready(Epoch(1)))),

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use quorumscope_core::types::{LogIndex, NodeId};
 
 use super::{
-    AbortCause, Agent, DataTask, ClusterGroup, Command, Decision, CompletedStep, Health, MAX_AGENTS, MAX_GLOBAL_AGENTS, Member,
-    ClusterRejection, Role, Spec, PlacementNeed,
+    AbortCause, Agent, ClusterGroup, ClusterRejection, Command, CompletedStep, DataTask, Decision, Health, MAX_AGENTS,
+    MAX_GLOBAL_AGENTS, Member, PlacementNeed, Role, Spec,
 };
 use crate::agent::MAX_NAME_BYTES;
 use crate::join::Departure;
@@ -119,13 +119,23 @@ impl ClusterGroup {
         let (copy, mut moving) = (agent.copy(node).ok_or(ClusterRejection::Outdated)?, agent.moving);
         let news = |done: &mut bool| require(!core::mem::replace(done, true));
         match (fact, copy.role, &mut moving) {
-            (CompletedStep::Quiesced(epoch), Role::Holder, Some(moving)) if epoch == agent.epoch => news(&mut moving.quiesced)?,
+            (CompletedStep::Quiesced(epoch), Role::Holder, Some(moving)) if epoch == agent.epoch => {
+                news(&mut moving.quiesced)?
+            }
             (CompletedStep::Serialized(epoch), Role::Holder, Some(moving)) if epoch == agent.epoch => {
                 news(&mut moving.serialized)?
             }
-            (CompletedStep::Ready(epoch), Role::Target, Some(moving)) if epoch == agent.epoch => news(&mut moving.ready)?,
+            (CompletedStep::Ready(epoch), Role::Target, Some(moving)) if epoch == agent.epoch => {
+                news(&mut moving.ready)?
+            }
             (CompletedStep::Cleaned(index), Role::Leaving, _) if index == copy.index => {}
-            (CompletedStep::Quiesced(_) | CompletedStep::Serialized(_) | CompletedStep::Ready(_) | CompletedStep::Cleaned(_), ..) => {
+            (
+                CompletedStep::Quiesced(_)
+                | CompletedStep::Serialized(_)
+                | CompletedStep::Ready(_)
+                | CompletedStep::Cleaned(_),
+                ..,
+            ) => {
                 return Err(ClusterRejection::Outdated);
             }
         }

@@ -11,7 +11,7 @@ use quorumscope_core::types::{NodeId, TimeDelta, WallTime};
 
 use super::apply::require;
 use super::reconcile::{MAX_PLACEMENTS, Placement};
-use super::{Agent, ClusterGroup, Decision, MigrationMode, MigrationReason, ClusterRejection, Role};
+use super::{Agent, ClusterGroup, ClusterRejection, Decision, MigrationMode, MigrationReason, Role};
 use crate::rules::Rule;
 use crate::types::{AgentId, Version};
 
@@ -54,7 +54,8 @@ impl ClusterGroup {
         }
         let next = self.state.agents.range(self.state.round.1..).take(MAX_PLACEMENTS + 1);
         let ids: Vec<AgentId> = next.map(|(id, _)| *id).collect();
-        self.state.round = (self.state.log_time + REBALANCE_INTERVAL, ids.get(MAX_PLACEMENTS).copied().unwrap_or_default());
+        self.state.round =
+            (self.state.log_time + REBALANCE_INTERVAL, ids.get(MAX_PLACEMENTS).copied().unwrap_or_default());
         let most = (self.state.agents.len() / AGENTS_PER_MOVE).max(1);
         for id in ids.into_iter().take(MAX_PLACEMENTS) {
             if self.state.moving.len() >= most && self.rules.on(Rule::NoRushBack) {
@@ -72,8 +73,9 @@ impl ClusterGroup {
     fn better_node(&self, agent: &Agent) -> Option<(u32, Placement)> {
         let waited =
             |since: WallTime, span: TimeDelta| self.state.log_time >= since + span || !self.rules.on(Rule::NoRushBack);
-        let holder =
-            agent.holder().filter(|_| self.can_move(agent) && !agent.pinned && waited(agent.epoch_began, MOVE_COOLDOWN))?;
+        let holder = agent
+            .holder()
+            .filter(|_| self.can_move(agent) && !agent.pinned && waited(agent.epoch_began, MOVE_COOLDOWN))?;
         let present = self.state.demand(agent, Role::Target, |demand| self.board.score_in_place(holder, demand))?;
         let (node, score) = self.state.demand(agent, Role::Target, |demand| self.board.choose(demand))?;
         let gain = score.total().saturating_sub(present.total());

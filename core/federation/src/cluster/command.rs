@@ -3,9 +3,9 @@
 use quorumscope_core::types::{LogIndex, NodeId};
 use serde::{Deserialize, Serialize};
 
-use super::{Health, Mirror, MigrationMode, Migration, Role, Spec, VoterStatus};
+use super::{Health, Migration, MigrationMode, Mirror, Role, Spec, VoterStatus};
 use crate::detector::Verdict;
-use crate::join::{JoinRequest, Departure, JoinRejection};
+use crate::join::{Departure, JoinRejection, JoinRequest};
 use crate::scheduler::{Explanation, FilterReason};
 use crate::topology::Topology;
 use crate::types::{AgentId, Epoch, ProcessId, Resources, Version};

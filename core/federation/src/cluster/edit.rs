@@ -5,10 +5,10 @@
 
 use quorumscope_core::types::NodeId;
 
-use super::{Agent, DataTask, ClusterState, ClusterGroup, Decision, Health, Role, PlacementNeed};
+use super::{Agent, ClusterGroup, ClusterState, DataTask, Decision, Health, PlacementNeed, Role};
 use crate::join::Departure;
 use crate::rules::{Rule, Rules};
-use crate::scheduler::{Scheduler, Candidate};
+use crate::scheduler::{Candidate, Scheduler};
 use crate::types::AgentId;
 
 impl ClusterState {
@@ -116,7 +116,13 @@ impl ClusterGroup {
     /// Queues a decision for the voters to forward to the data group.
     pub(super) fn queue_task(&mut self, task: DataTask) {
         if self.state.chores.insert(task) {
-            self.state.knows.keys().copied().collect::<Vec<_>>().into_iter().for_each(|voter| self.state.mark_changed(voter));
+            self.state
+                .knows
+                .keys()
+                .copied()
+                .collect::<Vec<_>>()
+                .into_iter()
+                .for_each(|voter| self.state.mark_changed(voter));
         }
     }
 

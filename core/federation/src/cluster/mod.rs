@@ -11,9 +11,9 @@ mod apply;
 mod balance;
 mod command;
 mod edit;
-mod restore;
-mod region;
 mod reconcile;
+mod region;
+mod restore;
 #[cfg(test)]
 mod tests;
 mod voters;
@@ -30,8 +30,10 @@ use quorumscope_core::types::{Digest, LogIndex, NodeId, TimeDelta, WallTime};
 use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
-pub use balance::{AGENTS_PER_MOVE, MOVE_COOLDOWN, MIN_UPTIME};
-pub use command::{AbortCause, Assignment, PlacementReason, DataTask, Command, Decision, CompletedStep, ClusterRejection, LocalView};
+pub use balance::{AGENTS_PER_MOVE, MIN_UPTIME, MOVE_COOLDOWN};
+pub use command::{
+    AbortCause, Assignment, ClusterRejection, Command, CompletedStep, DataTask, Decision, LocalView, PlacementReason,
+};
 pub use region::{MAX_GLOBAL_AGENTS, Mirror};
 pub use voters::{VoterStatus, Voters};
 
@@ -407,7 +409,12 @@ impl ClusterGroup {
     /// # Errors
     /// Returns the reason if the command is rejected. A rejected command has no effect, except for a [`Mirror`] that
     /// returns [`ClusterRejection::Releasing`].
-    pub fn execute(&mut self, index: LogIndex, log_time: WallTime, command: Option<Command>) -> Result<(), ClusterRejection> {
+    pub fn execute(
+        &mut self,
+        index: LogIndex,
+        log_time: WallTime,
+        command: Option<Command>,
+    ) -> Result<(), ClusterRejection> {
         (self.state.index, self.state.log_time) = (index, log_time);
         self.decisions.clear();
         let response = command.map_or(Err(ClusterRejection::Malformed), |command| self.on_command(command));

@@ -4,10 +4,11 @@ use quorumscope_core::types::NodeId;
 
 use super::apply::require;
 use super::{
-    AbortCause, Agent, PlacementReason, ClusterState, ClusterGroup, Decision, MigrationMode, Migration, MigrationReason, ClusterRejection, Reservation, Role, PlacementNeed,
+    AbortCause, Agent, ClusterGroup, ClusterRejection, ClusterState, Decision, Migration, MigrationMode,
+    MigrationReason, PlacementNeed, PlacementReason, Reservation, Role,
 };
 use crate::rules::Rule;
-use crate::scheduler::{Scheduler, Demand, Score};
+use crate::scheduler::{Demand, Scheduler, Score};
 use crate::types::{AgentId, Epoch};
 
 /// The maximum placement attempts per entry, which bounds the duration of `apply`. The next entry continues.
@@ -78,7 +79,11 @@ impl ClusterGroup {
                 Some(copy) => (node, copy.score, PlacementReason::Named),
                 None => {
                     let judged = self.state.demand(agent, Role::Target, |demand| self.board.evaluate(node, demand));
-                    (node, judged.map_err(|filtered| ClusterRejection::BadTarget(node, filtered))?, PlacementReason::Named)
+                    (
+                        node,
+                        judged.map_err(|filtered| ClusterRejection::BadTarget(node, filtered))?,
+                        PlacementReason::Named,
+                    )
                 }
             },
         };

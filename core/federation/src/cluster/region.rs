@@ -11,7 +11,7 @@ use quorumscope_core::types::LogIndex;
 use serde::{Deserialize, Serialize};
 
 use super::apply::require;
-use super::{Agent, ClusterState, ClusterGroup, Decision, ClusterRejection, Spec, PlacementNeed};
+use super::{Agent, ClusterGroup, ClusterRejection, ClusterState, Decision, PlacementNeed, Spec};
 use crate::rules::Rule;
 use crate::types::{AgentId, Epoch, Resources};
 

@@ -1,6 +1,6 @@
 //! Restores the cluster group's agents from a backup. See [`backup`](crate::backup) for an overview.
 
-use super::{Agent, ClusterState, ClusterGroup, Spec, PlacementNeed};
+use super::{Agent, ClusterGroup, ClusterState, PlacementNeed, Spec};
 use crate::types::{AgentId, Epoch};
 
 /// The offset added to restored epochs, so that a sender's epochs never decrease. An epoch has 32 bits.

@@ -13,8 +13,11 @@ const FIRST: AgentId = AgentId(1);
 /// Returns a cluster of three live nodes, each with capacity for `room` agents. n3 is the only voter.
 fn group(room: u32) -> ClusterGroup {
     let capacity = Resources { cpu_milli: room, memory_mib: room };
-    let profile =
-        |node| NodeProfile { zone: Zone(1), kind: if node == 3 { NodeKind::Voter } else { NodeKind::Observer }, capacity };
+    let profile = |node| NodeProfile {
+        zone: Zone(1),
+        kind: if node == 3 { NodeKind::Voter } else { NodeKind::Observer },
+        capacity,
+    };
     let founder = |node| Applicant {
         node: NodeId(node),
         key: PublicKey([0; 32]),
@@ -127,7 +130,8 @@ fn ended_agent_frees_capacity_and_name_but_not_id() {
     run(&mut group, Command::Report(NodeId(1), FIRST, CompletedStep::Cleaned(reservation))).unwrap();
     assert_eq!(group.state.agents[&AgentId(4)].holder(), Some(NodeId(1)));
     assert_eq!(run(&mut group, Command::Spawn(vec![spec("a")])), Err(ClusterRejection::NameTaken));
-    for command in [Command::Done(NodeId(3), DataTask::Drop(FIRST)), Command::Spawn(vec![spec("a")]), Command::End(FIRST)]
+    for command in
+        [Command::Done(NodeId(3), DataTask::Drop(FIRST)), Command::Spawn(vec![spec("a")]), Command::End(FIRST)]
     {
         run(&mut group, command).unwrap();
     }
@@ -142,8 +146,11 @@ fn leave_drains_agents_is_final_and_rejects_voters() {
     let reservation = group.state.index;
     run(&mut group, Command::Leave(node)).unwrap();
     // No other node fits, so a standby is the target.
-    for (reporter, fact) in [(2, CompletedStep::Ready(Epoch(1))), (1, CompletedStep::Quiesced(Epoch(1))), (1, CompletedStep::Cleaned(reservation))]
-    {
+    for (reporter, fact) in [
+        (2, CompletedStep::Ready(Epoch(1))),
+        (1, CompletedStep::Quiesced(Epoch(1))),
+        (1, CompletedStep::Cleaned(reservation)),
+    ] {
         assert_eq!(group.state.roster.departure(node), Some(Departure::Leaving));
         run(&mut group, Command::Report(NodeId(reporter), FIRST, fact)).unwrap();
     }
@@ -200,7 +207,11 @@ fn align(group: &mut ClusterGroup, groups: core::ops::Range<u8>) {
 fn membership_change_ends_when_all_groups_report() {
     let (mut group, [one, two, three]) = (group(1).with_groups(3), [1, 2, 3].map(NodeId));
     run(&mut group, Command::Promote(one)).unwrap();
-    assert_eq!(run(&mut group, Command::Demote(three)), Err(ClusterRejection::NoMajority(three)), "n1 may not have caught up");
+    assert_eq!(
+        run(&mut group, Command::Demote(three)),
+        Err(ClusterRejection::NoMajority(three)),
+        "n1 may not have caught up"
+    );
     let first = group.state.voters.index;
     align(&mut group, 0..2);
     [Command::Promote(two), Command::Demote(one)].into_iter().for_each(|command| run(&mut group, command).unwrap());

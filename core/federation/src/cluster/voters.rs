@@ -10,7 +10,7 @@ use quorumscope_core::types::{LogIndex, NodeId};
 use serde::{Deserialize, Serialize};
 
 use super::apply::require;
-use super::{ClusterGroup, Decision, ClusterRejection};
+use super::{ClusterGroup, ClusterRejection, Decision};
 use crate::join::Genesis;
 use crate::rules::Rule;
 use crate::types::NodeKind;
@@ -156,7 +156,9 @@ impl ClusterGroup {
         if self.state.voters.votes.insert(node, vote) != Some(vote) {
             self.state.voters.index = self.state.index;
             self.state.aligned.clear();
-            self.state.roster.set_kind(node, if vote == VoterStatus::Lost { NodeKind::Observer } else { NodeKind::Voter });
+            self.state
+                .roster
+                .set_kind(node, if vote == VoterStatus::Lost { NodeKind::Observer } else { NodeKind::Voter });
             self.decisions.push(Decision::Vote(node, vote));
             self.review(node);
         }

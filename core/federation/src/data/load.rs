@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::agent::{WriteSet, State};
+use crate::agent::{State, WriteSet};
 use crate::types::{AgentId, Seq};
 
 /// The soft size limit of a response, applied separately to its changes and to its keys.

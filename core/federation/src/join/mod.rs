@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::rules::{Rule, Rules};
 use crate::topology::{Timing, Topology};
-use crate::types::{NodeKind, MAX_NODES, NodeProfile, encode};
+use crate::types::{MAX_NODES, NodeKind, NodeProfile, encode};
 
 /// The maximum lifetime of a token, which limits the damage from a leaked one.
 pub const MAX_TOKEN_LIFE: TimeDelta = TimeDelta::from_secs(24 * 3_600);

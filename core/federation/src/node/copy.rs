@@ -13,10 +13,10 @@ use quorumscope_core::types::{MonoTime, NodeId};
 use super::link::{GroupClient, Topic};
 use super::region::GlobalLease;
 use super::turn::Turn;
-use super::{Config, Effect, Event, Message, Reply, Request, MigrationStep};
-use crate::agent::{WriteSet, RunResult};
+use super::{Config, Effect, Event, Message, MigrationStep, Reply, Request};
+use crate::agent::{RunResult, WriteSet};
 use crate::cluster::{self, Assignment, CompletedStep, MigrationMode, Role};
-use crate::data::{Command, LoadResponse, MAILBOX, LoadedState, Operation, Outcome, Receipt, Record};
+use crate::data::{Command, LoadResponse, LoadedState, MAILBOX, Operation, Outcome, Receipt, Record};
 use crate::rules::Rule;
 use crate::types::{Seq, decode};
 
@@ -291,7 +291,9 @@ impl AgentCopy {
         match (role, self.assignment.moving) {
             (Role::Leaving, _) => self.memory.is_none().then_some(CompletedStep::Cleaned(*reservation)),
             (Role::Holder, Some(moving)) if done.quiesced && !moving.quiesced => Some(CompletedStep::Quiesced(*epoch)),
-            (Role::Holder, Some(moving)) if done.checkpointed && !moving.serialized => Some(CompletedStep::Serialized(*epoch)),
+            (Role::Holder, Some(moving)) if done.checkpointed && !moving.serialized => {
+                Some(CompletedStep::Serialized(*epoch))
+            }
             (Role::Target, Some(moving)) if done.caught_up && !moving.ready => Some(CompletedStep::Ready(*epoch)),
             (Role::Holder | Role::Target | Role::Standby, _) => None,
         }

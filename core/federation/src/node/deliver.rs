@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use quorumscope_core::types::{MonoTime, TimeDelta};
 
-use super::{Effect, Message, AgentHost, Request};
+use super::{AgentHost, Effect, Message, Request};
 use crate::data::{DataGroup, MAILBOX};
 use crate::rules::Rule;
 use crate::types::{AgentId, Epoch, Seq};

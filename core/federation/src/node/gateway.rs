@@ -9,8 +9,10 @@
 use quorumscope_core::types::{LogIndex, MonoTime, NodeId, TimeDelta};
 
 use super::link::Topic;
-use super::{Effect, AgentHost, Registration};
-use crate::cluster::{Assignment, Command, CompletedStep, Health, Mirror, MigrationMode, ClusterRejection, Role, LocalView};
+use super::{AgentHost, Effect, Registration};
+use crate::cluster::{
+    Assignment, ClusterRejection, Command, CompletedStep, Health, LocalView, MigrationMode, Mirror, Role,
+};
 use crate::detector::{Cause, Verdict};
 use crate::rules::Rule;
 use crate::types::decode;

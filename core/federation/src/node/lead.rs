@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use quorumscope_core::types::{LogIndex, MonoTime, NodeId, Now, TimeDelta};
 
 use super::link::Topic;
-use super::{Effect, Message, AgentHost};
+use super::{AgentHost, Effect, Message};
 use crate::cluster::{ClusterState, Command, Health};
 use crate::detector::Cause;
 use crate::rules::Rule;

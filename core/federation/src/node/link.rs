@@ -11,7 +11,7 @@ use quorumscope_core::types::{Incarnation, MonoTime, NodeId, RequestNumber, Time
 use serde::Serialize;
 
 use super::message::START_MASK;
-use super::{GroupRequest, Effect, Group};
+use super::{Effect, Group, GroupRequest};
 use crate::cluster::DataTask;
 use crate::types::{AgentId, encode};
 
@@ -217,7 +217,10 @@ impl GroupClient {
         let request = GroupRequest { group, start: self.start, number: RequestNumber(self.last_number), read, bytes };
         let to = self.groups[index].leader_hint;
         out.push(Effect::Submit(to, request.clone()));
-        self.open.insert(topic, PendingRequest { request, first_sent: now, to, retry: now + RETRY_TIMEOUT, redirected: false });
+        self.open.insert(
+            topic,
+            PendingRequest { request, first_sent: now, to, retry: now + RETRY_TIMEOUT, redirected: false },
+        );
     }
 }
 

@@ -26,12 +26,12 @@ use std::sync::Arc;
 
 use quorumscope_core::types::{Incarnation, MonoTime, NodeId};
 
-pub use message::{GroupRequest, Effect, Event, Group, Message, Reply, Request, MigrationStep};
+pub use message::{Effect, Event, Group, GroupRequest, Message, MigrationStep, Reply, Request};
 pub use region::GlobalConfig;
 pub use voters::counts_before_up;
 
 use crate::agent::{MAX_MESSAGE_BYTES, Runtime};
-use crate::cluster::{Command, Health, ClusterRejection, LocalView};
+use crate::cluster::{ClusterRejection, Command, Health, LocalView};
 use crate::detector::{Detector, Verdict};
 use crate::join::JoinRequest;
 use crate::rules::{Rule, Rules};
@@ -212,7 +212,8 @@ impl AgentHost {
                     None => reply(&request, Reply::Elsewhere(None), &mut cx),
                 }
             }
-            Message::Told { start, number, outcome } => match self.link.on_response(now, (start, number), outcome, out) {
+            Message::Told { start, number, outcome } => match self.link.on_response(now, (start, number), outcome, out)
+            {
                 Some((Topic::Registration, _, response)) => self.on_registration(now, decode(&response), out),
                 Some((Topic::View, sent, response)) => {
                     decode::<Option<LocalView>>(&response)
@@ -282,7 +283,12 @@ impl AgentHost {
         }
     }
 
-    fn on_registration(&mut self, now: MonoTime, response: Option<Result<(), ClusterRejection>>, out: &mut Vec<Effect>) {
+    fn on_registration(
+        &mut self,
+        now: MonoTime,
+        response: Option<Result<(), ClusterRejection>>,
+        out: &mut Vec<Effect>,
+    ) {
         self.registration = match (self.registration, response) {
             (Registration::Joining, Some(Ok(()))) => Registration::Starting,
             (Registration::Starting, Some(Ok(()))) => Registration::Started,

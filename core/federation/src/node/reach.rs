@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use quorumscope_core::types::{MonoTime, NodeId};
 
 use super::link::Topic;
-use super::{Effect, Event, Message, AgentHost, Registration};
+use super::{AgentHost, Effect, Event, Message, Registration};
 use crate::cluster::{self, DataTask};
 use crate::data::{Command, Operation, Outcome};
 use crate::rules::Rule;
@@ -87,7 +87,9 @@ impl AgentHost {
     pub(super) fn on_reached(&mut self, now: MonoTime, out: &mut Vec<Effect>) {
         (self.reach.last_success, self.reach.peers_reached_at) = (now, None);
         out.extend(
-            core::mem::take(&mut self.reach.requesters).into_iter().map(|asker| Effect::Send(asker, Message::DataAnswers)),
+            core::mem::take(&mut self.reach.requesters)
+                .into_iter()
+                .map(|asker| Effect::Send(asker, Message::DataAnswers)),
         );
         if self.registration == Registration::Stranded {
             self.registration = Registration::Starting;

@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 use quorumscope_core::types::{MonoTime, NodeId, RequestNumber};
 
 use super::link::Topic;
-use super::{Effect, AgentHost};
-use crate::cluster::{Health, Role, LocalView};
+use super::{AgentHost, Effect};
+use crate::cluster::{Health, LocalView, Role};
 use crate::topology::Timing;
 use crate::types::{AgentId, Epoch, decode};
 

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use quorumscope_core::types::MonoTime;
 
-use super::{Effect, AgentHost};
+use super::{AgentHost, Effect};
 use crate::agent::FUEL;
 use crate::types::AgentId;
 

@@ -20,7 +20,7 @@ use quorumscope_core::protocols::raft::{self, Raft};
 use quorumscope_core::types::{LogIndex, MonoTime, NodeId, Term};
 
 use super::link::Topic;
-use super::{Effect, Group, Message, AgentHost};
+use super::{AgentHost, Effect, Group, Message};
 use crate::cluster::{Command, Voters};
 use crate::rules::Rule;
 use crate::types::decode;

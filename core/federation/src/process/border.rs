@@ -13,7 +13,7 @@ use quorumscope_core::types::NodeId;
 use super::{Context, Origin, Packet, Platform, Process};
 use crate::cluster::Command;
 use crate::data::{self, LoadRequest, Operation};
-use crate::node::{GroupRequest, GlobalConfig, Group, Message, AgentHost, Reply, Request};
+use crate::node::{AgentHost, GlobalConfig, Group, GroupRequest, Message, Reply, Request};
 use crate::rules::Rule;
 use crate::types::{AgentId, Epoch, decode};
 
@@ -141,7 +141,11 @@ impl Process {
 }
 
 /// Authorizes a request from `region` to the global groups. `held` returns the global epoch of an agent that it holds.
-pub(super) fn region_may_request(region: NodeId, held: impl Fn(AgentId) -> Option<Epoch>, request: &GroupRequest) -> bool {
+pub(super) fn region_may_request(
+    region: NodeId,
+    held: impl Fn(AgentId) -> Option<Epoch>,
+    request: &GroupRequest,
+) -> bool {
     match (request.group, request.read) {
         (Group::Cluster, true) => decode(&request.bytes) == Some(region),
         (Group::Cluster, false) | (Group::Programs, _) => false,
@@ -159,6 +163,10 @@ pub(super) fn region_may_request(region: NodeId, held: impl Fn(AgentId) -> Optio
 
 /// Authorizes a request from a region's own gateway to the region's groups.
 fn gateway_may_request(request: &GroupRequest) -> bool {
-    let fits = if request.read { request.bytes.is_empty() } else { matches!(decode(&request.bytes), Some(Command::Mirror(_))) };
+    let fits = if request.read {
+        request.bytes.is_empty()
+    } else {
+        matches!(decode(&request.bytes), Some(Command::Mirror(_)))
+    };
     request.group == Group::Cluster && fits
 }

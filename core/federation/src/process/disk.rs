@@ -12,7 +12,7 @@ use quorumscope_core::types::{NodeId, TimeDelta};
 
 use super::{Context, Output, Packet, Process};
 use crate::detector::Probe;
-use crate::node::{GroupRequest, Group, Message};
+use crate::node::{Group, GroupRequest, Message};
 use crate::rules::Rule;
 
 /// The disk is considered slow once a write has been pending for this long.

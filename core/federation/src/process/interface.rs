@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::Programs;
 use crate::cluster::ClusterState;
 use crate::data::DataGroup;
-use crate::node::{GroupRequest, Event, Group, Message, Reply, Request};
+use crate::node::{Event, Group, GroupRequest, Message, Reply, Request};
 
 /// A packet between nodes, other than a Raft message. New variants must be added at the end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

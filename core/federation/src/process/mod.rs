@@ -18,8 +18,8 @@
 mod border;
 mod calls;
 mod disk;
-mod programs;
 mod interface;
+mod programs;
 #[cfg(test)]
 mod tests;
 mod trust;
@@ -32,12 +32,12 @@ use quorumscope_core::types::{Incarnation, MonoTime, NodeId, Now, TimeDelta};
 
 pub use border::Level;
 pub use disk::SLOW_DISK;
-pub use programs::{MAX_STORED_BYTES, Programs, program_name};
 pub use interface::{CallResult, Input, Origin, Output, Packet, Platform};
+pub use programs::{MAX_STORED_BYTES, Programs, program_name};
 
 use crate::cluster::ClusterState;
 use crate::data::MAILBOX;
-use crate::node::{GroupRequest, Config, Effect, Group, Message, AgentHost, Reply};
+use crate::node::{AgentHost, Config, Effect, Group, GroupRequest, Message, Reply};
 use crate::rules::Rules;
 use crate::types::Version;
 use border::Border;

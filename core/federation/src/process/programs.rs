@@ -42,7 +42,8 @@ pub struct Programs(pub BTreeMap<String, Bytes>);
 impl LogApplier for Programs {
     fn apply(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
         (entry.kind == EntryKind::Command).then(|| {
-            let all = self.0.values().map(Bytes::len).chain([entry.payload.len()]).map(|bytes| bytes.max(MIN_CHARGED_BYTES));
+            let all =
+                self.0.values().map(Bytes::len).chain([entry.payload.len()]).map(|bytes| bytes.max(MIN_CHARGED_BYTES));
             let name = program_name(entry.payload);
             if all.sum::<usize>() <= MAX_STORED_BYTES {
                 self.0.insert(name.clone(), Bytes::copy_from_slice(entry.payload));

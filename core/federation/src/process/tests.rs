@@ -16,7 +16,7 @@ use super::border::region_may_request;
 use super::trust::may_request;
 use super::*;
 use crate::agent::Wasm;
-use crate::cluster::{ClusterGroup, Command, ClusterRejection, Spec, LocalView, VoterStatus, Voters};
+use crate::cluster::{ClusterGroup, ClusterRejection, Command, LocalView, Spec, VoterStatus, Voters};
 use crate::data::{self, DataGroup, LoadedState, Operation};
 use crate::detector::Probe;
 use crate::join::{Applicant, Genesis, Permissions};
@@ -187,7 +187,10 @@ impl Site {
 
     /// Returns whether the node accepts an announcement from `from` that `MEMBER` replaces `VOTER`.
     fn believes(&mut self, from: NodeId) -> bool {
-        let voters = Voters { index: LogIndex(1_000), votes: [(MEMBER, VoterStatus::Held), (VOTER, VoterStatus::Losing)].into() };
+        let voters = Voters {
+            index: LogIndex(1_000),
+            votes: [(MEMBER, VoterStatus::Held), (VOTER, VoterStatus::Losing)].into(),
+        };
         self.step(Input::Packet(from, Packet::Node(Message::Voters(voters))));
         self.process.node.voters().index == LogIndex(1_000)
     }

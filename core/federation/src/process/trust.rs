@@ -12,7 +12,7 @@ use crate::cluster::Command;
 use crate::data::{self, Operation};
 use crate::detector::Probe;
 use crate::join::{Departure, Roster};
-use crate::node::{GroupRequest, Group, Message, counts_before_up};
+use crate::node::{Group, GroupRequest, Message, counts_before_up};
 use crate::rules::Rule;
 use crate::types::decode;
 
@@ -63,7 +63,9 @@ impl Process {
                     self.node.receive(cx.now.mono, from, message, &mut self.effects);
                 }
             }
-            Packet::Ask(ask) if self.guard(Rule::MayAsk, may_request(from, votes, trusted, &ask)) => cx.submit(from, ask),
+            Packet::Ask(ask) if self.guard(Rule::MayAsk, may_request(from, votes, trusted, &ask)) => {
+                cx.submit(from, ask)
+            }
             Packet::Call(request) if may_call => self.on_call(from, request, cx),
             Packet::Relayed(gateway, request) if may_call => self.on_call(gateway, request, cx),
             // A node that was just demoted may still have calls in flight.

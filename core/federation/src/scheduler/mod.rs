@@ -207,7 +207,8 @@ impl Scheduler {
     /// Returns the score of a node that already hosts the copy, as if the copy's reservation were free.
     #[must_use]
     pub fn score_in_place(&self, id: NodeId, demand: &Demand) -> Option<Score> {
-        self.get(id).map(|node| Score::of(id, &Candidate { free: node.free.saturating_add(demand.need), ..node }, demand))
+        self.get(id)
+            .map(|node| Score::of(id, &Candidate { free: node.free.saturating_add(demand.need), ..node }, demand))
     }
 
     /// Filters and ranks every node.

@@ -28,7 +28,13 @@ fn explanation_lists_filter_or_score_per_node() {
     let demand = Demand { need: resources(10), kind, zone: Some(Zone(1)), taken: &[NodeId(4)], ..Demand::default() };
     let explanation = board.explain(&Demand { data: &seventh, related: &seventh, ..demand });
 
-    let reasons = [FilterReason::NotUp, FilterReason::NoPermission, FilterReason::Kind, FilterReason::HasCopy, FilterReason::Full];
+    let reasons = [
+        FilterReason::NotUp,
+        FilterReason::NoPermission,
+        FilterReason::Kind,
+        FilterReason::HasCopy,
+        FilterReason::Full,
+    ];
     assert_eq!(explanation.filtered, (1..).map(NodeId).zip(reasons).collect::<Vec<_>>());
     let best = Score { copies_in_zone: 0, data: 1_000, zone: 400, affinity: 500, load: 500 };
     assert_eq!(explanation.ranked, [(NodeId(7), best), (NodeId(6), Score { load: 1_000, ..Score::default() })]);
@@ -67,7 +73,8 @@ fn indexed_choice_matches_explanation_ranking() {
     for _ in 0..sweep::cases(200) {
         let mut nodes = [node(0, 0); 12];
         for node in &mut nodes {
-            let profile = NodeProfile { zone: Zone(draw(3)), kind: kinds[draw(3) as usize], capacity: resources(40 * draw(4)) };
+            let profile =
+                NodeProfile { zone: Zone(draw(3)), kind: kinds[draw(3) as usize], capacity: resources(40 * draw(4)) };
             *node = Candidate {
                 profile,
                 free: profile.capacity,

@@ -8,7 +8,7 @@
 //! key's changes exactly once and in order, on any node.
 
 use quorumscope_core::machine::kv::{
-    ChangeBatch, Cursor, ListRequest, MAX_PAGE_KEYS, HistoryEventKind, PAGE_BYTES, Page, BATCH_BYTES, WatchError,
+    BATCH_BYTES, ChangeBatch, Cursor, HistoryEventKind, ListRequest, MAX_PAGE_KEYS, PAGE_BYTES, Page, WatchError,
 };
 
 use super::{SLOTS, Slot, Store};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::executor::LogApplier as _;
-use quorumscope_core::machine::kv::{self, Action, KeyChange, Condition, ChangeKind, ListRequest, Update, WatchError};
+use quorumscope_core::machine::kv::{self, Action, ChangeKind, Condition, KeyChange, ListRequest, Update, WatchError};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
@@ -160,7 +160,8 @@ fn watch_delivers_changes_once_in_order_across_moves() {
             }
         }
         assert_eq!(leader.keys(), Some(state.into_iter().collect()), "seed {seed}");
-        let (expired, asked): (Vec<_>, Vec<_>) = heard.into_iter().partition(|change| change.kind == ChangeKind::Expired);
+        let (expired, asked): (Vec<_>, Vec<_>) =
+            heard.into_iter().partition(|change| change.kind == ChangeKind::Expired);
         let mut asked: Vec<_> = asked.into_iter().map(|change| (change.key, change.revision)).collect();
         asked.sort();
         written.sort();

@@ -10,7 +10,7 @@
 
 use quorumscope_core::types::LogIndex;
 
-use super::{ShardResponse, Group, GroupId, RangeMove, Range, MoveOutcome};
+use super::{Group, GroupId, MoveOutcome, Range, RangeMove, ShardResponse};
 
 /// The error returned if the groups' snapshots are inconsistent with each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -31,7 +31,9 @@ pub fn join(index: LogIndex, groups: &mut [Group]) -> Result<(), InconsistentBac
         return Err(InconsistentBackup);
     }
     for RangeMove { id, range, from, to, .. } in map.moves().to_vec() {
-        let ShardResponse::Decided(verdict) = numbered(shards, to)?.store.reject(id) else { return Err(InconsistentBackup) };
+        let ShardResponse::Decided(verdict) = numbered(shards, to)?.store.reject(id) else {
+            return Err(InconsistentBackup);
+        };
         let source = &mut numbered(shards, from)?.store;
         if verdict == MoveOutcome::Installed {
             source.freeze(id, range);

@@ -11,7 +11,7 @@ use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::types::{Digest, LogIndex, WallTime};
 
 use super::store::Store;
-use super::{ShardResponse, Command, GroupId, ShardMap, MoveId, Query, Range, Settings, Usage, Write};
+use super::{Command, GroupId, MoveId, Query, Range, Settings, ShardMap, ShardResponse, Usage, Write};
 use crate::types::{decode, digest, encode};
 
 /// A replica's state of one group.
@@ -119,7 +119,8 @@ impl LogApplier for Group {
     fn apply(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
         self.store.advance(entry.log_time, &self.settings);
         (entry.kind == EntryKind::Command).then(|| {
-            let response = decode(entry.payload).map_or(ShardResponse::Malformed, |command| self.execute(entry.index, command));
+            let response =
+                decode(entry.payload).map_or(ShardResponse::Malformed, |command| self.execute(entry.index, command));
             // Expire keys again, because a range that the command activated may contain expired keys.
             self.store.advance(entry.log_time, &self.settings);
             ApplyResult { index: entry.index, client: entry.client, number: entry.number, result: encode(&response) }

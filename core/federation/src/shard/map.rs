@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ShardResponse, GroupId, MoveId, Range, SLOTS, Slot, MoveOutcome};
+use super::{GroupId, MoveId, MoveOutcome, Range, SLOTS, ShardResponse, Slot};
 
 /// The maximum number of ranges. Limited because clients read the whole map.
 pub const MAX_RANGES: usize = 1_024;

@@ -87,7 +87,12 @@ impl MemberChange {
     ///
     /// # Errors
     /// Returns the reason if the change is invalid or currently unsafe. Nothing is changed in that case.
-    pub fn step(&self, groups: &[GroupMembership<'_>], last: NodeId, is_up: impl Fn(NodeId) -> bool) -> Result<ChangeStep, MemberChangeError> {
+    pub fn step(
+        &self,
+        groups: &[GroupMembership<'_>],
+        last: NodeId,
+        is_up: impl Fn(NodeId) -> bool,
+    ) -> Result<ChangeStep, MemberChangeError> {
         // A removed node remains a member until the group leaves the joint configuration.
         let Some(members) = groups.first().filter(|global| global.is_settled).map(|global| global.members) else {
             return Ok(ChangeStep::Wait);
@@ -110,7 +115,9 @@ impl MemberChange {
                 let have_left = !self.remove.iter().any(|node| members.contains(*node));
                 *is_settled && have_left && joining().all(|node| members.is_voter(*node))
             };
-            return Ok(ChangeStep::Pending(groups.iter().filter(|seen| !is_done(seen)).map(|seen| seen.group).collect()));
+            return Ok(ChangeStep::Pending(
+                groups.iter().filter(|seen| !is_done(seen)).map(|seen| seen.group).collect(),
+            ));
         }
         let change = MembershipChange { add, remove, ..MembershipChange::default() };
         members.after(&change)?;
@@ -202,7 +209,8 @@ mod tests {
 
     #[test]
     fn removal_is_idempotent_at_each_step() {
-        let (change, before) = (MemberChange { remove: nodes(0b100), ..MemberChange::default() }, Membership::of(nodes(0b111)));
+        let (change, before) =
+            (MemberChange { remove: nodes(0b100), ..MemberChange::default() }, Membership::of(nodes(0b111)));
         let Ok(ChangeStep::Propose(proposed)) = step(&change, &before) else { panic!("the removal is not proposed") };
         let after = before.after(&proposed).unwrap();
         assert_eq!(step(&change, &Membership { outgoing: before.voters, ..after.clone() }), Ok(ChangeStep::Wait));

@@ -11,7 +11,7 @@ use quorumscope_core::types::{LogIndex, RequestNumber, WallTime};
 use serde::{Deserialize, Serialize};
 
 use super::sessions::{Owned, Receipt};
-use super::{ShardMap, Range, MapRejection, Session, Slot};
+use super::{MapRejection, Range, Session, ShardMap, Slot};
 
 /// Identifies a move by the index of the global log entry that started it. Later moves have higher IDs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -112,7 +112,7 @@ pub enum Command {
     /// A write that may have a condition or a TTL. The session and request number are the same as in [`Write`].
     Update(Box<Update>, Option<(Session, RequestNumber)>),
     /// Raises the disk format of all nodes to this level. Sent to the global group.
-    UpgradeRequest(u8),
+    Upgrade(u8),
     /// Closes a session, so that its further requests are rejected. Sent to every group.
     Close(Session),
 }

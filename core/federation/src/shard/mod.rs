@@ -35,8 +35,10 @@ use serde::{Deserialize, Serialize};
 pub use across::CrossShardView;
 pub use backup::{InconsistentBackup, join};
 pub use group::Group;
-pub use map::{MAX_RANGES, ShardMap, RangeMove, MapRejection};
-pub use message::{ShardResponse, Chunk, Command, Cursor, MoveId, Query, ShardRequest, Usage, Value, MoveOutcome, Write};
+pub use map::{MAX_RANGES, MapRejection, RangeMove, ShardMap};
+pub use message::{
+    Chunk, Command, Cursor, MoveId, MoveOutcome, Query, ShardRequest, ShardResponse, Usage, Value, Write,
+};
 pub use mover::{Mover, Stage};
 pub use quorumscope_core::machine::kv::WriteResult;
 pub use sessions::Session;

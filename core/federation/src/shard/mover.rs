@@ -6,7 +6,7 @@
 
 use quorumscope_core::types::{MonoTime, TimeDelta};
 
-use super::{ShardResponse, Command, Cursor, GroupId, RangeMove, Query, ShardRequest, Rule, Rules, MoveOutcome};
+use super::{Command, Cursor, GroupId, MoveOutcome, Query, RangeMove, Rule, Rules, ShardRequest, ShardResponse};
 
 /// If no response arrives within this timeout, the mover aborts by asking the target to reject the range.
 const RESPONSE_TIMEOUT: TimeDelta = TimeDelta::from_secs(5);

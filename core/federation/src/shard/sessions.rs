@@ -91,7 +91,12 @@ impl Owned {
 impl Sessions {
     /// Returns the cached response or rejection if the request must not run. `request` is its fingerprint, which only
     /// a plain [`Write`](super::Write) lacks.
-    pub fn cached_response(&self, session: Session, number: RequestNumber, request: Option<Digest>) -> Option<ShardResponse> {
+    pub fn cached_response(
+        &self,
+        session: Session,
+        number: RequestNumber,
+        request: Option<Digest>,
+    ) -> Option<ShardResponse> {
         let is_other = || request.zip(self.owned.request(session)).is_some_and(|(new, old)| new != old);
         let own_bound = || self.owned.0.get(&session.owner())?.forgotten;
         match self.last.get(&session) {

@@ -17,7 +17,7 @@ use quorumscope_core::types::{Digest, RequestNumber};
 use serde::{Deserialize, Serialize};
 
 use super::sessions::{CLOSED, Owned, Sessions};
-use super::{ShardResponse, Chunk, Cursor, MoveId, Range, Rule, Session, Settings, Slot, Usage, Value, MoveOutcome};
+use super::{Chunk, Cursor, MoveId, MoveOutcome, Range, Rule, Session, Settings, ShardResponse, Slot, Usage, Value};
 use recent::Recent;
 
 /// The fixed overhead charged per key or session, so that the size limits also bound the number of empty values.
@@ -92,7 +92,11 @@ impl Store {
     /// The value of a key, or [`ShardResponse::NotHere`].
     pub fn get(&self, key: String) -> ShardResponse {
         let slot = Slot::of(&key);
-        if self.serves(slot) { ShardResponse::Value(self.keys.get(&(slot, key)).cloned()) } else { ShardResponse::NotHere }
+        if self.serves(slot) {
+            ShardResponse::Value(self.keys.get(&(slot, key)).cloned())
+        } else {
+            ShardResponse::NotHere
+        }
     }
 
     /// Applies a write. Slot ownership is checked at apply time, because the sender's map may be stale and a `Freeze`
@@ -108,7 +112,9 @@ impl Store {
         if !self.serves(slot) && settings.rules.on(Rule::CheckAtApply) {
             return ShardResponse::NotHere;
         }
-        if let Some(response) = request.and_then(|(session, number)| self.sessions.cached_response(session, number, fingerprint)) {
+        if let Some(response) =
+            request.and_then(|(session, number)| self.sessions.cached_response(session, number, fingerprint))
+        {
             return response;
         }
         let written = self.change(slot, update, settings);
@@ -176,7 +182,9 @@ impl Store {
     pub(super) fn install(&mut self, id: MoveId, chunk: Chunk, settings: &Settings) -> ShardResponse {
         let range = match &self.part {
             MoveState::Receiving(range, cursor) if id == self.latest && *cursor == chunk.from => *range,
-            MoveState::Receiving(..) | MoveState::Decided(_) | MoveState::Frozen(_) | MoveState::Released => return self.progress(id),
+            MoveState::Receiving(..) | MoveState::Decided(_) | MoveState::Frozen(_) | MoveState::Released => {
+                return self.progress(id);
+            }
         };
         let bytes: u64 = chunk.keys.iter().map(|(index, value)| size(index, value)).sum();
         if self.bytes + bytes > settings.group_bytes {
@@ -192,7 +200,8 @@ impl Store {
         if chunk.next.is_none() {
             self.toggle(range);
         }
-        self.part = chunk.next.map_or(MoveState::Decided(MoveOutcome::Installed), |next| MoveState::Receiving(range, next));
+        self.part =
+            chunk.next.map_or(MoveState::Decided(MoveOutcome::Installed), |next| MoveState::Receiving(range, next));
         self.progress(id)
     }
 
@@ -211,7 +220,9 @@ impl Store {
         match &self.part {
             MoveState::Receiving(_, cursor) if id == self.latest => ShardResponse::Wants(cursor.clone()),
             MoveState::Decided(verdict) if id == self.latest => ShardResponse::Decided(*verdict),
-            MoveState::Receiving(..) | MoveState::Decided(_) | MoveState::Frozen(_) | MoveState::Released => ShardResponse::Over,
+            MoveState::Receiving(..) | MoveState::Decided(_) | MoveState::Frozen(_) | MoveState::Released => {
+                ShardResponse::Over
+            }
         }
     }
 

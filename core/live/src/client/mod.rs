@@ -106,7 +106,15 @@ impl Client {
     pub fn new(id: ClientId, nodes: Vec<NodeId>) -> Self {
         let believed = nodes.first().copied().unwrap_or_default();
         let session = Session::Closed;
-        Self { id, nodes, leader_hint: believed, session, last: RequestNumber(0), queued: VecDeque::new(), open: BTreeMap::new() }
+        Self {
+            id,
+            nodes,
+            leader_hint: believed,
+            session,
+            last: RequestNumber(0),
+            queued: VecDeque::new(),
+            open: BTreeMap::new(),
+        }
     }
 
     /// Returns the client's ID.
@@ -149,7 +157,14 @@ impl Client {
     }
 
     /// Reads a key from `to`, or from the presumed leader if `None`. The read bypasses the log and needs no session.
-    pub fn read(&mut self, now: MonoTime, to: Option<NodeId>, key: &str, consistency: ReadConsistency, tag: u64) -> ClientAction {
+    pub fn read(
+        &mut self,
+        now: MonoTime,
+        to: Option<NodeId>,
+        key: &str,
+        consistency: ReadConsistency,
+        tag: u64,
+    ) -> ClientAction {
         let operation = Operation::Get { key: key.into() };
         let way = match consistency {
             ReadConsistency::Index => "read index",
@@ -219,7 +234,9 @@ impl Client {
         let said = SessionResponse::decode(result);
         let opened = if let Some(SessionResponse::Opened(entry)) = said { Some(entry) } else { None };
         let answer = match &said {
-            Some(SessionResponse::Result(bytes) | SessionResponse::Bound { result: bytes, .. }) => CommandResult::decode(bytes),
+            Some(SessionResponse::Result(bytes) | SessionResponse::Bound { result: bytes, .. }) => {
+                CommandResult::decode(bytes)
+            }
             Some(_) | None => None,
         };
         let (verdict, result) = match said {
@@ -249,7 +266,8 @@ impl Client {
         if let (None, Some(session)) = (open.tag, opened) {
             self.session = Session::Open(session);
             let wishes = std::mem::take(&mut self.queued);
-            actions.extend(wishes.into_iter().map(|(to, operation, tag)| self.propose(now, to, session, &operation, tag)));
+            actions
+                .extend(wishes.into_iter().map(|(to, operation, tag)| self.propose(now, to, session, &operation, tag)));
         }
         actions
     }
@@ -280,7 +298,17 @@ impl Client {
     ) -> ClientAction {
         self.last = RequestNumber(self.last.0 + 1);
         let due = now + TIMEOUT;
-        let open = PendingRequest { tag, consistency, payload, text, to, attempt: 1, in_flight: true, all_rejected: true, due };
+        let open = PendingRequest {
+            tag,
+            consistency,
+            payload,
+            text,
+            to,
+            attempt: 1,
+            in_flight: true,
+            all_rejected: true,
+            due,
+        };
         let action = self.send(self.last, &open);
         self.open.insert(self.last, open);
         action
@@ -290,9 +318,13 @@ impl Client {
         let (client, payload) = (self.id, open.payload.clone());
         let request = match open.consistency {
             Some(consistency) => RequestKind::Read(ReadRequest { client, number, how: consistency, query: payload }),
-            None => {
-                RequestKind::Propose(Proposal { client, number, class: DurabilityClass::Critical, tags: Tags::new(), payload })
-            }
+            None => RequestKind::Propose(Proposal {
+                client,
+                number,
+                class: DurabilityClass::Critical,
+                tags: Tags::new(),
+                payload,
+            }),
         };
         ClientAction::Send { to: open.to, text: open.text.clone(), attempt: open.attempt, request }
     }
@@ -330,7 +362,13 @@ impl Client {
         vec![action]
     }
 
-    fn fail(&mut self, number: RequestNumber, open: &PendingRequest, verdict: Verdict, result: String) -> Vec<ClientAction> {
+    fn fail(
+        &mut self,
+        number: RequestNumber,
+        open: &PendingRequest,
+        verdict: Verdict,
+        result: String,
+    ) -> Vec<ClientAction> {
         let mut actions = vec![ClientAction::Complete { number, tag: open.tag, answer: None, verdict, result }];
         if open.tag.is_none() {
             // The queued operations were never sent, so they fail together with the session.
@@ -338,7 +376,13 @@ impl Client {
             for (.., tag) in std::mem::take(&mut self.queued) {
                 self.last = RequestNumber(self.last.0 + 1);
                 let (verdict, result) = (Verdict::Failed, "failed to open a session".into());
-                actions.push(ClientAction::Complete { number: self.last, tag: Some(tag), answer: None, verdict, result });
+                actions.push(ClientAction::Complete {
+                    number: self.last,
+                    tag: Some(tag),
+                    answer: None,
+                    verdict,
+                    result,
+                });
             }
         }
         actions

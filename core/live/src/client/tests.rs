@@ -24,7 +24,9 @@ fn sent(acts: &[ClientAction]) -> Vec<(NodeId, u64, u32)> {
             ClientAction::Send { to, attempt, request: RequestKind::Propose(proposal), .. } => {
                 Some((*to, proposal.number.0, *attempt))
             }
-            ClientAction::Send { to, attempt, request: RequestKind::Read(read), .. } => Some((*to, read.number.0, *attempt)),
+            ClientAction::Send { to, attempt, request: RequestKind::Read(read), .. } => {
+                Some((*to, read.number.0, *attempt))
+            }
             ClientAction::Complete { .. } => None,
         })
         .collect()
@@ -67,8 +69,13 @@ fn response_is_delivered_once_and_leader_is_cached() {
     let response = applied(&SessionResponse::Result(CommandResult::Value(None).encode()));
     let told = client.on_response(MonoTime(9), RequestNumber(2), response.clone());
     let (tag, value) = (Some(7), Some(CommandResult::Value(None)));
-    let expected =
-        ClientAction::Complete { number: RequestNumber(2), tag, answer: value, verdict: Verdict::Ok, result: "nothing".into() };
+    let expected = ClientAction::Complete {
+        number: RequestNumber(2),
+        tag,
+        answer: value,
+        verdict: Verdict::Ok,
+        result: "nothing".into(),
+    };
     assert_eq!(told, [expected]);
     assert_eq!(client.on_response(MonoTime(9), RequestNumber(2), response), []);
     assert_eq!(sent(&client.submit(MonoTime(10), None, set("2"), 7)), [(N2, 3, 1)]);

@@ -19,13 +19,13 @@ use quorumscope_core::types::{LogIndex, MonoTime, NodeId, Now, RecordId, Time, T
 use quorumscope_core::wire::ClientResponse;
 
 pub use admit::HostState;
-pub use presenter::{Overview, TabOverview, PresenterCommand};
+pub use presenter::{Overview, PresenterCommand, TabOverview};
 
 use crate::client::RequestKind;
 use crate::endpoint::{Endpoint, Event};
 use crate::frame::RelayRejection;
-use crate::message::{Message, Notice, HostCommand, Rejection, Report, ClusterParams, sanitize_name};
-use crate::policy::{self, Mode, REMOVE_AFTER, NodeHealth, PolicyAction};
+use crate::message::{ClusterParams, HostCommand, Message, Notice, Rejection, Report, sanitize_name};
+use crate::policy::{self, Mode, NodeHealth, PolicyAction, REMOVE_AFTER};
 use crate::trust::{Address, Credential, Entropy, Key, Rights, Room};
 
 /// The interval between notices to each node.
@@ -259,7 +259,9 @@ impl Host {
         let Some(known) = self.nodes.get_mut(&node).filter(|known| is_ours && known.key == rights.key) else {
             let rejection = match self.presenter.former.iter().find(|(former, _)| *former == node) {
                 Some((_, presenter::DepartureReason::Removed)) => Rejection::Removed,
-                Some((_, presenter::DepartureReason::OfLastRound)) => Rejection::NewRound { secret: self.presenter.secret },
+                Some((_, presenter::DepartureReason::OfLastRound)) => {
+                    Rejection::NewRound { secret: self.presenter.secret }
+                }
                 None => Rejection::Unknown,
             };
             self.send(node, &Message::Refused(rejection));
@@ -283,7 +285,9 @@ impl Host {
             Message::Predict { ballot, question, choice, .. } => {
                 self.on_prediction(Address::Node(node), ballot, question, choice)
             }
-            Message::Answer(response) if response.from == node && rights.may_vote => self.output.responses.push(response),
+            Message::Answer(response) if response.from == node && rights.may_vote => {
+                self.output.responses.push(response)
+            }
             // Nodes send the host nothing else.
             _ => {}
         }
@@ -322,20 +326,24 @@ impl Host {
         // Keep the voters unchanged during a partition: a node that reaches the host may not reach the leader.
         let seen = self.node_health(commit);
         let step = policy::next(self.settings.mode, &members, &seen, self.presenter.starts_early);
-        let changes_voters =
-            |step: &PolicyAction| !matches!(step, PolicyAction::Change(it) if it.promote.is_empty() && it.demote.is_empty());
+        let changes_voters = |step: &PolicyAction| !matches!(step, PolicyAction::Change(it) if it.promote.is_empty() && it.demote.is_empty());
         let step = step.filter(|step| is_applied && (self.cut.is_empty() || !changes_voters(step)));
         if self.settings.has_daemons && self.is_tab(leader) && self.now.mono >= self.next_notices {
             let successor =
                 seen.iter().find(|it| it.is_native && it.is_responsive && it.is_caught_up && members.is_voter(it.node));
-            successor.into_iter().for_each(|successor| _ = self.send_command(leader, HostCommand::Transfer(successor.node)));
+            successor
+                .into_iter()
+                .for_each(|successor| _ = self.send_command(leader, HostCommand::Transfer(successor.node)));
         }
-        let is_recent =
-            |step: &PolicyAction| self.step.as_ref().is_some_and(|(last, until)| last == step && self.now.mono < *until);
+        let is_recent = |step: &PolicyAction| {
+            self.step.as_ref().is_some_and(|(last, until)| last == step && self.now.mono < *until)
+        };
         let Some(step) = step.filter(|step| !is_recent(step)) else { return };
         match &step {
             PolicyAction::Trust(tabs) => tabs.iter().for_each(|tab| self.grant(Address::Node(*tab), *tab, true)),
-            PolicyAction::Change(change) => _ = self.send_command(leader, HostCommand::Change(Box::new((members, change.clone())))),
+            PolicyAction::Change(change) => {
+                _ = self.send_command(leader, HostCommand::Change(Box::new((members, change.clone()))))
+            }
         }
         self.step = Some((step, self.now.mono + RETRY_INTERVAL));
     }

@@ -196,7 +196,8 @@ impl Host {
             is_changing: if self.votes(*node) { known.is_dismissed } else { known.is_wanted },
         };
         let slide = self.presenter.bulletin.slide.as_ref().map(|(_, slide)| slide.clone());
-        let count = |choice| self.presenter.predictions.values().filter(|chosen| usize::from(**chosen) == choice).count();
+        let count =
+            |choice| self.presenter.predictions.values().filter(|chosen| usize::from(**chosen) == choice).count();
         let seats = if let Mode::Class { seats } = self.settings.mode { Some(seats) } else { None };
         Overview {
             seats,
@@ -269,7 +270,9 @@ impl Host {
             }
             Mode::Class { seats } if self.native_voters() > 0 || voters.len() < seats || is_wanted => None,
             Mode::Class { .. } => {
-                let silence = |known: &NodeInfo| (!known.is_responsive(self.now.mono)).then(|| self.now.mono - known.last_contact);
+                let silence = |known: &NodeInfo| {
+                    (!known.is_responsive(self.now.mono)).then(|| self.now.mono - known.last_contact)
+                };
                 voters
                     .iter()
                     .rev()

@@ -34,9 +34,11 @@ impl Host {
             (Mode::Class { .. }, Some(members)) if members.voters.iter().all(|node| self.is_tab(*node)) => {
                 members.members().filter(|node| self.is_tab(*node) && members.is_voter(*node)).collect()
             }
-            (Mode::Class { seats }, _) => {
-                tabs.filter(|(_, known)| known.is_responsive(self.now.mono)).map(|(node, _)| *node).take(seats).collect()
-            }
+            (Mode::Class { seats }, _) => tabs
+                .filter(|(_, known)| known.is_responsive(self.now.mono))
+                .map(|(node, _)| *node)
+                .take(seats)
+                .collect(),
         };
         if shown != self.shown {
             for (_, known) in self.nodes.iter_mut().filter(|(node, _)| !shown.contains(node)) {

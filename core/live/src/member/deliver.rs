@@ -14,7 +14,7 @@ use quorumscope_core::types::{NodeId, RecordId};
 use quorumscope_core::wire::{ClientResponse, MAX_OPERATION_BYTES};
 
 use super::{Member, RaftNode, tab_of};
-use crate::message::{Admission, Message, Notice, HostCommand};
+use crate::message::{Admission, HostCommand, Message, Notice};
 use crate::trust::{Credential, Rights};
 
 /// The maximum size of a command, including its session envelope.

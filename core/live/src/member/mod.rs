@@ -78,7 +78,12 @@ impl Member {
 
     /// Handles a relay frame for a native node; `None` means that the connection was closed. Returns the relay's
     /// rejection, if the frame is one.
-    pub fn on_frame<C: Clock>(&mut self, now: MonoTime, frame: Option<&[u8]>, node: &mut RaftNode<C>) -> Option<RelayRejection> {
+    pub fn on_frame<C: Clock>(
+        &mut self,
+        now: MonoTime,
+        frame: Option<&[u8]>,
+        node: &mut RaftNode<C>,
+    ) -> Option<RelayRejection> {
         let Some(frame) = frame else {
             self.endpoint.on_closed();
             return None;

@@ -54,7 +54,9 @@ impl Tab {
             }
             Event::Rejected(refusal) => self.on_relay_rejection(refusal),
             Event::Seen(by, mark)
-                if self.running.is_some() && self.member.trusts_rollback_claim(&by) && !self.journal.was_written(mark) =>
+                if self.running.is_some()
+                    && self.member.trusts_rollback_claim(&by)
+                    && !self.journal.was_written(mark) =>
             {
                 self.admission.was_rolled_back = true;
                 self.retire();

@@ -29,7 +29,7 @@ use quorumscope_core::wire::{ClientResponse, MAX_OPERATION_BYTES};
 pub use crate::journal::JournalWrite;
 pub use screen::{Line, Problem, Screen, Traffic};
 
-use crate::client::{ClientAction, Client, RequestKind};
+use crate::client::{Client, ClientAction, RequestKind};
 use crate::endpoint::Event;
 use crate::journal::{Frame, Journal, SavedState};
 use crate::member::deliver::may_execute;
@@ -342,7 +342,8 @@ impl Tab {
     fn respond_to_own_client(&mut self) {
         let Some(Running { node, .. }) = &mut self.running else { return };
         let own = Some(node.protocol().id());
-        let responses: Vec<ClientResponse> = node.outbox().responses.extract_if(.., |it| tab_of(it.client) == own).collect();
+        let responses: Vec<ClientResponse> =
+            node.outbox().responses.extract_if(.., |it| tab_of(it.client) == own).collect();
         responses.iter().for_each(|response| node.on_response_delivered(response.id));
         responses.into_iter().for_each(|response| self.on_response(response));
     }

@@ -49,7 +49,9 @@ fn silent_voter_is_replaced_before_responsive_one() {
     assert!(world.host.shown().len() == 3 && !world.host.shown().contains(&learner));
     world.phones[0].runs = false;
     world.pass(10);
-    assert!(world.host.on_command(PresenterCommand::Unseat(awake)).unwrap_err().contains(&format!("Swap {sleeper} first")));
+    assert!(
+        world.host.on_command(PresenterCommand::Unseat(awake)).unwrap_err().contains(&format!("Swap {sleeper} first"))
+    );
     assert!(world.voters().contains(&sleeper));
     world.until("the swap", |world| world.voters().contains(&learner));
     assert!(!world.voters().contains(&sleeper) && world.voters().len() == 3);

@@ -20,7 +20,7 @@ use crate::host::{Host, HostState, PresenterCommand, Settings};
 use crate::member::{Member, RaftNode};
 use crate::message::ClusterParams;
 use crate::policy::Mode;
-use crate::tab::{Failure, Input, Screen, JournalWrite, Tab};
+use crate::tab::{Failure, Input, JournalWrite, Screen, Tab};
 use crate::trust::{Address, Entropy, Invitation, Key};
 
 const TOKEN: &str = "the relay's token";
@@ -103,8 +103,14 @@ impl World {
             is_class: mode != Mode::Natives,
         };
         let natives = voters.iter().map(|node| (*node, key_of(CLUSTER, *node).public())).collect();
-        let settings =
-            Settings { terms, mode, natives, max_tabs: places, invitation_ttl: TimeDelta::from_secs(3_600), has_daemons };
+        let settings = Settings {
+            terms,
+            mode,
+            natives,
+            max_tabs: places,
+            invitation_ttl: TimeDelta::from_secs(3_600),
+            has_daemons,
+        };
         let now = executor::Clock::now(&Clock(MonoTime(0)));
         let host = Host::new(settings, &HostState::new(entropy.bytes()), TOKEN, Entropy::new(entropy.bytes()), now);
         let mut world = Self {

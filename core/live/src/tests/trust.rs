@@ -6,8 +6,8 @@ use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{ClientId, LogIndex, RecordId, RequestNumber, Term};
 
 use super::*;
-use crate::channel::{JournalMark, Handshake, Session};
-use crate::frame::{Registration, Lane};
+use crate::channel::{Handshake, JournalMark, Session};
+use crate::frame::{Lane, Registration};
 use crate::message::{Message, sanitize_name};
 use crate::tab::Problem;
 use crate::trust::{Credential, Grant, Rights, Room};

@@ -11,7 +11,7 @@ use core::fmt;
 use ed25519_dalek::{Signer as _, SigningKey};
 use litemap::LiteMap;
 
-use super::{InvalidSignature, Identity, PublicKey, Signature, SignatureCheck, Signer, Statement, Verifier};
+use super::{Identity, InvalidSignature, PublicKey, Signature, SignatureCheck, Signer, Statement, Verifier};
 use predicate::{Key, SignedMessage};
 
 /// The minimum number of claims for batch verification. Compared with individual verification, a batch of 2 takes 80 %

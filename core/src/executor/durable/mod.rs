@@ -30,7 +30,7 @@ use crate::log::Log;
 use crate::membership::Membership;
 use crate::protocol::{ApplyResult, Effect, EffectOf, Effects, EffectsOf, Input, Outcome, Protocol};
 use crate::snapshot::Snapshot;
-use crate::storage::{DiskImage, StoreIdentity, Hard as _, Write};
+use crate::storage::{DiskImage, Hard as _, StoreIdentity, Write};
 use crate::types::{Incarnation, LogIndex, MonoTime, NodeId, Now, WallTime, WriteId};
 use crate::wire::ClientResponse;
 
@@ -211,7 +211,8 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
                 return Err("a read is served only after its index is applied");
             }
             Effect::Read { request, consistency, .. } => {
-                let outcome = Outcome::Read { index: self.applied, how: consistency, result: self.machine.read(&request.query) };
+                let outcome =
+                    Outcome::Read { index: self.applied, how: consistency, result: self.machine.read(&request.query) };
                 self.execute(Effect::Respond { client: request.client, number: request.number, outcome })?;
             }
             Effect::Respond { client, number, outcome } => {

@@ -15,7 +15,7 @@ use recorder::has_edges;
 
 use super::{DurableExecutor, Outbox};
 use crate::client::request::Bundle;
-use crate::crypto::{SignatureCheck, SignatureCache, Verifier};
+use crate::crypto::{SignatureCache, SignatureCheck, Verifier};
 use crate::edge;
 use crate::entry::{Entries, Entry, Proposal};
 use crate::machine::kv::KeyValue;

@@ -154,7 +154,9 @@ impl FromStr for Command {
         let word = if form.3 { next()?.into() } else { String::new() };
         let amount = if form.4 { number(next()?)? } else { 0 };
         let ttl = match next() {
-            Ok("for") if form.0 == Verb::Allocate => TimeDelta(number(next()?)?.checked_mul(1_000).ok_or(ParseCommandError)?),
+            Ok("for") if form.0 == Verb::Allocate => {
+                TimeDelta(number(next()?)?.checked_mul(1_000).ok_or(ParseCommandError)?)
+            }
             Ok(_) => return Err(ParseCommandError),
             Err(_) => TimeDelta(0),
         };

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{KeyChange, ChangeKind};
+use super::{ChangeKind, KeyChange};
 
 /// The size of the history that a running store retains, in bytes.
 pub const HISTORY_BYTES: usize = 16 << 20;

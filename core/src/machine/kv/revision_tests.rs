@@ -99,7 +99,10 @@ fn conditions_follow_rfc_9110() {
 fn stale_revision_is_rejected_even_after_delete() {
     let mut replica = Replica::default();
     let first = replica.done(Update::set("x", "1").when(Condition::absent()));
-    assert_eq!(replica.write(Update::set("x", "2").when(Condition::absent())), WriteResult::Unmet { current: Some(first) });
+    assert_eq!(
+        replica.write(Update::set("x", "2").when(Condition::absent())),
+        WriteResult::Unmet { current: Some(first) }
+    );
     let deleted = replica.done(Update::delete("x").when(Condition::revision(first)));
     let again = replica.done(Update::set("x", "1"));
     assert_eq!(

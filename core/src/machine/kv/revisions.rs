@@ -8,8 +8,8 @@
 use bytes::Bytes;
 
 use super::{
-    Action, CommandResult, HISTORY_BYTES, History, Item, KeyValue, ListRequest, HistoryEvent, HistoryEventKind, PAGE_BYTES, Page,
-    SAVED_HISTORY_BYTES, StoredValue, Update, WriteResult,
+    Action, CommandResult, HISTORY_BYTES, History, HistoryEvent, HistoryEventKind, Item, KeyValue, ListRequest,
+    PAGE_BYTES, Page, SAVED_HISTORY_BYTES, StoredValue, Update, WriteResult,
 };
 use crate::machine::InvalidSnapshot;
 use crate::machine::expiry::ExpiryTime;

@@ -98,7 +98,8 @@ pub fn session_of(payload: &[u8]) -> Option<(LogIndex, RequestNumber)> {
 pub fn ranges<S: StateMachine>(payload: &[u8]) -> Tags {
     match PayloadRef::read(payload) {
         Some(PayloadRef::Command { command, .. }) => S::ranges(command),
-        Some(PayloadRef::Open | PayloadRef::OpenFor { .. } | PayloadRef::Close | PayloadRef::RaiseFormat { .. }) | None => Tags::new(),
+        Some(PayloadRef::Open | PayloadRef::OpenFor { .. } | PayloadRef::Close | PayloadRef::RaiseFormat { .. })
+        | None => Tags::new(),
     }
 }
 

@@ -22,7 +22,12 @@ fn two_commits(culprit: u32, bytes: [u8; 2]) -> Evidence {
     Evidence::of(NodeId(culprit), &domain, one, Some(other)).expect("a contradiction")
 }
 
-fn decide<S: StateMachine>(sessions: &mut Sessions<S>, index: u64, client: ClientId, payload: &[u8]) -> SessionResponse {
+fn decide<S: StateMachine>(
+    sessions: &mut Sessions<S>,
+    index: u64,
+    client: ClientId,
+    payload: &[u8],
+) -> SessionResponse {
     sessions.apply(LogIndex(index), WallTime(index), client, RequestNumber(index), payload)
 }
 

@@ -62,7 +62,11 @@ impl<R: Rules> HotStuff<R> {
 
 /// Passes each attestation in a verified message to `take`, with its signer. Must not be called for a redundant message
 /// whose signature verification was skipped.
-pub(crate) fn attestations_in_hotstuff(message: &Message, from: NodeId, take: &mut impl FnMut(NodeId, SignedAttestation)) {
+pub(crate) fn attestations_in_hotstuff(
+    message: &Message,
+    from: NodeId,
+    take: &mut impl FnMut(NodeId, SignedAttestation),
+) {
     let voted = |vote: &Vote| SignedAttestation {
         attestation: Attestation::Vote(BlockId { view: vote.view, block: vote.block }),
         signature: vote.signature,
@@ -109,7 +113,10 @@ fn attestations_in_timeouts(proof: &TimeoutCertificate, take: &mut impl FnMut(No
     for ((voter, signature), high) in proof.certificate.signatures().iter().zip(&proof.highs) {
         take(
             *voter,
-            SignedAttestation { attestation: Attestation::Timeout { view: proof.view, high: *high }, signature: *signature },
+            SignedAttestation {
+                attestation: Attestation::Timeout { view: proof.view, high: *high },
+                signature: *signature,
+            },
         );
     }
 }

@@ -8,10 +8,10 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::crypto::{Domain, Family};
-use crate::small_sort;
 use crate::replica::epoch::Root;
 use crate::replica::{Signers, Tolerance, pool};
 use crate::rules::AllOn;
+use crate::small_sort;
 use crate::types::{NodeId, TimeDelta};
 
 /// Serializable protocol settings. Must be the same on all replicas.

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use super::{Config, HardState, HotStuff, Message};
 use crate::crypto::Hash256;
-use crate::small_sort;
 use crate::membership::Membership;
-use crate::replica::epoch::{Instance, Root, EpochSettings, in_epochs};
+use crate::replica::epoch::{EpochSettings, Instance, Root, in_epochs};
 use crate::replica::{Bundle, Checkpoint, Chunk, FetchChunk};
 use crate::rules::{Rule, Rules};
+use crate::small_sort;
 use crate::snapshot::Snapshot;
 use crate::storage::DiskImage;
 use crate::types::{LogIndex, NodeId, Sequence, WriteId};

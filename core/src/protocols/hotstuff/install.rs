@@ -13,7 +13,7 @@ use crate::crypto::Hash256;
 use crate::log::Log;
 use crate::replica::kernel::{Checkpointed, Snapshots};
 use crate::replica::transfer::ChunkOutcome;
-use crate::replica::{Chunk, FetchChunk, StableCheckpoint, SnapshotTransfer};
+use crate::replica::{Chunk, FetchChunk, SnapshotTransfer, StableCheckpoint};
 use crate::rules::Rules;
 use crate::snapshot::Snapshot;
 use crate::types::{MonoTime, NodeId, Now};

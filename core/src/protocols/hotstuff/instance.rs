@@ -21,12 +21,12 @@ use std::sync::Arc;
 use super::block::Block;
 use super::message::Message;
 use super::{CommitPoint, Config, Effects, HotStuff, IgnoreReason};
-use crate::small_sort;
 use crate::membership::Membership;
 use crate::replica::StableCheckpoint;
 use crate::replica::epoch;
 use crate::replica::epoch::change::InvalidChange;
 use crate::rules::{Rule, Rules};
+use crate::small_sort;
 use crate::types::{MonoTime, NodeId, Now, Sequence, Term, TimeDelta};
 
 /// The state of an instance that has committed its final block.
@@ -158,7 +158,8 @@ impl<R: Rules> HotStuff<R> {
     /// signers.
     pub(super) fn next_source(&self, proof: &StableCheckpoint, after: NodeId) -> Option<NodeId> {
         let signers = if self.config.is_root(proof) { self.sources() } else { &[] };
-        let sources = small_sort::distinct(self.peers().chain(signers.iter().copied()).filter(|node| *node != self.kernel.id));
+        let sources =
+            small_sort::distinct(self.peers().chain(signers.iter().copied()).filter(|node| *node != self.kernel.id));
         sources.iter().copied().find(|node| *node > after).or_else(|| sources.first().copied())
     }
 

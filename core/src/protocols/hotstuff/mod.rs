@@ -71,7 +71,6 @@ use pacemaker::Pacemaker;
 use sync::SyncState;
 
 use crate::crypto::{Hash256, SignatureCheck};
-use crate::small_sort;
 use crate::log::Log;
 use crate::membership::Membership;
 use crate::protocol::{self, Input, Outcome, Protocol, ReadConsistency};
@@ -81,6 +80,7 @@ use crate::replica::kernel::{Checkpointed, Execution, Kernel, Snapshots, reject_
 pub use crate::replica::signed::hotstuff::{BlockId, Header};
 use crate::replica::{Bundle, ReplicaEvent, StableCheckpoint};
 use crate::rules::{AllOn, Rule, Rules};
+use crate::small_sort;
 use crate::snapshot::LogBase;
 use crate::storage::DiskImage;
 use crate::types::{MonoTime, NodeId, Now, Term, WriteId};

@@ -4,10 +4,10 @@ use serde::{Deserialize, Serialize};
 
 use super::{Block, BlockId, HotStuff};
 use crate::crypto::Hash256;
-use crate::small_sort;
 use crate::protocol::{Role, Status};
 use crate::replica::evidence::Conviction;
 use crate::rules::Rules;
+use crate::small_sort;
 use crate::types::Term;
 
 /// The number of recent views whose blocks the status lists.

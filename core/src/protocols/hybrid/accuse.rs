@@ -139,7 +139,11 @@ impl<R: Rules> Hybrid<R> {
 }
 
 /// Passes each attestation in a verified message to `take`, with its signer.
-pub(crate) fn attestations_in_rounds(message: &rounds::Message, from: NodeId, take: &mut impl FnMut(NodeId, SignedAttestation)) {
+pub(crate) fn attestations_in_rounds(
+    message: &rounds::Message,
+    from: NodeId,
+    take: &mut impl FnMut(NodeId, SignedAttestation),
+) {
     match message {
         rounds::Message::Append(append) => {
             attestations_in_ack(from, &append.ack, take);
@@ -189,7 +193,10 @@ fn attestations_in_vote(vote: &rounds::Vote, take: &mut impl FnMut(NodeId, Signe
     let prepared = vote.prepared.as_ref().map(|prepared| prepared.mark);
     take(
         vote.by,
-        SignedAttestation { attestation: Attestation::VotedIn { term: vote.term, prepared }, signature: vote.signature },
+        SignedAttestation {
+            attestation: Attestation::VotedIn { term: vote.term, prepared },
+            signature: vote.signature,
+        },
     );
     vote.prepared.iter().for_each(|prepared| attestations_in_acks(&prepared.acks, take));
 }

@@ -18,7 +18,7 @@ use crate::crypto::{Domain, Family, Hash256};
 use crate::membership::Membership;
 use crate::protocol::Input;
 use crate::protocols::pbft;
-use crate::replica::epoch::{Instance, Root, EpochSettings, change};
+use crate::replica::epoch::{EpochSettings, Instance, Root, change};
 use crate::replica::{Bundle, Checkpoint, Chunk, FetchChunk};
 use crate::rules::{Rule, Rules};
 use crate::snapshot::Snapshot;
@@ -156,7 +156,9 @@ impl<R: Rules> Hybrid<R> {
     pub(super) fn without_changes(&mut self, bundles: Vec<Arc<Bundle>>) -> Vec<Arc<Bundle>> {
         let (changes, others): (Vec<_>, Vec<_>) = bundles.into_iter().partition(|bundle| change::has_change(bundle));
         for change in changes {
-            if self.changes.iter().all(|known| known.hash() != change.hash()) && self.changes.len() < MAX_DEFERRED_CHANGES {
+            if self.changes.iter().all(|known| known.hash() != change.hash())
+                && self.changes.len() < MAX_DEFERRED_CHANGES
+            {
                 self.changes.push(change);
             }
         }

@@ -153,8 +153,13 @@ impl<R: Rules> Hybrid<R> {
             let (era, last) = (self.era, self.log().last_index());
             out.note(|| Event::Returned { era, last }.into());
             let signs = core::mem::take(&mut self.last_report.suspicions);
-            self.last_report =
-                LastReport { era, level: self.last_report.level, suspicions: signs, waits: self.last_report.waits, ..LastReport::default() };
+            self.last_report = LastReport {
+                era,
+                level: self.last_report.level,
+                suspicions: signs,
+                waits: self.last_report.waits,
+                ..LastReport::default()
+            };
         }
         let (alarms, stops, phase) = (self.alarmed(), self.received_stops(), self.phase());
         let count = |list: &[NodeId]| u32::try_from(list.len()).unwrap_or(u32::MAX);

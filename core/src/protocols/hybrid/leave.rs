@@ -142,11 +142,13 @@ impl<R: Rules> Hybrid<R> {
         }
         let needed = if self.on(Rule::HybridLeaveOnWordsOfQuorum) { self.quorum.needed() as usize } else { 1 };
         let known = self.quorum.voters().iter().zip(&self.calm);
-        let mut words: Vec<(NodeId, Signature)> = known.filter_map(|(voter, signed)| Some((*voter, (*signed)?))).collect();
+        let mut words: Vec<(NodeId, Signature)> =
+            known.filter_map(|(voter, signed)| Some((*voter, (*signed)?))).collect();
         words.truncate(needed);
         let Some(payload) = postcard::to_allocvec(&words).ok().filter(|_| words.len() == needed) else { return };
         let (client, number) = (request::client_of(self.id), RequestNumber(self.era + 1));
-        let proposal = Proposal { client, number, class: DurabilityClass::Critical, tags: Tags::new(), payload: payload.into() };
+        let proposal =
+            Proposal { client, number, class: DurabilityClass::Critical, tags: Tags::new(), payload: payload.into() };
         let cluster = self.config.settings.bft.cluster;
         let bundle = Bundle::signed(cluster, core::iter::once(proposal).collect(), &*signer);
         self.has_requested_leave = true;

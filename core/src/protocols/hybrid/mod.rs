@@ -64,7 +64,7 @@ use crate::types::{Incarnation, MonoTime, NodeId, Now, WallTime, WriteId};
 use era::EraProof;
 use history::Stop;
 use relay::{Part, WriteMap};
-use rounds::{Rounds, ChainCheckpoint};
+use rounds::{ChainCheckpoint, Rounds};
 use threat::ThreatMonitor;
 
 type Effects = protocol::Effects<Message, HardState, ReplicaEvent<PartEvent>>;
@@ -236,7 +236,9 @@ impl<R: Rules> Hybrid<R> {
                 self.expiry = at;
                 self.step_current(now, Input::ExpiryAt(at), out);
             }
-            Input::Requests(bundles) if self.bft.is_some() && bundles.iter().any(|bundle| change::has_change(bundle)) => {
+            Input::Requests(bundles)
+                if self.bft.is_some() && bundles.iter().any(|bundle| change::has_change(bundle)) =>
+            {
                 let others = self.without_changes(bundles);
                 if !others.is_empty() {
                     self.step_current(now, Input::Requests(others), out);

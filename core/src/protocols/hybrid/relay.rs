@@ -158,7 +158,14 @@ impl<R: Rules> Hybrid<R> {
         let write_id = self.issue(out);
         let hard = HardState { opened: self.opened.clone(), ..self.numbers() };
         let append = Default::default();
-        out.write(|| Write { ticket: write_id, hard: Some(hard), truncate: None, append, snapshot: None, compact: None });
+        out.write(|| Write {
+            ticket: write_id,
+            hard: Some(hard),
+            truncate: None,
+            append,
+            snapshot: None,
+            compact: None,
+        });
     }
 
     /// The hard-state fields included in every write.

@@ -29,7 +29,11 @@ use crate::storage::DiskImage;
 use crate::types::{NodeId, Now, RequestNumber, Sequence, TimeDelta, WriteId};
 
 /// The stop statements in a value proposed to the opening instance, if they form a valid quorum.
-pub(super) fn statements(value: &pbft::Value, quorum: &ByzantineQuorum, root: Option<&Stable>) -> Option<Vec<Arc<Stop>>> {
+pub(super) fn statements(
+    value: &pbft::Value,
+    quorum: &ByzantineQuorum,
+    root: Option<&Stable>,
+) -> Option<Vec<Arc<Stop>>> {
     let [bundle] = value.batch().bundles() else { return None };
     let stops = decode(bundle)?;
     is_quorum(&stops, quorum, root).then_some(stops)
@@ -146,7 +150,8 @@ impl<R: Rules> Hybrid<R> {
         }
         let Ok(payload) = postcard::to_allocvec(&stops) else { return };
         let (client, number) = (request::client_of(self.id), RequestNumber(1));
-        let proposal = Proposal { client, number, class: DurabilityClass::Critical, tags: Tags::new(), payload: payload.into() };
+        let proposal =
+            Proposal { client, number, class: DurabilityClass::Critical, tags: Tags::new(), payload: payload.into() };
         let cluster = self.config.settings.bft.cluster;
         let bundle = Bundle::signed(cluster, core::iter::once(proposal).collect(), &*signer);
         self.has_proposed_stops = true;

@@ -10,7 +10,7 @@ use super::members::Members;
 use super::{Body, Effects, Event, Paxos, StepDownReason};
 use crate::entry::Entries;
 use crate::rules::Rules;
-use crate::snapshot::{SnapshotAssembler, LogBase, Snapshot, SnapshotMeta, TakenSnapshot};
+use crate::snapshot::{LogBase, Snapshot, SnapshotAssembler, SnapshotMeta, TakenSnapshot};
 use crate::types::{LogIndex, MonoTime, NodeId};
 
 /// Maximum number of values in one fetch response, regardless of their size.
@@ -110,7 +110,8 @@ impl<R: Rules> Paxos<R> {
             return;
         }
         let known = self.catch_up.incoming.take().filter(|parts| parts.is_of(&meta, total));
-        let Some(mut parts) = known.or_else(|| SnapshotAssembler::new(meta, total, self.settings.max_snapshot_bytes)) else {
+        let Some(mut parts) = known.or_else(|| SnapshotAssembler::new(meta, total, self.settings.max_snapshot_bytes))
+        else {
             return;
         };
         // Only a new chunk triggers the next request. Otherwise each duplicate would double the traffic.
@@ -149,7 +150,11 @@ impl<R: Rules> Paxos<R> {
         index > self.catch_up.snapshot_index() && !self.members.is_changing(index, self.window())
     }
 
-    pub(super) fn on_snapshot_taken(&mut self, TakenSnapshot { index, digest, data, .. }: TakenSnapshot, out: &mut Effects) {
+    pub(super) fn on_snapshot_taken(
+        &mut self,
+        TakenSnapshot { index, digest, data, .. }: TakenSnapshot,
+        out: &mut Effects,
+    ) {
         self.catch_up.taking = false;
         let Some(last) = self.log.get(index).filter(|_| self.can_snapshot(index)) else { return };
         let membership = self.members.at(index.next()).clone();

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 
-use super::{Ballot, Body, Effects, Event, ValueOrigin, Paxos, StepDownReason};
+use super::{Ballot, Body, Effects, Event, Paxos, StepDownReason, ValueOrigin};
 use crate::entry::{EntryKind, TICK_INTERVAL};
 use crate::protocol::{Outcome, ReadConsistency, ReadRequest, TimerKind};
 use crate::rules::{Rule, Rules};
@@ -127,7 +127,9 @@ impl<R: Rules> Paxos<R> {
         let rejection = match &mut self.proposer {
             None => Outcome::NotLeader { leader: self.leader },
             Some(proposer) if proposer.reads.len() >= self.settings.max_queued as usize => Outcome::Overloaded,
-            Some(proposer) => return proposer.reads.push(PendingRead { request, beat: proposer.beat + 1, index: None }),
+            Some(proposer) => {
+                return proposer.reads.push(PendingRead { request, beat: proposer.beat + 1, index: None });
+            }
         };
         out.respond(request.client, request.number, rejection);
     }

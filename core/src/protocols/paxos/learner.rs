@@ -8,9 +8,9 @@ use std::sync::Arc;
 use super::members::is_quorum;
 use super::{Ballot, Body, ChangeStage, Effects, Event, Paxos, StepDownReason, log_time_after};
 use crate::entry::Entry;
-use crate::small_sort;
 use crate::protocol::{ApplyResult, ChangeOutcome, OperatorResponse, Outcome};
 use crate::rules::{Rule, Rules};
+use crate::small_sort;
 use crate::types::{LogIndex, NodeId, WallTime};
 
 impl<R: Rules> Paxos<R> {

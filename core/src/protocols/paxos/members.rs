@@ -3,13 +3,13 @@
 //! A configuration chosen in instance i takes effect at instance i + α (§3). Each instance therefore has exactly one
 //! set of acceptors, and consecutive sets need not overlap. The leader fills the instances in between with no-ops.
 
-use super::{ChangeStage, Effects, Event, ValueOrigin, Paxos};
+use super::{ChangeStage, Effects, Event, Paxos, ValueOrigin};
 use crate::entry::{EntryKind, EntryRef};
-use crate::small_sort;
 use crate::membership::{Membership, MembershipChange};
 use crate::protocol::{ChangeRejection, OperatorResponse};
 use crate::quorum::{Majority, QuorumSystem};
 use crate::rules::Rules;
+use crate::small_sort;
 use crate::types::{LogIndex, NodeId};
 
 /// The configurations since the last snapshot, each with its first instance. The list is never empty.

@@ -34,7 +34,7 @@ pub(crate) mod rules;
 mod tests;
 
 pub use config::{Config, ConfigError, Settings};
-pub use event::{ChangeStage, Event, ValueOrigin, ReplicaStatus, StepDownReason};
+pub use event::{ChangeStage, Event, ReplicaStatus, StepDownReason, ValueOrigin};
 pub use leap::log_time_after;
 pub use message::{Ballot, Body, HardState, Message, Vote};
 

@@ -7,14 +7,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::leader::{ProgressCheck, PendingRead};
+use super::leader::{PendingRead, ProgressCheck};
 use super::members::{is_quorum, reject_change};
-use super::{Ballot, Body, ChangeStage, Effects, Event, ValueOrigin, Paxos, StepDownReason, Vote};
+use super::{Ballot, Body, ChangeStage, Effects, Event, Paxos, StepDownReason, ValueOrigin, Vote};
 use crate::entry::{Entry, EntryKind, Proposal};
-use crate::small_sort;
 use crate::membership::MembershipChange;
 use crate::protocol::{ChangeOutcome, ChangeRejection, OperatorResponse, Outcome, TimerKind};
 use crate::rules::{Rule, Rules};
+use crate::small_sort;
 use crate::types::{ClientId, LogIndex, NodeId, RequestNumber};
 
 /// The state of one ballot at its proposer.

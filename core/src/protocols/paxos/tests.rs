@@ -91,7 +91,8 @@ impl Cluster {
 
     fn restart(&mut self, id: u32) -> &mut Self {
         let node = &mut self.nodes[id as usize - 1];
-        *node = TestNode::start(&self.config, NodeId(id), node.disk().clone(), RecordingMachine::default(), 2, self.now);
+        *node =
+            TestNode::start(&self.config, NodeId(id), node.disk().clone(), RecordingMachine::default(), 2, self.now);
         self
     }
 

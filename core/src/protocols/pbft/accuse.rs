@@ -6,7 +6,9 @@
 
 use super::{Assigned, Config, Effects, Message, NewView, Pbft, ViewChange, VoteTarget};
 use crate::quorum::ByzantineQuorum;
-use crate::replica::evidence::{Accuser, Attestation, NewViewSummary, PreparedState, SignedAttestation, ViewChangeSummary};
+use crate::replica::evidence::{
+    Accuser, Attestation, NewViewSummary, PreparedState, SignedAttestation, ViewChangeSummary,
+};
 use crate::rules::Rules;
 use crate::types::{NodeId, Now};
 
@@ -50,7 +52,10 @@ pub(crate) fn attestations_in_pbft(
             }
         }
         Message::Prepare(vote) => {
-            take(from, SignedAttestation { attestation: Attestation::Prepare(vote.subject), signature: vote.signature });
+            take(
+                from,
+                SignedAttestation { attestation: Attestation::Prepare(vote.subject), signature: vote.signature },
+            );
         }
         Message::Commit(vote) => {
             take(from, SignedAttestation { attestation: Attestation::Commit(vote.subject), signature: vote.signature });
@@ -60,7 +65,10 @@ pub(crate) fn attestations_in_pbft(
         Message::Committed(committed) => {
             let decided = &committed.decided;
             for (voter, signature) in decided.certificate.signatures() {
-                take(*voter, SignedAttestation { attestation: Attestation::Commit(decided.subject), signature: *signature });
+                take(
+                    *voter,
+                    SignedAttestation { attestation: Attestation::Commit(decided.subject), signature: *signature },
+                );
             }
         }
         Message::Requests(_)
@@ -77,9 +85,16 @@ pub(crate) fn attestations_in_pbft(
     }
 }
 
-fn attestations_in_view_change(change: &ViewChange, quorum: &ByzantineQuorum, take: &mut impl FnMut(NodeId, SignedAttestation)) {
+fn attestations_in_view_change(
+    change: &ViewChange,
+    quorum: &ByzantineQuorum,
+    take: &mut impl FnMut(NodeId, SignedAttestation),
+) {
     let left = ViewChangeSummary { view: change.view, replica: change.replica, known: PreparedState::of(change) };
-    take(change.replica, SignedAttestation { attestation: Attestation::ViewChange(Box::new(left)), signature: change.signature });
+    take(
+        change.replica,
+        SignedAttestation { attestation: Attestation::ViewChange(Box::new(left)), signature: change.signature },
+    );
     for prepared in &change.prepared {
         let primary = quorum.primary_of(prepared.subject.view);
         for (voter, signature) in prepared.certificate.signatures() {
@@ -94,14 +109,21 @@ fn attestations_in_view_change(change: &ViewChange, quorum: &ByzantineQuorum, ta
     }
 }
 
-fn attestations_in_new_view(new_view: &NewView, quorum: &ByzantineQuorum, take: &mut impl FnMut(NodeId, SignedAttestation)) {
+fn attestations_in_new_view(
+    new_view: &NewView,
+    quorum: &ByzantineQuorum,
+    take: &mut impl FnMut(NodeId, SignedAttestation),
+) {
     let Some(primary) = quorum.primary_of(new_view.view) else { return };
     let NewView { view, pre_prepares, view_changes, signature } = new_view;
     let began = Attestation::Began { view: *view, content: new_view.content() };
     take(primary, SignedAttestation { attestation: began, signature: *signature });
     take(
         primary,
-        SignedAttestation { attestation: Attestation::NewView(Box::new(NewViewSummary::of(new_view))), signature: *signature },
+        SignedAttestation {
+            attestation: Attestation::NewView(Box::new(NewViewSummary::of(new_view))),
+            signature: *signature,
+        },
     );
     for Assigned { sequence, hash, signature } in pre_prepares {
         let subject = VoteTarget { view: *view, sequence: *sequence, hash: *hash };

@@ -193,7 +193,8 @@ impl<R: Rules> Pbft<R> {
                 out.send(to, Message::PrePrepare(PrePrepare { view, sequence, value, signature }), after);
             }
             let own = |votes: &super::slots::Votes| {
-                let signed = votes.of(index).filter(|signed| signed.view == subject.view && signed.hash == subject.hash)?;
+                let signed =
+                    votes.of(index).filter(|signed| signed.view == subject.view && signed.hash == subject.hash)?;
                 Some(Vote { subject, signature: signed.signature })
             };
             if let Some(vote) = own(&slot.prepares).filter(|_| !stage.prepared) {

@@ -13,7 +13,7 @@ use super::{Effects, Pbft, Value};
 use crate::crypto::{Domain, Hash256};
 use crate::membership::Membership;
 use crate::protocol::Input;
-use crate::replica::epoch::{Event, Instance, Root, EpochSettings, in_epochs};
+use crate::replica::epoch::{EpochSettings, Event, Instance, Root, in_epochs};
 use crate::replica::{Bundle, Checkpoint, Chunk, FetchChunk, Signers};
 use crate::rules::{Rule, Rules};
 use crate::snapshot::{LogBase, Snapshot};

@@ -39,8 +39,8 @@ mod inner;
 mod message;
 mod normal_case;
 mod persist;
-mod recovery;
 mod receive;
+mod recovery;
 pub(crate) mod rules;
 mod slots;
 mod state_transfer;
@@ -58,7 +58,7 @@ pub use config::{Config, ConfigError, Epoch, Settings};
 pub use event::{Event, IgnoreReason, NewViewRejection, PrePrepareRejection, ViewChangeReason};
 pub use hard::{HardSlot, HardState};
 pub use inner::EndPredicate;
-pub use message::{Committed, CommitCertificate, Message, PrePrepare, Relayed, Stable, Stage, StatusReport, Vote};
+pub use message::{CommitCertificate, Committed, Message, PrePrepare, Relayed, Stable, Stage, StatusReport, Vote};
 pub use status::{Phase, ReplicaStatus, SlotStatus};
 
 pub use crate::replica::signed::pbft::{

@@ -123,7 +123,8 @@ impl<R: Rules> Pbft<R> {
             return self.ignore(from, IgnoreReason::NotNeeded, out);
         }
         if !self.may_be_proposed(&pre_prepare) {
-            return out.note(|| Event::PrePrepareRefused { view, sequence, reason: PrePrepareRejection::Malformed }.into());
+            return out
+                .note(|| Event::PrePrepareRefused { view, sequence, reason: PrePrepareRejection::Malformed }.into());
         }
         if view > self.view || !self.is_in_window(sequence) {
             let Some(slot) = self.slots.at(sequence) else { return };
@@ -360,8 +361,10 @@ impl<R: Rules> Pbft<R> {
         let any_digest = !self.on(Rule::PbftVotesMatchDigest);
         let voters = self.quorum.voters();
         let matching = || {
-            let signed = slot.prepares.in_view(self.view).filter(|(_, signed)| signed.hash == subject.hash || any_digest);
-            signed.filter_map(|(index, signed)| Some((*voters.get(index)?, signed.signature)))
+            let signed =
+                slot.prepares.in_view(self.view).filter(|(_, signed)| signed.hash == subject.hash || any_digest);
+            signed
+                .filter_map(|(index, signed)| Some((*voters.get(index)?, signed.signature)))
                 .filter(|(voter, _)| *voter != primary)
         };
         let all = || [(primary, ordered)].into_iter().chain(matching());

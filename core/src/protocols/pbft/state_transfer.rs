@@ -11,7 +11,7 @@ use super::message::{Message, Stable};
 use super::{Effects, Pbft};
 use crate::crypto::Hash256;
 use crate::replica::transfer::ChunkOutcome;
-use crate::replica::{Checkpoint, Chunk, FetchChunk, StableCheckpoint, SnapshotTransfer};
+use crate::replica::{Checkpoint, Chunk, FetchChunk, SnapshotTransfer, StableCheckpoint};
 use crate::rules::{Rule, Rules};
 use crate::types::{NodeId, Now};
 
@@ -62,7 +62,9 @@ impl<R: Rules> Pbft<R> {
             return;
         }
         let limit = self.config.settings.max_snapshot_bytes;
-        let Some(transfer) = SnapshotTransfer::new((**proof).clone(), self.kernel.members.clone(), from, limit) else { return };
+        let Some(transfer) = SnapshotTransfer::new((**proof).clone(), self.kernel.members.clone(), from, limit) else {
+            return;
+        };
         let transfer = if self.on(Rule::PbftSnapshotMatchesProof) { transfer } else { transfer.without_hash_check() };
         out.note(|| Event::TransferBegan { sequence, from, bytes }.into());
         out.send(from, Message::FetchChunk(transfer.request()), None);

@@ -7,7 +7,7 @@
 //!
 //! Batches without relaxed commands incur no overhead. Read `replication` first.
 
-use super::role::{Role, PendingProposal};
+use super::role::{PendingProposal, Role};
 use super::{Effects, Event, Raft};
 use crate::entry::DurabilityClass;
 use crate::protocol::Outcome;
@@ -20,8 +20,9 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     pub(super) fn queue_early_acks(&mut self, first: LogIndex, out: &mut Effects) {
         let Role::Leader(leader) = &mut self.role else { return };
         let known = leader.waiting.partition_point(|waiting| waiting.index < first);
-        let is_relaxed =
-            |waiting: &&PendingProposal| self.log.get(waiting.index).is_some_and(|entry| entry.class == DurabilityClass::Relaxed);
+        let is_relaxed = |waiting: &&PendingProposal| {
+            self.log.get(waiting.index).is_some_and(|entry| entry.class == DurabilityClass::Relaxed)
+        };
         leader.early.extend(leader.waiting.range(known..).filter(is_relaxed));
         if !self.on(Rule::EarlyAnswerIsDurable) {
             self.ack_early_through(self.log.last_index(), out);
@@ -41,7 +42,9 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     fn ack_early_through(&mut self, through: LogIndex, out: &mut Effects) {
         let (term, commit) = (self.hard.current_term, self.commit_index);
         let Role::Leader(leader) = &mut self.role else { return };
-        while let Some(PendingProposal { index, client, number }) = leader.early.pop_front_if(|early| early.index <= through) {
+        while let Some(PendingProposal { index, client, number }) =
+            leader.early.pop_front_if(|early| early.index <= through)
+        {
             if index > commit {
                 out.note(|| Event::AnsweredEarly { index, term, commit });
                 out.respond(client, number, Outcome::Accepted { index, term });

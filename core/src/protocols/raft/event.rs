@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::reason::{CommitReason, FollowerReason, IgnoreReason, Limit, VoteRejection, SnapshotReason, TimerReason};
+use super::reason::{CommitReason, FollowerReason, IgnoreReason, Limit, SnapshotReason, TimerReason, VoteRejection};
 use crate::membership::Membership;
 use crate::protocol::{ChangeOutcome, ChangeRejection, ReadConsistency, TransferRejection};
 use crate::types::{LogIndex, NodeId, Term, TimeDelta};

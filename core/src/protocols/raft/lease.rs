@@ -296,7 +296,9 @@ mod tests {
         rounds.start(MonoTime(1));
         assert!(!rounds.record_reply(NodeId(2), 0, 7, MonoTime(2)));
         assert_eq!(rounds.round_of(NodeId(2)), 0);
-        assert!(rounds.record_reply(NodeId(2), 0, 1, MonoTime(3)) && !rounds.record_reply(NodeId(2), 5, 1, MonoTime(4)));
+        assert!(
+            rounds.record_reply(NodeId(2), 0, 1, MonoTime(3)) && !rounds.record_reply(NodeId(2), 5, 1, MonoTime(4))
+        );
         assert_eq!((rounds.last_contact(NodeId(2)), rounds.last_contact(NodeId(3))), (MonoTime(4), MonoTime(0)));
     }
 

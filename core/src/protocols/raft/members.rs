@@ -205,7 +205,9 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             return Err(ChangeRejection::NothingCommittedInTerm);
         }
         let next = current.after(change).map_err(ChangeRejection::Invalid)?;
-        let far = |node: &&NodeId| !leader.progress.iter().any(|other| other.node == **node && self.is_nearly_caught_up(other));
+        let far = |node: &&NodeId| {
+            !leader.progress.iter().any(|other| other.node == **node && self.is_nearly_caught_up(other))
+        };
         if let Some(behind) = change.promote.iter().find(far).filter(|_| self.on(Rule::PromoteCaughtUp)) {
             return Err(ChangeRejection::NotCaughtUp(*behind));
         }

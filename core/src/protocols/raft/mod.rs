@@ -67,7 +67,7 @@ pub use message::{
     TimeoutNow,
 };
 pub use profile::Profile;
-pub use reason::{CommitReason, FollowerReason, IgnoreReason, Limit, VoteRejection, SnapshotReason, TimerReason};
+pub use reason::{CommitReason, FollowerReason, IgnoreReason, Limit, SnapshotReason, TimerReason, VoteRejection};
 
 pub use crate::log::Log;
 pub use crate::rules::{AllOn, Rule, RuleKind, Rules, Switches};
@@ -280,8 +280,12 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     #[must_use]
     pub fn role(&self) -> protocol::Role {
         match self.role {
-            Role::Follower { .. } if !self.is_promotable && self.membership().is_observer(self.id) => protocol::Role::Observer,
-            Role::Follower { .. } if !self.is_promotable && self.membership().edge(self.id).is_some() => protocol::Role::Edge,
+            Role::Follower { .. } if !self.is_promotable && self.membership().is_observer(self.id) => {
+                protocol::Role::Observer
+            }
+            Role::Follower { .. } if !self.is_promotable && self.membership().edge(self.id).is_some() => {
+                protocol::Role::Edge
+            }
             Role::Follower { .. } if !self.is_promotable => protocol::Role::Learner,
             Role::Follower { .. } | Role::PreCandidate { .. } | Role::Candidate { .. } | Role::Leader(_) => {
                 self.role.kind()

@@ -3,7 +3,7 @@
 //! The leader appends commands up to its limits on uncommitted entries (Raft paper §5.3). A follower rejects them and
 //! returns a leader hint. A rejected command is never executed. Read `replication` next.
 
-use super::role::{Role, PendingProposal};
+use super::role::{PendingProposal, Role};
 use super::{Effects, Event, Limit, Raft};
 use crate::entry::{DurabilityClass, Entries, Entry, EntryKind, Proposal};
 use crate::protocol::Outcome;

@@ -31,7 +31,7 @@ use super::{CommitReason, Event, IgnoreReason, SnapshotReason, config};
 use super::{Effects, Raft};
 use crate::quorum::QuorumSystem;
 use crate::rules::{Rule, Rules};
-use crate::snapshot::{SnapshotAssembler, LogBase, Blob, Snapshot, SnapshotMeta};
+use crate::snapshot::{Blob, LogBase, Snapshot, SnapshotAssembler, SnapshotMeta};
 use crate::types::{Digest, LogIndex, MonoTime, NodeId, Now, Term, WriteId};
 
 /// A node's latest snapshot, and the snapshots being created or received.
@@ -73,7 +73,16 @@ struct IncomingSnapshot {
 impl SnapshotState {
     pub(super) fn new(latest: Option<Arc<Snapshot>>, since: MonoTime, kept_bytes: u64) -> Self {
         let due = Thresholds { applied: LogIndex::ZERO, bytes: 0, time: since };
-        Self { latest, in_progress: None, since, retained_bytes: kept_bytes, due, projecting: None, incoming: None, installing: None }
+        Self {
+            latest,
+            in_progress: None,
+            since,
+            retained_bytes: kept_bytes,
+            due,
+            projecting: None,
+            incoming: None,
+            installing: None,
+        }
     }
 
     /// Recomputes the thresholds for the next snapshot, relative to the latest one.

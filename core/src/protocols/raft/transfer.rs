@@ -67,7 +67,9 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     pub(super) fn advance_transfer(&mut self, out: &mut Effects) {
         let last = self.log.last_index();
         let Role::Leader(leader) = &mut self.role else { return };
-        let Some(to) = leader.transfer.as_ref().filter(|transfer| !transfer.timeout_now_sent).map(|transfer| transfer.to) else {
+        let Some(to) =
+            leader.transfer.as_ref().filter(|transfer| !transfer.timeout_now_sent).map(|transfer| transfer.to)
+        else {
             return;
         };
         if leader.progress_of(to).is_some_and(|progress| progress.matched >= last) {

@@ -9,8 +9,8 @@
 
 use std::sync::Arc;
 
-use super::message::{Message, MAX_PROOFS};
-use super::{EpochProof, Epochs, Event, Instance, MAX_EPOCH, EpochSettings};
+use super::message::{MAX_PROOFS, Message};
+use super::{EpochProof, EpochSettings, Epochs, Event, Instance, MAX_EPOCH};
 use crate::crypto::SignatureCheck;
 use crate::membership::{MAX_MEMBERS, Membership};
 use crate::protocol::EffectsOf;
@@ -87,7 +87,8 @@ impl Announcer {
     }
 
     fn later(&mut self, now: Now, setting: &EpochSettings) {
-        let pause = TimeDelta(setting.pause.0.saturating_mul(1 << self.times.min(MAX_BACKOFF_EXPONENT)).min(setting.idle.0));
+        let pause =
+            TimeDelta(setting.pause.0.saturating_mul(1 << self.times.min(MAX_BACKOFF_EXPONENT)).min(setting.idle.0));
         self.times = self.times.saturating_add(1);
         self.at = Some(now.mono + pause.max(setting.pause));
     }

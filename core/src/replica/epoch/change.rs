@@ -12,10 +12,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::crypto::Signer;
 use crate::entry::{DurabilityClass, Proposal, Tags};
-use crate::small_sort;
 use crate::membership::{MAX_MEMBERS, Membership, MembershipChange};
 use crate::replica::Bundle;
 use crate::replica::request::OPERATOR;
+use crate::small_sort;
 use crate::types::{ClientId, NodeId, RequestNumber};
 
 /// The payload's prefix. No session payload starts with it.
@@ -268,7 +268,8 @@ mod tests {
 
     #[test]
     fn change_encoding_is_stable() {
-        let request = |change| postcard::to_allocvec(&ChangeRequest { epoch: 3, change }).expect("numbers always encode");
+        let request =
+            |change| postcard::to_allocvec(&ChangeRequest { epoch: 3, change }).expect("numbers always encode");
         assert_eq!(request(swap(&[5], &[1])), [3, 0, 1, 5, 1, 1, 0, 0]);
         let demoted = bundle(OPERATOR, 3, MembershipChange { demote: vec![NodeId(1)], ..swap(&[5], &[]) });
         let read = ChangeRequest::in_bundle(&demoted).expect("it is a change");

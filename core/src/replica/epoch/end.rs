@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use super::catch_up::Announcer;
 use super::message::Message;
-use super::{EndVote, EpochProof, Epochs, Event, HardState, Instance, EpochStorage as _, change, format_of};
+use super::{EndVote, EpochProof, EpochStorage as _, Epochs, Event, HardState, Instance, change, format_of};
 use crate::protocol::{EffectsOf, Input};
 use crate::quorum::ByzantineQuorum;
 use crate::replica::{Certificate, Checkpoint};
@@ -150,7 +150,9 @@ impl<P: Instance> Epochs<P> {
         let (changes, waiting): (Vec<_>, Vec<_>) = waiting.into_iter().partition(|bundle| change::has_change(bundle));
         // Report pending changes as void only if this replica has the final state. Otherwise one of them may be the
         // change that ended the epoch.
-        for request in changes.iter().filter(|_| with_state).filter_map(|bundle| change::ChangeRequest::in_bundle(bundle)) {
+        for request in
+            changes.iter().filter(|_| with_state).filter_map(|bundle| change::ChangeRequest::in_bundle(bundle))
+        {
             let reason = request.late_rejection(proof.epoch.saturating_sub(1));
             out.note(|| Event::ChangeVoid { reason }.into());
         }

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use super::envelope::{Envelope, EpochStorage, ClassifiedRef, Classified};
+use super::envelope::{Classified, ClassifiedRef, Envelope, EpochStorage};
 use super::message;
 use super::proof::Root;
 use crate::crypto::{Domain, Hash256};

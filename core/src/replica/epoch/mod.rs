@@ -26,13 +26,13 @@
 //!
 //! Start with `change`, `proof`, `instance` and `message`, then read `end` and `catch_up`.
 
+mod catch_up;
 pub mod change;
 mod end;
 mod envelope;
 pub mod event;
 pub mod hard;
 pub mod instance;
-mod catch_up;
 pub mod message;
 pub mod proof;
 pub(crate) mod rules;
@@ -42,12 +42,12 @@ mod tests;
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-pub use change::{InvalidChange, ChangeRequest};
+pub use change::{ChangeRequest, InvalidChange};
 pub(crate) use envelope::in_epochs;
-pub use envelope::{Envelope, EpochStorage, ClassifiedRef, Classified};
+pub use envelope::{Classified, ClassifiedRef, Envelope, EpochStorage};
 pub use event::Event;
 pub use hard::HardState;
-pub use instance::{Instance, EpochSettings};
+pub use instance::{EpochSettings, Instance};
 pub use message::Message;
 pub use proof::{EndVote, EpochProof, Root};
 
@@ -165,7 +165,9 @@ impl<P: Instance> Protocol for Epochs<P> {
         match P::see(message) {
             ClassifiedRef::Epoch(message) => self.claims_of(from, message, claims),
             ClassifiedRef::Own(message) if self.epoch() == 0 => self.instance.claims(from, message, claims),
-            ClassifiedRef::Later(epoch, message) if self.epoch() == epoch => self.instance.claims(from, message, claims),
+            ClassifiedRef::Later(epoch, message) if self.epoch() == epoch => {
+                self.instance.claims(from, message, claims)
+            }
             // A message from another epoch only triggers catch-up. Its content never reaches the instance.
             ClassifiedRef::Own(_) | ClassifiedRef::Later(..) => {}
         }

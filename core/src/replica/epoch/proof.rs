@@ -10,10 +10,10 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::crypto::{Domain, Identity, Signature, SignatureCheck, Statement};
-use crate::small_sort;
 use crate::membership::Membership;
 use crate::quorum::ByzantineQuorum;
 use crate::replica::{Certificate, Checkpoint, StableCheckpoint};
+use crate::small_sort;
 use crate::types::{LogIndex, NodeId, Sequence, Term};
 
 /// The statement kind of an epoch proof within a protocol's domain.

@@ -60,7 +60,17 @@ impl Accuser {
     pub(crate) fn new(is_on: bool, me: NodeId, domains: &[Domain], longest: u32, pause: TimeDelta) -> Self {
         let cluster = domains.first().map_or(0, |domain| domain.cluster);
         let (watches, held, convicted) = (Vec::new(), Vec::new(), Vec::new());
-        let mut accuser = Self { is_on, cluster, me, max_request_bytes: longest, pause, watches, held, convicted, broadcast_at: None };
+        let mut accuser = Self {
+            is_on,
+            cluster,
+            me,
+            max_request_bytes: longest,
+            pause,
+            watches,
+            held,
+            convicted,
+            broadcast_at: None,
+        };
         accuser.watch_domains(domains);
         accuser
     }

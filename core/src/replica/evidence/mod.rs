@@ -15,9 +15,9 @@
 
 mod accuser;
 pub mod attestation;
-pub mod submission;
 pub mod event;
 pub mod offence;
+pub mod submission;
 #[cfg(test)]
 pub(crate) mod tests;
 pub mod watch;
@@ -32,7 +32,7 @@ pub use offence::MAX_WINDOW;
 pub use watch::Watch;
 
 pub use crate::conviction::{Conviction, Offence};
-use crate::crypto::{Domain, InvalidSignature, Hash256, Identity, SignatureCheck, Verifier};
+use crate::crypto::{Domain, Hash256, Identity, InvalidSignature, SignatureCheck, Verifier};
 use crate::types::NodeId;
 
 /// Maximum size of encoded evidence, in bytes. A new-view message from 100 replicas with full windows takes about 1.5
@@ -67,7 +67,12 @@ impl Evidence {
     /// Builds evidence from attestations that `culprit` signed in this domain. `None` if an honest node could have
     /// signed them. Does not verify signatures.
     #[must_use]
-    pub fn of(culprit: NodeId, domain: &Domain, one: SignedAttestation, other: Option<SignedAttestation>) -> Option<Self> {
+    pub fn of(
+        culprit: NodeId,
+        domain: &Domain,
+        one: SignedAttestation,
+        other: Option<SignedAttestation>,
+    ) -> Option<Self> {
         let Domain { configuration, instance, .. } = *domain;
         let (first, second) = match other {
             Some(other) if encoded(&one) > encoded(&other) => (other, Some(one)),
@@ -89,8 +94,8 @@ impl Evidence {
     /// Fails if the evidence is malformed, or if an honest node could have signed the attestations.
     pub fn offence(&self) -> Result<Offence, InvalidEvidence> {
         let attestations = || [Some(&self.first), self.second.as_ref()].into_iter().flatten();
-        let own =
-            attestations().all(|signed| claimed_signer(&signed.attestation).is_none_or(|speaker| speaker == self.culprit));
+        let own = attestations()
+            .all(|signed| claimed_signer(&signed.attestation).is_none_or(|speaker| speaker == self.culprit));
         let in_order = self.second.as_ref().is_none_or(|second| encoded(&self.first) < encoded(second));
         if !own || !in_order {
             return Err(InvalidEvidence::Malformed);

@@ -45,7 +45,9 @@ pub fn proven_by_pair(one: &Attestation, other: &Attestation) -> Option<Offence>
 #[must_use]
 pub fn proven_by_one(attestation: &Attestation) -> Option<Offence> {
     match attestation {
-        Attestation::NewView(begun) => (is_possible(begun) && !is_justified(begun)).then_some(Offence::UnfoundedNewView),
+        Attestation::NewView(begun) => {
+            (is_possible(begun) && !is_justified(begun)).then_some(Offence::UnfoundedNewView)
+        }
         Attestation::PrePrepare(_)
         | Attestation::Prepare(_)
         | Attestation::Commit(_)

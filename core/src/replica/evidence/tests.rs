@@ -7,10 +7,12 @@ use proptest::prelude::*;
 use strum::VariantArray as _;
 
 use super::{
-    Attestation, Evidence, NewViewSummary, InvalidEvidence, Offence, PreparedState, SignedAttestation, ViewChangeSummary, Watch, encoded,
-    offence,
+    Attestation, Evidence, InvalidEvidence, NewViewSummary, Offence, PreparedState, SignedAttestation,
+    ViewChangeSummary, Watch, encoded, offence,
 };
-use crate::crypto::{Domain, Family, InvalidSignature, Hash256, Identity, Signature, SignatureCheck, Signer as _, Verifier as _};
+use crate::crypto::{
+    Domain, Family, Hash256, Identity, InvalidSignature, Signature, SignatureCheck, Signer as _, Verifier as _,
+};
 use crate::protocols::hotstuff::{BlockId, Header, QuorumCertificate};
 use crate::protocols::hybrid::rounds::Mark;
 use crate::protocols::pbft::{Value, VoteTarget};
@@ -50,7 +52,10 @@ impl Gathered {
     pub(crate) fn judge(&self, domain: &Domain, byzantine_nodes: &[NodeId], seed: u64, tally: &mut Tally) {
         let (verdicts, found) = (self.convicted(domain), self.watched(domain, 64));
         assert!(!self.order.is_empty(), "seed {seed}");
-        assert!(verdicts.keys().all(|node| byzantine_nodes.contains(node)), "seed {seed}: {verdicts:?} of {byzantine_nodes:?}");
+        assert!(
+            verdicts.keys().all(|node| byzantine_nodes.contains(node)),
+            "seed {seed}: {verdicts:?} of {byzantine_nodes:?}"
+        );
         assert!(found.iter().all(|node| verdicts.contains_key(node)), "seed {seed}: {found:?}");
         tally.attestations += self.order.len();
         tally.convicted += verdicts.len();

@@ -116,11 +116,16 @@ impl Watch {
 
 impl Peer {
     /// The attestations that prove an offence, if `new` is one of them.
-    fn contradiction(&self, new: &SignedAttestation, headers: &[(Term, Hash256, Header)]) -> Option<(SignedAttestation, Option<SignedAttestation>)> {
+    fn contradiction(
+        &self,
+        new: &SignedAttestation,
+        headers: &[(Term, Hash256, Header)],
+    ) -> Option<(SignedAttestation, Option<SignedAttestation>)> {
         if offence::proven_by_one(&new.attestation).is_some() {
             return Some((new.clone(), None));
         }
-        let against = |known: &SignedAttestation| offence::proven_by_pair(&known.attestation, &new.attestation).is_some();
+        let against =
+            |known: &SignedAttestation| offence::proven_by_pair(&known.attestation, &new.attestation).is_some();
         let pair = |known: &SignedAttestation| (known.clone(), Some(new.clone()));
         let voted_for = |vote: &SignedAttestation| with_header(vote, headers);
         match &new.attestation {

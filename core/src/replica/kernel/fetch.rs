@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use super::{Checkpointed, Snapshots};
 use crate::crypto::Hash256;
-use crate::small_sort;
 use crate::replica::epoch::Root;
 use crate::replica::transfer::ChunkOutcome;
 use crate::replica::{Chunk, FetchChunk, SnapshotTransfer};
+use crate::small_sort;
 use crate::types::{NodeId, Sequence};
 
 impl Snapshots {

@@ -214,7 +214,8 @@ impl Snapshots {
         self.unapplied.clear();
         kernel.awaiting_reply.clear();
         kernel.log_time = Some(checkpoint.log_time);
-        self.installing = Some(Installing { write_id: self.store(kernel, state), index: checkpoint.index, restore_requested: false });
+        self.installing =
+            Some(Installing { write_id: self.store(kernel, state), index: checkpoint.index, restore_requested: false });
         Some((checkpoint, chain))
     }
 

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use super::cluster::{Cluster, n};
 use super::adapters::{FORGETFUL, Promise, TestProtocol, hash_of, hybrid_config, within};
+use super::cluster::{Cluster, n};
 use super::{CLUSTER, TestSigner};
 use crate::crypto::Identity;
 use crate::event;
@@ -12,7 +12,7 @@ use crate::protocols::hotstuff::HotStuff;
 use crate::protocols::hybrid::Hybrid;
 use crate::protocols::pbft::{Pbft, Settings};
 use crate::replica::Bundle;
-use crate::replica::epoch::{Epochs, Event, Instance, Message, ChangeRequest, ClassifiedRef};
+use crate::replica::epoch::{ChangeRequest, ClassifiedRef, Epochs, Event, Instance, Message};
 use crate::rules::Switches;
 use crate::types::{ClientId, NodeId, RequestNumber};
 

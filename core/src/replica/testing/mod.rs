@@ -2,18 +2,18 @@
 //!
 //! Most tests use a plain hash as the signature. This is fast but insecure, so it is only suitable for tests.
 
-pub(crate) mod properties;
+pub(crate) mod adapters;
 pub(crate) mod cluster;
 pub(crate) mod epochs;
-pub(crate) mod adapters;
+pub(crate) mod properties;
 
 use std::ops::Range;
 use std::sync::Arc;
 
 use super::{Bundle, Signers};
 use crate::crypto::{
-    Ed25519Ring, Ed25519Signer, InvalidSignature, Hash256, Hasher256, Identity, Signature, SignatureCheck, Signer, Statement,
-    Verifier,
+    Ed25519Ring, Ed25519Signer, Hash256, Hasher256, Identity, InvalidSignature, Signature, SignatureCheck, Signer,
+    Statement, Verifier,
 };
 use crate::entry::Proposal;
 use crate::sweep;

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use super::cluster::{Cluster, n};
 use super::adapters::TestProtocol;
+use super::cluster::{Cluster, n};
 use super::{costly_seeds, sample};
 use crate::rules::Rule;
 use crate::storage::DiskImage;

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{Timestamp, Axis, Check, LaneId, LaneKind, Leadership, LineId, MarkKind, Span, SpanKind, Analysis};
+use crate::{Analysis, Axis, Check, LaneId, LaneKind, Leadership, LineId, MarkKind, Span, SpanKind, Timestamp};
 use serde_json::{Map, Value};
 
 use super::draft::{Draft, number};

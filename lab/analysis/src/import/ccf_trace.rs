@@ -4,7 +4,7 @@
 //! function runs, so a change only becomes visible in the member's next event.
 
 use crate::time::wall_time;
-use crate::{Axis, SpanKind, Analysis};
+use crate::{Analysis, Axis, SpanKind};
 use serde_json::Value;
 
 use super::draft::{number, plain};

@@ -10,7 +10,8 @@ use super::{behaviour, ccf_scenario, itf, jepsen, own_trace, porcupine, shiviz_w
 #[derive(Clone, Copy, Debug, PartialEq, Eq, IntoStaticStr, EnumString)]
 #[strum(serialize_all = "lowercase", parse_err_ty = ConvertError, parse_err_fn = unknown_target)]
 pub enum Target {
-    /// An analysis as JSON, from any input that can be opened.
+    /// An analysis as JSON, from any input that can be opened. Also parsed from `story`.
+    #[strum(to_string = "analysis", serialize = "story")]
     Analysis,
     /// A ShiViz log, from any input that contains messages.
     ShiViz,
@@ -134,7 +135,8 @@ fn directly(document: &Document, target: Target) -> Result<Converted, String> {
             let history = porcupine::operations(document);
             let text = jepsen::write(&history);
             let analysis = history.draft.finish()?;
-            let rejection = || format!("{name} contains non-register operations; convert it to the format \"analysis\".");
+            let rejection =
+                || format!("{name} contains non-register operations; convert it to the format \"analysis\".");
             (text.ok_or_else(rejection)?, analysis, "Annotations and Porcupine's linearizations are omitted.")
         }
         Target::ShiViz | Target::Analysis => {

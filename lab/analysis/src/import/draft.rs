@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::{
-    Arrow, Timestamp, Axis, Check, Lane, LaneId, LaneKind, Line, LineId, Mark, MarkKind, Span, SpanKind, Analysis, Value,
+    Analysis, Arrow, Axis, Check, Lane, LaneId, LaneKind, Line, LineId, Mark, MarkKind, Span, SpanKind, Timestamp,
+    Value,
 };
 
 use super::merge::{self, MAX_AT};
@@ -92,7 +93,14 @@ impl<'a> Draft<'a> {
         *count += 1;
     }
 
-    pub(crate) fn span(&mut self, lane: LaneId, times: (Timestamp, Timestamp), kind: SpanKind, text: &str, lines: Vec<LineId>) {
+    pub(crate) fn span(
+        &mut self,
+        lane: LaneId,
+        times: (Timestamp, Timestamp),
+        kind: SpanKind,
+        text: &str,
+        lines: Vec<LineId>,
+    ) {
         let (from, until) = (times.0, times.1.max(times.0));
         self.analysis.spans.push(Span { lane, from, until, kind, term: None, text: cut(text), lines });
     }
@@ -101,7 +109,13 @@ impl<'a> Draft<'a> {
         self.analysis.marks.push(Mark { lane, at, kind, text: cut(text), count: 1, lines: vec![line] });
     }
 
-    pub(crate) fn arrow(&mut self, from: (LaneId, Timestamp), to: (LaneId, Option<Timestamp>), text: &str, lines: Vec<LineId>) {
+    pub(crate) fn arrow(
+        &mut self,
+        from: (LaneId, Timestamp),
+        to: (LaneId, Option<Timestamp>),
+        text: &str,
+        lines: Vec<LineId>,
+    ) {
         let ((from, sent), (to, received)) = (from, to);
         self.analysis.arrows.push(Arrow { from, to, sent, received, is_lost: false, text: cut(text), lines });
     }

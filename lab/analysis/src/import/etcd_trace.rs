@@ -1,7 +1,7 @@
 //! Reads the state traces of etcd-io/raft (build tag `with_tla`): one zap JSON line for each event.
 
 use crate::time::wall_time;
-use crate::{Timestamp, Axis, Analysis};
+use crate::{Analysis, Axis, Timestamp};
 use serde_json::Value;
 
 use super::draft::{number, plain};

@@ -1,6 +1,6 @@
 //! Client operation histories, as recorded by Jepsen and Porcupine, and their conversion to spans.
 
-use crate::{Timestamp, Check, LaneId, LineId, SpanKind};
+use crate::{Check, LaneId, LineId, SpanKind, Timestamp};
 
 use super::draft::{Draft, cut};
 use super::linearizability;

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use crate::time::wall_time;
-use crate::{Timestamp, Axis, LaneKind, LineId, MarkKind, SpanKind, Analysis};
+use crate::{Analysis, Axis, LaneKind, LineId, MarkKind, SpanKind, Timestamp};
 
 use super::draft::{Draft, MAX_LANES};
 use super::history::{Action, History, NIL, Operation, Outcome, Point};

@@ -70,7 +70,8 @@ pub(crate) fn check_from(operations: &[Operation], caller: &str, initial_values:
     let seen: BTreeSet<_> = registers.values().flatten().filter_map(|operation| expected(operation)).collect();
     let mut best = None;
     for initial in initial_values.iter().copied().filter(|initial| *initial == NIL || seen.contains(initial)) {
-        let finding = registers.values().map(|register| check_register(register, initial)).min().unwrap_or(Finding::Holds);
+        let finding =
+            registers.values().map(|register| check_register(register, initial)).min().unwrap_or(Finding::Holds);
         best = best.filter(|(best, _)| *best >= finding).or(Some((finding, initial)));
         if !matches!(finding, Finding::Fails { from_any_start: false, .. }) {
             break;
@@ -128,8 +129,10 @@ fn check_register(register: &[&Operation], initial: &str) -> Finding {
     let Some(&last) = responses.last() else { return Finding::Holds };
     let up_to = |order: u64| &responses[..responses.partition_point(|response| *response <= order)];
     // A failing search costs far more than a successful one, so look for a violation in short windows first.
-    let writes =
-        register.iter().copied().filter(|it| matches!(it.action, Some(Action::Write(_))) && response_order(it).is_some());
+    let writes = register
+        .iter()
+        .copied()
+        .filter(|it| matches!(it.action, Some(Action::Write(_))) && response_order(it).is_some());
     let anchors: Vec<_> = [None].into_iter().chain(writes.step_by(WINDOW_WRITES).skip(1).map(Some)).collect();
     let mut suspect = None;
     for (index, anchor) in anchors.iter().enumerate() {
@@ -178,7 +181,8 @@ fn first_failure(responses: &[u64], verdict: impl Fn(u64) -> Verdict) -> (u64, b
 /// those concurrent with it may observe any value. Every linearization of the full history thus yields one of the
 /// window.
 fn encode(register: &[&Operation], initial: &str, anchor: Option<&Operation>, through: u64) -> History {
-    let is_before = |it: &Operation| anchor.zip(response_order(it)).is_some_and(|(anchor, end)| end < anchor.call.order);
+    let is_before =
+        |it: &Operation| anchor.zip(response_order(it)).is_some_and(|(anchor, end)| end < anchor.call.order);
     let overlaps = |it: &Operation| {
         anchor.is_some_and(|anchor| anchor.call.order != it.call.order && Some(it.call.order) < response_order(anchor))
     };
@@ -262,7 +266,8 @@ fn explain(check: &mut Check, operations: &[Operation], order: u64, caller: &str
     let is_write = |operation: &&Operation| !matches!(operation.action, Some(Action::Read(_)));
     let before = others().filter(is_write).filter(|it| response_order(it).is_some_and(|end| end < culprit.call.order));
     let last_write = before.max_by_key(|write| response_order(write));
-    let overlaps = |it: &&Operation| it.call.order < order && response_order(it).is_some_and(|end| end > culprit.call.order);
+    let overlaps =
+        |it: &&Operation| it.call.order < order && response_order(it).is_some_and(|end| end > culprit.call.order);
     check.at = culprit.response.map(|response| response.at);
     check.text = format!("No linearization explains \"{}\" by {caller} {}.", cut(&culprit.text), culprit.process);
     if let Some(write) = last_write {

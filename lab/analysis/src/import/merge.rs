@@ -3,7 +3,7 @@
 //! Analyses with wall-clock times are merged unchanged. An analysis with elapsed times is shifted onto the wall-clock axis.
 //! An analysis measured in steps has no clock and cannot be merged with any other.
 
-use crate::{Timestamp, Axis, LaneId, LaneKind, LineId, Analysis};
+use crate::{Analysis, Axis, LaneId, LaneKind, LineId, Timestamp};
 
 /// The maximum absolute timestamp. JavaScript represents such numbers exactly, and their differences fit in an `i64`.
 pub(crate) const MAX_AT: Timestamp = (1 << 53) - 1;
@@ -13,7 +13,10 @@ pub(crate) fn merge(analyses: Vec<Analysis>, history_start: Option<Timestamp>) -
     let (mut analyses, empty): (Vec<_>, Vec<_>) =
         analyses.into_iter().partition(|analysis| !analysis.lanes.is_empty() || !analysis.values.is_empty());
     if let Some(start) = history_start {
-        analyses.iter_mut().filter(|analysis| analysis.axis == Axis::Elapsed).for_each(|analysis| to_wall_time(analysis, start));
+        analyses
+            .iter_mut()
+            .filter(|analysis| analysis.axis == Axis::Elapsed)
+            .for_each(|analysis| to_wall_time(analysis, start));
     }
     analyses.sort_by_key(|analysis| (analysis.axis != Axis::Wall, analysis.axis != Axis::Elapsed));
     let (mut analyses, mut empty) = (analyses.into_iter(), empty.into_iter());

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{Timestamp, Axis, LaneId, LaneKind, MarkKind, SpanKind, Analysis};
+use crate::{Analysis, Axis, LaneId, LaneKind, MarkKind, SpanKind, Timestamp};
 use serde_json::Value;
 
 use super::draft::{Draft, number, plain};

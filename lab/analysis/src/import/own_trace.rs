@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{Timestamp, Axis, LaneKind, Analysis};
+use crate::{Analysis, Axis, LaneKind, Timestamp};
 use serde_json::Value;
 
 use super::draft::{Draft, number, plain};

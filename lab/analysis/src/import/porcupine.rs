@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{Timestamp, Axis, Check, LaneKind, MarkKind, SpanKind, Analysis};
+use crate::{Analysis, Axis, Check, LaneKind, MarkKind, SpanKind, Timestamp};
 use serde_json::{Value, json};
 
 use super::draft::{Draft, number, plain};

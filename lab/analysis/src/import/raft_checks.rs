@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use crate::{LaneId, LineId, SpanKind};
 
 use super::draft::{Draft, Violation};
-use super::raft_trace::{Action, Event, MessageKind, EventLocation};
+use super::raft_trace::{Action, Event, EventLocation, MessageKind};
 
 /// Finds the first term with two leaders.
 #[derive(Default)]

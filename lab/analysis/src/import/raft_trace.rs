@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{Timestamp, Axis, Cause, Ending, LaneId, LaneKind, Leadership, LineId, MarkKind, Span, SpanKind, Analysis};
+use crate::{Analysis, Axis, Cause, Ending, LaneId, LaneKind, Leadership, LineId, MarkKind, Span, SpanKind, Timestamp};
 
 use super::draft::Draft;
 use super::raft_checks::Checks;
@@ -170,7 +170,13 @@ impl Trace<'_> {
         let lines = vec![member.last.line, location.line];
         self.draft.analysis.spans[member.span].until = member.last.at;
         self.draft.span(location.lane, (member.last.at, location.at), SpanKind::Down, "", lines.clone());
-        self.draft.mark(Some(location.lane), location.at, MarkKind::Process, &format!("{name} restarts."), location.line);
+        self.draft.mark(
+            Some(location.lane),
+            location.at,
+            MarkKind::Process,
+            &format!("{name} restarts."),
+            location.line,
+        );
         if let Some(leadership) = member.leadership {
             let explanation = format!("The events of {name} stop while it is leader, and its next event is a restart.");
             let next = format!("Check the log of {name} for a crash or a graceful shutdown.");
@@ -271,7 +277,9 @@ impl Trace<'_> {
     fn end_replaced_leaders(&mut self) {
         for member in self.members.values() {
             let (Some(location), leaders) = (member.leadership, &self.draft.analysis.leaders) else { continue };
-            let Some(next) = leaders[location..].iter().find(|next| next.term > leaders[location].term) else { continue };
+            let Some(next) = leaders[location..].iter().find(|next| next.term > leaders[location].term) else {
+                continue;
+            };
             let (name, successor) = (self.draft.name(member.last.lane), self.draft.name(next.leader));
             let explanation = format!("{successor} won a higher term, and {name} never learns of it in this trace.");
             let (at, ending) = (next.from, unknown(explanation, [&[member.last.line], &next.lines[..]].concat()));

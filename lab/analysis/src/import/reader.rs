@@ -5,7 +5,7 @@
 
 use std::io::Write as _;
 
-use crate::{Timestamp, LogReader, Analysis};
+use crate::{Analysis, LogReader, Timestamp};
 use flate2::write::MultiGzDecoder;
 
 use super::format::Format;
@@ -92,7 +92,9 @@ impl Reader {
         }
         if let (Compression::Unknown, Some(first)) = (&self.compression, bytes.first()) {
             self.compression = match first {
-                0x1f => Compression::Gzip { decoder: Box::new(MultiGzDecoder::new(Vec::new())), packed: 0, inflated: 0 },
+                0x1f => {
+                    Compression::Gzip { decoder: Box::new(MultiGzDecoder::new(Vec::new())), packed: 0, inflated: 0 }
+                }
                 _ => Compression::Plain,
             };
         }
@@ -224,7 +226,9 @@ impl Reader {
     }
 
     fn end_content(&mut self) {
-        if matches!(&self.content, Content::Head(head) if head.is_empty()) && matches!(self.compression, Compression::Plain) {
+        if matches!(&self.content, Content::Head(head) if head.is_empty())
+            && matches!(self.compression, Compression::Plain)
+        {
             // Corrupt gzip produced no text, and the error has already been reported.
             self.content = Content::Closed;
         }

@@ -1,6 +1,6 @@
 //! Translates the cause of a leader change into scenario steps, so that the simulator can replay it.
 
-use crate::{Timestamp, Cause, LaneId, Leadership, Analysis};
+use crate::{Analysis, Cause, LaneId, Leadership, Timestamp};
 
 /// The time of the injected fault, well after the initial election.
 const FAULT_AT: &str = "1s";
@@ -19,7 +19,7 @@ pub(super) struct LeaderChange<'a> {
 
 impl<'a> LeaderChange<'a> {
     /// Returns the leadership that ends at `at`, or that has ended and has no successor yet.
-    pub(super) fn at(analysis: &'an Analysis, at: Timestamp) -> Option<Self> {
+    pub(super) fn at(analysis: &'a Analysis, at: Timestamp) -> Option<Self> {
         let index = analysis.leaders.iter().rposition(|led| led.until.is_some_and(|until| until <= at))?;
         let (old, next) = (&analysis.leaders[index], analysis.leaders.get(index + 1));
         let ending = old.ending.as_ref().filter(|_| old.until == Some(at) || next.is_none_or(|next| at < next.from))?;

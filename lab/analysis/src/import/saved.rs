@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::{Lane, LaneKind, Analysis};
+use crate::{Analysis, Lane, LaneKind};
 
 use super::merge::{self, MAX_AT};
 use super::reader::Document;
@@ -22,7 +22,8 @@ fn check(analysis: &mut Analysis) -> Result<(), &'static str> {
     merge::each_lane(analysis, |lane| has_lanes &= (lane.0 as usize) < lanes);
     merge::each_line(analysis, |line| has_lines &= (line.0 as usize) < lines);
     merge::each_time(analysis, |at| has_times &= (-MAX_AT..=MAX_AT).contains(at));
-    let mut offsets = analysis.lanes.iter().filter_map(|lane| lane.clock).flat_map(|it| [it.ahead_us, it.uncertainty_us]);
+    let mut offsets =
+        analysis.lanes.iter().filter_map(|lane| lane.clock).flat_map(|it| [it.ahead_us, it.uncertainty_us]);
     has_times &= offsets.all(|offset| (-MAX_AT..=MAX_AT).contains(&offset));
     let faults = [
         (!has_lanes, "it refers to a missing lane"),

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{Timestamp, Axis, LaneId, LaneKind, LineId, MarkKind, Analysis};
+use crate::{Analysis, Axis, LaneId, LaneKind, LineId, MarkKind, Timestamp};
 use regex_lite::Regex;
 
 use super::draft::{Draft, MAX_LANES, Violation, cut};

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::rc::Rc;
 
-use crate::{Timestamp, Lane, LaneId, Analysis};
+use crate::{Analysis, Lane, LaneId, Timestamp};
 
 use super::shiviz::CLOCK_FIRST;
 

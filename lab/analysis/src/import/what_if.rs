@@ -7,7 +7,7 @@
 
 use std::fmt::Write as _;
 
-use crate::{Timestamp, LaneId, LaneKind, Leadership, Span, SpanKind, Analysis, Value, time};
+use crate::{Analysis, LaneId, LaneKind, Leadership, Span, SpanKind, Timestamp, Value, time};
 
 use super::draft::cut;
 use super::format::Format;
@@ -79,7 +79,11 @@ struct Start<'a> {
 }
 
 /// Returns the voters at time `at`, and a sentence that lists the other members. `leader` always counts as a voter.
-fn members(analysis: &Analysis, at: Timestamp, leader: Option<LaneId>) -> Result<(Vec<Member<'_>>, Option<String>), WhatIfError> {
+fn members(
+    analysis: &Analysis,
+    at: Timestamp,
+    leader: Option<LaneId>,
+) -> Result<(Vec<Member<'_>>, Option<String>), WhatIfError> {
     let lanes = (0..).map(LaneId).zip(&analysis.lanes).filter(|(_, lane)| lane.kind == LaneKind::Member);
     let (mut members, mut absent) = (Vec::new(), Vec::new());
     for (id, lane) in lanes {

@@ -3,13 +3,13 @@
 use super::cause::Finding;
 use super::cluster::Cluster;
 use super::detail::Detail;
-use super::event::{Event, Failure, EventKind, MemberIndex};
+use super::event::{Event, EventKind, Failure, MemberIndex};
+use super::incident::{BEFORE, Incident, MAX_READ};
 use super::leaderless;
 use super::leaders::LeaderTerm;
-use super::incident::{BEFORE, MAX_READ, Incident};
 use super::system::System;
 use crate::time::of_day;
-use crate::{Cause, Analysis};
+use crate::{Analysis, Cause};
 
 /// The number of most recent connection failures that are checked for a later success.
 const MAX_BROKEN: usize = 32;
@@ -22,7 +22,8 @@ pub(super) fn advice(incident: &Incident, found: &Finding, system: &System) -> S
     let rest = rest.map(|end| format!("The log of {name} ends at {}; add the rest, if there is any. ", of_day(end)));
     let initialised = found.lines.iter().any(|line| line.kind == EventKind::Initialised);
     let is_open = found.cause == Cause::Unknown && (incident.cluster.mixed || !incident.has_log());
-    if let Some(own) = incident.cluster.reader.server.filter(|_| !is_open).and_then(|it| (it.advice)(found.cause, name)) {
+    if let Some(own) = incident.cluster.reader.server.filter(|_| !is_open).and_then(|it| (it.advice)(found.cause, name))
+    {
         return rest.unwrap_or_default() + &own;
     }
     let advice = match found.cause {
@@ -73,7 +74,9 @@ pub(super) fn advice(incident: &Incident, found: &Finding, system: &System) -> S
 pub(super) fn log_request(incident: &Incident, found: &Finding) -> Option<String> {
     let (cluster, at) = (incident.cluster, of_day(incident.onset));
     let covers = |member: &MemberIndex| {
-        cluster.members[*member].log.is_some_and(|(first, last)| first <= incident.onset - BEFORE && last >= incident.lost)
+        cluster.members[*member]
+            .log
+            .is_some_and(|(first, last)| first <= incident.onset - BEFORE && last >= incident.lost)
     };
     if found.cause == Cause::Transfer && !found.sure {
         let name = incident.name;
@@ -115,11 +118,18 @@ pub(super) fn next_evidence(cluster: &Cluster, leaders: &[LeaderTerm], analysis:
     if cluster.mixed {
         "Provide a separate log file for each member.".to_owned()
     } else if let Some(leaderless) = &analysis.leaderless {
-        let peers = cluster.events.iter().rev().filter(|event| matches!(event.kind, EventKind::Unreachable | EventKind::VoteRejected));
+        let peers = cluster
+            .events
+            .iter()
+            .rev()
+            .filter(|event| matches!(event.kind, EventKind::Unreachable | EventKind::VoteRejected));
         let all = last.map(|led| led.leader).into_iter().chain(peers.filter_map(|event| event.peer));
         let wanted = all.chain(0..cluster.members.len()).find(is_unlogged).map(|member| cluster.name(member));
         let since = of_day(leaderless.since);
-        wanted.map_or_else(|| system.query_advice(), |name| format!("Add the log of {name}, starting a minute before {since}."))
+        wanted.map_or_else(
+            || system.query_advice(),
+            |name| format!("Add the log of {name}, starting a minute before {since}."),
+        )
     } else if !analysis.to_settle.is_empty() {
         analysis.to_settle.clone()
     } else if let Some(member) = refused.and_then(|event| event.peer).filter(is_unlogged) {

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::READERS;
-use super::event::{Event, UNKNOWN_WRITER, EventKind, MemberIndex};
+use super::event::{Event, EventKind, MemberIndex, UNKNOWN_WRITER};
 use super::gather::Collector;
 use super::incident::MAX_READ;
 use super::stamp::SECOND;
@@ -20,7 +20,8 @@ pub(super) fn resolve(events: &mut Vec<Event>, Collector { names, sources, .. }:
     let servers: BTreeSet<usize> = events.iter().filter(|event| !is_hearsay(event)).map(|event| event.source).collect();
     events.retain(|event| !is_hearsay(event) || servers.is_empty() || servers.contains(&event.source));
     // `None` represents an anonymous winner, whose `Won` event already carries all the information.
-    let mut members: BTreeMap<MemberIndex, Option<MemberIndex>> = names.labels.iter().map(|(&who, &name)| (name, Some(who))).collect();
+    let mut members: BTreeMap<MemberIndex, Option<MemberIndex>> =
+        names.labels.iter().map(|(&who, &name)| (name, Some(who))).collect();
     let victories: BTreeMap<_, _> = events.iter().filter(|e| e.kind == EventKind::Won).map(|e| (e.at, e.me)).collect();
     for (n, event) in events.iter().enumerate().filter(|(_, event)| event.kind == EventKind::Announced) {
         // etcd announces an id, which needs no resolution.

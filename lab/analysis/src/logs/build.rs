@@ -2,20 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::advice::{advice, next_evidence, log_request};
+use super::advice::{advice, log_request, next_evidence};
 use super::cluster::{Cluster, WRITER};
 use super::detail::Detail;
-use super::event::{Event, Failure, EventKind, MemberIndex, Priority};
-use super::leaders::{self, LeaderTerm};
+use super::event::{Event, EventKind, Failure, MemberIndex, Priority};
 use super::incident::Incident;
+use super::leaders::{self, LeaderTerm};
 use super::stamp::SECOND;
 use super::system::System;
 use super::votes::{causes_first, voters};
 use super::{cause, leaderless, roles};
 use crate::time::{self, count, duration, of_day};
 use crate::{
-    Arrow, Timestamp, Axis, Cause, Check, Ending, LaneId, Leadership, Line, LineId, Mark, MarkKind, Span, SpanKind, Analysis,
-    Value,
+    Analysis, Arrow, Axis, Cause, Check, Ending, LaneId, Leadership, Line, LineId, Mark, MarkKind, Span, SpanKind,
+    Timestamp, Value,
 };
 
 /// The maximum number of marks, about one per pixel and lane on a wide screen. The merge window widens until they fit.
@@ -65,7 +65,13 @@ pub(super) fn build(cluster: &Cluster, analysis: &mut Analysis) {
     roles::add_spans(cluster, &leaders, &deaths, &mut quotes, analysis);
     for sync in cluster.events.iter().rev().filter(|event| event.kind == EventKind::SlowSync).take(MAX_MARKS) {
         let text = format!("sync took {}", duration(sync.duration));
-        analysis.spans.push(fault(sync.me, (sync.at - sync.duration).max(analysis.begin), sync.at, text, quotes.all([sync])));
+        analysis.spans.push(fault(
+            sync.me,
+            (sync.at - sync.duration).max(analysis.begin),
+            sync.at,
+            text,
+            quotes.all([sync]),
+        ));
     }
     analysis.spans.sort_by_key(|span| span.from);
     analysis.marks = marks(cluster, &mut quotes);
@@ -92,7 +98,12 @@ fn fault(who: MemberIndex, from: Timestamp, until: Timestamp, text: String, line
 }
 
 /// Adds the leaderships to the analysis. Returns the times at which leaders were found to have exited.
-fn leaderships(cluster: &Cluster, leaders: &[LeaderTerm], quotes: &mut Quotes, analysis: &mut Analysis) -> Vec<(MemberIndex, Timestamp)> {
+fn leaderships(
+    cluster: &Cluster,
+    leaders: &[LeaderTerm],
+    quotes: &mut Quotes,
+    analysis: &mut Analysis,
+) -> Vec<(MemberIndex, Timestamp)> {
     let lease = cluster.events.iter().filter(|event| event.kind == EventKind::Silent).map(|event| event.duration).min();
     let (mut deaths, skipped) = (Vec::new(), leaders.len().saturating_sub(MAX_ENDINGS));
     let system = System::of(cluster);
@@ -151,7 +162,9 @@ fn sentence(cluster: &Cluster, event: &Event) -> Option<(MarkKind, String)> {
                 Detail::Granted => format!("{me} granted {peer} a pre-vote."),
                 Detail::HasLeader => format!("{me} did not vote for {peer} because it has a leader."),
                 Detail::LogBehind => format!("{me} rejected a vote request from {peer}, whose log is behind."),
-                Detail::NonMember => format!("{me} rejected a vote request from {peer}, which is not among its voters."),
+                Detail::NonMember => {
+                    format!("{me} rejected a vote request from {peer}, which is not among its voters.")
+                }
                 _ => format!("{me} rejected a vote request from {peer}."),
             },
         ),
@@ -181,10 +194,18 @@ fn sentence(cluster: &Cluster, event: &Event) -> Option<(MarkKind, String)> {
             Failure::Closed | Failure::TimedOut | Failure::Name | Failure::Other => return None,
         },
         EventKind::VoteRejected => (MarkKind::Election, format!("{me} was denied a vote by {peer}.")),
-        EventKind::NoVoter => (MarkKind::Election, format!("{me} did not start an election because it is not a voter.")),
+        EventKind::NoVoter => {
+            (MarkKind::Election, format!("{me} did not start an election because it is not a voter."))
+        }
         EventKind::NoLeader => (MarkKind::Election, format!("{me} had no leader.")),
-        EventKind::Announced if event.leader.is_none() => (MarkKind::Election, format!("{me} learned of a new leader.")),
-        EventKind::GotPreVote | EventKind::Tally | EventKind::Announced | EventKind::Resigned | EventKind::LowerTerm => return None,
+        EventKind::Announced if event.leader.is_none() => {
+            (MarkKind::Election, format!("{me} learned of a new leader."))
+        }
+        EventKind::GotPreVote
+        | EventKind::Tally
+        | EventKind::Announced
+        | EventKind::Resigned
+        | EventKind::LowerTerm => return None,
         EventKind::Reached => (MarkKind::Contact, format!("{me} reached {peer} again.")),
         EventKind::SlowSync => (MarkKind::Slow, format!("The disk of {me} took {took} to sync.")),
         EventKind::LateHeartbeat => (MarkKind::Slow, format!("{me} sent a heartbeat {took} late.")),
@@ -201,9 +222,17 @@ fn sentence(cluster: &Cluster, event: &Event) -> Option<(MarkKind, String)> {
         EventKind::SnapshotSent => (MarkKind::Snapshot, format!("{me} sent a snapshot to {peer}.")),
         EventKind::SnapshotInstalled => (MarkKind::Snapshot, format!("{me} installed a snapshot.")),
         EventKind::Specific(sign) => return sign.sentence(event, me, peer),
-        EventKind::Names | EventKind::Joined | EventKind::Replayed | EventKind::Initialised | EventKind::TransferBegun => return None,
+        EventKind::Names
+        | EventKind::Joined
+        | EventKind::Replayed
+        | EventKind::Initialised
+        | EventKind::TransferBegun => return None,
         EventKind::Follower | EventKind::Follows | EventKind::HigherTerm | EventKind::StopsSending => return None,
-        EventKind::Campaign | EventKind::PreVoteWon | EventKind::RequestedVote | EventKind::GotVote | EventKind::Leads => return None,
+        EventKind::Campaign
+        | EventKind::PreVoteWon
+        | EventKind::RequestedVote
+        | EventKind::GotVote
+        | EventKind::Leads => return None,
     })
 }
 
@@ -241,7 +270,9 @@ fn marks(cluster: &Cluster, quotes: &mut Quotes) -> Vec<Mark> {
         let mut open = BTreeMap::<_, usize>::new();
         folds.clear();
         for &event in &news {
-            let single = width == MERGE_WINDOWS[0] && event.kind.priority() == Priority::Essential && event.kind != EventKind::PreCandidate;
+            let single = width == MERGE_WINDOWS[0]
+                && event.kind.priority() == Priority::Essential
+                && event.kind != EventKind::PreCandidate;
             let key = (event.me, event.kind, event.peer, event.failure, event.detail);
             match open.get(&key).map(|&n| &mut folds[n]).filter(|fold| !single && event.at - fold.0 < width) {
                 Some((_, worst, count)) => {
@@ -277,7 +308,9 @@ fn votes(cluster: &Cluster, quotes: &mut Quotes) -> Vec<Arrow> {
             (EventKind::Voted, Some(candidate)) => {
                 votes.entry((event.term, event.me, candidate)).or_default()[0] = Some(event)
             }
-            (EventKind::GotVote, Some(voter)) => votes.entry((event.term, voter, event.me)).or_default()[1] = Some(event),
+            (EventKind::GotVote, Some(voter)) => {
+                votes.entry((event.term, voter, event.me)).or_default()[1] = Some(event)
+            }
             _ => {}
         }
     }
@@ -308,7 +341,9 @@ fn values(cluster: &Cluster) -> Vec<Value> {
             EventKind::SnapshotInstalled => (None, event.index, event.index),
             EventKind::RequestedVote | EventKind::Voted | EventKind::GotVoteRequest => (None, event.index, None),
             EventKind::TimedOut | EventKind::TakesOver | EventKind::Transferring => (event.old_term, None, None),
-            EventKind::Follower | EventKind::Follows | EventKind::Candidate | EventKind::Won => (event.term, None, None),
+            EventKind::Follower | EventKind::Follows | EventKind::Candidate | EventKind::Won => {
+                (event.term, None, None)
+            }
             _ => continue,
         };
         for (name, number) in [("term", term), ("last_index", index), ("commit", commit)] {
@@ -352,11 +387,13 @@ fn election_safety(cluster: &Cluster, leaders: &[LeaderTerm], quotes: &mut Quote
 }
 
 fn missing(cluster: &Cluster, leaders: &[LeaderTerm], analysis: &mut Analysis) {
-    let members = |test: &dyn Fn(MemberIndex) -> bool| cluster.names((0..cluster.members.len()).filter(|&who| test(who)));
+    let members =
+        |test: &dyn Fn(MemberIndex) -> bool| cluster.names((0..cluster.members.len()).filter(|&who| test(who)));
     let has = |kind: EventKind| cluster.events.iter().any(|event| event.kind == kind);
     // Servers log a step-down at level WARN.
-    let is_info =
-        |event: &Event| (event.kind.sets_role() && event.kind != EventKind::SteppedDown) || event.kind == EventKind::Follows;
+    let is_info = |event: &Event| {
+        (event.kind.sets_role() && event.kind != EventKind::SteppedDown) || event.kind == EventKind::Follows
+    };
     let unlogged = members(&|who| cluster.members[who].log.is_none());
     let zoneless = members(&|who| cluster.members[who].zoneless);
     let mut sentences = vec![
@@ -376,7 +413,8 @@ fn missing(cluster: &Cluster, leaders: &[LeaderTerm], analysis: &mut Analysis) {
         (leaders.is_empty() && analysis.leaderless.is_none())
             .then(|| "No line names a leader. Members log the leader only when it changes.".to_owned()),
     ];
-    let election = leaders.iter().rfind(|led| led.won && !cluster.mixed).map_or(Timestamp::MIN, |led| led.from - 2 * SECOND);
+    let election =
+        leaders.iter().rfind(|led| led.won && !cluster.mixed).map_or(Timestamp::MIN, |led| led.from - 2 * SECOND);
     sentences.extend(cluster.members.iter().enumerate().map(|(who, member)| {
         let (_, last) = member.log.filter(|&(_, last)| last < election)?;
         let (name, last) = (cluster.name(who), of_day(last));

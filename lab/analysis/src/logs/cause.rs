@@ -4,13 +4,13 @@
 //! before those based on circumstantial evidence. A finding is `sure` only if the logs also rule out similar causes.
 //! `docs/how-to/logs.md` describes the rules for users.
 
-use super::event::{Event, Failure, MAX_MERGE_WINDOW, EventKind, MemberIndex};
+use super::event::{Event, EventKind, Failure, MAX_MERGE_WINDOW, MemberIndex};
 use super::hints;
+use super::incident::{BEFORE, Incident, MAX_READ, SLACK};
 use super::leaders::LeaderTerm;
-use super::incident::{BEFORE, MAX_READ, SLACK, Incident};
 use super::stamp::SECOND;
 use crate::time::{count, duration, of_day};
-use crate::{Timestamp, Cause};
+use crate::{Cause, Timestamp};
 
 /// The maximum duration of a graceful shutdown: systemd kills the process after 90 s.
 const STOPPING: i64 = 90 * SECOND;
@@ -38,7 +38,15 @@ pub(super) fn finding<'a>(
     explanation: String,
     lines: impl IntoIterator<Item = Option<&'a Event>>,
 ) -> Finding<'a> {
-    Finding { cause, sure, explanation, lines: lines.into_iter().flatten().collect(), fault: None, suspect: None, sync: None }
+    Finding {
+        cause,
+        sure,
+        explanation,
+        lines: lines.into_iter().flatten().collect(),
+        fault: None,
+        suspect: None,
+        sync: None,
+    }
 }
 
 /// Diagnoses the end of a leadership. `lease` is the shortest loss of contact that any leader has logged.
@@ -79,25 +87,28 @@ pub(super) fn explain<'a>(incident: &Incident<'a>, lease: Option<i64>) -> Findin
 /// Rule: the leader was shut down or removed. Consul and Nomad servers remove themselves when they leave.
 fn ordered<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
     let (name, leader) = (incident.name, incident.leader);
-    let stop = incident.own_before().filter(|e| e.kind == EventKind::Stopping && e.at > incident.lost - STOPPING).last();
+    let stop =
+        incident.own_before().filter(|e| e.kind == EventKind::Stopping && e.at > incident.lost - STOPPING).last();
     // The stop signal must precede the closed connection that the peers saw, whatever the leader's clock says.
     let stop = stop.or(incident.closed().and(incident.led.own_end).filter(|end| end.kind == EventKind::Stopping));
-    let removal = incident.events().take_while(|event| event.at <= incident.lost + SLACK).find(|event| match event.kind {
-        EventKind::Removed => event.peer == Some(leader),
-        EventKind::RemovedSelf => event.me == leader,
-        EventKind::Configured | EventKind::Voters if incident.cluster.members[leader].anonymous => false,
-        EventKind::Configured => event.me == leader && !event.voters.is_empty() && !event.voters.contains(&leader),
-        // A member that is catching up applies old configurations.
-        EventKind::Voters if incident.led.own_end.is_some_and(|end| end.kind == EventKind::Started) => false,
-        EventKind::Voters => event.me == leader && !event.voters.contains(&leader),
-        _ => false,
-    });
+    let removal =
+        incident.events().take_while(|event| event.at <= incident.lost + SLACK).find(|event| match event.kind {
+            EventKind::Removed => event.peer == Some(leader),
+            EventKind::RemovedSelf => event.me == leader,
+            EventKind::Configured | EventKind::Voters if incident.cluster.members[leader].anonymous => false,
+            EventKind::Configured => event.me == leader && !event.voters.is_empty() && !event.voters.contains(&leader),
+            // A member that is catching up applies old configurations.
+            EventKind::Voters if incident.led.own_end.is_some_and(|end| end.kind == EventKind::Started) => false,
+            EventKind::Voters => event.me == leader && !event.voters.contains(&leader),
+            _ => false,
+        });
     if let Some(stop) = stop.filter(|_| removal.is_none()) {
         let handed = incident.own_before().find(|event| event.kind == EventKind::Transferring);
         let how = if handed.is_some() { " and transferred leadership" } else { "" };
         let back = incident.own_after().find(|event| event.kind == EventKind::Started);
         let again = back.map(|back| format!(" It restarted {} later.", duration(back.at - stop.at)));
-        let explanation = format!("{name} began shutting down at {}{how}.{}", of_day(stop.at), again.unwrap_or_default());
+        let explanation =
+            format!("{name} began shutting down at {}{how}.{}", of_day(stop.at), again.unwrap_or_default());
         return Some(finding(Cause::Shutdown, true, explanation, [Some(stop), handed, back]));
     }
     let explanation = match (stop, of_day(removal?.at)) {
@@ -138,7 +149,9 @@ fn transfer<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
         return Some(finding(Cause::Shutdown, false, explanation, [taken, closed]));
     }
     // etcd also transfers leadership on shutdown. A log with only the Raft library's lines does not show the signal.
-    let whole = incident.led.line.kind == EventKind::Won || incident.has_log_for(BEFORE) || !incident.cluster.reader.logs_transfers;
+    let whole = incident.led.line.kind == EventKind::Won
+        || incident.has_log_for(BEFORE)
+        || !incident.cluster.reader.logs_transfers;
     let sure = logged && whole && (begun.is_some() || handed.is_none());
     let doubt = if sure {
         ""
@@ -155,14 +168,15 @@ fn slow_disk<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
     let sync = syncs().filter(|sync| incident.covers(sync)).max_by_key(|sync| sync.duration)?;
     let began = sync.at - sync.duration;
     let awake = incident.own_after().find(|event| event.at > began + SLACK && event.latest() < sync.at - SLACK);
-    let again =
-        syncs().find(|other| !std::ptr::eq(*other, sync) && (other.at - sync.at).abs() < sync.duration + other.duration);
+    let again = syncs()
+        .find(|other| !std::ptr::eq(*other, sync) && (other.at - sync.at).abs() < sync.duration + other.duration);
     let asked = incident.missed.is_some_and(|missed| missed.latest() < sync.at - 2 * SLACK);
     if awake.is_none() && again.is_none() && asked {
         return None;
     }
     let (name, took) = (incident.name, duration(sync.duration));
-    let explanation = format!("A disk sync on {name} took {took}, starting at {}, and blocked the leader.", of_day(began));
+    let explanation =
+        format!("A disk sync on {name} took {took}, starting at {}, and blocked the leader.", of_day(began));
     Some(finding(Cause::SlowDisk, awake.or(again).is_some(), explanation, [Some(sync), again]))
 }
 
@@ -232,8 +246,9 @@ fn rules_out_stop(incident: &Incident, closed: &Event) -> bool {
 /// Rule: the leader logged a stall. A heartbeat can also be delayed by the disk or a lock, but then logging continues.
 fn stalled<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
     let (name, woke) = (incident.name, incident.own_after().next()?);
-    let stall =
-        incident.own_after().find(|e| matches!(e.kind, EventKind::LateHeartbeat | EventKind::SlowSync) && incident.covers(e))?;
+    let stall = incident
+        .own_after()
+        .find(|e| matches!(e.kind, EventKind::LateHeartbeat | EventKind::SlowSync) && incident.covers(e))?;
     let (began, took) = (stall.at - stall.duration, duration(stall.duration));
     let silent = woke.latest() >= stall.at - 3 * SLACK && stall.at > incident.onset + SLACK;
     let synced = incident.own_after().any(|event| event.kind == EventKind::SlowSync && incident.covers(event));
@@ -244,7 +259,10 @@ fn stalled<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
     };
     let explanation = format!("{name} sent no heartbeats for {took}, starting at {}{detail}.", of_day(began));
     let fault = Some((began, stall.at, format!("stalled for {took}")));
-    Some(Finding { fault, ..finding(Cause::Paused, silent && !synced, explanation, [Some(stall), incident.led.own_end]) })
+    Some(Finding {
+        fault,
+        ..finding(Cause::Paused, silent && !synced, explanation, [Some(stall), incident.led.own_end])
+    })
 }
 
 /// Rule: a running leader soon notices a partition, so one that noticed nothing was paused.
@@ -260,10 +278,12 @@ fn silent<'a>(incident: &Incident<'a>, lease: Option<i64>) -> Option<Finding<'a>
     let quiet = end.at <= woke.latest() + SECOND
         && (incident.has_log() || matches!(end.kind, EventKind::SteppedDown | EventKind::HigherTerm));
     let own = incident.cluster.before(incident.leader, end.at).take(MAX_READ).take_while(|e| e.at >= end.at - BEFORE);
-    let silence = own.filter(|e| e.kind == EventKind::Silent && e.last >= end.at - SLACK).min_by_key(|event| event.duration);
+    let silence =
+        own.filter(|e| e.kind == EventKind::Silent && e.last >= end.at - SLACK).min_by_key(|event| event.duration);
     let late = woke.at - incident.missed.map_or(incident.lost, Event::latest).max(incident.lost);
-    let unheard =
-        |event: &&Event| event.kind == EventKind::Silent && event.peer == Some(incident.leader) && event.at > incident.lost;
+    let unheard = |event: &&Event| {
+        event.kind == EventKind::Silent && event.peer == Some(incident.leader) && event.at > incident.lost
+    };
     let expired = incident.failures_from(Failure::TimedOut).find(|event| event.at <= woke.latest() + SECOND);
     let witnessed = incident.events().find(unheard).or(expired);
     // A clock that is ahead also makes a prompt reaction look late.
@@ -272,9 +292,11 @@ fn silent<'a>(incident: &Incident<'a>, lease: Option<i64>) -> Option<Finding<'a>
     let replaced =
         quiet && proven && late > reader.steps_down_within_us && incident.next.is_some_and(|next| next.from < woke.at);
     // The leader measures the silence itself, so clock skew does not matter.
-    let overslept = reader.logs_silence && silence.zip(lease).is_none_or(|(event, lease)| event.duration > lease * 3 / 2);
+    let overslept =
+        reader.logs_silence && silence.zip(lease).is_none_or(|(event, lease)| event.duration > lease * 3 / 2);
     // An excerpt may begin between the two lines.
-    let overslept = overslept && (silence.is_some() || incident.has_log_for(SLACK) || late > reader.steps_down_within_us);
+    let overslept =
+        overslept && (silence.is_some() || incident.has_log_for(SLACK) || late > reader.steps_down_within_us);
     if !(if end.kind == EventKind::SteppedDown { overslept } else { replaced }) {
         return None;
     }
@@ -294,8 +316,10 @@ fn silent<'a>(incident: &Incident<'a>, lease: Option<i64>) -> Option<Finding<'a>
 fn quorum_lost<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
     let (end, cluster) = (incident.stepped_down()?, incident.cluster);
     let listed = cluster.before(incident.leader, end.at).take(MAX_READ).find(|event| !event.voters.is_empty());
-    let voters: Vec<MemberIndex> = listed.map_or_else(|| (0..cluster.members.len()).collect(), |event| event.voters.to_vec());
-    let followers = || voters.iter().copied().filter(|&member| member != incident.leader && !cluster.members[member].anonymous);
+    let voters: Vec<MemberIndex> =
+        listed.map_or_else(|| (0..cluster.members.len()).collect(), |event| event.voters.to_vec());
+    let followers =
+        || voters.iter().copied().filter(|&member| member != incident.leader && !cluster.members[member].anonymous);
     let ended = |member: MemberIndex| {
         let stop = cluster
             .before(member, end.at)
@@ -318,9 +342,9 @@ fn quorum_lost<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
         stop.or_else(|| closed.next().filter(|_| !runs))
     };
     let stalled = |member: MemberIndex| {
-        incident
-            .events()
-            .find(|e| e.me == member && e.kind == EventKind::SlowSync && e.at - e.duration < end.at && e.at > end.at - SECOND)
+        incident.events().find(|e| {
+            e.me == member && e.kind == EventKind::SlowSync && e.at - e.duration < end.at && e.at > end.at - SECOND
+        })
     };
     let gone: Vec<(MemberIndex, &Event)> = followers().filter_map(|member| Some((member, ended(member)?))).collect();
     let slow: Vec<&Event> = followers().filter_map(stalled).collect();
@@ -331,7 +355,8 @@ fn quorum_lost<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
         let sure = gone.iter().all(|&(member, _)| cluster.members[member].log.is_some());
         return Some(finding(Cause::QuorumLost, sure, explanation, lines));
     }
-    let explanation = format!("{stepped}, while {} waited for slow disks.", cluster.names(slow.iter().map(|sync| sync.me)));
+    let explanation =
+        format!("{stepped}, while {} waited for slow disks.", cluster.names(slow.iter().map(|sync| sync.me)));
     (!slow.is_empty() && 2 * (gone.len() + slow.len()) >= voters.len())
         .then(|| finding(Cause::SlowDisk, false, explanation, lines))
 }
@@ -341,7 +366,8 @@ fn one_way_partition<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
     incident.missed.and(incident.next.filter(|next| next.leader != incident.leader))?;
     let campaigns =
         incident.events().filter(|e| e.kind.is_campaign() && e.me != incident.leader && e.latest() >= incident.onset);
-    let heard = campaigns.take(2).find_map(|campaign| incident.response(campaign, |member| member == incident.leader))?;
+    let heard =
+        campaigns.take(2).find_map(|campaign| incident.response(campaign, |member| member == incident.leader))?;
     let timeout = incident.failures_to(Failure::TimedOut).next()?;
     let name = incident.name;
     let explanation = format!(
@@ -360,16 +386,21 @@ fn partitioned<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
     // hashicorp/raft followers do not log a new leader. They name it only when it times out or when rejecting a vote.
     let rejoins = |e: &Event| {
         let named = e.leader.is_some_and(|leader| leader != incident.leader) || e.kind == EventKind::Announced;
-        named || (matches!(e.kind, EventKind::Follows | EventKind::Won | EventKind::Started | EventKind::GotVote) && e.peer != Some(e.me))
+        named
+            || (matches!(e.kind, EventKind::Follows | EventKind::Won | EventKind::Started | EventKind::GotVote)
+                && e.peer != Some(e.me))
     };
     let later = incident.next.and_then(|next| next.until).unwrap_or(Timestamp::MAX);
     let since_end = || incident.own_after().skip_while(|event| !std::ptr::eq(*event, end));
     let alone = || since_end().take_while(|event| !rejoins(event));
     let campaigns: Vec<&Event> =
         alone().filter(|event| event.kind.is_campaign() && event.at < end.at + STOPPING).take(4).collect();
-    let heard: Vec<&Event> =
-        campaigns.iter().map_while(|&campaign| incident.response(campaign, |member| member != incident.leader)).collect();
-    let (own, theirs) = (incident.failures_from(Failure::TimedOut).next(), incident.failures_to(Failure::TimedOut).next());
+    let heard: Vec<&Event> = campaigns
+        .iter()
+        .map_while(|&campaign| incident.response(campaign, |member| member != incident.leader))
+        .collect();
+    let (own, theirs) =
+        (incident.failures_from(Failure::TimedOut).next(), incident.failures_to(Failure::TimedOut).next());
     let stepped = format!("{name} was running, lost contact with a quorum, and stepped down at {}.", of_day(end.at));
     // After a short partition, the peers also receive one or two vote requests before the connections recover.
     if heard.len() >= 3
@@ -430,7 +461,8 @@ fn partitioned<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
 fn disrupted<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
     let end = incident.led.own_end.filter(|end| end.kind == EventKind::HigherTerm)?;
     let other = end.peer?;
-    let elected = |next: &&LeaderTerm| end.term.zip(next.term).map_or(next.from <= end.latest(), |(term, won)| won <= term);
+    let elected =
+        |next: &&LeaderTerm| end.term.zip(next.term).map_or(next.from <= end.latest(), |(term, won)| won <= term);
     if incident.next.filter(elected).is_some() {
         return None;
     }
@@ -488,5 +520,10 @@ fn unknown<'a>(incident: &Incident<'a>) -> Finding<'a> {
             )
         }
     };
-    finding(Cause::Unknown, false, explanation, [incident.led.own_end.filter(|end| end.at < incident.lost + BEFORE), timeout])
+    finding(
+        Cause::Unknown,
+        false,
+        explanation,
+        [incident.led.own_end.filter(|end| end.at < incident.lost + BEFORE), timeout],
+    )
 }

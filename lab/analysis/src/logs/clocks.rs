@@ -10,7 +10,7 @@ use super::cluster::Cluster;
 use super::event::{Event, EventKind, MemberIndex};
 use super::stamp::{MS, SECOND, nearest_zone};
 use crate::time::duration;
-use crate::{Offset, Analysis};
+use crate::{Analysis, Offset};
 
 /// The bound for an unconstrained offset. The sum of two does not overflow.
 const UNBOUNDED: i64 = i64::MAX / 4;
@@ -26,7 +26,8 @@ type Pair = (MemberIndex, MemberIndex, u64, i64);
 const MAX_MATCHED: usize = 100;
 
 pub(super) fn align(cluster: &mut Cluster, analysis: &mut Analysis) {
-    let logged: Vec<MemberIndex> = (0..cluster.members.len()).filter(|&who| cluster.members[who].log.is_some()).collect();
+    let logged: Vec<MemberIndex> =
+        (0..cluster.members.len()).filter(|&who| cluster.members[who].log.is_some()).collect();
     let prompt = [pairs(&cluster.events, false), rejections(cluster)].concat();
     let all = [pairs(&cluster.events, true), prompt.clone()].concat();
     let solve = |pairs: &[Pair]| DRIFTS.iter().find_map(|&drift| bounds(pairs, cluster.members.len(), drift));
@@ -117,7 +118,9 @@ fn pairs(events: &[Event], late: bool) -> Vec<Pair> {
             (EventKind::Voted | EventKind::HigherTerm, false) => (EventKind::Candidate, event.peer?, None, event.term?),
             (EventKind::GotVote, false) => (EventKind::Voted, event.peer?, Some(event.me), event.term?),
             (EventKind::Follows, false) => (EventKind::Won, event.leader?, None, event.term?),
-            (EventKind::TimedOut | EventKind::LostLeader, true) => (EventKind::Won, event.leader?, None, event.old_term?),
+            (EventKind::TimedOut | EventKind::LostLeader, true) => {
+                (EventKind::Won, event.leader?, None, event.old_term?)
+            }
             _ => return None,
         };
         let sending = sent.get(&(kind, from, to, Some(term)))?;

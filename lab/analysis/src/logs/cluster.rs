@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::READERS;
-use super::event::{Event, UNKNOWN_WRITER, EventKind, MemberIndex, Priority};
+use super::event::{Event, EventKind, MemberIndex, Priority, UNKNOWN_WRITER};
 use super::gather::{Collector, MAX_MEMBERS, Names, Source};
 use super::table::LogFormat;
 use super::writers::{self, UNIQUE_ID, resolve};
 use super::{announcements, mixed};
-use crate::{Timestamp, Lane, Analysis};
+use crate::{Analysis, Lane, Timestamp};
 
 /// The placeholder name of a member that no line identifies.
 pub(super) const WRITER: &str = "the writer";
@@ -123,7 +123,10 @@ pub(super) fn assemble(mut gathered: Collector, analysis: &mut Analysis) -> Opti
     analysis.problems.extend(foreign.into_iter().map(|(file, other)| {
         let kind =
             if other == reader { String::new() } else { format!(" in another format ({})", READERS[other].format) };
-        format!("{} has lines from another cluster{kind}, which were skipped; open them separately.", analysis.files[file])
+        format!(
+            "{} has lines from another cluster{kind}, which were skipped; open them separately.",
+            analysis.files[file]
+        )
     }));
     let found = writers::writers(&gathered, &ours, &analysis.files);
     let mut events = std::mem::take(&mut gathered.events);
@@ -265,7 +268,12 @@ fn host(address: &str) -> Option<String> {
 }
 
 /// Removes events that appear in two sources of one member. A backward jump caused by such overlap is not a clock jump.
-fn drop_duplicates(cluster: &mut Cluster, sources: &[Source], lanes: &BTreeMap<usize, MemberIndex>, analysis: &mut Analysis) {
+fn drop_duplicates(
+    cluster: &mut Cluster,
+    sources: &[Source],
+    lanes: &BTreeMap<usize, MemberIndex>,
+    analysis: &mut Analysis,
+) {
     let (mut seen, mut twice, mut overlapping) = (BTreeMap::new(), BTreeSet::new(), BTreeSet::new());
     cluster.events.retain(|event| {
         let key = (event.me, event.group, event.kind, event.peer, event.term, event.failure, event.voters.clone());

@@ -23,8 +23,10 @@ pub(super) fn complete(cluster: &mut Cluster) {
     for taken in &mut added {
         let soon = &cluster.events[cluster.events.partition_point(|event| event.at < taken.at - SECOND)..];
         let soon = soon.iter().take(MAX_READ).take_while(|event| event.at < taken.at + SECOND);
-        taken.peer =
-            soon.filter(|event| event.kind == EventKind::StopsSending).map(|event| event.me).find(|&who| who != taken.me);
+        taken.peer = soon
+            .filter(|event| event.kind == EventKind::StopsSending)
+            .map(|event| event.me)
+            .find(|&who| who != taken.me);
     }
     // If a log starts with the campaign, the timeout may simply be missing.
     added.retain(|taken| {
@@ -39,7 +41,8 @@ pub(super) fn complete(cluster: &mut Cluster) {
 /// Whether the cluster uses pre-vote. Without pre-vote, every campaign increments the term.
 fn uses_pre_vote(cluster: &Cluster) -> bool {
     let repeats = |who: usize| {
-        let terms = cluster.since(who, i64::MIN).filter(|event| event.kind == EventKind::Campaign).map(|event| event.term);
+        let terms =
+            cluster.since(who, i64::MIN).filter(|event| event.kind == EventKind::Campaign).map(|event| event.term);
         terms.clone().zip(terms.skip(1)).any(|(a, b)| a.is_some() && a == b)
     };
     cluster.events.iter().any(|event| event.kind == EventKind::PreVoteWon) || (0..cluster.members.len()).any(repeats)
@@ -92,7 +95,9 @@ fn lost_terms(events: &mut [Event], own: &[usize]) {
                 event.old_term = was.take().or(event.term.filter(|_| kept));
             }
             EventKind::Follows => event.old_term = was.take(),
-            EventKind::Started | EventKind::SteppedDown => (was, stepped_down) = (None, event.kind == EventKind::SteppedDown),
+            EventKind::Started | EventKind::SteppedDown => {
+                (was, stepped_down) = (None, event.kind == EventKind::SteppedDown)
+            }
             _ => {}
         }
     }
@@ -121,7 +126,8 @@ fn replays(events: &mut [Event], own: &[usize]) {
                 voters = None;
                 // etcd's Raft library logs its voters and its role just before its startup line.
                 for &before in own[position.saturating_sub(2)..position].iter().rev() {
-                    let part = matches!(events[before].kind, EventKind::Follower | EventKind::Voters | EventKind::Names);
+                    let part =
+                        matches!(events[before].kind, EventKind::Follower | EventKind::Voters | EventKind::Names);
                     if part && events[n].term.is_some() && at - events[before].at <= SECOND {
                         events[before].kind = EventKind::Names;
                     }

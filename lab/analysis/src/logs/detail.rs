@@ -32,7 +32,9 @@ impl Detail {
             EventKind::HigherTerm if has(&["MsgAppResp", "MsgHeartbeatResp", "has newer term"]) => Self::AsLeader,
             // MsgAppResp does not count here: any member sends it, with its own term, in response to a stale leader.
             EventKind::LowerTerm if has(&["MsgHeartbeatResp"]) => Self::AsLeader,
-            EventKind::HigherTerm | EventKind::LowerTerm if has(&["MsgApp ", "MsgHeartbeat ", "MsgSnap "]) => Self::FromLeader,
+            EventKind::HigherTerm | EventKind::LowerTerm if has(&["MsgApp ", "MsgHeartbeat ", "MsgSnap "]) => {
+                Self::FromLeader
+            }
             EventKind::GotVoteRequest if has(&["cast MsgPreVote"]) => Self::Granted,
             EventKind::GotVoteRequest if has(&["have a leader", "lease is not expired"]) => Self::HasLeader,
             EventKind::GotVoteRequest if has(&["is greater"]) || is_behind(message) == Some(true) => Self::LogBehind,

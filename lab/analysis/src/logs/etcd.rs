@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use super::event::EventKind;
 use super::record::Layout;
 use super::stamp::MS;
-use super::table::{Member, LogFormat, PatternRow};
+use super::table::{LogFormat, Member, PatternRow};
 
 pub(super) const READER: LogFormat = LogFormat {
     format: "etcd log",

@@ -62,7 +62,9 @@ impl<'a> Entry<'a> {
             EventKind::RequestedVote | EventKind::Voted | EventKind::GotVote => Some((event.term?, 1)),
             EventKind::Won => Some((event.term?, 2)),
             EventKind::Follows => Some((event.term?, 3)),
-            EventKind::TimedOut | EventKind::TakesOver | EventKind::Transferring | EventKind::HigherTerm => Some((event.old_term?, 4)),
+            EventKind::TimedOut | EventKind::TakesOver | EventKind::Transferring | EventKind::HigherTerm => {
+                Some((event.old_term?, 4))
+            }
             _ => None,
         }
     }
@@ -102,7 +104,9 @@ impl Naming {
 
     /// Whether the line refers to `name` as a peer.
     fn calls_peer(self, entry: &Entry, name: &str) -> bool {
-        let other = |kind| matches!(kind, EventKind::Unreachable | EventKind::Silent | EventKind::StopsSending | EventKind::Reached);
+        let other = |kind| {
+            matches!(kind, EventKind::Unreachable | EventKind::Silent | EventKind::StopsSending | EventKind::Reached)
+        };
         let matched = entry.parsed.matched.as_ref().filter(|matched| other(matched.event.kind));
         matched.is_some_and(|matched| self.of(&matched.peer) == Some(name))
     }

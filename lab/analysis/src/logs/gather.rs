@@ -5,10 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::event::{Event, UNKNOWN_WRITER, EventKind, MemberIndex, Priority};
+use super::event::{Event, EventKind, MemberIndex, Priority, UNKNOWN_WRITER};
 use super::record::Record;
 use super::stamp::SECOND;
-use super::table::{Member, Matched};
+use super::table::{Matched, Member};
 use crate::Timestamp;
 
 /// The maximum number of stored events: a few thousand elections, in about 40 MB.
@@ -144,7 +144,10 @@ impl Collector {
         };
         if let Some(before) = self.sources[index].continues.filter(|_| index == known) {
             let took = self.sources[before].last - record.stamp.at;
-            self.keep(Event { duration: took, source: index, number, ..Event::new(EventKind::ClockJump, record.stamp.at) }, record);
+            self.keep(
+                Event { duration: took, source: index, number, ..Event::new(EventKind::ClockJump, record.stamp.at) },
+                record,
+            );
         }
         let behind =
             self.sources[index].continues.is_some_and(|n| record.stamp.at < self.sources[n].last - MAX_DISORDER);
@@ -235,10 +238,14 @@ impl Collector {
             source.first_joined = source.first_joined.or(event.peer);
         }
         // For these events `peer` may be the writer: a member votes for itself and appears in member lists.
-        let other = !matches!(event.kind, EventKind::GotVote | EventKind::Added | EventKind::Removed | EventKind::Follows | EventKind::Joined)
-            && event.kind != EventKind::GotPreVote;
+        let other = !matches!(
+            event.kind,
+            EventKind::GotVote | EventKind::Added | EventKind::Removed | EventKind::Follows | EventKind::Joined
+        ) && event.kind != EventKind::GotPreVote;
         if other && source.peers.len() < 2 * MAX_MEMBERS {
-            source.peers.extend(event.peer.into_iter().chain(event.leader.filter(|_| event.kind == EventKind::TimedOut)));
+            source
+                .peers
+                .extend(event.peer.into_iter().chain(event.leader.filter(|_| event.kind == EventKind::TimedOut)));
         }
         for member in matched.roster.iter().take(MAX_MEMBERS) {
             names.learn(member, event.at, source);

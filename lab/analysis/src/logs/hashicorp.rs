@@ -9,7 +9,7 @@ use super::event::EventKind;
 use super::fields::Fields;
 use super::record::Layout;
 use super::stamp::MS;
-use super::table::{Member, LogFormat, PatternRow};
+use super::table::{LogFormat, Member, PatternRow};
 
 pub(super) const READER: LogFormat = LogFormat {
     format: "hashicorp/raft log",

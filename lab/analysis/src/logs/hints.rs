@@ -2,8 +2,8 @@
 
 use super::cause::{Finding, finding};
 use super::detail::{self, Detail};
-use super::event::{Event, Failure, EventKind, MemberIndex};
-use super::incident::{BEFORE, MAX_READ, Incident};
+use super::event::{Event, EventKind, Failure, MemberIndex};
+use super::incident::{BEFORE, Incident, MAX_READ};
 use super::stamp::SECOND;
 use crate::Cause;
 use crate::time::{duration, of_day};
@@ -15,7 +15,8 @@ const PROBE: i64 = 31 * SECOND;
 
 /// Rule: the leader saw a higher term from a member. Only that member's log shows whether it was isolated.
 pub(super) fn higher_term<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
-    let end = incident.led.own_end.filter(|end| end.kind == EventKind::HigherTerm && end.at <= incident.lost + SECOND)?;
+    let end =
+        incident.led.own_end.filter(|end| end.kind == EventKind::HigherTerm && end.at <= incident.lost + SECOND)?;
     let (cluster, other) = (incident.cluster, end.peer?);
     // If the others had already elected a leader, the higher term is a result of the change, not its cause.
     let replaced = incident.next.is_some_and(|next| match end.term.zip(next.term) {
@@ -27,8 +28,11 @@ pub(super) fn higher_term<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
     }
     let own = cluster.before(incident.leader, end.at).take(MAX_READ).take_while(|event| event.last > end.at - EARLIER);
     let about: Vec<&Event> = own.filter(|event| event.peer == Some(other) && event.at >= incident.led.from).collect();
-    let rejections: Vec<&Event> =
-        about.iter().copied().filter(|event| event.kind == EventKind::GotVoteRequest && event.detail != Detail::Granted).collect();
+    let rejections: Vec<&Event> = about
+        .iter()
+        .copied()
+        .filter(|event| event.kind == EventKind::GotVoteRequest && event.detail != Detail::Granted)
+        .collect();
     let lagged = |event: &&Event| event.detail == Detail::LogBehind || detail::is_behind(&event.text) == Some(true);
     let lost = about.iter().copied().filter(|event| matches!(event.kind, EventKind::Unreachable | EventKind::Silent));
     let lost = lost.max_by_key(|event| (event.refused, event.kind));
@@ -44,7 +48,8 @@ pub(super) fn higher_term<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
     });
     let (name, them) = (incident.name, cluster.name(other));
     let term = end.term.map_or("a higher term".to_owned(), |term| format!("the higher term {term}"));
-    let mut analysis = format!("{them} contacted {name} with {term} at {}, which forced it to step down.", of_day(end.at));
+    let mut analysis =
+        format!("{them} contacted {name} with {term} at {}, which forced it to step down.", of_day(end.at));
     if !before.is_empty() {
         analysis += &format!(" Before that, {them} {}.", before.join(" and "));
     }
@@ -58,8 +63,10 @@ pub(super) fn add<'a>(incident: &Incident<'a>, found: &mut Finding<'a>) {
     if found.sure || matches!(found.cause, Cause::Transfer | Cause::Shutdown) {
         return;
     }
-    let follower = incident.missed.map(|missed| missed.me).or(found.suspect).filter(|&member| member != incident.leader);
-    for stall in [Some(incident.leader), follower].into_iter().flatten().filter_map(|member| incident.stall_of(member)) {
+    let follower =
+        incident.missed.map(|missed| missed.me).or(found.suspect).filter(|&member| member != incident.leader);
+    for stall in [Some(incident.leader), follower].into_iter().flatten().filter_map(|member| incident.stall_of(member))
+    {
         let is_sync = stall.kind == EventKind::SlowSync;
         found.sync = found.sync.or(is_sync.then_some(stall));
         if found.lines.iter().any(|line| std::ptr::eq(*line, stall)) {
@@ -89,10 +96,13 @@ pub(super) fn add<'a>(incident: &Incident<'a>, found: &mut Finding<'a>) {
 /// Rule: clock jump. Go's timers ignore the wall clock, so a jump only suggests that the machine was suspended.
 pub(super) fn clock<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
     let own = incident.cluster.before(incident.leader, incident.lost + BEFORE).take(MAX_READ);
-    let Some(jump) = own.into_iter().find(|e| e.kind == EventKind::ClockJump && e.at + e.duration > incident.onset - BEFORE) else {
+    let Some(jump) =
+        own.into_iter().find(|e| e.kind == EventKind::ClockJump && e.at + e.duration > incident.onset - BEFORE)
+    else {
         return drifted(incident);
     };
-    let analysis = format!("The clock of {} jumped back by {} at about this time.", incident.name, duration(jump.duration));
+    let analysis =
+        format!("The clock of {} jumped back by {} at about this time.", incident.name, duration(jump.duration));
     Some(finding(Cause::Clock, false, analysis, [Some(jump)]))
 }
 
@@ -100,7 +110,8 @@ pub(super) fn clock<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
 /// term, because Raft does not compare clocks.
 fn drifted<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
     let (cluster, from) = (incident.cluster, incident.onset - BEFORE);
-    let of_leader = |e: &&Event| e.kind == EventKind::Drift && (e.me == incident.leader || e.peer == Some(incident.leader));
+    let of_leader =
+        |e: &&Event| e.kind == EventKind::Drift && (e.me == incident.leader || e.peer == Some(incident.leader));
     let first = |member: MemberIndex| {
         let lines = cluster.since(member, from - 3 * PROBE).take(MAX_READ).take_while(|e| e.at < incident.lost + PROBE);
         lines.filter(of_leader).min_by_key(|e| e.at)

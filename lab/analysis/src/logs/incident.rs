@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::cluster::Cluster;
-use super::event::{Event, Failure, MAX_MERGE_WINDOW, EventKind, MemberIndex};
+use super::event::{Event, EventKind, Failure, MAX_MERGE_WINDOW, MemberIndex};
 use super::leaders::LeaderTerm;
 use super::stamp::{MS, SECOND};
 use crate::Timestamp;
@@ -38,7 +38,12 @@ pub(super) struct Incident<'a> {
 }
 
 impl<'a> Incident<'a> {
-    pub fn new(cluster: &'a Cluster, led: &'a LeaderTerm<'a>, next: Option<&'a LeaderTerm<'a>>, until: Timestamp) -> Self {
+    pub fn new(
+        cluster: &'a Cluster,
+        led: &'a LeaderTerm<'a>,
+        next: Option<&'a LeaderTerm<'a>>,
+        until: Timestamp,
+    ) -> Self {
         let around = |at: Timestamp, from: Timestamp, to: Timestamp| {
             let [from, at, to] = [from, at, to].map(|at| cluster.events.partition_point(|event| event.at < at));
             let from = from.max(at.saturating_sub(MAX_READ));
@@ -141,7 +146,8 @@ impl<'a> Incident<'a> {
     pub fn may_have_two_lanes(&self) -> bool {
         let anonymous = |member: MemberIndex| self.cluster.members[member].anonymous;
         let names_leader = |event: &Event| [event.peer, event.leader].contains(&Some(self.leader));
-        let unnamed: BTreeSet<MemberIndex> = self.events().map(|event| event.me).filter(|&member| anonymous(member)).collect();
+        let unnamed: BTreeSet<MemberIndex> =
+            self.events().map(|event| event.me).filter(|&member| anonymous(member)).collect();
         let is_other = |member: MemberIndex| self.events().any(|event| event.me == member && names_leader(event));
         anonymous(self.leader) || !unnamed.into_iter().all(is_other)
     }

@@ -5,16 +5,16 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::build::{Quotes, lane};
 use super::cluster::Cluster;
 use super::detail::Detail;
-use super::build::{Quotes, lane};
-use super::event::{Event, Failure, EventKind, MemberIndex};
-use super::leaders::LeaderTerm;
+use super::event::{Event, EventKind, Failure, MemberIndex};
 use super::incident::{BEFORE, MAX_READ};
+use super::leaders::LeaderTerm;
 use super::stamp::SECOND;
 use super::system::System;
 use crate::time::{count, duration, of_day};
-use crate::{Timestamp, Fact, Leaderless};
+use crate::{Fact, Leaderless, Timestamp};
 
 /// The maximum interval between lines that show a lack of a leader. Consul's election timeout is up to 10 s.
 const REPEATS: i64 = 30 * SECOND;
@@ -68,7 +68,8 @@ pub(super) fn period(cluster: &Cluster, member: MemberIndex) -> Option<Leaderles
             break;
         }
         followed |= event.kind == EventKind::Follower && last.is_none() && !cluster.reader.followers_name_leaders;
-        let says = matches!(event.kind, EventKind::TimedOut | EventKind::NoLeader | EventKind::NoVoter) || event.kind.is_campaign();
+        let says = matches!(event.kind, EventKind::TimedOut | EventKind::NoLeader | EventKind::NoVoter)
+            || event.kind.is_campaign();
         let repeats = if event.kind == EventKind::NoLeader { COMPLAINS } else { REPEATS };
         if says && first.is_some_and(|first: &Event| first.at - event.last > repeats) {
             break;
@@ -108,7 +109,9 @@ pub(super) fn explain(cluster: &Cluster, leaders: &[LeaderTerm], quotes: &mut Qu
     });
     all.sort_by_key(|stretch| stretch.member);
     let since = since.max(ended);
-    let end = |it: &LeaderlessPeriod| cluster.members[it.member].log.filter(|_| !it.open).map_or(it.last.last, |(_, end)| end);
+    let end = |it: &LeaderlessPeriod| {
+        cluster.members[it.member].log.filter(|_| !it.open).map_or(it.last.last, |(_, end)| end)
+    };
     let until = all.iter().map(end).max()?.max(since);
     let system = System::of(cluster);
     let mut facts = Vec::new();
@@ -121,7 +124,8 @@ pub(super) fn explain(cluster: &Cluster, leaders: &[LeaderTerm], quotes: &mut Qu
         facts.extend(votes(cluster, stretch.member, &own, voters.as_ref(), &broken));
     }
     facts.extend(rejections(cluster, since));
-    let main = facts.iter().rev().filter_map(|fact| Some((fact.member, fact.reason.as_ref()?))).max_by_key(|(_, it)| it.0);
+    let main =
+        facts.iter().rev().filter_map(|fact| Some((fact.member, fact.reason.as_ref()?))).max_by_key(|(_, it)| it.0);
     let told = all.iter().find(|stretch| main.is_some_and(|(member, _)| member == stretch.member)).unwrap_or(&all[0]);
     let length = if until >= since + SECOND {
         format!("for {}", duration(until - since))
@@ -135,10 +139,15 @@ pub(super) fn explain(cluster: &Cluster, leaders: &[LeaderTerm], quotes: &mut Qu
         explanation = format!("{}, and {clause}.", explanation.trim_end_matches('.'));
     }
     let is_down = |member: MemberIndex| {
-        let refuses = |it: &LeaderlessPeriod| unreachable(cluster, it.member, since).get(&member).is_some_and(|line| line.refused);
-        all.iter().any(refuses) || cluster.before(member, Timestamp::MAX).next().is_some_and(|it| it.kind == EventKind::Stopping)
+        let refuses = |it: &LeaderlessPeriod| {
+            unreachable(cluster, it.member, since).get(&member).is_some_and(|line| line.refused)
+        };
+        all.iter().any(refuses)
+            || cluster.before(member, Timestamp::MAX).next().is_some_and(|it| it.kind == EventKind::Stopping)
     };
-    let others = (0..cluster.members.len()).filter(|&member| all.iter().all(|it| it.member != member) && !is_down(member)).count();
+    let others = (0..cluster.members.len())
+        .filter(|&member| all.iter().all(|it| it.member != member) && !is_down(member))
+        .count();
     if all.iter().all(|stretch| stretch.open) {
         explanation += " The later lines do not show whether it found a leader.";
     } else if 2 * others >= cluster.members.len() || cluster.members.len() == 1 {
@@ -199,8 +208,12 @@ fn voters(cluster: &Cluster, stretch: &LeaderlessPeriod, own: &[&Event]) -> Opti
         BTreeSet::from_iter(peers.chain([stretch.member]))
     };
     // The log may end within the last round.
-    let whole = own.iter().rposition(|event| event.kind != EventKind::RequestedVote).filter(|&end| asked(&own[..end]).len() > 1);
-    let listed = || cluster.before(stretch.member, Timestamp::MAX).take(MAX_READ).find(|event| !event.voters.is_empty());
+    let whole = own
+        .iter()
+        .rposition(|event| event.kind != EventKind::RequestedVote)
+        .filter(|&end| asked(&own[..end]).len() > 1);
+    let listed =
+        || cluster.before(stretch.member, Timestamp::MAX).take(MAX_READ).find(|event| !event.voters.is_empty());
     whole.map(|_| asked(own)).or_else(|| Some(listed()?.voters.iter().copied().collect()))
 }
 
@@ -216,7 +229,9 @@ fn unreachable(cluster: &Cluster, member: MemberIndex, since: Timestamp) -> BTre
         match event.kind {
             _ if lasting => {}
             EventKind::Unreachable if known.is_none() || !vague => _ = broken.insert(peer, event),
-            EventKind::Reached | EventKind::GotVote | EventKind::GotPreVote | EventKind::VoteRejected => _ = broken.remove(&peer),
+            EventKind::Reached | EventKind::GotVote | EventKind::GotPreVote | EventKind::VoteRejected => {
+                _ = broken.remove(&peer)
+            }
             _ => {}
         }
     }
@@ -263,7 +278,12 @@ fn connections<'a>(
 }
 
 /// Returns the first occurrence of each remaining kind of problem that prevents a member from winning.
-fn problems<'a>(cluster: &'a Cluster, member: MemberIndex, since: Timestamp, system: &System) -> Vec<MemberFinding<'a>> {
+fn problems<'a>(
+    cluster: &'a Cluster,
+    member: MemberIndex,
+    since: Timestamp,
+    system: &System,
+) -> Vec<MemberFinding<'a>> {
     let (name, mut seen) = (cluster.name(member), BTreeSet::new());
     let found = |event: &'a Event| {
         let (weight, clause, next) = match (event.kind, event.failure) {
@@ -287,7 +307,11 @@ fn problems<'a>(cluster: &'a Cluster, member: MemberIndex, since: Timestamp, sys
                 let next = format!(
                     "Find out why messages from {leader} arrived late, or why messages from {name} do not reach it."
                 );
-                (Significance::Rejected, format!("ignores {leader}, which still acts as the leader of a lower term"), next)
+                (
+                    Significance::Rejected,
+                    format!("ignores {leader}, which still acts as the leader of a lower term"),
+                    next,
+                )
             }
             (EventKind::SlowSync, _) => (
                 Significance::Stalled,
@@ -333,7 +357,8 @@ fn votes<'a>(
     };
     let (needed, of) = (voters.len() / 2 + 1, format!(" of {}", voters.len()));
     let rounds: Vec<&[&Event]> = own.chunk_by(|_, next| !next.kind.is_campaign()).collect();
-    let round = rounds.iter().rev().skip(1).find(|round| round.iter().any(|event| event.kind == EventKind::RequestedVote));
+    let round =
+        rounds.iter().rev().skip(1).find(|round| round.iter().any(|event| event.kind == EventKind::RequestedVote));
     let Some(round) = round else {
         let reachable = voters.iter().filter(|voter| !broken.contains_key(voter)).count();
         let text = format!(
@@ -344,10 +369,13 @@ fn votes<'a>(
         return Some(MemberFinding { member, text, lines: Vec::new(), reason: None });
     };
     let peers = |test: fn(EventKind) -> bool, events: &[&Event]| {
-        BTreeSet::from_iter(events.iter().filter(|event| test(event.kind)).filter_map(|event| event.peer).chain([member]))
+        BTreeSet::from_iter(
+            events.iter().filter(|event| test(event.kind)).filter_map(|event| event.peer).chain([member]),
+        )
     };
     let granted = peers(|kind| matches!(kind, EventKind::GotVote | EventKind::GotPreVote), round);
-    let answered = peers(|kind| matches!(kind, EventKind::GotVote | EventKind::GotPreVote | EventKind::VoteRejected), own);
+    let answered =
+        peers(|kind| matches!(kind, EventKind::GotVote | EventKind::GotPreVote | EventKind::VoteRejected), own);
     let silent = cluster.names(voters.difference(&answered).copied());
     let next = format!("Check that {silent} are up and that {name} can reach their peer port.");
     let next = if voters.difference(&answered).count() == 1 {
@@ -366,7 +394,9 @@ fn rejections(cluster: &Cluster, since: Timestamp) -> Vec<MemberFinding<'_>> {
     let mut all = BTreeMap::<(MemberIndex, MemberIndex, Detail), Vec<&Event>>::new();
     for event in cluster.events.iter().filter(|event| event.at >= since && event.detail != Detail::Granted) {
         match (event.kind, event.peer) {
-            (EventKind::GotVoteRequest, Some(candidate)) => all.entry((event.me, candidate, event.detail)).or_default().push(event),
+            (EventKind::GotVoteRequest, Some(candidate)) => {
+                all.entry((event.me, candidate, event.detail)).or_default().push(event)
+            }
             (EventKind::VoteRejected, Some(voter)) => {
                 all.entry((voter, event.me, Detail::of_rejection(&event.text))).or_default().push(event)
             }
@@ -400,7 +430,12 @@ fn rejections(cluster: &Cluster, since: Timestamp) -> Vec<MemberFinding<'_>> {
         };
         let clause = format!("{voter} rejected {name} {}{why}", times(lines.len()));
         let lines = lines.first().into_iter().chain(lines.last()).copied().collect();
-        MemberFinding { member, text: format!("{clause}."), lines, reason: Some((Significance::Rejected, clause, next)) }
+        MemberFinding {
+            member,
+            text: format!("{clause}."),
+            lines,
+            reason: Some((Significance::Rejected, clause, next)),
+        }
     };
     all.into_iter().take(MAX_READ).map(found).collect()
 }

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 
 use super::cluster::Cluster;
 use super::detail::Detail;
-use super::event::{Event, Failure, EventKind, MemberIndex};
-use super::leaderless;
+use super::event::{Event, EventKind, Failure, MemberIndex};
 use super::incident::{BEFORE, MAX_READ, SLACK};
+use super::leaderless;
 use super::servers::ServerEvent;
 use super::stamp::SECOND;
 use crate::Timestamp;
@@ -66,7 +66,8 @@ pub(super) fn find(cluster: &Cluster) -> Vec<LeaderTerm<'_>> {
         let is_news = found == Some(first.leader) && cluster.reader.server.is_none();
         let follower = (cluster.reader.followers_name_leaders && !is_news).then_some(first.line.me);
         let witnesses = [Some(first.leader), follower];
-        let calm = |&member: &MemberIndex| !cluster.before(member, first.from - SECOND).any(|event| event.kind.sets_role());
+        let calm =
+            |&member: &MemberIndex| !cluster.before(member, first.from - SECOND).any(|event| event.kind.sets_role());
         let begins = witnesses.into_iter().flatten().filter(calm).filter_map(|member| cluster.members[member].log);
         let started = cluster.before(first.leader, first.from).find(|event| event.kind == EventKind::Started);
         if started.is_none() {
@@ -119,20 +120,27 @@ fn numbered(cluster: &Cluster) -> Vec<LeaderTerm<'_>> {
             highest = None;
         }
         highest = highest.filter(|&(high, _)| high >= term).or(Some((term, event.at)));
-        let led = terms.entry((lives.len(), term, leader)).or_insert(LeaderTerm::new(lives.len(), Some(term), leader, event));
+        let led =
+            terms.entry((lives.len(), term, leader)).or_insert(LeaderTerm::new(lives.len(), Some(term), leader, event));
         if event.kind == EventKind::Won {
             (led.from, led.line) = (event.at, event);
         }
         // A member that has just started may learn of a leader that was elected long ago.
-        let new =
-            || cluster.before(event.me, event.at).take(8).any(|e| e.kind == EventKind::Voted || e.kind == EventKind::LostLeader);
+        let new = || {
+            cluster
+                .before(event.me, event.at)
+                .take(8)
+                .any(|e| e.kind == EventKind::Voted || e.kind == EventKind::LostLeader)
+        };
         led.won |= event.kind == EventKind::Won || (cluster.reader.server.is_none() && new());
     }
     for event in &cluster.events {
         let shown = match event.kind {
             EventKind::TimedOut | EventKind::LostLeader => event.leader.zip(event.old_term),
             EventKind::Follows | EventKind::TakesOver => event.peer.zip(event.old_term),
-            EventKind::Transferring | EventKind::SteppedDown | EventKind::Specific(ServerEvent::Leading) => event.old_term.map(|term| (event.me, term)),
+            EventKind::Transferring | EventKind::SteppedDown | EventKind::Specific(ServerEvent::Leading) => {
+                event.old_term.map(|term| (event.me, term))
+            }
             EventKind::LowerTerm if is_late_response(cluster, event) => event.term.map(|term| (event.me, term)),
             _ if event.detail == Detail::FromLeader => event.peer.zip(event.term),
             _ => None,
@@ -194,7 +202,9 @@ fn before_all<'a>(cluster: &'a Cluster, first: Option<&LeaderTerm>) -> Option<Le
     let shown = |event: &Event| match event.kind {
         EventKind::TimedOut | EventKind::LostLeader => event.leader,
         EventKind::Follows | EventKind::TakesOver => event.peer,
-        EventKind::StopsSending | EventKind::Resigned | EventKind::SnapshotSent | EventKind::TransferBegun => own(cluster, event),
+        EventKind::StopsSending | EventKind::Resigned | EventKind::SnapshotSent | EventKind::TransferBegun => {
+            own(cluster, event)
+        }
         EventKind::LowerTerm => None,
         _ if event.detail == Detail::AsLeader => own(cluster, event),
         _ => None,
@@ -205,8 +215,9 @@ fn before_all<'a>(cluster: &'a Cluster, first: Option<&LeaderTerm>) -> Option<Le
     let is_known = first.is_some_and(|first| first.leader == leader && !first.won);
     // The winner's own lines at the time of its win do not indicate an earlier leadership.
     let is_next = first.is_some_and(|first| first.leader == leader && line.latest() >= first.from);
-    let term =
-        was.and_then(|end| end.old_term).filter(|&term| first.is_none_or(|first| first.term.is_none_or(|it| it > term)));
+    let term = was
+        .and_then(|end| end.old_term)
+        .filter(|&term| first.is_none_or(|first| first.term.is_none_or(|it| it > term)));
     (!is_known && !is_next).then(|| LeaderTerm::new(0, term, leader, line))
 }
 
@@ -227,14 +238,28 @@ fn is_late_response(cluster: &Cluster, event: &Event) -> bool {
 fn first_role(cluster: &Cluster, member: MemberIndex) -> Option<&Event> {
     let tells = |kind: EventKind| {
         kind.sets_role()
-            || matches!(kind, EventKind::HigherTerm | EventKind::TimedOut | EventKind::Follows | EventKind::LostLeader | EventKind::Resigned)
+            || matches!(
+                kind,
+                EventKind::HigherTerm
+                    | EventKind::TimedOut
+                    | EventKind::Follows
+                    | EventKind::LostLeader
+                    | EventKind::Resigned
+            )
     };
     cluster.since(member, Timestamp::MIN).find(|event| tells(event.kind))
 }
 
 /// Whether this event can end a leadership.
 fn gives_up(event: &Event) -> bool {
-    matches!(event.kind, EventKind::Stopping | EventKind::SteppedDown | EventKind::HigherTerm | EventKind::Follower | EventKind::Resigned)
+    matches!(
+        event.kind,
+        EventKind::Stopping
+            | EventKind::SteppedDown
+            | EventKind::HigherTerm
+            | EventKind::Follower
+            | EventKind::Resigned
+    )
 }
 
 /// Returns the time at which the followers lost the last leader, if no later line shows that it still leads.
@@ -261,7 +286,9 @@ fn is_logged(cluster: &Cluster, led: &LeaderTerm) -> bool {
 }
 
 fn own_end<'a>(cluster: &'a Cluster, led: &LeaderTerm<'a>) -> Option<&'a Event> {
-    let ends = |kind: EventKind| kind.sets_role() || matches!(kind, EventKind::HigherTerm | EventKind::RemovedSelf | EventKind::Resigned);
+    let ends = |kind: EventKind| {
+        kind.sets_role() || matches!(kind, EventKind::HigherTerm | EventKind::RemovedSelf | EventKind::Resigned)
+    };
     if led.line.kind == EventKind::LowerTerm && led.line.me == led.leader {
         return Some(led.line);
     }
@@ -272,8 +299,10 @@ fn own_end<'a>(cluster: &'a Cluster, led: &LeaderTerm<'a>) -> Option<&'a Event> 
     let end =
         own.find(|event| ends(event.kind) || (event.kind == EventKind::LostLeader && event.leader == Some(event.me)))?;
     let soon = own.take_while(|event| event.at - end.at < MAX_TRANSFER_TIME && event.kind != EventKind::Started);
-    let handed =
-        || soon.into_iter().find(|event| matches!(event.kind, EventKind::HigherTerm | EventKind::Follower | EventKind::RemovedSelf));
+    let handed = || {
+        soon.into_iter()
+            .find(|event| matches!(event.kind, EventKind::HigherTerm | EventKind::Follower | EventKind::RemovedSelf))
+    };
     Some(if end.kind == EventKind::Stopping { handed().unwrap_or(end) } else { end })
 }
 
@@ -283,7 +312,7 @@ fn vanished(cluster: &Cluster, led: &LeaderTerm) -> Option<Timestamp> {
     let alive = |event: &Event| event.me == led.leader || (event.kind == EventKind::Reached && event.peer == leader);
     let tail = || cluster.events.iter().rev().take_while(|event| event.at >= led.from && !alive(event));
     tail().find(|event| event.peer == leader && event.failure == Failure::Closed)?;
-    let missed =
-        tail().filter(|event| event.leader == leader && matches!(event.kind, EventKind::TimedOut | EventKind::LostLeader));
+    let missed = tail()
+        .filter(|event| event.leader == leader && matches!(event.kind, EventKind::TimedOut | EventKind::LostLeader));
     missed.last().map(|event| event.at)
 }

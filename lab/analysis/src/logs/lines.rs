@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use super::READERS;
 use super::event::EventKind;
-use super::excerpt::{self, Repairs, Entry};
+use super::excerpt::{self, Entry, Repairs};
 use super::frame::{End, Frame, Framed};
 use super::gather::{Collector, MAX_MEMBERS};
 use super::paste::{self, Cleaner};
@@ -16,7 +16,7 @@ use super::stamp::SECOND;
 use super::table::Table;
 use super::wrapper::{self, Parsed, Piece};
 use crate::time::count;
-use crate::{Timestamp, Analysis};
+use crate::{Analysis, Timestamp};
 
 /// If this many initial lines of a long file need no repair, later lines are repaired only if they fail to parse.
 const PROBED_LINES: u64 = 200;
@@ -107,7 +107,8 @@ impl LineParser {
         }
         for held in self.pieces(line) {
             if let Some(parsed) = &mut self.parse(&held) {
-                self.file.damaged |= parsed.matched.is_some() && (parsed.wrapped || held.piece.text != line.text.trim());
+                self.file.damaged |=
+                    parsed.matched.is_some() && (parsed.wrapped || held.piece.text != line.text.trim());
                 self.learn(parsed);
                 self.keep(parsed, held.number, held.end);
             }
@@ -219,7 +220,9 @@ impl LineParser {
     /// Assigns the writer's reader to a line that matched no pattern. Returns whether the line has a reader.
     fn assign(&mut self, parsed: &mut Parsed, number: u64) -> bool {
         let common = |kind| matches!(kind, EventKind::Stopping | EventKind::Names);
-        if parsed.reader.is_none() || (parsed.wrapped && parsed.matched.as_ref().is_some_and(|it| common(it.event.kind))) {
+        if parsed.reader.is_none()
+            || (parsed.wrapped && parsed.matched.as_ref().is_some_and(|it| common(it.event.kind)))
+        {
             let known = self.file.wrapping.iter().find(|(tag, _)| tag == parsed.record.tag).map(|&(_, reader)| reader);
             parsed.matched.take_if(|_| known != parsed.reader);
             parsed.reader = known;
@@ -253,7 +256,8 @@ impl LineParser {
                 !cut_term && record.text.matches('"').count() % 2 == 0 && (!named || port || id)
             }
         };
-        self.file.failure = matched.as_ref().is_some_and(|matched| servers::awaits_reason(record, matched)).then_some(number);
+        self.file.failure =
+            matched.as_ref().is_some_and(|matched| servers::awaits_reason(record, matched)).then_some(number);
         self.file.highest_term = self.file.highest_term.max(term.unwrap_or(0));
         if !whole {
             self.file.truncated.add(number);

@@ -10,12 +10,13 @@
 //! the analysis. `servers` covers the servers that use neither etcd's nor HashiCorp's Raft library.
 
 mod advice;
+mod announcements;
+mod build;
 mod cause;
 mod clocks;
 mod cluster;
 mod complete;
 mod detail;
-mod build;
 mod etcd;
 mod event;
 mod excerpt;
@@ -23,8 +24,8 @@ mod fields;
 mod frame;
 mod gather;
 mod hashicorp;
-mod announcements;
 mod hints;
+mod incident;
 mod leaderless;
 mod leaders;
 mod lines;
@@ -33,7 +34,6 @@ mod paste;
 mod quorumscope;
 mod record;
 mod roles;
-mod incident;
 mod servers;
 pub(crate) mod stamp;
 mod system;
@@ -46,7 +46,7 @@ pub(crate) use self::build::capitalize;
 use self::frame::{Frame, Framed};
 use self::lines::LineParser;
 use self::table::LogFormat;
-use crate::{Axis, Analysis, time};
+use crate::{Analysis, Axis, time};
 
 /// A file up to this size (about 10,000 lines) is buffered completely so that its lines can be reordered.
 const MAX_BUFFERED_BYTES: usize = 2 << 20;

@@ -1,10 +1,10 @@
 //! Builds each member's role spans. Periods that the logs do not cover are [`SpanKind::Unknown`].
 
-use super::cluster::Cluster;
 use super::build::{Quotes, lane};
+use super::cluster::Cluster;
 use super::event::{Event, EventKind, MemberIndex};
 use super::leaders::LeaderTerm;
-use crate::{Timestamp, Span, SpanKind, Analysis};
+use crate::{Analysis, Span, SpanKind, Timestamp};
 
 /// A role that a member holds from `at` on.
 struct RoleChange<'a> {
@@ -15,7 +15,13 @@ struct RoleChange<'a> {
 }
 
 /// Adds the role spans. `deaths` are the times at which peers found that a leader's process had exited.
-pub(super) fn add_spans(cluster: &Cluster, leaders: &[LeaderTerm], deaths: &[(MemberIndex, Timestamp)], quotes: &mut Quotes, analysis: &mut Analysis) {
+pub(super) fn add_spans(
+    cluster: &Cluster,
+    leaders: &[LeaderTerm],
+    deaths: &[(MemberIndex, Timestamp)],
+    quotes: &mut Quotes,
+    analysis: &mut Analysis,
+) {
     for member in 0..cluster.members.len() {
         let mut turns = vec![RoleChange { at: analysis.begin, kind: SpanKind::Unknown, term: None, line: None }];
         for led in leaders.iter().filter(|led| led.leader == member) {

@@ -74,7 +74,12 @@ pub(super) fn syslog(text: &str, near: Option<Timestamp>) -> Option<(Option<Stam
 }
 
 /// Parses a timestamp without a year, choosing the year that puts it closest to `near`.
-pub(super) fn without_year(month: i64, day: i64, clock: &str, near: Option<Timestamp>) -> Option<(Option<Stamp>, &str)> {
+pub(super) fn without_year(
+    month: i64,
+    day: i64,
+    clock: &str,
+    near: Option<Timestamp>,
+) -> Option<(Option<Stamp>, &str)> {
     let (in_leap_year, rest) = on_day(1972, month, day, clock)?;
     let stamp = near.and_then(|near| {
         const YEAR: i64 = 31_556_952 * SECOND;

@@ -17,7 +17,7 @@ use std::borrow::Cow;
 use memchr::memmem::Finder;
 
 use super::detail::Detail;
-use super::event::{Event, Failure, EventKind};
+use super::event::{Event, EventKind, Failure};
 use super::record::{Layout, Record};
 use super::servers::{self, Server};
 use super::stamp;

@@ -1,8 +1,8 @@
 //! Tracks which members are voters over time, and causally orders election events that share a timestamp.
 
+use super::build::lane;
 use super::cluster::Cluster;
 use super::detail::Detail;
-use super::build::lane;
 use super::event::{Event, EventKind, MemberIndex};
 use crate::{Timestamp, Value};
 
@@ -13,7 +13,8 @@ const MAX_AT_ONCE: usize = 64;
 pub(super) fn voters(cluster: &Cluster, begin: Timestamp) -> Vec<Value> {
     let has_lists = cluster.events.iter().any(is_list);
     let names_members = |event: &&Event| {
-        !event.voters.is_empty() || matches!(event.kind, EventKind::Added | EventKind::Removed | EventKind::RemovedSelf | EventKind::Won)
+        !event.voters.is_empty()
+            || matches!(event.kind, EventKind::Added | EventKind::Removed | EventKind::RemovedSelf | EventKind::Won)
     };
     let events: Vec<&Event> = cluster.events.iter().filter(names_members).collect();
     let mut values = Vec::new();
@@ -51,7 +52,8 @@ fn is_list(event: &Event) -> bool {
 }
 
 fn removes(event: &Event, member: MemberIndex) -> bool {
-    (event.kind == EventKind::Removed && event.peer == Some(member)) || (event.kind == EventKind::RemovedSelf && event.me == member)
+    (event.kind == EventKind::Removed && event.peer == Some(member))
+        || (event.kind == EventKind::RemovedSelf && event.me == member)
 }
 
 /// Whether `member` is initially a voter. The first list may already reflect a change, so lines about `member` take

@@ -13,7 +13,7 @@ use super::servers::mongodb_text;
 use super::stamp::{self, MS, SECOND, Stamp};
 use super::table::{Matched, Table};
 use super::{READERS, frame};
-use crate::{Timestamp, Axis, time};
+use crate::{Axis, Timestamp, time};
 
 /// The layouts of the embeddable libraries, etcd-io/raft and hashicorp/raft.
 const LIBRARIES: [Layout; 2] = [Layout::Zap, Layout::Hclog];
@@ -177,7 +177,12 @@ fn search<'a>(tables: &[Table], text: &'a str, shown: &'a str, near: Option<Time
 }
 
 /// Matches `said` against the libraries' patterns, with or without trailing fields.
-fn match_message<'a>(tables: &[Table], of: &Record<'a>, said: &'a str, fields: Option<Fields<'a>>) -> Option<Parsed<'a>> {
+fn match_message<'a>(
+    tables: &[Table],
+    of: &Record<'a>,
+    said: &'a str,
+    fields: Option<Fields<'a>>,
+) -> Option<Parsed<'a>> {
     let behind = |at: usize| {
         let tail = said[at..].trim_start_matches([' ', '\t', ':']);
         (said[..at].trim_end(), if tail.starts_with('{') { Fields::Json(tail) } else { Fields::Text(tail) })
@@ -191,7 +196,8 @@ fn match_message<'a>(tables: &[Table], of: &Record<'a>, said: &'a str, fields: O
             let record = Record { message, fields, ..*of };
             let said = tables[reader].read(&record)?;
             // Every etcd-io/raft message starts with a node id. Without one, the message comes from another library.
-            let unsigned = said.me.id.is_empty() && said.event.kind.sets_role() && said.event.kind != EventKind::Stopping;
+            let unsigned =
+                said.me.id.is_empty() && said.event.kind.sets_role() && said.event.kind != EventKind::Stopping;
             let other = unsigned && READERS[reader].layouts.contains(&Layout::Zap);
             (!other).then_some(Parsed { reader: Some(reader), record, matched: Some(said), wrapped: true })
         })

@@ -25,7 +25,11 @@ pub(super) fn resolve(names: &Names, member: MemberIndex, at: Timestamp) -> Memb
 pub(super) fn split(gathered: &Collector) -> (Vec<usize>, Vec<usize>) {
     let Collector { sources, names, .. } = gathered;
     let mut events = vec![0_usize; sources.len()];
-    gathered.events.iter().filter(|event| event.kind != EventKind::ClockJump).for_each(|event| events[event.source] += 1);
+    gathered
+        .events
+        .iter()
+        .filter(|event| event.kind != EventKind::ClockJump)
+        .for_each(|event| events[event.source] += 1);
     let keys: Vec<BTreeSet<MemberIndex>> = sources.iter().map(|source| keys(source, names)).collect();
     // Sources that share a key get one group.
     let mut groups: Vec<usize> = (0..sources.len()).collect();
@@ -64,7 +68,9 @@ pub(super) fn split(gathered: &Collector) -> (Vec<usize>, Vec<usize>) {
 fn keys(source: &Source, names: &Names) -> BTreeSet<MemberIndex> {
     let is_address = |member: MemberIndex| names.texts[member].contains(':');
     let is_unique = |member: MemberIndex| !is_address(member) && names.texts[member].len() >= UNIQUE_ID;
-    let paired = |member: MemberIndex| source.mentions.iter().any(|&id| is_unique(id) && names.addresses.contains_key(&(member, id)));
+    let paired = |member: MemberIndex| {
+        source.mentions.iter().any(|&id| is_unique(id) && names.addresses.contains_key(&(member, id)))
+    };
     let key = |&member: &MemberIndex| match resolve(names, member, source.last) {
         _ if paired(member) => None,
         id if is_unique(id) => Some(id),
@@ -80,26 +86,39 @@ fn keys(source: &Source, names: &Names) -> BTreeSet<MemberIndex> {
 /// the same name, or to the member after which its file or host is named.
 pub(super) fn writers(gathered: &Collector, ours: &[usize], files: &[String]) -> BTreeMap<usize, MemberIndex> {
     let Collector { sources, names, events, .. } = gathered;
-    let resolved = |set: &BTreeSet<MemberIndex>, at| set.iter().map(|&member| resolve(names, member, at)).collect::<BTreeSet<_>>();
+    let resolved =
+        |set: &BTreeSet<MemberIndex>, at| set.iter().map(|&member| resolve(names, member, at)).collect::<BTreeSet<_>>();
     let peers: BTreeMap<usize, _> = ours.iter().map(|&n| (n, resolved(&sources[n].peers, sources[n].last))).collect();
     let mut found = BTreeMap::new();
     for &n in ours {
         let source = &sources[n];
-        let joined =
-            source.first_joined.map(|member| resolve(names, member, source.first)).filter(|member| !peers[&n].contains(member));
+        let joined = source
+            .first_joined
+            .map(|member| resolve(names, member, source.first))
+            .filter(|member| !peers[&n].contains(member));
         found.extend(
-            source.writers.first().map(|&member| resolve(names, member, source.first)).or(joined).map(|member| (n, member)),
+            source
+                .writers
+                .first()
+                .map(|&member| resolve(names, member, source.first))
+                .or(joined)
+                .map(|member| (n, member)),
         );
     }
-    let members: BTreeSet<MemberIndex> = ours.iter().flat_map(|&n| resolved(&sources[n].mentions, sources[n].last)).collect();
+    let members: BTreeSet<MemberIndex> =
+        ours.iter().flat_map(|&n| resolved(&sources[n].mentions, sources[n].last)).collect();
     // Client agents log these events too.
-    let in_raft = |kind| !matches!(kind, EventKind::Stopping | EventKind::ClockJump | EventKind::NoLeader | EventKind::Announced);
+    let in_raft =
+        |kind| !matches!(kind, EventKind::Stopping | EventKind::ClockJump | EventKind::NoLeader | EventKind::Announced);
     let mut open: BTreeSet<usize> =
         events.iter().filter(|event| in_raft(event.kind)).map(|event| event.source).collect();
     // A voter list includes the writer, unless the writer has removed itself.
     let mut listed: BTreeSet<usize> =
         events.iter().filter(|event| !event.voters.is_empty()).map(|e| e.source).collect();
-    events.iter().filter(|event| event.kind == EventKind::RemovedSelf).for_each(|event| _ = listed.remove(&event.source));
+    events
+        .iter()
+        .filter(|event| event.kind == EventKind::RemovedSelf)
+        .for_each(|event| _ = listed.remove(&event.source));
     // Each round can identify one more member of a seven-member cluster.
     for _ in 0..7 {
         open.retain(|&n| {
@@ -137,7 +156,8 @@ pub(super) fn writers(gathered: &Collector, ours: &[usize], files: &[String]) ->
         let is_named = |member: MemberIndex| names.texts[member].split('.').next() == hint;
         let labelled = names.labels.iter().filter(|&(_, &name)| is_named(name));
         let labelled = labelled.map(|(&member, _)| resolve(names, member, sources[n].last));
-        let named: BTreeSet<MemberIndex> = members.iter().copied().filter(|&member| is_named(member)).chain(labelled).collect();
+        let named: BTreeSet<MemberIndex> =
+            members.iter().copied().filter(|&member| is_named(member)).chain(labelled).collect();
         if let Some(&member) = named.first().filter(|member| named.len() == 1 && !peers[&n].contains(member)) {
             found.insert(n, member);
         }

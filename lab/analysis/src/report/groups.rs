@@ -1,7 +1,7 @@
 //! Report sections for servers that run several groups: one summary line per group, then each group's leaders.
 
 use super::render::Block;
-use super::{summary, changes, checks, leaderless, leaders};
+use super::{changes, checks, leaderless, leaders, summary};
 use crate::Analysis;
 use crate::time::count;
 

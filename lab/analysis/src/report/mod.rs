@@ -14,7 +14,7 @@ use self::render::Block;
 pub use self::unchanged::findings as troubles;
 pub use self::verdict::verdict as of_checks;
 use crate::time::{self, count};
-use crate::{Axis, Cause, Ending, LaneId, LaneKind, Leadership, LineId, MarkKind, Span, SpanKind, Analysis};
+use crate::{Analysis, Axis, Cause, Ending, LaneId, LaneKind, Leadership, LineId, MarkKind, Span, SpanKind};
 
 /// The maximum number of rows in a table or list: about one screen.
 const MAX_ROWS: usize = 40;
@@ -225,7 +225,10 @@ fn changes(analysis: &Analysis) -> Vec<Block> {
     for &n in &chosen {
         let (led, ending) = all[n];
         let when = led.until.map(|at| format!(", {}", time::format(analysis.axis, at))).unwrap_or_default();
-        out.push(Block::Heading(3, format!("{}{}{when}: {}", name(analysis, led.leader), in_term(led), verdict(ending))));
+        out.push(Block::Heading(
+            3,
+            format!("{}{}{when}: {}", name(analysis, led.leader), in_term(led), verdict(ending)),
+        ));
         out.push(Block::Paragraph(ending.explanation.clone()));
         out.extend(quote(analysis, &ending.lines));
         if !ending.next.is_empty() && advised.insert(&ending.next) {

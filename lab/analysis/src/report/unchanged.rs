@@ -2,14 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use crate::{Axis, MarkKind, SpanKind, Analysis, time};
+use crate::{Analysis, Axis, MarkKind, SpanKind, time};
 
 /// The minimum duration of an election that is worth reporting.
 const LONG_ELECTION_US: i64 = 3_000_000;
 
 /// Returns additional summary sentences. Empty if the leader changed or if there is no leader.
 pub fn findings(analysis: &Analysis) -> Vec<String> {
-    if analysis.axis != Axis::Wall || analysis.leaderless.is_some() || analysis.leaders.iter().any(|led| led.until.is_some()) {
+    if analysis.axis != Axis::Wall
+        || analysis.leaderless.is_some()
+        || analysis.leaders.iter().any(|led| led.until.is_some())
+    {
         return Vec::new();
     }
     election(analysis).into_iter().chain(trouble(analysis)).collect()

@@ -1,7 +1,7 @@
 //! The opening sentences of a report: the results of the checks, worst first.
 
 use crate::import::{COUNTEREXAMPLE, has_no_log};
-use crate::{Check, Analysis};
+use crate::{Analysis, Check};
 
 /// Summarizes the results of an analysis's checks.
 ///

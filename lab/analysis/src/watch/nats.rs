@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ResponseError, Progress, Status};
+use super::{Progress, ResponseError, Status};
 use crate::SpanKind;
 
 /// The name of the group that manages streams.

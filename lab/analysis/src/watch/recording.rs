@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 use super::Status;
 use crate::{
-    Timestamp, Cause, Ending, Lane, LaneId, Leadership, Line, LineId, Mark, MarkKind, Span, SpanKind, Analysis, Value, time,
+    Analysis, Cause, Ending, Lane, LaneId, Leadership, Line, LineId, Mark, MarkKind, Span, SpanKind, Timestamp, Value,
+    time,
 };
 
 /// The maximum number of stored values. Three busy members polled every second produce this many (2 MB) in an hour.

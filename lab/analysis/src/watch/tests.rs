@@ -5,8 +5,8 @@
 
 use serde_json::Value as Json;
 
-use super::{ResponseError, Recording, Status, etcd, nats};
-use crate::{Cause, SpanKind, Analysis};
+use super::{Recording, ResponseError, Status, etcd, nats};
+use crate::{Analysis, Cause, SpanKind};
 
 const ETCD: &str = include_str!("answers/etcd-3.4.ndjson");
 const OLD_NATS: &str = include_str!("answers/nats-2.9.ndjson");
@@ -45,8 +45,9 @@ fn leaders(analysis: &Analysis) -> Vec<(&str, Option<u64>)> {
     analysis.leaders.iter().map(|it| (analysis.lanes[it.leader.0 as usize].name.as_str(), it.term)).collect()
 }
 
-fn values<'a>(analysis: &'an Analysis, member: &str, name: &str) -> Vec<&'a str> {
-    let own = analysis.values.iter().filter(|it| it.lane.is_some_and(|lane| analysis.lanes[lane.0 as usize].name == member));
+fn values<'a>(analysis: &'a Analysis, member: &str, name: &str) -> Vec<&'a str> {
+    let own =
+        analysis.values.iter().filter(|it| it.lane.is_some_and(|lane| analysis.lanes[lane.0 as usize].name == member));
     own.filter(|it| it.name == name).map(|it| it.value.as_str()).collect()
 }
 

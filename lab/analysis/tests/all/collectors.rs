@@ -1,6 +1,6 @@
 //! Tests that the analysis does not depend on how logs were formatted, collected or split.
 
-use quorumscope_analysis::{LogReader, Analysis, is_log};
+use quorumscope_analysis::{Analysis, LogReader, is_log};
 use serde_json::{Map, Value, json};
 
 use crate::{Files, edit, etcd, fault, hashicorp, keep, read, rows};

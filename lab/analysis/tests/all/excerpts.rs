@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use proptest::prelude::*;
 use proptest::sample::Index;
 use proptest::test_runner::{Config, RngSeed};
-use quorumscope_analysis::{Lane, Leadership, Analysis, report};
+use quorumscope_analysis::{Analysis, Lane, Leadership, report};
 
 use crate::{Files, etcd, hashicorp, read, rows, sweep};
 
@@ -56,8 +56,7 @@ fn folders(dir: &Path, all: &mut Vec<Files>) {
     let mut paths: Vec<PathBuf> = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).collect();
     paths.sort();
     paths.iter().filter(|path| path.is_dir() && !path.ends_with("pasted")).for_each(|path| folders(path, all));
-    let logs =
-        paths.iter().filter(|path| path.extension().is_some_and(|it| it == "log") && !dir.ends_with("samples"));
+    let logs = paths.iter().filter(|path| path.extension().is_some_and(|it| it == "log") && !dir.ends_with("samples"));
     let name = |path: &Path| path.to_str().unwrap().rsplit_once("samples/").unwrap().1.to_owned();
     let files: Files = logs.map(|path| (name(path), std::fs::read_to_string(path).unwrap())).collect();
     all.extend((!files.is_empty()).then_some(files));
@@ -88,7 +87,12 @@ impl Sample {
     }
 
     /// Returns whether `led`, found in an excerpt of `file`, is the same leadership as `real` in the full analysis.
-    fn is(&self, file: usize, (analysis, led): (&Analysis, &Leadership), (whole, real): (&Analysis, &Leadership)) -> bool {
+    fn is(
+        &self,
+        file: usize,
+        (analysis, led): (&Analysis, &Leadership),
+        (whole, real): (&Analysis, &Leadership),
+    ) -> bool {
         let (lane, other) = (&analysis.lanes[led.leader.0 as usize], &whole.lanes[real.leader.0 as usize]);
         let same = match lane.id.is_none() && lane.address.is_none() && lane.name == "the writer" {
             true => other.name == self.writer(file).name,

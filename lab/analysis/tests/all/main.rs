@@ -16,7 +16,7 @@ mod systems;
 mod systems_pasted;
 mod votes;
 
-use quorumscope_analysis::{Cause, LogReader, Analysis};
+use quorumscope_analysis::{Analysis, Cause, LogReader};
 
 /// The name and the text of each file.
 type Files = Vec<(String, String)>;
@@ -63,8 +63,10 @@ fn keep(files: &Files, test: impl Fn(&str) -> bool) -> Files {
 
 fn rows(analysis: &Analysis) -> Vec<Row> {
     let name = |lane: u32| analysis.lanes[lane as usize].name.clone();
-    let rows =
-        analysis.leaders.iter().map(|led| (led.term, name(led.leader.0), led.ending.as_ref().map(|e| (e.cause, e.sure))));
+    let rows = analysis
+        .leaders
+        .iter()
+        .map(|led| (led.term, name(led.leader.0), led.ending.as_ref().map(|e| (e.cause, e.sure))));
     rows.collect()
 }
 

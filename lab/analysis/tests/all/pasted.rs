@@ -1,7 +1,7 @@
 //! Tests pasted excerpts: a few lines from one member, often in a wrapper format. `tests/samples/pasted/` has one file
 //! of each kind.
 
-use quorumscope_analysis::{Cause, LogReader, Analysis, is_log, report};
+use quorumscope_analysis::{Analysis, Cause, LogReader, is_log, report};
 
 use crate::{Files, edit, fault, keep, load, read, row, rows};
 
@@ -74,7 +74,10 @@ fn leaderless_report_explains_vote_rejections() {
         lines.map(|(host, text)| format!("{host} | {}", hclog("agent.server.raft", &[&format!("{s}.000 {text}")])))
     };
     let analysis = open(&[round(10), round(17)].concat().concat());
-    tells(&analysis, &["elm campaigned in terms 10 to 17", "fir rejected elm 2 times, because the log of elm is behind"]);
+    tells(
+        &analysis,
+        &["elm campaigned in terms 10 to 17", "fir rejected elm 2 times, because the log of elm is behind"],
+    );
 }
 
 #[test]
@@ -125,7 +128,10 @@ fn higher_term_identifies_disruptive_member() {
 fn slow_sync_before_leader_change_is_reported() {
     let analysis = open(&sample("slow-sync.log"));
     assert_eq!(rows(&analysis)[0], row(90, "a41c07be", Some((Cause::SlowDisk, false))));
-    tells(&analysis, &["took 1.4 s and ended 1.6 s before the change", "slow fdatasync", "Next: Look at etcd_disk_wal"]);
+    tells(
+        &analysis,
+        &["took 1.4 s and ended 1.6 s before the change", "slow fdatasync", "Next: Look at etcd_disk_wal"],
+    );
     let long_before = open(&sample("slow-sync.log").replace("04:12:40.150", "04:12:10.150"));
     assert_eq!(rows(&long_before)[0].2, Some((Cause::Unknown, false)));
 }

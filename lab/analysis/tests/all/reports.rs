@@ -1,6 +1,6 @@
 //! Tests the report's summary and the escaping of untrusted text.
 
-use quorumscope_analysis::{Axis, Check, Mark, MarkKind, Analysis, report};
+use quorumscope_analysis::{Analysis, Axis, Check, Mark, MarkKind, report};
 
 use crate::{fault, hashicorp, read};
 
@@ -37,7 +37,8 @@ fn report_without_leaders_shows_checks_and_steps() {
         at: Some(3),
         lines: Vec::new(),
     };
-    let text = report::text(&Analysis { axis: Axis::Step, marks: vec![step], checks: vec![check], ..Analysis::default() });
+    let text =
+        report::text(&Analysis { axis: Axis::Step, marks: vec![step], checks: vec![check], ..Analysis::default() });
     assert!(text.starts_with("Violated: agreement.\n") && text.contains("failed at step 3. Two values."));
     assert!(text.contains("Vote") && !text.contains("Leaders"));
 }

@@ -1,7 +1,7 @@
 //! Tests that each sample yields the result documented in `tests/samples/README.md`.
 
 use quorumscope_analysis::time::{self, of_day};
-use quorumscope_analysis::{Axis, Cause, LaneId, MarkKind, SpanKind, Analysis};
+use quorumscope_analysis::{Analysis, Axis, Cause, LaneId, MarkKind, SpanKind};
 
 use crate::{edit, etcd, fault, hashicorp, keep, read, row, rows};
 
@@ -80,8 +80,9 @@ fn etcd_sample_shows_kill_without_membership_change() {
     assert_eq!(rows(&analysis), expected);
     assert!(analysis.marks.iter().all(|mark| mark.kind != MarkKind::Members));
     assert_eq!(analysis.arrows.len(), 5);
-    let last =
-        |name| &analysis.values.iter().rfind(|value| value.lane == Some(LaneId(1)) && value.name == name).unwrap().value;
+    let last = |name| {
+        &analysis.values.iter().rfind(|value| value.lane == Some(LaneId(1)) && value.name == name).unwrap().value
+    };
     assert_eq!([last("term"), last("last_index"), last("commit")], ["4", "63", "32"]);
 }
 
@@ -90,7 +91,11 @@ fn each_injected_fault_is_identified_with_certainty() {
     for (run, _, term, cause) in FAULTS {
         let analysis = read(&fault(run));
         assert_eq!(ending(&analysis, term), Some((cause, true)), "{run}");
-        assert_eq!((analysis.checks[0].holds, analysis.lanes.len(), &analysis.problems[..]), (Some(true), 3, &[][..]), "{run}");
+        assert_eq!(
+            (analysis.checks[0].holds, analysis.lanes.len(), &analysis.problems[..]),
+            (Some(true), 3, &[][..]),
+            "{run}"
+        );
     }
 }
 
@@ -127,8 +132,11 @@ fn every_finding_quotes_input_lines() {
     for files in FAULTS.map(|(run, ..)| fault(run)).into_iter().chain([etcd(), hashicorp()]) {
         let analysis = read(&files);
         let endings = analysis.leaders.iter().filter_map(|led| led.ending.as_ref().map(|ending| &ending.lines));
-        let others = analysis.marks.iter().map(|mark| &mark.lines).chain(analysis.arrows.iter().map(|arrow| &arrow.lines));
-        assert!(endings.chain(analysis.leaders.iter().map(|led| &led.lines)).chain(others).all(|lines| !lines.is_empty()));
+        let others =
+            analysis.marks.iter().map(|mark| &mark.lines).chain(analysis.arrows.iter().map(|arrow| &arrow.lines));
+        assert!(
+            endings.chain(analysis.leaders.iter().map(|led| &led.lines)).chain(others).all(|lines| !lines.is_empty())
+        );
         let texts: Vec<Vec<&str>> = files.iter().map(|(_, text)| text.lines().collect()).collect();
         for line in &analysis.lines {
             assert!(texts[line.file as usize][line.number as usize - 1].contains(line.text.trim_end_matches('…')));

@@ -2,7 +2,7 @@
 //!
 //! The lines have the servers' wording, and made-up names and times.
 
-use quorumscope_analysis::{Cause, Analysis};
+use quorumscope_analysis::{Analysis, Cause};
 
 use crate::{fault, read, row, rows};
 
@@ -53,7 +53,8 @@ fn vault_json_startup_line_identifies_author() {
         r#"00:00.000 "creating Raft","config":"\u0026raft.Config{ProtocolVersion:3, LocalID:\"ash\", NotifyCh:nil}""#,
         r#"00:05.000 "election won","tally":2,"term":7"#,
     ];
-    let analysis = analysis(&[&lines], |time, text| format!(r#"{{"@timestamp":"2026-03-01T10:{time}Z","@message":{text}}}"#));
+    let analysis =
+        analysis(&[&lines], |time, text| format!(r#"{{"@timestamp":"2026-03-01T10:{time}Z","@message":{text}}}"#));
     assert_eq!(rows(&analysis), [row(7, "ash", None)]);
 }
 

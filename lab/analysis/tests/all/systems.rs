@@ -1,7 +1,7 @@
 //! Tests MongoDB, ovsdb-server, ZooKeeper, Ceph, NATS and RabbitMQ logs against the ground truth of real runs.
 
 use quorumscope_analysis::import::Reader;
-use quorumscope_analysis::{Cause, Leadership, Analysis, report, time};
+use quorumscope_analysis::{Analysis, Cause, Leadership, report, time};
 
 use crate::{Files, edit, keep, load, read};
 
@@ -73,11 +73,11 @@ fn record(system: &str) -> Vec<(String, Vec<Truth>)> {
     groups
 }
 
-fn group<'a>(analysis: &'an Analysis, word: &str) -> Option<&'an Analysis> {
+fn group<'a>(analysis: &'a Analysis, word: &str) -> Option<&'a Analysis> {
     std::iter::once(analysis).chain(&analysis.other_groups).find(|group| group.group.contains(word))
 }
 
-fn name<'a>(analysis: &'an Analysis, led: &Leadership) -> &'a str {
+fn name<'a>(analysis: &'a Analysis, led: &Leadership) -> &'a str {
     &analysis.lanes[led.leader.0 as usize].name
 }
 
@@ -136,7 +136,8 @@ fn agrees(system: &str, files: &[(String, String)], whole: &Analysis) {
         let (Some(analysis), Some(whole)) = (group(&part, &word), group(whole, &word)) else { continue };
         assert!(analysis.checks.iter().all(|check| check.holds == Some(true)), "{}", context());
         // A new RabbitMQ node first leads its own metadata store.
-        for led in analysis.leaders.iter().filter(|led| word != "metadata" || time::of_day(led.from).as_str() > "13:36") {
+        for led in analysis.leaders.iter().filter(|led| word != "metadata" || time::of_day(led.from).as_str() > "13:36")
+        {
             let lane = &analysis.lanes[led.leader.0 as usize];
             let texts = [Some(&lane.name), lane.id.as_ref(), lane.address.as_ref()];
             let is_unnamed = lane.name == "the writer";
@@ -217,7 +218,11 @@ fn rotated_logs_still_identify_their_authors() {
         files.iter_mut().zip(["x.log", "y.log", "z.log"]).for_each(|((name, _), new)| *name = new.to_owned());
         let (analysis, whole) = (read(&files), read(&logs(system)));
         assert!(analysis.checks.iter().all(|check| check.holds == Some(true)), "{system}");
-        assert_eq!((analysis.lanes.len(), analysis.leaders.len()), (whole.lanes.len(), whole.leaders.len()), "{system}");
+        assert_eq!(
+            (analysis.lanes.len(), analysis.leaders.len()),
+            (whole.lanes.len(), whole.leaders.len()),
+            "{system}"
+        );
     }
 }
 

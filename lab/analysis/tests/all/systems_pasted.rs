@@ -1,6 +1,6 @@
 //! Tests short excerpts of the systems in `systems`. The lines have the servers' wording, and made-up names and times.
 
-use quorumscope_analysis::{Cause, Analysis, report};
+use quorumscope_analysis::{Analysis, Cause, report};
 
 use crate::{read, rows};
 
@@ -140,7 +140,8 @@ fn rabbitmq_queue_is_leaderless_after_leader_loss() {
 fn probing_ceph_monitor_is_certainly_leaderless() {
     let call = "01.000 log_channel(cluster) log [INF] : mon.c calling monitor election";
     let probing = "20.000 mon.c@2(probing) e3 get_health_metrics reporting 4 slow ops";
-    let doubt = |analysis: &Analysis| analysis.leaderless.as_ref().map(|it| it.explanation.contains("do not show whether"));
+    let doubt =
+        |analysis: &Analysis| analysis.leaderless.as_ref().map(|it| it.explanation.contains("do not show whether"));
     assert_eq!(doubt(&analysis(&[call, probing], ceph)), Some(false));
     assert_eq!(doubt(&analysis(&[call], ceph)), Some(true));
 }
@@ -172,5 +173,8 @@ fn only_ovsdb_main_thread_poll_is_a_pause() {
 #[test]
 fn legacy_consul_log_is_not_detected_as_nats() {
     let lines = ["01.000 [ERR] raft: Failed to heartbeat to 10.0.0.2:8300: connection refused"];
-    assert_eq!(analysis(&lines, |time, text| format!("2026/03/01 10:00:{time} {text}")).formats, ["hashicorp/raft log"]);
+    assert_eq!(
+        analysis(&lines, |time, text| format!("2026/03/01 10:00:{time} {text}")).formats,
+        ["hashicorp/raft log"]
+    );
 }

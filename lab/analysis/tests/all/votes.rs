@@ -1,8 +1,8 @@
 //! Tests how votes and pre-votes are reported and ordered, and which voters a what-if scenario includes.
 
-use quorumscope_lab::scenario::{Run, Scenario};
 use quorumscope_analysis::import::what_if;
-use quorumscope_analysis::{Cause, Analysis};
+use quorumscope_analysis::{Analysis, Cause};
+use quorumscope_lab::scenario::{Run, Scenario};
 
 use crate::{etcd, fault, hashicorp, read};
 
@@ -100,7 +100,8 @@ fn what_if_includes_only_current_voters() {
         line(40, r#""msg":"1 switched to configuration voters=(1 4)""#),
     ];
     let analysis = read(&[("m1".to_owned(), log.concat())]);
-    let at = |second: i64| Scenario::from_toml(&what_if(&analysis, analysis.begin + second * 1_000_000).unwrap()).unwrap();
+    let at =
+        |second: i64| Scenario::from_toml(&what_if(&analysis, analysis.begin + second * 1_000_000).unwrap()).unwrap();
     assert_eq!([5, 15, 25, 30].map(|second| at(second).nodes.len()), [3, 3, 4, 2]);
     assert!(at(5).about.contains("Omitted because they were not voters at that time: 4."), "{}", at(5).about);
 }

@@ -14,7 +14,7 @@ use quorumscope_core::types::{ClientId, Incarnation, LogIndex, NodeId, RequestNu
 use quorumscope_federation::cluster::{Command, Mirror, VoterStatus, Voters};
 use quorumscope_federation::data::{self, Operation, Receipt};
 use quorumscope_federation::detector::{Cause, Verdict};
-use quorumscope_federation::node::{GroupRequest, Group, Message, Reply, Request};
+use quorumscope_federation::node::{Group, GroupRequest, Message, Reply, Request};
 use quorumscope_federation::process::Packet as Peer;
 use quorumscope_federation::types::{AgentId, Epoch, Resources, Seq, encode};
 

@@ -11,9 +11,9 @@ use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::ApplyResult;
 use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RequestNumber};
 use quorumscope_federation::agent::{AgentResponse, Fault, Runtime, State};
-use quorumscope_federation::cluster::{Agent, ClusterState, ClusterGroup, Decision, Health, Role};
-use quorumscope_federation::data::{Command, DataGroup, MAILBOX, LoadedState, Operation, Outcome, Receipt, Record};
-use quorumscope_federation::node::{Group, AgentHost, Reply, Request};
+use quorumscope_federation::cluster::{Agent, ClusterGroup, ClusterState, Decision, Health, Role};
+use quorumscope_federation::data::{Command, DataGroup, LoadedState, MAILBOX, Operation, Outcome, Receipt, Record};
+use quorumscope_federation::node::{AgentHost, Group, Reply, Request};
 use quorumscope_federation::process::Programs;
 use quorumscope_federation::types::{AgentId, Epoch, ProcessId, Resources, Seq, decode, digest, sender};
 
@@ -351,7 +351,8 @@ impl Checker {
 
     /// Checks a reply as a host sends it.
     pub fn replied(&mut self, host: (NodeId, ProcessId), asked: (ClientId, RequestNumber), reply: &Reply) {
-        let (Reply::Answered { answer: response, seq, epoch, stale }, Some((request, _))) = (reply, self.requests.get(&asked))
+        let (Reply::Answered { answer: response, seq, epoch, stale }, Some((request, _))) =
+            (reply, self.requests.get(&asked))
         else {
             return;
         };

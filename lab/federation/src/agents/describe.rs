@@ -3,7 +3,7 @@
 use core::fmt::{self, Display, Formatter};
 
 use quorumscope_core::types::NodeId;
-use quorumscope_federation::cluster::{Decision, MigrationMode, ClusterRejection};
+use quorumscope_federation::cluster::{ClusterRejection, Decision, MigrationMode};
 use quorumscope_federation::node::Event;
 
 use super::regions::LEVEL_ID_OFFSET;
@@ -79,7 +79,9 @@ impl Display for Action {
             Self::Demote(node) => write!(f, "the operator demotes {node}"),
             Self::LoseDisk(node) => write!(f, "{node} restarts with an empty disk"),
             Self::Stall(node, fault) => write!(f, "the disk of {node} {fault}"),
-            Self::Lie(node, lie) if node.0 > LEVEL_ID_OFFSET => write!(f, "a node at the other federation level forges {lie}"),
+            Self::Lie(node, lie) if node.0 > LEVEL_ID_OFFSET => {
+                write!(f, "a node at the other federation level forges {lie}")
+            }
             Self::Lie(node, lie) => write!(f, "{node} forges {lie}"),
             Self::Upgrade(node) => write!(f, "{node} restarts with the latest program"),
             Self::Skip(span) => write!(f, "all wall clocks advance by {} s", span.0 / 1_000_000),

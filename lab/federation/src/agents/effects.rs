@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use quorumscope_core::types::{LogIndex, RequestNumber};
-use quorumscope_federation::agent::{WriteSet, Fault, message_bytes};
+use quorumscope_federation::agent::{Fault, WriteSet, message_bytes};
 use quorumscope_federation::cluster::ClusterState;
 use quorumscope_federation::data::{Command, DataGroup, MAILBOX, Mail, Operation, QueuedMessage, Record};
 use quorumscope_federation::node::Group;

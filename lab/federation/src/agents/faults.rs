@@ -4,12 +4,12 @@ use bytes::Bytes;
 use quorumscope_core::crypto::{Ed25519Signer, Hash256, Identity};
 use quorumscope_core::types::{Incarnation, NodeId, RequestNumber, TimeDelta, WallTime};
 use quorumscope_federation::cluster::{Command, Spec};
-use quorumscope_federation::join::{Applicant, JoinRequest, Genesis, Grant, Permissions, Token};
-use quorumscope_federation::node::{GroupRequest, Config, Group};
+use quorumscope_federation::join::{Applicant, Genesis, Grant, JoinRequest, Permissions, Token};
+use quorumscope_federation::node::{Config, Group, GroupRequest};
 use quorumscope_federation::topology::DRIFT_PPM;
 use quorumscope_federation::types::{AgentId, Epoch, NodeKind, NodeProfile, Resources, Zone, encode};
 
-use super::machine::{SimHost, Packet};
+use super::machine::{Packet, SimHost};
 use super::named;
 use super::script::{Action, Invitation, Script};
 use super::world::{Due, World};

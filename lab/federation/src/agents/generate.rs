@@ -24,7 +24,11 @@ impl ScriptRng {
             7..=11 => Action::Pause { node, lasts: self.length(), timers_first: self.one_in(2) },
             12..=23 => Action::Disturb(self.disturbance(nodes, node)),
             24..=25 => Action::Jump(node, self.pick([-4_000, -300, 2_500, 6_000])),
-            26..=36 => Action::Migrate(agent, self.one_in(3).then_some(node), self.pick([MigrationMode::Live, MigrationMode::StopStart])),
+            26..=36 => Action::Migrate(
+                agent,
+                self.one_in(3).then_some(node),
+                self.pick([MigrationMode::Live, MigrationMode::StopStart]),
+            ),
             37..=38 => Action::Abort(agent),
             41 => Action::End(agent),
             42..=43 => Action::Leave(node),
@@ -72,8 +76,11 @@ fn faults(seed: u64) -> Script {
     specs[0].data = vec![home];
     let step = |_| {
         let time = Time(0) + rng.millis(2_000, 14_000);
-        let when =
-            if rng.one_in(6) { When::During(rng.pick(MigrationStep::ALL), rng.millis(0, 10), time) } else { When::At(time) };
+        let when = if rng.one_in(6) {
+            When::During(rng.pick(MigrationStep::ALL), rng.millis(0, 10), time)
+        } else {
+            When::At(time)
+        };
         (when, rng.action(nodes, agents, home))
     };
     let steps = (0..8 + seed % 13).map(step).collect();
@@ -209,8 +216,10 @@ pub fn kills() -> impl Iterator<Item = Kills> {
 pub fn migration(seed: u64, (source, target): Kills) -> Script {
     let mut rng = ScriptRng(Rng::new(seed, 3));
     let begin = Time(0) + rng.millis(2_000, 2_300);
-    let mut steps =
-        vec![(When::At(begin), Action::Migrate(AgentId(1), Some(TARGET), rng.pick([MigrationMode::Live, MigrationMode::StopStart])))];
+    let mut steps = vec![(
+        When::At(begin),
+        Action::Migrate(AgentId(1), Some(TARGET), rng.pick([MigrationMode::Live, MigrationMode::StopStart])),
+    )];
     for (node, step) in [(SOURCE, source), (TARGET, target)] {
         let delay = if rng.one_in(3) { TimeDelta(0) } else { rng.millis(0, 12) };
         let lasts = if rng.one_in(4) { FOREVER } else { rng.millis(20, 4_000) };

@@ -4,8 +4,8 @@ use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{NodeId, Time, TimeDelta};
 use quorumscope_federation::types::AgentId;
 
-use super::check::Invariant;
 use super::attacks::Forgery;
+use super::check::Invariant;
 use super::named::{AGENT, GLOBAL, SOURCE, TARGET, VOTERS, at, cut, lose, millis, three_regions, time, with};
 use super::programs::with_upload;
 use super::regions::other_level_id;
@@ -32,7 +32,13 @@ pub(super) fn add_faults(mut script: Script) -> Script {
     script.callers.push((agent, 300_000));
     for _ in 0..rng.pick([0, 0, 0, 3]) {
         let node = NodeId(rng.number(1, nodes));
-        let lie = rng.pick([Forgery::Resign(node), Forgery::Lead(node), Forgery::Accept(node), Forgery::Call(agent), Forgery::Reply]);
+        let lie = rng.pick([
+            Forgery::Resign(node),
+            Forgery::Lead(node),
+            Forgery::Accept(node),
+            Forgery::Call(agent),
+            Forgery::Reply,
+        ]);
         script.steps.push((when(&mut rng), Action::Lie(NON_MEMBER, lie)));
     }
     if rng.one_in(4) { with_upload(script) } else { script }
@@ -59,7 +65,8 @@ pub(super) fn false_call() -> Witness {
 }
 
 pub(super) fn false_reply() -> Witness {
-    let steps = while_writes_wait(BYZANTINE, Forgery::Reply).into_iter().chain([at(2_000, Action::Quarantine(BYZANTINE))]);
+    let steps =
+        while_writes_wait(BYZANTINE, Forgery::Reply).into_iter().chain([at(2_000, Action::Quarantine(BYZANTINE))]);
     (Script { callers: vec![(AGENT, 0)], ..with(steps) }, Invariant::AnswerIsRecorded)
 }
 

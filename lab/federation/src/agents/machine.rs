@@ -9,9 +9,9 @@ use quorumscope_core::protocol;
 use quorumscope_core::protocols::raft::Raft;
 use quorumscope_core::sim::Clock;
 use quorumscope_core::types::{ClientId, Incarnation, NodeId, RequestNumber, Term, Time, TimeDelta};
-use quorumscope_federation::cluster::{ClusterState, ClusterGroup, Command};
+use quorumscope_federation::cluster::{ClusterGroup, ClusterState, Command};
 use quorumscope_federation::data::DataGroup;
-use quorumscope_federation::node::{GroupRequest, Config, Group, Message, AgentHost, Request};
+use quorumscope_federation::node::{AgentHost, Config, Group, GroupRequest, Message, Request};
 use quorumscope_federation::process::{self, Input, Origin, Output, Platform, Process, Programs};
 use quorumscope_federation::types::decode;
 use serde::Serialize;
@@ -20,7 +20,7 @@ use super::check::Invariant;
 use super::programs::Installed;
 use super::regions::LEVEL_ID_OFFSET;
 use super::world::World;
-use crate::sim::{Drive, ReplicaHost, RaftMessage, Traffic};
+use crate::sim::{Drive, RaftMessage, ReplicaHost, Traffic};
 
 /// A packet on the network.
 #[derive(Clone, Debug, Serialize)]

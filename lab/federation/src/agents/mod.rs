@@ -7,21 +7,21 @@
 //! A [`Script`] describes a run. [`generate`] generates scripts from seeds, and [`named`] has the hand-written ones.
 //! [`run`] runs a script to completion, and a [`Player`](crate::scenario::Player) runs it incrementally.
 
+mod attacks;
 mod check;
 mod clients;
-pub mod generate;
+mod describe;
 mod effects;
 mod faults;
+pub mod generate;
 mod guards;
-mod attacks;
 mod machine;
 pub mod measure;
 pub mod named;
 mod programs;
-mod regions;
 mod rate_limits;
+mod regions;
 pub mod script;
-mod describe;
 #[cfg(test)]
 mod tests;
 mod voters;
@@ -31,18 +31,18 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorumscope_core::types::Time;
-use quorumscope_federation::agent::{WriteSet, AgentMessage, RunResult, Runtime, State};
-use quorumscope_federation::cluster::{PlacementReason, DataTask, Decision, ClusterRejection, Role, VoterStatus};
+use quorumscope_federation::agent::{AgentMessage, RunResult, Runtime, State, WriteSet};
+use quorumscope_federation::cluster::{ClusterRejection, DataTask, Decision, PlacementReason, Role, VoterStatus};
 use quorumscope_federation::join::Departure;
 use quorumscope_federation::node::Event;
 use quorumscope_federation::rules::Rules;
 
+pub use attacks::Forgery;
 pub use check::Invariant;
 pub use clients::ServiceLevel;
-pub use attacks::Forgery;
-pub use script::Script;
-pub use describe::TimelineEntry;
 pub(crate) use describe::NO_LEADER;
+pub use describe::TimelineEntry;
+pub use script::Script;
 pub(crate) use world::World;
 
 use crate::sim::{self, World as _, counters};
@@ -78,7 +78,8 @@ impl Runtime for Twins {
         let mut ran = RunResult::with_response(Ok(count.clone()));
         ran.change = WriteSet(added.map(|_| (key, Some(count))).into_iter().collect());
         if let Some(space) = request.iter().position(|byte| relays && *byte == b' ') {
-            let effect = |name| AgentMessage { to: String::from_utf8_lossy(name).into(), bytes: request.slice(space + 1..) };
+            let effect =
+                |name| AgentMessage { to: String::from_utf8_lossy(name).into(), bytes: request.slice(space + 1..) };
             ran.messages = request[..space].split(|byte| *byte == b',').map(effect).collect();
         }
         ran
@@ -163,7 +164,10 @@ impl Coverage {
             TimelineEntry::Node(_, Event::Fenced(..)) => &mut self.fenced,
             TimelineEntry::Node(_, Event::Rejected(ClusterRejection::OtherDisk(_))) => &mut self.disks_refused,
             TimelineEntry::Action(script::Action::Lie(..)) => &mut self.lies,
-            TimelineEntry::Action(_) | TimelineEntry::Node(..) | TimelineEntry::Rejected(_) | TimelineEntry::NoLeader => return,
+            TimelineEntry::Action(_)
+            | TimelineEntry::Node(..)
+            | TimelineEntry::Rejected(_)
+            | TimelineEntry::NoLeader => return,
             TimelineEntry::Decided(decision) => match decision {
                 Decision::Joined(_) => &mut self.joins,
                 Decision::Suspected(_) => &mut self.suspicions,

@@ -12,7 +12,7 @@ use quorumscope_federation::types::{AgentId, Resources, Zone};
 
 use super::check::{Invariant, PROGRAM};
 use super::effects::RELAY;
-use super::script::{Action, Invitation, DetectorAssertion, Script, When};
+use super::script::{Action, DetectorAssertion, Invitation, Script, When};
 use super::{Forgery, guards, voters};
 use crate::sim::{Disturbance, FOREVER, NodeSet, Traffic};
 
@@ -47,9 +47,10 @@ pub fn script(name: &str) -> Option<Script> {
             ..with([NodeId(1), SOURCE].map(|node| at(3_000, Action::Crash(node, FOREVER))))
         },
         "live-move" => with([live]),
-        "target-lost" => {
-            with([live, (When::During(MigrationStep::Transfer, TimeDelta(0), time(3_000)), Action::Crash(TARGET, FOREVER))])
-        }
+        "target-lost" => with([
+            live,
+            (When::During(MigrationStep::Transfer, TimeDelta(0), time(3_000)), Action::Crash(TARGET, FOREVER)),
+        ]),
         "node-leaves" => with([at(3_000, Action::Leave(SOURCE))]),
         "agent-ends" => with([at(3_000, Action::End(AGENT))]),
         "host-returns" => host_returns(),
@@ -69,11 +70,17 @@ pub fn witness(rule: Rule) -> (Script, Invariant) {
     match rule {
         Rule::LearnCapped => {
             let stutter = (0..16).map(|round| pause(2_000 + round * 1_250, SOURCE, 1_200));
-            (Script { assertion: Some(DetectorAssertion::Undoubted(SOURCE, time(15_000))), ..with(stutter) }, Invariant::Steady)
+            (
+                Script { assertion: Some(DetectorAssertion::Undoubted(SOURCE, time(15_000))), ..with(stutter) },
+                Invariant::Steady,
+            )
         }
         Rule::OwnPause => {
             let pause = at(3_000, Action::Pause { node: TARGET, lasts: millis(2_000), timers_first: true });
-            (Script { assertion: Some(DetectorAssertion::Undoubted(SOURCE, time(0))), ..with([pause]) }, Invariant::Steady)
+            (
+                Script { assertion: Some(DetectorAssertion::Undoubted(SOURCE, time(0))), ..with([pause]) },
+                Invariant::Steady,
+            )
         }
         Rule::IndirectProbes => {
             let deaf = lose(3_000, VOTERS, &[4], Traffic::Probes, 4_000);

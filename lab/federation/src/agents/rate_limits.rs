@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use quorumscope_core::types::{NodeId, WallTime};
-use quorumscope_federation::cluster::{AGENTS_PER_MOVE, ClusterState, MOVE_COOLDOWN, MigrationReason, Role, MIN_UPTIME};
+use quorumscope_federation::cluster::{
+    AGENTS_PER_MOVE, ClusterState, MIN_UPTIME, MOVE_COOLDOWN, MigrationReason, Role,
+};
 use quorumscope_federation::types::AgentId;
 
 #[derive(Debug, Default)]

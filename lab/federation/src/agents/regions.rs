@@ -5,12 +5,12 @@
 
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::types::{NodeId, Time};
-use quorumscope_federation::node::{GlobalConfig, Message, AgentHost, Reply};
+use quorumscope_federation::node::{AgentHost, GlobalConfig, Message, Reply};
 use quorumscope_federation::process::{Level, Origin, Packet as Peer};
 use quorumscope_federation::types::{AgentId, ProcessId, digest};
 
 use super::machine::Packet;
-use super::world::{Due, RECOVERY_TIMEOUT, POLL_INTERVAL, World};
+use super::world::{Due, POLL_INTERVAL, RECOVERY_TIMEOUT, World};
 use super::{Invariant, Options, Report, Script};
 use crate::sim::{OUTSIDE, World as _};
 
@@ -58,7 +58,9 @@ impl World {
     pub fn level(&self, id: NodeId) -> Level {
         match (&self.border.global, self.script.regions.get((id.0 as usize).wrapping_sub(1))) {
             (Some(global), _) => Level::Region(global.clone(), self.border.gateways.clone()),
-            (None, Some(it)) => Level::Gateway(it.cluster_voters.iter().map(|voter| other_level_id(id.0, *voter)).collect()),
+            (None, Some(it)) => {
+                Level::Gateway(it.cluster_voters.iter().map(|voter| other_level_id(id.0, *voter)).collect())
+            }
             (None, None) => Level::Standalone,
         }
     }

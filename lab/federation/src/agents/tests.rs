@@ -34,7 +34,8 @@ fn witnesses_fail_only_without_their_rule() {
 
 #[test]
 fn heavy_seeds_keep_invariants_and_cover_counters() {
-    let heavy = golden::seeds(30).map(|seed| ("heavy", seed, passes(&generate::heavy(seed), &format!("--seed {seed}"))));
+    let heavy =
+        golden::seeds(30).map(|seed| ("heavy", seed, passes(&generate::heavy(seed), &format!("--seed {seed}"))));
     let regions = golden::seeds(4)
         .map(|seed| ("regions", seed, passes(&generate::regions(seed), &format!("--multi-region --seed {seed}"))));
     let (mut coverage, mut lines) = (Coverage::default(), String::new());

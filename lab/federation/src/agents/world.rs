@@ -9,22 +9,24 @@ use std::sync::Arc;
 
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::types::{LogIndex, NodeId, Time, TimeDelta};
-use quorumscope_federation::cluster::{ClusterState, ClusterGroup, Decision, Health, ClusterRejection, Role, VoterStatus};
+use quorumscope_federation::cluster::{
+    ClusterGroup, ClusterRejection, ClusterState, Decision, Health, Role, VoterStatus,
+};
 use quorumscope_federation::data::DataGroup;
 use quorumscope_federation::detector::Probe;
 use quorumscope_federation::join::{Departure, Genesis};
-use quorumscope_federation::node::{Event, Group, Message, AgentHost, MigrationStep};
+use quorumscope_federation::node::{AgentHost, Event, Group, Message, MigrationStep};
 use quorumscope_federation::process::{CallResult, Output, Packet as Peer, Process, Programs, SLOW_DISK};
 use quorumscope_federation::rules::Rule;
 use quorumscope_federation::types::{ProcessId, Resources, Version, Zone, decode, encode};
 
 use super::check::{Checker, Invariant};
 use super::clients::Client;
-use super::machine::{SimHost, Outbox, Packet, SimPlatform, HostStep, traffic_of};
-use super::programs::Installed;
-use super::regions::{LEVEL_ID_OFFSET, Border, gateway};
-use super::script::{Action, DetectorAssertion, Script, Zones};
 use super::describe::TimelineEntry;
+use super::machine::{HostStep, Outbox, Packet, SimHost, SimPlatform, traffic_of};
+use super::programs::Installed;
+use super::regions::{Border, LEVEL_ID_OFFSET, gateway};
+use super::script::{Action, DetectorAssertion, Script, Zones};
 use super::{Coverage, Options, Report};
 use crate::sim::{self, LOOPBACK, Network, OUTSIDE, Observed, Sim, Traffic};
 
@@ -382,7 +384,11 @@ impl World {
             // With this rule disabled, it is the log's fault if the remaining voters lack a majority.
             _ if !self.options.rules.on(Rule::KeepMajority) => has_majority(&cluster.voters.counted()),
             _ => {
-                let stages = [with(&[VoterStatus::Held, VoterStatus::Losing]), with(&[VoterStatus::Held]), cluster.voters.wanted()];
+                let stages = [
+                    with(&[VoterStatus::Held, VoterStatus::Losing]),
+                    with(&[VoterStatus::Held]),
+                    cluster.voters.wanted(),
+                ];
                 stages.iter().all(|voters| has_majority(voters)) && with(&[VoterStatus::Gaining]).iter().all(runs)
             }
         };

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use quorumscope_core::types::NodeId;
-use quorumscope_federation::cluster::{PlacementReason, Decision, CompletedStep, MigrationMode, Role};
+use quorumscope_federation::cluster::{CompletedStep, Decision, MigrationMode, PlacementReason, Role};
 use quorumscope_federation::node::{Event, Group, MigrationStep};
 use quorumscope_federation::scheduler::Explanation;
 use quorumscope_federation::types::{AgentId, Seq};
@@ -107,7 +107,17 @@ impl Procedure {
             None => ("recovery", RECOVERY.map(|step| (step.into(), None)).into()),
         };
         let (agent, from) = (agent.0, from.0);
-        Self { agent, kind, from, to: None, steps, outcome: None, changed: now, timeline: Vec::new(), serves_after: None }
+        Self {
+            agent,
+            kind,
+            from,
+            to: None,
+            steps,
+            outcome: None,
+            changed: now,
+            timeline: Vec::new(),
+            serves_after: None,
+        }
     }
 
     pub(crate) fn is_hurried(&self, now: u32) -> bool {
@@ -293,7 +303,9 @@ impl History {
             Decision::Placed { agent, node, role, choice, .. } => {
                 let track = self.tracks.entry(*agent).or_default();
                 match choice {
-                    PlacementReason::Scheduled(Some(explanation)) => drop(track.judgements.insert(*node, explanation.into())),
+                    PlacementReason::Scheduled(Some(explanation)) => {
+                        drop(track.judgements.insert(*node, explanation.into()))
+                    }
                     PlacementReason::Promoted(_) => {}
                     _ => drop(track.judgements.remove(node)),
                 }

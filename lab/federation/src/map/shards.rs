@@ -8,8 +8,8 @@ use crate::map::history::Entry;
 use crate::map::scene::Setup;
 use crate::map::{Run, millis};
 use crate::scenario::{MAX_TIME, ScenarioError, ShardScenario, TICK};
-use crate::shards::{Decision, TimelineEntry, ActiveMove, World};
-use crate::sim::{self, ReplicaHost, LiveRun};
+use crate::shards::{ActiveMove, Decision, TimelineEntry, World};
+use crate::sim::{self, LiveRun, ReplicaHost};
 
 /// By this time the groups have their preferred leaders and some keys.
 const START: u32 = 1_900;
@@ -121,7 +121,9 @@ impl Shards {
             over: self.is_over(),
             hurried: open.is_some_and(|it| live.now() < it.since + HURRY),
             violation: live.violation().map(|it| (it.invariant.to_string(), it.detail.clone())),
-            up: (1..=script.nodes()).map(|node| live.hosts.get(&NodeId(node)).is_some_and(ReplicaHost::is_up)).collect(),
+            up: (1..=script.nodes())
+                .map(|node| live.hosts.get(&NodeId(node)).is_some_and(ReplicaHost::is_up))
+                .collect(),
             ranges: map.iter().flat_map(|map| map.ranges()).map(|(range, id)| (ends(range), id.to_string())).collect(),
             groups: groups.collect(),
             moving,

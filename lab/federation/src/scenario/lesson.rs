@@ -6,7 +6,7 @@
 use quorumscope_lesson::{Claim, Lesson, Page};
 use toml::Spanned;
 
-use super::read::{ParseResult, ParseError, parse, scenario, time};
+use super::read::{ParseError, ParseResult, parse, scenario, time};
 use super::{Question, Scenario, TICK};
 
 pub(super) fn read(text: &str) -> ParseResult<Scenario> {

@@ -153,8 +153,9 @@ impl Status {
 
 impl Fact {
     fn holds(&self, live: &World) -> bool {
-        let is_in =
-            |node: Option<NodeId>, location: &Location| node.map_or(location.nodes.is_empty(), |it| location.nodes.contains(&it));
+        let is_in = |node: Option<NodeId>, location: &Location| {
+            node.map_or(location.nodes.is_empty(), |it| location.nodes.contains(&it))
+        };
         match self {
             Self::Status(node, status) => Status::of(&live.cluster(), *node) == *status,
             Self::Holder(agent, location) => is_in(live.cluster().agents.get(agent).and_then(Agent::holder), location),

@@ -13,7 +13,7 @@ use toml::Spanned;
 
 use super::file::{self, File, SpannedString};
 use super::lesson;
-use super::{Expectation, Fact, MAX_BYTES, MAX_TIME, Location, Scenario, ScenarioError, TICK};
+use super::{Expectation, Fact, Location, MAX_BYTES, MAX_TIME, Scenario, ScenarioError, TICK};
 use crate::agents::script::{Action, Invitation, LEADER, When, Zones};
 use crate::agents::{Script, named};
 use crate::sim::{FOREVER, Stall};
@@ -153,7 +153,8 @@ fn cluster(file: &File) -> ParseResult<Script> {
     let voters = number(&file.voters, 3, 1..=7.min(nodes - 1))?;
     let edges = number(&file.edges, 0, 0..=nodes - voters)?;
     let room = number(&file.room, 2, 1..=4)?;
-    let founder = |location| (Zone(location % zones + 1), named::resources_for(if location < voters { 0 } else { room }));
+    let founder =
+        |location| (Zone(location % zones + 1), named::resources_for(if location < voters { 0 } else { room }));
     Ok(Script {
         founders: (0..nodes).map(founder).collect(),
         cluster_voters: (1..=voters).map(NodeId).collect(),
@@ -193,7 +194,10 @@ fn when(step: &file::Step) -> ParseResult<When> {
     Ok(When::new(time(&step.at)?, optional(&step.during, |during| one_of(during, &steps))?))
 }
 
-pub(super) fn optional<T>(word: &Option<SpannedString>, read: impl FnOnce(&SpannedString) -> ParseResult<T>) -> ParseResult<Option<T>> {
+pub(super) fn optional<T>(
+    word: &Option<SpannedString>,
+    read: impl FnOnce(&SpannedString) -> ParseResult<T>,
+) -> ParseResult<Option<T>> {
     word.as_ref().map(read).transpose()
 }
 
@@ -241,7 +245,9 @@ impl Names {
 
     fn zone(&self, word: &SpannedString) -> ParseResult<Zone> {
         let count = self.zones.iter().max().map_or(0, |zone| zone.0 as usize);
-        numbered(word, 'z', count).map(Zone).ok_or_else(|| error_at(word, format!("expected a zone from z1 to z{count}")))
+        numbered(word, 'z', count)
+            .map(Zone)
+            .ok_or_else(|| error_at(word, format!("expected a zone from z1 to z{count}")))
     }
 
     /// Resolves a zone or region name to its zones.
@@ -371,7 +377,9 @@ impl Names {
             return Err(error_at(table, "`agent` must be used together with `on`, `epoch`, `writes` or `reads`"));
         }
         if let Some(agent) = optional(&it.agent, |agent| self.agent(agent))? {
-            facts.extend(optional(&it.on, |location| self.location(location))?.map(|location| Fact::Holder(agent, location)));
+            facts.extend(
+                optional(&it.on, |location| self.location(location))?.map(|location| Fact::Holder(agent, location)),
+            );
             facts.extend(it.epoch.map(|epoch| Fact::Epoch(agent, Epoch(epoch))));
             facts.extend(it.writes.map(|service| Fact::Writes(agent, service)));
             facts.extend(it.reads.map(|service| Fact::Reads(agent, service)));

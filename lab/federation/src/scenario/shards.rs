@@ -6,7 +6,9 @@ use serde::Deserialize;
 use toml::Spanned;
 
 use super::file::SpannedString;
-use super::read::{DEFAULT_TAIL, ParseResult, delay, located, number, numbered, one_of, optional, parse, time, error_at};
+use super::read::{
+    DEFAULT_TAIL, ParseResult, delay, error_at, located, number, numbered, one_of, optional, parse, time,
+};
 use super::{MAX_TIME, ScenarioError};
 use crate::shards::{self, Action, Script};
 use crate::sim::{Disturbance, NodeSet, Stall, Traffic, When};
@@ -113,7 +115,10 @@ fn action(table: &Spanned<Step>, script: &Script) -> ParseResult<Action> {
     };
     let slot = |slot: &Option<Spanned<u32>>| number(slot, 0, 0..=SLOTS - 1).map(Slot);
     let one = || {
-        error_at(table, "a step needs exactly one of: crash, cut or stall (optionally with `for`); split; move with `to`")
+        error_at(
+            table,
+            "a step needs exactly one of: crash, cut or stall (optionally with `for`); split; move with `to`",
+        )
     };
     let delay = delay(&step.stall, &step.delay)?;
     match (&step.crash, &step.cut, &step.split, &step.slot, &step.to, &step.lasts) {

@@ -11,7 +11,7 @@ use quorumscope_core::machine::kv::{Action, Condition, Update};
 use quorumscope_core::protocol::{Input, Outcome, ReadRequest};
 use quorumscope_core::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumber, Time, TimeDelta};
 use quorumscope_federation::shard::{
-    ShardResponse, Command, GroupId, ShardMap, MoveId, Mover, Query, ShardRequest, Session, Slot, Write, WriteResult,
+    Command, GroupId, MoveId, Mover, Query, Session, ShardMap, ShardRequest, ShardResponse, Slot, Write, WriteResult,
 };
 use quorumscope_federation::types::{decode, encode};
 

@@ -11,11 +11,11 @@ use quorumscope_core::machine::kv::{Action, Update};
 use quorumscope_core::protocol::ApplyResult;
 use quorumscope_core::types::{Digest, RequestNumber};
 use quorumscope_federation::shard::{
-    ShardResponse, Command, Group, GroupId, MoveId, ShardRequest, Session, Slot, Value, MoveOutcome, Write, WriteResult,
+    Command, Group, GroupId, MoveId, MoveOutcome, Session, ShardRequest, ShardResponse, Slot, Value, Write, WriteResult,
 };
 use quorumscope_federation::types::{decode, digest};
 
-use super::{Coverage, Decision, TimelineEntry, Script};
+use super::{Coverage, Decision, Script, TimelineEntry};
 use crate::sim::ViolationSink;
 
 /// A property that must hold in every run.
@@ -217,7 +217,8 @@ impl Checker {
         let current = history.after(history.values.len()).map(|value| value.revision);
         let is_unmet = written == WriteResult::Unmet { current };
         self.coverage.conditions_unmet += u64::from(is_unmet);
-        let mut continues = if condition.holds(current) { !matches!(written, WriteResult::Unmet { .. }) } else { is_unmet };
+        let mut continues =
+            if condition.holds(current) { !matches!(written, WriteResult::Unmet { .. }) } else { is_unmet };
         if let WriteResult::Done { revision, existed } = written {
             continues &= revision > history.revision && existed == current.is_some();
             let value = if let Action::Set { value, .. } = action { Some(value) } else { None };

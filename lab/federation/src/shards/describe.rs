@@ -3,7 +3,7 @@
 use core::fmt::{self, Display, Formatter};
 
 use quorumscope_core::types::NodeId;
-use quorumscope_federation::shard::{GroupId, RangeMove, MoveId, Range, MapRejection, Slot, MoveOutcome};
+use quorumscope_federation::shard::{GroupId, MapRejection, MoveId, MoveOutcome, Range, RangeMove, Slot};
 
 use super::Action;
 use crate::sim::length;
@@ -71,7 +71,9 @@ impl Display for Decision {
         match self {
             Self::Declined(rejection) => write!(f, "rejects the operator's command: {rejection}"),
             Self::Split(at) => write!(f, "starts a new range at slot {}", at.0),
-            Self::Ordered(RangeMove { id, range, from, to, .. }) => write!(f, "starts {id}: {range} from g{from} to g{to}"),
+            Self::Ordered(RangeMove { id, range, from, to, .. }) => {
+                write!(f, "starts {id}: {range} from g{from} to g{to}")
+            }
             Self::Expected(order) => write!(f, "prepares to receive {order}"),
             Self::Frozen(order, range) => write!(f, "freezes {range} for {order}"),
             Self::Rejected(order) => write!(f, "rejects {order}"),

@@ -6,8 +6,8 @@
 
 mod callers;
 mod check;
-mod scripts;
 mod describe;
+mod scripts;
 #[cfg(test)]
 mod tests;
 mod world;
@@ -16,9 +16,9 @@ use quorumscope_core::types::{NodeId, Time, TimeDelta};
 use quorumscope_federation::shard::{GroupId, Settings, Slot, Stage};
 
 pub use check::Invariant;
+pub use describe::{Decision, TimelineEntry};
 pub(crate) use scripts::small_chunks;
 pub use scripts::{EXAMPLE, heavy, named, witness};
-pub use describe::{Decision, TimelineEntry};
 pub(crate) use world::{ActiveMove, World};
 
 use crate::sim::{self, Disturbance, NodeSet, Stall, When, World as _, counters};

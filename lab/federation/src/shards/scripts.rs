@@ -2,7 +2,7 @@
 
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{NodeId, Time, TimeDelta};
-use quorumscope_federation::shard::{GroupId, ShardMap, Rule, SLOTS, Settings, Slot, Stage};
+use quorumscope_federation::shard::{GroupId, Rule, SLOTS, Settings, ShardMap, Slot, Stage};
 
 use super::{Action, Invariant, Script};
 use crate::sim::{Disturbance, NodeSet, ScriptRng, Traffic, When};

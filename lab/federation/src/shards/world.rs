@@ -12,12 +12,12 @@ use quorumscope_core::protocol::{Input, Outcome};
 use quorumscope_core::protocols::raft;
 use quorumscope_core::sim::Clock;
 use quorumscope_core::types::{ClientId, MonoTime, NodeId, RequestNumber, Time, TimeDelta};
-use quorumscope_federation::shard::{Command, Group, GroupId, RangeMove, MoveId, Mover, Stage};
+use quorumscope_federation::shard::{Command, Group, GroupId, MoveId, Mover, RangeMove, Stage};
 
 use super::callers::{Caller, Job};
 use super::check::{Checker, Invariant};
-use super::{Action, TimelineEntry, Report, Script};
-use crate::sim::{self, Drive, ReplicaHost, LOOPBACK, Network, OUTSIDE, Observed, RaftMessage, Sim, Traffic};
+use super::{Action, Report, Script, TimelineEntry};
+use crate::sim::{self, Drive, LOOPBACK, Network, OUTSIDE, Observed, RaftMessage, ReplicaHost, Sim, Traffic};
 
 /// The liveness timeout: the groups must converge within this time after the last fault.
 const LIVENESS_TIMEOUT: TimeDelta = TimeDelta::from_secs(30);
@@ -81,8 +81,8 @@ impl sim::World for World {
             Due::Timer(caller) => self.on_timer(caller),
             Due::Start(node) => self.start(node),
             Due::Poll => {
-                self.sim.settled =
-                    self.sim.is_fault_free() && self.sim.has_settled(self.unsettled(), LIVENESS_TIMEOUT, Invariant::Progress);
+                self.sim.settled = self.sim.is_fault_free()
+                    && self.sim.has_settled(self.unsettled(), LIVENESS_TIMEOUT, Invariant::Progress);
                 self.start_movers();
                 self.sim.after(POLL_INTERVAL, Due::Poll);
             }

@@ -4,10 +4,10 @@
 //! writes durable, and `network` drops, duplicates and delays messages. Each simulation adds its own clients, checker
 //! and actions.
 
-mod script_rng;
 mod host;
 mod live;
 mod network;
+mod script_rng;
 mod store;
 mod world;
 
@@ -16,11 +16,11 @@ use std::rc::Rc;
 
 use quorumscope_core::types::{Digest, Time};
 
-pub(crate) use script_rng::ScriptRng;
-pub(crate) use host::{ReplicaHost, Observed, RaftMessage, leader, settings};
+pub(crate) use host::{Observed, RaftMessage, ReplicaHost, leader, settings};
 pub(crate) use live::LiveRun;
 pub use network::{Disturbance, FOREVER, NodeSet, Traffic};
 pub(crate) use network::{LOOPBACK, Network, OUTSIDE, length};
+pub(crate) use script_rng::ScriptRng;
 pub(crate) use store::Drive;
 pub use store::Stall;
 pub use world::When;

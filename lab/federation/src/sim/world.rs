@@ -10,7 +10,7 @@ use quorumscope_core::rng::Rng;
 use quorumscope_core::sim::Queue;
 use quorumscope_core::types::{Digest, Time, TimeDelta};
 
-use super::{ViolationSink, Network, Report, Violation};
+use super::{Network, Report, Violation, ViolationSink};
 
 /// The trigger of an action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

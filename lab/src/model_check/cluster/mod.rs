@@ -25,9 +25,9 @@ use quorumscope_core::types::NodeId;
 use super::bounds::Bounds;
 use super::check::{Committed, Finding, History};
 use super::hash::{Hash128, HashIndex};
-use super::local::{EntrySummary, DiskModel, LocalState, NodeInput, Outcome, small};
-use super::moves::{PackedInput, Move};
-use reduction::{permutations, permutation_index};
+use super::local::{DiskModel, EntrySummary, LocalState, NodeInput, Outcome, small};
+use super::moves::{Move, PackedInput};
+use reduction::{permutation_index, permutations};
 
 /// The maximum number of crash points tried among the writes of one step.
 const MAX_CUTS: u8 = 6;
@@ -106,7 +106,8 @@ impl Model {
         let no_past: Vec<Committed> = Vec::new();
         let mut past_index = HashIndex::new();
         past_index.insert(Hash128::of(&no_past));
-        let orders: Vec<_> = permutations(bounds.nodes).into_iter().map(|names| (names.clone(), inverse(&names))).collect();
+        let orders: Vec<_> =
+            permutations(bounds.nodes).into_iter().map(|names| (names.clone(), inverse(&names))).collect();
         let mut order_of = vec![0; 5_usize.pow(u32::from(bounds.nodes))];
         for ((_, who), number) in orders.iter().zip(0..) {
             order_of[permutation_index(who)] = number;
@@ -243,7 +244,8 @@ impl Model {
             let (next, mut outcome) = self.locals[local as usize].after(&self.config, &happening, disk);
             let syncs = std::mem::take(&mut outcome.syncs).min(MAX_CUTS);
             let sends = std::mem::take(&mut outcome.sends);
-            let sends = sends.into_iter().map(|(to, message)| (small(u64::from(to.0)) - 1, self.intern_message(message)));
+            let sends =
+                sends.into_iter().map(|(to, message)| (small(u64::from(to.0)) - 1, self.intern_message(message)));
             let sends = sends.collect();
             let next = self.intern(next);
             let marks = (outcome != Outcome::default()).then(|| Box::new(outcome));

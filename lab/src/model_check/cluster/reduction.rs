@@ -3,8 +3,8 @@
 //! Two reductions merge equivalent states: the search drops messages that can have no effect, and it ignores node names
 //! (symmetry reduction). Each function explains why it is sound, and `tests` checks both.
 
-use quorumscope_core::small_sort;
 use quorumscope_core::protocols::raft::{AppendOutcome, Message};
+use quorumscope_core::small_sort;
 
 use super::{Model, NodeSummary};
 use crate::model_check::hash::Hash128;
@@ -49,7 +49,9 @@ impl Model {
                 let term = small(request.term.0);
                 let voted =
                     receiver.durable_term == term && ![0, small(from as u64) + 1].contains(&receiver.durable_vote);
-                receiver.durable_term > term || sender.has_left(term, sender.campaigns) || (self.votes_are_final && voted)
+                receiver.durable_term > term
+                    || sender.has_left(term, sender.campaigns)
+                    || (self.votes_are_final && voted)
             }
             Some(Message::RequestVoteReply(reply)) => {
                 let term = small(reply.term.0);

@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use quorumscope_core::types::NodeId;
 
-use super::{CachedOutcome, Model, Successors, NodeSummary};
+use super::{CachedOutcome, Model, NodeSummary, Successors};
 use crate::model_check::check::{Finding, History, logs_match};
 use crate::model_check::hash::Hash128;
-use crate::model_check::moves::{PackedInput, Move, BoundUsage};
+use crate::model_check::moves::{BoundUsage, Move, PackedInput};
 
 impl Model {
     /// Computes all successors of a state.
@@ -129,7 +129,8 @@ impl Model {
         let id = NodeId(node as u32 + 1);
         let past_at = after.len() - 2;
         if let Some(marks) = marks {
-            let mut past = History { led: used.led, committed: self.histories[after[past_at] as usize].committed.clone() };
+            let mut past =
+                History { led: used.led, committed: self.histories[after[past_at] as usize].committed.clone() };
             let length = past.committed.len();
             if let Some(finding) = past.add(id, is.term, &is.log, marks) {
                 return Err(finding);

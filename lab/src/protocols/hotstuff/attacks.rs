@@ -19,7 +19,7 @@ use quorumscope_core::types::{NodeId, Term};
 
 use super::rival;
 use crate::adversary::frame::frame;
-use crate::adversary::{Attack, Attacker, Attackable};
+use crate::adversary::{Attack, Attackable, Attacker};
 
 /// The replica type under attack.
 pub(super) type Replica = HotStuff<Switches>;

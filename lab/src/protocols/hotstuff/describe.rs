@@ -6,7 +6,7 @@ use quorumscope_core::rules::Rule;
 use super::present::PRESENTATION;
 use crate::protocols::replica::describe::{CHECKPOINT, bad_state, forged};
 use crate::text::Count::{Blocks, Bytes, Requests};
-use crate::trace::describe::{Rationale, Description, CommitProof, RoleCause, Succession, with};
+use crate::trace::describe::{CommitProof, Description, Rationale, RoleCause, Succession, with};
 use crate::trace::lanes::Track;
 
 const ROTATE: Rationale =
@@ -24,7 +24,8 @@ const LOCK: Rationale = Rationale(
     "A replica [[locks|locked]] on a certified [[block]] with a certified child. Only a later certificate lets it leave that branch.",
     "HotStuff §5, Algorithm 1",
 );
-const ONE_VOTE: Rationale = Rationale("Two votes in one view could certify two [[blocks|block]].", "HotStuff §5, Algorithm 1");
+const ONE_VOTE: Rationale =
+    Rationale("Two votes in one view could certify two [[blocks|block]].", "HotStuff §5, Algorithm 1");
 const LOG_TIME: Rationale =
     Rationale("A leader that lies about the time could expire sessions and values early.", "HotStuff §5, Algorithm 1");
 const BOUNDED: Rationale =
@@ -47,7 +48,8 @@ const LAST_VOTE: Rationale = Rationale(
     "A timeout carries its sender's last vote and [[highest certificate]], so a silent leader loses no votes.",
     "DiemBFT v4 §3.3",
 );
-const FETCH: Rationale = Rationale("A certificate proves that honest replicas have the block, so others can fetch it.", "");
+const FETCH: Rationale =
+    Rationale("A certificate proves that honest replicas have the block, so others can fetch it.", "");
 
 const BY_CHAIN: &str = "Entry {entry} is committed at {node} by a three-chain: three certified blocks in consecutive \
     views, starting at view {view}, commit the first block and its ancestors.";
@@ -57,7 +59,9 @@ const BLOCK: Track = Track::new("view {number}", &["propose", "vote"]);
 pub(crate) fn describe(event: &Event, out: &mut Description) {
     match event {
         Event::ViewEntered { view, leader, reason } => {
-            with!(out, view, leader).set_sentence("{node} entered view {view}, led by {leader}: {reason}.").because(ROTATE);
+            with!(out, view, leader)
+                .set_sentence("{node} entered view {view}, led by {leader}: {reason}.")
+                .because(ROTATE);
             match reason {
                 ViewReason::Started => {
                     out.set_sentence("{node} starts in view {view}, led by {leader}.").recovers(&PRESENTATION)
@@ -119,7 +123,9 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         Event::VoteCounted { view, block, voter, have, needed, in_timeout } => {
             with!(out, view, block, voter, have, needed)
                 .clause("source", if *in_timeout { ", from a timeout" } else { "" })
-                .set_sentence("{node} received {voter}'s vote for block {block} of view {view}{source}: {have} of {needed}.")
+                .set_sentence(
+                    "{node} received {voter}'s vote for block {block} of view {view}{source}: {have} of {needed}.",
+                )
                 .because(if *in_timeout { LAST_VOTE } else { CERTIFICATE })
                 .cites(CERTIFICATE.1)
                 .by(if *in_timeout { &[Rule::HotStuffVotesInTimeouts] } else { &[Rule::HotStuffQuorum] })
@@ -139,13 +145,17 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .because(LOCK)
             .by(&[Rule::HotStuffSafeNode]),
         Event::Committed { view, block, blocks, index } => with!(out, view, block, index, blocks = Blocks(*blocks))
-            .set_sentence("{node} committed {blocks}, up to block {block} of view {view}. Its log now ends at index {index}.")
+            .set_sentence(
+                "{node} committed {blocks}, up to block {block} of view {view}. Its log now ends at index {index}.",
+            )
             .detail("{node} committed block {block} of view {view}")
             .because(COMMIT)
             .by(&[Rule::HotStuffConsecutiveViews])
             .proves(CommitProof::EntriesThrough(*index, BY_CHAIN)),
         Event::CommitHeld { views: [first, second, third] } => with!(out, first, second, third)
-            .set_sentence("{node} commits nothing: the views {first}, {second} and {third} of its chain are not consecutive.")
+            .set_sentence(
+                "{node} commits nothing: the views {first}, {second} and {third} of its chain are not consecutive.",
+            )
             .detail("{node} commits nothing: the three views are not consecutive")
             .because(CONSECUTIVE)
             .by(&[Rule::HotStuffConsecutiveViews]),

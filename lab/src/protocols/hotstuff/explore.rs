@@ -7,7 +7,7 @@ use super::setup::Settings;
 use crate::adversary::Attack;
 use crate::explore::targeted_search::{cuts, slow_disk_crashes, with_attacks};
 use crate::scenario::profile::{FaultPlan, Profile};
-use crate::scenario::sweep::{RequiredCoverage, Explore, Pace};
+use crate::scenario::sweep::{Explore, Pace, RequiredCoverage};
 
 const COVERS: RequiredCoverage = [
     &["results believed by equal replies", "batches proposed", "certificates formed", "checkpoints stable"],
@@ -52,7 +52,9 @@ impl Explore for Settings {
             // This needs a leader with stale state in between, and timeout certificates would update it.
             Rule::HotStuffSafeNode => FaultPlan { drop_ppm: 150_000, ..without_timeout_certificates(cuts()) },
             Rule::HotStuffConsecutiveViews => FaultPlan { drop_ppm: 250_000, partitions: 16, ..cuts() },
-            Rule::HotStuffVoteOncePerView => without_timeout_certificates(with_attacks(&[Attack::Repeat, Attack::BadParent])),
+            Rule::HotStuffVoteOncePerView => {
+                without_timeout_certificates(with_attacks(&[Attack::Repeat, Attack::BadParent]))
+            }
             Rule::HotStuffPersistBeforeVote => without_timeout_certificates(slow_disk_crashes(cuts())),
             Rule::HotStuffCertificateNamesView => with_attacks(&[Attack::Rename]),
             Rule::HotStuffVerifyCertificates => with_attacks(&[Attack::ForgeRival]),

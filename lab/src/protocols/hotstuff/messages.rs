@@ -43,8 +43,10 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
             term: blocks.first().map(|block| block.view()),
             ..MessageKind::Proof.display(&Count::Blocks(blocks.len() as u64).text(), &[])
         },
-        Message::Checkpoint(signed) => MessageKind::Checkpoint
-            .display("Checkpoint {index}", values![index = signed.checkpoint.index, state = signed.checkpoint.snapshot]),
+        Message::Checkpoint(signed) => MessageKind::Checkpoint.display(
+            "Checkpoint {index}",
+            values![index = signed.checkpoint.index, state = signed.checkpoint.snapshot],
+        ),
         Message::Stable(proof) => MessageKind::Proof.display(
             "Proof of checkpoint {index}",
             values![index = proof.checkpoint.index, state = proof.checkpoint.snapshot],

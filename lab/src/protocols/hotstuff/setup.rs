@@ -6,7 +6,7 @@ use quorumscope_core::record::Role;
 use quorumscope_core::types::TimeDelta;
 
 use crate::protocols::pbft::setup::epoch_kind;
-use crate::protocols::{Configure, SettingField, ProtocolSpec};
+use crate::protocols::{Configure, ProtocolSpec, SettingField};
 use crate::sim::{AnyConfig, CLUSTER, Setup};
 
 pub(crate) const SPEC: ProtocolSpec = ProtocolSpec {

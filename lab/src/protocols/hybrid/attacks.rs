@@ -23,7 +23,7 @@ use quorumscope_core::rules::Switches;
 use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, Sequence, Term, WallTime};
 
 use crate::adversary::frame::frame;
-use crate::adversary::{Attack, Attacker, Attackable};
+use crate::adversary::{Attack, Attackable, Attacker};
 
 /// The replica type under attack.
 type Replica = Hybrid<Switches>;
@@ -58,7 +58,12 @@ impl Attackable for Hybrid<Switches> {
 }
 
 /// The Byzantine messages to send in place of `message`, which belongs to `era`.
-fn attack_in(era: u64, attack: Attack, message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Vec<Message>> {
+fn attack_in(
+    era: u64,
+    attack: Attack,
+    message: &Message,
+    attacker: &mut Attacker<'_, Replica>,
+) -> Option<Vec<Message>> {
     match message {
         Message::Opening(message) => {
             if attack == Attack::FalseOpening {

@@ -11,7 +11,7 @@ use crate::protocols::pbft::describe as pbft;
 use crate::protocols::replica::describe::{self as shared, RETRY, bad_state, forged};
 use crate::text::Count::Requests;
 use crate::text::text;
-use crate::trace::describe::{Rationale, Description, CommitProof, RoleCause, Succession, with};
+use crate::trace::describe::{CommitProof, Description, Rationale, RoleCause, Succession, with};
 use crate::trace::lanes::Track;
 use crate::trace::timeline::MarkKind;
 
@@ -39,8 +39,10 @@ const ENTERED: Rationale =
     Rationale("A term continues from the highest certificate among its votes, which covers every commit.", "Hybrid, 2");
 const STOPPED: Rationale =
     Rationale("A stopped replica acknowledges nothing more, so its stop statement is final.", "Hybrid, 4; Abstract §4");
-const THREAT: Rationale =
-    Rationale("Suspicious events are counted per peer and decay over time. They are a warning, not a proof.", "Hybrid, 4");
+const THREAT: Rationale = Rationale(
+    "Suspicious events are counted per peer and decay over time. They are a warning, not a proof.",
+    "Hybrid, 4",
+);
 const ALARM: Rationale = Rationale(
     "f+1 alarms end two-round mode. At least one is honest, so Byzantine nodes can neither force nor block the switch.",
     "Hybrid, 4",
@@ -71,11 +73,15 @@ const BATCH: Track = Track { cumulative: true, ..Track::new("s{number}", &["appe
 pub(crate) fn describe(event: &Event, out: &mut Description) {
     match event {
         Event::ThreatChanged { from, to, worst } => {
-            with!(out, before = <&str>::from(from), level = <&str>::from(to), worst).because(THREAT).set_sentence(match worst {
-                _ if to <= from => "{node}'s threat level fell from {before} to {level}.",
-                Some(_) => "{node}'s threat level rose from {before} to {level}; the most suspicious peer is {worst}.",
-                None => "{node}'s threat level rose from {before} to {level}.",
-            });
+            with!(out, before = <&str>::from(from), level = <&str>::from(to), worst).because(THREAT).set_sentence(
+                match worst {
+                    _ if to <= from => "{node}'s threat level fell from {before} to {level}.",
+                    Some(_) => {
+                        "{node}'s threat level rose from {before} to {level}; the most suspicious peer is {worst}."
+                    }
+                    None => "{node}'s threat level rose from {before} to {level}.",
+                },
+            );
             let line = "{node}: threat level {level}";
             if *to >= Level::High { out.headline(line) } else { out.detail(line) }
         }

@@ -5,9 +5,9 @@ use quorumscope_core::types::TimeDelta;
 
 use super::setup::Settings;
 use crate::adversary::Attack;
-use crate::explore::targeted_search::{cuts, slow_disk_crashes, with_attacks, lossy};
+use crate::explore::targeted_search::{cuts, lossy, slow_disk_crashes, with_attacks};
 use crate::scenario::profile::{FaultPlan, Profile};
-use crate::scenario::sweep::{RequiredCoverage, Explore, Pace};
+use crate::scenario::sweep::{Explore, Pace, RequiredCoverage};
 
 const COVERS: RequiredCoverage = [
     &["results believed by equal replies", "batches proposed", "checkpoints stable"],

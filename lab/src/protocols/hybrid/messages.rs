@@ -43,7 +43,8 @@ fn in_era(era: u64, message: &Message) -> MessageDisplay {
         Message::Rounds(message) => of_instance(round(message), 0),
         Message::Opening(message) => {
             let display = of_instance(pbft::display(message), OPENING);
-            MessageDisplay { name: text!("{name} (switch)", name = display.name), ..display }.with_summary("{from} sends {to} “{name}”")
+            MessageDisplay { name: text!("{name} (switch)", name = display.name), ..display }
+                .with_summary("{from} sends {to} “{name}”")
         }
         Message::Bft(message) => of_instance(pbft::display(message), BFT),
         Message::Alarms(alarms) => MessageKind::Alarm.display("Alarm from {by}", values![by = signers(alarms)]),
@@ -87,15 +88,22 @@ fn round(message: &Round) -> MessageDisplay {
         Round::Ack(ack) => about(MessageKind::AppendReply, "Ack s{n}", &ack.mark).with(values![names = ack.named]),
         Round::Wishes(wishes) => {
             let term = wishes.iter().map(|(_, wish)| wish.term).max().unwrap_or_default();
-            MessageKind::ViewChange.display("Request for term {term}", values![term, by = signers(wishes)]).in_term(term)
+            MessageKind::ViewChange
+                .display("Request for term {term}", values![term, by = signers(wishes)])
+                .in_term(term)
         }
         Round::Vote(vote) => MessageKind::VoteReply
-            .display("Vote for term {term}", values![term = vote.term, by = vote.by, prepared = vote.prepared.as_deref()])
+            .display(
+                "Vote for term {term}",
+                values![term = vote.term, by = vote.by, prepared = vote.prepared.as_deref()],
+            )
             .in_term(vote.term),
         Round::Lead(lead) => {
             let votes: Vec<NodeId> = lead.votes.iter().map(|vote| vote.by).collect();
             let start = lead.start().map(|start| start.mark);
-            MessageKind::NewView.display("Term {term} begins", values![term = lead.term, votes, start]).in_term(lead.term)
+            MessageKind::NewView
+                .display("Term {term} begins", values![term = lead.term, votes, start])
+                .in_term(lead.term)
         }
         Round::Checkpoint(signed) => shared::checkpoint(&signed.0.checkpoint).with(values![chain = signed.0.chain]),
         Round::StatusReport(status) => MessageKind::Question

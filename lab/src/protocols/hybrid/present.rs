@@ -1,20 +1,20 @@
 //! Display settings for the hybrid protocol.
 
 use quorumscope_core::event::Event;
-use quorumscope_core::small_sort;
 use quorumscope_core::protocols::hybrid::threat::Level;
 use quorumscope_core::protocols::hybrid::{self, Phase, ReplicaStatus, rounds};
 use quorumscope_core::record::{Body, Detail, Record};
 use quorumscope_core::rules::Rule;
+use quorumscope_core::small_sort;
 
 use super::board;
 use super::messages::{BFT, INSTANCES, OPENING};
 use crate::protocols::replica::present as shared;
 use crate::text::text;
 use crate::trace::describe::Rationale;
-use crate::trace::view_model::{STEPS, ThreatDisplay};
-use crate::trace::present::Presentation;
 use crate::trace::explanation::{Records, role};
+use crate::trace::present::Presentation;
+use crate::trace::view_model::{STEPS, ThreatDisplay};
 use crate::view::{NodeView, View};
 
 pub(crate) static PRESENTATION: Presentation = Presentation {

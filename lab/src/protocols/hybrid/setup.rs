@@ -8,7 +8,7 @@ use quorumscope_core::types::TimeDelta;
 use crate::check::liveness::with_switch;
 use crate::protocols::pbft::setup::{self as pbft, epoch_kind};
 use crate::protocols::raft::setup::is_append;
-use crate::protocols::{Configure, SettingField, ProtocolSpec};
+use crate::protocols::{Configure, ProtocolSpec, SettingField};
 use crate::sim::{AnyConfig, Setup};
 
 pub(crate) const SPEC: ProtocolSpec = ProtocolSpec {

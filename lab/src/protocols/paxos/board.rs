@@ -10,8 +10,8 @@ use quorumscope_core::types::{LogIndex, NodeId};
 
 use super::present::replica;
 use crate::text::text;
-use crate::trace::view_model::{self, Board, Cell, Heading, VoteProgress, Row, Table, is_running};
 use crate::trace::explanation::committed::CommitSupport;
+use crate::trace::view_model::{self, Board, Cell, Heading, Row, Table, VoteProgress, is_running};
 use crate::view::{NodeView, View};
 
 const KEY: &str = "A cell shows an accepted value and its ballot. Dashed: not on disk yet. Filled: the node knows \

@@ -1,11 +1,11 @@
 //! Descriptions of Multi-Paxos events. Sections are those of "Paxos Made Simple".
 
 use quorumscope_core::protocol::ChangeRejection;
-use quorumscope_core::protocols::paxos::{Ballot, ChangeStage, Event, ValueOrigin, StepDownReason};
+use quorumscope_core::protocols::paxos::{Ballot, ChangeStage, Event, StepDownReason, ValueOrigin};
 use quorumscope_core::rules::Rule;
 
 use crate::text::{Count, Value};
-use crate::trace::describe::{Rationale, Description, RoleCause, Succession, with};
+use crate::trace::describe::{Description, Rationale, RoleCause, Succession, with};
 use crate::trace::lanes::Track;
 use crate::trace::operator::OperatorOutcome;
 
@@ -16,13 +16,15 @@ pub(super) const ADOPT: Rationale =
     Rationale("If a value is [[chosen]], the highest [[ballot]] that a majority reports has that value.", "Paxos §2.2");
 pub(super) const CHOSEN: Rationale =
     Rationale("A value is [[chosen]] once a [[majority]] has [[accepted]] it in one ballot.", "Paxos §2.2");
-const LEARN: Rationale = Rationale("An [[acceptor]] cannot tell from its own vote that a value is chosen.", "Paxos §2.3");
+const LEARN: Rationale =
+    Rationale("An [[acceptor]] cannot tell from its own vote that a value is chosen.", "Paxos §2.3");
 const LEADER: Rationale = Rationale("Progress needs a single [[proposer]]. [[Safety]] does not.", "Paxos §2.4");
 const STABLE: Rationale = Rationale("One phase 1 covers all later [[instances|instance]].", "Paxos §3");
 const ORDER: Rationale =
     Rationale("Replicas execute [[instances|instance]] in order, so each instance needs a value.", "Paxos §3");
 const WINDOW: Rationale = Rationale("A membership change takes effect one window after its own instance.", "Paxos §3");
-const READ: Rationale = Rationale("A leader serves a read only after ruling out values chosen in other ballots.", "Paxos §3");
+const READ: Rationale =
+    Rationale("A leader serves a read only after ruling out values chosen in other ballots.", "Paxos §3");
 pub(super) const SNAPSHOT: Rationale =
     Rationale("A snapshot replaces executed instances.", "Paxos Made Moderately Complex §4.2");
 
@@ -54,9 +56,9 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .set_sentence("{node} rejected ballot {ballot}: it has promised {promised}.")
             .detail("{node} rejected ballot {ballot}")
             .because(PROMISE),
-        Event::RejectedNonVoter(ballot) => {
-            with!(out, ballot).set_sentence("{node} rejected ballot {ballot}: its proposer is not a voter.").because(LEADER)
-        }
+        Event::RejectedNonVoter(ballot) => with!(out, ballot)
+            .set_sentence("{node} rejected ballot {ballot}: its proposer is not a voter.")
+            .because(LEADER),
         Event::BecameLeader(ballot, by) => with!(out, ballot, by)
             .set_sentence("{node} leads ballot {ballot} with the promises of {by}.")
             .headline("{node} leads ballot {ballot}")
@@ -74,7 +76,9 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .because(CHOSEN)
             .by(&[Rule::PaxosPersistAccepted, Rule::PaxosAcceptPromises]),
         Event::Chosen(ballot, instance, by) => with!(out, ballot, instance, by)
-            .set_sentence("{node} learned that instance {instance} is chosen: {by} accepted the value of ballot {ballot}.")
+            .set_sentence(
+                "{node} learned that instance {instance} is chosen: {by} accepted the value of ballot {ballot}.",
+            )
             .detail("{node} learned that instance {instance} is chosen")
             .because(CHOSEN)
             .by(&[Rule::PaxosCountOneBallot, Rule::PaxosExecuteInOrder])
@@ -111,7 +115,9 @@ fn proposed(origin: ValueOrigin, out: &mut Description) -> &mut Description {
             .because(ADOPT)
             .by(&[Rule::PaxosOneValueABallot]),
         ValueOrigin::Adopted(earlier) => with!(out, earlier)
-            .set_sentence("{node} adopted the value of ballot {earlier} for instance {instance}: a promise reported it.")
+            .set_sentence(
+                "{node} adopted the value of ballot {earlier} for instance {instance}: a promise reported it.",
+            )
             .headline("{node} adopted the value of ballot {earlier} for instance {instance}")
             .because(ADOPT)
             .by(&[Rule::PaxosHighestBallotWins]),
@@ -157,9 +163,11 @@ fn changed<'a>(change: &ChangeStage, out: &'a mut Description) -> &'a mut Descri
             .set_sentence("{node} learned the membership that applies from instance {instance}: {members}.")
             .by(&[Rule::PaxosPrepareNewMembers])
             .adopts(members),
-        ChangeStage::Executed => out.set_sentence("{node}'s membership change is chosen.").responds(OperatorOutcome::Committed),
-        ChangeStage::Abandoned => {
-            out.set_sentence("{node} cannot tell whether its membership change is chosen.").responds(OperatorOutcome::Unknown)
+        ChangeStage::Executed => {
+            out.set_sentence("{node}'s membership change is chosen.").responds(OperatorOutcome::Committed)
         }
+        ChangeStage::Abandoned => out
+            .set_sentence("{node} cannot tell whether its membership change is chosen.")
+            .responds(OperatorOutcome::Unknown),
     }
 }

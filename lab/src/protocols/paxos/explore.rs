@@ -7,7 +7,7 @@ use quorumscope_core::types::NodeId;
 use super::setup::Settings;
 use crate::explore::targeted_search::{SLOW_DISK, busy, slow_disk_crashes};
 use crate::scenario::profile::{FaultPlan, Profile};
-use crate::scenario::sweep::{RequiredCoverage, Explore, Variation, Limits, Pace};
+use crate::scenario::sweep::{Explore, Limits, Pace, RequiredCoverage, Variation};
 
 const COVERS: RequiredCoverage = [
     &["elections", "leaders elected"],

@@ -17,10 +17,12 @@ const fn look(
 }
 
 const PREPARE: &MessageStyle = &look(Shape::Diamond, "P", FillStyle::Filled, "prepare", "Paxos: requests a promise");
-const PROMISE: &MessageStyle = &look(Shape::Diamond, "P", FillStyle::Response, "promise", "the reply; − rejects a ballot");
+const PROMISE: &MessageStyle =
+    &look(Shape::Diamond, "P", FillStyle::Response, "promise", "the reply; − rejects a ballot");
 const ACCEPT: &MessageStyle = &look(Shape::Square, "a", FillStyle::Filled, "accept", "Paxos: proposes a value");
 const ACCEPTED: &MessageStyle = &look(Shape::Square, "a", FillStyle::Response, "accepted", "the reply");
-const CHOSEN: &MessageStyle = &look(Shape::Square, "L", FillStyle::Hollow, "chosen", "Paxos: chosen values, for learners");
+const CHOSEN: &MessageStyle =
+    &look(Shape::Square, "L", FillStyle::Hollow, "chosen", "Paxos: chosen values, for learners");
 
 pub(super) const KINDS: &[&MessageStyle] = &[PREPARE, PROMISE, ACCEPT, ACCEPTED, CHOSEN];
 
@@ -48,7 +50,9 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
     let display = match body {
         Body::Prepare | Body::Chosen | Body::Fetch { .. } => display,
         Body::Promise(votes) => display.with(values![votes = list(votes)]).granted(true),
-        Body::Accept(value) => display.with(values![instance = value.index, value = view_model::entry(value.borrowed()).label]),
+        Body::Accept(value) => {
+            display.with(values![instance = value.index, value = view_model::entry(value.borrowed()).label])
+        }
         Body::Accepted(instance) => display.with(values![instance]).granted(true),
         Body::Rejected => display.granted(false),
         Body::Heartbeat(beat) | Body::HeartbeatReply { beat, .. } => display.with(values![beat]),

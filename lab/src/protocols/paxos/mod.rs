@@ -1,5 +1,6 @@
 //! Simulation, checkers and display for Multi-Paxos.
 
+pub(crate) mod adapter;
 mod board;
 mod checks;
 pub(crate) mod describe;
@@ -8,6 +9,5 @@ pub(crate) mod messages;
 pub(crate) mod phases;
 pub(crate) mod present;
 pub mod setup;
-pub(crate) mod adapter;
 #[cfg(test)]
 mod tests;

@@ -5,7 +5,7 @@ use quorumscope_core::protocols::paxos::{Body, Config, Message};
 use quorumscope_core::record::Role;
 use quorumscope_core::types::TimeDelta;
 
-use crate::protocols::{Configure, Feature, SettingField, ProtocolSpec};
+use crate::protocols::{Configure, Feature, ProtocolSpec, SettingField};
 use crate::sim::{AnyConfig, Setup};
 
 pub(crate) const SPEC: ProtocolSpec = ProtocolSpec {

@@ -6,9 +6,9 @@ use quorumscope_core::types::Time;
 use crate::protocols::ProtocolName;
 use crate::scenario::profile::{Profile, SHORTEST_RUN, generate};
 use crate::scenario::{Run, Scenario};
-use crate::trace::view_model::{self, Board, Table};
-use crate::trace::narrate;
 use crate::trace::explanation::explain;
+use crate::trace::narrate;
+use crate::trace::view_model::{self, Board, Table};
 use crate::view::View;
 
 fn records(scenario: &Scenario) -> Vec<Record> {

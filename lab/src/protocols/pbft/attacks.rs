@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use quorumscope_core::crypto::{Domain, Signature};
 use quorumscope_core::protocols::pbft::{
-    Assigned, Committed, CommitCertificate, Message, NewView, Pbft, PrePrepare, Prepared, Relayed, Stable, Value, ViewChange,
-    Vote, VoteTarget,
+    Assigned, CommitCertificate, Committed, Message, NewView, Pbft, PrePrepare, Prepared, Relayed, Stable, Value,
+    ViewChange, Vote, VoteTarget,
 };
 use quorumscope_core::replica::evidence::Attestation;
 use quorumscope_core::replica::{Checkpoint, StableCheckpoint};
@@ -18,7 +18,7 @@ use quorumscope_core::rules::Switches;
 use quorumscope_core::types::{ClientId, Sequence, Term};
 
 use crate::adversary::frame::frame;
-use crate::adversary::{Attack, Attacker, Attackable};
+use crate::adversary::{Attack, Attackable, Attacker};
 
 /// The replica type under attack.
 type Replica = Pbft<Switches>;

@@ -7,7 +7,7 @@ use quorumscope_core::types::{LogIndex, NodeId, Sequence};
 use super::present::PRESENTATION;
 use crate::protocols::replica::describe::{CHECKPOINT, RETRY, bad_state, forged};
 use crate::text::Count::{Bytes, Entries, Requests};
-use crate::trace::describe::{Rationale, Description, CommitProof, RoleCause, Succession, with};
+use crate::trace::describe::{CommitProof, Description, Rationale, RoleCause, Succession, with};
 use crate::trace::lanes::Track;
 
 const RELAY: Rationale =
@@ -42,8 +42,10 @@ const VIEW_CHANGE: Rationale =
     Rationale("A [[view change]] proves what its sender has [[prepared]], so no committed batch is lost.", "PBFT §4.4");
 const JOIN: Rationale = Rationale("At least one of f+1 replicas is honest, so a timer really expired.", "PBFT §4.5.2");
 const NEW_VIEW: Rationale = Rationale("Every replica can recompute a [[new view]] from its view changes.", "PBFT §4.4");
-const TRANSFER: Rationale =
-    Rationale("A state that matches the [[checkpoint]]'s hash is correct, whichever peer sent it.", "PBFT §4.3, §5.3.2");
+const TRANSFER: Rationale = Rationale(
+    "A state that matches the [[checkpoint]]'s hash is correct, whichever peer sent it.",
+    "PBFT §4.3, §5.3.2",
+);
 
 const BY_COMMITS: &str = "Entry {entry} is committed: {node} has commits for sequence number {sequence} in view {view} \
     from {have} of {of} replicas ({by}); a quorum is {needed}.";

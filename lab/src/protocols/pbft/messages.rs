@@ -24,7 +24,10 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
         Message::ViewChange(change) => {
             let prepared = sequences(change.prepared.iter().map(|prepared| prepared.subject.sequence));
             MessageKind::ViewChange
-                .display("View-change {v}", values![v = change.view, n = change.low(), P = prepared, i = change.replica])
+                .display(
+                    "View-change {v}",
+                    values![v = change.view, n = change.low(), P = prepared, i = change.replica],
+                )
                 .in_term(change.view)
                 .with_summary("{from} tells {to} that it wants to change to view {v}")
         }

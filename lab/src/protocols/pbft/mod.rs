@@ -1,11 +1,11 @@
 //! Simulation, attacks and display for PBFT.
 
+pub(crate) mod adapter;
+mod attacks;
 pub(super) mod board;
 pub(crate) mod describe;
 mod explore;
-mod attacks;
 pub(crate) mod messages;
 pub(crate) mod phases;
 pub(crate) mod present;
 pub mod setup;
-pub(crate) mod adapter;

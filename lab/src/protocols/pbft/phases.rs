@@ -4,7 +4,7 @@ use quorumscope_core::protocols::pbft::{Message, VoteTarget};
 use quorumscope_core::types::NodeId;
 
 use crate::protocols::replica::messages::requests;
-use crate::trace::chart::{RoundKey, MessageRole, Route};
+use crate::trace::chart::{MessageRole, RoundKey, Route};
 
 const NORMAL: Route = Route {
     title: "View {term}, sequence number {number}",

@@ -6,8 +6,8 @@ use quorumscope_core::rules::Rule;
 use super::{board, describe, messages};
 use crate::protocols::replica::present as shared;
 use crate::trace::describe::Rationale;
-use crate::trace::view_model::VoteTag;
 use crate::trace::present::Presentation;
+use crate::trace::view_model::VoteTag;
 use crate::view::NodeView;
 
 pub(crate) static PRESENTATION: Presentation = Presentation {

@@ -37,10 +37,14 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             with!(out, from, to).shows("before", from).shows("after", to);
             match seen_from {
                 Some(peer) => with!(out, peer)
-                    .set_sentence("{node} moved from term {from} to term {to}: a message from {peer} had the higher term.")
+                    .set_sentence(
+                        "{node} moved from term {from} to term {to}: a message from {peer} had the higher term.",
+                    )
                     .because(rationale::HIGHER_TERM)
                     .by(&[Rule::AdoptHigherTerm]),
-                None => out.set_sentence("{node} moved from term {from} to term {to} to start an election.").cites("Raft §5.2"),
+                None => out
+                    .set_sentence("{node} moved from term {from} to term {to} to start an election.")
+                    .cites("Raft §5.2"),
             }
         }
         Event::BecameFollower { term, leader, reason } => reasons::follower(*reason, *leader, with!(out, term))
@@ -183,7 +187,9 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             match (overloaded, limit, leader) {
                 (true, Some(_), _) => out.reason("too many proposals are uncommitted; the limit is {limit}"),
                 (true, None, _) => out.reason("too many proposals are uncommitted"),
-                (false, _, Some(_)) => out.reason("it believes that {leader} is the leader").because(rationale::NOT_LEADER),
+                (false, _, Some(_)) => {
+                    out.reason("it believes that {leader} is the leader").because(rationale::NOT_LEADER)
+                }
                 (false, _, None) => {
                     out.reason("it is not the leader and does not know of one").because(rationale::NOT_LEADER)
                 }
@@ -319,7 +325,9 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .by(&[Rule::SnapshotDurableBeforeReply])
             .shows(LAST_INCLUDED, index),
         Event::SnapshotAccepted { leader, last, bytes, superseded } => with!(out, leader, index = last.0)
-            .set_sentence("{node} received all of {leader}'s snapshot through index {index} and replaces its log with it.")
+            .set_sentence(
+                "{node} received all of {leader}'s snapshot through index {index} and replaces its log with it.",
+            )
             .because(rationale::INSTALLED)
             .by(&[Rule::SnapshotDurableBeforeReply, Rule::StaleSnapshotIgnored])
             .shows("last included", &pair(last.0, last.1))
@@ -376,7 +384,9 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .shows("round", round)
             .shows("read index", index),
         Event::ReadRoundConfirmed { round, reads, index } => with!(out, round, index, reads = Reads(*reads))
-            .set_sentence("{node} can serve {reads} at index {index}: a quorum confirmed its leadership in round {round}.")
+            .set_sentence(
+                "{node} can serve {reads} at index {index}: a quorum confirmed its leadership in round {round}.",
+            )
             .detail("{node} still leads: a quorum confirmed it for {reads}")
             .because(rationale::READ_INDEX)
             .by(&[Rule::ReadIndexConfirmsLeadership, Rule::VotersConfirm])
@@ -395,9 +405,9 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         Event::ReadServed { index, how: ReadConsistency::Lease } => with!(out, index)
             .set_sentence("{node} served a read under its lease, after applying index {index}.")
             .because(rationale::LEASE),
-        Event::ReadServed { index, how: ReadConsistency::Stale } => {
-            with!(out, index).set_sentence("{node} served a stale read at its applied index {index}.").because(rationale::STALE)
-        }
+        Event::ReadServed { index, how: ReadConsistency::Stale } => with!(out, index)
+            .set_sentence("{node} served a stale read at its applied index {index}.")
+            .because(rationale::STALE),
         Event::ReadsRefused { reads, leader } => with!(out, leader, reads = Reads(*reads))
             .set_sentence(match leader {
                 Some(_) => "{node} rejected {reads}: it believes that {leader} is the leader.",

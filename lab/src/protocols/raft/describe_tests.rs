@@ -3,7 +3,7 @@
 use super::*;
 use crate::trace::explanation::Explanation;
 use quorumscope_core::event::{ChangeOutcome, ChangeRejection, Limit, SnapshotReason, TransferRejection};
-use quorumscope_core::event::{FollowerReason, IgnoreReason, VoteRejection, TimerReason};
+use quorumscope_core::event::{FollowerReason, IgnoreReason, TimerReason, VoteRejection};
 use quorumscope_core::membership::InvalidMembershipChange;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::ReadConsistency;
@@ -233,7 +233,8 @@ fn pre_vote_uses_conditional_wording() {
         unreachable!("vote makes a vote")
     };
     for rejection in [None, Some(VoteRejection::LeaderAlive(NodeId(3)))] {
-        let event = Event::VoteDecided { pre_vote: true, term, candidate, candidate_last, own_last, refusal: rejection };
+        let event =
+            Event::VoteDecided { pre_vote: true, term, candidate, candidate_last, own_last, refusal: rejection };
         let reason = explain(NODE, &event);
         assert!(reason.sentence.starts_with("n4 would "), "{}", reason.sentence);
         assert_eq!(reason.paper, "thesis §9.6");

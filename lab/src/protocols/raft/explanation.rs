@@ -215,9 +215,9 @@ pub(super) fn uncommitted(view: &View, index: LogIndex, term: Term, out: &mut De
             "Entry {entry} is not committed: joint consensus needs {needed} new and {old_needed} old voters, but \
              {have} and {old_have} hold it on disk{who}.",
         ),
-        _ if !copies.is_quorum => {
-            out.set_sentence("Entry {entry} is not committed: {have} of the {needed} required voters hold it on disk{who}.")
-        }
+        _ if !copies.is_quorum => out.set_sentence(
+            "Entry {entry} is not committed: {have} of the {needed} required voters hold it on disk{who}.",
+        ),
         Some((leader, term)) => with!(out, leader, term)
             .set_sentence(
                 "Entry {entry} is not committed although {held} hold it on disk ({nodes}): it is from an older term, \

@@ -7,7 +7,7 @@ use quorumscope_core::types::{NodeId, TimeDelta};
 use super::setup::{Settings, defaults};
 use crate::protocols::Configure as _;
 use crate::scenario::profile::{FaultPlan, Profile};
-use crate::scenario::sweep::{SnapshotTrigger, RequiredCoverage, Explore, Variation, Limits, Pace};
+use crate::scenario::sweep::{Explore, Limits, Pace, RequiredCoverage, SnapshotTrigger, Variation};
 
 const COVERS: RequiredCoverage = [
     &["elections", "leaders elected"],
@@ -90,7 +90,9 @@ impl Explore for Settings {
         raft.snapshots = match drawn.snapshots {
             SnapshotTrigger::Entries => own,
             SnapshotTrigger::Bytes => SnapshotConfig { threshold: 0, threshold_bytes: 200, ..own },
-            SnapshotTrigger::Interval => SnapshotConfig { threshold: 0, interval: TimeDelta::from_millis(1_000), ..own },
+            SnapshotTrigger::Interval => {
+                SnapshotConfig { threshold: 0, interval: TimeDelta::from_millis(1_000), ..own }
+            }
         };
     }
 

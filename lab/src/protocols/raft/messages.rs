@@ -24,7 +24,8 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
         Message::PreVoteReply(reply) => vote(MessageKind::PreVoteReply, "PreVote denied", reply)
             .with_summary("{from} tells {to} that it would not vote for it, and is in term {term}"),
         Message::RequestVoteReply(reply) if reply.vote_granted => {
-            vote(MessageKind::VoteReply, "RequestVote granted", reply).with_summary("{from} gives {to} its vote in term {term}")
+            vote(MessageKind::VoteReply, "RequestVote granted", reply)
+                .with_summary("{from} gives {to} its vote in term {term}")
         }
         Message::RequestVoteReply(reply) => vote(MessageKind::VoteReply, "RequestVote denied", reply)
             .with_summary("{from} denies {to} its vote, and is in term {term}"),
@@ -59,7 +60,8 @@ pub(crate) fn display(message: &Message) -> MessageDisplay {
 
 fn vote_request(kind: MessageKind, name: &str, request: &RequestVote) -> MessageDisplay {
     let RequestVote { term, last_log_index, last_log_term, transfer } = *request;
-    let display = kind.display(name, values![term, lastLogIndex = last_log_index, lastLogTerm = last_log_term]).in_term(term);
+    let display =
+        kind.display(name, values![term, lastLogIndex = last_log_index, lastLogTerm = last_log_term]).in_term(term);
     if transfer { display.with(values![transfer = "requested by the leader"]) } else { display }
 }
 
@@ -75,7 +77,8 @@ fn append(append: &AppendEntries) -> MessageDisplay {
     let more = (append.entries.len() > LISTED).then(|| format!("+{}", append.entries.len() - LISTED));
     let listed: Vec<String> = labels.take(LISTED).chain(more).collect();
     let listed = if listed.is_empty() { "[]".into() } else { listed.join(", ") };
-    let display = match append.entries.first().zip(append.entries.last()).map(|(first, last)| (first.index, last.index)) {
+    let display = match append.entries.first().zip(append.entries.last()).map(|(first, last)| (first.index, last.index))
+    {
         Some((first, last)) => {
             let name = if first == last { "AppendEntries {first}" } else { "AppendEntries {first}–{last}" };
             MessageKind::Append
@@ -84,7 +87,8 @@ fn append(append: &AppendEntries) -> MessageDisplay {
         }
         None => MessageKind::Heartbeat.display("AppendEntries (heartbeat)", &[]).with_summary(HEARTBEAT),
     };
-    display.in_term(append.term)
+    display
+        .in_term(append.term)
         .with(values![term = append.term, prevLogIndex = append.prev_log_index, prevLogTerm = append.prev_log_term])
         .with(values![entries = listed, leaderCommit = append.leader_commit, round = append.round])
 }
@@ -104,21 +108,24 @@ fn append_reply(reply: &AppendEntriesReply) -> MessageDisplay {
         .in_term(reply.term)
         .granted(success);
     match reply.outcome {
-        AppendOutcome::Matched(index) => {
-            display.with(values![matchIndex = index]).named("AppendEntries matched {matchIndex}").with_summary(match index {
+        AppendOutcome::Matched(index) => display
+            .with(values![matchIndex = index])
+            .named("AppendEntries matched {matchIndex}")
+            .with_summary(match index {
                 LogIndex::ZERO => "{from} acknowledges {to}'s heartbeat",
                 _ => "{from} tells {to} that entry {matchIndex} is on its disk",
-            })
-        }
+            }),
         AppendOutcome::Conflict { refused, term, first } => {
             let term = term.map_or("log too short".into(), |term| term.0.to_string());
-            display.with(&[("refused prevLogIndex", &refused), ("conflictTerm", &term), ("conflictIndex", &first)])
+            display
+                .with(&[("refused prevLogIndex", &refused), ("conflictTerm", &term), ("conflictIndex", &first)])
                 .named("AppendEntries conflict at {refused prevLogIndex}")
                 .with_summary("{from} tells {to} that its entry {refused prevLogIndex} is missing or conflicts")
         }
-        AppendOutcome::StaleTerm => {
-            display.with(values![reason = "older term"]).named("AppendEntries rejected, older term").with_summary(NEWER_TERM)
-        }
+        AppendOutcome::StaleTerm => display
+            .with(values![reason = "older term"])
+            .named("AppendEntries rejected, older term")
+            .with_summary(NEWER_TERM),
         AppendOutcome::OtherSubscription => display
             .with(values![reason = "needs its part of the state"])
             .named("AppendEntries rejected, other subscription")
@@ -129,12 +136,18 @@ fn append_reply(reply: &AppendEntriesReply) -> MessageDisplay {
 fn install(InstallSnapshot { term, meta, offset, data, total, .. }: &InstallSnapshot) -> MessageDisplay {
     let (index, end) = (meta.index, offset.saturating_add(data.len() as u64));
     let display = match data.is_empty() {
-        true => MessageKind::Heartbeat.display(&text!("InstallSnapshot {index} (heartbeat)", index), &[]).with_summary(HEARTBEAT),
+        true => MessageKind::Heartbeat
+            .display(&text!("InstallSnapshot {index} (heartbeat)", index), &[])
+            .with_summary(HEARTBEAT),
         false => MessageKind::Snapshot
-            .display(&text!("InstallSnapshot {index}, bytes {offset} to {end} of {total}", index, offset, end, total), &[])
+            .display(
+                &text!("InstallSnapshot {index}, bytes {offset} to {end} of {total}", index, offset, end, total),
+                &[],
+            )
             .with_summary("{from} sends {to} a chunk of its snapshot through entry {lastIncludedIndex}"),
     };
-    display.in_term(*term)
+    display
+        .in_term(*term)
         .carrying(*offset, data, *total)
         .with(values![term, lastIncludedIndex = index, lastIncludedTerm = meta.term, offset])
         .with(values![data = Bytes(data.len() as u64), total = Bytes(*total), done = end == *total])
@@ -154,8 +167,9 @@ fn install_reply(reply: &InstallSnapshotReply) -> MessageDisplay {
             .with(values![matchIndex = reply.index])
             .named("InstallSnapshot {matchIndex} installed")
             .with_summary("{from} tells {to} that the snapshot through entry {matchIndex} is on its disk"),
-        InstallOutcome::StaleTerm => {
-            display.with(values![reason = "older term"]).named("InstallSnapshot rejected, older term").with_summary(NEWER_TERM)
-        }
+        InstallOutcome::StaleTerm => display
+            .with(values![reason = "older term"])
+            .named("InstallSnapshot rejected, older term")
+            .with_summary(NEWER_TERM),
     }
 }

@@ -1,14 +1,14 @@
 //! Simulation and display for Raft.
 
-mod rationale;
+pub(crate) mod adapter;
 pub(crate) mod describe;
+mod explanation;
 mod explore;
-mod targeted_search;
 pub(crate) mod messages;
 pub(crate) mod phases;
 pub(crate) mod present;
+mod rationale;
 mod reasons;
 mod rounds;
 pub mod setup;
-pub(crate) mod adapter;
-mod explanation;
+mod targeted_search;

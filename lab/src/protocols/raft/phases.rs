@@ -50,5 +50,9 @@ pub(crate) fn message_role(message: &Message, from: NodeId) -> Option<MessageRol
 /// An append belongs to the round of its last entry.
 fn append(append: &AppendEntries) -> Option<MessageRole> {
     let last = append.entries.last()?;
-    Some(MessageRole::Of(ENTRY.round(append.term, last.index.0), 0, append.entries.iter().filter_map(request_of).collect()))
+    Some(MessageRole::Of(
+        ENTRY.round(append.term, last.index.0),
+        0,
+        append.entries.iter().filter_map(request_of).collect(),
+    ))
 }

@@ -2,7 +2,7 @@
 
 use quorumscope_core::rules::Rule;
 
-use super::{rationale, rounds, explanation};
+use super::{explanation, rationale, rounds};
 use crate::trace::describe::Rationale;
 use crate::trace::present::{Presentation, Sections};
 use crate::view::NodeView;

@@ -35,12 +35,15 @@ pub(super) const UP_TO_DATE: Rationale = Rationale(
 pub(super) const ONE_VOTE: Rationale = Rationale("A second vote in one [[term]] could elect two leaders.", "Raft §5.2");
 pub(super) const STALE_TERM: Rationale =
     Rationale("A request from an older [[term]] is rejected; the reply carries the newer term.", "Raft §5.1");
-pub(super) const LEADER_ALIVE: Rationale = Rationale("A node that hears from a leader needs no [[election]].", "thesis §9.6");
+pub(super) const LEADER_ALIVE: Rationale =
+    Rationale("A node that hears from a leader needs no [[election]].", "thesis §9.6");
 pub(super) const APPEND_ONLY: Rationale = Rationale("A leader only appends to its own [[log]].", "Raft §5.3");
 pub(super) const CONSISTENCY: Rationale =
     Rationale("A [[follower]] accepts [[entries|entry]] only if it holds the entry that precedes them.", "Raft §5.3");
-pub(super) const CONFLICT: Rationale =
-    Rationale("The leader's log wins: a [[follower]] removes a conflicting [[entry]] and all that follow it.", "Raft §5.3");
+pub(super) const CONFLICT: Rationale = Rationale(
+    "The leader's log wins: a [[follower]] removes a conflicting [[entry]] and all that follow it.",
+    "Raft §5.3",
+);
 pub(super) const BACK_UP: Rationale =
     Rationale("The leader backs up until both logs match, and replicates from there.", "Raft §5.3");
 pub(super) const COMMIT: Rationale = Rationale(
@@ -65,7 +68,8 @@ pub(super) const JOINT: Rationale = Rationale(
 );
 pub(super) const ONE_CHANGE: Rationale =
     Rationale("A reconfiguration begins only after the previous one is committed.", "Raft §6; thesis §4.1, §4.3");
-pub(super) const CAUGHT_UP: Rationale = Rationale("A [[voter]] that has not caught up can delay every commit.", "thesis §4.2");
+pub(super) const CAUGHT_UP: Rationale =
+    Rationale("A [[voter]] that has not caught up can delay every commit.", "thesis §4.2");
 pub(super) const FEEDER: Rationale =
     Rationale("A feeder sends only committed entries, and only if its log matches the leader's.", "");
 pub(super) const EDGE: Rationale = Rationale(

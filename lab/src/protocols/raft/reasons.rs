@@ -3,7 +3,7 @@
 //! Each function completes one arm of `describe`.
 
 use quorumscope_core::event::{
-    ChangeRejection, FollowerReason, IgnoreReason, Limit, VoteRejection, SnapshotReason, TimerReason, TransferRejection,
+    ChangeRejection, FollowerReason, IgnoreReason, Limit, SnapshotReason, TimerReason, TransferRejection, VoteRejection,
 };
 use quorumscope_core::membership::Membership;
 use quorumscope_core::rules::Rule;
@@ -38,9 +38,9 @@ pub(super) fn timer(reason: TimerReason, out: &mut Description) -> &mut Descript
 pub(super) fn follower(reason: FollowerReason, leader: Option<NodeId>, out: &mut Description) -> &mut Description {
     out.detail("{node} became a follower in term {term}");
     match reason {
-        FollowerReason::HigherTerm => {
-            out.set_sentence("{node} became a follower in term {term}: it saw a higher term.").because(rationale::HIGHER_TERM)
-        }
+        FollowerReason::HigherTerm => out
+            .set_sentence("{node} became a follower in term {term}: it saw a higher term.")
+            .because(rationale::HIGHER_TERM),
         FollowerReason::LeaderOfThisTerm if leader.is_some() => with!(out, leader)
             .set_sentence("{node} follows {leader}, which leads term {term}.")
             .detail("{node} follows {leader} in term {term}")
@@ -156,7 +156,9 @@ pub(super) fn part<'a>(members: &Membership, out: &'a mut Description) -> &'a mu
         MemberStatus::Learner => (", in which it is a learner", rationale::CAUGHT_UP, &[Rule::PromoteCaughtUp]),
         MemberStatus::Observer => (", in which it is an observer", rationale::OBSERVER, &[Rule::VotersConfirm]),
         MemberStatus::Edge => (", in which it is an edge", rationale::EDGE, &[Rule::EdgeStartsAnew]),
-        MemberStatus::Spare | MemberStatus::Standby | MemberStatus::Retired => (", in which it is not a member", rationale::JOINT, joint),
+        MemberStatus::Spare | MemberStatus::Standby | MemberStatus::Retired => {
+            (", in which it is not a member", rationale::JOINT, joint)
+        }
     };
     out.clause("part", part).because(basis).by(rules)
 }
@@ -175,9 +177,10 @@ pub(super) fn change(rejection: ChangeRejection, out: &mut Description) -> &mut 
             .reason("it has not committed an entry in its own term yet")
             .because(rationale::ONE_CHANGE)
             .by(&[Rule::ChangeAfterOwnCommit]),
-        ChangeRejection::NotCaughtUp(other) => {
-            with!(out, other).reason("{other} has not caught up").because(rationale::CAUGHT_UP).by(&[Rule::PromoteCaughtUp])
-        }
+        ChangeRejection::NotCaughtUp(other) => with!(out, other)
+            .reason("{other} has not caught up")
+            .because(rationale::CAUGHT_UP)
+            .by(&[Rule::PromoteCaughtUp]),
         ChangeRejection::Invalid(reason) => with!(out, reason = reason.to_string()),
     }
 }

@@ -6,7 +6,7 @@ use quorumscope_core::record::Role;
 use quorumscope_core::rules::Switches;
 use quorumscope_core::types::{NodeId, TimeDelta};
 
-use crate::protocols::{Configure, Feature, SettingField, ProtocolSpec};
+use crate::protocols::{Configure, Feature, ProtocolSpec, SettingField};
 use crate::sim::{AnyConfig, Setup, SetupError};
 
 pub(crate) const SPEC: ProtocolSpec = ProtocolSpec {

@@ -38,7 +38,9 @@ pub(super) fn plan(rule: Rule) -> FaultPlan {
             ..busy()
         },
         // Two candidates must request votes at the same time.
-        Rule::OneVotePerTerm => FaultPlan { settings: with(close_timeouts()), crashes: 6, at_leader_percent: 100, ..busy() },
+        Rule::OneVotePerTerm => {
+            FaultPlan { settings: with(close_timeouts()), crashes: 6, at_leader_percent: 100, ..busy() }
+        }
         // A vote is lost only while the disk is slow. The node then votes twice only if it restarts quickly and another
         // candidate requests a vote in the same term. Clock jumps provide frequent elections.
         Rule::PersistVoteBeforeReply | Rule::PersistBeforeCampaign => FaultPlan {

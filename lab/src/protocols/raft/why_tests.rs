@@ -45,7 +45,8 @@ fn why_vote_skips_pre_votes_and_other_candidates() {
         record(3, 4, vote(5, 3, true, None)),
     ];
     let ask = |candidate, term| {
-        explain_vote(records.iter().rev(), |_| None, NodeId(4), candidate, term).map(|explained| explained.record.sequence)
+        explain_vote(records.iter().rev(), |_| None, NodeId(4), candidate, term)
+            .map(|explained| explained.record.sequence)
     };
     assert_eq!(ask(None, None), Some(2));
     assert_eq!(ask(Some(NodeId(1)), None), Some(1));

@@ -1,14 +1,14 @@
 //! Builds the vote grids that PBFT and the hybrid share.
 
 use quorumscope_core::crypto::Hash256;
-use quorumscope_core::small_sort;
 use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::record::Detail;
+use quorumscope_core::small_sort;
 use quorumscope_core::types::{NodeId, Sequence, Term};
 
 use crate::text::{Count, Value as _, text};
-use crate::trace::view_model::{Board, VoteColumn, Grid, VoteGroup, VoteProgress, member_status_label, is_running};
 use crate::trace::members::MemberStatus;
+use crate::trace::view_model::{Board, Grid, VoteColumn, VoteGroup, VoteProgress, is_running, member_status_label};
 use crate::view::{NodeView, View};
 
 /// Builds a replica's heading and groups from its status.
@@ -34,7 +34,15 @@ pub(crate) fn grids(view: &View, of: Content<'_>) -> Board {
             _ if epoch > 0 => text!("epoch {epoch}, {doing}", epoch, doing = words),
             _ => words,
         };
-        Grid { node: *id, up, term: node.status.term, description: words, votes, rows: quorum.voters().to_vec(), groups }
+        Grid {
+            node: *id,
+            up,
+            term: node.status.term,
+            description: words,
+            votes,
+            rows: quorum.voters().to_vec(),
+            groups,
+        }
     };
     let mut grids: Vec<Grid> = view.nodes.iter().map(grid).collect();
     label_batches(&mut grids);

@@ -7,14 +7,17 @@ use quorumscope_core::replica::{epoch, evidence};
 use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{NodeId, Term};
 
-use crate::trace::describe::{Rationale, Description, RoleCause, with};
+use crate::trace::describe::{Description, Rationale, RoleCause, with};
 use crate::trace::lanes::Track;
 use crate::trace::operator::OperatorOutcome;
 
 pub(crate) const MANUAL: &str = "docs/reference/byzantine.md";
-pub(crate) const CHECKPOINT: Rationale =
-    Rationale("A state that a [[quorum]] has signed is correct, so replicas can discard the log before it.", "PBFT §4.3");
-pub(crate) const RETRY: Rationale = Rationale("Messages can be lost, so a waiting replica requests the missing data.", "");
+pub(crate) const CHECKPOINT: Rationale = Rationale(
+    "A state that a [[quorum]] has signed is correct, so replicas can discard the log before it.",
+    "PBFT §4.3",
+);
+pub(crate) const RETRY: Rationale =
+    Rationale("Messages can be lost, so a waiting replica requests the missing data.", "");
 pub(crate) const OPERATOR: Rationale = Rationale(
     "Only the operator's key can change the voters: otherwise a Byzantine node could replace the honest ones.",
     MANUAL,
@@ -28,8 +31,10 @@ const CERTIFICATE: Rationale = Rationale(
     "A quorum of the old voters signs the final state and the new voters. That [[certificate]] links the [[epochs|epoch]].",
     MANUAL,
 );
-const ROOT: Rationale =
-    Rationale("An [[epoch]] starts from the certified state. A replica that lacks it fetches it from any peer.", MANUAL);
+const ROOT: Rationale = Rationale(
+    "An [[epoch]] starts from the certified state. A replica that lacks it fetches it from any peer.",
+    MANUAL,
+);
 const BEHIND: Rationale = Rationale(
     "A lagging replica fetches the epoch certificates and verifies each with the previous epoch's voters.",
     MANUAL,
@@ -66,7 +71,9 @@ pub(crate) fn epoch(event: &epoch::Event, out: &mut Description) {
             .because(OPERATOR)
             .responds(OperatorOutcome::Rejected),
         Event::Ended { epoch, sequence, voters } => with!(out, epoch, sequence, voters)
-            .set_sentence("At {node}, epoch {epoch} ends with sequence number {sequence}; the next voters are {voters}.")
+            .set_sentence(
+                "At {node}, epoch {epoch} ends with sequence number {sequence}; the next voters are {voters}.",
+            )
             .headline("{node}: epoch {epoch} ends with sequence number {sequence}")
             .because(END)
             .by(&[Rule::EpochEndsAtChange])

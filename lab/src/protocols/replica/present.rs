@@ -8,14 +8,16 @@ use quorumscope_core::record::{Body, Record, Role};
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 use crate::text::text;
-use crate::trace::describe::{Rationale, Description, CommitProof, describe, with};
-use crate::trace::present::{Presentation, Sections};
+use crate::trace::describe::{CommitProof, Description, Rationale, describe, with};
 use crate::trace::explanation::Records;
 use crate::trace::explanation::committed::{CommitSupport, known_to};
+use crate::trace::present::{Presentation, Sections};
 use crate::view::View;
 
-const CERTIFIED: Rationale =
-    Rationale("A replica appends only what a quorum has certified as committed; copies on other disks do not matter.", "");
+const CERTIFIED: Rationale = Rationale(
+    "A replica appends only what a quorum has certified as committed; copies on other disks do not matter.",
+    "",
+);
 
 pub(crate) const BASE: Presentation = Presentation {
     era: "view",

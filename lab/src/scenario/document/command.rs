@@ -121,7 +121,8 @@ pub(crate) fn unsupported(command: &StepCommand, protocol: ProtocolName) -> Opti
         StepCommand::Read { how, .. } | StepCommand::Ask { how: Some(how), .. } if !protocol.reads(*how) => {
             needs(Feature::IndexReads, "reads that bypass the log").or(Some("reads of this kind: use how = \"index\""))
         }
-        StepCommand::ProposeAs { class: DurabilityClass::Relaxed, .. } | StepCommand::Ask { class: Some(DurabilityClass::Relaxed), .. } => {
+        StepCommand::ProposeAs { class: DurabilityClass::Relaxed, .. }
+        | StepCommand::Ask { class: Some(DurabilityClass::Relaxed), .. } => {
             needs(Feature::EarlyAcks, "early acknowledgements: clients wait for the commit")
         }
         StepCommand::Snapshot(_) => {

@@ -11,7 +11,7 @@ use quorumscope_core::rules::Rule;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Time, TimeDelta};
 
 pub(crate) use command::unsupported;
-pub use command::{MemberChange, Groups, Links, MessageTarget, Pattern, Selectors, StepCommand};
+pub use command::{Groups, Links, MemberChange, MessageTarget, Pattern, Selectors, StepCommand};
 pub use expect::{Bound, CommitTarget, Comparison, Expect, ExpectedResponse, Fact, When};
 
 use crate::keys::Scheme;

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use super::de::{Variant, variants};
 use super::ser::{LineSerializer, entries, line};
 use super::value::{Result, Value};
-use super::{forms, byzantine};
-use crate::scenario::{MemberChange, Groups, Links, MessageTarget, Pattern, Selector, StepCommand, Targets};
+use super::{byzantine, forms};
+use crate::scenario::{Groups, Links, MemberChange, MessageTarget, Pattern, Selector, StepCommand, Targets};
 
 /// The TOML key and value of each command. This is a serde remote definition for [`StepCommand`] and is never
 /// constructed. The compiler checks that both have the same variants.
@@ -191,7 +191,9 @@ fn check(value: Value<'_>, command: &StepCommand) -> Result<()> {
             Err(value
                 .error("a duplicate with a duration would duplicate its own copies; use duplication = 0.1 instead"))
         }
-        StepCommand::Byzantine { nodes, tricks: attacks, against } => byzantine::check_victims(value, nodes, attacks, against),
+        StepCommand::Byzantine { nodes, tricks: attacks, against } => {
+            byzantine::check_victims(value, nodes, attacks, against)
+        }
         _ => Ok(()),
     }
 }

@@ -10,11 +10,11 @@
 //! - A list of one needs no brackets. `None`, `false` and an empty list are left out.
 //! - A field named `*` puts its keys into the enclosing table. A field named `=` is the whole value.
 
+mod byzantine;
 mod command;
 mod de;
 mod examples;
 pub(super) mod forms;
-mod byzantine;
 mod names;
 mod ser;
 pub(super) mod setup;

@@ -1,19 +1,19 @@
 //! Parsing of a scenario's initial settings.
 
 use quorumscope_core::entry::DurabilityClass;
-use quorumscope_core::small_sort;
 use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::rules::Rule;
+use quorumscope_core::small_sort;
 use quorumscope_core::types::{ClientId, LogIndex, NodeId, Term, Time, TimeDelta};
 use serde::Deserialize;
 
 use super::names::Names;
 use super::value::{Error, Result, Value};
 use crate::keys::Scheme;
-use crate::protocols::{Feature, SettingField, ProtocolName, Settings};
+use crate::protocols::{Feature, ProtocolName, SettingField, Settings};
 use crate::scenario::{Scenario, Selector, vocabulary};
-use crate::sim::{ZoneLatency, ClientSetup, Network, NodeSetup, SetupError, Workload};
+use crate::sim::{ClientSetup, Network, NodeSetup, SetupError, Workload, ZoneLatency};
 
 /// The maximum length of a run: one hour of virtual time.
 const MAX_UNTIL: TimeDelta = TimeDelta::from_secs(3_600);
@@ -219,9 +219,8 @@ fn single_nodes(value: Value<'_>, scenario: &mut Scenario) -> Result<()> {
     let is_logs = value.name == "logs";
     if is_logs && !scenario.protocol.supports(Feature::InitialState) {
         let reason = if scenario.protocol.signs() { "signatures" } else { "more than terms" };
-        return Err(
-            value.error(&format!("[logs] is only supported for raft: a {} log needs {reason}", scenario.protocol.name()))
-        );
+        return Err(value
+            .error(&format!("[logs] is only supported for raft: a {} log needs {reason}", scenario.protocol.name())));
     }
     if scenario.own.is_empty() {
         scenario.own = scenario.nodes.iter().copied().map(NodeSetup::of).collect();

@@ -6,7 +6,7 @@ use serde::Deserialize as _;
 use super::de::{Variant, variants};
 use super::names::Names;
 use super::value::{Result, Value};
-use super::{command, forms, byzantine};
+use super::{byzantine, command, forms};
 use crate::check::property::LINEARIZABILITY;
 use crate::protocols::Feature;
 use crate::scenario::document::unsupported;

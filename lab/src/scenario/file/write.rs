@@ -9,11 +9,11 @@ use super::command;
 use super::ser::{entries, line, list, quote, table};
 use super::setup::DEFAULT_THINK;
 use super::steps::ANY;
-use crate::protocols::{SettingField, ProtocolName, Settings};
+use crate::protocols::{ProtocolName, SettingField, Settings};
 use crate::scenario::sentence::wait_text;
-use crate::scenario::units::{format_ppm, format_duration};
+use crate::scenario::units::{format_duration, format_ppm};
 use crate::scenario::{Bound, Comparison, Expect, Fact, Scenario, Selector, Step, Trigger, When};
-use crate::sim::{ZoneLatency, ClientSetup, Network, TRUE_RATE_PPM};
+use crate::sim::{ClientSetup, Network, TRUE_RATE_PPM, ZoneLatency};
 
 /// A file that is being written.
 #[derive(Default)]

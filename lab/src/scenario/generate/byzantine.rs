@@ -56,8 +56,11 @@ pub(super) fn generate(scenario: &Scenario, plan: &FaultPlan, seed: u64, fault_f
 fn colluding_twins(byzantine: &[NodeId], honest: &[NodeId]) -> Vec<Step> {
     let named = |nodes: &[NodeId]| nodes.iter().copied().map(Selector::Node).collect::<Vec<_>>();
     let (one, other) = honest.split_at(honest.len() / 2);
-    let lie =
-        |against| StepCommand::Byzantine { nodes: named(byzantine), tricks: vec![Attack::Twins.name().into()], against };
+    let lie = |against| StepCommand::Byzantine {
+        nodes: named(byzantine),
+        tricks: vec![Attack::Twins.name().into()],
+        against,
+    };
     // A single honest node cannot be split into two sides.
     let commands = match one.is_empty() {
         true => vec![lie(Vec::new())],

@@ -21,7 +21,13 @@ pub(super) fn swaps(seed: u64) -> bool {
 /// Generates `plan.epochs` rounds in which the spare node replaces a voter and the voter then returns. In about half of
 /// the seeds with Byzantine nodes, the replaced voter is Byzantine. Each request is sent three times, because a fault
 /// may drop the first. A request for a past epoch has no effect.
-pub(super) fn epochs(scenario: &Scenario, plan: &FaultPlan, seed: u64, fault_free_at: Time, byzantine: &[Step]) -> Vec<Step> {
+pub(super) fn epochs(
+    scenario: &Scenario,
+    plan: &FaultPlan,
+    seed: u64,
+    fault_free_at: Time,
+    byzantine: &[Step],
+) -> Vec<Step> {
     let mut rng = Rng::new(seed, RNG_STREAM);
     let _ = rng.below(2);
     let mut one_of = |nodes: &[NodeId]| {
@@ -112,7 +118,11 @@ impl FaultGenerator<'_> {
             let (out, back) = self.window(number, count, self.plan.observing);
             let node = self.one_or_two();
             let asked = |remove: &[Selector], observe: &[Selector]| {
-                reconfigure(MemberChange { remove: remove.to_vec(), observe: observe.to_vec(), ..MemberChange::default() })
+                reconfigure(MemberChange {
+                    remove: remove.to_vec(),
+                    observe: observe.to_vec(),
+                    ..MemberChange::default()
+                })
             };
             let between = (back - out).0 / 10;
             for (tenth, command) in [

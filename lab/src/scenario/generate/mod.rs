@@ -4,25 +4,25 @@
 //! shrink a failed run. Faults occur in the first 60 % of a run. The rest is fault-free, so that liveness can be
 //! checked. `members` generates membership changes, and the plan (see `profile`) sets the number of faults.
 
-mod clocks;
-pub(super) mod variation;
 mod byzantine;
+mod clocks;
 mod members;
 #[cfg(test)]
 mod tests;
+pub(super) mod variation;
 
-use quorumscope_core::small_sort;
 use quorumscope_core::machine::any::{AnyCommand, MachineKind};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::protocols::raft::Rule;
 use quorumscope_core::quorum::max_faulty;
 use quorumscope_core::rng::Rng;
+use quorumscope_core::small_sort;
 use quorumscope_core::types::{ClientId, NodeId, Time, TimeDelta};
 
 use self::variation::Variation;
 use super::document::{
-    MemberChange, Groups, Links, MAX_NODES, ProtocolName, Scenario, Selector, Step, StepCommand, unsupported,
+    Groups, Links, MAX_NODES, MemberChange, ProtocolName, Scenario, Selector, Step, StepCommand, unsupported,
 };
 use super::profile::{ByzantineCount, FaultPlan};
 use crate::protocols::Feature;
@@ -104,7 +104,16 @@ pub fn generate(
 /// fault is followed by the step that ends it.
 pub(crate) fn cuts_and_pauses(nodes: u32, seed: u64, plan: &FaultPlan, from: Time, fault_free_at: Time) -> Vec<Step> {
     let (rng, nodes) = (Rng::new(seed, RNG_STREAM), (1..=nodes).map(NodeId).collect());
-    let mut draw = FaultGenerator { rng, nodes, from, fault_free_at, until: fault_free_at, steps: Vec::new(), machine: MachineKind::Kv, plan };
+    let mut draw = FaultGenerator {
+        rng,
+        nodes,
+        from,
+        fault_free_at,
+        until: fault_free_at,
+        steps: Vec::new(),
+        machine: MachineKind::Kv,
+        plan,
+    };
     draw.pauses();
     draw.cuts();
     draw.steps
@@ -439,7 +448,8 @@ impl FaultGenerator<'_> {
             let pause = late * 5 / nodes.len() as u64;
             for (index, node) in (0..).zip(nodes) {
                 let add = reconfigure(MemberChange { add: vec![Selector::Node(node)], ..MemberChange::default() });
-                let promote = reconfigure(MemberChange { promote: vec![Selector::Node(node)], ..MemberChange::default() });
+                let promote =
+                    reconfigure(MemberChange { promote: vec![Selector::Node(node)], ..MemberChange::default() });
                 let at = fault_free_at.0 + late * 4 + pause * index;
                 self.push(Time(at), add);
                 self.push(Time(at + pause / 2), promote);

@@ -4,7 +4,7 @@
 
 use quorumscope_core::types::{Time, TimeDelta};
 
-use crate::check::liveness::{FaultFreePeriod, ELECTION_TIMEOUTS, byzantine_bound};
+use crate::check::liveness::{ELECTION_TIMEOUTS, FaultFreePeriod, byzantine_bound};
 use crate::scenario::act::pattern_of;
 use crate::scenario::document::{Scenario, Step, StepCommand};
 use crate::sim::TRUE_RATE_PPM;

@@ -133,7 +133,8 @@ impl Run {
                 return;
             }
             let now = self.simulation.now();
-            let scene = FactContext { simulation: &self.simulation, bindings: &self.bindings, fault_free: self.fault_free };
+            let scene =
+                FactContext { simulation: &self.simulation, bindings: &self.bindings, fault_free: self.fault_free };
             let steps = &self.scenario.steps;
             let wait_of = |waiting: &WaitingStep| steps.get(waiting.index).and_then(|step| step.wait.as_ref());
             for waiting in self.waiting.iter_mut().filter(|waiting| waiting.fired.is_none()) {
@@ -141,8 +142,9 @@ impl Run {
                     waiting.fired = Some(now);
                 }
             }
-            let at_once =
-                |waiting: &WaitingStep| waiting.fired == Some(now) && wait_of(waiting).is_some_and(|wait| wait.delay.0 == 0);
+            let at_once = |waiting: &WaitingStep| {
+                waiting.fired == Some(now) && wait_of(waiting).is_some_and(|wait| wait.delay.0 == 0)
+            };
             let Some(ready) = self.waiting.iter().position(at_once) else { return };
             let WaitingStep { index, .. } = self.waiting.remove(ready);
             self.execute_step(index);

@@ -5,14 +5,14 @@
 
 use std::sync::Arc;
 
-use quorumscope_core::small_sort;
 use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::record::{Body, Command, Endpoint};
 use quorumscope_core::rng::Rng;
+use quorumscope_core::small_sort;
 use quorumscope_core::types::{ClientId, NodeId};
 
 use super::CommandError;
-use crate::adversary::{Attack, ByzantineNode, AttackPlan, check_effective, check_targeted};
+use crate::adversary::{Attack, AttackPlan, ByzantineNode, check_effective, check_targeted};
 use crate::sim::protocol::SimProtocol;
 use crate::sim::world::{World, concern};
 use crate::suggest::unknown;
@@ -43,9 +43,13 @@ impl<P: SimProtocol> World<P> {
                 "cannot target {victim}: it is not an honest node or client in this run"
             )));
         }
-        let nodes: Vec<NodeId> = self.nodes.iter().map(|node| node.id).filter(|node| !byzantine.contains(node)).collect();
-        let missed = |victim: &Endpoint| check_targeted(&attacks, &victim.to_string(), matches!(victim, Endpoint::Client(_)));
-        if let Some(reason) = against.iter().find_map(missed).or_else(|| check_effective(&attacks, &byzantine, &nodes, against)) {
+        let nodes: Vec<NodeId> =
+            self.nodes.iter().map(|node| node.id).filter(|node| !byzantine.contains(node)).collect();
+        let missed =
+            |victim: &Endpoint| check_targeted(&attacks, &victim.to_string(), matches!(victim, Endpoint::Client(_)));
+        if let Some(reason) =
+            against.iter().find_map(missed).or_else(|| check_effective(&attacks, &byzantine, &nodes, against))
+        {
             return Err(CommandError::Value(reason));
         }
         self.admit(command);

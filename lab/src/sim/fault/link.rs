@@ -7,8 +7,8 @@ use quorumscope_core::record::{Body, Command, DropReason, Endpoint};
 use quorumscope_core::types::{NodeId, RecordId};
 
 use super::CommandError;
-use crate::sim::recorder::Stamp;
 use crate::sim::protocol::SimProtocol;
+use crate::sim::recorder::Stamp;
 use crate::sim::world::World;
 use crate::view::Liveness;
 

@@ -4,10 +4,10 @@
 //! nothing. This file has the entry point and shared code. `request` has requests to a node, `node` has node faults, `byzantine`
 //! makes a node Byzantine, and `link` has faults of links and messages in flight.
 
-mod request;
 mod byzantine;
 mod link;
 mod node;
+mod request;
 
 use std::hash::Hash;
 
@@ -15,9 +15,9 @@ use quorumscope_core::record::{Body, Command, Direction, Endpoint};
 use quorumscope_core::types::{NodeId, RecordId, TimeDelta};
 
 use super::execute::tag;
+use super::protocol::SimProtocol;
 use super::recorder::Stamp;
 use super::setup::check_range;
-use super::protocol::SimProtocol;
 use super::world::World;
 use crate::view::Liveness;
 use request::ManualRequest;
@@ -85,10 +85,19 @@ impl<P: SimProtocol> World<P> {
                 self.submit_manual(&ManualRequest { to: *to, operation, ..ManualRequest::default() }, command)?;
             }
             Command::ProposeAs { to, operation, class } => {
-                self.submit_manual(&ManualRequest { to: *to, operation, class: Some(*class), ..ManualRequest::default() }, command)?;
+                self.submit_manual(
+                    &ManualRequest { to: *to, operation, class: Some(*class), ..ManualRequest::default() },
+                    command,
+                )?;
             }
             Command::Ask { client, to, operation, class, how: consistency } => {
-                let request = ManualRequest { client: Some(*client), to: *to, operation, class: *class, consistency: *consistency };
+                let request = ManualRequest {
+                    client: Some(*client),
+                    to: *to,
+                    operation,
+                    class: *class,
+                    consistency: *consistency,
+                };
                 self.submit_manual(&request, command)?;
             }
             Command::Crash(node) => self.crash(*node, command)?,
@@ -144,9 +153,19 @@ impl<P: SimProtocol> World<P> {
             Command::Snapshot(node) => self.take_snapshot(*node, command)?,
             Command::Transfer { from, to } => self.transfer(*from, *to, command)?,
             Command::Read { to, how: consistency, query } => {
-                self.submit_manual(&ManualRequest { to: *to, operation: query, consistency: Some(*consistency), ..ManualRequest::default() }, command)?;
+                self.submit_manual(
+                    &ManualRequest {
+                        to: *to,
+                        operation: query,
+                        consistency: Some(*consistency),
+                        ..ManualRequest::default()
+                    },
+                    command,
+                )?;
             }
-            Command::Byzantine { nodes, tricks: attacks, against } => self.make_byzantine(nodes, attacks, against, command)?,
+            Command::Byzantine { nodes, tricks: attacks, against } => {
+                self.make_byzantine(nodes, attacks, against, command)?
+            }
         }
         self.settle();
         Ok(())

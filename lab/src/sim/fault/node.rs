@@ -15,9 +15,9 @@ use quorumscope_core::types::{LogIndex, NodeId, Term, TimeDelta};
 
 use super::{CommandError, MAX_RATE_PPM, millis, percent};
 use crate::sim::execute::tag;
+use crate::sim::protocol::SimProtocol;
 use crate::sim::queue::Event;
 use crate::sim::setup::check_range;
-use crate::sim::protocol::SimProtocol;
 use crate::sim::world::{World, number};
 use crate::view::Liveness;
 

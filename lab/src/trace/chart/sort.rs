@@ -3,12 +3,12 @@
 use core::ops::Range;
 
 use litemap::LiteMap;
-use quorumscope_core::small_sort;
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::record::{Body, DropReason, Endpoint, Record};
+use quorumscope_core::small_sort;
 use quorumscope_core::types::{RecordId, Term, Time};
 
-use super::{RoundKey, MessageRole, RequestKey, leg};
+use super::{MessageRole, RequestKey, RoundKey, leg};
 use crate::trace::lanes::FlightEnd;
 use crate::trace::timeline::Timeline;
 
@@ -117,9 +117,14 @@ impl Scan {
     fn observe(&mut self, position: u64, record: &Record) -> Option<()> {
         let (here, left) = (record.node.map(Endpoint::Node), Some(FlightEnd::InFlight(None)));
         let (from, to, step, key, requests, end) = match &record.body {
-            Body::Asked { client, number, to, .. } => {
-                (Endpoint::Client(*client), Endpoint::Node(*to), ColumnKind::Request, None, vec![(*client, *number)], left)
-            }
+            Body::Asked { client, number, to, .. } => (
+                Endpoint::Client(*client),
+                Endpoint::Node(*to),
+                ColumnKind::Request,
+                None,
+                vec![(*client, *number)],
+                left,
+            ),
             // Skip rejections: the rejecting node is not part of the round that later orders the request.
             Body::Answered { client, number, outcome: Outcome::Applied { .. } | Outcome::Replied(_) } => {
                 (here?, Endpoint::Client(*client), ColumnKind::Reply, None, vec![(*client, *number)], left)
@@ -128,7 +133,9 @@ impl Scan {
                 let (step, key, requests) = match leg(message, record.node?)? {
                     MessageRole::Of(key, phase, requests) => (ColumnKind::Phase(phase), Some(key), requests),
                     MessageRole::Forward(requests) => (ColumnKind::Forward, None, requests),
-                    MessageRole::Response => self.after(record.cause?).map(|(step, key)| (step, Some(key), Vec::new()))?,
+                    MessageRole::Response => {
+                        self.after(record.cause?).map(|(step, key)| (step, Some(key), Vec::new()))?
+                    }
                 };
                 (here?, Endpoint::Node(*to), step, key, requests, None)
             }
@@ -141,7 +148,8 @@ impl Scan {
 
     /// The phase after that of a delivered message.
     fn after(&self, delivery: RecordId) -> Option<(ColumnKind, RoundKey)> {
-        let &(Trip { step: ColumnKind::Phase(phase), .. }, Some(key), _) = self.trips.get(*self.by_record.get(&delivery)?)?
+        let &(Trip { step: ColumnKind::Phase(phase), .. }, Some(key), _) =
+            self.trips.get(*self.by_record.get(&delivery)?)?
         else {
             return None;
         };
@@ -184,7 +192,8 @@ pub(super) fn rounds(timeline: &Timeline, positions: Range<u64>) -> Vec<Round> {
         let number = rounds.iter().rposition(|round| round.key == *key).unwrap_or_else(|| {
             // A new view votes on a sequence number again without resending its requests.
             let index = |key: Option<RoundKey>| key.map(|key| (key.route, key.epoch, key.term.instance(), key.number));
-            let earlier = rounds.iter().rfind(|round| trip.step != ColumnKind::Phase(0) && index(round.key) == index(*key));
+            let earlier =
+                rounds.iter().rfind(|round| trip.step != ColumnKind::Phase(0) && index(round.key) == index(*key));
             let requests = earlier.filter(|_| requests.is_empty()).map(|round| round.requests.clone());
             rounds.push(Round { key: *key, requests: requests.unwrap_or_default(), trips: Vec::new() });
             rounds.len() - 1
@@ -253,12 +262,14 @@ pub(super) fn drafts(rounds: &[Round]) -> Vec<ChartDraft> {
             (drafts.len() - 1, Time(0))
         });
         let phases = (0..round.key.map_or(0, |key| key.route.phases.len())).map(ColumnKind::Phase);
-        let steps: Vec<ColumnKind> = [ColumnKind::Request, ColumnKind::Forward].into_iter().chain(phases).chain([ColumnKind::Reply]).collect();
+        let steps: Vec<ColumnKind> =
+            [ColumnKind::Request, ColumnKind::Forward].into_iter().chain(phases).chain([ColumnKind::Reply]).collect();
         let has_trips = |step: &ColumnKind| round.of(*step).next().is_some();
         let reached = steps.iter().rposition(has_trips).unwrap_or(0);
         for (index, step) in steps.iter().enumerate() {
             // An unchained round also shows the phases that it never reaches.
-            let is_due = matches!(step, ColumnKind::Phase(_)) || *step == ColumnKind::Reply && !round.requests.is_empty();
+            let is_due =
+                matches!(step, ColumnKind::Phase(_)) || *step == ColumnKind::Reply && !round.requests.is_empty();
             if has_trips(step) || (is_due && !chained && index > reached) {
                 drafts[at].add(rounds, number, *step);
             }
@@ -266,7 +277,8 @@ pub(super) fn drafts(rounds: &[Round]) -> Vec<ChartDraft> {
         if chained {
             let ends = round.trips.iter().map(|trip| after_pause(trip.departed, trip.over()));
             chain = Some((at, ends.fold(open, Time::max)));
-            let begins = |(round, step): &(usize, ColumnKind)| rounds[*round].of(*step).next().map(|trip| trip.departed);
+            let begins =
+                |(round, step): &(usize, ColumnKind)| rounds[*round].of(*step).next().map(|trip| trip.departed);
             small_sort::sort(&mut drafts[at].columns, |a, b| begins(a) < begins(b));
         }
     }

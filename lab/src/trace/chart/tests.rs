@@ -4,9 +4,9 @@ use quorumscope_core::types::{NodeId, Time};
 
 use super::{Chart, Charts};
 use crate::scenario::{Run, Scenario};
-use crate::trace::view_model::Glyph;
 use crate::trace::lanes::FlightEnd;
 use crate::trace::timeline::{MarkKind, Timeline};
+use crate::trace::view_model::Glyph;
 
 const PBFT: &str = include_str!("../../../../tests/scenarios/pbft-silent-primary.toml");
 const DUEL: &str = include_str!("../../../../tests/scenarios/paxos-duelling-proposers.toml");

@@ -7,8 +7,8 @@ use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 use super::Explanation;
 use crate::text::text;
-use crate::trace::describe::{Rationale, Description, with};
-use crate::trace::{view_model, record};
+use crate::trace::describe::{Description, Rationale, with};
+use crate::trace::{record, view_model};
 use crate::view::View;
 
 /// The nodes whose copies or votes committed an entry.
@@ -59,12 +59,15 @@ pub fn explain_commit<'a>(
         return Some(out.because(Rationale(record::SNAPSHOT, protocol.sections.snapshots)).to_explanation());
     }
     let Some(term) = here.term_at(index) else {
-        return Some(out.set_sentence("{node} holds no entry at index {index}: its log ends at {last}.").to_explanation());
+        return Some(
+            out.set_sentence("{node} holds no entry at index {index}: its log ends at {last}.").to_explanation(),
+        );
     };
     let era = view_model::term(view.protocol_name(), view.epoch_of(term), term);
     with!(
         out,
-        entry = text!(if view.protocol_name().has_epochs() { "{index} ({era})" } else { "{index} of {era}" }, index, era)
+        entry =
+            text!(if view.protocol_name().has_epochs() { "{index} ({era})" } else { "{index} of {era}" }, index, era)
     );
     match committed_term(view, index) {
         Some(decided) if decided == term => {

@@ -6,7 +6,7 @@
 use quorumscope_core::record::{Body, Endpoint, Record};
 use quorumscope_core::types::{NodeId, RecordId, Time, TimeDelta};
 
-use super::{Explanation, CausalLink, chain, explain};
+use super::{CausalLink, Explanation, chain, explain};
 use crate::protocols::ProtocolName;
 use crate::text::text;
 use crate::trace::describe::{Description, Succession};
@@ -87,7 +87,8 @@ pub fn explain_leader_change<'a>(
         Explanation { sentence: sentences.join(" "), ..victory.to_explanation() }
     };
     // Stop the causal chain at the election timer. Its own causes are a long series of heartbeats.
-    let is_timer = |link: &CausalLink| lookup(link.id).is_some_and(|record| matches!(record.body, Body::DeadlineReached));
+    let is_timer =
+        |link: &CausalLink| lookup(link.id).is_some_and(|record| matches!(record.body, Body::DeadlineReached));
     let campaign = chain(won.id, protocol, &lookup).map(|chain| chain.links).unwrap_or_default();
     let steps = campaign.iter().position(is_timer).map_or(CAMPAIGN, |timer| timer.min(CAMPAIGN));
     let mut causes: Vec<CausalLink> = campaign.into_iter().skip(1).take(steps).collect();
@@ -153,8 +154,10 @@ impl<'a> Transition<'a> {
     }
 
     fn by_election(&self, before: NodeId, now: NodeId, protocol: ProtocolName) -> String {
-        let silence =
-            self.campaign.zip(self.last_contact).map(|(asked, heard)| TimeDelta((asked.at - heard.at).0 / 1_000 * 1_000));
+        let silence = self
+            .campaign
+            .zip(self.last_contact)
+            .map(|(asked, heard)| TimeDelta((asked.at - heard.at).0 / 1_000 * 1_000));
         let fate = self.fate.or((self.cut == Some(true)).then_some("The link from {before} to {now} was cut"));
         let template = match (fate, silence) {
             _ if self.transferred => "{before} transferred leadership to {now}, which {campaigned} at once.",

@@ -60,11 +60,12 @@ fn membership_cause<'a>(
     let mut latest = None;
     for record in newest_first {
         let says = match &record.body {
-            _ if let Some(members) = Description::facts(record).and_then(|facts| facts.members) => match view.is_bft()
-            {
-                true => !members.is_voter(node),
-                false => MemberStatus::of(node, &members) == part,
-            },
+            _ if let Some(members) = Description::facts(record).and_then(|facts| facts.members) => {
+                match view.is_bft() {
+                    true => !members.is_voter(node),
+                    false => MemberStatus::of(node, &members) == part,
+                }
+            }
             Body::Began(began) if view.is_bft() => !began.voters.contains(&node),
             _ => {
                 let starts = record.node == Some(node) && matches!(record.body, Body::Started { .. });

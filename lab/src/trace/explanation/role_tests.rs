@@ -174,7 +174,11 @@ fn taken(text: &str, node: u32, millis: u64) -> Explanation {
 fn retired_voter_role_cites_epoch_change() {
     for text in [PBFT, HOTSTUFF] {
         let explanation = taken(text, 4, 4_500);
-        assert!(explanation.sentence.starts_with("n4 is not a voter in epoch 1, which begins after "), "{}", explanation.sentence);
+        assert!(
+            explanation.sentence.starts_with("n4 is not a voter in epoch 1, which begins after "),
+            "{}",
+            explanation.sentence
+        );
         assert_eq!(explanation.rules, ["epoch.link-of-quorum"]);
     }
     let (records, view) = until(HYBRID, 19_000);
@@ -244,7 +248,9 @@ fn restart_explanation_is_protocol_specific() {
     let of = |protocol| {
         let explanation = explain(&record, protocol, |_| None);
         assert_eq!(explanation.sentence, "n1 restarted from the state on its disk.");
-        assert!(explanation.rules.iter().all(|rule| rule.starts_with(protocol.name())) && !explanation.rules.is_empty());
+        assert!(
+            explanation.rules.iter().all(|rule| rule.starts_with(protocol.name())) && !explanation.rules.is_empty()
+        );
         (explanation.principle, explanation.paper)
     };
     let told = ProtocolName::ALL.map(of);
@@ -273,8 +279,9 @@ fn view_based_protocols_never_say_term() {
         let by_id: BTreeMap<RecordId, &Record> = records.iter().map(|record| (record.id, record)).collect();
         let lookup = |id| by_id.get(&id).copied();
         for record in &records {
-            let line =
-                crate::trace::narrate::line(record, view.protocol_name(), lookup).map(|line| line.text).unwrap_or_default();
+            let line = crate::trace::narrate::line(record, view.protocol_name(), lookup)
+                .map(|line| line.text)
+                .unwrap_or_default();
             for said in [explain(record, view.protocol_name(), lookup).sentence, line] {
                 assert!(!said.contains(" term "), "{said}");
             }
@@ -292,7 +299,12 @@ fn byzantine_explanations_never_cite_raft() {
         for record in &records {
             let explanation = explain(record, view.protocol_name(), lookup);
             assert!(!explanation.paper.contains("Raft"), "{}: {}", explanation.sentence, explanation.paper);
-            assert!(explanation.rules.iter().all(|rule| !rule.starts_with("raft.")), "{}: {:?}", explanation.sentence, explanation.rules);
+            assert!(
+                explanation.rules.iter().all(|rule| !rule.starts_with("raft.")),
+                "{}: {:?}",
+                explanation.sentence,
+                explanation.rules
+            );
         }
     }
 }

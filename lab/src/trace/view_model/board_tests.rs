@@ -4,7 +4,7 @@ use quorumscope_core::crypto::Hash256;
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{ClientId, NodeId, Time};
 
-use super::{Board, VoteColumn, Grid, VoteMark, VoteProgress, Tree, board, board_kind, targeted, threat, victims};
+use super::{Board, Grid, Tree, VoteColumn, VoteMark, VoteProgress, board, board_kind, targeted, threat, victims};
 use crate::scenario::{Run, Scenario};
 use crate::view::{Liveness, View};
 
@@ -47,7 +47,9 @@ fn prepare_column_is_full_only_with_quorum() {
     let (mut partly, mut full) = (0, 0);
     let look = |view: &View| {
         for grid in grids(view) {
-            for group in grid.groups.iter().filter(|group| group.columns.len() == 3 && group.reached != VoteProgress::Done) {
+            for group in
+                grid.groups.iter().filter(|group| group.columns.len() == 3 && group.reached != VoteProgress::Done)
+            {
                 let enough = |column: &VoteColumn| column.received() >= column.needed as usize;
                 for column in &group.columns {
                     assert_eq!(column.marks.len(), 4);

@@ -76,8 +76,11 @@ pub fn entry(entry: EntryRef<'_>) -> EntryDisplay {
 
 fn command(entry: EntryRef<'_>) -> EntryDisplay {
     let client = entry.client;
-    let session =
-        |label, text| EntryDisplay { class: EntryClass::Session, label: text!(label, client), text: text!(text, client) };
+    let session = |label, text| EntryDisplay {
+        class: EntryClass::Session,
+        label: text!(label, client),
+        text: text!(text, client),
+    };
     let unreadable = |count: usize| EntryDisplay {
         class: EntryClass::Command,
         label: text!("{count} B", count),

@@ -18,7 +18,8 @@ pub fn message(content: &Content) -> MessageDisplay {
         }
         Content::Response { number, outcome } => {
             let outcome = super::outcome(outcome);
-            let display = MessageKind::ClientAnswer.display("{outcome}", values![number = number.0, outcome = outcome.text]);
+            let display =
+                MessageKind::ClientAnswer.display("{outcome}", values![number = number.0, outcome = outcome.text]);
             MessageDisplay { glyph: Some(outcome.glyph), ..display }
         }
     }

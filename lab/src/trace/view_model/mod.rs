@@ -14,26 +14,27 @@ pub(crate) mod kinds;
 mod messages;
 mod nodes;
 mod outcomes;
-mod vote_tag;
 #[cfg(test)]
 mod tests;
 mod threat;
 mod verdict;
+mod vote_tag;
 
 pub use super::present::peer;
 pub use board::{
-    Block, Board, Cell, VoteColumn, Grid, VoteGroup, Heading, VoteMark, CommitChain, VoteProgress, Row, Table, Tree, board, board_kind,
+    Block, Board, Cell, CommitChain, Grid, Heading, Row, Table, Tree, VoteColumn, VoteGroup, VoteMark, VoteProgress,
+    board, board_kind,
 };
-pub(crate) use board::{received_from, is_running};
+pub(crate) use board::{is_running, received_from};
 pub use conflict::{Conflict, ConflictSide, conflict};
 pub use entries::{EntryClass, EntryDisplay, entry};
-pub use kinds::{ChunkRange, MessageDisplay, MessageKind, MessageStyle, Shape, Glyph};
+pub use kinds::{ChunkRange, Glyph, MessageDisplay, MessageKind, MessageStyle, Shape};
 pub use messages::{legend, message};
 pub use nodes::{
-    ByzantineVoters, RingStyle, RoleDisplay, byzantine_voters, marked, members, member_status_label, targeted, role, short_role, status_label, term, timer_label,
-    attacks, victims,
+    ByzantineVoters, RingStyle, RoleDisplay, attacks, byzantine_voters, marked, member_status_label, members, role,
+    short_role, status_label, targeted, term, timer_label, victims,
 };
 pub use outcomes::{OutcomeDisplay, is_rejection, operation, outcome};
-pub use vote_tag::{VoteTag, VoteTags};
 pub use threat::{STEPS, ThreatDisplay, threat};
 pub use verdict::{VerdictDisplay, verdict};
+pub use vote_tag::{VoteTag, VoteTags};

@@ -81,7 +81,8 @@ pub fn status_label(look: RoleDisplay, part: MemberStatus) -> String {
         // A node that is down or lagging may not know yet that it is retired.
         (_, MemberStatus::Retired) => text!("{role}, retired", role = look.text),
         (_, MemberStatus::Standby) => text!("{role}, no vote", role = look.text),
-        (RingStyle::Crossed | RingStyle::Paused, _) | (_, MemberStatus::Voter | MemberStatus::Learner | MemberStatus::Observer | MemberStatus::Edge) => {
+        (RingStyle::Crossed | RingStyle::Paused, _)
+        | (_, MemberStatus::Voter | MemberStatus::Learner | MemberStatus::Observer | MemberStatus::Edge) => {
             look.text.into()
         }
         (_, MemberStatus::Joining) => text!("{role}, joining", role = look.text),

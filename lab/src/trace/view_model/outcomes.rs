@@ -60,17 +60,24 @@ fn applied(result: &[u8]) -> OutcomeDisplay {
     let (sign, words) = match SessionResponse::decode(result) {
         Some(SessionResponse::Opened(_)) => (Glyph::Plus, "session opened".into()),
         Some(SessionResponse::Closed) => (Glyph::Plus, "session closed".into()),
-        Some(SessionResponse::Result(bytes) | SessionResponse::Bound { result: bytes, .. }) => match CommandResult::decode(&bytes)
-        {
-            Some(CommandResult::Value(Some(value))) => (Glyph::Plus, value),
-            Some(CommandResult::Written { written: done @ WriteResult::Done { .. }, .. }) => (Glyph::Plus, done.to_string()),
-            Some(CommandResult::Written { written, .. }) => (Glyph::Minus, written.to_string()),
-            Some(CommandResult::Item(Some(item))) => (Glyph::Plus, item.to_string()),
-            Some(CommandResult::Value(None) | CommandResult::Item(None)) => (Glyph::Plus, OperationResult::Nothing.to_string()),
-            Some(CommandResult::Refused(rejection)) => (Glyph::Minus, text!("refused: {reason}", reason = rejection.to_string())),
-            Some(CommandResult::Malformed) => (Glyph::Minus, "malformed request".into()),
-            None => (Glyph::Plus, "done".into()),
-        },
+        Some(SessionResponse::Result(bytes) | SessionResponse::Bound { result: bytes, .. }) => {
+            match CommandResult::decode(&bytes) {
+                Some(CommandResult::Value(Some(value))) => (Glyph::Plus, value),
+                Some(CommandResult::Written { written: done @ WriteResult::Done { .. }, .. }) => {
+                    (Glyph::Plus, done.to_string())
+                }
+                Some(CommandResult::Written { written, .. }) => (Glyph::Minus, written.to_string()),
+                Some(CommandResult::Item(Some(item))) => (Glyph::Plus, item.to_string()),
+                Some(CommandResult::Value(None) | CommandResult::Item(None)) => {
+                    (Glyph::Plus, OperationResult::Nothing.to_string())
+                }
+                Some(CommandResult::Refused(rejection)) => {
+                    (Glyph::Minus, text!("refused: {reason}", reason = rejection.to_string()))
+                }
+                Some(CommandResult::Malformed) => (Glyph::Minus, "malformed request".into()),
+                None => (Glyph::Plus, "done".into()),
+            }
+        }
         Some(SessionResponse::NoSession) => (Glyph::Minus, "no session, nothing was executed".into()),
         Some(SessionResponse::Forgotten) => (Glyph::Question, "already executed, result discarded".into()),
         Some(SessionResponse::TooManyOutstanding) => (Glyph::Minus, "too many outstanding requests".into()),

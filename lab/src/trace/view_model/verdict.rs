@@ -54,7 +54,8 @@ mod tests {
     fn told(by: NodeId, at: u64, culprit: NodeId) -> Record {
         let evidence = Hash256::of(b"two words");
         let conviction = Conviction { culprit, offence: Offence::TwoValues, evidence, instance: 0 };
-        let detail = Detail::Pbft(pbft::ReplicaStatus { convictions: vec![conviction], ..pbft::ReplicaStatus::default() });
+        let detail =
+            Detail::Pbft(pbft::ReplicaStatus { convictions: vec![conviction], ..pbft::ReplicaStatus::default() });
         let status = NodeStatus { detail: Some(Box::new(detail)), ..NodeStatus::default() };
         let (id, at) = (RecordId { origin: NodeId(0), sequence: at }, Time(at));
         Record { id, cause: None, at, node: Some(by), mono: MonoTime(0), body: Body::Status(status) }

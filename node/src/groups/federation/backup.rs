@@ -13,7 +13,7 @@ use crate::groups::backup::{self, StateCopy};
 use crate::groups::{GroupId, format};
 use crate::net::peers::Peers;
 use crate::node::DaemonError;
-use crate::setup::backup::groups::{Level, LevelBackup, GroupsBackup};
+use crate::setup::backup::groups::{GroupsBackup, Level, LevelBackup};
 use crate::setup::config::{NodeConfig, Role};
 
 /// The groups in the order in which a backup must copy them.
@@ -41,7 +41,10 @@ pub(crate) fn save(config: &NodeConfig, peers: &Peers, copies: Vec<ReplicaCopy>)
         (name.clone(), nodes.filter_map(|peer| peer.api.clone()).collect())
     };
     let lacking = regions.gateways().zip(&regions.0).filter(|_| level == Level::Global).map(region).collect();
-    Some(GroupsBackup::Federation { parts: vec![LevelBackup { level, agents, groups: [cluster, data, programs] }], lacking })
+    Some(GroupsBackup::Federation {
+        parts: vec![LevelBackup { level, agents, groups: [cluster, data, programs] }],
+        lacking,
+    })
 }
 
 /// Formats a node's data directory from a backup. Non-voters, and levels missing from the backup, start empty.

@@ -11,7 +11,7 @@ use quorumscope_core::protocol::{self, Outcome, ReadRequest};
 use quorumscope_core::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumber, TimeDelta};
 use quorumscope_federation::cluster::{ClusterState, Decision};
 use quorumscope_federation::data::DataGroup;
-use quorumscope_federation::node::{Event, Group, AgentHost, Request};
+use quorumscope_federation::node::{AgentHost, Event, Group, Request};
 use quorumscope_federation::process::{CallResult, Input, Output, Process};
 use quorumscope_federation::types::{AgentId, Seq, decode};
 use tokio::sync::{mpsc, oneshot};
@@ -117,7 +117,8 @@ impl EventLoop {
     /// Proposes an operator command to a group. If `command` is `None`, performs an empty linearizable read.
     pub(crate) fn ask(&mut self, group: GroupId, command: Option<Bytes>) -> oneshot::Receiver<Outcome> {
         self.pending.1 += 1;
-        let (client, number, (response, outcome)) = (ClientId::OPERATOR, RequestNumber(self.pending.1), oneshot::channel());
+        let (client, number, (response, outcome)) =
+            (ClientId::OPERATOR, RequestNumber(self.pending.1), oneshot::channel());
         let input = match command {
             Some(command) => protocol::Input::Propose(vec![Proposal::new(client, number, command)]),
             None => protocol::Input::Read(vec![ReadRequest::linearizable(client, number, Bytes::new())]),

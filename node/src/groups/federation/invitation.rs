@@ -10,7 +10,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use quorumscope_core::crypto::{Ed25519Signer, Hash256, Identity};
 use quorumscope_core::types::WallTime;
-use quorumscope_federation::join::{JoinRequest, Grant, Permissions, Token};
+use quorumscope_federation::join::{Grant, JoinRequest, Permissions, Token};
 use quorumscope_federation::types::{decode, encode};
 
 use crate::os::entropy::EntropyError;

@@ -11,12 +11,12 @@
 
 pub(crate) mod backup;
 mod event_loop;
-mod stats;
 mod invitation;
 mod platform;
 mod programs;
 mod regions;
 mod replica;
+mod stats;
 #[cfg(test)]
 mod tests;
 mod voters;
@@ -40,15 +40,15 @@ use crate::os::entropy::random_seed;
 use crate::setup::config::{NodeConfig, Role};
 use crate::storage::disk::{DiskSettings, SharedLog};
 pub(crate) use event_loop::{EventLoop, Handle};
-pub(crate) use stats::{DecisionCounts, NodeStats};
 pub(crate) use invitation::parse_join_request;
-pub use invitation::{Invitation, InvalidInvitation};
+pub use invitation::{InvalidInvitation, Invitation};
 use platform::{NativePlatform, NodeContext};
 use programs::InstalledPrograms;
 pub(crate) use quorumscope_federation::agent::MAX_PROGRAM_BYTES;
 pub use quorumscope_federation::process::program_name;
 pub(crate) use quorumscope_federation::process::{CallResult, MAX_STORED_BYTES};
 use replica::{DecisionLog, Replica};
+pub(crate) use stats::{DecisionCounts, NodeStats};
 
 pub(crate) const CLUSTER: GroupId = GroupId(0);
 pub(crate) const DATA: GroupId = GroupId(1);

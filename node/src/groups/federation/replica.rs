@@ -9,7 +9,7 @@ use quorumscope_core::machine::InvalidSnapshot;
 use quorumscope_core::protocol::ApplyResult;
 use quorumscope_core::snapshot::Snapshot;
 use quorumscope_core::types::{Digest, LogIndex, WallTime};
-use quorumscope_federation::cluster::{PlacementReason, DataTask, ClusterGroup, Decision};
+use quorumscope_federation::cluster::{ClusterGroup, DataTask, Decision, PlacementReason};
 use quorumscope_federation::data::DataGroup;
 use quorumscope_federation::process::Programs;
 use quorumscope_federation::types::AgentId;
@@ -40,8 +40,8 @@ impl DecisionLog {
         let mut cause: Option<&Decision> = None;
         for decision in decisions {
             let mut kept = decision.clone();
-            if let Decision::Placed { choice: PlacementReason::Scheduled(Some(reason)), .. } | Decision::Pending(_, Some(reason)) =
-                &mut kept
+            if let Decision::Placed { choice: PlacementReason::Scheduled(Some(reason)), .. }
+            | Decision::Pending(_, Some(reason)) = &mut kept
             {
                 reason.ranked = reason.ranked.iter().copied().take(MAX_NODES).collect();
                 reason.filtered = reason.filtered.iter().copied().take(MAX_NODES).collect();

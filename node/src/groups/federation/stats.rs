@@ -3,7 +3,7 @@
 use quorumscope_core::entry::EntryRef;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::types::{TimeDelta, WallTime};
-use quorumscope_federation::cluster::{PlacementReason, Decision, Role};
+use quorumscope_federation::cluster::{Decision, PlacementReason, Role};
 use quorumscope_federation::detector::Phi;
 
 use super::{CLUSTER, EventLoop, GROUPS, Replica};

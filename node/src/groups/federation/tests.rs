@@ -9,7 +9,7 @@ use quorumscope_core::protocols::raft::{self, AppendEntries};
 use quorumscope_core::types::{Incarnation, LogIndex, NodeId, RequestNumber, Term};
 use quorumscope_federation::cluster::Command;
 use quorumscope_federation::detector::Probe;
-use quorumscope_federation::node::{GroupRequest, Group, Message};
+use quorumscope_federation::node::{Group, GroupRequest, Message};
 use quorumscope_federation::process::{Input, Packet};
 use quorumscope_federation::types::{decode, encode};
 

@@ -6,12 +6,12 @@
 
 use futures_util::future::try_join_all;
 use quorumscope_core::snapshot::Snapshot;
-use quorumscope_federation::shard::{self, Group, GroupId, Query, ShardRequest, Settings};
+use quorumscope_federation::shard::{self, Group, GroupId, Query, Settings, ShardRequest};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::event_loop::Control;
-use super::{RequestError, Handle, disk, groups_of, voters};
+use super::{Handle, RequestError, disk, groups_of, voters};
 use crate::groups::backup::{self, StateCopy};
 use crate::groups::format;
 use crate::node::DaemonError;
@@ -51,7 +51,11 @@ pub(crate) fn restore(config: &NodeConfig, saved: &[Snapshot]) -> Result<(), Dae
     // The local group starts empty, at the global group's index and time.
     let all = groups_of(config.node.id, shards).zip(groups).zip(saved.iter().cycle());
     Ok(format::format_all(all.map(|((id, group), saved)| {
-        (disk(config, id, shards), voters(config, id), Some(backup::initial_snapshot(saved, &group, voters(config, id))))
+        (
+            disk(config, id, shards),
+            voters(config, id),
+            Some(backup::initial_snapshot(saved, &group, voters(config, id))),
+        )
     }))?)
 }
 

@@ -10,13 +10,13 @@ use quorumscope_core::entry::Proposal;
 use quorumscope_core::protocol::{Input, Outcome, ReadRequest};
 use quorumscope_core::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumber, TimeDelta};
 use quorumscope_federation::shard::members::{MemberChange, MemberChangeError};
-use quorumscope_federation::shard::{Group, GroupId, ShardMap, MoveId};
+use quorumscope_federation::shard::{Group, GroupId, MoveId, ShardMap};
 use quorumscope_federation::types::decode;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 
-use super::handle::{Handle, GroupStatus};
+use super::handle::{GroupStatus, Handle};
 use super::keys::{LocalRead, Shared};
 use super::members::{self, ChangeProgress, TargetMembers};
 use super::{groups_of, number};
@@ -94,7 +94,8 @@ impl EventLoop {
         let (map, seen) = watch::channel((LogIndex::ZERO, ShardMap::new(shards)));
         let (handle, last_request) = (Handle { control, map: seen, shared: shared.into() }, RequestNumber(seed >> 12));
         let (waiting, movers) = (BTreeMap::new(), BTreeMap::new());
-        let event_loop = Self { node, shards, groups, handle: handle.clone(), map, last_request, pending: waiting, movers };
+        let event_loop =
+            Self { node, shards, groups, handle: handle.clone(), map, last_request, pending: waiting, movers };
         (handle, event_loop.run(controls))
     }
 

@@ -8,12 +8,14 @@ use std::time::Duration;
 
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::types::LogIndex;
-use quorumscope_federation::shard::{ShardResponse, Command, GroupId, ShardMap, RangeMove, Mover, Query, ShardRequest, Rules, Usage};
+use quorumscope_federation::shard::{
+    Command, GroupId, Mover, Query, RangeMove, Rules, ShardMap, ShardRequest, ShardResponse, Usage,
+};
 use quorumscope_federation::types::{decode, encode};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::event_loop::{Control, RequestKind, GroupResponse};
+use super::event_loop::{Control, GroupResponse, RequestKind};
 use super::keys::Shared;
 use crate::node::observed::ReplicaReading;
 use crate::os::clock::Clock;
@@ -81,13 +83,16 @@ impl Handle {
             };
             let failed = match timeout_at(deadline, attempt).await.unwrap_or(Err(RequestError::Unknown)) {
                 // An earlier attempt may have been applied before the session or its result was discarded.
-                Ok(ShardResponse::NoSession | ShardResponse::Outdated) if in_doubt => return Err(RequestError::Unknown),
+                Ok(ShardResponse::NoSession | ShardResponse::Outdated) if in_doubt => {
+                    return Err(RequestError::Unknown);
+                }
                 Ok(response) => return Ok((group, response)),
                 Err(RequestError::Unknown) if kind == RequestKind::Read => RequestError::NoLeader,
                 Err(failed) => failed,
             };
             in_doubt |= failed == RequestError::Unknown;
-            let may_pass = matches!(failed, RequestError::NoLeader | RequestError::Moving) || failed == RequestError::Unknown && repeats;
+            let may_pass = matches!(failed, RequestError::NoLeader | RequestError::Moving)
+                || failed == RequestError::Unknown && repeats;
             // Leave time for the last attempt's response, or a definite rejection would become an unknown outcome.
             if !may_pass || Instant::now() + 10 * RETRY_DELAY >= deadline {
                 return Err(if in_doubt { RequestError::Unknown } else { failed });

@@ -9,12 +9,14 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use quorumscope_core::machine::kv::{ChangeBatch, Cursor, Item, ListRequest, Page, Update, WatchError};
 use quorumscope_core::types::{NodeId, RequestNumber};
-use quorumscope_federation::shard::{CrossShardView, ShardResponse, Command, Group, GroupId, ShardMap, Query, ShardRequest, Session, Slot};
+use quorumscope_federation::shard::{
+    Command, CrossShardView, Group, GroupId, Query, Session, ShardMap, ShardRequest, ShardResponse, Slot,
+};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
 use super::event_loop::Control;
-use super::{RequestError, Handle, number};
+use super::{Handle, RequestError, number};
 use crate::groups::Groups;
 
 /// A key namespace.

@@ -5,13 +5,15 @@ use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::{Input, Role};
 use quorumscope_core::protocols::raft::Raft;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
-use quorumscope_federation::shard::members::{MemberChange, MemberChangeError, GroupMembership, ChangeStep, next_changes};
+use quorumscope_federation::shard::members::{
+    ChangeStep, GroupMembership, MemberChange, MemberChangeError, next_changes,
+};
 use quorumscope_federation::shard::{Group, GroupId};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
 use super::event_loop::Control;
-use super::{RequestError, Handle, number};
+use super::{Handle, RequestError, number};
 use crate::groups::{self, Groups};
 
 /// The target membership for all groups, sent by the global group's leader in `term`.
@@ -41,7 +43,10 @@ pub(crate) enum ChangeProgress {
 
 impl Handle {
     /// Starts a membership change unless it is already under way. Call it repeatedly to poll the progress.
-    pub(crate) async fn change(&self, change: MemberChange) -> Result<Result<ChangeProgress, MemberChangeError>, RequestError> {
+    pub(crate) async fn change(
+        &self,
+        change: MemberChange,
+    ) -> Result<Result<ChangeProgress, MemberChangeError>, RequestError> {
         let (caller, response) = oneshot::channel();
         self.control.send(Control::Members(change, caller)).await.map_err(|_| RequestError::Stopped)?;
         response.await.map_err(|_| RequestError::Stopped)
@@ -89,7 +94,8 @@ pub(super) fn target(groups: &Groups<Group>) -> Option<(TargetMembers, Vec<NodeI
     let (_, global) = replicas(groups).next().filter(|(_, raft)| raft.role() == Role::Leader)?;
     let nodes: Vec<_> = global.membership().members().collect();
     let differs = |raft: &Raft| raft.membership().voters != nodes || !raft.membership().learners.is_empty();
-    let is_due = replicas(groups).any(|(_, raft)| differs(raft)) && GroupMembership::of(GroupId::Global, global).is_settled;
+    let is_due =
+        replicas(groups).any(|(_, raft)| differs(raft)) && GroupMembership::of(GroupId::Global, global).is_settled;
     is_due.then(|| (TargetMembers { term: global.current_term(), nodes }, reachable(groups)))
 }
 

@@ -26,7 +26,7 @@ use crate::setup::config::{NodeConfig, Role};
 use crate::storage::disk::{DiskSettings, SharedLog};
 pub(crate) use backup::restore;
 use event_loop::EventLoop;
-pub(crate) use handle::{RequestError, Handle, GroupStatus};
+pub(crate) use handle::{GroupStatus, Handle, RequestError};
 pub(crate) use keys::Scope;
 pub(crate) use members::ChangeProgress;
 
@@ -35,7 +35,9 @@ const SEGMENT_BYTES: u64 = 4 << 20;
 
 /// Formats the data directory of a node that has never run.
 pub(crate) fn init(config: &NodeConfig, shards: u16) -> Result<(), DaemonError> {
-    Ok(format::format_all(groups_of(config.node.id, shards).map(|id| (disk(config, id, shards), voters(config, id), None)))?)
+    Ok(format::format_all(
+        groups_of(config.node.id, shards).map(|id| (disk(config, id, shards), voters(config, id), None)),
+    )?)
 }
 
 /// Starts a node from its formatted data directory.

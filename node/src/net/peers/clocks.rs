@@ -10,7 +10,7 @@ use std::sync::Mutex;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
-use quorumscope_core::clocks::{Clocks, ClockReading, ClockSurvey, TOLERANCE};
+use quorumscope_core::clocks::{ClockReading, ClockSurvey, Clocks, TOLERANCE};
 use quorumscope_core::rules::AllOn;
 use quorumscope_core::types::{MonoTime, NodeId, Now, TimeDelta, WallTime};
 
@@ -182,9 +182,13 @@ fn measure(survey: &ClockSurvey) -> Vec<(ClockFinding, u64, Option<String>)> {
     // If no majority agrees, the survey's time lies between the clocks. Treat the nearest clock as correct.
     let right = survey.skews_us.iter().map(|(_, skew_us)| *skew_us).min_by_key(|skew_us| skew_us.unsigned_abs());
     let right = right.unwrap_or_default();
-    let skews =
-        survey.skews_us.iter().map(|(node, skew_us)| (ClockFinding::Skew(*node), skew_us.abs_diff(right), *skew_us < right));
-    let all = [(ClockFinding::Opposed, opposed_us, false), (ClockFinding::Lead, survey.lead.0, false)].into_iter().chain(skews);
+    let skews = survey
+        .skews_us
+        .iter()
+        .map(|(node, skew_us)| (ClockFinding::Skew(*node), skew_us.abs_diff(right), *skew_us < right));
+    let all = [(ClockFinding::Opposed, opposed_us, false), (ClockFinding::Lead, survey.lead.0, false)]
+        .into_iter()
+        .chain(skews);
     let sentence = |finding, size_us, is_behind| match finding {
         ClockFinding::Opposed => {
             let names: Vec<_> = survey.opposed_by.iter().map(NodeId::to_string).collect();
@@ -224,7 +228,8 @@ mod tests {
         let wall = |node: usize| WallTime(0) + TimeDelta::from_secs(DAY + at + ahead[node]);
         let now = Now { mono: MonoTime(0) + TimeDelta::from_secs(at), wall: wall(0) };
         let floor = watch.clocks.reading(now).floor;
-        (1..3).for_each(|node| watch.clocks.on_reading(now.mono, VOTERS[node], ClockReading { wall: wall(node), floor }));
+        (1..3)
+            .for_each(|node| watch.clocks.on_reading(now.mono, VOTERS[node], ClockReading { wall: wall(node), floor }));
         watch.review(now, &VOTERS, &WallTime::default);
         watch.report.findings.iter().map(|(_, text)| text.clone()).collect()
     }

@@ -138,7 +138,8 @@ async fn open_inbound(acceptor: &TlsAcceptor, stream: TcpStream) -> Result<(Sock
 }
 
 fn session<Side>(tls: &ConnectionCommon<Side>) -> Result<TlsSession, HandshakeError> {
-    let nonce = tls.export_keying_material([0; 32], EXPORTER_LABEL, None).map_err(|error| HandshakeError::tls(&error))?;
+    let nonce =
+        tls.export_keying_material([0; 32], EXPORTER_LABEL, None).map_err(|error| HandshakeError::tls(&error))?;
     let certificate = tls.peer_certificates().and_then(<[_]>::first).ok_or(HandshakeError::Lost)?;
     Ok(TlsSession { nonce, certificate: certificate.clone().into_owned() })
 }
@@ -182,7 +183,9 @@ async fn exchange_hellos(
         HandshakeError::Rejected(node, format!("{} rejects {other}: {rejection}", own.node))
     })?;
     match serde_json::from_slice::<Option<HelloRejection>>(&response?).unwrap_or(Some(HelloRejection::Unknown)) {
-        Some(rejection) => Err(HandshakeError::Rejected(node, format!("{} rejects {}: {rejection}", hello.node, own.node))),
+        Some(rejection) => {
+            Err(HandshakeError::Rejected(node, format!("{} rejects {}: {rejection}", hello.node, own.node)))
+        }
         None => {
             shared.table().certificates.insert(hello.node, Bytes::copy_from_slice(&session.certificate));
             Ok(hello)

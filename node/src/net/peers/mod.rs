@@ -35,7 +35,7 @@ use crate::os::entropy::EntropyError;
 use crate::os::lock;
 use crate::setup::config::NodeConfig;
 use crate::setup::tls::{self, TlsAcceptor, TlsConnector, TlsError};
-pub(crate) use clocks::{ClockReport, ClockFinding};
+pub(crate) use clocks::{ClockFinding, ClockReport};
 use hello::Hello;
 use table::PeerTable;
 

@@ -134,8 +134,9 @@ fn session_rejects_other_owner_and_reused_number() {
     cluster.gateway.open_session(MonoTime(0), Some(owner), caller);
     cluster.settle();
     let name = opened.try_recv().unwrap().unwrap();
-    let by =
-        |owner| Some(SessionRequest { session: name.of(owner), number: RequestNumber(2), acknowledged: RequestNumber(1) });
+    let by = |owner| {
+        Some(SessionRequest { session: name.of(owner), number: RequestNumber(2), acknowledged: RequestNumber(1) })
+    };
     let (first, mut meanwhile) = (cluster.set(1, by(owner)), cluster.set(2, by(owner)));
     cluster.settle();
     assert_eq!((previous(first), meanwhile.try_recv().unwrap()), (None, Err(ProposeError::NumberReused)));

@@ -131,13 +131,22 @@ impl<P: NativeProtocol> EventLoop<P> {
         let (replica, requested) = (self.replica.as_mut()?, silent.len());
         let (sender, responses) = mpsc::channel(requested.max(1));
         replica.signing.own = Some((state, silent, sender));
-        Some(Round { node: self.node, epoch, job, members: Arc::clone(replica.keyring.members()), requested, responses })
+        Some(Round {
+            node: self.node,
+            epoch,
+            job,
+            members: Arc::clone(replica.keyring.members()),
+            requested,
+            responses,
+        })
     }
 
     /// Serves signature requests from peers. Each state is frozen as early as possible, before a
     /// checkpoint replaces it.
     pub(in crate::node) fn sign_for_peers(&mut self) {
-        let Some(replica) = self.replica.as_mut().filter(|replica| !replica.signing.requested.is_empty()) else { return };
+        let Some(replica) = self.replica.as_mut().filter(|replica| !replica.signing.requested.is_empty()) else {
+            return;
+        };
         let (mut requested, mut idle) = (std::mem::take(&mut replica.signing.requested), None);
         if Arc::strong_count(&replica.signing.busy) == 1 {
             idle = Some(Arc::clone(&replica.signing.busy));
@@ -178,7 +187,8 @@ impl Round {
         let (protocol, cluster, began) = (job.protocol, job.cluster, Instant::now());
         let quorum = ByzantineQuorum::of(&epoch.members.voters, false);
         let (snapshot, statement, own) = tokio::task::spawn_blocking(move || job.run()).await.ok()??;
-        let (mut signatures, deadline) = (vec![(node, own)], Instant::now() + ROUND_TIMEOUT.0 + ROUND_TIMEOUT.1 * began.elapsed());
+        let (mut signatures, deadline) =
+            (vec![(node, own)], Instant::now() + ROUND_TIMEOUT.0 + ROUND_TIMEOUT.1 * began.elapsed());
         while !quorum.is_quorum(signatures.iter().map(|(voter, _)| *voter)) {
             if signatures.len() + requested < quorum.needed() as usize {
                 return None;

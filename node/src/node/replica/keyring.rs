@@ -146,7 +146,9 @@ mod tests {
 
     /// The configurations of n1 and of n2, which joins later.
     fn pair(dir: &Path) -> [NodeConfig; 2] {
-        let first = keys::generate(dir, &ClusterPlan { nodes: 1, protocol: ProtocolKind::Pbft, ..ClusterPlan::default() }).unwrap();
+        let first =
+            keys::generate(dir, &ClusterPlan { nodes: 1, protocol: ProtocolKind::Pbft, ..ClusterPlan::default() })
+                .unwrap();
         [&first[0], &keys::add(dir, None, None, None).unwrap()].map(|file| NodeConfig::load_with(file, []).unwrap())
     }
 

@@ -39,7 +39,7 @@ pub(super) const FAULTS: &str = r#"{"cut":["n2"],"disk_delay_ms":0}"#;
 
 /// A node ID, such as `n1`.
 #[derive(ToSchema)]
-#[schema(as = CheckContext, value_type = String, pattern = "^n[1-9][0-9]{0,8}$")]
+#[schema(as = Node, value_type = String, pattern = "^n[1-9][0-9]{0,8}$")]
 pub(super) struct NodeName(pub(super) NodeId);
 
 #[derive(Default, Deserialize, ToSchema)]
@@ -275,7 +275,12 @@ impl Api {
     }
 }
 
-pub(super) fn inject(config: &NodeConfig, peers: &Peers, disks: &[Disk], requested: &FaultsRequest) -> Result<Response, Problem> {
+pub(super) fn inject(
+    config: &NodeConfig,
+    peers: &Peers,
+    disks: &[Disk],
+    requested: &FaultsRequest,
+) -> Result<Response, Problem> {
     if !config.node.allow_faults {
         return Err(Problem::forbidden(
             "fault injection is disabled on this node; set node.allow_faults on a test cluster",
@@ -324,7 +329,7 @@ pub(super) fn check_format(
     config: &NodeConfig,
     peers: &Peers,
 ) -> Result<(), Problem> {
-    let refuse = |detail: String| Err(Problem::conflict("refused", detail));
+    let reject = |detail: String| Err(Problem::conflict("refused", detail));
     if level < current {
         return reject(format!("the cluster uses format {current}, and the format cannot be downgraded"));
     }

@@ -13,8 +13,8 @@ use hyper::http::request::Parts;
 use quorumscope_core::crypto::Signature;
 
 use super::kv;
-use super::problem::Problem;
 use super::pipeline::Api;
+use super::problem::Problem;
 use crate::net::peers::Peers;
 use crate::node::handle::SessionRequest;
 use crate::os::lock;
@@ -93,7 +93,8 @@ pub(super) fn permit(capability: &Capability, operation: Operation, key: &str) -
 /// Returns the message that a client must sign for `POST /raft/propose`.
 #[must_use]
 pub fn proposal_message(cluster: u64, in_session: SessionRequest, body: &[u8]) -> Vec<u8> {
-    let (session, number, acknowledged) = (kv::session_name(in_session.session), in_session.number.0, in_session.acknowledged.0);
+    let (session, number, acknowledged) =
+        (kv::session_name(in_session.session), in_session.number.0, in_session.acknowledged.0);
     let head = format!("quorumscope proposal 1\n{cluster:016x}\n{session}\n{number}\n{acknowledged}\n");
     [head.as_bytes(), body].concat()
 }
@@ -122,8 +123,13 @@ impl<'a> RequestSignature<'a> {
     }
 
     /// Verifies the signature of a proposal and returns the signer's permissions.
-    pub(super) fn verify_proposal(&self, in_session: Option<SessionRequest>, body: &[u8]) -> Result<Capability, Problem> {
-        let in_session = in_session.ok_or_else(|| Problem::malformed("a signed proposal needs Session and Request-Number"))?;
+    pub(super) fn verify_proposal(
+        &self,
+        in_session: Option<SessionRequest>,
+        body: &[u8],
+    ) -> Result<Capability, Problem> {
+        let in_session =
+            in_session.ok_or_else(|| Problem::malformed("a signed proposal needs Session and Request-Number"))?;
         self.verify(&proposal_message(self.cluster, in_session, body))?;
         let Signer { subject, allow: operations, prefixes, .. } = self.signer.clone();
         Ok(Capability { subject, operations, prefixes, expires_s: u64::MAX, cluster: self.cluster })

@@ -20,8 +20,8 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::endpoint::quotable;
-use super::problem::Problem;
 use super::pipeline::Api;
+use super::problem::Problem;
 
 /// An HTTP response whose body is either fully buffered or an event stream.
 pub(super) type Response = hyper::Response<Either<Full<Bytes>, UnsyncBoxBody<Bytes, Infallible>>>;

@@ -22,7 +22,7 @@ use crate::setup::config::ClientConfig;
 use crate::setup::tls::{self, TlsConnector};
 pub use connection::Connection;
 pub use keys::{Condition, Entry, Page, WriteResponse};
-pub use watch::{WatchEvent, WatchEventKind, Watch};
+pub use watch::{Watch, WatchEvent, WatchEventKind};
 
 /// Timeout for establishing a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -179,7 +179,11 @@ impl Client {
     /// # Errors
     /// Same as [`Self::set`]. A request with an unknown outcome is not retried.
     pub async fn post(&mut self, path: &str, body: &Value) -> Result<Value, ClientError> {
-        parse(&self.call(&Call { body: body.to_string().into(), ..Call::new(CallKind::Admin, Method::POST, path) }).await?)
+        parse(
+            &self
+                .call(&Call { body: body.to_string().into(), ..Call::new(CallKind::Admin, Method::POST, path) })
+                .await?,
+        )
     }
 
     /// Sends a request that is safe to retry and returns the JSON response.
@@ -238,9 +242,11 @@ impl Client {
             let is_new = self.session.is_none();
             let (session, last) = match self.session.take() {
                 Some(session) => session,
-                None => {
-                    (parse::<SessionBody>(&self.call(&Call::new(CallKind::Read, Method::POST, "/sessions")).await?)?.session, 1)
-                }
+                None => (
+                    parse::<SessionBody>(&self.call(&Call::new(CallKind::Read, Method::POST, "/sessions")).await?)?
+                        .session,
+                    1,
+                ),
             };
             self.session = Some((session, last + 1));
             call.session = self.session.clone();
@@ -263,7 +269,8 @@ impl Client {
             let (unknown, reason, leader) = match self.attempt(call).await {
                 Ok(response) if response.status().is_success() => return Ok(response),
                 Ok(response) => {
-                    let (status, mut problem) = (response.status(), parse::<Problem>(response.body()).unwrap_or_default());
+                    let (status, mut problem) =
+                        (response.status(), parse::<Problem>(response.body()).unwrap_or_default());
                     if problem.detail.is_empty() {
                         problem.detail = format!("{} returned {status}", self.target);
                     }

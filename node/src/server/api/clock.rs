@@ -4,7 +4,7 @@
 //! disagreement prevents the node from reaching a quorum.
 
 use super::health::{Check, Health};
-use crate::net::peers::{ClockReport, ClockFinding};
+use crate::net::peers::{ClockFinding, ClockReport};
 
 /// Maximum number of findings listed in the check's detail message.
 const MAX_LISTED: usize = 4;

@@ -6,8 +6,8 @@
 use hyper::StatusCode;
 
 use super::endpoint::Endpoint;
-use super::problem::Problem;
 use super::pipeline::{COMMON, Routes};
+use super::problem::Problem;
 use super::{KvService, federation, shards};
 
 /// Groups of equivalent paths across the kinds of cluster. Each path is paired with its CLI command, or `""`.
@@ -72,7 +72,10 @@ pub(super) fn no_route<S: Routes>(path: &str) -> Problem {
         Some((path, "")) => format!("use {path}"),
         Some((path, command)) => format!("use `quorumscope {command}` or {path}"),
     };
-    let detail =
-        format!("this node belongs to {}, but only {} serves {template}; {advice}", S::CLUSTER_KIND, owners.join(" or "));
+    let detail = format!(
+        "this node belongs to {}, but only {} serves {template}; {advice}",
+        S::CLUSTER_KIND,
+        owners.join(" or ")
+    );
     Problem::new(StatusCode::NOT_FOUND, "unsupported", detail)
 }

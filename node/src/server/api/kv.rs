@@ -22,7 +22,7 @@ use super::openapi::pattern;
 use super::problem::Problem;
 use super::route::header;
 use super::{Api, KvService};
-use crate::node::handle::{SessionRequest, Session};
+use crate::node::handle::{Session, SessionRequest};
 use crate::node::observed::Observation;
 use crate::node::propose::ProposeError;
 use crate::setup::token::{Capability, Operation};
@@ -62,9 +62,23 @@ pub(super) struct SessionResponse {
 impl Backend for KvService {
     type Scope = ();
 
-    async fn update(api: &Api, (): (), by: &Capability, head: &Parts, update: Update) -> Result<UpdateOutcome, Problem> {
-        let done = api.with_timeout(api.context.node.update(update, session_of(head)?.map(|in_session| scope_to_owner(by, in_session)))).await??;
-        Ok(UpdateOutcome { served_at: ServedAt::Log(done.index, done.term), written: done.written, previous: done.previous })
+    async fn update(
+        api: &Api,
+        (): (),
+        by: &Capability,
+        head: &Parts,
+        update: Update,
+    ) -> Result<UpdateOutcome, Problem> {
+        let done = api
+            .with_timeout(
+                api.context.node.update(update, session_of(head)?.map(|in_session| scope_to_owner(by, in_session))),
+            )
+            .await??;
+        Ok(UpdateOutcome {
+            served_at: ServedAt::Log(done.index, done.term),
+            written: done.written,
+            previous: done.previous,
+        })
     }
 
     async fn get(api: &Api, (): (), key: String, consistency: ReadConsistency) -> Result<GetOutcome, Problem> {
@@ -72,7 +86,12 @@ impl Backend for KvService {
         Ok(GetOutcome { served_at: ServedAt::Log(found.index, found.term), item: found.item })
     }
 
-    async fn list(api: &Api, (): (), list: ListRequest, consistency: ReadConsistency) -> Result<(Page, Cursor), Problem> {
+    async fn list(
+        api: &Api,
+        (): (),
+        list: ListRequest,
+        consistency: ReadConsistency,
+    ) -> Result<(Page, Cursor), Problem> {
         let listed = api.with_timeout(api.context.node.list(list, consistency)).await??;
         Ok((listed.page, listed.cursor))
     }
@@ -122,13 +141,14 @@ impl Api {
     }
 
     pub(super) async fn propose(&self, activity: &Activity, head: &Parts, body: Incoming) -> Result<Response, Problem> {
-        let (capability, session, (bytes, _charge)) = if let Some(signed) = RequestSignature::of(head, &self.context.config)? {
-            let (session, read) = (session_of(head)?, self.read(body, MAX_PROPOSAL_BYTES, &self.unverified).await?);
-            (signed.verify_proposal(session, &read.0)?.into(), session, read)
-        } else {
-            let capability = self.authenticate(&head.headers).inspect(|_| activity.trust())?;
-            (capability, session_of(head)?, self.read(body, MAX_PROPOSAL_BYTES, &self.bodies).await?)
-        };
+        let (capability, session, (bytes, _charge)) =
+            if let Some(signed) = RequestSignature::of(head, &self.context.config)? {
+                let (session, read) = (session_of(head)?, self.read(body, MAX_PROPOSAL_BYTES, &self.unverified).await?);
+                (signed.verify_proposal(session, &read.0)?.into(), session, read)
+            } else {
+                let capability = self.authenticate(&head.headers).inspect(|_| activity.trust())?;
+                (capability, session_of(head)?, self.read(body, MAX_PROPOSAL_BYTES, &self.bodies).await?)
+            };
         activity.trust();
         let shape = r#"{"set":{"key":"k","value":"v"}}, {"delete":{"key":"k"}} or {"get":{"key":"k"}}"#;
         let command = body::parse(&bytes, shape)?;
@@ -143,8 +163,9 @@ impl Api {
             Command::Delete { key } => (Operation::Delete, key, Action::Delete),
             Command::Get { key } => {
                 // A session would cache the value on every node. Only signed gets need that, as replay protection.
-                let session =
-                    session.filter(|_| head.headers.contains_key("signed-by")).map(|in_session| scope_to_owner(&capability, in_session));
+                let session = session
+                    .filter(|_| head.headers.contains_key("signed-by"))
+                    .map(|in_session| scope_to_owner(&capability, in_session));
                 return self.order_get(permitted(&capability, Operation::Get, key)?, session).await;
             }
         };

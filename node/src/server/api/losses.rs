@@ -7,7 +7,7 @@
 use quorumscope_core::protocol::Role;
 use quorumscope_core::types::NodeId;
 
-use super::health::{Check, Health, CheckContext};
+use super::health::{Check, CheckContext, Health};
 use crate::node::observed::ReplicaReading;
 use crate::node::tracker::LogLoss;
 use crate::setup::advice;
@@ -21,10 +21,14 @@ pub(super) struct LossFinding {
     pub(super) stalls: bool,
 }
 
-pub(super) fn findings(CheckContext { config, peers }: &CheckContext<'_>, ReplicaReading { now, .. }: &ReplicaReading) -> Vec<LossFinding> {
+pub(super) fn findings(
+    CheckContext { config, peers }: &CheckContext<'_>,
+    ReplicaReading { now, .. }: &ReplicaReading,
+) -> Vec<LossFinding> {
     let leads = now.status.role == Role::Leader && !config.cluster.protocol.is_byzantine();
     let rejected = peers.list().into_iter().filter(|peer| peer.is_old_copy && !peer.connected);
-    let rejected = rejected.map(|peer| (peer.node, "has started from an old or copied data directory".to_owned(), true));
+    let rejected =
+        rejected.map(|peer| (peer.node, "has started from an old or copied data directory".to_owned(), true));
     let lost = now.losses.iter().map(|&LogLoss { node, acknowledged, held, is_missing: lacks }| {
         (node, format!("has lost entries: it acknowledged index {acknowledged}, and later held at most {held}"), lacks)
     });

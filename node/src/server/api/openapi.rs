@@ -19,8 +19,8 @@ use utoipa::openapi::{
 
 use super::body::{BYTES, JSON};
 use super::endpoint::Endpoint;
-use super::problem::{PROBLEM_JSON, ProblemDetails};
 use super::pipeline::{COMMON, CommonRoute, Routes};
+use super::problem::{PROBLEM_JSON, ProblemDetails};
 
 /// The description of one operation, and the components that it refers to.
 pub(super) struct Spec {
@@ -142,7 +142,7 @@ pub(super) fn document<S: Routes>(
     let licence = LicenseBuilder::new().name(licence).identifier(Some(licence)).build();
     let info = InfoBuilder::new().title(title).version("1").description(Some(description)).license(Some(licence));
     let token = HttpBuilder::new().scheme(HttpAuthScheme::Bearer).bearer_format("JWT");
-    let token = token.description(Some("A token from `quorumscope keys token`.")).build();
+    let token = token.description(Some("A token from `quorumscope config token`.")).build();
     let components = ComponentsBuilder::new().security_scheme("token", SecurityScheme::Http(token)).build();
     let mut document =
         OpenApiBuilder::new().info(info).components(Some(components)).security(Some([requirement("token")])).build();
@@ -268,7 +268,7 @@ pub(super) fn unsigned() -> ObjectBuilder {
 }
 
 pub(super) fn integer(range: RangeInclusive<u64>) -> ObjectBuilder {
-    unsigned().minimum(Some(*range.start())).maximum(Some(*range.delete()))
+    unsigned().minimum(Some(*range.start())).maximum(Some(*range.end()))
 }
 
 /// Returns the schema of an object whose properties are all required and share one schema.

@@ -11,7 +11,7 @@ use quorumscope_core::types::NodeId;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::admin::Named;
+use super::admin::NodeName;
 use super::body::{self, Response};
 use crate::net::peers::Peers;
 use crate::node::propose::ProposeError;
@@ -41,7 +41,7 @@ pub(super) struct ProblemDetails {
     detail: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
-    leader: Option<Named>,
+    leader: Option<NodeName>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     leader_api: Option<String>,
@@ -121,7 +121,7 @@ impl Problem {
             status: self.status.as_u16(),
             code: self.code,
             detail: self.detail.into_owned(),
-            leader: self.leader.filter(|_| api.is_some()).map(Named),
+            leader: self.leader.filter(|_| api.is_some()).map(NodeName),
             leader_api: api,
         };
         let mut response = body::full(PROBLEM_JSON, body::sorted_json(&details).into());

@@ -9,8 +9,8 @@ use super::body::JSON;
 use super::keys::spec as keys;
 use super::kv::{self, MAX_NUMBER};
 use super::openapi::{self, Spec, header, integer, path, query, reference, response, string, unsigned};
-use super::route::{Admin, Route};
 use super::pipeline::CommonRoute;
+use super::route::{Admin, Route};
 use super::{KvService, admin, health, status};
 
 pub(super) static DOCUMENT: LazyLock<String> = LazyLock::new(|| {

@@ -17,7 +17,7 @@ use utoipa::ToSchema;
 use utoipa::openapi::schema::SchemaType;
 use utoipa::openapi::{ObjectBuilder, Type};
 
-use super::admin::Named;
+use super::admin::NodeName;
 use super::body::{self, Response};
 use super::health::CheckContext;
 use super::openapi::one_of;
@@ -37,7 +37,7 @@ pub(super) enum Status {
 /// The status fields that every node reports.
 #[derive(Serialize, ToSchema)]
 struct NodeInfo {
-    node: Named,
+    node: NodeName,
     cluster: String,
     #[schema(schema_with = protocols)]
     protocol: &'static str,
@@ -48,7 +48,7 @@ struct NodeInfo {
 
 #[derive(Serialize, ToSchema)]
 struct DataLoss {
-    node: Named,
+    node: NodeName,
     detail: String,
 }
 
@@ -71,7 +71,7 @@ pub(super) struct ReplicaStatus {
     role: &'static str,
     term: u64,
     #[schema(required)]
-    leader: Option<Named>,
+    leader: Option<NodeName>,
     #[schema(required)]
     leader_api: Option<String>,
     commit: u64,
@@ -87,14 +87,14 @@ pub(super) struct ReplicaStatus {
 
 #[derive(Serialize, ToSchema)]
 pub(super) struct MemberLists {
-    voters: Vec<Named>,
-    learners: Vec<Named>,
-    observers: Vec<Named>,
+    voters: Vec<NodeName>,
+    learners: Vec<NodeName>,
+    observers: Vec<NodeName>,
 }
 
 #[derive(Serialize, ToSchema)]
 struct PeerStatus {
-    node: Named,
+    node: NodeName,
     #[schema(required)]
     api: Option<String>,
     connected: bool,
@@ -107,13 +107,13 @@ struct PeerStatus {
 
 #[derive(Serialize, ToSchema)]
 pub(super) struct BftStatus {
-    node: Named,
+    node: NodeName,
     #[schema(schema_with = byzantine_protocols)]
     protocol: &'static str,
     view: u64,
     instance: u64,
     #[schema(required)]
-    primary: Option<Named>,
+    primary: Option<NodeName>,
     #[schema(required, schema_with = phases)]
     phase: Option<Phase>,
     #[schema(schema_with = threat_levels)]
@@ -126,7 +126,7 @@ pub(super) struct BftStatus {
 
 #[derive(Serialize, ToSchema)]
 struct ConvictionInfo {
-    node: Named,
+    node: NodeName,
     #[schema(value_type = String)]
     offence: Offence,
     evidence: String,
@@ -134,7 +134,7 @@ struct ConvictionInfo {
 
 impl MemberLists {
     pub(super) fn of(Membership { voters, learners, observers, .. }: &Membership) -> Self {
-        let named = |nodes: &[NodeId]| nodes.iter().copied().map(Named).collect();
+        let named = |nodes: &[NodeId]| nodes.iter().copied().map(NodeName).collect();
         Self { voters: named(voters), learners: named(learners), observers: named(observers) }
     }
 }
@@ -145,12 +145,12 @@ pub(super) fn raft_status(config: &NodeConfig, links: &Peers, readings: &[Replic
     for reading in readings {
         for finding in losses::findings(&CheckContext { config, peers: links }, reading) {
             let group = reading.group.as_ref().map(|group| format!("{group}: ")).unwrap_or_default();
-            let entry = DataLoss { node: Named(finding.node), detail: group + &finding.detail };
+            let entry = DataLoss { node: NodeName(finding.node), detail: group + &finding.detail };
             lost.entry(finding.node).or_insert(entry);
         }
     }
     let node = NodeInfo {
-        node: Named(config.node.id),
+        node: NodeName(config.node.id),
         cluster: format!("{:016x}", config.cluster.id),
         protocol: config.cluster.protocol.name(),
         max_format: config.offered_format(),
@@ -167,7 +167,7 @@ fn replica(node: NodeInfo, links: &Peers, ReplicaReading { now, disk, .. }: &Rep
     let peers = links.list().into_iter().map(|peer| {
         let progress = status.progress.iter().find(|progress| progress.node == peer.node);
         PeerStatus {
-            node: Named(peer.node),
+            node: NodeName(peer.node),
             api: peer.api,
             connected: peer.connected,
             max_format: peer.max_format,
@@ -180,7 +180,7 @@ fn replica(node: NodeInfo, links: &Peers, ReplicaReading { now, disk, .. }: &Rep
         members: MemberLists::of(&now.members),
         role: status.role.name(),
         term: status.term.0,
-        leader: status.leader.map(Named),
+        leader: status.leader.map(NodeName),
         leader_api: status.leader.and_then(|leader| links.api_of(leader)),
         commit: status.commit.0,
         applied: status.applied.0,
@@ -203,17 +203,17 @@ impl Api {
         let now = self.observe().await?;
         let detail = now.status.detail.as_deref();
         let convictions = detail.map_or(&[][..], Detail::convictions).iter().map(|conviction| ConvictionInfo {
-            node: Named(conviction.culprit),
+            node: NodeName(conviction.culprit),
             offence: conviction.offence,
             evidence: conviction.name(),
         });
         let voters = now.members.voters.len() as u32;
         Ok(body::json(&BftStatus {
-            node: Named(config.node.id),
+            node: NodeName(config.node.id),
             protocol: config.cluster.protocol.name(),
             view: now.status.term.within_instance().0,
             instance: now.status.term.instance(),
-            primary: now.status.leader.map(Named),
+            primary: now.status.leader.map(NodeName),
             phase: if let Some(Detail::Hybrid(replica)) = detail { Some(replica.phase) } else { None },
             threat_level: now.threat(),
             replicas: voters,

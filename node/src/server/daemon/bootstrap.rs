@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use quorumscope_core::protocols::raft::AllOn;
 use quorumscope_core::protocols::{hotstuff, hybrid, pbft};
-use quorumscope_core::replica::epoch::{EpochProof, HardState, Instance, EpochStorage as _};
+use quorumscope_core::replica::epoch::{EpochProof, EpochStorage as _, HardState, Instance};
 use quorumscope_core::replica::{Certificate, Checkpoint};
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
 use quorumscope_core::storage::DiskImage;

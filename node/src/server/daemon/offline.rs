@@ -133,7 +133,11 @@ impl Daemon {
         let survives = |node: &NodeId| membership.is_voter(*node) && *node != config.node.id && !lost.contains(node);
         let survivors = membership.members().filter(survives).collect();
         let snapshot = apply_all(&image, membership)?;
-        Ok(RetiredState { last: snapshot.meta.base(), backup: backup::encode(ProtocolKind::Raft, &snapshot), survivors })
+        Ok(RetiredState {
+            last: snapshot.meta.base(),
+            backup: backup::encode(ProtocolKind::Raft, &snapshot),
+            survivors,
+        })
     }
 }
 

@@ -15,7 +15,7 @@ use quorumscope_core::record::{Body, Command, Direction, Endpoint};
 use quorumscope_core::types::{NodeId, TimeDelta};
 use quorumscope_core::wire::{ErrorCode, Problem};
 
-use super::{CLIENT, DISCONNECT_TIMEOUT, Lifecycle, HostedNode, HostLoop};
+use super::{CLIENT, DISCONNECT_TIMEOUT, HostLoop, HostedNode, Lifecycle};
 
 impl HostLoop {
     pub(super) async fn execute(&mut self, order: u64, command: Command) -> Result<CommandProgress, Problem> {
@@ -131,7 +131,8 @@ impl HostLoop {
         match &hosted_node(&mut self.nodes, id)?.state {
             Lifecycle::Running { node, paused: false } if node.fire_timer().await => Ok(()),
             Lifecycle::Running { .. } | Lifecycle::Down | Lifecycle::Stopping { .. } => {
-                Err(ErrorCode::WrongState.with(format!("only a running node's timer can fire, and {id} is not running")))
+                Err(ErrorCode::WrongState
+                    .with(format!("only a running node's timer can fire, and {id} is not running")))
             }
         }
     }
@@ -140,7 +141,8 @@ impl HostLoop {
         match &hosted_node(&mut self.nodes, id)?.state {
             Lifecycle::Running { node, paused: false } if node.take_snapshot().await => Ok(()),
             Lifecycle::Running { .. } | Lifecycle::Down | Lifecycle::Stopping { .. } => {
-                Err(ErrorCode::WrongState.with(format!("only a running node can take a snapshot, and {id} is not running")))
+                Err(ErrorCode::WrongState
+                    .with(format!("only a running node can take a snapshot, and {id} is not running")))
             }
         }
     }
@@ -236,7 +238,9 @@ fn transfer_error(rejection: TransferRejection) -> String {
         TransferRejection::NotLeader => "it is not the leader; send the request to the leader".into(),
         TransferRejection::LeadsAlready => "it is already the leader".into(),
         TransferRejection::NotAVoter => "only a voter can lead; promote it first".into(),
-        TransferRejection::UnderWay(to) => format!("a leadership transfer to {to} is in progress; wait for it to finish"),
+        TransferRejection::UnderWay(to) => {
+            format!("a leadership transfer to {to} is in progress; wait for it to finish")
+        }
     }
 }
 

@@ -7,7 +7,7 @@ use quorumscope_core::record::{Body, Endpoint, NodeState, NodeStatus, Record};
 use quorumscope_core::types::{NodeId, RecordId};
 use quorumscope_core::wire::{Frame, Problem};
 
-use super::{Lifecycle, HostLoop};
+use super::{HostLoop, Lifecycle};
 
 impl HostLoop {
     pub(super) fn record_cuts(&mut self) {

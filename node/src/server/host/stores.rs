@@ -39,7 +39,11 @@ pub(super) struct OpenStore {
 }
 
 /// Loads or creates the cluster ID and the nodes' stores.
-pub(super) fn prepare(data: Option<&Path>, nodes: &[NodeId], voters: &[NodeId]) -> Result<(u64, Vec<NodeStorage>), HostError> {
+pub(super) fn prepare(
+    data: Option<&Path>,
+    nodes: &[NodeId],
+    voters: &[NodeId],
+) -> Result<(u64, Vec<NodeStorage>), HostError> {
     let shape = format!("--nodes {} --spares {}", voters.len(), nodes.len() - voters.len());
     let file = data.map(|data| data.join(CLUSTER_FILE));
     let unusable = |problem: String| HostError::Data(data.unwrap_or(Path::new("")).into(), problem);

@@ -26,7 +26,7 @@ use tokio::time::{Interval, MissedTickBehavior};
 
 pub use presenter::{Presenter, qr_code};
 
-use super::{HostError, Lifecycle, HostLoop};
+use super::{HostError, HostLoop, Lifecycle};
 use crate::net::socket::{self, Socket};
 use crate::os::entropy::{EntropyError, random_secret, random_seed};
 
@@ -227,7 +227,11 @@ impl HostLoop {
         }
         self.unpublished.extend(output.records);
         output.notes.into_iter().for_each(|(tab, body)| _ = self.record(Some(tab), None, body));
-        output.responses.into_iter().filter(|it| it.client == super::CLIENT).for_each(|response| self.on_response(response));
+        output
+            .responses
+            .into_iter()
+            .filter(|it| it.client == super::CLIENT)
+            .for_each(|response| self.on_response(response));
     }
 
     /// Returns the tab host if `node` is a tab.
@@ -312,6 +316,5 @@ fn replace(file: &Path, kept: &HostState) -> io::Result<()> {
     written.write_all(&serde_json::to_vec(kept)?)?;
     written.sync_all()?;
     std::fs::rename(draft, file)?;
-    std::fs::File::open(file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new(".")))?
-        .sync_all()
+    std::fs::File::open(file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new(".")))?.sync_all()
 }

@@ -106,7 +106,10 @@ impl Signatures {
         }
         let is_whole =
             snapshot.meta.subscription.is_none() && snapshot.meta.membership == Membership::of(voters.clone());
-        if protocol != cluster.protocol || !is_whole || !self.certificate.is_quorum(&ByzantineQuorum::of(&voters, false)) {
+        if protocol != cluster.protocol
+            || !is_whole
+            || !self.certificate.is_quorum(&ByzantineQuorum::of(&voters, false))
+        {
             return Err(BackupError::Forged);
         }
         let statement = statement(protocol, cluster.id, self.proofs.len() as u64, snapshot);

@@ -35,7 +35,14 @@ fn generate_assigns_host_ports_zone_and_role() {
     let dir = tempfile::tempdir().unwrap();
     let (hosts, zones) = (["a.example", "10.0.0.2", "fd00::3"].map(String::from), ["x", "y"].map(String::from));
     let latency = Some(Duration::from_millis(40));
-    let plan = ClusterPlan { nodes: 2, observers: 1, hosts: hosts.into(), zones: zones.into(), latency, ..ClusterPlan::default() };
+    let plan = ClusterPlan {
+        nodes: 2,
+        observers: 1,
+        hosts: hosts.into(),
+        zones: zones.into(),
+        latency,
+        ..ClusterPlan::default()
+    };
     let config = load(&generate(dir.path(), &plan).unwrap()[2]);
     let own = config.cluster.member(NodeId(3)).unwrap();
     assert_eq!((own.peer.as_str(), own.api.as_str()), ("[fd00::3]:7203", "https://[fd00::3]:7103"));

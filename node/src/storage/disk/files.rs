@@ -180,7 +180,12 @@ impl Files {
 
     /// Creates a file atomically: writes and syncs a temporary file, renames it and syncs the directory. Only a
     /// `needed` file may use reserved space.
-    fn write_atomic(&self, name: &str, needed: bool, fill: impl FnOnce(ChunkSink<'_>) -> io::Result<()>) -> io::Result<()> {
+    fn write_atomic(
+        &self,
+        name: &str,
+        needed: bool,
+        fill: impl FnOnce(ChunkSink<'_>) -> io::Result<()>,
+    ) -> io::Result<()> {
         let temporary = format!("{name}.tmp");
         let file = self.dir.open(&temporary, true)?;
         let mut offset = 0;
@@ -389,7 +394,9 @@ impl Files {
             return Ok(());
         }
         let (number, zeros) = (self.next_segment(), vec![0; SYNC_CHUNK_BYTES.min(length as usize)]);
-        let pieces = (0..length).step_by(SYNC_CHUNK_BYTES).map(|offset| &zeros[..SYNC_CHUNK_BYTES.min((length - offset) as usize)]);
+        let pieces = (0..length)
+            .step_by(SYNC_CHUNK_BYTES)
+            .map(|offset| &zeros[..SYNC_CHUNK_BYTES.min((length - offset) as usize)]);
         self.write_atomic(&name(LOG, number), false, |store| pieces.into_iter().try_for_each(store))?;
         lock(&self.inventory).spares.push_back(Segment { number, length, highest: LogIndex::ZERO });
         Ok(())

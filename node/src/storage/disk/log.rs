@@ -11,8 +11,8 @@ use quorumscope_core::snapshot::{LogBase, Snapshot};
 use quorumscope_core::storage::{DiskImage, LogGap, Write};
 use quorumscope_core::types::LogIndex;
 
-use super::files::{Files, LOG, SNAPSHOT, Segment, name};
 use super::directory::File;
+use super::files::{Files, LOG, SNAPSHOT, Segment, name};
 use super::frame::{Frame, Position, Seed};
 use super::repair::as_raft;
 use super::{IoContext, SYNCING, StorableState, is_full};
@@ -74,7 +74,8 @@ impl<H: StorableState> Log<H> {
         let file = files.dir.open(&name, false).context("opening", &name)?;
         let hard = image.hard.clone();
         let (chores, terms, buffer, unsaved, opening) = Default::default();
-        let mut log = Self { files, needs_maintenance: chores, file, secret, end, hard, terms, buffer, unsaved, opening };
+        let mut log =
+            Self { files, needs_maintenance: chores, file, secret, end, hard, terms, buffer, unsaved, opening };
         let position = &mut log.end.position;
         (position.incarnation, position.base, position.last) = (image.incarnation, image.base, image.base);
         log.extend(&image.log.iter().cloned().collect())?;
@@ -230,7 +231,8 @@ impl<H: StorableState> Log<H> {
     /// Compacts and truncates as [`DiskImage::apply`] does.
     fn trim(&mut self, write: &Write<H>) -> Result<(), LogGap> {
         let Position { base, last, .. } = &mut self.end.position;
-        let term_at = |terms: &[LogBase], index| terms.iter().rfind(|first| first.index <= index).map(|first| first.term);
+        let term_at =
+            |terms: &[LogBase], index| terms.iter().rfind(|first| first.index <= index).map(|first| first.term);
         if let Some(compact) = write.compact.filter(|compact| compact != base) {
             if compact.index >= LogIndex::MAX {
                 return Err(LogGap { expected: LogIndex::MAX, found: compact.index });

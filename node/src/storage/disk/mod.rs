@@ -12,12 +12,12 @@
 //! - `dir` is the only module that calls the file system.
 
 mod account;
-mod read_ahead;
-mod files;
 mod directory;
+mod files;
 mod frame;
 mod gauges;
 mod log;
+mod read_ahead;
 mod recover;
 mod repair;
 mod shared;
@@ -48,11 +48,11 @@ pub use shared::{OpenedStore, SharedLog};
 
 use crate::os::lock;
 use crate::storage::store::{Store, StoreError};
-use files::{Files, LOG, SNAPSHOT, name, numbered};
 use directory::{Directory, Lock, RealDirectory};
-use log::{LogEnd, Log};
+use files::{Files, LOG, SNAPSHOT, name, numbered};
+use log::{Log, LogEnd};
 use recover::Recovered;
-use slots::{SlotData, SLOTS, Slots, UNFINISHED};
+use slots::{SLOTS, SlotData, Slots, UNFINISHED};
 
 /// The oldest on-disk format that this release reads. Formats 1 to 3 were used only before the first release.
 pub const OLDEST_FORMAT: u8 = 4;
@@ -284,7 +284,8 @@ impl<H: StorableState> DiskStore<H> {
                 thread::park_timeout(MAINTENANCE_INTERVAL);
             }
         };
-        open.maintenance = Some(thread::Builder::new().name("keeper".into()).spawn(keep).context("starting", "a thread")?);
+        open.maintenance =
+            Some(thread::Builder::new().name("keeper".into()).spawn(keep).context("starting", "a thread")?);
         Ok(())
     }
 

@@ -16,8 +16,8 @@ use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
 use quorumscope_core::storage::{DiskImage, StoreIdentity};
 use quorumscope_core::types::LogIndex;
 
-use super::files::{LOG, SNAPSHOT, Segment, name, numbered};
 use super::directory::{BLOCK, Directory, aligned};
+use super::files::{LOG, SNAPSHOT, Segment, name, numbered};
 use super::frame::{Frame, Position, Seed, SnapshotFile};
 use super::log::LogEnd;
 use super::repair::{Damage, as_raft};
@@ -168,9 +168,14 @@ impl<H: StorableState> Replay<H> {
         let (cluster, node) = (label.identity.cluster, label.identity.node);
         let raft = self.hard.as_ref().and_then(as_raft).cloned();
         let damaged = |what: String| match &raft {
-            Some(raft) => {
-                StoreError::Damaged(Damage { detail: what, cluster, node, term: raft.current_term, vote: raft.voted_for, last })
-            }
+            Some(raft) => StoreError::Damaged(Damage {
+                detail: what,
+                cluster,
+                node,
+                term: raft.current_term,
+                vote: raft.voted_for,
+                last,
+            }),
             None => StoreError::Unusable(what),
         };
         let snapshot = match named.as_deref() {

@@ -127,7 +127,10 @@ fn records(image: &DiskImage<HardState>) -> Result<Vec<Record>, StoreError> {
 }
 
 /// Appends the live records to the recovered log, so that the start frame includes their entries.
-fn merge_records<'a>(found: &mut Recovered<HardState>, records: impl Iterator<Item = &'a Record>) -> Result<(), StoreError> {
+fn merge_records<'a>(
+    found: &mut Recovered<HardState>,
+    records: impl Iterator<Item = &'a Record>,
+) -> Result<(), StoreError> {
     let Ok(image) = &mut found.image else { return Ok(()) };
     let last = found.end.position.number;
     for Record { after, entries } in records {

@@ -6,9 +6,9 @@
 use quorumscope_core::membership::Membership;
 use serde::{Deserialize, Serialize};
 
-use super::directory::{BLOCK, File, Directory};
+use super::directory::{BLOCK, Directory, File};
 use super::frame::Seed;
-use super::{DiskSettings, IoContext, Identity, OLDEST_FORMAT, SYNCING};
+use super::{DiskSettings, Identity, IoContext, OLDEST_FORMAT, SYNCING};
 use crate::storage::store::StoreError;
 
 pub(super) const SLOTS: &str = "slots";
@@ -70,8 +70,9 @@ impl Slots {
                 if format > settings.newest() {
                     return Err(StoreError::NewerFormat { found: format, known: settings.newest() });
                 }
-                labels
-                    .extend(postcard::from_bytes::<SlotData>(body).map(|label| (slot, SlotData { format, shares, ..label })));
+                labels.extend(
+                    postcard::from_bytes::<SlotData>(body).map(|label| (slot, SlotData { format, shares, ..label })),
+                );
             }
         }
         let both = labels.len() == 2;

@@ -10,9 +10,9 @@ use bytes::Bytes;
 use quorumscope_core::snapshot::Source;
 
 use super::IoContext;
-use super::read_ahead::ReadAhead;
-use super::files::Files;
 use super::directory::File;
+use super::files::Files;
+use super::read_ahead::ReadAhead;
 use crate::os::lock;
 use crate::storage::store::StoreError;
 

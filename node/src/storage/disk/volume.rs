@@ -9,9 +9,9 @@ use std::io;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, Weak};
 
-use super::account::{SpaceAccount, Reservation};
-use super::files::{Files, LOG, name};
+use super::account::{Reservation, SpaceAccount};
 use super::directory::{BLOCK, File};
+use super::files::{Files, LOG, name};
 use super::{IoContext, is_full};
 use crate::os::lock;
 use crate::storage::store::StoreError;
@@ -145,7 +145,8 @@ impl Files {
         self.measure()?;
         let mut stores = self.volume.stores();
         stores.sort_by_key(|store| store.number != self.number);
-        let freed = stores.iter().map(|store| store.delete_spares()).chain(stores.iter().map(|store| store.release(bytes)));
+        let freed =
+            stores.iter().map(|store| store.delete_spares()).chain(stores.iter().map(|store| store.release(bytes)));
         freed.into_iter().find(|freed| !matches!(freed, Ok(false))).unwrap_or(Ok(false))
     }
 

@@ -9,8 +9,8 @@ use std::hint::black_box;
 
 use quorumscope_bench::{computed, median};
 use quorumscope_core::crypto::{
-    MIN_BATCH_SIZE, Domain, Ed25519Ring, Ed25519Signer, Family, Hash256, Identity, SignatureCheck, Signer, Statement,
-    SignatureCache, Verifier,
+    Domain, Ed25519Ring, Ed25519Signer, Family, Hash256, Identity, MIN_BATCH_SIZE, SignatureCache, SignatureCheck,
+    Signer, Statement, Verifier,
 };
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::keys::{Keys, Scheme};

@@ -50,8 +50,9 @@ fn view_change(seed: u64) -> TimeDelta {
     scenario.until = Time(at.0 + 60_000_000);
     let mut run = begin(&scenario);
     run.run_until(at);
-    let has_left =
-        |run: &Run| (2..=4).any(|node| run.simulation().node(NodeId(node)).is_some_and(|state| state.status.term.0 > 0));
+    let has_left = |run: &Run| {
+        (2..=4).any(|node| run.simulation().node(NodeId(node)).is_some_and(|state| state.status.term.0 > 0))
+    };
     assert!(!has_left(&run), "seed {seed}: somebody has left the first view before the crash");
     while !has_left(&run) {
         assert!(run.step(), "seed {seed}: nobody leaves the view within a minute");

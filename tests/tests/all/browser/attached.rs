@@ -1,9 +1,9 @@
 //! Tests that the page shows and controls native nodes behind the relay.
 
+use super::analysis::{on_panel, other_leader, propose};
 use super::cluster::text;
 use super::page::{Page, PageState};
 use super::process::Server;
-use super::analysis::{on_panel, other_leader, propose};
 use super::{Screen, browse_live, shape};
 
 fn logs_agree(seen: &PageState) -> bool {

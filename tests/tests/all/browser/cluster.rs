@@ -4,10 +4,10 @@ use std::time::Instant;
 
 use fantoccini::key::Key;
 
-use super::page::{TIMEOUT, Page};
+use super::analysis::on_panel;
+use super::page::{Page, TIMEOUT};
 use super::process::Server;
 use super::shape::fits_sideways;
-use super::analysis::on_panel;
 use super::{Screen, browse};
 
 /// Reads each node's membership role, in order.

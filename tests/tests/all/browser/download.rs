@@ -5,8 +5,8 @@ use std::net::TcpStream;
 
 use fantoccini::key::Key;
 
-use super::process::{Server, built_page};
 use super::analysis::other_leader;
+use super::process::{Server, built_page};
 use super::{Screen, browse};
 
 #[test]

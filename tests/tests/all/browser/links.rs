@@ -3,9 +3,9 @@
 use quorumscope_lab::scenario::share;
 use serde_json::json;
 
+use super::analysis::{TENTH, propose};
 use super::cluster::text;
 use super::page::{Page, PageState};
-use super::analysis::{TENTH, propose};
 use super::{Screen, browse};
 
 /// Plays until a leader is elected, submits a request, crashes the leader, and pauses shortly afterwards.

@@ -12,12 +12,14 @@
 //! Only Chromium is covered. Start reading at `analysis`, which tests a first visit.
 
 mod access;
+mod analysis;
 mod attached;
 mod board;
 mod breaking;
 mod captions;
 mod cluster;
 mod download;
+mod explanations;
 mod keyboard;
 mod lanes;
 mod learning;
@@ -28,13 +30,11 @@ mod page;
 mod pair;
 mod paxos;
 mod process;
-mod viewport;
 mod shape;
 mod start;
-mod analysis;
 mod traces;
+mod viewport;
 mod voters;
-mod explanations;
 
 use std::future::Future;
 use std::panic::{AssertUnwindSafe, resume_unwind};

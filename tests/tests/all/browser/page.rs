@@ -139,8 +139,7 @@ impl Page {
         // The same engine without the browser UI, which takes seconds to start. Debian's command of that name is a
         // wrapper script: the driver would kill the script and leave the browser running.
         let folders = std::env::var_os("PATH").unwrap_or_default();
-        let mut shells =
-            std::env::split_paths(&folders).map(|dir| dir.join("../lib/chromium/chromium-headless-shell"));
+        let mut shells = std::env::split_paths(&folders).map(|dir| dir.join("../lib/chromium/chromium-headless-shell"));
         if let Some(shell) = shells.find(|shell| shell.is_file()) {
             capabilities["goog:chromeOptions"]["binary"] = json!(shell);
         }

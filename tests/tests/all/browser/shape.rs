@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use super::page::Page;
 use super::analysis::TENTH;
+use super::page::Page;
 use super::{Screen, browse};
 
 /// Finds the elements that overflow their box.

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::cluster::open_at;
-use super::page::{POLL_INTERVAL, Notice, TIMEOUT, Page};
+use super::page::{Notice, POLL_INTERVAL, Page, TIMEOUT};
 use super::process::target;
 use super::{Screen, browse, browse_live};
 
@@ -127,7 +127,8 @@ fn trace_module_load_retries_and_latest_request_wins() {
             page.click("share").await;
             page.click("save-trace").await;
             let displayed = |text: &str| text.contains("could not be loaded") && text.contains("try again");
-            page.until("it says so", |seen| seen.notices.iter().any(|notice| notice.bad && displayed(&notice.text))).await;
+            page.until("it says so", |seen| seen.notices.iter().any(|notice| notice.bad && displayed(&notice.text)))
+                .await;
             page.click("notice-close").await;
         }
         page.devtools("Network.setBlockedURLs", json!({ "urls": [] })).await;

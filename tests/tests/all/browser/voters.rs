@@ -2,12 +2,12 @@
 
 use fantoccini::key::Key;
 
+use super::analysis::on_panel;
 use super::cluster::{go_to, named, open_at, open_details, parts, step_until, text};
 use super::keyboard::tab_to;
 use super::page::Page;
 use super::process::Server;
 use super::shape::fits_sideways;
-use super::analysis::on_panel;
 use super::{Screen, browse};
 
 async fn close_sheet(page: &Page) {
@@ -358,7 +358,10 @@ fn expectations_render_as_sentences() {
     browse(Screen::WIDE, async |page, server| {
         open_at(page, server, "pbft-members", 5.0).await;
         let description = text(page, "[data-testid=checks]").await;
-        assert!(description.contains("At 1900 ms: according to n1, n2, n3, the voters are n1, n2, n3, n4."), "{description}");
+        assert!(
+            description.contains("At 1900 ms: according to n1, n2, n3, the voters are n1, n2, n3, n4."),
+            "{description}"
+        );
         assert!(!description.contains('{') && !description.contains('['), "{description}");
     });
 }

@@ -10,7 +10,7 @@ use quorumscope_node::keys::{self, ClusterPlan};
 use tokio::net::TcpListener;
 use tokio_tungstenite::tungstenite::Message;
 
-use super::harness::{TestRelay, Watcher, TestConnection, tokens, within};
+use super::harness::{TestConnection, TestRelay, Watcher, tokens, within};
 
 const N1: NodeId = NodeId(1);
 

@@ -8,9 +8,9 @@ use quorumscope_core::protocols::raft::{AllOn, Config};
 use quorumscope_core::record::Role as NodeRole;
 use quorumscope_core::types::{NodeId, Term};
 use quorumscope_core::wire::{Hello, Role};
-use quorumscope_node::{RelayAddress, Clock, MemoryStore, Node, NodeSettings};
+use quorumscope_node::{Clock, MemoryStore, Node, NodeSettings, RelayAddress};
 
-use super::harness::{TestRelay, ROOM, tokens, within};
+use super::harness::{ROOM, TestRelay, tokens, within};
 
 const CLUSTER: u64 = 9;
 

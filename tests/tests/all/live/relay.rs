@@ -9,7 +9,7 @@ use quorumscope_core::{protocols::raft, types::ClientId};
 use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
 use tokio_tungstenite::tungstenite::{Error, Message};
 
-use super::harness::{TestRelay, Watcher, TestConnection, tokens, within};
+use super::harness::{TestConnection, TestRelay, Watcher, tokens, within};
 
 const N1: NodeId = NodeId(1);
 

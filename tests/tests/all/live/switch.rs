@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures_util::{SinkExt as _, StreamExt as _};
 use quorumscope_core::types::NodeId;
-use quorumscope_live::frame::{self, DownFrame, Registration, Lane, RelayRejection, UpFrame};
+use quorumscope_live::frame::{self, DownFrame, Lane, Registration, RelayRejection, UpFrame};
 use quorumscope_live::trust::{Address, Credential, Grant, Key, Rights, Room};
 use quorumscope_relay::{Relay, Settings, Switch, SwitchSettings};
 use tokio::sync::oneshot;
@@ -83,7 +83,10 @@ fn guest(byte: u8) -> (Credential, Key) {
 async fn relay_reports_distinct_close_reasons() {
     let (url, stop) = switch(8).await;
     assert_eq!(Party::enter(&url, "another token", host(), 1).await.1, DownFrame::Refused(RelayRejection::NotAdmitted));
-    assert_eq!(Party::enter(&url, TOKEN, (node().0, key(9)), 1).await.1, DownFrame::Refused(RelayRejection::NotAdmitted));
+    assert_eq!(
+        Party::enter(&url, TOKEN, (node().0, key(9)), 1).await.1,
+        DownFrame::Refused(RelayRejection::NotAdmitted)
+    );
     let mut host = Party::of(&url, host()).await;
     drop(stop);
     assert_eq!(host.next().await, DownFrame::Refused(RelayRejection::Stopping));

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_lab::check::linearizable::Verdict;
-use quorumscope_tests::chaos::clients::{Client, Recorder, ClientStyle};
+use quorumscope_tests::chaos::clients::{Client, ClientStyle, Recorder};
 use quorumscope_tests::chaos::{self, Fault, Settings};
 use quorumscope_tests::cluster::Cluster;
 use quorumscope_tests::eventually;

@@ -7,7 +7,7 @@ use quorumscope_tests::eventually;
 use quorumscope_tests::federation::{AgentClient, agent, send_request};
 use serde_json::{Value, json};
 
-use super::federation::{retry, launch};
+use super::federation::{launch, retry};
 
 /// The number 1, as the counter reads it.
 const ONE: &str = "\u{1}\0\0\0\0\0\0\0";
@@ -53,7 +53,11 @@ fn effects_run_exactly_once_despite_host_crashes() {
     while let Some(effects) = mailbox(&cluster, "lamp")["effects"].as_array().filter(|effects| !effects.is_empty()) {
         assert_eq!(mailbox(&cluster, "lamp")["effects"][0], effects[0], "an effect stays until it is acknowledged");
         got.extend(effects.iter().map(|it| ["number", "epoch", "record"].map(|key| it[key].as_u64().unwrap())));
-        send_request(&cluster, "POST /federation/mailboxes/lamp/acknowledge", &json!({ "number": got[got.len() - 1][0] }));
+        send_request(
+            &cluster,
+            "POST /federation/mailboxes/lamp/acknowledge",
+            &json!({ "number": got[got.len() - 1][0] }),
+        );
     }
     assert_eq!(got.len(), 120);
     assert!(got.is_sorted_by(|one, next| one[0] < next[0] && one[1] <= next[1] && one[2] < next[2]), "{got:?}");
@@ -69,9 +73,7 @@ fn full_mailbox_applies_backpressure() {
     // Each of these effects sends 8 times 60 kB to an agent that does not exist. The sixth does not fit.
     let flood = format!("{} {} {}", ["relay"; 6].join(","), ["late"; 8].join(","), "x".repeat(60_000));
     relay.call(json!({ "text": flood }));
-    eventually("the list shows the wait", || {
-        retry(&cluster, "agent list").contains("1, waits for late").then_some(())
-    });
+    eventually("the list shows the wait", || retry(&cluster, "agent list").contains("1, waits for late").then_some(()));
     assert!(retry(&cluster, "agent mailboxes").lines().any(|row| row.starts_with("late") && row.contains("40, full")));
     let rejected = cluster.retry("POST /federation/agents/relay/call", "", r#"{"text":"late x"}"#);
     assert!(rejected.status == 422 && rejected.text("detail").unwrap().contains("is full"), "{rejected:?}");

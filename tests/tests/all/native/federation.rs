@@ -71,7 +71,8 @@ fn agent_survives_migration_kill_and_full_restart() {
     let mut cluster = launch(3);
     retry(&cluster, "agent run own.wat --replicas 2");
     retry(&cluster, "agent run queue");
-    let (mut counter, mut queue) = (AgentClient::new(&cluster, "own", "s", 0), AgentClient::new(&cluster, "queue", "s", 1));
+    let (mut counter, mut queue) =
+        (AgentClient::new(&cluster, "own", "s", 0), AgentClient::new(&cluster, "queue", "s", 1));
     // The queue's state needs several loads.
     let job = |number: usize| format!("{number:09}").repeat(7_000);
     for number in 0..20 {
@@ -168,7 +169,10 @@ fn invalid_invitations_get_distinct_errors() {
         let rejection = eventually("the outcome is known", || {
             Some(join(&cluster, 3, &invitation).unwrap_err()).filter(|error| !error.contains("outcome is unknown"))
         });
-        assert!(rejection.starts_with(&format!("quorumscope: {sentence}")) && rejection.lines().count() == 1, "{rejection}");
+        assert!(
+            rejection.starts_with(&format!("quorumscope: {sentence}")) && rejection.lines().count() == 1,
+            "{rejection}"
+        );
     }
     assert_eq!(status(&cluster)["nodes"].as_array().map(Vec::len), Some(2));
     assert!(entries() < before + 5, "a stranger must not fill the log");

@@ -9,7 +9,7 @@ use quorumscope_tests::federation::{self, AgentClient, send_request};
 use quorumscope_tests::{TIMEOUT, eventually};
 use serde_json::{Value, json};
 
-use super::federation::{retry, invite, launch};
+use super::federation::{invite, launch, retry};
 use super::{binary, raft, session};
 
 fn sharded() -> Cluster {
@@ -166,7 +166,8 @@ fn federation_restore_recovers_all_agents() {
     });
     assert!(output.contains("2 agents"), "{output}");
     relay.call(json!({ "text": "lamp lost" }));
-    let lamp = |cluster: &Cluster| send_request(cluster, "GET /federation/mailboxes/lamp", &Value::Null)["effects"].clone();
+    let lamp =
+        |cluster: &Cluster| send_request(cluster, "GET /federation/mailboxes/lamp", &Value::Null)["effects"].clone();
     let seen = lamp(&old)[1]["number"].as_u64().unwrap();
     assert_rejects(&old, "--shards 2 --backup saved", "comes from a federation");
     assert_rejects(&old, "--federation --regions a,b,c --backup saved", "omit --regions");

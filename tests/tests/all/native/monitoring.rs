@@ -87,7 +87,11 @@ fn federation_monitoring_tracks_migration_and_quorum_loss() {
     let [watcher, last] = cluster.others(host)[..] else { panic!("there are three voters") };
     cluster.kill(&[host]);
     AgentClient::new(&cluster, "counter", "s", 0).call(json!({}));
-    send_request(&cluster, "POST /federation/agents", &json!({ "name": "large", "program": "counter", "cpu_milli": 1 << 30 }));
+    send_request(
+        &cluster,
+        "POST /federation/agents",
+        &json!({ "name": "large", "program": "counter", "cpu_milli": 1 << 30 }),
+    );
     eventually("a call to the pending agent is refused", || {
         let reply = cluster.connect(watcher, TIMEOUT).request("POST /federation/agents/large/call", "{}").ok()?;
         (reply.status == 503 && reply.text("code")? == "no-host").then_some(())

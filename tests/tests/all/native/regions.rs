@@ -67,8 +67,16 @@ fn agents_survive_outage_of_other_level() {
     }
     await_rejection(&cluster, "agent run counter", "add --global");
     await_rejection(&cluster, "agent run counter --global --zone mars", "no node of this federation is in this zone");
-    await_rejection(&cluster, "agent run counter --data-node n5 --config cluster/client-eu.toml", "n5 is not a node of this");
-    await_rejection(&cluster, "agent delete visits --config cluster/client-eu.toml", "to delete a global agent, use its id");
+    await_rejection(
+        &cluster,
+        "agent run counter --data-node n5 --config cluster/client-eu.toml",
+        "n5 is not a node of this",
+    );
+    await_rejection(
+        &cluster,
+        "agent delete visits --config cluster/client-eu.toml",
+        "to delete a global agent, use its id",
+    );
     await_rejection(&cluster, "agent mailboxes", "mailboxes belong to a region");
     await_rejection(&cluster, "federation quarantine n2", "the regions and their gateways are fixed");
 

@@ -141,7 +141,8 @@ fn paused_leader_serves_no_stale_read() {
         let reply = connection.receive();
         assert!(!reply.as_ref().is_ok_and(|reply| matches!(reply.status, 200 | 404)), "a {how} read got {reply:?}");
     }
-    let stale = eventually("it answers", || cluster.connect(old, SILENCE).request("GET /kv/x?consistency=stale", "").ok());
+    let stale =
+        eventually("it answers", || cluster.connect(old, SILENCE).request("GET /kv/x?consistency=stale", "").ok());
     assert_ne!(stale.text("value").as_deref(), Some("new"), "the old leader should have been behind");
 }
 

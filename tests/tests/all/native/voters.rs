@@ -7,7 +7,7 @@ use quorumscope_tests::eventually;
 use quorumscope_tests::federation::{AgentClient, status};
 use serde_json::json;
 
-use super::federation::{retry, invite, launch, move_to};
+use super::federation::{invite, launch, move_to, retry};
 
 /// The nodes that vote, as the command line prints them.
 fn voters(cluster: &Cluster) -> Vec<String> {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorumscope_analysis::{Arrow, Check, Fact, Leadership, LineId, Analysis, report};
+use quorumscope_analysis::{Analysis, Arrow, Check, Fact, Leadership, LineId, report};
 use yew::prelude::*;
 
 use super::{Choice, MAX_LISTED, On, chooser, emits, hue, listed, quotes};
@@ -26,7 +26,8 @@ pub struct Props {
 #[function_component]
 pub fn Answer(props: &Props) -> Html {
     let analysis = &props.index.analysis;
-    let clocks: Vec<_> = analysis.lanes.iter().filter_map(|lane| Some(words::offset(&lane.name, lane.clock?))).collect();
+    let clocks: Vec<_> =
+        analysis.lanes.iter().filter_map(|lane| Some(words::offset(&lane.name, lane.clock?))).collect();
     html! {
         <section class="answer scrolls" aria-label={words::ANSWER} tabindex="0">
             { groups(props) }

@@ -6,8 +6,8 @@ mod picture;
 mod shapes;
 mod timeline;
 
+use quorumscope_analysis::{Analysis, LaneKind, LineId};
 use quorumscope_core::types::Term;
-use quorumscope_analysis::{LaneKind, LineId, Analysis};
 use yew::prelude::*;
 
 use crate::app::Message;
@@ -56,8 +56,9 @@ fn bar(view: Option<&View>, pasting: bool, on: &On) -> Html {
             <><span class="brief">{ short }</span><span class="long">{ long }</span></>
         }
     };
-    let has_cluster =
-        |analysis: &Analysis| !analysis.leaders.is_empty() && analysis.lanes.iter().any(|lane| lane.kind == LaneKind::Member);
+    let has_cluster = |analysis: &Analysis| {
+        !analysis.leaders.is_empty() && analysis.lanes.iter().any(|lane| lane.kind == LaneKind::Member)
+    };
     html! {
         <div class="top">
             <shell-header page="analysis" link={view.map(|_| "private")} offers={view.map(|_| "save-report save-analysis")} />

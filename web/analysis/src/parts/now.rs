@@ -1,6 +1,6 @@
 //! The state at the cursor, and the events around it.
 
-use quorumscope_analysis::{Timestamp, LaneId, LaneKind, LineId};
+use quorumscope_analysis::{LaneId, LaneKind, LineId, Timestamp};
 use yew::prelude::*;
 
 use super::{MAX_LISTED, On, emits, hue, quotes};

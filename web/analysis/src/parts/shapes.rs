@@ -6,7 +6,7 @@ use yew::prelude::*;
 use super::{MAX_LISTED, hue};
 use crate::index::Index;
 use crate::model::change;
-use crate::scene::{self, Area, Bar, Flag, RowSubject, Row, Scene, Stroke};
+use crate::scene::{self, Area, Bar, Flag, Row, RowSubject, Scene, Stroke};
 use crate::window::Scale;
 use crate::words;
 
@@ -57,10 +57,13 @@ pub fn overview(index: &Index, scale: Scale) -> Html {
             </g>
         }
     };
-    let mut changes: Vec<_> = (0..index.analysis.leaders.len()).map(|n| scale.clipped(change(&index.analysis, n))).collect();
+    let mut changes: Vec<_> =
+        (0..index.analysis.leaders.len()).map(|n| scale.clipped(change(&index.analysis, n))).collect();
     changes.dedup_by(|next, kept| (*next - *kept).abs() < MARK_PX);
-    let ticks =
-        scale.ticks(index.analysis.axis).into_iter().filter(|(x, _)| (scale.left + 20.0..scale.right - 20.0).contains(x));
+    let ticks = scale
+        .ticks(index.analysis.axis)
+        .into_iter()
+        .filter(|(x, _)| (scale.left + 20.0..scale.right - 20.0).contains(x));
     html! {
         <>
             <g>{ for scene::leadership_bars(index, scale, 26.0, 24.0).iter().map(band) }</g>

@@ -4,7 +4,9 @@
 //! crate chooses the kind of board and its contents; this module is protocol-independent.
 
 use quorumscope_core::types::{NodeId, Term};
-use quorumscope_lab::trace::view_model::{self, Board, Cell, VoteColumn, Grid, VoteGroup, VoteMark, VoteProgress, Table};
+use quorumscope_lab::trace::view_model::{
+    self, Board, Cell, Grid, Table, VoteColumn, VoteGroup, VoteMark, VoteProgress,
+};
 use quorumscope_lab::view::View;
 
 use super::text_fit::{LEADING, MARGIN, SMALL, label, legend, lines, scaled, small, wrap};
@@ -12,8 +14,8 @@ use super::{chain, lanes, logs, wording};
 use crate::scene::board::{CELL, GROUP_GAP, ROW_NAMES, grids_that_fit};
 use crate::scene::geometry::Point;
 use crate::scene::layout::{Anchor, Size};
-use crate::shape::colour::{ACCENT, BAD, FAINT, GOOD, FOREGROUND, LINE, MUTED, SOFT, SURFACE};
-use crate::shape::{Font, Colour, Paint, Selection, Shape, fill, font, stroke, tint};
+use crate::shape::colour::{ACCENT, BAD, FAINT, FOREGROUND, GOOD, LINE, MUTED, SOFT, SURFACE};
+use crate::shape::{Colour, Font, Paint, Selection, Shape, fill, font, stroke, tint};
 
 /// The row height of a vote grid.
 const ROW: f64 = 16.0;
@@ -117,7 +119,8 @@ fn group(group: &VoteGroup, voters: &[NodeId]) -> Vec<Shape> {
         VoteProgress::Done => (GOOD, " ✓"),
     };
     let (title, width) = (font(colour, SMALL).bold(), 3.0 * CELL);
-    let told = group.batch.map_or_else(|| group.description.clone(), |letter| wording::batch(&group.description, letter));
+    let told =
+        group.batch.map_or_else(|| group.description.clone(), |letter| wording::batch(&group.description, letter));
     let at = Point::new(width / 2.0, GRID_HEAD - 26.0);
     let mut head = vec![
         label(at, format!("{}{sign}", group.label), title),
@@ -154,12 +157,19 @@ fn column(column: &VoteColumn, voters: &[NodeId], left: f64, colour: Colour) -> 
         let font = Font { size: SMALL.min(SMALL * (CELL - 1.0) / font.width(&wording::of(column))), ..font };
         shapes.push(label(at, wording::of(column), font).class("count").class_if(column.full, "full"));
     }
-    let heard = voters.iter().zip(&column.marks).filter(|(_, mark)| matches!(mark, VoteMark::Received | VoteMark::Counts));
+    let heard =
+        voters.iter().zip(&column.marks).filter(|(_, mark)| matches!(mark, VoteMark::Received | VoteMark::Counts));
     described(Shape::group(shapes), wording::aria_label(column, &heard.map(|(voter, _)| *voter).collect::<Vec<_>>()))
 }
 
 /// Draws one voter's cell. A missing vote is drawn fainter if it is no longer needed (`spare`).
-pub(super) fn mark(mark: VoteMark, spare: bool, corner: Point, (width, height): (f64, f64), colour: Colour) -> Vec<Shape> {
+pub(super) fn mark(
+    mark: VoteMark,
+    spare: bool,
+    corner: Point,
+    (width, height): (f64, f64),
+    colour: Colour,
+) -> Vec<Shape> {
     let square = |paint| Shape::rect(corner, (width, height), 2.5, paint);
     match mark {
         VoteMark::Never => Vec::new(),
@@ -187,7 +197,9 @@ fn table(table: &Table, width: f64, fit: usize) -> (Vec<Shape>, f64) {
         };
         let at = Point::new(left(number) + wide / 2.0, 11.0);
         shapes.push(label(at, wording::instance(&heading.label) + sign, font(colour, SMALL).bold()));
-        shapes.push(Shape::group(lines(at.moved(0.0, 12.5), &heading.state, font(colour, SMALL), wide, 2)).class("state"));
+        shapes.push(
+            Shape::group(lines(at.moved(0.0, 12.5), &heading.state, font(colour, SMALL), wide, 2)).class("state"),
+        );
     }
     for (number, row) in table.rows.iter().enumerate() {
         let (at, name) = (Point::new(MARGIN, HEAD + (number as f64 + 0.5) * PITCH), small(FOREGROUND).bold());

@@ -11,7 +11,7 @@ use super::wording;
 use crate::scene::board::{TreeLayout, place};
 use crate::scene::geometry::{FixedDecimal, Point};
 use crate::scene::glyph;
-use crate::shape::colour::{BACKGROUND, BAD, GOOD, FOREGROUND, MUTED, SOFT, TERMS, WARN};
+use crate::shape::colour::{BACKGROUND, BAD, FOREGROUND, GOOD, MUTED, SOFT, TERMS, WARN};
 use crate::shape::{Shape, fill, font, stroke, tint};
 
 /// The height above the blocks, which holds the bracket.
@@ -104,7 +104,8 @@ fn block(block: &Block, is_locked: bool, corner: Point, width: f64, voters: usiz
     };
     let on = |plain| if block.committed.is_empty() { plain } else { BACKGROUND };
     let (middle, view) = (corner.moved(width / 2.0, 0.0), block.term.within_instance().0);
-    let command = if block.commands.is_empty() { font(on(MUTED), SMALL) } else { font(on(FOREGROUND), 12.0).bold().mono() };
+    let command =
+        if block.commands.is_empty() { font(on(MUTED), SMALL) } else { font(on(FOREGROUND), 12.0).bold().mono() };
     let commands = match block.commands.as_slice() {
         [] => wording::EMPTY.into(),
         [only] => command.fit(only, width - 4.0),

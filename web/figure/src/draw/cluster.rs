@@ -8,10 +8,10 @@ use quorumscope_lab::trace::explanation::committed::CommitSupport;
 use quorumscope_lab::view::View;
 
 use super::{labels, node};
-use crate::scene::occupancy::{Occupancy, PlacementRequest};
 use crate::scene::geometry::Point;
 use crate::scene::glyph;
-use crate::scene::layout::{Participants, Layout, RIM, RING_LIMIT, PartitionSide};
+use crate::scene::layout::{Layout, Participants, PartitionSide, RIM, RING_LIMIT};
+use crate::scene::occupancy::{Occupancy, PlacementRequest};
 use crate::scene::ring::{self, LaneShape, LaneState, NodeShape};
 use crate::scene::sides::{self, QuorumCheck};
 use crate::shape::colour::{ACCENT, BACKGROUND, BAD, FAINT, GOOD, LINE, MUTED, SIDES, SOFT, SURFACE};

@@ -4,7 +4,7 @@
 //! A renderer without SMIL draws the first frame.
 
 use super::svg::{LAYERS, Sprite, attribute};
-use super::{FrameOptions, FrameData, document};
+use super::{FrameData, FrameOptions, document};
 use crate::scene::geometry::FixedDecimal;
 use crate::shape::Motion;
 

@@ -3,17 +3,17 @@
 //! A label takes the first free position outside the ring. If there is none, it wraps, and then it shrinks. If it still
 //! does not fit, its last lines are omitted; the node's outline and accessible name carry the same information.
 
-use quorumscope_lab::trace::view_model::RingStyle;
 use quorumscope_lab::trace::state::state_of;
+use quorumscope_lab::trace::view_model::RingStyle;
 use quorumscope_lab::view::View;
 
 use super::cluster::Details;
-use crate::scene::occupancy::{Occupancy, PlacementRequest};
 use crate::scene::geometry::Point;
-use crate::scene::layout::{Anchor, Layout, RIM, PartitionSide};
+use crate::scene::layout::{Anchor, Layout, PartitionSide, RIM};
+use crate::scene::occupancy::{Occupancy, PlacementRequest};
 use crate::scene::ring::NodeShape;
 use crate::scene::sides::QuorumCheck;
-use crate::shape::colour::{BAD, GOOD, FOREGROUND, MUTED, SOFT};
+use crate::shape::colour::{BAD, FOREGROUND, GOOD, MUTED, SOFT};
 use crate::shape::{Font, Shape, font};
 
 /// The line height, as a multiple of the font size.
@@ -83,7 +83,9 @@ fn lines(view: &View, shape: &NodeShape, letters: f64, details: Details) -> Vec<
         let role = match shape.role_display.ring {
             _ if down || shape.is_byzantine => font(BAD, letters),
             RingStyle::Crowned => font(FOREGROUND, letters).bold(),
-            RingStyle::Plain | RingStyle::Dashed | RingStyle::Small | RingStyle::Paused | RingStyle::Crossed => font(MUTED, letters),
+            RingStyle::Plain | RingStyle::Dashed | RingStyle::Small | RingStyle::Paused | RingStyle::Crossed => {
+                font(MUTED, letters)
+            }
         };
         add(shape.status_label(), role, "role");
     }

@@ -5,8 +5,8 @@
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{Term, Time};
+use quorumscope_lab::trace::lanes::{Flight, FlightEnd, Lanes, Round, StateInterval};
 use quorumscope_lab::trace::view_model::VoteTags;
-use quorumscope_lab::trace::lanes::{FlightEnd, Flight, Lanes, Round, StateInterval};
 use quorumscope_lab::view::{Liveness, View};
 
 use super::text_fit::{SMALL, label, shrunk, small};
@@ -17,7 +17,7 @@ use crate::scene::layout::Anchor;
 use crate::scene::motion::Micros;
 use crate::scene::ring::working_hue;
 use crate::scene::{glyph, ruler};
-use crate::shape::colour::{ACCENT, BACKGROUND, BAD, FAINT, GOOD, FOREGROUND, LINE, MUTED, SOFT, SURFACE, TERMS};
+use crate::shape::colour::{ACCENT, BACKGROUND, BAD, FAINT, FOREGROUND, GOOD, LINE, MUTED, SOFT, SURFACE, TERMS};
 use crate::shape::{Colour, Layer, Motion, Paint, Selection, Shape, fill, font, stroke, tint};
 
 /// Above this number of messages, only their lines are drawn, without symbols.

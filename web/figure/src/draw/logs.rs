@@ -7,8 +7,8 @@
 use quorumscope_core::entry::EntryKind;
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{LogIndex, RecordId};
-use quorumscope_lab::trace::view_model::{self, EntryClass};
 use quorumscope_lab::trace::members::MemberStatus;
+use quorumscope_lab::trace::view_model::{self, EntryClass};
 use quorumscope_lab::view::{MessageView, View};
 
 use super::board::described;
@@ -18,8 +18,8 @@ use crate::scene::geometry::{FixedDecimal, Point};
 use crate::scene::glyph;
 use crate::scene::layout::{Anchor, Size};
 use crate::scene::motion::{Micros, Pace};
-use crate::scene::table::{self, IncomingSnapshot, Cell, Row, Table};
-use crate::shape::colour::{ACCENT, BACKGROUND, BAD, GOOD, FOREGROUND, LINE, MUTED, SOFT, SURFACE};
+use crate::scene::table::{self, Cell, IncomingSnapshot, Row, Table};
+use crate::shape::colour::{ACCENT, BACKGROUND, BAD, FOREGROUND, GOOD, LINE, MUTED, SOFT, SURFACE};
 use crate::shape::{Colour, Layer, Motion, Paint, Selection, Shape, fill, font, stroke, tint};
 
 /// The height of the header row of log indices.
@@ -58,7 +58,8 @@ impl TableLayout {
         let gutter = if size.width < 420.0 { 52.0 } else { 92.0 };
         let max_width = size.width - gutter - 6.0;
         let table = table::table(view, ((max_width / COLUMN) as u64).clamp(3, 60));
-        let pitch = ((size.height - HEAD - footer_height(size.width)) / table.rows.len().max(1) as f64).clamp(2.0, PITCH.1);
+        let pitch =
+            ((size.height - HEAD - footer_height(size.width)) / table.rows.len().max(1) as f64).clamp(2.0, PITCH.1);
         Self { gutter, width: max_width / table.columns.len() as f64, pitch, table }
     }
 
@@ -211,7 +212,8 @@ pub fn chunks(view: &View, size: Size, time: Micros, pace: Pace) -> Vec<Shape> {
         let shape = Shape::group(shapes).class("future").test("chunk").key(format!("{}/{}", key.0, key.1));
         Some(shape.on(Layer::Moving).moving(Motion::At(from.towards(to, gone))))
     };
-    let travelling = view.messages.iter().filter_map(|(key, of)| Some((key, of, view_model::message(&of.content).chunk?)));
+    let travelling =
+        view.messages.iter().filter_map(|(key, of)| Some((key, of, view_model::message(&of.content).chunk?)));
     travelling.filter_map(draw).collect()
 }
 
@@ -236,7 +238,8 @@ fn cell(
         let below = corner.moved(2.0, height + 2.2);
         bars.push(Shape::path(format!("M{below}h{}", FixedDecimal(width - 4.0, 1)), stroke(SOFT, 1.8)));
     }
-    let (look, hue, this) = (view_model::entry(entry.borrowed()), lanes::colour(entry.term), Selection::Entry(row.node, index));
+    let (look, hue, this) =
+        (view_model::entry(entry.borrowed()), lanes::colour(entry.term), Selection::Entry(row.node, index));
     let (faint, elided) = (!row.up || !cell.durable, entry.kind == EntryKind::Elided);
     let (paint, colour) = match (cell.committed, faint || elided) {
         (true, false) => (fill(hue).stroke(hue, 1.3), BACKGROUND),
@@ -256,7 +259,8 @@ fn cell(
     }
     let ring = |colour| Shape::rect(corner.moved(-2.0, -2.0), (width + 4.0, height + 4.0), 5.5, stroke(colour, 2.0));
     bars.extend((selection == Some(this)).then(|| ring(ACCENT)).or_else(|| differs.then(|| ring(BAD))));
-    let (at, what) = (corner.moved(0.0, height / 2.0), font(colour, letters * 0.95).bold().mono().anchor(Anchor::Start));
+    let (at, what) =
+        (corner.moved(0.0, height / 2.0), font(colour, letters * 0.95).bold().mono().anchor(Anchor::Start));
     let of = font(colour, letters * 0.86).mono().anchor(Anchor::End);
     let texts = vec![
         label(at.moved(5.0, 0.0), what.fit(&look.label, width - 9.0 - of.width(&term.to_string())), what).class("what"),

@@ -14,13 +14,13 @@ pub mod logs;
 pub mod message;
 pub mod names;
 pub mod node;
-mod text_fit;
 mod ring;
 pub mod round;
 #[cfg(test)]
 mod round_tests;
 mod svg;
 mod tally;
+mod text_fit;
 mod theme;
 pub mod traffic;
 pub mod wording;
@@ -188,7 +188,8 @@ impl FrameData<'_> {
             }
         }
         let mut label = format!("{} at {}", self.view.name, self.clock());
-        for node in crate::scene::ring::nodes(self.view, &ring::layout(self.view, options.size(), self.outlook.details)) {
+        for node in crate::scene::ring::nodes(self.view, &ring::layout(self.view, options.size(), self.outlook.details))
+        {
             label.extend([". ", &node.label()]);
         }
         document(options, &label, &body)

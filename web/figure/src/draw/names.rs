@@ -42,8 +42,13 @@ fn back(frame: &LanesLayout, at: Point, paint: Paint) -> Shape {
 
 fn node(view: &View, (id, node): (NodeId, &NodeView), frame: &LanesLayout, at: Point, selected: bool) -> Shape {
     let convicted = view.convicted.contains_key(&id);
-    let standing = view_model::marked(&view_model::status_label(view.role_display(node), view.member_status(id)), node.is_byzantine, convicted);
-    let letters = frame.pitch().min(13.0).min((frame.gutter - 9.0) / font(FOREGROUND, 1.0).bold().width(&id.to_string()));
+    let standing = view_model::marked(
+        &view_model::status_label(view.role_display(node), view.member_status(id)),
+        node.is_byzantine,
+        convicted,
+    );
+    let letters =
+        frame.pitch().min(13.0).min((frame.gutter - 9.0) / font(FOREGROUND, 1.0).bold().width(&id.to_string()));
     let colour = |plain| if node.is_byzantine { BAD } else { plain };
     let (name, role) = (font(colour(FOREGROUND), letters).bold(), font(colour(MUTED), SMALL));
     let (name, role) = (name.anchor(Anchor::End), role.anchor(Anchor::End));

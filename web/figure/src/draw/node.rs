@@ -3,8 +3,8 @@
 //! The name and term are inside the circle, where nothing can cover them. The outline shows the role, and the colour
 //! shows the term. All shapes are relative to the node's centre.
 
-use quorumscope_lab::trace::view_model::{self, RingStyle};
 use quorumscope_lab::trace::members::MemberStatus;
+use quorumscope_lab::trace::view_model::{self, RingStyle};
 
 use super::cluster::{Details, Highlights};
 use crate::scene::geometry::Point;
@@ -23,9 +23,19 @@ const BADGE: (f64, f64) = (1.0, -1.0);
 const SEAL: (f64, f64) = (-1.0, -1.0);
 
 /// Draws a node and its label. The circle is the button, and its accessible name describes the node's state.
-pub(super) fn node(shape: &NodeShape, words: &[Shape], layout: &Layout, details: Details, pointed: &Highlights) -> Shape {
+pub(super) fn node(
+    shape: &NodeShape,
+    words: &[Shape],
+    layout: &Layout,
+    details: Details,
+    pointed: &Highlights,
+) -> Shape {
     let (id, full) = (shape.id, layout.radius);
-    let ring = if details.roles || shape.role_display.ring == RingStyle::Crossed { shape.role_display.ring } else { RingStyle::Plain };
+    let ring = if details.roles || shape.role_display.ring == RingStyle::Crossed {
+        shape.role_display.ring
+    } else {
+        RingStyle::Plain
+    };
     let colour = TERMS[if details.terms { shape.hue as usize } else { 1 }];
     let radius = if ring == RingStyle::Small { full * 0.84 } else { full };
     let (selected, chosen) = (pointed.selection.and_then(Selection::node) == Some(id), pointed.chosen.contains(&id));
@@ -68,7 +78,11 @@ fn outline(ring: RingStyle, part: MemberStatus, colour: Colour) -> Paint {
         RingStyle::Paused => plain.dashed(1.0, 5.0),
         RingStyle::Crossed => fill(SURFACE).stroke(FAINT, 1.6).dashed(2.0, 5.0),
     };
-    if matches!(part, MemberStatus::Spare | MemberStatus::Standby | MemberStatus::Retired) { paint.dashed(0.5, 4.0) } else { paint }
+    if matches!(part, MemberStatus::Spare | MemberStatus::Standby | MemberStatus::Retired) {
+        paint.dashed(0.5, 4.0)
+    } else {
+        paint
+    }
 }
 
 /// Draws the inside of a node. From top to bottom: the role icon, the name and the term.
@@ -89,7 +103,8 @@ fn inside(
     let mut drawn = vec![Shape::text(Point::new(0.0, baseline), shape.id.to_string(), name).class("name").label()];
     if has_term {
         let number = shape.term.within_instance().0.to_string();
-        let term = shape.term_label.rsplit(", ").next().filter(|term| small.width(term) <= radius * 1.56).unwrap_or(&number);
+        let term =
+            shape.term_label.rsplit(", ").next().filter(|term| small.width(term) <= radius * 1.56).unwrap_or(&number);
         let at = Point::new(0.0, baseline + name.size * 0.2 + small.size * 0.78 + radius * 0.03);
         let text = Shape::text(at, term, small).class("term");
         drawn.push(match &pointed.term {
@@ -170,7 +185,10 @@ fn icons(shape: &NodeShape, colour: Colour, radius: f64, details: Details) -> Ve
         );
     } else if let Some(letter) = badge(shape.part) {
         let rim = Shape::circle(CENTER, 10.0, fill(BACKGROUND).stroke(colour, 1.6)).solid();
-        signs.push(sign(BADGE, vec![rim, Shape::text(Point::new(0.0, 5.0), letter, font(FOREGROUND, 15.0).bold().mono())]));
+        signs.push(sign(
+            BADGE,
+            vec![rim, Shape::text(Point::new(0.0, 5.0), letter, font(FOREGROUND, 15.0).bold().mono())],
+        ));
     }
     if let Some(verdict) = &shape.verdict {
         signs.push(sign(SEAL, seal()).class("seal").title(verdict).test(format!("convicted-{}", shape.id)));
@@ -183,7 +201,12 @@ fn badge(part: MemberStatus) -> Option<&'static str> {
         MemberStatus::Joining => Some("+"),
         MemberStatus::Leaving => Some("−"),
         MemberStatus::Edge => Some("E"),
-        MemberStatus::Voter | MemberStatus::Learner | MemberStatus::Observer | MemberStatus::Spare | MemberStatus::Standby | MemberStatus::Retired => None,
+        MemberStatus::Voter
+        | MemberStatus::Learner
+        | MemberStatus::Observer
+        | MemberStatus::Spare
+        | MemberStatus::Standby
+        | MemberStatus::Retired => None,
     }
 }
 

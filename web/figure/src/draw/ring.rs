@@ -6,9 +6,9 @@ use quorumscope_lab::view::View;
 
 use super::cluster::{ClusterPicture, Details, Highlights};
 use super::traffic::TrafficFrame;
-use super::{FrameOptions, FrameData, traffic, wording};
+use super::{FrameData, FrameOptions, traffic, wording};
 use crate::scene::geometry::Point;
-use crate::scene::layout::{Anchor, Participants, Layout, Size, Space};
+use crate::scene::layout::{Anchor, Layout, Participants, Size, Space};
 use crate::scene::ring::hue_in;
 use crate::scene::table;
 use crate::shape::colour::{BAD, MUTED, TERMS};
@@ -49,7 +49,13 @@ pub(super) fn shapes(moment: &FrameData<'_>, size: Size, options: &FrameOptions)
     }
     let cluster = ClusterPicture::new(view, layout, details, moment.outlook.weakened);
     let selection = options.selected.map(Selection::Node);
-    let now = TrafficFrame { time: moment.time, pace: options.pace, losses: &moment.losses, linger: moment.linger, selection };
+    let now = TrafficFrame {
+        time: moment.time,
+        pace: options.pace,
+        losses: &moment.losses,
+        linger: moment.linger,
+        selection,
+    };
     let mut shapes = cluster.background(view, None);
     shapes.extend(cluster.timers(view, moment.time));
     shapes.extend(cluster.messages(view, now));

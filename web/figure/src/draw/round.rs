@@ -7,8 +7,8 @@
 use quorumscope_core::record::{DropReason, Endpoint};
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::trace::chart::{Chart, PhaseColumn};
+use quorumscope_lab::trace::lanes::{Flight, FlightEnd};
 use quorumscope_lab::trace::view_model::{Glyph, VoteTags};
-use quorumscope_lab::trace::lanes::{FlightEnd, Flight};
 use quorumscope_lab::view::View;
 
 use super::lanes::selectable;
@@ -157,7 +157,8 @@ impl Arrow {
             FlightEnd::Lost(..) => 0.58,
             FlightEnd::Arrived(_) | FlightEnd::InFlight(_) => short(4.0),
         };
-        let rival = subjects.tag(&flight.display).is_some_and(|tag| tag.ends_with(|letter| ('B'..='Z').contains(&letter)));
+        let rival =
+            subjects.tag(&flight.display).is_some_and(|tag| tag.ends_with(|letter| ('B'..='Z').contains(&letter)));
         let lost = matches!(flight.end, FlightEnd::Lost(..));
         Some(Self { from, to: from.towards(to, share), lost, rejects: rejects(flight), rival })
     }
@@ -230,7 +231,10 @@ pub fn filled(chart: &Chart, steps: &RoundLayout, time: Micros, pace: Pace) -> V
             if is_lost {
                 strokes.add(stroke(BAD, 1.8), &glyph::cross(to, 3.5));
             } else if arrow.from.distance(to) > 7.0 {
-                strokes.add(fill(colour).stroke(colour, if arrow.rejects { 2.0 } else { 0.8 }), &Arrow { to, ..arrow }.end());
+                strokes.add(
+                    fill(colour).stroke(colour, if arrow.rejects { 2.0 } else { 0.8 }),
+                    &Arrow { to, ..arrow }.end(),
+                );
             }
             (sent, lost, has_rival) = (sent + 1, lost + usize::from(is_lost), has_rival || arrow.rival);
         }

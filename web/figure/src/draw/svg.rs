@@ -5,7 +5,7 @@
 
 use super::theme::{MONO, Theme};
 use crate::scene::geometry::Point;
-use crate::shape::{Geometry, Colour, Layer, Motion, Shape};
+use crate::shape::{Colour, Geometry, Layer, Motion, Shape};
 
 pub(super) const LAYERS: [Layer; 3] = [Layer::Background, Layer::Nodes, Layer::Moving];
 

@@ -5,15 +5,15 @@
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::trace::chart::{Chart, VoteLocation};
-use quorumscope_lab::trace::view_model::{self, Board, VoteColumn, Grid, VoteMark, VoteProgress, Row};
+use quorumscope_lab::trace::view_model::{self, Board, Grid, Row, VoteColumn, VoteMark, VoteProgress};
 use quorumscope_lab::view::View;
 
 use super::text_fit::{MARGIN, SMALL, first_fit, label, lines, scaled, small};
 use super::{board, chain, wording};
 use crate::scene::geometry::Point;
 use crate::scene::layout::Anchor;
-use crate::scene::steps::{TallyPosition, RoundLayout, TALLY_ROW, cell};
-use crate::shape::colour::{GOOD, FOREGROUND, MUTED, SOFT};
+use crate::scene::steps::{RoundLayout, TALLY_ROW, TallyPosition, cell};
+use crate::shape::colour::{FOREGROUND, GOOD, MUTED, SOFT};
 use crate::shape::{Colour, Shape, font};
 
 /// The number of a replica's sequence numbers that are searched for the round's votes.
@@ -62,7 +62,11 @@ pub(super) fn draw(view: &View, chart: &Chart, steps: &RoundLayout) -> Vec<Shape
         }
         for (number, (node, mut parts)) in tallies.into_iter().enumerate() {
             let at = Point::new(MARGIN + NAME + (number % 2) as f64 * half, top + 14.0);
-            parts.push(label(Point::new(-5.0, 0.0), node.to_string(), font(FOREGROUND, 11.0).bold().anchor(Anchor::End)));
+            parts.push(label(
+                Point::new(-5.0, 0.0),
+                node.to_string(),
+                font(FOREGROUND, 11.0).bold().anchor(Anchor::End),
+            ));
             put(at.moved(0.0, ((number / 2) as f64 + 0.5) * TALLY_ROW), parts, &names(node));
         }
         return shapes;
@@ -78,7 +82,8 @@ pub(super) fn draw(view: &View, chart: &Chart, steps: &RoundLayout) -> Vec<Shape
     }
     for (client, number) in chart.votes.iter().flat_map(|votes| &votes.requests) {
         let operations = view.clients.get(client).map_or(&[][..], |client| &client.operations);
-        let heard = operations.iter().rfind(|operation| operation.number == *number).map(|operation| &operation.replies);
+        let heard =
+            operations.iter().rfind(|operation| operation.number == *number).map(|operation| &operation.replies);
         let is_first = chart.votes.as_ref().and_then(|votes| votes.requests.iter().find(|(of, _)| of == client));
         let best = heard.and_then(|heard| heard.iter().max_by_key(|heard| heard.equal));
         if let Some(best) = best.filter(|_| is_first == Some(&(*client, *number))) {

@@ -3,7 +3,7 @@
 use crate::scene::geometry::Point;
 use crate::scene::layout::Anchor;
 use crate::shape::colour::MUTED;
-use crate::shape::{Font, Colour, Paint, Shape, font};
+use crate::shape::{Colour, Font, Paint, Shape, font};
 
 /// The smallest regular font size, in pixels.
 pub(super) const SMALL: f64 = 10.5;

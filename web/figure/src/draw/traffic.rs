@@ -12,7 +12,7 @@ use super::message::{self, REACH};
 use crate::scene::geometry::Point;
 use crate::scene::glyph;
 use crate::scene::layout::{Anchor, RING_LIMIT};
-use crate::scene::motion::{self, Loss, Micros, Pace, MovingMessage};
+use crate::scene::motion::{self, Loss, Micros, MovingMessage, Pace};
 use crate::scene::ring::hue_in;
 use crate::shape::colour::{ACCENT, BAD, MUTED, SOFT, TERMS, WARN};
 use crate::shape::{Bounds, Colour, Layer, Motion, Paint, Selection, Shape, fill, font, stroke};
@@ -59,7 +59,8 @@ impl ClusterPicture {
     #[must_use]
     pub fn messages(&self, view: &View, now: TrafficFrame<'_>) -> Vec<Shape> {
         let (subjects, mut shapes) = (VoteTags::at(view), Vec::new());
-        let scale = (self.layout.radius / 33.0).clamp(0.62, 1.0) * (self.layout.space.font_size / 12.0).clamp(1.0, 1.35);
+        let scale =
+            (self.layout.radius / 33.0).clamp(0.62, 1.0) * (self.layout.space.font_size / 12.0).clamp(1.0, 1.35);
         let travelling = motion::messages(view, &self.layout, now.time, now.pace);
         let displays: Vec<_> =
             travelling.iter().take(MAX_MESSAGES).map(|moving| view_model::message(&moving.message.content)).collect();
@@ -81,7 +82,8 @@ impl ClusterPicture {
             };
             if selected || self.details.arrows {
                 let strength = if view.nodes.len() > RING_LIMIT { 0.15 } else { 0.5 };
-                let way = if selected { route_arrow(moving, ACCENT, 0.9) } else { route_arrow(moving, colour, strength) };
+                let way =
+                    if selected { route_arrow(moving, ACCENT, 0.9) } else { route_arrow(moving, colour, strength) };
                 shapes.push(way.key(format!("way {key}")));
             }
             let rim = match (selected, moving.message.held) {
@@ -119,7 +121,11 @@ impl ClusterPicture {
             {
                 shapes.push(Shape::text(at, why, plain));
             }
-            Shape::group(shapes).class("loss").moving(Motion::Opacity(loss.strength.sqrt())).on(Layer::Background).beneath()
+            Shape::group(shapes)
+                .class("loss")
+                .moving(Motion::Opacity(loss.strength.sqrt()))
+                .on(Layer::Background)
+                .beneath()
         };
         marks.iter().enumerate().map(mark).collect()
     }
@@ -130,7 +136,10 @@ impl ClusterPicture {
 fn phase(view: &View, message: &MessageView) -> Option<Colour> {
     let (Content::Peer(content), Endpoint::Node(from)) = (&message.content, message.from) else { return None };
     let has_one_ballot = || view.era() == "ballot" && view.nodes.values().all(|node| node.status.term.0 <= 1);
-    (view.is_bft() || has_one_ballot()).then(|| phase_hue(view.protocol_name(), content, from)).flatten().map(Colour::of)
+    (view.is_bft() || has_one_ballot())
+        .then(|| phase_hue(view.protocol_name(), content, from))
+        .flatten()
+        .map(Colour::of)
 }
 
 /// Draws the legend symbol for a message kind, in the colour of its phase or else in grey.

@@ -2,9 +2,9 @@
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{LogIndex, NodeId, Time};
-use quorumscope_lab::trace::view_model::{self, VoteColumn, MessageKind, Glyph};
-use quorumscope_lab::trace::lanes::{FlightEnd, Flight};
+use quorumscope_lab::trace::lanes::{Flight, FlightEnd};
 use quorumscope_lab::trace::members::MemberStatus;
+use quorumscope_lab::trace::view_model::{self, Glyph, MessageKind, VoteColumn};
 use quorumscope_lab::view::View;
 
 use crate::scene::geometry::FixedDecimal;

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{Time, TimeDelta};
 use quorumscope_lab::scenario::{Expect, ExpectationResult, ProtocolName, Run, Scenario, When};
-use quorumscope_lab::trace::{narrate, explanation};
+use quorumscope_lab::trace::{explanation, narrate};
 
 use super::{Error, Lesson, Page, Slide, time};
 use crate::MAX_RECORDS;
@@ -44,8 +44,10 @@ impl Lesson {
     }
 
     fn check_page(&self, page: &Page, slide: &Slide) -> PageCheck {
-        let failed =
-            |message: String| PageCheck { problems: vec![self.file.error(page.at.offset, message)], ..PageCheck::default() };
+        let failed = |message: String| PageCheck {
+            problems: vec![self.file.error(page.at.offset, message)],
+            ..PageCheck::default()
+        };
         let choices = page.choices.len();
         // Append each choice again after the page's own claims, to evaluate it at a later instant.
         let later = (slide.deadline.max(slide.until) + PLAY_ON).min(slide.scenario.until);

@@ -145,7 +145,8 @@ fn built_in_scenario(id: &str) -> Result<String, String> {
 }
 
 fn time(file: &File, word: &SpannedString) -> Result<Time, Error> {
-    let time = parse_duration(&word.text).map(|span| Time(span.0)).map_err(|message| file.error(word.offset, message))?;
+    let time =
+        parse_duration(&word.text).map(|span| Time(span.0)).map_err(|message| file.error(word.offset, message))?;
     if time > LONG { Err(file.error(word.offset, "a page must end within 600 s")) } else { Ok(time) }
 }
 

@@ -67,7 +67,8 @@ pub(super) fn arrange(counts: &[usize], area: Bounds, mut need: NodeExtent) -> (
         let tried = (1..=counts.len().min(7)).map(|rows| in_rows(counts, rows, area, need));
         // Sides are easiest to read in a single row, so prefer shrinking large nodes slightly to adding rows.
         let enough = if need.radius > 2.0 * SMALLEST { 0.8 } else { 1.0 };
-        let is_better = |next: &[GroupLayout], best: &[GroupLayout]| ease(best) < enough && ease(next) > ease(best) * 1.05;
+        let is_better =
+            |next: &[GroupLayout], best: &[GroupLayout]| ease(best) < enough && ease(next) > ease(best) * 1.05;
         let best = tried.reduce(|best, next| if is_better(&next, &best) { next } else { best });
         let best = best.unwrap_or_default();
         if need.radius <= SMALLEST && need.lines > 1 && ease(&best) < 1.0 && counts.len() > 1 {

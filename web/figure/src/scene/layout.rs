@@ -11,8 +11,8 @@ use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{ClientId, NodeId};
 use strum::IntoStaticStr;
 
-use super::geometry::{Lane, Point};
 use super::arrange::{self, NodeExtent};
+use super::geometry::{Lane, Point};
 use crate::shape::Bounds;
 
 /// A size in pixels.
@@ -140,7 +140,8 @@ impl Layout {
         let counts: Vec<usize> = cast.groups.iter().map(Vec::len).collect();
         let share = if counts.iter().sum::<usize>() <= 3 { 0.11 } else { 0.088 };
         let radius = (size.width.min(size.height) * share).clamp(letters * 2.5, letters * 3.9);
-        let (radius, seats) = arrange::arrange(&counts, area, NodeExtent { radius, font_size: letters, lines: cast.lines });
+        let (radius, seats) =
+            arrange::arrange(&counts, area, NodeExtent { radius, font_size: letters, lines: cast.lines });
         let (mut nodes, mut sides) = (Vec::new(), Vec::new());
         for (group, seats) in cast.groups.iter().zip(seats) {
             nodes.extend(group.iter().copied().zip(seats.positions.into_iter().map(|place| (place, place))));

@@ -7,16 +7,16 @@
 //! `table` lays out the logs, `board` the votes, `lanes` the space-time diagram and `steps` a single round. `ruler`
 //! maps time to pixels.
 
+pub mod arrange;
 pub mod board;
-pub mod occupancy;
 pub mod geometry;
 pub mod glyph;
 pub mod lanes;
 pub mod layout;
 pub mod motion;
+pub mod occupancy;
 pub mod ring;
 pub mod ruler;
-pub mod arrange;
 pub mod sides;
 pub mod steps;
 pub mod table;

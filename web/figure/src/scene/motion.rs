@@ -8,9 +8,9 @@ use quorumscope_core::types::{NodeId, RecordId};
 use quorumscope_lab::trace::timeline::Timeline;
 use quorumscope_lab::view::{ClockView, Liveness, MessageView, View};
 
+use super::arrange::GAP;
 use super::geometry::{Lane, Point};
 use super::layout::Layout;
-use super::arrange::GAP;
 
 /// A cursor time in microseconds. Fractions matter at low playback speeds.
 pub type Micros = f64;

@@ -10,8 +10,8 @@ use litemap::LiteMap;
 
 use quorumscope_core::record::{Endpoint, Role};
 use quorumscope_core::types::{NodeId, Term};
-use quorumscope_lab::trace::view_model::{self, Conflict, MessageKind, RingStyle, RoleDisplay, Glyph, ThreatDisplay};
 use quorumscope_lab::trace::members::MemberStatus;
+use quorumscope_lab::trace::view_model::{self, Conflict, Glyph, MessageKind, RingStyle, RoleDisplay, ThreatDisplay};
 use quorumscope_lab::view::{Content, Liveness, NodeView, View};
 
 use super::geometry::{Lane, Point};
@@ -85,7 +85,11 @@ impl NodeShape {
     /// Describes the node's role and any additional status: `follower, lies`.
     #[must_use]
     pub fn status_label(&self) -> String {
-        let standing = view_model::marked(&view_model::status_label(self.role_display, self.part), self.is_byzantine, self.verdict.is_some());
+        let standing = view_model::marked(
+            &view_model::status_label(self.role_display, self.part),
+            self.is_byzantine,
+            self.verdict.is_some(),
+        );
         match &self.threat {
             Some(threat) if threat.step > 0 => format!("{standing}, threat {}", threat.level),
             Some(_) | None => standing,

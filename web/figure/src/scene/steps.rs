@@ -12,7 +12,7 @@ use super::geometry::Point;
 use super::lanes::LanesLayout;
 use super::layout::Size;
 use super::motion::Micros;
-use crate::shape::{font, colour};
+use crate::shape::{colour, font};
 
 /// The minimum column width of a paginated chart, in pixels.
 const MIN_COLUMN: f64 = 60.0;
@@ -84,7 +84,8 @@ impl RoundLayout {
         };
         frame.gutter = if frame.is_narrow() { 32.0 } else { 72.0 };
         let (room, all) = (right - frame.gutter, chart.columns.len());
-        let has_begun = |column: &PhaseColumn| column.flights.first().is_some_and(|first| first.departed.0 as f64 <= time);
+        let has_begun =
+            |column: &PhaseColumn| column.flights.first().is_some_and(|first| first.departed.0 as f64 <= time);
         let newest = chart.columns.iter().rposition(has_begun);
         let (current, begun) = (newest.unwrap_or(0), newest.is_some());
         let rounds: Vec<&str> = chart.columns.iter().map(|column| &*column.round).collect();

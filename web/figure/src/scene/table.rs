@@ -7,11 +7,11 @@
 use std::sync::Arc;
 
 use quorumscope_core::entry::Entry;
-use quorumscope_core::small_sort;
 use quorumscope_core::record::TransferProgress;
+use quorumscope_core::small_sort;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
-use quorumscope_lab::trace::view_model::RingStyle;
 use quorumscope_lab::trace::members::MemberStatus;
+use quorumscope_lab::trace::view_model::RingStyle;
 use quorumscope_lab::view::{Liveness, NodeView, View};
 
 use super::ring::{find_conflict, hue_in};
@@ -102,7 +102,9 @@ pub fn table(view: &View, fit: u64) -> Table {
         Row {
             node: *id,
             up: up(node),
-            leads: node.liveness == Liveness::Up && view.leads(node) && view.role_display(node).ring == RingStyle::Crowned,
+            leads: node.liveness == Liveness::Up
+                && view.leads(node)
+                && view.role_display(node).ring == RingStyle::Crowned,
             part: view.member_status_in(*id, &members),
             commit: node.status.commit,
             compacted: (compacted as u64, node.base.index),

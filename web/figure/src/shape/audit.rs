@@ -112,7 +112,9 @@ fn place<'a>(shapes: &'a [Shape], (origin, scale): (Point, f64), footprint: Foot
             all.push(PlacedShape { bounds: Bounds { from: point(from), to: point(to) }, reach, text, footprint });
         };
         match &shape.geometry {
-            Geometry::Group { at, scale: inner, shapes, .. } => place(shapes, (point(*at), scale * inner), footprint, all),
+            Geometry::Group { at, scale: inner, shapes, .. } => {
+                place(shapes, (point(*at), scale * inner), footprint, all)
+            }
             Geometry::Text(at, text, font) if !text.is_empty() => {
                 add(Bounds::of_text(*at, text, *font), 0.0, Some(text.as_str()));
             }

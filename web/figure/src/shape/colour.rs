@@ -34,8 +34,10 @@ pub const WARN: Colour = Colour(&["warn", "#855800", "#e7b752", "var(--warn)"]);
 /// A fault.
 pub const BAD: Colour = Colour(&["bad", "#c22a35", "#ff7b76", "var(--bad)"]);
 /// The first two sides of a partition.
-pub const SIDES: [Colour; 2] =
-    [Colour(&["side-1", "#0e7a8b", "#5cc7d6", "var(--side-1)"]), Colour(&["side-2", "#b4501e", "#e08f66", "var(--side-2)"])];
+pub const SIDES: [Colour; 2] = [
+    Colour(&["side-1", "#0e7a8b", "#5cc7d6", "var(--side-1)"]),
+    Colour(&["side-2", "#b4501e", "#e08f66", "var(--side-2)"]),
+];
 /// The colours of terms, indexed by hue. Index 0 is grey.
 pub const TERMS: [Colour; 7] = [
     Colour(&["term-0", "#596476", "#8792a4", "var(--hue-0)"]),
@@ -63,7 +65,10 @@ impl Colour {
 
 /// Iterates over all colours.
 pub fn palette() -> impl Iterator<Item = Colour> {
-    [BACKGROUND, SURFACE, FOREGROUND, SOFT, MUTED, FAINT, LINE, ACCENT, GOOD, WARN, BAD].into_iter().chain(SIDES).chain(TERMS)
+    [BACKGROUND, SURFACE, FOREGROUND, SOFT, MUTED, FAINT, LINE, ACCENT, GOOD, WARN, BAD]
+        .into_iter()
+        .chain(SIDES)
+        .chain(TERMS)
 }
 
 #[cfg(test)]

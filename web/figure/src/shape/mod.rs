@@ -5,13 +5,13 @@
 //! so they cannot disagree. [`faults`] checks the same list for illegible labels.
 
 mod audit;
-mod hooks;
 pub mod colour;
+mod hooks;
 mod paint;
 
 pub use audit::{Bounds, faults};
-pub use hooks::{Interaction, Selection};
 pub use colour::Colour;
+pub use hooks::{Interaction, Selection};
 pub use paint::{Font, Paint, fill, font, stroke, tint};
 
 use crate::scene::geometry::{FixedDecimal, Point};
@@ -109,7 +109,14 @@ impl Motion {
 
 impl Shape {
     fn new(form: Geometry, paint: Paint) -> Self {
-        Self { geometry: form, paint, motion: Motion::Rest, layer: Layer::Nodes, footprint: Footprint::Free, hooks: None }
+        Self {
+            geometry: form,
+            paint,
+            motion: Motion::Rest,
+            layer: Layer::Nodes,
+            footprint: Footprint::Free,
+            hooks: None,
+        }
     }
 
     /// A group in the coordinates of its parent.

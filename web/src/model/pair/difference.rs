@@ -5,8 +5,8 @@
 
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{RecordId, Time};
-use quorumscope_lab::trace::timeline::Timeline;
 use quorumscope_lab::trace::explanation;
+use quorumscope_lab::trace::timeline::Timeline;
 
 use super::ledger::{Ledger, Reply};
 use super::moving::after_event;
@@ -58,7 +58,8 @@ pub(super) fn of_events(cursors: [&Cursor; 2], same: &mut u64) -> Option<Differe
             let timeline = &cursors[side].timeline;
             (from[side]..positions[side]).filter_map(|position| timeline.record(position)).collect::<Vec<_>>()
         });
-        let sentences = [0, 1].map(|side| describe(&cursors[side].timeline, from[side], at, &rest[side], &rest[1 - side]));
+        let sentences =
+            [0, 1].map(|side| describe(&cursors[side].timeline, from[side], at, &rest[side], &rest[1 - side]));
         return Some(Difference { at, sentences, positions });
     }
 }
@@ -93,7 +94,8 @@ pub(super) fn of_responses(cursors: [&Cursor; 2], ledgers: &[Ledger; 2]) -> Opti
         (reply.at, request.client, request.plain(), reply.verdict, &reply.result)
     }
     let both = ledgers[0].replies.iter().zip(&ledgers[1].replies);
-    let same = both.take_while(|(one, other)| comparison_key(&ledgers[0], one) == comparison_key(&ledgers[1], other)).count();
+    let same =
+        both.take_while(|(one, other)| comparison_key(&ledgers[0], one) == comparison_key(&ledgers[1], other)).count();
     let next = [0, 1].map(|side| ledgers[side].replies.get(same));
     let (first, reply) = [0, 1].into_iter().filter_map(|side| Some((side, next[side]?))).min_by_key(|(_, it)| it.at)?;
     let (at, request) = (Some(reply.at).filter(|at| *at <= known(cursors))?, ledgers[first].request_of(reply));

@@ -16,13 +16,13 @@ use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::ProtocolName;
 
 use super::cursor::{CursorPosition, instant};
-use super::edits::{UndoState, UNDO_LIMIT};
+use super::edits::{UNDO_LIMIT, UndoState};
 use super::playing::AHEAD;
 use super::{Action, Effect, Model, Notice};
 use crate::document::Document;
 use crate::scene::motion::Micros;
 use crate::shared::Shared;
-use crate::source::{Response, Request};
+use crate::source::{Request, Response};
 use crate::words::pair as words;
 
 mod difference;
@@ -351,7 +351,8 @@ impl Model {
             _ => {}
         }
         let mut response = Some(response);
-        let effects = self.in_run(side, &mut |run| response.take().map_or_else(Vec::new, |response| run.on_response(response)));
+        let effects =
+            self.in_run(side, &mut |run| response.take().map_or_else(Vec::new, |response| run.on_response(response)));
         if let Some(text) = problem {
             self.notice = Some(Notice { text, bad: true, undo: false });
         }

@@ -4,7 +4,7 @@ use core::mem::swap;
 
 use quorumscope_lab::scenario::Scenario;
 
-use super::{Pair, Side, CompareWith, translate};
+use super::{CompareWith, Pair, Side, translate};
 use crate::document::Document;
 use crate::model::cursor::CursorPosition;
 use crate::model::playing::{AHEAD, SeekTarget};

@@ -209,7 +209,9 @@ fn metrics_match_independent_runs() {
             let operations = run.cursor.view.clients.values().flat_map(|client| &client.operations);
             let logged = operations.filter(|it| it.operation.starts_with("set") || it.operation == "get x");
             let mut times: Vec<TimeDelta> = logged
-                .filter_map(|it| it.completion.as_ref().filter(|told| told.1 == Verdict::Ok).map(|told| told.0 - it.invoked_at))
+                .filter_map(|it| {
+                    it.completion.as_ref().filter(|told| told.1 == Verdict::Ok).map(|told| told.0 - it.invoked_at)
+                })
                 .collect();
             times.sort();
             let expected = Tally {

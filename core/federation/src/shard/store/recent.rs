@@ -10,15 +10,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
 use quorumscope_core::machine::kv::{
-    Action, HISTORY_BYTES, History, Item, ListRequest, HistoryEvent, HistoryEventKind, RESTORE_REVISION_GAP, SAVED_HISTORY_BYTES, SavedHistory,
-    Update,
+    Action, HISTORY_BYTES, History, HistoryEvent, HistoryEventKind, Item, ListRequest, RESTORE_REVISION_GAP,
+    SAVED_HISTORY_BYTES, SavedHistory, Update,
 };
 use quorumscope_core::paged::PagedMap;
 use quorumscope_core::types::{TimeDelta, WallTime};
 use serde::{Deserialize, Serialize};
 
 use super::{SlotKey, Store, size, within};
-use crate::shard::{ShardResponse, Chunk, Range, Settings, Slot, Value, WriteResult};
+use crate::shard::{Chunk, Range, Settings, ShardResponse, Slot, Value, WriteResult};
 
 /// The groups split the history budget of an unsharded store, but into at most this many shares, so that each history
 /// can still hold several large values.
@@ -140,7 +140,12 @@ impl Store {
         if chunk.next.is_none() {
             self.revision = self.revision.max(chunk.revision) + 1;
             self.recent.sources.insert(chunk.source, chunk.revision);
-            self.record_event(HistoryEventKind::Arrived { from: chunk.source, through: chunk.revision }, "", &[], settings);
+            self.record_event(
+                HistoryEventKind::Arrived { from: chunk.source, through: chunk.revision },
+                "",
+                &[],
+                settings,
+            );
         }
     }
 
@@ -225,7 +230,9 @@ impl Store {
     }
 
     fn record_event(&mut self, kind: HistoryEventKind, key: &str, value: &[u8], settings: &Settings) {
-        self.recent.history.push(HistoryEvent { revision: self.revision, kind, key, value }, share(HISTORY_BYTES, settings));
+        self.recent
+            .history
+            .push(HistoryEvent { revision: self.revision, kind, key, value }, share(HISTORY_BYTES, settings));
     }
 }
 

@@ -35,12 +35,14 @@ impl Cluster {
     ///
     /// Their logs and their messages before tampering remain honest, so the cluster still checks them.
     pub(super) fn make_byzantine(&mut self, names: Vec<NodeId>) -> Rc<Cell<u64>> {
-        let mut byzantine_nodes = Adversary { domain: self.config.domain(), others: Vec::new(), stamp: self.clock(0).wall };
+        let mut byzantine_nodes =
+            Adversary { domain: self.config.domain(), others: Vec::new(), stamp: self.clock(0).wall };
         let (mut rng, count) = (Rng::new(self.seed, 99), Rc::new(Cell::new(0)));
         let lies = Rc::clone(&count);
         self.tamper = Some(Box::new(move |from, to, message| {
             if let Message::Proposal(proposal) = unwrapped(&message).1 {
-                byzantine_nodes.stamp = byzantine_nodes.stamp.max(proposal.block.batch().log_time().unwrap_or_default());
+                byzantine_nodes.stamp =
+                    byzantine_nodes.stamp.max(proposal.block.batch().log_time().unwrap_or_default());
             }
             if !names.contains(&from) || rng.chance_ppm(200_000) {
                 return vec![message];

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::super::{Config, Event, HotStuff, Message};
-use crate::replica::epoch::{Envelope as _, Epochs, ClassifiedRef};
+use crate::replica::epoch::{ClassifiedRef, Envelope as _, Epochs};
 use crate::replica::testing::cluster::{self, Network};
 pub(super) use crate::replica::testing::cluster::{n, switched};
 use crate::replica::testing::{CLUSTER, TestKeys};

@@ -35,7 +35,10 @@ fn only_byzantine_replicas_are_convicted() {
         for node in cluster.voters().into_iter().filter(|node| !byzantine_nodes.contains(node)) {
             let recorded = cluster.node(node.0).machine().convicted();
             assert_eq!(cluster.instance(node.0).accuser.convictions(), recorded, "seed {seed}");
-            assert!(recorded.iter().all(|conviction| byzantine_nodes.contains(&conviction.culprit)), "seed {seed}: {recorded:?}");
+            assert!(
+                recorded.iter().all(|conviction| byzantine_nodes.contains(&conviction.culprit)),
+                "seed {seed}: {recorded:?}"
+            );
             decided += recorded.len();
         }
     }

@@ -165,7 +165,8 @@ fn idle_cluster_commits_tick_on_expiry() {
 #[test]
 fn immediate_executor_replies_to_all_requests() {
     let config = start(4, 1).config;
-    let mut cluster = executor::MemoryCluster::<HotStuff<_>, _>::new(&config, &config.voters, &RecordingMachine::default());
+    let mut cluster =
+        executor::MemoryCluster::<HotStuff<_>, _>::new(&config, &config.voters, &RecordingMachine::default());
     let ask = |node: &_| cluster.step(*node, Input::Requests(vec![bundle(1, &[1, 2], 8)])).unwrap();
     let response = |output| match output {
         Output::Response(_, number, Outcome::Replied(reply)) => (reply.by, number),

@@ -4,13 +4,13 @@
 //! single replica.
 
 mod arbitrary;
-mod forks;
+mod byzantine;
 mod catch_up;
 mod cluster;
 mod craft;
 mod epochs;
 mod evidence;
-mod byzantine;
+mod forks;
 mod live;
 mod paper;
 mod random;

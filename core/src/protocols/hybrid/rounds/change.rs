@@ -86,7 +86,9 @@ impl<R: Rules> Rounds<R> {
     /// Whether this replica is the leader and is deferring a membership change because of the threat level.
     #[must_use]
     pub fn is_deferring_change(&self) -> bool {
-        self.defers_changes && self.leads() && self.kernel.pool.has_unproposed_except(|bundle| !change::has_change(bundle))
+        self.defers_changes
+            && self.leads()
+            && self.kernel.pool.has_unproposed_except(|bundle| !change::has_change(bundle))
     }
 
     /// The pending requests that this replica does not know to be executed.
@@ -131,7 +133,8 @@ impl<R: Rules> Rounds<R> {
     pub(super) fn begin_transfer(&mut self, from: NodeId, stable: &Stable, out: &mut Effects) {
         let Checkpoint { sequence, bytes, .. } = stable.proof.checkpoint;
         let limit = self.config.settings.max_snapshot_bytes;
-        let Some(transfer) = SnapshotTransfer::new(stable.proof.clone(), self.kernel.members.clone(), from, limit) else {
+        let Some(transfer) = SnapshotTransfer::new(stable.proof.clone(), self.kernel.members.clone(), from, limit)
+        else {
             return;
         };
         out.note(|| Event::TransferBegan { sequence, from, bytes }.into());

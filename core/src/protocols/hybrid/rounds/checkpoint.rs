@@ -8,7 +8,7 @@
 use std::sync::Arc;
 
 use super::event::{Event, IgnoreReason};
-use super::message::{Message, ChainCheckpoint, Stable};
+use super::message::{ChainCheckpoint, Message, Stable};
 use super::{Effects, Rounds};
 use crate::crypto::{Hash256, Signature};
 use crate::replica::kernel::Checkpointed;
@@ -85,7 +85,14 @@ impl<R: Rules> Rounds<R> {
     }
 
     /// Counts a vote that matches one of this replica's pending checkpoints, including the chain hash.
-    fn count_checkpoint(&mut self, now: Now, by: NodeId, sealed: ChainCheckpoint, signature: Signature, out: &mut Effects) {
+    fn count_checkpoint(
+        &mut self,
+        now: Now,
+        by: NodeId,
+        sealed: ChainCheckpoint,
+        signature: Signature,
+        out: &mut Effects,
+    ) {
         if !self.snapshots.pending.iter().any(|made| seal(made) == sealed) {
             return self.ignore(by, IgnoreReason::NotNeeded, out);
         }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::link::{ChainLink, Mark};
-use super::message::{Committed, TermProof, Prepared, Stable};
+use super::message::{Committed, Prepared, Stable, TermProof};
 use crate::crypto::Hash256;
 use crate::protocols::hybrid::history::Stop;
 use crate::storage::Hard;

@@ -50,7 +50,8 @@ pub use event::Event;
 pub use hard::HardState;
 pub use link::{ChainLink, Mark};
 pub use message::{
-    Ack, Append, Committed, Decided, TermProof, Message, Prepared, ChainCheckpoint, Stable, StatusReport, Vote, Wish, vote_statement,
+    Ack, Append, ChainCheckpoint, Committed, Decided, Message, Prepared, Stable, StatusReport, TermProof, Vote, Wish,
+    vote_statement,
 };
 
 pub use status::{LinkStatus, ReplicaStatus};

@@ -140,7 +140,8 @@ impl<R: Rules> Rounds<R> {
             if self.has_news {
                 continue;
             }
-            let is_newer = |mark: Mark, announced: Option<Mark>| announced.is_none_or(|announced| announced.rank() < mark.rank());
+            let is_newer =
+                |mark: Mark, announced: Option<Mark>| announced.is_none_or(|announced| announced.rank() < mark.rank());
             let prepared = self.prepared.clone().filter(|prepared| is_newer(prepared.mark, self.announced.0));
             let committed = self.commit.clone().filter(|commit| is_newer(commit.mark, self.announced.1));
             if let Some(prepared) = &prepared {
@@ -157,7 +158,9 @@ impl<R: Rules> Rounds<R> {
     /// Counts the leader's own acknowledgements once their links are durable, as for any replica. Followers wait for
     /// the leader's disk anyway, but a single-node cluster could otherwise lose a commit.
     pub(super) fn count_own_acks(&mut self, out: &mut Effects) {
-        while let Some((_, ack)) = self.own_acks.pop_front_if(|(write_id, _)| self.kernel.persist.is_complete(*write_id)) {
+        while let Some((_, ack)) =
+            self.own_acks.pop_front_if(|(write_id, _)| self.kernel.persist.is_complete(*write_id))
+        {
             if self.leads() && ack.mark.term == self.term && self.chain.contains(&ack.mark) {
                 self.tally(self.kernel.id, ack, out);
             }

@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 use super::Rounds;
 use super::link::{ChainLink, Mark};
 use crate::crypto::Hash256;
-use crate::small_sort;
 use crate::protocol::{Role, Timer};
 use crate::rules::Rules;
+use crate::small_sort;
 use crate::types::{LogIndex, NodeId, Sequence, Term};
 
 /// The status shows at most this many of the newest sequence numbers.

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use super::event::{Event, IgnoreReason, WishReason};
 use super::link::{ChainLink, Mark};
-use super::message::{TermProof, Message, Vote, Wish};
+use super::message::{Message, TermProof, Vote, Wish};
 use super::{Effects, Rounds};
 use crate::crypto::{Hash256, Signature};
 use crate::rules::{Rule, Rules};

@@ -6,9 +6,9 @@ use super::Cluster;
 use super::switching::convict_one;
 use crate::protocol::Input;
 use crate::protocols::hybrid::Hybrid;
+use crate::replica::testing::adapters::{FORGETFUL, TestProtocol as _, hybrid_config, settings};
 use crate::replica::testing::cluster::n;
 use crate::replica::testing::sample;
-use crate::replica::testing::adapters::{FORGETFUL, TestProtocol as _, hybrid_config, settings};
 use crate::rules::Switches;
 use crate::sweep;
 
@@ -70,7 +70,11 @@ fn rounds_resume_from_pbft_state_after_dwell_time() {
     (21..=30).for_each(|number| cluster.submit_one(1, &[number]));
     assert_whole(&mut cluster);
     cluster.assert_acks_retained(&before);
-    assert_eq!((instances(&cluster), cluster.accepted_replies().len()), (vec![3; 4], 30), "old signs end nothing again");
+    assert_eq!(
+        (instances(&cluster), cluster.accepted_replies().len()),
+        (vec![3; 4], 30),
+        "old signs end nothing again"
+    );
     let term = cluster.applied.values().last().expect("entries").term;
     assert_eq!(term.0 >> 32, 3, "the entries' terms name the instance");
 }

@@ -6,8 +6,8 @@ use super::cluster::{LoneReplica, n};
 use crate::crypto::{Hash256, Signature};
 use crate::protocol::{ApplyResult, Effect, Input, Protocol as _};
 use crate::protocols::pbft::{
-    Assigned, Committed, CommitCertificate, Message, NewView, PrePrepare, Prepared, Relayed, Stable, Stage, StatusReport, Value,
-    ViewChange, Vote, VoteTarget,
+    Assigned, CommitCertificate, Committed, Message, NewView, PrePrepare, Prepared, Relayed, Stable, Stage,
+    StatusReport, Value, ViewChange, Vote, VoteTarget,
 };
 use crate::replica::testing::{bundle, costly_seeds};
 use crate::replica::{Batch, Certificate, Checkpoint, Chunk, FetchChunk, StableCheckpoint};

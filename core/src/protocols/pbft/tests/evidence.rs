@@ -7,7 +7,7 @@ use crate::protocols::pbft::accuse::attestations_in_pbft;
 use crate::quorum::ByzantineQuorum;
 use crate::replica::evidence::Offence;
 use crate::replica::evidence::tests::{Gathered, Tally};
-use crate::replica::testing::cluster::{Network, FAULTY, pick_byzantine};
+use crate::replica::testing::cluster::{FAULTY, Network, pick_byzantine};
 use crate::replica::testing::costly_seeds;
 use crate::rules::Rule;
 use crate::sweep;

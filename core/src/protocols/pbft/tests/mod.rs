@@ -1,9 +1,9 @@
 //! PBFT tests: properties from the paper, each rule enabled and disabled, and randomized runs.
 
 mod arbitrary;
+mod byzantine;
 mod cluster;
 mod evidence;
-mod byzantine;
 mod liveness;
 mod paper;
 mod restart;

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use super::cluster::{LoneReplica, Cluster, n, settings};
+use super::cluster::{Cluster, LoneReplica, n, settings};
 use crate::crypto::{Hash256, Signature};
 use crate::protocols::pbft::{
     Event, Message, PrePrepare, Prepared, Stable, Value, ViewChange, Vote, VoteTarget, follows,

@@ -148,7 +148,8 @@ fn arbitrary_messages_never_panic_or_leave_log_gap() {
                 0 => {}
                 1 => drop(cluster.propose(1)),
                 2 => {
-                    let write_id = WriteId { incarnation: Incarnation(rng.below(3) as u32), sequence: number(&mut rng) };
+                    let write_id =
+                        WriteId { incarnation: Incarnation(rng.below(3) as u32), sequence: number(&mut rng) };
                     cluster.step(n(1), Input::Written(write_id));
                 }
                 3 => drop(cluster.read(1, ReadConsistency::Index)),

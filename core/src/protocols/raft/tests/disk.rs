@@ -2,7 +2,7 @@
 
 use super::cluster::{Cluster, n};
 use crate::protocol::Role;
-use crate::protocols::raft::{Event, FollowerReason, Message, VoteRejection, Rule};
+use crate::protocols::raft::{Event, FollowerReason, Message, Rule, VoteRejection};
 use crate::types::TimeDelta;
 
 /// Elects n1, stalls its disk and proposes a command.

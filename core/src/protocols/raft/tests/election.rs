@@ -2,7 +2,7 @@
 
 use super::cluster::{Cluster, n};
 use crate::protocol::{Protocol, Role};
-use crate::protocols::raft::{Event, Message, VoteRejection, RequestVote, RequestVoteReply, Rule};
+use crate::protocols::raft::{Event, Message, RequestVote, RequestVoteReply, Rule, VoteRejection};
 use crate::types::{LogIndex, Term, TimeDelta};
 
 fn request(term: u64, index: u64, last_term: u64) -> Message {
@@ -149,7 +149,9 @@ fn vote_survives_restart() {
     cluster.hand(1, 3, request(1, 0, 0));
     cluster.restart(n(3));
     cluster.hand(2, 3, request(1, 0, 0));
-    assert!(cluster.noted(3, |e| matches!(e, Event::VoteDecided { refusal: Some(VoteRejection::AlreadyVotedFor(_)), .. })));
+    assert!(
+        cluster.noted(3, |e| matches!(e, Event::VoteDecided { refusal: Some(VoteRejection::AlreadyVotedFor(_)), .. }))
+    );
 }
 
 /// A candidate that forgot its own vote in a crash could vote for another in the same term.

@@ -28,7 +28,8 @@ struct World {
 
 impl World {
     fn new(effects: &EffectsOf<Raft>) -> Self {
-        let snapshots = SnapshotConfig { threshold: 6, retained_entries: 1, chunk_bytes: 3, ..SnapshotConfig::default() };
+        let snapshots =
+            SnapshotConfig { threshold: 6, retained_entries: 1, chunk_bytes: 3, ..SnapshotConfig::default() };
         let config = Config { snapshots, ..Config::new((1..=NODES).map(NodeId).collect(), Switches::all_on()) };
         let now = Now { mono: MonoTime(0), wall: WallTime(0) };
         let start = |node: &NodeId| {

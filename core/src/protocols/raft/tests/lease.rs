@@ -2,7 +2,7 @@
 
 use super::cluster::{Cluster, n};
 use crate::protocol::{Outcome, ReadConsistency, Role};
-use crate::protocols::raft::{Event, FollowerReason, Message, VoteRejection, RequestVote, RequestVoteReply, Rule};
+use crate::protocols::raft::{Event, FollowerReason, Message, RequestVote, RequestVoteReply, Rule, VoteRejection};
 use crate::types::{LogIndex, Term, TimeDelta};
 
 fn request(term: u64, transfer: bool) -> Message {
@@ -112,7 +112,8 @@ fn restarted_node_withholds_votes_for_minimum_timeout() {
     cluster.hand(3, 2, request(7, false));
     let pre_vote = RequestVote { term: Term(7), last_log_index: LogIndex(9), last_log_term: Term(9), transfer: false };
     cluster.hand(3, 2, Message::PreVote(pre_vote));
-    let silent = |event: &Event| matches!(event, Event::VoteDecided { refusal: Some(VoteRejection::JustRestarted), .. });
+    let silent =
+        |event: &Event| matches!(event, Event::VoteDecided { refusal: Some(VoteRejection::JustRestarted), .. });
     assert_eq!(cluster.node(2).hook.events.iter().filter(|event| silent(event)).count(), 2);
     assert_eq!(cluster.term(2), 1);
     millis(&mut cluster, 150);

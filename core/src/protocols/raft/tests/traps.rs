@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::super::testing::entry;
 use super::cluster::{Cluster, n};
 use crate::protocol::{Protocol as _, Role};
-use crate::protocols::raft::{AppendEntries, Event, Message, VoteRejection, RequestVote, Rule};
+use crate::protocols::raft::{AppendEntries, Event, Message, RequestVote, Rule, VoteRejection};
 use crate::rng::Rng;
 use crate::types::{LogIndex, Term};
 

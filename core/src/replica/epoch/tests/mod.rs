@@ -2,9 +2,9 @@
 //!
 //! Each test is a generic function. The `claims` macro instantiates it for PBFT, the hybrid protocol and HotStuff.
 
-mod changes;
-mod catch_up;
 mod byzantine;
+mod catch_up;
+mod changes;
 mod restarts;
 mod rules;
 mod runs;
@@ -12,7 +12,7 @@ mod under_threat;
 
 use std::sync::Arc;
 
-use super::{Epochs, Event, ChangeRequest};
+use super::{ChangeRequest, Epochs, Event};
 use crate::crypto::{Domain, Hash256, Identity};
 use crate::membership::{Membership, MembershipChange};
 use crate::replica::Bundle;

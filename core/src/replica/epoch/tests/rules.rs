@@ -2,7 +2,7 @@
 
 use super::byzantine::proof;
 use super::*;
-use crate::replica::epoch::{Message, ClassifiedRef};
+use crate::replica::epoch::{ClassifiedRef, Message};
 use crate::rules::Rule;
 
 fn without<P: EpochProtocol>(rule: Rule, spares: u32, seed: u64) -> Cluster<P> {

@@ -11,7 +11,7 @@ use crate::machine::session::Payload;
 use crate::protocol::{Input, Outcome};
 use crate::quorum::one_honest;
 use crate::replica::testing::CLUSTER;
-use crate::replica::{Bundle, ReplyQuorum, Reply};
+use crate::replica::{Bundle, Reply, ReplyQuorum};
 use crate::types::{ClientId, LogIndex, NodeId, RequestNumber};
 
 /// A bundle of requests and the replies to it, by request number.
@@ -61,7 +61,8 @@ impl<S: TestProtocol> Cluster<S> {
     }
 
     fn await_replies(&mut self, bundle: &Arc<Bundle>) {
-        let submitted = SubmittedBundle { bundle: Arc::clone(bundle), replies: BTreeMap::new(), accepted: BTreeMap::new() };
+        let submitted =
+            SubmittedBundle { bundle: Arc::clone(bundle), replies: BTreeMap::new(), accepted: BTreeMap::new() };
         self.submitted.insert((bundle.client().0, bundle.proposals()[0].number.0), submitted);
         self.schedule_retry(Arc::clone(bundle));
     }
@@ -125,8 +126,11 @@ impl<S: TestProtocol> Cluster<S> {
             self.contradictions.push(format!("{} reports a different batch for entry {}", reply.by, reply.index));
         }
         let (needed, client, number) = (one_honest(self.voters().len() as u32), reply.client.0, reply.number.0);
-        let mut earlier = self.submitted.range_mut((client, 0)..=(client, number)).rev().map(|(_, submitted)| submitted);
-        let holds = |submitted: &&mut SubmittedBundle| submitted.bundle.proposals().iter().any(|request| request.number.0 == number);
+        let mut earlier =
+            self.submitted.range_mut((client, 0)..=(client, number)).rev().map(|(_, submitted)| submitted);
+        let holds = |submitted: &&mut SubmittedBundle| {
+            submitted.bundle.proposals().iter().any(|request| request.number.0 == number)
+        };
         if let Some(submitted) = earlier.find(holds)
             && let Some(accepted) = submitted.replies.entry(number).or_default().add(*reply, needed)
         {

@@ -1,6 +1,6 @@
 //! Scripted and random fault injection: crashes, link failures and Byzantine nodes.
 
-use super::{FAULT_FREE, Cluster, SimEvent, FAULTY, TestProtocol, n};
+use super::{Cluster, FAULT_FREE, FAULTY, SimEvent, TestProtocol, n};
 use crate::rng::Rng;
 use crate::types::NodeId;
 

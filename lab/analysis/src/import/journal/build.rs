@@ -6,7 +6,7 @@ use crate::import::draft::{Draft, cut};
 use crate::import::reader::Document;
 use crate::import::slices::Notation::Json;
 use crate::import::slices::bare;
-use crate::{Arrow, Timestamp, Axis, LaneId, LaneKind, Leadership, LineId, Mark, MarkKind, Span, SpanKind, Analysis};
+use crate::{Analysis, Arrow, Axis, LaneId, LaneKind, Leadership, LineId, Mark, MarkKind, Span, SpanKind, Timestamp};
 
 use super::body::{self, MessageKind, RaftMessage};
 use super::{checks, clients, describe, point, read};
@@ -71,7 +71,9 @@ pub(crate) fn open(document: &Document) -> Result<Analysis, String> {
     let mut raft = raft.iter().peekable();
     for (index, entry) in entries.iter().enumerate() {
         picture.on_entry(entry, LineId(index as u32));
-        raft.next_if(|it| it.index == index).into_iter().for_each(|raft| picture.on_raft_message(raft, point(entry.at)));
+        raft.next_if(|it| it.index == index)
+            .into_iter()
+            .for_each(|raft| picture.on_raft_message(raft, point(entry.at)));
     }
     for mut operation in clients::operations(&entries) {
         operation.lane = picture.draft.lane(&format!("c{}", operation.process), LaneKind::Client);
@@ -105,7 +107,14 @@ impl Builder<'_> {
                 for (name, value) in Json.fields(text.strip_prefix(STATE_REPORT).unwrap_or_default()) {
                     self.draft.value(lane, at, name, bare(value).to_owned());
                 }
-                self.draft.analysis.stderr.push(Mark { lane, at, kind: MarkKind::Step, text: cut(text), count: 1, lines });
+                self.draft.analysis.stderr.push(Mark {
+                    lane,
+                    at,
+                    kind: MarkKind::Step,
+                    text: cut(text),
+                    count: 1,
+                    lines,
+                });
             }
             Event::Misbehaviour { node, text } => self.draft.mark(Some(lane(*node)), at, MarkKind::Process, text, line),
             Event::Request { .. } | Event::Outcome { .. } | Event::End => {}

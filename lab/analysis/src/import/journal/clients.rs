@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorumscope_lab::maelstrom::journal::{Response, Entry, Event, NodeIndex, Operation as Request};
+use quorumscope_lab::maelstrom::journal::{Entry, Event, NodeIndex, Operation as Request, Response};
 
 use crate::import::history::{Action, NIL, Operation, Outcome, Point};
 use crate::import::linearizability;
@@ -93,8 +93,10 @@ fn progress(entries: &[Entry], operations: &[Operation]) -> Check {
     let asked = &operations[operations.partition_point(|it| Some(it.call.line.0 as usize) < healing)..];
     let is_served = |operation: &&Operation| {
         let response = operation.response.map(|response| &entries[response.line.0 as usize].event);
-        let has_compared =
-            matches!(response, Some(Event::Outcome { response: Response::Error { code: PRECONDITION_FAILED, .. }, .. }));
+        let has_compared = matches!(
+            response,
+            Some(Event::Outcome { response: Response::Error { code: PRECONDITION_FAILED, .. }, .. })
+        );
         operation.outcome == Outcome::Done || has_compared
     };
     let (served, requests) = (asked.iter().filter(is_served).count(), count(asked.len(), "request"));

@@ -1,6 +1,6 @@
 //! Formats a journal's messages and requests for display.
 
-use quorumscope_lab::maelstrom::journal::{Response, Entry, Event, Fate, Message, Operation};
+use quorumscope_lab::maelstrom::journal::{Entry, Event, Fate, Message, Operation, Response};
 
 use crate::Axis;
 use crate::import::slices::Notation::Json;
@@ -19,7 +19,9 @@ pub(super) fn evidence(entries: &[Entry], index: usize) -> Option<String> {
     let what = match &entry.event {
         Event::Message(sent) => format!("{} → {}  {}", sent.from, sent.to, message(entry, sent)),
         Event::Request { client, node, operation, .. } => format!("{client} → {node}  {}", request(*operation)),
-        Event::Outcome { client, node: Some(node), response, .. } => format!("{node} → {client}  {}", outcome(response)),
+        Event::Outcome { client, node: Some(node), response, .. } => {
+            format!("{node} → {client}  {}", outcome(response))
+        }
         Event::Outcome { client, node: None, response, .. } => format!("{client}  {}", outcome(response)),
         Event::Fault(_) | Event::Heal | Event::Stderr { .. } | Event::Misbehaviour { .. } | Event::End => return None,
     };

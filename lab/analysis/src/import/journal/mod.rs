@@ -6,9 +6,9 @@
 //! Within this module, a [`LineId`] is the index of a journal entry.
 
 mod body;
+mod build;
 mod clients;
 mod describe;
-mod build;
 mod read;
 mod safety;
 
@@ -17,7 +17,7 @@ use std::fmt;
 use quorumscope_core::types::Time;
 use quorumscope_lab::maelstrom::journal::{Entry, Event, Journal};
 
-use crate::{Timestamp, Axis, Check, LineId, time};
+use crate::{Axis, Check, LineId, Timestamp, time};
 
 use super::linearizability;
 

@@ -6,7 +6,9 @@
 use std::str::FromStr;
 
 use quorumscope_core::types::Time;
-use quorumscope_lab::maelstrom::journal::{Response, ClientIndex, Entry, Event, Fate, Fault, Message, NodeIndex, Operation, VERSION};
+use quorumscope_lab::maelstrom::journal::{
+    ClientIndex, Entry, Event, Fate, Fault, Message, NodeIndex, Operation, Response, VERSION,
+};
 
 use crate::import::draft::MAX_LANES;
 use crate::import::slices::Notation::Json;

@@ -11,7 +11,7 @@ use quorumscope_lab::maelstrom::journal::{Entry, NodeIndex};
 use crate::import::draft::cut;
 use crate::{Check, LineId};
 
-use super::body::{MessageKind, LogEntry, RaftMessage};
+use super::body::{LogEntry, MessageKind, RaftMessage};
 use super::point;
 
 /// The first violation of one property.
@@ -73,11 +73,13 @@ pub(super) fn checks(entries: &[Entry], raft: &[RaftMessage<'_>]) -> Vec<Check> 
 fn vote_uniqueness(raft: &[RaftMessage<'_>]) -> Finding {
     let candidate = |vote: &RaftMessage<'_>| if matches!(vote.kind, MessageKind::Vote) { vote.to } else { vote.from };
     let (mut finding, mut first_votes) = (Finding::default(), BTreeMap::new());
-    for (position, vote) in raft.iter().enumerate().filter(|(_, it)| matches!(it.kind, MessageKind::Vote | MessageKind::VoteRequest))
+    for (position, vote) in
+        raft.iter().enumerate().filter(|(_, it)| matches!(it.kind, MessageKind::Vote | MessageKind::VoteRequest))
     {
         let first = &raft[*first_votes.entry((vote.term, i64::from(vote.from.0))).or_insert(position)];
         if candidate(first) != candidate(vote) {
-            let whom = |node: NodeIndex| if node == vote.from { "itself, as a candidate,".into() } else { node.to_string() };
+            let whom =
+                |node: NodeIndex| if node == vote.from { "itself, as a candidate,".into() } else { node.to_string() };
             let (voter, term, one, other) = (vote.from, vote.term, whom(candidate(first)), whom(candidate(vote)));
             finding.note(&[first, vote], || format!("{voter} votes for {one} and for {other} in term {term}."));
         }
@@ -111,7 +113,8 @@ fn leaders<'a>(raft: &'a [RaftMessage<'a>]) -> (Finding, Logs<'a>) {
 /// An implementation with a 0-based log may send a count of entries as its commit index. The offset is inferred from
 /// the lowest values in the run, which mean "no entry" and "nothing is committed".
 fn commit_surplus(raft: &[RaftMessage<'_>]) -> i64 {
-    let appends = raft.iter().filter_map(|it| if let MessageKind::Append(append) = &it.kind { Some(append) } else { None });
+    let appends =
+        raft.iter().filter_map(|it| if let MessageKind::Append(append) = &it.kind { Some(append) } else { None });
     // The run may have no append with the "no entry" index. An index that has a term refers to a real entry.
     let no_entry = appends.clone().map(|it| it.prev_index.saturating_sub((it.prev_term > Some(0)).into())).min();
     let no_commit = appends.filter_map(|append| append.commit).min();
@@ -129,7 +132,9 @@ impl<'a> Logs<'a> {
             });
         }
         let in_any_log = (!text.is_empty()).then(|| *self.by_entry.entry((term, index)).or_insert(next));
-        if let Some(old) = in_any_log.and_then(|it| self.revealed.get(it)).filter(|it| it.entry.differs_from(&new.entry)) {
+        if let Some(old) =
+            in_any_log.and_then(|it| self.revealed.get(it)).filter(|it| it.entry.differs_from(&new.entry))
+        {
             self.matching.note(&[old.by, leader], || {
                 let (first, second) = (cut(old.entry.text), cut(text));
                 let (one, other) = (old.by.from, leader.from);

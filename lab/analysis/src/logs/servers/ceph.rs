@@ -4,16 +4,16 @@
 
 use std::collections::BTreeSet;
 
-use super::end::{LeadershipEnd, FAILOVER, PROMPT};
+use super::end::{FAILOVER, LeadershipEnd, PROMPT};
 use super::{ParserState, Server, ServerEvent, implied, prefix, rules};
 use crate::Cause;
 use crate::logs::cause::{Finding, finding};
 use crate::logs::event::{Event, EventKind, MemberIndex};
+use crate::logs::incident::MAX_READ;
 use crate::logs::leaders::LeaderTerm;
 use crate::logs::record::{Layout, Record};
-use crate::logs::incident::MAX_READ;
 use crate::logs::stamp::{MS, SECOND};
-use crate::logs::table::{Member, LogFormat, Matched, PatternRow};
+use crate::logs::table::{LogFormat, Matched, Member, PatternRow};
 use crate::time::of_day;
 
 pub(in crate::logs) const READER: LogFormat = LogFormat {
@@ -82,8 +82,9 @@ pub(super) fn message(after: &str) -> Option<&str> {
         return Some(if first.starts_with("paxos.") { rest.trim_ascii() } else { text });
     };
     // `mon.a@0(leader).paxos(paxos active c 1..21) text`, or `mon.a@0(leader) e1 text`.
-    let matched =
-        rest.split_once(if first.contains(".paxos(") { ") " } else { " " }).map_or("", |(_, matched)| matched.trim_ascii());
+    let matched = rest
+        .split_once(if first.contains(".paxos(") { ") " } else { " " })
+        .map_or("", |(_, matched)| matched.trim_ascii());
     let is_known =
         PATTERNS.iter().any(|(_, pattern, _)| pattern.get(..12).is_some_and(|start| matched.starts_with(start)));
     if is_known { Some(matched) } else { role.split(')').next() }
@@ -96,7 +97,11 @@ pub(super) fn cluster_log(after: &str) -> Option<(&str, &str)> {
 }
 
 fn without_writer(matched: &str) -> &str {
-    matched.split_once(' ').filter(|(first, _)| first.starts_with("mon.")).map_or(matched, |(_, rest)| rest).trim_ascii()
+    matched
+        .split_once(' ')
+        .filter(|(first, _)| first.starts_with("mon."))
+        .map_or(matched, |(_, rest)| rest)
+        .trim_ascii()
 }
 
 fn member(text: &str) -> Member<'_> {
@@ -137,10 +142,13 @@ fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
             EventKind::Specific(ServerEvent::Term) => {
                 // A restarted election logs only its epoch.
                 let is_told = called.is_some_and(|m| at < events[m].at + SECOND);
-                (term, events[n].kind) = (events[n].term.take(), if is_told { EventKind::Names } else { EventKind::Candidate });
+                (term, events[n].kind) =
+                    (events[n].term.take(), if is_told { EventKind::Names } else { EventKind::Candidate });
             }
             EventKind::Started => term = None,
-            EventKind::Won if won.is_some_and(|m| events[m].source != events[n].source && at - events[m].at < SAME_LINE) => {
+            EventKind::Won
+                if won.is_some_and(|m| events[m].source != events[n].source && at - events[m].at < SAME_LINE) =>
+            {
                 events[n].kind = EventKind::Names;
             }
             EventKind::Won => {

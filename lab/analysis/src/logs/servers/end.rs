@@ -3,9 +3,9 @@
 use super::{Server, ServerEvent};
 use crate::Timestamp;
 use crate::logs::cluster::Cluster;
-use crate::logs::event::{Event, Failure, MAX_MERGE_WINDOW, EventKind, MemberIndex};
+use crate::logs::event::{Event, EventKind, Failure, MAX_MERGE_WINDOW, MemberIndex};
+use crate::logs::incident::{Incident, MAX_READ, SLACK};
 use crate::logs::leaders::LeaderTerm;
-use crate::logs::incident::{MAX_READ, SLACK, Incident};
 use crate::logs::stamp::SECOND;
 
 /// The maximum time from a fault to a new leader. Ceph needs up to 19 s, and MongoDB 23 s after a split vote.
@@ -35,7 +35,8 @@ impl<'s, 'a> LeadershipEnd<'s, 'a> {
     pub fn new(server: &'static Server, incident: &'s Incident<'a>) -> Self {
         let Incident { cluster, led, next, leader, name, .. } = *incident;
         let until = led.until.unwrap_or(incident.lost);
-        let timed = |next: &&LeaderTerm| (next.line.me != leader || next.leader == leader) && next.from <= until + FAILOVER;
+        let timed =
+            |next: &&LeaderTerm| (next.line.me != leader || next.leader == leader) && next.from <= until + FAILOVER;
         let won = next.filter(timed).map(|next| next.from);
         let over = won.unwrap_or(until);
         let mut end = Self { server, incident, cluster, led, next, leader, name, won, loss: None, onset: until, over };
@@ -47,7 +48,9 @@ impl<'s, 'a> LeadershipEnd<'s, 'a> {
         // If the follower found the leader again, its timeout belongs to an earlier fault.
         let losses = losses.filter(|loss| {
             let mut later = cluster.since(loss.me, loss.at + 1).take(MAX_READ).take_while(|event| event.at < until);
-            !later.any(|event| matches!(event.kind, EventKind::Follows | EventKind::Follower) && event.leader == Some(leader))
+            !later.any(|event| {
+                matches!(event.kind, EventKind::Follows | EventKind::Follower) && event.leader == Some(leader)
+            })
         });
         end.loss = losses.clone().find(|event| next.is_some_and(|next| next.leader == event.me));
         end.loss = end.loss.or(losses.clone().next());
@@ -56,15 +59,25 @@ impl<'s, 'a> LeadershipEnd<'s, 'a> {
     }
 
     /// Returns all members' events between `from` and `to`, excluding those before the leadership started.
-    pub fn between(&self, from: Timestamp, to: Timestamp) -> impl DoubleEndedIterator<Item = &'a Event> + Clone + use<'a> {
+    pub fn between(
+        &self,
+        from: Timestamp,
+        to: Timestamp,
+    ) -> impl DoubleEndedIterator<Item = &'a Event> + Clone + use<'a> {
         let (all, from) = (&self.cluster.events, from.max(self.led.from));
         let end = all.partition_point(|event| event.at <= to);
-        let start = all.partition_point(|event| event.at < from - MAX_MERGE_WINDOW).max(end.saturating_sub(4 * MAX_READ));
+        let start =
+            all.partition_point(|event| event.at < from - MAX_MERGE_WINDOW).max(end.saturating_sub(4 * MAX_READ));
         all[start.min(end)..end].iter().filter(move |event| event.last >= from)
     }
 
     /// Returns the first event of type `kind` shortly before the end of the leadership.
-    pub fn shortly_before(&self, kind: EventKind, within: i64, writer: impl Fn(MemberIndex) -> bool) -> Option<&'a Event> {
+    pub fn shortly_before(
+        &self,
+        kind: EventKind,
+        within: i64,
+        writer: impl Fn(MemberIndex) -> bool,
+    ) -> Option<&'a Event> {
         self.between(self.onset - within, self.over + SLACK).find(|event| event.kind == kind && writer(event.me))
     }
 
@@ -76,8 +89,14 @@ impl<'s, 'a> LeadershipEnd<'s, 'a> {
     /// Returns the leader's first event, starting at `from`, that shows contact with another member.
     pub fn first_contact(&self, from: Timestamp) -> Option<&'a Event> {
         self.own(from).find(|event| match event.kind {
-            EventKind::Follows | EventKind::HigherTerm | EventKind::Reached | EventKind::Voted | EventKind::GotVoteRequest | EventKind::Won => true,
-            EventKind::GotVote | EventKind::Specific(ServerEvent::HearsElection | ServerEvent::Announced | ServerEvent::Connected) => true,
+            EventKind::Follows
+            | EventKind::HigherTerm
+            | EventKind::Reached
+            | EventKind::Voted
+            | EventKind::GotVoteRequest
+            | EventKind::Won => true,
+            EventKind::GotVote
+            | EventKind::Specific(ServerEvent::HearsElection | ServerEvent::Announced | ServerEvent::Connected) => true,
             EventKind::Follower => event.leader.is_some(),
             EventKind::Specific(ServerEvent::Term) => event.term > self.led.term && event.old_term.is_some(),
             EventKind::Specific(ServerEvent::Failed) => event.failure == Failure::Closed,
@@ -88,7 +107,12 @@ impl<'s, 'a> LeadershipEnd<'s, 'a> {
     /// Returns the peers' lines between `from` and `to` about connections to the leader that failed with `failure`.
     ///
     /// If the leader's address is unknown, any address that belongs to no known member may be the leader's.
-    pub fn failures(&self, failure: Failure, from: Timestamp, to: Timestamp) -> impl Iterator<Item = &'a Event> + Clone + use<'a> {
+    pub fn failures(
+        &self,
+        failure: Failure,
+        from: Timestamp,
+        to: Timestamp,
+    ) -> impl Iterator<Item = &'a Event> + Clone + use<'a> {
         let (members, leader) = (&self.cluster.members, self.leader);
         let is_leader = move |peer: MemberIndex| {
             let unknown =

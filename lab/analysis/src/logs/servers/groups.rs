@@ -10,9 +10,9 @@ use super::{MAX_GROUPS, ParserState};
 use crate::import::merge::each_line;
 use crate::logs::cluster::Cluster;
 use crate::logs::event::{Event, EventKind};
-use crate::logs::{complete, build};
+use crate::logs::{build, complete};
 use crate::time::count;
-use crate::{LineId, Mark, MarkKind, Analysis};
+use crate::{Analysis, LineId, Mark, MarkKind};
 
 /// The maximum number of groups that get an analysis. Each needs a copy of the server-wide lines.
 const MAX_ANALYZED: usize = 24;

@@ -62,8 +62,9 @@ fn families(gathered: &Collector, reader: usize, files: &[String]) -> Vec<Family
         families[index]
             .peers
             .extend(event.peer.into_iter().chain(event.leader).map(|member| resolve(names, member, event.at)));
-        sightings
-            .extend(Some(event).filter(|e| e.leader.is_some() && matches!(e.kind, EventKind::Follows | EventKind::Follower)));
+        sightings.extend(
+            Some(event).filter(|e| e.leader.is_some() && matches!(e.kind, EventKind::Follows | EventKind::Follower)),
+        );
     }
     sightings.sort_by_key(|event| event.at);
     for won in events.iter().filter(|event| event.kind == EventKind::Won) {

@@ -33,8 +33,8 @@ use super::cluster::Cluster;
 use super::event::{Event, EventKind};
 use super::fields::Fields;
 use super::gather::Collector;
-use super::record::{Layout, Record};
 use super::incident::Incident;
+use super::record::{Layout, Record};
 use super::stamp::{self, Stamp};
 use super::table::{LogFormat, Matched};
 use crate::Cause;
@@ -185,7 +185,8 @@ pub(super) fn attribute_writer<'a>(record: &Record<'a>, matched: &mut Matched<'a
 
 /// Whether the reason for this failure is on the next line.
 pub(super) fn awaits_reason(record: &Record, matched: &Matched) -> bool {
-    record.layout == Layout::Log4j && matches!(matched.event.kind, EventKind::LostLeader | EventKind::Specific(ServerEvent::Failed))
+    record.layout == Layout::Log4j
+        && matches!(matched.event.kind, EventKind::LostLeader | EventKind::Specific(ServerEvent::Failed))
 }
 
 /// Whether a line is a part of a Java stack trace.

@@ -12,7 +12,7 @@ use crate::logs::event::{Event, EventKind};
 use crate::logs::fields::Fields;
 use crate::logs::record::{Layout, Record};
 use crate::logs::stamp::{self, MS, SECOND};
-use crate::logs::table::{Member, LogFormat, Matched, PatternRow};
+use crate::logs::table::{LogFormat, Matched, Member, PatternRow};
 use crate::time::of_day;
 
 pub(in crate::logs) const READER: LogFormat = LogFormat {
@@ -154,9 +154,15 @@ fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
         match events[n].kind {
             EventKind::Won => (leading, followed) = (Some(true), None),
             EventKind::Started | EventKind::Candidate => (leading, followed) = (Some(false), None),
-            EventKind::SteppedDown | EventKind::HigherTerm | EventKind::TransferBegun | EventKind::Specific(ServerEvent::NotLeader) => {
+            EventKind::SteppedDown
+            | EventKind::HigherTerm
+            | EventKind::TransferBegun
+            | EventKind::Specific(ServerEvent::NotLeader) => {
                 if leading.is_none() {
-                    added.push(Event { term: None, ..super::implied(EventKind::Specific(ServerEvent::Leading), &events[n]) });
+                    added.push(Event {
+                        term: None,
+                        ..super::implied(EventKind::Specific(ServerEvent::Leading), &events[n])
+                    });
                 }
                 leading = Some(events[n].kind == EventKind::TransferBegun);
                 if events[n].kind == EventKind::Specific(ServerEvent::NotLeader) {
@@ -176,7 +182,8 @@ fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
                 let term =
                     announced.take().filter(|&m| is_new && at < events[m].at + SECOND).and_then(|m| events[m].term);
                 let event = &mut events[n];
-                (event.kind, event.term, event.peer) = (term.map_or(EventKind::Follower, |_| EventKind::Follows), term, None);
+                (event.kind, event.term, event.peer) =
+                    (term.map_or(EventKind::Follower, |_| EventKind::Follows), term, None);
                 if term.is_some() {
                     added.push(super::implied(EventKind::Follower, event));
                 }
@@ -195,7 +202,8 @@ fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
 /// Rule: a secondary campaigned while connected to the primary, as a priority takeover or a catchup takeover.
 fn taken_over<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
     let winner = end.rival()?.leader;
-    let reasons = [(ServerEvent::Outranks, "it has a higher priority"), (ServerEvent::FurtherAhead, "its log was further ahead")];
+    let reasons =
+        [(ServerEvent::Outranks, "it has a higher priority"), (ServerEvent::FurtherAhead, "its log was further ahead")];
     reasons.into_iter().find_map(|(sign, reason)| {
         let line = end.shortly_before(EventKind::Specific(sign), MAX_TRANSFER_TIME, |member| member == winner)?;
         let (winner, at) = (end.cluster.name(winner), of_day(line.at));

@@ -6,11 +6,11 @@ use super::end::{LeadershipEnd, PROMPT};
 use super::{ParserState, Server, implied, is_listener, prefix, rules};
 use crate::Cause;
 use crate::logs::cause::{Finding, finding};
-use crate::logs::event::{Event, Failure, EventKind};
-use crate::logs::record::{Layout, Record};
+use crate::logs::event::{Event, EventKind, Failure};
 use crate::logs::incident::{MAX_READ, SLACK};
+use crate::logs::record::{Layout, Record};
 use crate::logs::stamp::SECOND;
-use crate::logs::table::{Member, LogFormat, Matched, PatternRow};
+use crate::logs::table::{LogFormat, Matched, Member, PatternRow};
 use crate::time::of_day;
 
 pub(in crate::logs) const READER: LogFormat = LogFormat {
@@ -66,7 +66,8 @@ pub(super) fn message(after: &str) -> Option<&str> {
     let (level, text) = (after.get(2..5)?, after.get(7..)?.trim_ascii());
     // The old logger of HashiCorp's servers has `[ERR] raft: text`.
     let is_hashicorps = level == "ERR" && text.split(' ').next().is_some_and(|word| word.ends_with(':'));
-    let matched = text.split_once(" - rid:").and_then(|(_, rest)| rest.split_once(" - ")).map_or(text, |(_, matched)| matched);
+    let matched =
+        text.split_once(" - rid:").and_then(|(_, rest)| rest.split_once(" - ")).map_or(text, |(_, matched)| matched);
     (matches!(level, "INF" | "WRN" | "ERR" | "FTL" | "DBG" | "TRC") && !is_hashicorps).then_some(matched)
 }
 
@@ -204,7 +205,9 @@ fn gave_up<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
 fn alone<'a>(end: &LeadershipEnd<'_, 'a>, own: &Event) -> Option<&'a Event> {
     (0..end.cluster.members.len()).filter(|&member| member != end.leader).find_map(|member| {
         let mut earlier = end.cluster.before(member, own.at - PROMPT).take(MAX_READ);
-        earlier.find(|event| event.group != 0).filter(|event| event.kind == EventKind::NoLeader && event.at > end.led.from)
+        earlier
+            .find(|event| event.group != 0)
+            .filter(|event| event.kind == EventKind::NoLeader && event.at > end.led.from)
     })
 }
 

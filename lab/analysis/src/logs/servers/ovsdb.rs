@@ -2,15 +2,15 @@
 //!
 //! The server logs neither votes nor step-downs, and it rate-limits lines about elections.
 
-use super::end::{LeadershipEnd, FAILOVER};
+use super::end::{FAILOVER, LeadershipEnd};
 use super::{ParserState, Server, ServerEvent, implied, is_listener, prefix, rules};
 use crate::Cause;
 use crate::logs::cause::{Finding, finding};
-use crate::logs::event::{Event, Failure, EventKind};
-use crate::logs::record::{Layout, Record};
+use crate::logs::event::{Event, EventKind, Failure};
 use crate::logs::incident::SLACK;
+use crate::logs::record::{Layout, Record};
 use crate::logs::stamp::SECOND;
-use crate::logs::table::{Member, LogFormat, Matched, PatternRow};
+use crate::logs::table::{LogFormat, Matched, Member, PatternRow};
 use crate::time::of_day;
 
 pub(in crate::logs) const READER: LogFormat = LogFormat {
@@ -141,7 +141,8 @@ fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
         match events[n].kind {
             EventKind::Started => {
                 let mut earlier = own[position.saturating_sub(3)..position].iter().map(|&m| &events[m]);
-                let first = earlier.find(|e| (e.kind.is_campaign() || e.kind == EventKind::Won) && at - e.at < STARTING);
+                let first =
+                    earlier.find(|e| (e.kind.is_campaign() || e.kind == EventKind::Won) && at - e.at < STARTING);
                 match first.map(|first| first.at) {
                     Some(first) => (events[n].at, events[n].last) = (first - 1, first - 1),
                     None => (leading, followed) = (Some(false), None),
@@ -169,7 +170,11 @@ fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
                 if leading.replace(false) == Some(true) {
                     added.push(cause(EventKind::SteppedDown));
                 } else if let Some(m) = followed.take() {
-                    added.push(Event { leader: events[m].leader, old_term: events[m].term, ..cause(EventKind::TimedOut) });
+                    added.push(Event {
+                        leader: events[m].leader,
+                        old_term: events[m].term,
+                        ..cause(EventKind::TimedOut)
+                    });
                 }
             }
             _ => {}
@@ -182,7 +187,9 @@ fn disrupted<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
     let (name, term) = (end.name, end.led.term?);
     let own = end.led.own_end.filter(|own| own.kind == EventKind::Follower && own.term.is_none() && own.at <= end.over);
     let at = own.map_or(end.over, |own| own.at + SLACK);
-    let refuses = |e: &&Event| e.kind == EventKind::Specific(ServerEvent::Ahead) && (e.peer, e.old_term) == (Some(end.leader), Some(term));
+    let refuses = |e: &&Event| {
+        e.kind == EventKind::Specific(ServerEvent::Ahead) && (e.peer, e.old_term) == (Some(end.leader), Some(term))
+    };
     let ahead = end.between(end.onset - FAILOVER, at).find(refuses);
     // An ordinary election raises the term by one, and a split vote by two.
     let jump = ahead.map_or(end.next.and_then(|next| next.term), |ahead| ahead.term)?.saturating_sub(term);

@@ -2,15 +2,15 @@
 //!
 //! Candidates are not logged, and a leader never steps down on its own, so a pause and a partition look the same.
 
-use super::end::{LeadershipEnd, FAILOVER};
+use super::end::{FAILOVER, LeadershipEnd};
 use super::rules::{self, MAX_TRANSFER_TIME};
 use super::{ParserState, Server, ServerEvent, implied, prefix};
 use crate::Cause;
 use crate::logs::cause::{Finding, finding};
-use crate::logs::event::{Event, Failure, EventKind};
+use crate::logs::event::{Event, EventKind, Failure};
 use crate::logs::record::{Layout, Record};
 use crate::logs::stamp::SECOND;
-use crate::logs::table::{Member, LogFormat, Matched, PatternRow};
+use crate::logs::table::{LogFormat, Matched, Member, PatternRow};
 use crate::time::of_day;
 
 pub(in crate::logs) const READER: LogFormat = LogFormat {
@@ -117,7 +117,9 @@ fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
                 alone.push(n);
             }
             EventKind::Started => (followed, lost) = (None, None),
-            EventKind::Specific(ServerEvent::Joins) => alone.drain(..).for_each(|m: usize| events[m].kind = EventKind::Names),
+            EventKind::Specific(ServerEvent::Joins) => {
+                alone.drain(..).for_each(|m: usize| events[m].kind = EventKind::Names)
+            }
             EventKind::Voted => alone.clear(),
             EventKind::Follows => {
                 alone.clear();
@@ -169,7 +171,8 @@ fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
 }
 
 fn drained<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
-    let line = end.shortly_before(EventKind::Specific(ServerEvent::Draining), FAILOVER, |member| member == end.leader)?;
+    let line =
+        end.shortly_before(EventKind::Specific(ServerEvent::Draining), FAILOVER, |member| member == end.leader)?;
     let analysis = format!("{} was drained for maintenance at {} and gave up leadership.", end.name, of_day(line.at));
     Some(finding(Cause::Transfer, true, analysis, [Some(line), end.loss]))
 }
@@ -194,7 +197,8 @@ fn partitioned<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
     let mut alone = end.own(end.rival()?.from).take_while(|event| event.at < own.at - STALE);
     let timeout = alone.find(|event| event.kind == EventKind::Unreachable && event.failure == Failure::TimedOut)?;
     let (at, heard) = (of_day(timeout.at), of_day(own.at));
-    let analysis = format!("{} was running, lost a peer at {at}, and learned of the new term only at {heard}.", end.name);
+    let analysis =
+        format!("{} was running, lost a peer at {at}, and learned of the new term only at {heard}.", end.name);
     Some(finding(Cause::NetworkCut, false, analysis, [Some(timeout), Some(own)]))
 }
 

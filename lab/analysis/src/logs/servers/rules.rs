@@ -4,10 +4,10 @@
 //! `docs/reference/systems.md` describes the rules for users.
 
 use super::ServerEvent;
-use super::end::{LeadershipEnd, FAILOVER, PROMPT};
+use super::end::{FAILOVER, LeadershipEnd, PROMPT};
 use crate::Cause;
 use crate::logs::cause::{Finding, finding};
-use crate::logs::event::{Event, Failure, EventKind, MemberIndex};
+use crate::logs::event::{Event, EventKind, Failure, MemberIndex};
 use crate::logs::incident::SLACK;
 use crate::logs::stamp::SECOND;
 use crate::time::{duration, of_day};
@@ -34,12 +34,14 @@ pub(super) fn removed<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
 
 /// Rule: the leader was shut down.
 pub(super) fn stopped<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
-    let stop = end.own(end.led.from).take_while(|e| e.at <= end.onset + SLACK).find(|e| e.kind == EventKind::Stopping)?;
+    let stop =
+        end.own(end.led.from).take_while(|e| e.at <= end.onset + SLACK).find(|e| e.kind == EventKind::Stopping)?;
     let handed = end.shortly_before(EventKind::Transferring, MAX_TRANSFER_TIME, |member| member == end.leader);
     let how = if handed.is_some() { " and transferred leadership" } else { "" };
     let back = end.own(stop.at).find(|event| event.kind == EventKind::Started);
     let again = back.map(|back| format!(" It restarted {} later.", duration(back.at - stop.at)));
-    let analysis = format!("{} began shutting down at {}{how}.{}", end.name, of_day(stop.at), again.unwrap_or_default());
+    let analysis =
+        format!("{} began shutting down at {}{how}.{}", end.name, of_day(stop.at), again.unwrap_or_default());
     Some(finding(Cause::Shutdown, true, analysis, [Some(stop), handed, back]))
 }
 
@@ -117,7 +119,8 @@ pub(super) fn restarted<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> 
     // A log with many groups may not mention one of them for a long time, so a later start proves nothing.
     let late = || end.own(end.onset - SLACK).next().filter(|e| e.kind == EventKind::Started && !end.server.has_groups);
     let start = early.or_else(late).filter(|_| end.is_logged(end.onset - SECOND, end.onset))?;
-    let sure = early.is_some() && end.next.is_some_and(|next| next.line.kind == EventKind::Won) && !end.server.has_groups;
+    let sure =
+        early.is_some() && end.next.is_some_and(|next| next.line.kind == EventKind::Won) && !end.server.has_groups;
     let doubt = if sure { "" } else { ": its process or its host died, or it hung and was killed later" };
     let analysis = format!(
         "The log of {} ends abruptly without a shutdown{doubt}. It restarted at {}.",
@@ -131,7 +134,8 @@ pub(super) fn restarted<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> 
 pub(super) fn stalled<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
     let woke = end.own(end.onset - PROMPT).next()?;
     let mut waking = end.own(woke.at).take_while(|event| event.at <= woke.at + SECOND);
-    let stall = waking.find(|e| e.kind == EventKind::Specific(ServerEvent::Stalled) && e.at - e.duration <= end.onset - PROMPT)?;
+    let stall = waking
+        .find(|e| e.kind == EventKind::Specific(ServerEvent::Stalled) && e.at - e.duration <= end.onset - PROMPT)?;
     let (took, until) = (duration(stall.duration), of_day(stall.at));
     let analysis = format!(
         "{} stalled for up to {took}, until {until}. Possible causes are a pause, high load or a slow disk.",
@@ -147,7 +151,8 @@ pub(super) fn quorum_lost<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>
     end.rival().is_none_or(|next| next.from > own.at + end.server.notices_within_us).then_some(())?;
     let lines = || end.between(own.at - FAILOVER, own.at + SECOND).filter(|event| event.me == end.leader);
     let gone = |member: MemberIndex| {
-        let last = lines().rfind(|e| e.peer == Some(member) && matches!(e.kind, EventKind::Unreachable | EventKind::Reached));
+        let last =
+            lines().rfind(|e| e.peer == Some(member) && matches!(e.kind, EventKind::Unreachable | EventKind::Reached));
         last.filter(|last| last.kind == EventKind::Unreachable && last.failure == Failure::Closed)
     };
     let gone: Vec<&Event> = (0..end.cluster.members.len()).filter_map(gone).collect();
@@ -178,11 +183,16 @@ fn troubles<'a>(end: &LeadershipEnd<'_, 'a>, until: i64) -> impl Iterator<Item =
 pub(super) fn one_way_partition<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
     let (won, soon) = (end.rival()?.from, end.server.notices_within_us);
     let heard = end.first_contact(end.onset - SLACK).filter(|heard| heard.at <= won + soon.min(HEARTBEAT + PROMPT))?;
-    let woke = end.own(heard.at).take_while(|e| e.at < heard.at + SECOND).any(|e| e.kind == EventKind::Specific(ServerEvent::Waited));
+    let woke = end
+        .own(heard.at)
+        .take_while(|e| e.at < heard.at + SECOND)
+        .any(|e| e.kind == EventKind::Specific(ServerEvent::Waited));
     // A leader that has just resumed also learns of the election, but then the peers reconnect to it.
     let is_lasting = |failure: &&Event| {
         let mut later = end.between(failure.at, failure.at.max(heard.at) + SECOND + PROMPT);
-        !later.any(|e| e.kind == EventKind::Reached && (e.me, e.peer) == (failure.me, failure.peer) && e.last > failure.at)
+        !later.any(|e| {
+            e.kind == EventKind::Reached && (e.me, e.peer) == (failure.me, failure.peer) && e.last > failure.at
+        })
     };
     let theirs = end.failures(Failure::TimedOut, end.onset - FAILOVER / 2, won + 2 * soon).find(is_lasting);
     let own = troubles(end, won + soon).find(|event| event.kind != EventKind::SteppedDown).filter(is_lasting);
@@ -235,7 +245,10 @@ pub(super) fn partitioned<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>
 pub(super) fn paused<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
     let (next, woke) = (end.rival()?, end.own(end.onset - SLACK).next()?);
     let heard = end.first_contact(woke.at).filter(|heard| heard.at <= woke.at + SECOND)?;
-    let waited = end.own(woke.at).take_while(|e| e.at < woke.at + SECOND).find(|e| e.kind == EventKind::Specific(ServerEvent::Waited));
+    let waited = end
+        .own(woke.at)
+        .take_while(|e| e.at < woke.at + SECOND)
+        .find(|e| e.kind == EventKind::Specific(ServerEvent::Waited));
     if woke.kind == EventKind::Started || (woke.at <= next.from + PROMPT && waited.is_none()) {
         return None;
     }

@@ -10,10 +10,10 @@ use super::rules::{self, MAX_TRANSFER_TIME};
 use super::{ParserState, Server, ServerEvent, implied, is_listener, prefix};
 use crate::Cause;
 use crate::logs::cause::{Finding, finding};
-use crate::logs::event::{Event, Failure, EventKind};
+use crate::logs::event::{Event, EventKind, Failure};
 use crate::logs::record::{Layout, Record};
 use crate::logs::stamp::{MS, SECOND, Stamp};
-use crate::logs::table::{Member, LogFormat, Matched, PatternRow};
+use crate::logs::table::{LogFormat, Matched, Member, PatternRow};
 use crate::time::of_day;
 
 pub(in crate::logs) const READER: LogFormat = LogFormat {
@@ -139,21 +139,28 @@ fn amend<'a>(memory: &mut ParserState, record: &Record<'a>, matched: &mut Matche
     match event.kind {
         EventKind::Won => event.term = hex(message, "zxid: ").map(|zxid| zxid >> 32),
         EventKind::Specific(ServerEvent::Term) => event.term = hex(message, "zxid ").map(|zxid| zxid >> 32),
-        EventKind::Specific(ServerEvent::Stalled) => event.duration = event.index.take().map_or(0, |ms| i64::from(ms as u32) * MS),
+        EventKind::Specific(ServerEvent::Stalled) => {
+            event.duration = event.index.take().map_or(0, |ms| i64::from(ms as u32) * MS)
+        }
         EventKind::Candidate => (*voter, *choice) = (matched.me.id.to_string(), String::new()),
-        EventKind::Specific(ServerEvent::Connected) if is_voter && choice != voter => matched.leader.id = std::mem::take(choice).into(),
+        EventKind::Specific(ServerEvent::Connected) if is_voter && choice != voter => {
+            matched.leader.id = std::mem::take(choice).into()
+        }
         EventKind::Names if !matched.leader.id.is_empty() => {
             (*voter, *choice) = (matched.me.id.to_string(), matched.leader.id.to_string())
         }
         EventKind::Names => {
             let (from, vote) = (member(value(message, "n.sid:")).id, member(value(message, "n.leader:")).id);
             match (value(message, "my state:"), value(message, "n.state:")) {
-                ("LEADING", "LOOKING") if from != matched.me.id => event.kind = EventKind::Specific(ServerEvent::HearsElection),
+                ("LEADING", "LOOKING") if from != matched.me.id => {
+                    event.kind = EventKind::Specific(ServerEvent::HearsElection)
+                }
                 ("LOOKING", "LEADING") if is_voter => *choice = vote.into_owned(),
                 ("LOOKING", "LOOKING") if is_voter && from == *voter => {
                     // A server first votes for itself, with the epoch that it last followed.
                     if choice.is_empty() && vote == from {
-                        (event.kind, event.term) = (EventKind::Specific(ServerEvent::Term), hex(message, "n.peerEpoch:"));
+                        (event.kind, event.term) =
+                            (EventKind::Specific(ServerEvent::Term), hex(message, "n.peerEpoch:"));
                     }
                     *choice = vote.into_owned();
                 }
@@ -170,13 +177,19 @@ fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
     let (mut has_role, mut reconfigured) = (false, false);
     for &n in own {
         match events[n].kind {
-            EventKind::Specific(ServerEvent::Failed) if events[n].peer.is_some() => events[n].kind = EventKind::Unreachable,
+            EventKind::Specific(ServerEvent::Failed) if events[n].peer.is_some() => {
+                events[n].kind = EventKind::Unreachable
+            }
             EventKind::Specific(ServerEvent::HearsElection | ServerEvent::Failed) if !has_role => {
                 added.push(implied(EventKind::Specific(ServerEvent::Leading), &events[n]));
                 has_role = true;
             }
-            EventKind::Started | EventKind::Won => (connected, following, lost, reconfigured) = (None, None, None, false),
-            EventKind::Specific(ServerEvent::Connected) => (connected, following, lost) = (events[n].leader, None, None),
+            EventKind::Started | EventKind::Won => {
+                (connected, following, lost, reconfigured) = (None, None, None, false)
+            }
+            EventKind::Specific(ServerEvent::Connected) => {
+                (connected, following, lost) = (events[n].leader, None, None)
+            }
             EventKind::Specific(ServerEvent::InSync) if connected.is_some() => {
                 (events[n].kind, events[n].leader) = (EventKind::Follower, connected.take());
                 following = Some(n);
@@ -212,7 +225,8 @@ fn complete(events: &mut [Event], own: &[usize], added: &mut Vec<Event>) {
 }
 
 fn reconfigured<'a>(end: &LeadershipEnd<'_, 'a>) -> Option<Finding<'a>> {
-    let line = end.shortly_before(EventKind::Specific(ServerEvent::Reconfigured), MAX_TRANSFER_TIME + SECOND, |_| true)?;
+    let line =
+        end.shortly_before(EventKind::Specific(ServerEvent::Reconfigured), MAX_TRANSFER_TIME + SECOND, |_| true)?;
     let analysis = format!("A reconfiguration at {} removed {} or changed its address.", of_day(line.at), end.name);
     Some(finding(Cause::ConfigurationChange, true, analysis, [Some(line)]))
 }

@@ -1,8 +1,8 @@
 //! Tests the import of CCF traces and scenarios. The inputs are hand-written, based on CCF's source code.
 
-use quorumscope_lab::scenario::{Run, Scenario};
 use quorumscope_analysis::Axis;
 use quorumscope_analysis::import::Target;
+use quorumscope_lab::scenario::{Run, Scenario};
 use serde_json::json;
 
 use super::{alarms, arrows, converted, leaders, numbers, open};

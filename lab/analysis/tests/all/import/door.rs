@@ -2,10 +2,10 @@
 
 use std::io::Write as _;
 
-use quorumscope_core::rng::Rng;
-use quorumscope_lab::scenario::Scenario;
 use quorumscope_analysis::import::{MAX_BUFFERED_BYTES, Reader, Target, what_if};
 use quorumscope_analysis::{Analysis, report};
+use quorumscope_core::rng::Rng;
+use quorumscope_lab::scenario::Scenario;
 
 use super::{ETCD_TRACE, JEPSEN, ccf, converted, open, reader, sample};
 
@@ -117,7 +117,10 @@ fn unsupported_conversion_lists_valid_targets() {
         rejection(&sample(JEPSEN), Target::ShiViz),
         "shiviz cannot represent this input; convert it to analysis or porcupine"
     );
-    assert_eq!(rejection(ccf::SCENARIO, Target::Analysis), "analysis cannot represent this input; convert it to scenario");
+    assert_eq!(
+        rejection(ccf::SCENARIO, Target::Analysis),
+        "analysis cannot represent this input; convert it to scenario"
+    );
 }
 
 #[test]

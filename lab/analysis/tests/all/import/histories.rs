@@ -1,8 +1,8 @@
 //! Tests the import of Jepsen and Porcupine histories, and the linearizability checker.
 
-use quorumscope_core::rng::Rng;
 use quorumscope_analysis::import::Target;
 use quorumscope_analysis::{Axis, SpanKind};
+use quorumscope_core::rng::Rng;
 
 use super::{JEPSEN, alarms, check, converted, lanes, numbers, open, reader, sample};
 

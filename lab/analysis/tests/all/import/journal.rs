@@ -1,14 +1,22 @@
 //! Tests that each journal check detects its own violation and nothing else. The journals are hand-written.
 
-use quorumscope_core::types::Time;
-use quorumscope_lab::maelstrom::journal::{Response, ClientIndex, Event, Fate, Header, Journal, Message, NodeIndex, Operation};
 use quorumscope_analysis::journal::{PROTOCOL, verdict};
+use quorumscope_core::types::Time;
+use quorumscope_lab::maelstrom::journal::{
+    ClientIndex, Event, Fate, Header, Journal, Message, NodeIndex, Operation, Response,
+};
 use serde_json::{Value, json};
 
 use super::{alarms, check, leaders, numbers, open};
 
 fn message(from: u32, to: u32, body: &Value) -> Event {
-    Event::Message(Message { from: NodeIndex(from), to: NodeIndex(to), body: body.to_string(), fate: Fate::Lost, is_copy: false })
+    Event::Message(Message {
+        from: NodeIndex(from),
+        to: NodeIndex(to),
+        body: body.to_string(),
+        fate: Fate::Lost,
+        is_copy: false,
+    })
 }
 
 /// Builds an `AppendEntries` message that carries the whole log. Each entry is a term and a key.

@@ -10,7 +10,7 @@ mod traces;
 mod what_if;
 
 use quorumscope_analysis::import::{ConvertError, Converted, Reader, Target, convert};
-use quorumscope_analysis::{Check, LaneId, LineId, Analysis};
+use quorumscope_analysis::{Analysis, Check, LaneId, LineId};
 
 const ETCD_TRACE: &str = "etcd-raft-state-trace.ndjson";
 const JEPSEN: &str = "jepsen-etcd-register.edn";
@@ -37,8 +37,12 @@ fn converted(text: &str, target: Target) -> Result<Converted, ConvertError> {
     convert(reader(&[text]), target)
 }
 
-fn check<'a>(analysis: &'an Analysis, name: &str) -> &'a Check {
-    analysis.checks.iter().find(|check| check.name == name).unwrap_or_else(|| panic!("no {name} in {:?}", analysis.checks))
+fn check<'a>(analysis: &'a Analysis, name: &str) -> &'a Check {
+    analysis
+        .checks
+        .iter()
+        .find(|check| check.name == name)
+        .unwrap_or_else(|| panic!("no {name} in {:?}", analysis.checks))
 }
 
 /// The names of the checks that do not hold.
@@ -68,7 +72,7 @@ fn arrows(analysis: &Analysis) -> Vec<(&str, &str)> {
 }
 
 /// Returns the last value of `variable`. An empty `lane` selects the global variables.
-fn last<'a>(analysis: &'an Analysis, lane: &str, variable: &str) -> &'a str {
+fn last<'a>(analysis: &'a Analysis, lane: &str, variable: &str) -> &'a str {
     let mut values = analysis.values.iter().filter(|value| value.lane.map_or("", |id| name(analysis, id)) == lane);
     &values.rfind(|value| value.name == variable).expect("it has a value").value
 }

@@ -1,7 +1,7 @@
 //! Tests the import of TLC counterexamples and ITF traces.
 
 use quorumscope_analysis::import::Target;
-use quorumscope_analysis::{Axis, Analysis};
+use quorumscope_analysis::{Analysis, Axis};
 
 use super::{alarms, arrows, check, converted, lanes, last, leaders, numbers, open, sample};
 
@@ -63,7 +63,8 @@ fn itf_reader_accepts_older_encoding() {
 
 #[test]
 fn tlc_to_itf_preserves_values_and_lasso() {
-    let values = |analysis: Analysis| analysis.values.into_iter().map(|it| (it.lane, it.name, it.value)).collect::<Vec<_>>();
+    let values =
+        |analysis: Analysis| analysis.values.into_iter().map(|it| (it.lane, it.name, it.value)).collect::<Vec<_>>();
     for (name, back) in [("tlc-two-leaders.json", None), ("tlc-lasso.json", Some(0))] {
         let itf = converted(&sample(name), Target::Itf).expect("it converts").text;
         assert_eq!(open(&itf).formats, ["ITF trace"]);

@@ -1,8 +1,8 @@
 //! Tests the import and export of ShiViz logs.
 
+use quorumscope_analysis::import::Target;
 use quorumscope_lab::scenario::{ProtocolName, Run, Scenario};
 use quorumscope_lab::trace::file;
-use quorumscope_analysis::import::Target;
 
 use super::{ETCD_TRACE, alarms, arrows, converted, lanes, numbers, open, reader, sample};
 

@@ -1,8 +1,8 @@
 //! Tests what-if scenarios, which start a simulation from a point in time of an analysis.
 
-use quorumscope_lab::scenario::{Run, Scenario};
 use quorumscope_analysis::import::{WhatIfError, what_if};
-use quorumscope_analysis::{SpanKind, Analysis};
+use quorumscope_analysis::{Analysis, SpanKind};
+use quorumscope_lab::scenario::{Run, Scenario};
 
 use super::{ETCD_TRACE, JEPSEN, name, open, sample};
 

@@ -15,7 +15,7 @@ use std::collections::BinaryHeap;
 
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{LogIndex, MonoTime, NodeId, TimeDelta};
-use quorumscope_federation::detector::{DetectorSettings, Detector, Phi, Probe};
+use quorumscope_federation::detector::{Detector, DetectorSettings, Phi, Probe};
 use quorumscope_federation::rules::Rules;
 use quorumscope_federation::topology::Timing;
 

@@ -9,7 +9,7 @@ use quorumscope_federation::cluster::{Agent, ClusterGroup, Command, Spec};
 use quorumscope_federation::join::{Applicant, Genesis, Permissions};
 use quorumscope_federation::rules::Rules;
 use quorumscope_federation::scheduler::Demand;
-use quorumscope_federation::types::{NodeKind, ProcessId, NodeProfile, Zone};
+use quorumscope_federation::types::{NodeKind, NodeProfile, ProcessId, Zone};
 
 use crate::agents::named::{agent, resources_for};
 
@@ -25,7 +25,11 @@ impl Load {
     #[must_use]
     pub fn new(nodes: u32, agents: u32) -> Self {
         let founder = |node: u32| {
-            let profile = NodeProfile { zone: Zone(node % 3), kind: NodeKind::Observer, capacity: resources_for(16 + 16 * (node % 4)) };
+            let profile = NodeProfile {
+                zone: Zone(node % 3),
+                kind: NodeKind::Observer,
+                capacity: resources_for(16 + 16 * (node % 4)),
+            };
             Applicant { node: NodeId(node), key: PublicKey([0; 32]), profile, permissions: Permissions::ALL }
         };
         let genesis = Genesis { nonce: 0, founders: (1..=nodes).map(founder).collect(), topology: None };

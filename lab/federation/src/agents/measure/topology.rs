@@ -12,7 +12,7 @@ use quorumscope_federation::types::Zone;
 
 use crate::agents::script::{Action, When};
 use crate::agents::world::World;
-use crate::agents::{TimelineEntry, Options, Script, named};
+use crate::agents::{Options, Script, TimelineEntry, named};
 use crate::sim::{FOREVER, World as _};
 
 /// The start of the measurement, by which time the cluster has settled.

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorumscope_federation::agent::{WriteSet, Fault, RunResult, Runtime, State};
+use quorumscope_federation::agent::{Fault, RunResult, Runtime, State, WriteSet};
 use quorumscope_federation::shard;
 use quorumscope_federation_lab::map::shards::Shards;
 use quorumscope_federation_lab::map::{Map, examples};

@@ -34,7 +34,8 @@ struct TestNode {
 impl Fixture {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        keys::generate(dir.path(), &ClusterPlan { zones: vec!["a".into(), "b".into()], ..ClusterPlan::default() }).unwrap();
+        keys::generate(dir.path(), &ClusterPlan { zones: vec!["a".into(), "b".into()], ..ClusterPlan::default() })
+            .unwrap();
         Self { dir, listeners: (0..4).map(|_| listener()).collect() }
     }
 
@@ -64,7 +65,11 @@ impl Fixture {
     }
 
     /// Sends n1 a hello under the certificate of `config`, and returns n1's verdict.
-    async fn greet(&self, config: &NodeConfig, seal: impl FnOnce(&[u8; 32]) -> Vec<u8>) -> (Socket, Option<HelloRejection>) {
+    async fn greet(
+        &self,
+        config: &NodeConfig,
+        seal: impl FnOnce(&[u8; 32]) -> Vec<u8>,
+    ) -> (Socket, Option<HelloRejection>) {
         let (mut socket, session) = self.call(&tls::peer_tls(config).unwrap().1).await.unwrap();
         connect::exchange(&mut socket, seal(&session.nonce)).await.unwrap();
         let verdict = connect::exchange(&mut socket, b"null".into()).await.unwrap();

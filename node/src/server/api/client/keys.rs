@@ -13,7 +13,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use quorumscope_core::protocol::ReadConsistency;
 use serde::Deserialize;
 
-use super::{Call, Client, ClientError, CallKind, parse};
+use super::{Call, CallKind, Client, ClientError, parse};
 use crate::server::api::MAX_KEY_BYTES;
 
 /// Precondition on a key's current state for a conditional write.
@@ -138,7 +138,10 @@ impl Client {
     /// Fails if the value is not UTF-8; otherwise the same as [`Self::entry`].
     pub async fn get(&mut self, key: &str, consistency: ReadConsistency) -> Result<Option<String>, ClientError> {
         let binary = |_| ClientError::Config("the value is not UTF-8 text; read it with `Client::entry`".into());
-        self.entry(key, consistency).await?.map(|entry| String::from_utf8(entry.value.into()).map_err(binary)).transpose()
+        self.entry(key, consistency)
+            .await?
+            .map(|entry| String::from_utf8(entry.value.into()).map_err(binary))
+            .transpose()
     }
 
     /// Returns the key's value, revision and TTL, or `None` if the key does not exist.
@@ -173,7 +176,8 @@ impl Client {
         if let Some(after) = after {
             target = format!("{target}&after={}", encode(after)?);
         }
-        let ListBody { items, more, cursor } = parse(&self.call(&Call::new(CallKind::Read, Method::GET, &target)).await?)?;
+        let ListBody { items, more, cursor } =
+            parse(&self.call(&Call::new(CallKind::Read, Method::GET, &target)).await?)?;
         Ok(Page { entries: items.into_iter().map(Item::into_entry).collect::<Result<_, _>>()?, more, cursor })
     }
 

@@ -17,8 +17,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::keys::{Entry, Item, encode};
 use super::{
-    ATTEMPT_TIMEOUT, CONNECT_TIMEOUT, Client, ClientError, Connection, RETRY_DELAY, Problem, TransportError, parse, unexpected_response,
-    within,
+    ATTEMPT_TIMEOUT, CONNECT_TIMEOUT, Client, ClientError, Connection, Problem, RETRY_DELAY, TransportError, parse,
+    unexpected_response, within,
 };
 use crate::server::api::MAX_VALUE_BYTES;
 use crate::server::api::streams::KEEP_ALIVE;

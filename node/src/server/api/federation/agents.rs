@@ -163,7 +163,8 @@ impl Api {
     }
 
     pub(super) async fn spawn(&self, body: Incoming) -> Result<Response, Problem> {
-        let requested: SpawnRequest = self.read_json(body, r#"{"name":"visits","program":"counter","replicas":3}"#).await?;
+        let requested: SpawnRequest =
+            self.read_json(body, r#"{"name":"visits","program":"counter","replicas":3}"#).await?;
         if !is_name(&requested.name) || number(&requested.name).is_some() {
             let detail = "a name must be 1 to 64 letters, digits, - or _, and must not be an id such as a1 or g1";
             return Err(Problem::malformed(detail));
@@ -175,7 +176,8 @@ impl Api {
         };
         self.catch_up().await?;
         self.await_program(&requested.program).await?;
-        let related = self.local_read(move |_, cluster| requested.beside.iter().map(|id| Ok(find(cluster, id)?.0)).collect());
+        let related =
+            self.local_read(move |_, cluster| requested.beside.iter().map(|id| Ok(find(cluster, id)?.0)).collect());
         let spec = Spec {
             program: requested.program,
             need: Resources {
@@ -241,7 +243,8 @@ impl Api {
         let (agent, state) = self.current(id).await?;
         let to = to.map(|to| self.parse_target(&to)).transpose()?;
         self.commit(&Command::Migrate { agent, epoch: state.epoch, to, mode }).await?;
-        let moving = self.local_read(move |_, cluster| Ok(describe((agent, cluster.agents.get(&agent).unwrap_or(&state)))));
+        let moving =
+            self.local_read(move |_, cluster| Ok(describe((agent, cluster.agents.get(&agent).unwrap_or(&state)))));
         Ok(body::json(&self.by_region(moving.await?)))
     }
 
@@ -266,8 +269,9 @@ impl Api {
         &self,
         list: impl FnOnce(&ClusterState) -> Vec<AgentInfo> + Send + 'static,
     ) -> Result<Response, Problem> {
-        let agents = self
-            .local_read(|event_loop, cluster| Ok(list(cluster).into_iter().map(|it| with_mailbox(event_loop, it)).collect()));
+        let agents = self.local_read(|event_loop, cluster| {
+            Ok(list(cluster).into_iter().map(|it| with_mailbox(event_loop, it)).collect())
+        });
         Ok(self.large(&self.by_region(AgentList { agents: agents.await? })))
     }
 
@@ -292,7 +296,11 @@ pub(super) fn find<'a>(cluster: &'a ClusterState, id: &str) -> Result<(AgentId, 
 }
 
 /// Like [`find`], but reports an agent that the client may not see as not found.
-pub(super) fn find_for<'a>(by: &Capability, cluster: &'a ClusterState, id: &str) -> Result<(AgentId, &'a Agent), Problem> {
+pub(super) fn find_for<'a>(
+    by: &Capability,
+    cluster: &'a ClusterState,
+    id: &str,
+) -> Result<(AgentId, &'a Agent), Problem> {
     find(cluster, id).ok().filter(|(_, agent)| may_see(by, &agent.spec.name)).ok_or_else(no_agent)
 }
 

@@ -7,12 +7,12 @@ mod agents;
 mod backup;
 mod call;
 mod mailboxes;
+mod monitoring;
 mod nodes;
 mod regions;
 mod spec;
 mod upgrade;
 mod voters;
-mod monitoring;
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -23,7 +23,7 @@ use hyper::body::Incoming;
 use hyper::http::request::Parts;
 use quorumscope_core::crypto::Hash256;
 use quorumscope_core::protocol::Outcome;
-use quorumscope_federation::cluster::{ClusterState, Command, ClusterRejection};
+use quorumscope_federation::cluster::{ClusterRejection, ClusterState, Command};
 use quorumscope_federation::types::{decode, encode};
 use serde::Serialize;
 use tokio::net::TcpListener;
@@ -33,8 +33,8 @@ use super::body::{self, Response};
 use super::connections::{Activity, Service};
 use super::endpoint::{Endpoint, op};
 use super::health::Checks;
-use super::problem::Problem;
 use super::pipeline::{self, Routes};
+use super::problem::Problem;
 use super::{Limits, auth};
 use crate::groups::GroupId;
 use crate::groups::federation::{CLUSTER, EventLoop, Handle};
@@ -126,7 +126,8 @@ pub(crate) async fn serve(
     seed: u64,
 ) -> io::Error {
     let (sessions, compiler) = (Mutex::new(call::SessionPool::new(seed)), Semaphore::new(1));
-    let agents = FederationService { genesis, event_loop, sessions, compiler, calls: Mutex::default(), census: Arc::default() };
+    let agents =
+        FederationService { genesis, event_loop, sessions, compiler, calls: Mutex::default(), census: Arc::default() };
     Api::new(config.into(), peers, Limits::default(), agents).serve(listener, Service::Federation, None).await
 }
 
@@ -268,7 +269,8 @@ impl Api {
     }
 
     async fn commit(&self, command: &Command) -> Result<(), Problem> {
-        let response: Option<Result<(), ClusterRejection>> = decode(&self.submit(CLUSTER, Some(encode(command))).await?);
+        let response: Option<Result<(), ClusterRejection>> =
+            decode(&self.submit(CLUSTER, Some(encode(command))).await?);
         response.unwrap_or(Err(ClusterRejection::Malformed)).map_err(|rejection| match rejection {
             ClusterRejection::BadTarget(..) => Problem::conflict("refused", self.with_regions(&rejection.to_string())),
             _ => rejection.into(),

@@ -48,10 +48,8 @@ impl Census {
 impl Api {
     async fn stats(&self) -> Result<(NodeStats, Option<Census>), Problem> {
         let census = self.census.clone();
-        self.with(move |event_loop| {
-            (event_loop.stats(), event_loop.cluster().map(|cluster| lock(&census).of(cluster)))
-        })
-        .await
+        self.with(move |event_loop| (event_loop.stats(), event_loop.cluster().map(|cluster| lock(&census).of(cluster))))
+            .await
     }
 
     pub(super) async fn health(&self) -> Result<Checks, Problem> {

@@ -2,7 +2,7 @@
 
 use hyper::body::Incoming;
 use quorumscope_core::types::{NodeId, TimeDelta};
-use quorumscope_federation::cluster::{ClusterState, Command, Health, ClusterRejection, Role};
+use quorumscope_federation::cluster::{ClusterRejection, ClusterState, Command, Health, Role};
 use quorumscope_federation::join::{Admission, Departure, MAX_TOKEN_LIFE, Permissions};
 use quorumscope_federation::rules::Rules;
 use quorumscope_federation::types::{NodeKind, Resources};
@@ -144,7 +144,8 @@ impl Api {
     }
 
     pub(super) async fn invite(&self, body: Incoming) -> Result<Response, Problem> {
-        let InviteRequest { expires_ms, host, invite } = self.read_json(body, r#"{"expires_ms":3600000,"host":true}"#).await?;
+        let InviteRequest { expires_ms, host, invite } =
+            self.read_json(body, r#"{"expires_ms":3600000,"host":true}"#).await?;
         if !(1..=MAX_TOKEN_LIFE.0 / 1_000).contains(&expires_ms) {
             return Err(Problem::malformed("an invitation's lifetime must be from 1 ms to 24 hours"));
         }

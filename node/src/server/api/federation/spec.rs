@@ -103,7 +103,7 @@ fn describe_admin(route: Admin) -> Spec {
 fn common(route: CommonRoute) -> Spec {
     let spec = spec::common(route);
     match route {
-        CommonRoute::Status => spec.id("replicaStatus").returns::<status::GroupStatus>("The status of the cluster group."),
+        CommonRoute::Status => spec.id("replicaStatus").returns::<status::Status>("The status of the cluster group."),
         CommonRoute::Ready => spec.description("A federation node is ready only while it holds a lease."),
         CommonRoute::Faults => spec.id("faults"),
         CommonRoute::Health | CommonRoute::Metrics | CommonRoute::Document => spec,

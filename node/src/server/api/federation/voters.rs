@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use hyper::body::Incoming;
 use quorumscope_core::types::NodeId;
-use quorumscope_federation::cluster::{ClusterState, Command, ClusterRejection, VoterStatus};
+use quorumscope_federation::cluster::{ClusterRejection, ClusterState, Command, VoterStatus};
 
 use super::Api;
 use super::nodes::NodeRequest;

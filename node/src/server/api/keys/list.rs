@@ -12,8 +12,8 @@ use super::fields::{self, Fields};
 use super::{Backend, MAX_KEY_BYTES, MAX_PAGE_KEYS, consistency, decode, is_reserved, spec};
 use crate::server::api::body::Response;
 use crate::server::api::endpoint::parameter;
-use crate::server::api::problem::Problem;
 use crate::server::api::pipeline::Api;
+use crate::server::api::problem::Problem;
 use crate::setup::token::{Capability, Operation};
 
 #[derive(Serialize, ToSchema)]
@@ -34,7 +34,8 @@ impl<S: Backend> Api<S> {
         let invalid = || Problem::malformed(format!("limit must be a whole number from 1 to {MAX_PAGE_KEYS}"));
         let limit = parameter(head, "limit")?.map_or(Some(MAX_PAGE_KEYS), |text| text.parse().ok());
         let limit = limit.filter(|limit| (1..=MAX_PAGE_KEYS).contains(limit)).ok_or_else(invalid)?;
-        let (read_consistency, mut prefixes, mut first) = (consistency(head)?, visible(by, &prefix)?.into_iter().peekable(), None);
+        let (read_consistency, mut prefixes, mut first) =
+            (consistency(head)?, visible(by, &prefix)?.into_iter().peekable(), None);
         let (mut found, mut more) = (Vec::new(), false);
         while found.is_empty()
             && let Some(prefix) = prefixes.next()
@@ -43,8 +44,13 @@ impl<S: Backend> Api<S> {
             if prefixes.peek().is_some_and(|next| Some(*next) <= after.as_deref()) {
                 continue;
             }
-            let (page, cursor) =
-                S::list(self, scope, ListRequest { prefix: prefix.into(), after: after.clone(), limit }, read_consistency).await?;
+            let (page, cursor) = S::list(
+                self,
+                scope,
+                ListRequest { prefix: prefix.into(), after: after.clone(), limit },
+                read_consistency,
+            )
+            .await?;
             first.get_or_insert(cursor);
             (found, more) = (page.items, page.more || prefixes.peek().is_some());
         }

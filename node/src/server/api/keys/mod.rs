@@ -20,7 +20,9 @@ use hyper::body::Incoming;
 use hyper::header::{ACCEPT, ETAG, HeaderValue, VARY};
 use hyper::http::request::Parts;
 use percent_encoding::percent_decode_str;
-use quorumscope_core::machine::kv::{Action, ChangeBatch, Condition, Cursor, Item, ListRequest, Page, Update, WriteResult};
+use quorumscope_core::machine::kv::{
+    Action, ChangeBatch, Condition, Cursor, Item, ListRequest, Page, Update, WriteResult,
+};
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::types::{LogIndex, Term, TimeDelta};
 use quorumscope_federation::shard::GroupId;
@@ -28,8 +30,8 @@ use quorumscope_federation::shard::GroupId;
 use super::auth::permit;
 use super::body::{self, BYTES, Response};
 use super::endpoint::{Endpoint, op, parameter};
-use super::problem::Problem;
 use super::pipeline::{Api, Routes};
+use super::problem::Problem;
 use crate::setup::token::{Capability, Operation};
 use fields::Fields;
 
@@ -84,7 +86,12 @@ pub(super) trait Backend: Routes {
         update: Update,
     ) -> Result<UpdateOutcome, Problem>;
 
-    async fn get(api: &Api<Self>, scope: Self::Scope, key: String, consistency: ReadConsistency) -> Result<GetOutcome, Problem>;
+    async fn get(
+        api: &Api<Self>,
+        scope: Self::Scope,
+        key: String,
+        consistency: ReadConsistency,
+    ) -> Result<GetOutcome, Problem>;
 
     /// Returns a page of keys and a cursor. A watch from that cursor sees every change that the page does not reflect.
     async fn list(
@@ -186,8 +193,10 @@ impl<S: Backend> Api<S> {
         };
         let previous = previous.as_deref().filter(|_| may_get).unwrap_or_default();
         // A response has either `index` or `revision`. The `ETag` header has the revision in both cases.
-        let response_fields = Fields { revision: matches!(served_at, ServedAt::Group(_)).then_some(revision), ..served_at.fields() };
-        let response_fields = if renews { response_fields } else { response_fields.with_previous(existed.then_some(previous)) };
+        let response_fields =
+            Fields { revision: matches!(served_at, ServedAt::Group(_)).then_some(revision), ..served_at.fields() };
+        let response_fields =
+            if renews { response_fields } else { response_fields.with_previous(existed.then_some(previous)) };
         let bytes = fields::encode(&response_fields, previous.len());
         let charge = self.bodies.force_reserve(bytes.capacity());
         let response = fields::respond(bytes, charge);

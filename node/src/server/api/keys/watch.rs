@@ -11,7 +11,7 @@ use futures_util::{Stream, StreamExt as _, stream};
 use hyper::StatusCode;
 use hyper::http::request::Parts;
 use percent_encoding::percent_decode_str;
-use quorumscope_core::machine::kv::{KeyChange, ChangeBatch, Cursor, ChangeKind, WatchError};
+use quorumscope_core::machine::kv::{ChangeBatch, ChangeKind, Cursor, KeyChange, WatchError};
 use tokio::time::timeout;
 
 use super::fields::Fields;
@@ -19,8 +19,8 @@ use super::list::{key_parameter, visible};
 use super::{Backend, is_reserved};
 use crate::server::api::body::Response;
 use crate::server::api::endpoint::{header, parameter};
-use crate::server::api::problem::Problem;
 use crate::server::api::pipeline::Api;
+use crate::server::api::problem::Problem;
 use crate::server::api::streams::{self, KEEP_ALIVE};
 use crate::setup::token::{Capability, Operation};
 

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 use utoipa::ToSchema;
 
 use super::Api;
-use crate::groups::shards::{RequestError, ChangeProgress};
+use crate::groups::shards::{ChangeProgress, RequestError};
 use crate::node::observed::ReplicaReading;
 use crate::server::api::admin::{FormatRequest, FormatResponse, MembersResponse, NodeName, check_format};
 use crate::server::api::body::{self, Response};
@@ -70,7 +70,8 @@ impl Api {
             ));
         }
         let ids = |named: Vec<NodeName>| named.into_iter().map(|named| named.0).collect::<Vec<NodeId>>();
-        let change = MemberChange { add: ids(requested.add), promote: ids(requested.promote), remove: ids(requested.remove) };
+        let change =
+            MemberChange { add: ids(requested.add), promote: ids(requested.promote), remove: ids(requested.remove) };
         let deadline = self.deadline();
         loop {
             let (progress, is_late) = (self.node.change(change.clone()).await??, Instant::now() >= deadline);
@@ -98,7 +99,9 @@ impl Api {
         let saved = loop {
             match self.node.back_up(shards, self.deadline()).await {
                 Err(RequestError::Moving) if Instant::now() < last_attempt => {}
-                Err(RequestError::Moving) => return Err(Problem::unavailable("moving", "ranges keep moving; try again")),
+                Err(RequestError::Moving) => {
+                    return Err(Problem::unavailable("moving", "ranges keep moving; try again"));
+                }
                 saved => break saved?,
             }
         };

@@ -8,7 +8,7 @@ use quorumscope_core::machine::kv::{ChangeBatch, Cursor, ListRequest, Page, Upda
 use quorumscope_core::machine::session::Owner;
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::types::{ClientId, RequestNumber};
-use quorumscope_federation::shard::{ShardResponse, Command, GroupId, Session};
+use quorumscope_federation::shard::{Command, GroupId, Session, ShardResponse};
 
 use super::{Api, ShardService};
 use crate::groups::shards::{RequestError, Scope};
@@ -30,7 +30,9 @@ impl Backend for ShardService {
         update: Update,
     ) -> Result<UpdateOutcome, Problem> {
         match api.node.update(scope, update, api.request_of(by, head).await?, api.deadline()).await? {
-            (group, ShardResponse::Written(written)) => Ok(UpdateOutcome { served_at: ServedAt::Group(group), written, previous: None }),
+            (group, ShardResponse::Written(written)) => {
+                Ok(UpdateOutcome { served_at: ServedAt::Group(group), written, previous: None })
+            }
             (_, ShardResponse::NoSession) => Err(ProposeError::NoSession.into()),
             (_, ShardResponse::Outdated) => Err(ProposeError::Forgotten.into()),
             (_, ShardResponse::Reused) => Err(ProposeError::NumberReused.into()),
@@ -45,7 +47,12 @@ impl Backend for ShardService {
     }
 
     /// Takes the cursor before reading the page, because the groups keep committing during the read.
-    async fn list(api: &Api, scope: Scope, list: ListRequest, consistency: ReadConsistency) -> Result<(Page, Cursor), Problem> {
+    async fn list(
+        api: &Api,
+        scope: Scope,
+        list: ListRequest,
+        consistency: ReadConsistency,
+    ) -> Result<(Page, Cursor), Problem> {
         is_linearizable(consistency)?;
         let deadline = api.deadline();
         let cursor = api.node.cursor(scope, deadline).await?;
@@ -86,7 +93,9 @@ impl Api {
     pub(super) async fn open_session(&self, by: &Capability) -> Result<Response, Problem> {
         let random =
             crate::os::entropy::random_seed().map_err(|error| Problem::unavailable("stopped", error.to_string()))?;
-        let ShardResponse::Opened(opened) = self.commit(Command::Open).await? else { return Err(RequestError::Unknown.into()) };
+        let ShardResponse::Opened(opened) = self.commit(Command::Open).await? else {
+            return Err(RequestError::Unknown.into());
+        };
         let Session { nonce, .. } = Session::of(Owner::named(&by.subject), opened, random as u32);
         let name = kv::session_name(crate::node::handle::Session { client: ClientId(nonce), opened });
         Ok(body::json(&SessionResponse { session: name }))

@@ -12,21 +12,23 @@ use std::sync::Arc;
 
 use hyper::body::Incoming;
 use hyper::http::request::Parts;
-use quorumscope_federation::shard::{ShardResponse, Command, GroupId, RangeMove, ShardRequest, Range, MapRejection, Slot};
+use quorumscope_federation::shard::{
+    Command, GroupId, MapRejection, Range, RangeMove, ShardRequest, ShardResponse, Slot,
+};
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
 use tokio::time::{Instant, timeout_at};
 use utoipa::ToSchema;
 
-use super::admin::Named;
+use super::admin::NodeName;
 use super::body::{self, Response};
 use super::connections::{Activity, Service};
 use super::endpoint::{Endpoint, op};
 use super::keys::Request;
-use super::problem::Problem;
 use super::pipeline::{self, Routes};
+use super::problem::Problem;
 use super::{Limits, auth};
-use crate::groups::shards::{RequestError, Handle, Scope, GroupStatus};
+use crate::groups::shards::{GroupStatus, Handle, RequestError, Scope};
 use crate::net::peers::Peers;
 use crate::node::observed::ReplicaReading;
 use crate::node::propose::ProposeError;
@@ -90,7 +92,7 @@ struct SplitRequest {
 
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-#[schema(as = RangeMove)]
+#[schema(as = Move)]
 struct MoveRequest {
     /// Any slot of the range.
     #[schema(maximum = 65_535)]
@@ -124,7 +126,7 @@ struct RangeInfo {
 struct GroupInfo {
     name: String,
     #[schema(required)]
-    leader: Option<Named>,
+    leader: Option<NodeName>,
     keys: u64,
     bytes: u64,
     syncs: u64,
@@ -139,7 +141,9 @@ pub(super) type Api = pipeline::Api<ShardService>;
 
 /// Serves the API until the future is dropped. The future completes only if the TLS certificate is unusable.
 pub(crate) async fn serve(listener: TcpListener, config: NodeConfig, peers: Peers, node: Handle) -> io::Error {
-    Api::new(config.into(), peers, Limits::default(), ShardService { node }).serve(listener, Service::Shards, None).await
+    Api::new(config.into(), peers, Limits::default(), ShardService { node })
+        .serve(listener, Service::Shards, None)
+        .await
 }
 
 impl Routes for ShardService {
@@ -226,7 +230,9 @@ impl Api {
         let order = ShardRequest::Command(Command::Move(slot, to));
         let id = match self.node.request(|_| GroupId::Global, order, self.deadline()).await?.1 {
             ShardResponse::Ordered(id) => id,
-            ShardResponse::Refused(MapRejection::AlreadyThere) => return Ok(self.node.catch_up(self.deadline()).await?),
+            ShardResponse::Refused(MapRejection::AlreadyThere) => {
+                return Ok(self.node.catch_up(self.deadline()).await?);
+            }
             ShardResponse::Refused(rejection) => return Err(rejection.into()),
             _ => return Err(RequestError::Unknown.into()),
         };
@@ -263,7 +269,7 @@ impl Api {
     async fn map(&self) -> Result<Response, Problem> {
         let groups = self.node.status().await?.into_iter().map(|group| GroupInfo {
             name: group.id.to_string(),
-            leader: group.reading.now.status.leader.map(Named),
+            leader: group.reading.now.status.leader.map(NodeName),
             keys: group.usage.keys,
             bytes: group.usage.bytes,
             syncs: group.reading.disk.usage().syncs,
@@ -284,7 +290,9 @@ impl From<MapRejection> for Problem {
         match rejection {
             MapRejection::NoSlot | MapRejection::NoGroup(_) => Self::malformed(rejection.to_string()),
             MapRejection::Busy(_) => Self::conflict("busy", rejection.to_string()),
-            MapRejection::AlreadyThere | MapRejection::TooManyRanges => Self::conflict("refused", rejection.to_string()),
+            MapRejection::AlreadyThere | MapRejection::TooManyRanges => {
+                Self::conflict("refused", rejection.to_string())
+            }
         }
     }
 }
@@ -292,7 +300,9 @@ impl From<MapRejection> for Problem {
 impl From<RequestError> for Problem {
     fn from(failed: RequestError) -> Self {
         match failed {
-            RequestError::NoLeader => Self::unavailable("no-leader", "this node cannot reach the group's leader; try again"),
+            RequestError::NoLeader => {
+                Self::unavailable("no-leader", "this node cannot reach the group's leader; try again")
+            }
             RequestError::Moving => Self::unavailable("moving", "the key's range is moving; try again"),
             RequestError::Overloaded => ProposeError::Overloaded.into(),
             RequestError::DiskFull => {

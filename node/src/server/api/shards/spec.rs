@@ -43,7 +43,7 @@ fn describe(route: Route) -> Spec {
                  `demote` are rejected. The request is idempotent.",
             )
             .request::<admin::MembersRequest>(),
-        Route::Format => spec::upgrade_format(),
+        Route::Format => spec::raise_format(),
         Route::Backup => spec::backup().description("Requires `admin`."),
     }
 }

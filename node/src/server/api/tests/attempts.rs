@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use tracing::level_filters::LevelFilter;
 
-use super::{TestResponse, Cluster, bearer, send, until};
+use super::{Cluster, TestResponse, bearer, send, until};
 use crate::os::clock::unix_now_us;
 use crate::server::api::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use crate::server::telemetry::to_file;

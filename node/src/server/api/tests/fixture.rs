@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
-use super::{TestResponse, Capability, Client, ClientConfig, Operation, TIMEOUT, bearer, free_base, send, until};
+use super::{Capability, Client, ClientConfig, Operation, TIMEOUT, TestResponse, bearer, free_base, send, until};
 use crate::setup::config::{Capacity, NodeConfig, ProtocolKind};
 use crate::setup::keys::{self, ClusterPlan};
 use crate::{Daemon, GroupDaemon};

@@ -1,19 +1,19 @@
 //! API tests against real in-process daemons, and their shared cluster fixture.
 
 mod attempts;
-mod formats;
 mod disk_full;
+mod fixture;
+mod formats;
 mod limits;
 mod operations;
+mod readiness;
 mod recovery;
-mod validation;
 mod replacement;
 mod revisions;
 mod sessions;
-mod fixture;
 mod streams;
 mod telemetry;
-mod readiness;
+mod validation;
 mod values;
 
 use std::net::SocketAddr;
@@ -68,7 +68,8 @@ impl Cluster {
     /// Starts a cluster whose data directories use disk format `format`, so that a test can upgrade it.
     async fn in_format(format: u8, nodes: u16, protocol: ProtocolKind, adjust: impl Fn(&mut NodeConfig)) -> Self {
         let dir = TempDir::new().unwrap();
-        let files = keys::generate(dir.path(), &ClusterPlan { nodes, protocol, port: free_base(), ..ClusterPlan::default() });
+        let files =
+            keys::generate(dir.path(), &ClusterPlan { nodes, protocol, port: free_base(), ..ClusterPlan::default() });
         let admin = std::fs::read_to_string(dir.path().join("admin.token")).unwrap().trim().to_owned();
         let mut cluster = Self { daemons: Vec::new(), configs: Vec::new(), admin, dir };
         for file in files.unwrap() {

@@ -155,7 +155,8 @@ async fn hung_disk_fails_readiness() {
         let nodes = Nodes::start(plan, |_| {}).await;
         assert_eq!(nodes.request(2, "PUT /faults", r#"{"disk_hangs":true}"#).await.status, 200);
         let fails = until(async || {
-            let has_waited = nodes.request(2, "GET /health", "").await.json["checks"]["capacity"]["status"] == "critical";
+            let has_waited =
+                nodes.request(2, "GET /health", "").await.json["checks"]["capacity"]["status"] == "critical";
             Some(nodes.request(2, "GET /ready", "").await.status).filter(|_| has_waited)
         });
         let writes = async {

@@ -54,7 +54,12 @@ async fn retired_survivor_bootstraps_new_cluster() {
     assert!(Daemon::restore(old, &retired.backup).unwrap_err().to_string().contains("not generated for this backup"));
 
     let dir = TempDir::new().unwrap();
-    let plan = ClusterPlan { nodes: 1, port: free_base(), backup: backup::name(&retired.backup).ok(), ..ClusterPlan::default() };
+    let plan = ClusterPlan {
+        nodes: 1,
+        port: free_base(),
+        backup: backup::name(&retired.backup).ok(),
+        ..ClusterPlan::default()
+    };
     let mut new = NodeConfig::load_with(&keys::generate(dir.path(), &plan).unwrap()[0], []).unwrap();
     new.node.segment_bytes = Some(1 << 20);
     assert!(Daemon::init(&new).unwrap_err().to_string().contains("--restore"));
@@ -86,7 +91,8 @@ async fn large_values_do_not_accumulate() {
             let read = send(cluster.url(0), "POST /raft/propose", &headers, r#"{"get":{"key":"x"}}"#).await;
             assert_eq!(read.json["value"], value);
         }
-        let (bytes, history) = (cluster.request(0, "POST /raft/snapshot", "").await.json["bytes"].as_u64(), 12 * 10_000);
+        let (bytes, history) =
+            (cluster.request(0, "POST /raft/snapshot", "").await.json["bytes"].as_u64(), 12 * 10_000);
         assert!(bytes.unwrap() < history + 50_000);
     }
 }

@@ -33,7 +33,13 @@ fn ids(nodes: &[u32]) -> Vec<NodeId> {
 impl Cluster {
     async fn restored(nodes: u16, protocol: ProtocolKind, file: &[u8]) -> Self {
         let dir = TempDir::new().unwrap();
-        let plan = ClusterPlan { nodes, protocol, port: free_base(), backup: backup::name(file).ok(), ..ClusterPlan::default() };
+        let plan = ClusterPlan {
+            nodes,
+            protocol,
+            port: free_base(),
+            backup: backup::name(file).ok(),
+            ..ClusterPlan::default()
+        };
         let files = keys::generate(dir.path(), &plan).unwrap();
         let admin = std::fs::read_to_string(dir.path().join("admin.token")).unwrap().trim().to_owned();
         let mut cluster = Self { daemons: Vec::new(), configs: Vec::new(), admin, dir };

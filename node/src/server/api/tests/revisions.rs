@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
-use quorumscope_core::machine::kv::{Action, Condition, Cursor, ChangeKind, ListRequest, Update, WatchError, WriteResult};
+use quorumscope_core::machine::kv::{
+    Action, ChangeKind, Condition, Cursor, ListRequest, Update, WatchError, WriteResult,
+};
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::types::TimeDelta;
-use quorumscope_federation::shard::{ShardResponse, Command, GroupId, ShardRequest, Slot};
+use quorumscope_federation::shard::{Command, GroupId, ShardRequest, ShardResponse, Slot};
 use tempfile::TempDir;
 use tokio::time::Instant;
 
@@ -46,8 +48,10 @@ async fn conditional_write_and_watch_span_format_upgrade() {
         let daemon = Daemon::start(config).await.unwrap();
         let node = daemon.node();
         let first = write(node, Update::set("x", "old")).await;
-        let listed =
-            node.list(ListRequest { prefix: String::new(), after: None, limit: 9 }, ReadConsistency::Index).await.unwrap();
+        let listed = node
+            .list(ListRequest { prefix: String::new(), after: None, limit: 9 }, ReadConsistency::Index)
+            .await
+            .unwrap();
         assert!(matches!(&listed.page.items[..], [(key, item)] if key == "x" && item.revision == first));
         node.upgrade_format(NEWEST_FORMAT).await.unwrap();
         let revision = write(node, Update::set("x", vec![0xff]).when(Condition::revision(first))).await;
@@ -100,10 +104,13 @@ async fn upgraded_shard_reports_expiry_after_move() {
         ..Update::delete("abc")
     };
     let (_, token) = write(lease.when(Condition::revision(first))).await;
-    node.request(|_| GroupId::Global, ShardRequest::Command(Command::Move(Slot::of("abc"), 1)), deadline).await.unwrap();
+    node.request(|_| GroupId::Global, ShardRequest::Command(Command::Move(Slot::of("abc"), 1)), deadline)
+        .await
+        .unwrap();
     let is_moved = |(group, _): &(GroupId, _)| *group == GroupId::Shard(1);
     let (_, item) = until(async || node.get(Scope::Sharded, "abc".into(), deadline).await.ok().filter(is_moved)).await;
-    let page = node.list(Scope::Sharded, ListRequest { prefix: "a".into(), after: None, limit: 9 }, deadline).await.unwrap();
+    let page =
+        node.list(Scope::Sharded, ListRequest { prefix: "a".into(), after: None, limit: 9 }, deadline).await.unwrap();
     assert_eq!(page.items, [("abc".into(), item.clone().unwrap())]);
     assert!(item.unwrap().expires.is_some());
     let renewal = Update { action: Action::Renew { ttl: TimeDelta(1_000) }, ..Update::delete("abc") };

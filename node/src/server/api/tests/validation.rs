@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use super::fixture::{Nodes, federated, ordinary, sharded};
 use super::{bearer, send};
-use crate::server::api::fallback::operations;
 use crate::server::api::endpoint::{Endpoint, is_semantic};
+use crate::server::api::fallback::operations;
 use crate::server::api::federation::FederationService;
 use crate::server::api::shards::ShardService;
 use crate::server::api::{KvService, pipeline::Routes};

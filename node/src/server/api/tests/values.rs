@@ -165,7 +165,9 @@ async fn token_reveals_nothing_about_unreadable_keys() {
         assert_eq!(request(nodes, reader, "GET /kv/a", &[("if-none-match", "*")], "").await.status, 403);
         assert_eq!(request(nodes, reader, "PATCH /kv/b/1?ttl_ms=1", &[], "").await.status, 403);
         let rejected = request(nodes, writer, "PUT /kv/a", &[("if-none-match", "*")], "").await;
-        assert!(rejected.status == 412 && !rejected.headers.contains_key("etag") && !rejected.text.contains("revision"));
+        assert!(
+            rejected.status == 412 && !rejected.headers.contains_key("etag") && !rejected.text.contains("revision")
+        );
         assert!(!request(nodes, writer, "PATCH /kv/a?ttl_ms=900000", &[], "").await.text.contains("secret"));
         send(nodes.url(0), "PUT /kv/a", &[bearer(&nodes.admin)], vec![0xff]).await;
         let deleted = request(nodes, writer, "DELETE /kv/a", &[], "").await.json;
@@ -208,7 +210,10 @@ async fn serves_the_client(nodes: &Nodes) {
     let mut watch = client.watch("a +/", Some(&first.cursor)).await.unwrap();
     let set = watch.next().await.unwrap();
     assert_eq!((&*set.key, set.revision, set.kind), (key, revision, WatchEventKind::Set(b"\xff"[..].into())));
-    assert_eq!(client.watch("a +/", Some(watch.cursor())).await.unwrap().next().await.unwrap().kind, WatchEventKind::Expire);
+    assert_eq!(
+        client.watch("a +/", Some(watch.cursor())).await.unwrap().next().await.unwrap().kind,
+        WatchEventKind::Expire
+    );
     assert_eq!(client.renew(key, hour, Condition::Always).await.unwrap(), None);
 }
 

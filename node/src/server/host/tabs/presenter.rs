@@ -41,8 +41,12 @@ pub(super) fn open(link: String) -> (PresenterChannels, Presenter) {
         error: watch::Sender::new(None),
         code: Default::default(),
     };
-    let presenter =
-        Presenter { link, overview: channels.overview.subscribe(), commands: command, error: channels.error.subscribe() };
+    let presenter = Presenter {
+        link,
+        overview: channels.overview.subscribe(),
+        commands: command,
+        error: channels.error.subscribe(),
+    };
     (channels, presenter)
 }
 

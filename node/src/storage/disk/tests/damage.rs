@@ -5,7 +5,7 @@ use quorumscope_core::snapshot::LogBase;
 use quorumscope_core::storage::{DiskImage, Write};
 use quorumscope_core::types::{NodeId, Term};
 
-use super::simulated::{SimDisk, SimDirectory};
+use super::simulated::{SimDirectory, SimDisk};
 use super::world::{World, store};
 use super::{Generate, IncrementalState, append, compact, content, count, formatted, last, nothing};
 use crate::storage::disk::NEWEST_FORMAT;

@@ -83,7 +83,11 @@ fn fills_and_recovers<H: Generate>(blocks: u64) {
 #[test]
 fn filling_store_rejects_early_and_recovers_after_deletes() {
     for blocks in (150..).step_by(23).take(count(20) as usize) {
-        if blocks % 2 == 0 { fills_and_recovers::<HardState>(blocks) } else { fills_and_recovers::<IncrementalState>(blocks) }
+        if blocks % 2 == 0 {
+            fills_and_recovers::<HardState>(blocks)
+        } else {
+            fills_and_recovers::<IncrementalState>(blocks)
+        }
     }
 }
 
@@ -144,7 +148,10 @@ fn full_disk_blocks_writes_but_not_restarts() {
     let mut world = on_disk::<IncrementalState>(0, 200);
     world.maintain().unwrap();
     // The hard state is larger than the space reserved for startup.
-    stall(&mut world, |world| Write { hard: Some(IncrementalState(vec![u64::MAX; 2_000])), ..append(world.image(), vec![1]) });
+    stall(&mut world, |world| Write {
+        hard: Some(IncrementalState(vec![u64::MAX; 2_000])),
+        ..append(world.image(), vec![1])
+    });
     assert!(!world.store.disk().is_stalled());
     world.store.idle().unwrap();
     for _ in 0..3 {

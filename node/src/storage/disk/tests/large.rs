@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use quorumscope_core::protocols::raft::HardState;
-use quorumscope_core::snapshot::{LogBase, Blob, Snapshot};
+use quorumscope_core::snapshot::{Blob, LogBase, Snapshot};
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::{LogIndex, Term};
 

@@ -130,7 +130,8 @@ fn random_write<H: Generate>(image: &DiskImage<H>, rng: &mut Rng) -> Write<H> {
         }
         2 => {
             term.0 += 1;
-            let received = LogBase { index: LogIndex((index.0 + rng.below(4)).saturating_sub(1).max(covered + 1)), term };
+            let received =
+                LogBase { index: LogIndex((index.0 + rng.below(4)).saturating_sub(1).max(covered + 1)), term };
             write = compact(received, received, random_bytes(rng));
         }
         3 | 4 if index.0 > covered => {

@@ -6,7 +6,7 @@ use quorumscope_core::snapshot::LogBase;
 use quorumscope_core::storage::{DiskImage, Write};
 use quorumscope_core::types::{Incarnation, LogIndex, NodeId, Term};
 
-use super::{Generate, IncrementalState, append, compact, content, random_batch, formatted, last, nothing, settings};
+use super::{Generate, IncrementalState, append, compact, content, formatted, last, nothing, random_batch, settings};
 use crate::{DiskSettings, DiskStore, NEWEST_FORMAT, OLDEST_FORMAT, Store, StoreError};
 
 type Raft = DiskStore<HardState>;

@@ -9,9 +9,9 @@ use quorumscope_core::rng::Rng;
 use quorumscope_core::storage::{DiskImage, Write};
 use quorumscope_core::types::{Incarnation, WriteId};
 
-use super::simulated::{WriteOutcome, SimDisk, SimDirectory};
+use super::simulated::{SimDirectory, SimDisk, WriteOutcome};
 use super::world::store;
-use super::{append, content, count, random_bytes, random_write, formatted};
+use super::{append, content, count, formatted, random_bytes, random_write};
 use crate::storage::disk::directory::BLOCK;
 use crate::storage::disk::{NEWEST_FORMAT, OLDEST_FORMAT};
 use crate::storage::router::{Lane, Router};
@@ -66,7 +66,8 @@ impl Node {
         }
         let router = Router::new(log.last, log.round_bytes());
         let stores = opened.into_iter().map(|(store, _)| store).chain([log.store]);
-        let paths = stores.map(|store| QueuedStore { store, queue: VecDeque::new(), through: None, syncs: 0 }).collect();
+        let paths =
+            stores.map(|store| QueuedStore { store, queue: VecDeque::new(), through: None, syncs: 0 }).collect();
         Ok(Process { stores: paths, lanes: (0..GROUPS).map(|_| Lane::default()).collect(), router })
     }
 
@@ -83,7 +84,8 @@ impl Node {
             while allowed.pop_front_if(|(sequence, _)| durable.is_some_and(|it| *sequence < it.sequence)).is_some() {}
             let (sequence, mut image) = allowed.back().unwrap().clone();
             let write_id = WriteId { incarnation: Incarnation(1), sequence: sequence + 1 };
-            let mut writes = Vec::from_iter(draw(group, &image, &mut self.rng).map(|write| Write { ticket: write_id, ..write }));
+            let mut writes =
+                Vec::from_iter(draw(group, &image, &mut self.rng).map(|write| Write { ticket: write_id, ..write }));
             if let Some(write) = writes.first() {
                 image.apply(write).unwrap();
                 allowed.push_back((write_id.sequence, image));

@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use quorumscope_core::rng::Rng;
 
 use crate::storage::disk::account::Space;
-use crate::storage::disk::directory::{BLOCK, File, Directory, Lock};
+use crate::storage::disk::directory::{BLOCK, Directory, File, Lock};
 use crate::storage::disk::volume::Volume;
 
 /// The outcome of one unsynced change.
@@ -184,8 +184,17 @@ impl SimDirectory {
     pub(super) fn new(machine: SimDisk, seed: u64) -> Self {
         let (killed_after, sync_fails_after, rng) = (u64::MAX, u64::MAX, Rng::new(seed, 1));
         let (trace, sync_lacks_space, pauses, volume, failed) = Default::default();
-        let running =
-            SimProcess { machine, trace, killed_after, sync_fails_after, sync_lacks_space, pauses, volume, failed, rng };
+        let running = SimProcess {
+            machine,
+            trace,
+            killed_after,
+            sync_fails_after,
+            sync_lacks_space,
+            pauses,
+            volume,
+            failed,
+            rng,
+        };
         Self(Arc::new(Mutex::new(running)))
     }
 

@@ -8,8 +8,8 @@ use quorumscope_core::protocols::raft::HardState;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::storage::{DiskImage, Write};
 
-use super::simulated::{WriteOutcome, SimDisk, SimDirectory};
-use super::{Generate, append, content, random_batch, nothing, settings};
+use super::simulated::{SimDirectory, SimDisk, WriteOutcome};
+use super::{Generate, append, content, nothing, random_batch, settings};
 use crate::storage::disk::{NEWEST_FORMAT, OLDEST_FORMAT};
 use crate::{Disk, DiskSettings, DiskStore, Store, StoreError};
 
@@ -255,7 +255,10 @@ fn crash_states(machine: SimDisk, rng: &mut Rng) -> Vec<SimDisk> {
         }));
     }
     if unsynced > 0 {
-        endings.extend([machine.clone().power_loss(|| WriteOutcome::Torn(0)), machine.power_loss(|| WriteOutcome::generate(rng))]);
+        endings.extend([
+            machine.clone().power_loss(|| WriteOutcome::Torn(0)),
+            machine.power_loss(|| WriteOutcome::generate(rng)),
+        ]);
     }
     endings
 }

@@ -28,7 +28,11 @@ const REST: Duration = Duration::from_secs(3);
 
 pub fn measure(options: &Options) {
     let (cluster, jobs) = (options.launch(), usize::from(options.state_mb) * 1_000_000 / JOB_BYTES);
-    send_request(&cluster, "POST /federation/agents", &json!({ "name": "large", "program": "queue", "memory_mib": 64 }));
+    send_request(
+        &cluster,
+        "POST /federation/agents",
+        &json!({ "name": "large", "program": "queue", "memory_mib": 64 }),
+    );
     let mut filler = AgentClient::new(&cluster, "large", "filler", 0);
     let job = |number: usize| format!("{number:010}").repeat(JOB_BYTES / 10);
     (0..jobs).for_each(|number| drop(filler.call(json!({ "text": format!("+{}", job(number)) }))));

@@ -7,7 +7,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use quorumscope_tests::cluster::{Cluster, ClusterPlan, number};
-use quorumscope_tests::federation::{self, AgentClient, REGIONS, send_request, processes, region_of};
+use quorumscope_tests::federation::{self, AgentClient, REGIONS, processes, region_of, send_request};
 use serde_json::json;
 
 use crate::{Options, row};

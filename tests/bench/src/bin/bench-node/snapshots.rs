@@ -10,7 +10,7 @@ use quorumscope_core::rng::Rng;
 use quorumscope_tests::cluster::{Cluster, ClusterPlan};
 use quorumscope_tests::{TIMEOUT, eventually};
 
-use crate::load::{Limit, Load, Operation, Target, Api};
+use crate::load::{Api, Limit, Load, Operation, Target};
 use crate::{Options, report};
 
 /// The state size, as (keys, bytes per value): 200 MB in total.

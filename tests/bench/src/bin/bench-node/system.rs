@@ -18,7 +18,7 @@ use rustix::process::{Resource, getrlimit, setrlimit};
 use serde_json::Value;
 
 use crate::Options;
-use crate::load::{Target, Api};
+use crate::load::{Api, Target};
 
 /// How much history etcd keeps during the memory measurement.
 pub const RETENTION: &str = "10s";
@@ -138,10 +138,12 @@ impl Running {
         let dir = std::path::absolute(&options.folder).expect("the folder has a path");
         if system.etcd().is_none() {
             let protocol = if system == System::Pbft { "pbft" } else { "raft" };
-            let mut plan = ClusterPlan { parent: dir, shards: system.shards(), ..ClusterPlan::new(&options.binary, protocol) };
+            let mut plan =
+                ClusterPlan { parent: dir, shards: system.shards(), ..ClusterPlan::new(&options.binary, protocol) };
             plan.overrides.clear();
             let mut cluster = Cluster::launch(plan);
-            let nodes = cluster.nodes().into_iter().map(|node| (cluster.sandbox.port + node, cluster.process(node).id()));
+            let nodes =
+                cluster.nodes().into_iter().map(|node| (cluster.sandbox.port + node, cluster.process(node).id()));
             return Self { nodes: nodes.collect(), servers: Servers::Ours(cluster) };
         }
         let site = Sandbox::new(&dir);

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorumscope_bench::Tally;
-use quorumscope_core::crypto::{Identity, SignatureCheck, Signer, SignatureCache, Verifier};
+use quorumscope_core::crypto::{Identity, SignatureCache, SignatureCheck, Signer, Verifier};
 use quorumscope_core::entry::{DurabilityClass, Proposal, Tags};
 use quorumscope_core::executor::{Executor, Output};
 use quorumscope_core::membership::Membership;
@@ -197,7 +197,8 @@ impl<P: BenchProtocol> Cluster<P> {
         let start = |node: NodeId| {
             let image = DiskImage::formatted(CLUSTER, node, Membership::of(voters(&setup)));
             let needed = (2 * IN_FLIGHT * setup.batch) as usize;
-            let remembered = if P::REPEATS_SIGNATURES && setup.scheme == Scheme::Real { needed.max(MIN_CACHE_SIZE) } else { 0 };
+            let remembered =
+                if P::REPEATS_SIGNATURES && setup.scheme == Scheme::Real { needed.max(MIN_CACHE_SIZE) } else { 0 };
             let replica = Executor::recover(&config, node, image, Tally::default(), 7, now);
             BenchNode { replica, verified: SignatureCache::new(remembered) }
         };

@@ -8,7 +8,9 @@ use std::hint::black_box;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
-use quorumscope_core::crypto::{MIN_BATCH_SIZE, InvalidSignature, Identity, Signature, SignatureCheck, Signer, Statement, Verifier};
+use quorumscope_core::crypto::{
+    Identity, InvalidSignature, MIN_BATCH_SIZE, Signature, SignatureCheck, Signer, Statement, Verifier,
+};
 use quorumscope_core::replica::Signers;
 use quorumscope_core::types::{ClientId, NodeId};
 use quorumscope_lab::keys::{Keys, Scheme};

@@ -15,16 +15,16 @@
 //!
 //! Read next: `cluster` for the measured loop, then `count`, `overhead` and `picture`.
 
-mod overhead;
 mod cluster;
 mod count;
+mod overhead;
 mod plot;
 
 use std::path::PathBuf;
 
 use anyhow::Context as _;
 use clap::{Parser, Subcommand};
-use cluster::{Cluster, Setup, BenchProtocol};
+use cluster::{BenchProtocol, Cluster, Setup};
 use count::{KINDS, Totals, cpu_nanos};
 use quorumscope_core::protocols::{hotstuff::HotStuff, hybrid::Hybrid, pbft::Pbft};
 use quorumscope_core::replica::epoch::Epochs;

@@ -10,7 +10,7 @@ use quorumscope_core::protocols::{hotstuff::HotStuff, hybrid::Hybrid, pbft::Pbft
 use quorumscope_core::replica::epoch::Epochs;
 use quorumscope_lab::keys::Scheme;
 
-use crate::cluster::{Cluster, Setup, BenchProtocol};
+use crate::cluster::{BenchProtocol, Cluster, Setup};
 use crate::count::cpu_nanos;
 
 /// How requests are signed: the scheme, and whether one signature covers a whole batch from one client.

@@ -102,7 +102,10 @@ pub(super) fn clock_jump(kind: &'static str) -> CellResult {
     }
     trial.verify();
     eventually("the clock is healthy again", || trial.check(victim, "clock").filter(|status| status == "healthy"));
-    CellResult { client, operator: format!("`clock` says {status} until the clock is right, and the log says \"{line}\"") }
+    CellResult {
+        client,
+        operator: format!("`clock` says {status} until the clock is right, and the log says \"{line}\""),
+    }
 }
 
 /// Writes ten keys, and waits until a node has applied as many entries.

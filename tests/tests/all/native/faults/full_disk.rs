@@ -119,7 +119,8 @@ pub(super) fn survive(kind: &'static str, mib: u64) -> (u64, CellResult) {
     trial.write(3);
     trial.verify();
 
-    let (code, deletes) = (rejection.text("code").unwrap(), if trial.has_keys() { "deletes" } else { "`agent delete`" });
+    let (code, deletes) =
+        (rejection.text("code").unwrap(), if trial.has_keys() { "deletes" } else { "`agent delete`" });
     let client = format!("writes get {} `{code}`; reads and {deletes} work, and then writes do", rejection.status);
     let operator = format!("`capacity` is {health}, and the log says \"{line}\"; all nodes start on full disks");
     drop(trial);

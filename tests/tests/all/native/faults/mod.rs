@@ -60,7 +60,11 @@ fn clusters_survive_fault_matrix() {
     let rows = CLUSTER_KINDS.into_iter().filter(|kind| is_selected("FAULTS_ROWS", kind));
     let columns = (0..FAULTS.len()).filter(|column| is_selected("FAULTS_COLUMNS", FAULTS[*column].0));
     let cells: Vec<_> = columns.flat_map(|column| rows.clone().map(move |kind| (kind, column))).collect();
-    assert!(!cells.is_empty(), "no cell is selected; the rows are {CLUSTER_KINDS:?}, the columns {:?}", FAULTS.map(|it| it.0));
+    assert!(
+        !cells.is_empty(),
+        "no cell is selected; the rows are {CLUSTER_KINDS:?}, the columns {:?}",
+        FAULTS.map(|it| it.0)
+    );
     let (cells, failed) = (Mutex::new(cells.into_iter()), Mutex::new(Vec::new()));
     let next = || cells.lock().unwrap().next();
     let work = || {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::safety::domain;
 use super::{Cluster, Message, Rounds};
 use crate::crypto::{Domain, Hash256};
-use crate::protocols::hybrid::rounds::{Ack, ChainLink, TermProof, Mark, Vote, Wish};
+use crate::protocols::hybrid::rounds::{Ack, ChainLink, Mark, TermProof, Vote, Wish};
 use crate::replica::Batch;
 use crate::replica::testing::cluster::Falsifiable;
 use crate::replica::testing::{properties, sign};

@@ -1,8 +1,8 @@
 //! Replicas agree despite network, disk and process faults, and make progress once the faults end.
 
 use super::{Cluster, Rounds};
-use crate::replica::testing::properties;
 use crate::replica::testing::cluster::n;
+use crate::replica::testing::properties;
 
 #[test]
 fn fault_free_requests_commit_in_first_term() {

@@ -6,12 +6,14 @@ use std::sync::Arc;
 
 use super::{Cluster, Message, Rounds};
 use crate::crypto::{Domain, Hash256, Signature};
-use crate::protocols::hybrid::rounds::{Ack, Append, ChainLink, Committed, Decided, TermProof, Mark, Prepared, Vote, Wish};
+use crate::protocols::hybrid::rounds::{
+    Ack, Append, ChainLink, Committed, Decided, Mark, Prepared, TermProof, Vote, Wish,
+};
 use crate::replica::Batch;
-use crate::replica::testing::properties::{breaks_without, stops_without};
-use crate::replica::testing::cluster::{Tamper, n};
-use crate::replica::testing::sign;
 use crate::replica::testing::adapters::{TestProtocol as _, settings};
+use crate::replica::testing::cluster::{Tamper, n};
+use crate::replica::testing::properties::{breaks_without, stops_without};
+use crate::replica::testing::sign;
 use crate::rules::{Rule, Switches};
 use crate::types::{ClientId, NodeId, Sequence, Term, WallTime};
 
