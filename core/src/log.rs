@@ -1,8 +1,8 @@
 //! The in-memory log.
 //!
-//! The log is a sequence of [runs](EntryRun). An append is O(runs), a search by index O(log runs), a truncation O(removed
-//! runs), and a compaction O(runs). The log starts after its *base*, the last entry that a snapshot replaced (Raft
-//! paper §7). It keeps only the index and term of the base. Without a snapshot the base is index 0, with term 0.
+//! The log is a sequence of [runs](EntryRun). An append is O(runs), a search by index O(log runs), a truncation
+//! O(removed runs), and a compaction O(runs). The log starts after its *base*, the last entry that a snapshot replaced
+//! (Raft paper §7). It keeps only the index and term of the base. Without a snapshot the base is index 0, with term 0.
 //!
 //! Only the first and the last run may keep alive a pack of more than twice their own size.
 

@@ -190,8 +190,8 @@ pub enum Input<M> {
     Convicted(Vec<Conviction>),
     /// Client reads that bypass the log, in order.
     Read(Vec<ReadRequest>),
-    /// An operator requests a leadership transfer. Raft responds with [`Effect::RespondToOperator`]. The other protocols
-    /// ignore this input.
+    /// An operator requests a leadership transfer. Raft responds with [`Effect::RespondToOperator`]. The other
+    /// protocols ignore this input.
     TransferLeadership {
         /// The next leader.
         to: NodeId,

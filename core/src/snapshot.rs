@@ -1,8 +1,8 @@
 //! Snapshots and their transfer in chunks.
 //!
 //! A snapshot is the state at one index, with sessions and membership (Raft paper §7; thesis §5.1): a node that has it
-//! needs no entry up to that index. [`SnapshotAssembler`] reassembles the chunks within a memory limit. It tolerates loss,
-//! duplication and reordering. `raft/snapshot` decides when to make, send and install a snapshot.
+//! needs no entry up to that index. [`SnapshotAssembler`] reassembles the chunks within a memory limit. It tolerates
+//! loss, duplication and reordering. `raft/snapshot` decides when to make, send and install a snapshot.
 
 mod blob;
 

@@ -98,7 +98,7 @@ impl Keys {
 
     fn cheap(&self, identity: Identity) -> Secret {
         let secret = self.secret(identity);
-        let (half, _) = secret.split_first_chunk().expect("the slice is 16 bytes long");
+        let (half, _) = secret.split_first_chunk().expect("the array has at least 16 bytes");
         Secret(*half)
     }
 

@@ -1,7 +1,7 @@
 //! The native node: runs a consensus protocol on a real machine.
 //!
-//! The core's [`DurableExecutor`](quorumscope_core::executor::DurableExecutor) executor implements the protocol's contract without I/O.
-//! This crate supplies the clocks, storage and networking.
+//! The core's [`DurableExecutor`](quorumscope_core::executor::DurableExecutor) executor implements the protocol's
+//! contract without I/O. This crate supplies the clocks, storage and networking.
 //!
 //! - [`Daemon`] is a key-value server. [`GroupDaemon`] serves a [`federation`] or a sharded cluster.
 //! - [`Node`] embeds a node in a program. A [`Handle`] sends it requests, and [`Hooks`] receive its events.

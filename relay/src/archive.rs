@@ -1,8 +1,8 @@
 //! Archive of old records that have been evicted from a room's ring buffer.
 //!
-//! A *key event* (`Retention::KeyEvent`) is a fault or a change of term or leader. The archive keeps every record close in time
-//! to a key event, so an observer who joins late can still trace its cause. Of the other records, it keeps only those
-//! needed to reconstruct the cluster's state at that time.
+//! A *key event* (`Retention::KeyEvent`) is a fault or a change of term or leader. The archive keeps every record close
+//! in time to a key event, so an observer who joins late can still trace its cause. Of the other records, it keeps only
+//! those needed to reconstruct the cluster's state at that time.
 //!
 //! Records are archived one *segment* (`segment`) at a time. A segment runs from one resync round to the next and
 //! starts with the state of every node, so it can be read on its own. Segments with no record near a key event are

@@ -24,7 +24,8 @@ impl RoomClock {
         Self { epoch_unix_us, started: Instant::now(), started_at: wall_time(epoch_unix_us) }
     }
 
-    /// The later of two readings: the wall clock may be set back, and `Instant` may stop while the machine is suspended.
+    /// The later of two readings: the wall clock may be set back, and `Instant` may stop while the machine is
+    /// suspended.
     pub(crate) fn now(&self) -> Time {
         let elapsed = TimeDelta(u64::try_from(self.started.elapsed().as_micros()).unwrap_or(u64::MAX));
         wall_time(self.epoch_unix_us).max(self.started_at + elapsed)

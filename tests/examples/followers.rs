@@ -1,7 +1,7 @@
 //! Measures one relay with many followers: `followers BINARY [FOLLOWERS] [SECONDS]`.
 //!
-//! A host broadcasts 300 bytes ten times a second, which is ten times the rate of a class. The second half of the run adds
-//! a follower that never reads. It needs Linux for the relay's processor time and memory.
+//! A host broadcasts 300 bytes ten times a second, which is ten times the rate of a class. The second half of the run
+//! adds a follower that never reads. It needs Linux for the relay's processor time and memory.
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};

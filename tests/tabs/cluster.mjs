@@ -80,7 +80,7 @@ test("a truncated link, no storage, a full room, a second tab, an expired invita
   await host.kill();
   await untilText(running, "#problem", /relay is not responding/);
   host.again();
-  await untilText(running, "#problem", /room no longer exists/);
+  await untilText(running, "#problem", /does not recognize this room/);
 });
 
 test("two relays share a room over NATS, and killing a relay or NATS loses no write", async (t) => {

@@ -2,8 +2,8 @@
 //!
 //! Every argument arrives as a raw `JsValue` and is validated here or in `convert`. An invalid argument throws an
 //! `Error` with a `code` and leaves the run unchanged. A method called after `free()` also throws, but without a code,
-//! because the Rust object no longer exists. Time advances only on request: call `runUntil` from a timer. Read `history`
-//! next.
+//! because the Rust object no longer exists. Time advances only on request: call `runUntil` from a timer. Read
+//! `history` next.
 
 use quorumscope_core::record::Command;
 use quorumscope_core::types::{NodeId, Time};

@@ -1,9 +1,9 @@
 //! Builds the page into `dist/`.
 //!
-//! One wasm module serves the laboratory and its worker. Another reads and writes trace files, a third is `analysis.html`,
-//! a fourth `map.html`, a fifth runs the figures, and a sixth is the node of `tab.html`. The build assembles the page in
-//! a staging directory, so an interrupted build leaves the old page. Read next: `run/`, which serves each part as soon
-//! as it is built.
+//! One wasm module serves the laboratory and its worker. Another reads and writes trace files, a third is
+//! `analysis.html`, a fourth `map.html`, a fifth runs the figures, and a sixth is the node of `tab.html`. The build
+//! assembles the page in a staging directory, so an interrupted build leaves the old page. Read next: `run/`, which
+//! serves each part as soon as it is built.
 //!
 //! The output mirrors `web/static`. Each wasm module and its bindings go into the directory of its page's scripts.
 

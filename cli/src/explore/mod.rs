@@ -84,7 +84,8 @@ pub struct Arguments {
     idle: Option<Duration>,
 }
 
-/// The argument ids of [`SearchOptions`]. `--merge` and `--worker` take these options from the reports or the coordinator.
+/// The argument ids of [`SearchOptions`]. `--merge` and `--worker` take these options from the reports or the
+/// coordinator.
 const SEARCH: [&str; 11] = [
     "protocol",
     "nodes",

@@ -14,7 +14,7 @@ use super::real_time::RealTimeNode;
 use super::supervisor;
 use crate::failure::Failure;
 
-/// The RNG stream id for node 0's random bytes. Node `n` uses `CONCERN + n`.
+/// The RNG stream id for node 0's random bytes. Node `n` uses `RNG_STREAM + n`.
 const RNG_STREAM: u64 = 0x_B17E_0000;
 
 /// Runs the user's program.

@@ -38,7 +38,7 @@ fn figure_rejects_invalid_input() {
         (&[file.as_str()][..], "bad.toml:2: "),
         (&["missing.toml"], "no such file"),
         (&["split-brian"], "\"split-brain\""),
-        (&["split-brain", "--at", "2"], "as in 150ms"),
+        (&["split-brain", "--at", "2"], "such as 150ms"),
         (&["split-brain", "--at", "900s"], "ends at 600s"),
         (&["split-brain", "--from", "2s", "--until", "1s"], "later than the start"),
         (&["split-brain", "--panels", "lane"], "lanes"),

@@ -1,8 +1,8 @@
 //! The WebSocket protocol between a room's participants and the relay.
 //!
-//! Each frame is one binary message: a version byte followed by postcard data. The relay sends [`DownFrame::Challenge`], the
-//! participant responds with [`UpFrame::Enter`], and the relay confirms with [`DownFrame::Entered`]. A participant enters again
-//! when its credential changes. The relay may drop any other frame.
+//! Each frame is one binary message: a version byte followed by postcard data. The relay sends
+//! [`DownFrame::Challenge`], the participant responds with [`UpFrame::Enter`], and the relay confirms with
+//! [`DownFrame::Entered`]. A participant enters again when its credential changes. The relay may drop any other frame.
 
 use bytes::Bytes;
 use quorumscope_core::crypto::Signature;

@@ -1,7 +1,7 @@
 //! Majority agreement on wall-clock time, so that one faulty clock cannot distort the timestamps of log entries.
 //!
-//! Nodes attach a [`ClockReading`] to their messages. [`Clocks`] keeps the latest reading from each peer and computes the
-//! time that a majority of the voters has reached. The caller passes that time to the protocol as [`Now::wall`], so
+//! Nodes attach a [`ClockReading`] to their messages. [`Clocks`] keeps the latest reading from each peer and computes
+//! the time that a majority of the voters has reached. The caller passes that time to the protocol as [`Now::wall`], so
 //! every protocol uses it to create and validate timestamps and to schedule ticks.
 //!
 //! - **A single faulty clock is outvoted.** A node uses its own clock only if it is within half the [`TOLERANCE`] of
@@ -43,8 +43,8 @@ const SLACK: TimeDelta = TimeDelta(TOLERANCE.0 / 2);
 /// A peer counts as silent if its latest reading is older than this.
 const MAX_READING_AGE: TimeDelta = TimeDelta::from_secs(3);
 
-/// Peers must contradict a node's clock for this long before its agreed time moves back. This exceeds `MAX_READING_AGE`, so
-/// delayed readings expire first.
+/// Peers must contradict a node's clock for this long before its agreed time moves back. This exceeds
+/// `MAX_READING_AGE`, so delayed readings expire first.
 const CONTRADICTION_TIMEOUT: TimeDelta = TimeDelta::from_secs(4);
 
 /// The interval at which the agreed time is recomputed while no clock jumps.

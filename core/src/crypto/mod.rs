@@ -1,9 +1,9 @@
 //! Identities, signatures and hashes.
 //!
 //! A node or client (an [`Identity`]) signs a [`Statement`]: canonical bytes that identify the cluster, the
-//! configuration, the instance, the protocol and the message kind. A [`SignatureCheck`] combines the signer, the statement and
-//! the signature, and a [`Verifier`] checks claims. Executors batch-verify all claims of a message before they deliver
-//! it to the protocol. [`SignatureCache`] caches the claims that a node has verified.
+//! configuration, the instance, the protocol and the message kind. A [`SignatureCheck`] combines the signer, the
+//! statement and the signature, and a [`Verifier`] checks claims. Executors batch-verify all claims of a message before
+//! they deliver it to the protocol. [`SignatureCache`] caches the claims that a node has verified.
 //!
 //! **Validity rules.** Signatures are verified according to ZIP 215: `s` must be canonical, `R` may use any encoding
 //! that decodes, and the verification equation is cofactored. Only the cofactored equation makes single and batch
@@ -67,7 +67,8 @@ pub trait Verifier: Debug + Send + Sync {
     /// Verifies all claims.
     ///
     /// # Errors
-    /// Returns `InvalidSignature` with the alleged signer of the first invalid claim. A claim by an unknown signer is invalid.
+    /// Returns `InvalidSignature` with the alleged signer of the first invalid claim. A claim by an unknown signer is
+    /// invalid.
     fn verify(&self, claims: &[SignatureCheck]) -> Result<(), InvalidSignature>;
 }
 

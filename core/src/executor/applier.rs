@@ -29,9 +29,9 @@ pub trait LogApplier {
         (digest, Box::new(move |out| out(&bytes)))
     }
 
-    /// A copy that serves only to make a snapshot, and that later entries do not change. Return `None` unless the copy is
-    /// quick: the node waits for it. With `None`, the node calls [`LogApplier::snapshot`] on the live state between two
-    /// entries, unless the machine [allows replay](LogApplier::allows_replay).
+    /// A copy that serves only to make a snapshot, and that later entries do not change. Return `None` unless the copy
+    /// is quick: the node waits for it. With `None`, the node calls [`LogApplier::snapshot`] on the live state between
+    /// two entries, unless the machine [allows replay](LogApplier::allows_replay).
     fn freeze(&self) -> Option<Self>
     where
         Self: Sized,
@@ -42,8 +42,8 @@ pub trait LogApplier {
     /// Whether another thread may rebuild the state on a second instance, from the last snapshot and the log. The node
     /// then does not wait while a large state is serialized.
     ///
-    /// Return `true` only if instances and their clones share no mutable state, and if [`LogApplier::apply`] has no effect
-    /// outside its instance. Otherwise the replayed entries take effect twice.
+    /// Return `true` only if instances and their clones share no mutable state, and if [`LogApplier::apply`] has no
+    /// effect outside its instance. Otherwise the replayed entries take effect twice.
     fn allows_replay(&self) -> bool {
         false
     }

@@ -1,7 +1,7 @@
 //! The data model of an analysis: lanes, their events, and the input lines that serve as evidence.
 //!
-//! Every reader produces an [`Analysis`], which is the only input of the report, the JSON output and the web UI. A value
-//! that is absent from the input is `None`; readers never guess.
+//! Every reader produces an [`Analysis`], which is the only input of the report, the JSON output and the web UI. A
+//! value that is absent from the input is `None`; readers never guess.
 
 use serde::{Deserialize, Serialize};
 
@@ -101,7 +101,8 @@ pub struct Lane {
     pub id: Option<String>,
     /// The member's address.
     pub address: Option<String>,
-    /// The estimated offset of this member's clock from the axis. The analysis's timestamps are already corrected for it.
+    /// The estimated offset of this member's clock from the axis. The analysis's timestamps are already corrected for
+    /// it.
     pub clock: Option<Offset>,
 }
 

@@ -94,7 +94,7 @@ fn read_inversion_during_write_is_detected() {
     let write = script.begin(1, &set("1"));
     script.whole(2, &get(), Some("1")).whole(3, &get(), None);
     script.end(write, None);
-    script.fails_with("c3#3 get x answered nothing");
+    script.fails_with("c3#3 get x returned nothing");
 }
 
 #[test]
@@ -103,7 +103,7 @@ fn lost_update_is_detected() {
     let (a, b) = (script.begin(1, &set("1")), script.begin(2, &set("2")));
     script.end(a, None);
     script.end(b, None);
-    script.fails_with("answered nothing");
+    script.fails_with("returned nothing");
 }
 
 #[test]
@@ -148,7 +148,7 @@ fn keys_are_checked_independently() {
     let mut script = Script::default();
     let other = |value: &str| Operation::Set { key: "y".into(), value: value.into() };
     script.whole(1, &set("1"), None).whole(1, &other("2"), None).whole(2, &get(), Some("1")).holds();
-    script.whole(1, &other("3"), None).fails_with("set y = 3 answered nothing");
+    script.whole(1, &other("3"), None).fails_with("set y = 3 returned nothing");
 }
 
 #[test]

@@ -27,7 +27,8 @@ pub use run::{FinishedRun, Inconclusive, run};
 pub use scenario::{Action, MAX_NODES, MAX_UNTIL, MessageFault, Scenario, Step};
 pub use shrink::{Trial, shrink};
 
-/// The maximum number of bytes that a node may write in one step or in one second. A [`NodeUnderTest`] need not buffer more.
+/// The maximum number of bytes that a node may write in one step or in one second. A [`NodeUnderTest`] need not buffer
+/// more.
 pub const FLOOD_BYTES: usize = 32 << 20;
 
 /// One process of the user's program.

@@ -1,7 +1,8 @@
 //! The event loop of one run.
 //!
 //! A run has three phases. First, all nodes respond to `init`. Next come the scenario's requests and faults. Finally
-//! the faults end, and one client retries the closing requests until all have succeeded or `CLOSING_TIMEOUT` has elapsed.
+//! the faults end, and one client retries the closing requests until all have succeeded or `CLOSING_TIMEOUT` has
+//! elapsed.
 
 use std::collections::VecDeque;
 use std::hash::Hasher as _;

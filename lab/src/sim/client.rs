@@ -253,8 +253,8 @@ pub(crate) fn read_result(bytes: &[u8]) -> (Verdict, String, Option<CommandResul
                 Some(CommandResult::Malformed) | None => (Verdict::Unknown, "malformed response".into(), None),
             }
         }
-        Some(SessionResponse::NoSession) => (Verdict::Unknown, "failed to open a session".into(), None),
-        Some(SessionResponse::Forgotten) => (Verdict::Unknown, "already executed, result discarded".into(), None),
+        Some(SessionResponse::NoSession) => (Verdict::Unknown, "no session".into(), None),
+        Some(SessionResponse::Forgotten) => (Verdict::Unknown, "already acknowledged, result discarded".into(), None),
         Some(SessionResponse::TooManyOutstanding) => (Verdict::Unknown, "too many outstanding requests".into(), None),
         Some(SessionResponse::NotHere) => (Verdict::Failed, "key not stored on that node".into(), None),
         Some(SessionResponse::Malformed) | None => (Verdict::Unknown, "malformed response".into(), None),

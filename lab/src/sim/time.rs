@@ -18,7 +18,8 @@ impl<P: SimProtocol> SimNode<P> {
         Now { mono: MonoTime(steady.0), wall: WallTime(steady.0.saturating_add_signed(self.jumped_us)) }
     }
 
-    /// Returns the time to pass to a protocol step. The wall clock is the agreed time as of the last `update_agreed_time`.
+    /// Returns the time to pass to a protocol step. The wall clock is the agreed time as of the last
+    /// `update_agreed_time`.
     pub(crate) fn agreed_time(&self, at: Time) -> Now {
         let read = self.clock.read(at);
         Now { mono: read.mono, wall: self.clocks.agreed().read(self.own_time(read.wall)).wall }

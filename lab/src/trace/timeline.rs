@@ -29,7 +29,7 @@ const SEGMENT: usize = 65_536;
 /// The minimum number of records between two keyframes.
 const MIN_SPACING: usize = 256;
 
-/// Keyframes are at least `parts(view) / PARTS_A_RECORD` records apart, which amortizes the cost of cloning a view.
+/// Keyframes are at least `parts(view) / PARTS_PER_RECORD` records apart, which amortizes the cost of cloning a view.
 const PARTS_PER_RECORD: usize = 4;
 
 /// The maximum number of marks. Further marks are discarded.

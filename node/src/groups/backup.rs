@@ -9,7 +9,8 @@ use super::Group;
 use crate::node::DaemonError;
 use crate::setup::backup::{BackupError, RESTORE_INDEX_GAP};
 
-/// The applied state of a replica. Our machines opt into a cheap copy or into replay, so the event loop goes on at once.
+/// The applied state of a replica. Our machines opt into a cheap copy or into replay, so the event loop goes on at
+/// once.
 #[derive(Debug)]
 pub(crate) struct StateCopy<M> {
     meta: SnapshotMeta,

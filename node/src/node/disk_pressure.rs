@@ -1,7 +1,7 @@
 //! Tracks which nodes are low on disk space.
 //!
 //! A node that is low on space notifies its peers. No notice means enough space, so a healthy cluster sends nothing.
-//! This module makes the decisions and does no I/O. `relief` acts on them in a key-value node, and `groups` in a
+//! This module makes the decisions and does no I/O. `reclaim` acts on them in a key-value node, and `groups` in a
 //! multi-group node.
 //!
 //! A node that misreports its disk counts as one faulty node: it cannot make a quorum appear full.

@@ -203,8 +203,8 @@ impl Handle {
         self.call(|response| Control::Transfer(to, response)).await?
     }
 
-    /// Requests a membership change. [`Observation::members`] reflects the change once it has committed. Returns `None` if
-    /// the node is not running or its protocol does not support this request.
+    /// Requests a membership change. [`Observation::members`] reflects the change once it has committed. Returns `None`
+    /// if the node is not running or its protocol does not support this request.
     pub async fn change_members(&self, change: MembershipChange) -> Option<OperatorResponse> {
         self.call(|response| Control::Change(change, response)).await?
     }

@@ -1,7 +1,7 @@
 //! Runs a node as a server, with disk storage, direct peer connections and the REST API.
 //!
-//! `offline` formats, restores and retires data directories, using `bootstrap` for Byzantine protocols. `repair` repairs
-//! a corrupt log before the node starts.
+//! `offline` formats, restores and retires data directories, using `bootstrap` for Byzantine protocols. `repair`
+//! repairs a corrupt log before the node starts.
 
 mod bootstrap;
 mod offline;

@@ -1,7 +1,7 @@
 //! Recovery advice for an operator whose node has lost its store.
 //!
-//! The steps depend on the kind of cluster, so storage errors state only what happened. `steps_for` is the single table of
-//! recovery steps, used by both the errors of `quorumscope node` and the hints of `config add-node`.
+//! The steps depend on the kind of cluster, so storage errors state only what happened. `steps_for` is the single table
+//! of recovery steps, used by both the errors of `quorumscope node` and the hints of `config add-node`.
 
 use quorumscope_core::types::NodeId;
 

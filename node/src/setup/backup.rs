@@ -1,8 +1,8 @@
 //! The backup file format.
 //!
 //! A file consists of an 8-byte magic number, one byte for the [`Layout`], a postcard-encoded body, and the SHA-256 of
-//! all of these. The body starts with the name of the cluster's [`ClusterKind`]. The checksum detects corruption but does not
-//! authenticate the file, and the file is not encrypted. See `signed` for backups of Byzantine clusters.
+//! all of these. The body starts with the name of the cluster's [`ClusterKind`]. The checksum detects corruption but
+//! does not authenticate the file, and the file is not encrypted. See `signed` for backups of Byzantine clusters.
 
 pub mod groups;
 mod signed;

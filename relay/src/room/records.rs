@@ -108,8 +108,8 @@ impl State {
         }
     }
 
-    /// Returns the marker records that precede a run of records: `StreamStart` for a new observer, and `Gap` if records were
-    /// skipped.
+    /// Returns the marker records that precede a run of records: `StreamStart` for a new observer, and `Gap` if records
+    /// were skipped.
     pub(super) fn start_markers(&mut self, at: Time, new: bool, missing: u64) -> Option<Bytes> {
         let mut marks = RecordBatch::default();
         if new && let Some(cluster) = &self.cluster {

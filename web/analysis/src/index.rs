@@ -123,7 +123,8 @@ impl Index {
         events.extend(analysis.arrows.iter().enumerate().map(|(n, arrow)| (arrow.sent, Event::Arrow(n))));
         events.sort_by_cached_key(|(at, event)| (*at, place_at_instant(&analysis, *event), *event));
 
-        // A step-based analysis may end after its last step, so that the last state has a width. That end is not a stop.
+        // A step-based analysis may end after its last step, so that the last state has a width. That end is not a
+        // stop.
         let mut stops = vec![analysis.begin, if analysis.axis == Axis::Step { analysis.begin } else { analysis.end }];
         stops.extend(events.iter().map(|(at, _)| *at));
         stops.extend(analysis.spans.iter().map(|span| span.from).chain(analysis.values.iter().map(|value| value.at)));

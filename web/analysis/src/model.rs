@@ -210,8 +210,8 @@ impl Model {
 }
 
 impl View {
-    /// Opens on the first violation, or else on the whole analysis. The cursor starts at the end if the analysis is live or
-    /// ends without a leader.
+    /// Opens on the first violation, or else on the whole analysis. The cursor starts at the end if the analysis is
+    /// live or ends without a leader.
     fn new(index: Index, live: bool, (width, strip): (f64, f64)) -> Self {
         let analysis = &index.analysis;
         let first = analysis.leaders.first().map_or(analysis.begin, |first| first.from);

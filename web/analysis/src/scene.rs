@@ -418,7 +418,8 @@ pub fn shorten(text: &str, max_width: f64) -> String {
     }
 }
 
-/// Fits a lane's name into `max_width` pixels of bold text. Member names tend to differ at the end, so the middle is elided.
+/// Fits a lane's name into `max_width` pixels of bold text. Member names tend to differ at the end, so the middle is
+/// elided.
 pub fn name(name: &str, max_width: f64) -> String {
     let (letters, most) = (name.chars().count(), (max_width / (LETTER_PX * 1.35)) as usize);
     if letters <= most {

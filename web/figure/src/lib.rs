@@ -1,7 +1,7 @@
 //! Draws a run of any protocol as SVG. No DOM and no I/O.
 //!
-//! A [`Script`] is what an author wrote, a [`Figure`] plays it, and a [`FrameOptions`] says how it is drawn. The page shares
-//! [`scene`], [`speed`], [`scenarios`] and [`lessons`].
+//! A [`Script`] is what an author wrote, a [`Figure`] plays it, and a [`FrameOptions`] says how it is drawn. The page
+//! shares [`scene`], [`speed`], [`scenarios`] and [`lessons`].
 //!
 //! ```
 //! use quorumscope_figure::{Figure, FrameOptions, Overrides, Script, read_time};

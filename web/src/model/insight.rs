@@ -1,7 +1,7 @@
 //! Explanations of the selection, and the list of recent events.
 //!
-//! The texts come from the lab crate (`trace::explanation`, `trace::narrate`); this module finds the relevant records before
-//! the cursor. Searches are bounded, so a long run costs no more than a short one.
+//! The texts come from the lab crate (`trace::explanation`, `trace::narrate`); this module finds the relevant records
+//! before the cursor. Searches are bounded, so a long run costs no more than a short one.
 
 use std::sync::Arc;
 

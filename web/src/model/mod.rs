@@ -2,8 +2,8 @@
 //!
 //! [`Model::update`] is the only reducer. It takes an action and returns effects, so all logic runs in native tests.
 //! The components render the model and dispatch actions, and the application executes the effects. `playing` handles
-//! playback and the cursor, `edits` handles edits and undo, `responses` handles the source's responses, `queries` has the
-//! queries for components, and `lesson` handles lessons.
+//! playback and the cursor, `edits` handles edits and undo, `responses` handles the source's responses, `queries` has
+//! the queries for components, and `lesson` handles lessons.
 
 use quorumscope_core::record::Command;
 use quorumscope_core::types::{NodeId, Time};

@@ -1,8 +1,8 @@
 //! The source for a live cluster.
 //!
-//! It connects to the relay over a WebSocket, with the token from the URL that `serve` prints (`#live=MARK_SPACING&token=…`).
-//! Once admitted, the tab stores the token and the fragment becomes `#live`, so a reload reconnects and a projector
-//! does not show the token. Without a token the page does not connect.
+//! It connects to the relay over a WebSocket, with the token from the URL that `serve` prints
+//! (`#live=MARK_SPACING&token=…`). Once admitted, the tab stores the token and the fragment becomes `#live`, so a
+//! reload reconnects and a projector does not show the token. Without a token the page does not connect.
 //!
 //! Records arrive in batches, and each numbered command gets a response. The page offers only the commands that the
 //! cluster supports. The wire format is defined in core's `wire` module.
@@ -42,7 +42,8 @@ pub struct Attachment {
 }
 
 impl Attachment {
-    /// Reads `#live=MARK_SPACING&token=TOKEN`, or `#live` for what this tab remembers. The relay is the page's own host.
+    /// Reads `#live=MARK_SPACING&token=TOKEN`, or `#live` for what this tab remembers. The relay is the page's own
+    /// host.
     #[must_use]
     pub fn from_fragment(fragment: &str) -> Option<Self> {
         let remembered = || js::tab::load_session(STORAGE_KEY).and_then(|fragment| read(&fragment)).unwrap_or_default();

@@ -1,8 +1,8 @@
 //! The counterexample search, split into slices of work.
 //!
-//! It generates, checks and shrinks runs with the functions of `quorumscope explore`. Each [`SearchRequest`] performs one slice
-//! and gets one [`SearchReply`], so the engine can serve the open run between slices, and the page cancels by sending no
-//! further request. The limits here count events; the page adds a time limit (`model::breaking`).
+//! It generates, checks and shrinks runs with the functions of `quorumscope explore`. Each [`SearchRequest`] performs
+//! one slice and gets one [`SearchReply`], so the engine can serve the open run between slices, and the page cancels by
+//! sending no further request. The limits here count events; the page adds a time limit (`model::breaking`).
 
 use quorumscope_core::rules::{Rule, RuleKind};
 use quorumscope_core::types::{NodeId, Time};

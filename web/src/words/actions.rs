@@ -11,7 +11,7 @@ pub mod act {
     /// Opens the attack menu for a node that is already Byzantine.
     pub const LIE_OTHERWISE: &str = "Change attack…";
     /// Hint in the attack menu.
-    pub const LIE_HINT: &str = "The node is Byzantine from now on. It can sign with the keys of all Byzantine nodes. If you select no target, the seed picks one. With more Byzantine nodes than the protocol tolerates, agreement may fail.";
+    pub const LIE_HINT: &str = "The node is Byzantine from now on. It can sign with the keys of all Byzantine nodes. If you select no target, the seed picks the targets. With more Byzantine nodes than the protocol tolerates, agreement may fail.";
     /// Replaces the attack menu for a non-voter.
     pub const LIE_NO_VOTE: &str = "Only a voter can be Byzantine: make this node a voter first.";
     /// Prefix of an attack's target list.

@@ -22,7 +22,7 @@ pub const EXAMPLE: &str = "http://127.0.0.1:8080/#live=…&token=…";
 /// Opens the link.
 pub const JOIN: &str = "Join";
 /// Explains why the link is required.
-pub const TOKEN: &str = "The link contains a token that lets you crash nodes, so the server never sends it to a page. This tab remembers it until you close it.";
+pub const TOKEN: &str = "The link contains a token that lets you crash nodes, so the server never sends it to a page. This tab remembers it until you close the tab.";
 /// Error for pasted text that is not a live cluster link.
 pub const NO_LINK: &str = "This is not a live cluster link. Copy the entire link, from http to the end of the token.";
 /// Error for a link without a token.

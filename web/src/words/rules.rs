@@ -114,7 +114,7 @@ pub fn happens(found: &Counterexample) -> String {
     let template = match found.property.as_str() {
         property::ELECTION_SAFETY => "# wins a term that another node has also won.",
         property::LEADER_APPEND_ONLY => "# removes an entry from its own log while it is leader.",
-        property::LOG_MATCHING => "# and another node share an entry, but their logs differ before it.",
+        property::LOG_MATCHING => "# and another node share an entry, but their logs differ at or before it.",
         property::LEADER_COMPLETENESS => "# is leader but lacks a committed entry.",
         property::STATE_MACHINE_SAFETY => "# and another node apply different commands at the same index.",
         property::COMMIT_IS_DECIDED => "# treats an uncommitted entry as committed.",

@@ -164,7 +164,7 @@ pub mod hints {
     }
 
     /// Hint while playback fast-forwards through an idle period.
-    pub const SILENCE: &str = "» Nothing happens for a while: fast-forwarding.";
+    pub const SILENCE: &str = "» Nothing new happens for a while: fast-forwarding.";
 
     /// Hint before the first election.
     #[must_use]

@@ -1,8 +1,8 @@
 //! Virtual time for an unmodified program, on Linux x86-64.
 //!
 //! The program runs under ptrace. A seccomp filter traps each system call that reads a clock, blocks or requests random
-//! bytes, and `syscalls` emulates it. Only one thread runs at a time, until it would block. A step ends when all threads
-//! of all the node's processes are blocked. Read `launch` for how a node starts, then `tree` for scheduling.
+//! bytes, and `syscalls` emulates it. Only one thread runs at a time, until it would block. A step ends when all
+//! threads of all the node's processes are blocked. Read `launch` for how a node starts, then `tree` for scheduling.
 //!
 //! This is not a sandbox: every other system call reaches the kernel. Threads are never preempted, so races between
 //! them are not detected.

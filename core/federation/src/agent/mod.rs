@@ -1,8 +1,8 @@
 //! The agent execution model.
 //!
 //! An agent is a program plus a key-value [`State`]. A [`Runtime`] runs the program once per request. The program reads
-//! the state and returns a response, a [`WriteSet`] and outgoing messages ([`AgentMessage`]s). It has no other state between
-//! requests.
+//! the state and returns a response, a [`WriteSet`] and outgoing messages ([`AgentMessage`]s). It has no other state
+//! between requests.
 //!
 //! As a result, a failed request has no side effects, and a migration only copies plain data. Programs need not be
 //! deterministic: the history stores their changes, so hosts never re-execute requests to rebuild the state.

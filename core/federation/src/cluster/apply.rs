@@ -13,7 +13,8 @@ use crate::join::Departure;
 use crate::rules::Rule;
 use crate::types::{AgentId, Epoch, NodeKind, ProcessId};
 
-/// Limits on a [`Spec`], because each replica keeps all specs in memory. Keep [`ClusterRejection::BadSpec`]'s text in sync.
+/// Limits on a [`Spec`], because each replica keeps all specs in memory. Keep [`ClusterRejection::BadSpec`]'s text in
+/// sync.
 const MAX_REPLICAS: u8 = 9;
 const MAX_HINTS: usize = 16;
 

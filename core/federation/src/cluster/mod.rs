@@ -3,9 +3,9 @@
 //! A node goes from up to suspect, and from there back to up or on to down. An agent's epoch passes to another process
 //! only after its holder has quiesced, is confirmed down, or has restarted.
 //!
-//! Migrations have no coordinator. Each node reports the steps that it has completed, and `reconcile` advances the state
-//! after each entry. A migration therefore continues after any node fails, including the leader. Suggested reading
-//! order: `command`, `apply`, `reconcile`, `edit`.
+//! Migrations have no coordinator. Each node reports the steps that it has completed, and `reconcile` advances the
+//! state after each entry. A migration therefore continues after any node fails, including the leader. Suggested
+//! reading order: `command`, `apply`, `reconcile`, `edit`.
 
 mod apply;
 mod balance;
@@ -332,8 +332,8 @@ impl ClusterState {
     }
 }
 
-/// The cluster group's state machine. A read query is an encoded [`NodeId`] and returns that node's [`LocalView`], if any.
-/// An empty query returns the [`Voters`].
+/// The cluster group's state machine. A read query is an encoded [`NodeId`] and returns that node's [`LocalView`], if
+/// any. An empty query returns the [`Voters`].
 #[derive(Clone, Debug)]
 pub struct ClusterGroup {
     rules: Rules,

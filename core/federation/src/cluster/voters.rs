@@ -15,7 +15,8 @@ use crate::join::Genesis;
 use crate::rules::Rule;
 use crate::types::NodeKind;
 
-/// The maximum number of voters, since each stores every record. Keep [`ClusterRejection::TooManyVoters`]'s text in sync.
+/// The maximum number of voters, since each stores every record. Keep [`ClusterRejection::TooManyVoters`]'s text in
+/// sync.
 const MAX_VOTERS: usize = 9;
 
 /// A node's voting status.

@@ -1,12 +1,12 @@
 //! One node of a federation, without I/O.
 //!
-//! A [`AgentHost`] hosts agents, probes other nodes, and performs the leader's duties if it leads the cluster group. It is
-//! driven by a [`Process`](crate::process::Process), which calls [`AgentHost::tick`] when the clock reaches
-//! [`AgentHost::next_tick`], passes messages to [`AgentHost::receive`], calls [`AgentHost::lead`], [`AgentHost::deliver`] and
-//! [`AgentHost::begin_turn`], and executes the resulting [`Effect`]s.
+//! A [`AgentHost`] hosts agents, probes other nodes, and performs the leader's duties if it leads the cluster group. It
+//! is driven by a [`Process`](crate::process::Process), which calls [`AgentHost::tick`] when the clock reaches
+//! [`AgentHost::next_tick`], passes messages to [`AgentHost::receive`], calls [`AgentHost::lead`],
+//! [`AgentHost::deliver`] and [`AgentHost::begin_turn`], and executes the resulting [`Effect`]s.
 //!
-//! A node persists only its incarnation number. It obtains its lease through a linearizable read of its [`LocalView`]. The
-//! lease protects only local reads; writes are fenced by the data group.
+//! A node persists only its incarnation number. It obtains its lease through a linearizable read of its [`LocalView`].
+//! The lease protects only local reads; writes are fenced by the data group.
 //!
 //! A node trusts every message. The process is responsible for authorizing the senders.
 

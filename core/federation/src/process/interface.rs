@@ -52,7 +52,8 @@ pub enum Input {
     Cancel(ClientId, RequestNumber),
     /// A request for this host only, from a sender that the caller has authorized. The reply goes to this node ID.
     Request(NodeId, Request),
-    /// Starts an event loop iteration with a new fuel budget. See [`AgentHost::begin_turn`](crate::node::AgentHost::begin_turn).
+    /// Starts an event loop iteration with a new fuel budget. See
+    /// [`AgentHost::begin_turn`](crate::node::AgentHost::begin_turn).
     Turn,
     /// Fires the timers that are due. Harmless if sent early.
     Time,

@@ -1,7 +1,7 @@
 //! A key-value store sharded across multiple Raft groups.
 //!
-//! A key is *global*, *sharded* or *local*. One Raft group holds the global keys and the [`ShardMap`]. The map divides the
-//! sharded keys among many groups, by the hash of the key. Each node has a group with one voter for its local keys.
+//! A key is *global*, *sharded* or *local*. One Raft group holds the global keys and the [`ShardMap`]. The map divides
+//! the sharded keys among many groups, by the hash of the key. Each node has a group with one voter for its local keys.
 //! Every group runs the same state machine, [`Group`].
 //!
 //! The map is only a routing hint; each group's own log determines which slots it serves. A [`Mover`] migrates a range

@@ -252,9 +252,9 @@ impl Client {
             },
             Some(SessionResponse::NoSession) => {
                 self.session = Session::Closed; // Evicted; the next operation opens a new session.
-                (Verdict::Unknown, "failed to open a session".into())
+                (Verdict::Unknown, "no session".into())
             }
-            Some(SessionResponse::Forgotten) => (Verdict::Unknown, "already executed, result discarded".into()),
+            Some(SessionResponse::Forgotten) => (Verdict::Unknown, "already acknowledged, result discarded".into()),
             Some(SessionResponse::TooManyOutstanding) => (Verdict::Unknown, "too many outstanding requests".into()),
             Some(SessionResponse::NotHere) => (Verdict::Failed, "key not stored on that node".into()),
             Some(SessionResponse::Malformed) | None => (Verdict::Unknown, "malformed response".into()),

@@ -7,7 +7,8 @@
 //! 3. [`Tab::end_turn`] returns the outgoing messages and the results of operations.
 //!
 //! Even a turn without writes persists an empty frame. Otherwise a frozen tab could resume after a second tab has taken
-//! over its store, and confirm a deposed leader's read. `admission` manages the tab's identity, and `screen` its UI state.
+//! over its store, and confirm a deposed leader's read. `admission` manages the tab's identity, and `screen` its UI
+//! state.
 
 mod admission;
 mod screen;

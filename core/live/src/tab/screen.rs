@@ -33,7 +33,7 @@ pub enum Problem {
     NoRelay,
     #[error("The host is not responding. Ask whether it is still running; this tab keeps retrying.")]
     NoHost,
-    #[error("The room no longer exists on the relay. Ask for a new invitation.")]
+    #[error("The relay does not recognize this room. Ask for a new invitation.")]
     NoRoom,
     #[error("The relay is full. This tab keeps retrying.")]
     RelayFull,

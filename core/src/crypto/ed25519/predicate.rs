@@ -118,6 +118,6 @@ fn seed(batch: &[SignedMessage<'_>], parts: &[Equation]) -> Hash256 {
 /// A 128-bit pseudorandom coefficient that depends on the whole batch.
 fn coefficient(seed: &Hash256, number: u64) -> Scalar {
     let hash = Hasher256::new().update(&seed.0).number(number).finish();
-    let (low, _) = hash.0.split_first_chunk::<16>().expect("the slice is 16 bytes long");
+    let (low, _) = hash.0.split_first_chunk::<16>().expect("the array has at least 16 bytes");
     Scalar::from(u128::from_le_bytes(*low))
 }

@@ -53,7 +53,8 @@ impl<M: LogApplier> FrozenState<M> {
         Ok(TakenSnapshot { index: self.index, digest, data: data.into(), hash: None })
     }
 
-    /// Calls `write` with the snapshot's index, digest and [stream](LogApplier::stream). `blank` is as for [`Self::make`].
+    /// Calls `write` with the snapshot's index, digest and [stream](LogApplier::stream). `blank` is as for
+    /// [`Self::make`].
     ///
     /// # Errors
     /// The machine cannot read the last snapshot.
@@ -99,8 +100,8 @@ impl<P: Protocol, M: LogApplier, H> DurableExecutor<P, M, H> {
 
     /// The state at an applied index, and its description without the digest.
     ///
-    /// `None` if a snapshot has replaced that state, or if `index` is before the last applied entry and the machine does
-    /// not [allow replay](LogApplier::allows_replay).
+    /// `None` if a snapshot has replaced that state, or if `index` is before the last applied entry and the machine
+    /// does not [allow replay](LogApplier::allows_replay).
     pub fn freeze_at(&self, index: LogIndex) -> Option<(SnapshotMeta, FrozenState<M>)> {
         let meta = self.meta_at(index)?;
         match self.replay_to(index) {
@@ -109,8 +110,8 @@ impl<P: Protocol, M: LogApplier, H> DurableExecutor<P, M, H> {
         }
     }
 
-    /// `None` if the machine does not allow replay, or if the log lacks the entries. A received snapshot may have replaced
-    /// the log before the machine has restored it.
+    /// `None` if the machine does not allow replay, or if the log lacks the entries. A received snapshot may have
+    /// replaced the log before the machine has restored it.
     fn replay_to(&self, index: LogIndex) -> Option<Source<M>> {
         let from = self.snapshot.as_ref().map_or(LogIndex::ZERO, |last| last.meta.index);
         let has_entries = self.log.base().index <= from && from <= index && index <= self.applied;

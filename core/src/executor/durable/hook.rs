@@ -6,8 +6,8 @@ use crate::protocol::{EffectOf, Protocol};
 use crate::snapshot::Snapshot;
 use crate::types::{LogIndex, RecordId};
 
-/// Callbacks that a [`DurableExecutor`](super::DurableExecutor) invokes in execution order. Every method has a default, and `()`
-/// implements the trait with only the defaults.
+/// Callbacks that a [`DurableExecutor`](super::DurableExecutor) invokes in execution order. Every method has a default,
+/// and `()` implements the trait with only the defaults.
 pub trait Hook<P: Protocol, M: LogApplier> {
     /// Called before each effect is executed. Returns the record id to assign to a message or a client response.
     fn on_effect(&mut self, _effect: &EffectOf<P>) -> RecordId {

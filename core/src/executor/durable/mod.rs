@@ -82,8 +82,8 @@ pub struct DurableExecutor<P: Protocol, M, H = ()> {
 }
 
 impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
-    /// Starts a node as [`Protocol::recover`] does, and restores `machine` from the store's snapshot. The node is broken
-    /// if that fails.
+    /// Starts a node as [`Protocol::recover`] does, and restores `machine` from the store's snapshot. The node is
+    /// broken if that fails.
     pub fn recover(
         config: &P::Config,
         id: NodeId,

@@ -70,7 +70,7 @@ fn invalid_effect_halts_node_immediately() {
     };
     let (first, read) = (LogIndex(1), ReadRequest::linearizable(ClientId(1), RequestNumber(1), ""));
     stops(&|effects| effects.write(|| appending(entry(2, 1))), "gap");
-    stops(&|effects| effects.apply(first, first), "in the log");
+    stops(&|effects| effects.apply(first, first), "logged");
     stops(&|effects| effects.restore(first), "snapshot");
     stops(&|effects| effects.read(read.clone(), first, ReadConsistency::Index), "read");
 }

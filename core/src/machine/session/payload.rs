@@ -118,8 +118,8 @@ impl Payload {
 }
 
 impl Proposal {
-    /// Creates a proposal that opens a session. The response, [`SessionResponse::Opened`], holds the session id for later
-    /// operations.
+    /// Creates a proposal that opens a session. The response, [`SessionResponse::Opened`], holds the session id for
+    /// later operations.
     #[must_use]
     pub fn open_session(client: ClientId, number: RequestNumber) -> Self {
         Self::new(client, number, Payload::Open.encode())

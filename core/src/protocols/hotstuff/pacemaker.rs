@@ -8,7 +8,8 @@
 //! reports. If a leader fails after collecting a quorum of votes, the next leader rebuilds the lost QC. Without this,
 //! one silent leader in a cluster of four can prevent all commits.
 //!
-//! The timeout doubles with each failed view, and a commit resets it. A cap bounds the delay that an attacker can cause. The timer runs only while work is pending, and only a quorum can restart it.
+//! The timeout doubles with each failed view, and a commit resets it. A cap bounds the delay that an attacker can
+//! cause. The timer runs only while work is pending, and only a quorum can restart it.
 //!
 //! A leader with a stalled disk is replaced like a crashed one, because it sends a proposal only after persisting it.
 //!

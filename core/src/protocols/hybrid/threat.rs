@@ -1,7 +1,7 @@
 //! Threat levels.
 //!
-//! A replica counts suspicious messages (`suspicions`), i.e. forged or malformed ones, for each authenticated peer, so no
-//! peer can raise another's count. Counts decay over the window, so occasional corruption does not accumulate. The
+//! A replica counts suspicious messages (`suspicions`), i.e. forged or malformed ones, for each authenticated peer, so
+//! no peer can raise another's count. Counts decay over the window, so occasional corruption does not accumulate. The
 //! highest count determines the level. A conviction makes the level *critical*. Consecutive terms without progress make
 //! it *high*.
 //!

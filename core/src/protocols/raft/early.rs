@@ -1,9 +1,9 @@
 //! Early acknowledgement of relaxed commands, before they are committed.
 //!
-//! For a [`DurabilityClass::Relaxed`] command, the leader responds with the index and term as soon as its own copy is durable. It
-//! sends a second response with the result after applying the command. The early response guarantees only that the
-//! command survives a restart of the leader: another leader may overwrite it. Commit and apply are unchanged, so such a
-//! loss violates none of Raft's properties.
+//! For a [`DurabilityClass::Relaxed`] command, the leader responds with the index and term as soon as its own copy is
+//! durable. It sends a second response with the result after applying the command. The early response guarantees only
+//! that the command survives a restart of the leader: another leader may overwrite it. Commit and apply are unchanged,
+//! so such a loss violates none of Raft's properties.
 //!
 //! Batches without relaxed commands incur no overhead. Read `replication` first.
 

@@ -52,7 +52,8 @@ pub trait EpochStorage {
     fn epoch_mut(&mut self) -> &mut hard::HardState;
 }
 
-/// Implements `Envelope` and `EpochStorage` for a message with variants `$later` and `Epoch`, and a state with a field `epoch`.
+/// Implements `Envelope` and `EpochStorage` for a message with variants `$later` and `Epoch`, and a state with a field
+/// `epoch`.
 macro_rules! in_epochs {
     ($message:ident :: $later:ident, $hard:ident) => {
         impl $crate::replica::epoch::Envelope for $message {

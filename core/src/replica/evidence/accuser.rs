@@ -4,8 +4,8 @@
 //! piece of evidence per culprit. It periodically broadcasts that evidence and submits it as a request until the
 //! conviction is committed. After that, it ignores further evidence against the culprit.
 //!
-//! **Bounds.** There is one watch per domain, with [`WATCH_CAPACITY`] attestations per peer. There is at most one piece of
-//! evidence per voter, which must fit in a request. Each piece is sent to each peer once per `pause`. Duplicate
+//! **Bounds.** There is one watch per domain, with [`WATCH_CAPACITY`] attestations per peer. There is at most one piece
+//! of evidence per voter, which must fit in a request. Each piece is sent to each peer once per `pause`. Duplicate
 //! evidence is not verified again.
 //!
 //! **Obsolete messages are not scanned for evidence**, because a flood of them would waste time on signature
@@ -117,8 +117,8 @@ impl Accuser {
         !self.is_on || culprit == self.me || is_held() || self.has_convicted(culprit)
     }
 
-    /// Handles evidence from a peer. The caller must have verified its signatures, unless `is_obsolete` is true. Returns
-    /// false if the evidence proves no offence, which means that the sender is Byzantine.
+    /// Handles evidence from a peer. The caller must have verified its signatures, unless `is_obsolete` is true.
+    /// Returns false if the evidence proves no offence, which means that the sender is Byzantine.
     pub(crate) fn on_evidence<M, H, E: From<Event>>(
         &mut self,
         from: NodeId,

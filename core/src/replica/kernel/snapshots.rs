@@ -160,7 +160,8 @@ impl Snapshots {
         Some(Checkpointed { checkpoint, chain: hash, snapshot })
     }
 
-    /// Drops the votes and pending snapshots that a stable checkpoint covers. Returns its snapshot, if it was among them.
+    /// Drops the votes and pending snapshots that a stable checkpoint covers. Returns its snapshot, if it was among
+    /// them.
     pub(crate) fn stabilize(&mut self, sequence: Sequence) -> Option<Checkpointed> {
         self.votes.drop_through(sequence);
         let own = self.pending.iter().find(|state| state.checkpoint.sequence == sequence).cloned();

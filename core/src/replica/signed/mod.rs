@@ -1,7 +1,7 @@
 //! The statements that the Byzantine protocols sign.
 //!
-//! A protocol signs these statements and [`evidence`](super::evidence) judges them, so both must produce the same bytes.
-//! Each protocol re-exports its own.
+//! A protocol signs these statements and [`evidence`](super::evidence) judges them, so both must produce the same
+//! bytes. Each protocol re-exports its own.
 
 pub mod hotstuff;
 pub mod hybrid;

@@ -160,8 +160,8 @@ fn check_register(register: &[&Operation], initial: &str) -> Finding {
     }
 }
 
-/// Bisects `responses`, whose last element is known to fail. This is valid because every prefix of a linearizable history
-/// is linearizable. Returns the earliest failure found and whether it is certainly the first.
+/// Bisects `responses`, whose last element is known to fail. This is valid because every prefix of a linearizable
+/// history is linearizable. Returns the earliest failure found and whether it is certainly the first.
 fn first_failure(responses: &[u64], verdict: impl Fn(u64) -> Verdict) -> (u64, bool) {
     let (mut from, mut failing) = (0, responses.len() - 1);
     while from < failing {

@@ -1,7 +1,7 @@
 //! Merges several analyses into one timeline.
 //!
-//! Analyses with wall-clock times are merged unchanged. An analysis with elapsed times is shifted onto the wall-clock axis.
-//! An analysis measured in steps has no clock and cannot be merged with any other.
+//! Analyses with wall-clock times are merged unchanged. An analysis with elapsed times is shifted onto the wall-clock
+//! axis. An analysis measured in steps has no clock and cannot be merged with any other.
 
 use crate::{Analysis, Axis, LaneId, LaneKind, LineId, Timestamp};
 

@@ -12,8 +12,8 @@ use super::format::Format;
 use super::guess::guess;
 use super::{behaviour, ccf_trace, etcd_trace, itf, jepsen, journal, merge, otlp, porcupine, saved, shiviz, tlc};
 
-/// The total buffer limit for traces, histories and saved analyses. An analysis needs several times as much memory as its
-/// text, and a browser tab has about 2 GiB. Server logs are streamed and have no limit.
+/// The total buffer limit for traces, histories and saved analyses. An analysis needs several times as much memory as
+/// its text, and a browser tab has about 2 GiB. Server logs are streamed and have no limit.
 pub const MAX_BUFFERED_BYTES: usize = 128 << 20;
 
 /// The length of the prefix used for format detection. A trace may be preceded by other log lines.

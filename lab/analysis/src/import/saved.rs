@@ -39,7 +39,8 @@ fn check(analysis: &mut Analysis) -> Result<(), &'static str> {
     analysis.other_groups.iter_mut().try_for_each(check)
 }
 
-/// Rejects a saved analysis that shares a member with another analysis, because merging would duplicate members and terms.
+/// Rejects a saved analysis that shares a member with another analysis, because merging would duplicate members and
+/// terms.
 pub(crate) fn check_disjoint(name: &str, analysis: Analysis, others: &[Analysis]) -> Result<Analysis, String> {
     fn members(analysis: &Analysis) -> impl Iterator<Item = &Lane> {
         analysis.lanes.iter().filter(|lane| lane.kind == LaneKind::Member)

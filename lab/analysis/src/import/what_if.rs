@@ -2,8 +2,8 @@
 //!
 //! The scenario starts with the voters, terms and log lengths at that point. A run cannot start with a leader, so the
 //! leader's election timer fires first and it campaigns for the next term. At a leader change, `replay` adds steps for
-//! the cause. The scenario's description lists the differences from the analysis. This module only generates text and does
-//! not link the simulator.
+//! the cause. The scenario's description lists the differences from the analysis. This module only generates text and
+//! does not link the simulator.
 
 use std::fmt::Write as _;
 

@@ -90,8 +90,8 @@ pub(super) fn log_request(incident: &Incident, found: &Finding) -> Option<String
     Some(format!("Add the log of {name}, from a minute before {at} to a minute after it."))
 }
 
-/// Returns the log or command that would resolve the remaining uncertainty. `analysis.to_settle` already holds the request
-/// of the latest unconfirmed cause.
+/// Returns the log or command that would resolve the remaining uncertainty. `analysis.to_settle` already holds the
+/// request of the latest unconfirmed cause.
 pub(super) fn next_evidence(cluster: &Cluster, leaders: &[LeaderTerm], analysis: &Analysis) -> String {
     let (system, last) = (System::of(cluster), leaders.last());
     let is_unlogged = |member: &MemberIndex| cluster.members[*member].log.is_none();

@@ -53,7 +53,7 @@ pub(super) fn higher_term<'a>(incident: &Incident<'a>) -> Option<Finding<'a>> {
     if !before.is_empty() {
         analysis += &format!(" Before that, {them} {}.", before.join(" and "));
     }
-    analysis += &format!(" The logs do not show whether {them} raised its term while isolated.");
+    analysis += &format!(" The logs do not show whether {them} raised its term on its own.");
     let lines = [lost, rejections.last().copied(), rejections.first().copied(), Some(end)];
     Some(Finding { suspect: Some(other), ..finding(Cause::Disrupted, false, analysis, lines) })
 }

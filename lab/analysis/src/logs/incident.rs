@@ -169,8 +169,8 @@ impl<'a> Incident<'a> {
         stall.duration >= shortest && stall.at - stall.duration <= self.lost + late && stall.at >= self.onset - shortest
     }
 
-    /// Returns the longest stall of `member` that ended shortly before or at the leader change. Prefers a slow fsync to a
-    /// late heartbeat.
+    /// Returns the longest stall of `member` that ended shortly before or at the leader change. Prefers a slow fsync to
+    /// a late heartbeat.
     pub fn stall_of(&self, member: MemberIndex) -> Option<&'a Event> {
         let own = self.cluster.before(member, self.lost + SECOND).take(MAX_READ);
         let near = own.take_while(|event| event.latest() >= self.onset - BEFORE / 2);

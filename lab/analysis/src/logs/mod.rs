@@ -70,8 +70,8 @@ const READERS: [&LogFormat; 9] = [
 
 /// Reads the logs of one cluster's members.
 ///
-/// Call [`LogReader::begin_file`] for each file and [`LogReader::push`] for its bytes, then [`LogReader::finish`]. Invalid input never
-/// causes a failure: it is reported in [`Analysis::problems`].
+/// Call [`LogReader::begin_file`] for each file and [`LogReader::push`] for its bytes, then [`LogReader::finish`].
+/// Invalid input never causes a failure: it is reported in [`Analysis::problems`].
 #[derive(Default)]
 pub struct LogReader {
     frame: Frame,

@@ -165,7 +165,8 @@ fn search<'a>(tables: &[Table], text: &'a str, shown: &'a str, near: Option<Time
         let (word, after) = rest.split_at(rest.find([' ', '\t']).unwrap_or(rest.len()));
         let level = word.split_once('[').filter(|(level, _)| is_level(level));
         rest = match (bracket, level) {
-            // CockroachDB tags each of its many Raft groups like this. Their lines must not be merged into one analysis.
+            // CockroachDB tags each of its many Raft groups like this. Their lines must not be merged into one
+            // analysis.
             (Some((inside, _)), _) if inside.contains(",r") => break,
             (Some((_, after)), _) => after,
             (_, Some((level, _))) => &rest[level.len()..],

@@ -387,7 +387,7 @@ fn mongodb_legacy_text_format_is_parsed() {
 fn sentence_about_unnamed_author_is_capitalized() {
     let analysis = open(&hclog("raft", &["01.000 failed to contact quorum of nodes, stepping down"]));
     assert!(told(&analysis).starts_with("The writer led until"));
-    assert!(analysis.leaders[0].ending.as_ref().unwrap().explanation.starts_with("The writer ran"));
+    assert!(analysis.leaders[0].ending.as_ref().unwrap().explanation.starts_with("The writer was running"));
 }
 
 #[test]

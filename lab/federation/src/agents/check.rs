@@ -62,7 +62,7 @@ pub enum Invariant {
     #[error("each member is an initial member or was invited")]
     Invited,
     /// No agent stays unplaced while a node has capacity for it.
-    #[error("no agent stays pending while a node can host it")]
+    #[error("no agent waits for a node while one can host it")]
     Placed,
     /// Liveness: the cluster recovers after the faults end.
     #[error(
@@ -455,7 +455,7 @@ impl Checker {
             && !cluster.backlog
             && let Some(node) = fitting.clone().next()
         {
-            self.require(false, Invariant::Placed, || format!("{id} is pending although {node} has capacity"));
+            self.require(false, Invariant::Placed, || format!("{id} needs a node although {node} has capacity"));
         }
         let staying = || agent.copies.iter().filter(|(_, copy)| copy.role != Role::Leaving).map(|(node, _)| *node);
         let mut new =

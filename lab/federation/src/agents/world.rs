@@ -304,7 +304,9 @@ impl World {
         match (packet, self.script.assertion) {
             (Peer::Node(Message::Probe(Probe::PingFor(node))), Some(DetectorAssertion::Undoubted(steady, from))) => {
                 let is_kept = *node != steady || self.sim.now < from;
-                self.sim.violations.require(is_kept, Invariant::Steady, || format!("{id} suspects {steady}"));
+                self.sim
+                    .violations
+                    .require(is_kept, Invariant::Steady, || format!("{id} requested an indirect probe of {steady}"));
             }
             (Peer::Reply(client, number, reply), _) => {
                 self.checker.borrow_mut().replied((id, process), (*client, *number), reply);

@@ -1,7 +1,7 @@
 //! A simulated machine that runs one replica per group.
 //!
-//! Each replica runs the core crate's Raft in a [`DurableExecutor`] executor, as on a native node. A crash preserves synced
-//! writes and possibly some unsynced ones. Taking a snapshot is instantaneous.
+//! Each replica runs the core crate's Raft in a [`DurableExecutor`] executor, as on a native node. A crash preserves
+//! synced writes and possibly some unsynced ones. Taking a snapshot is instantaneous.
 
 use core::any::Any;
 use std::collections::BTreeMap;

@@ -31,7 +31,8 @@ pub(super) struct PaxosChecks {
     chosen: Arc<Vec<Arc<Entry>>>,
     fresh: Vec<(LogIndex, Term)>,
     execution: Execution,
-    /// Logs hold only chosen values, so agreement, validity, integrity and durability are as in the Byzantine protocols.
+    /// Logs hold only chosen values, so agreement, validity, integrity and durability are as in the Byzantine
+    /// protocols.
     logs: ByzantineChecks,
 }
 

@@ -1,6 +1,7 @@
 //! Display settings shared by the Byzantine protocols.
 //!
-//! Every commit has a certificate. `describe` reports each as a [`CommitProof`], and this module finds the one for an entry.
+//! Every commit has a certificate. `describe` reports each as a [`CommitProof`], and this module finds the one for an
+//! entry.
 
 use quorumscope_core::membership::Membership;
 use quorumscope_core::quorum::ByzantineQuorum;

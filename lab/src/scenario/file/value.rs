@@ -1,7 +1,7 @@
 //! Values of a scenario file, with the line and key for their errors.
 //!
-//! The `toml` crate parses the text into a tree with positions. A [`Value`] is a node of that tree, with its key and the
-//! names that are valid there.
+//! The `toml` crate parses the text into a tree with positions. A [`Value`] is a node of that tree, with its key and
+//! the names that are valid there.
 
 use quorumscope_core::small_sort;
 use quorumscope_core::types::{NodeId, TimeDelta};

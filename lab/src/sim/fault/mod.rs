@@ -1,8 +1,8 @@
 //! Executes commands from a user or a scenario.
 //!
 //! Every command is recorded and is part of the run's digest. It either succeeds or returns an error and changes
-//! nothing. This file has the entry point and shared code. `request` has requests to a node, `node` has node faults, `byzantine`
-//! makes a node Byzantine, and `link` has faults of links and messages in flight.
+//! nothing. This file has the entry point and shared code. `request` has requests to a node, `node` has node faults,
+//! `byzantine` makes a node Byzantine, and `link` has faults of links and messages in flight.
 
 mod byzantine;
 mod link;

@@ -1,7 +1,7 @@
 //! Explains a node's role.
 //!
-//! A node that is down is explained by its crash. A node without a vote is explained by the reconfiguration that removed
-//! the vote, across restarts. For a voter, `describe` marks the events that change roles.
+//! A node that is down is explained by its crash. A node without a vote is explained by the reconfiguration that
+//! removed the vote, across restarts. For a voter, `describe` marks the events that change roles.
 
 use quorumscope_core::record::{Body, Record, Role};
 use quorumscope_core::types::{NodeId, RecordId};

@@ -79,7 +79,7 @@ fn applied(result: &[u8]) -> OutcomeDisplay {
             }
         }
         Some(SessionResponse::NoSession) => (Glyph::Minus, "no session, nothing was executed".into()),
-        Some(SessionResponse::Forgotten) => (Glyph::Question, "already executed, result discarded".into()),
+        Some(SessionResponse::Forgotten) => (Glyph::Question, "already acknowledged, result discarded".into()),
         Some(SessionResponse::TooManyOutstanding) => (Glyph::Minus, "too many outstanding requests".into()),
         Some(SessionResponse::Malformed) => (Glyph::Minus, "malformed request".into()),
         Some(SessionResponse::NotHere) => (Glyph::Minus, "not stored on this node".into()),

@@ -19,7 +19,8 @@ use crate::setup::backup::groups::GroupsBackup;
 use crate::setup::config::NodeConfig;
 
 impl Handle {
-    /// Attempts a backup. [`RequestError::Moving`] means that a range move made the copies inconsistent; a retry may succeed.
+    /// Attempts a backup. [`RequestError::Moving`] means that a range move made the copies inconsistent; a retry may
+    /// succeed.
     pub(crate) async fn back_up(&self, shards: u16, deadline: Instant) -> Result<GroupsBackup, RequestError> {
         let global = self.copy(GroupId::Global, deadline).await?;
         let others = try_join_all((1..=shards).map(|number| self.copy(GroupId::Shard(number), deadline))).await?;

@@ -25,8 +25,8 @@ use crate::setup::token::{Capability, Operation, TokenError};
 /// Capacity of the cache of verified tokens. The cache is cleared when it is full.
 const CACHED_TOKENS: usize = 1_024;
 
-/// Maximum difference between `RequestSignature-At` and the current time, in either direction. A replay within this window only
-/// opens another empty session.
+/// Maximum difference between `RequestSignature-At` and the current time, in either direction. A replay within this
+/// window only opens another empty session.
 const SIGNED_AT_TOLERANCE_S: u64 = 60;
 
 /// Cache of verified tokens. The map uses a keyed hash, so lookup timing reveals nothing about other tokens.

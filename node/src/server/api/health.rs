@@ -1,7 +1,7 @@
 //! The `/health` and `/ready_response` endpoints.
 //!
-//! Each check is a function of one `ReplicaReading`, and the worst result determines the node's health. Checks never send
-//! messages or write to disk. On a node with several groups, each check reports the worst group.
+//! Each check is a function of one `ReplicaReading`, and the worst result determines the node's health. Checks never
+//! send messages or write to disk. On a node with several groups, each check reports the worst group.
 //! docs/how-to/monitoring.md lists the thresholds.
 
 use std::collections::{BTreeMap, BTreeSet};

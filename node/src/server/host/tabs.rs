@@ -1,8 +1,8 @@
 //! Lets browser tabs join the host's cluster as nodes.
 //!
 //! `quorumscope_live::host` decides which tabs are admitted and which of them vote. This module supplies its I/O
-//! (socket, clock and state file) and forwards the tabs' records to the live view. `presenter` serves the presenter, and
-//! `commands` handles commands from the live view.
+//! (socket, clock and state file) and forwards the tabs' records to the live view. `presenter` serves the presenter,
+//! and `commands` handles commands from the live view.
 
 mod commands;
 mod presenter;

@@ -56,7 +56,7 @@ fn invalid_override_error_names_variable() {
         ("NODE_MAX_FORMAT", "300", "300"),
         ("RELAY_URL", "ws://a:1", "set both or neither"),
         ("NODE_ID", "n9", "n9 is not a member"),
-        ("CONSENSUS_HEARTBEAT", "50", "as in 150ms"),
+        ("CONSENSUS_HEARTBEAT", "50", "such as 150ms"),
         ("TELEMETRY_SAMPLE_ONE_IN", "0", "is zero"),
     ] {
         let error = with(&path, &[(name, value)]).unwrap_err();

@@ -1,9 +1,9 @@
 //! Measures the cost of a crashed primary in PBFT and of silent leaders in HotStuff.
 //!
 //! `cargo run --release -p quorumscope-bench --bin views -- [RUNS] [MINUTES]` prints:
-//! * PBFT, with four replicas, 10 ms links, default settings and one seed per run. The primary crashes at a random time.
-//!   The result is the virtual time from the first request timeout to the first commit in the new view, in milliseconds
-//!   and in link delays.
+//! * PBFT, with four replicas, 10 ms links, default settings and one seed per run. The primary crashes at a random
+//!   time. The result is the virtual time from the first request timeout to the first commit in the new view, in
+//!   milliseconds and in link delays.
 //! * `HotStuff`, with 10 ms links and 16 continuously active clients, for MINUTES of virtual time. The result is the
 //!   committed commands per second with no faults, with any one of four replicas silent, and with any two of seven.
 

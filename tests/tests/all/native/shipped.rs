@@ -1,6 +1,7 @@
 //! Bugs that other systems shipped, each as a test of our nodes.
 //!
-//! Each comment says what went wrong there. The tests reproduce the situation in our design; they run no other software.
+//! Each comment says what went wrong there. The tests reproduce the situation in our design; they run no other
+//! software.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;

@@ -1,7 +1,8 @@
 //! Draws the cluster.
 //!
 //! From back to front: partition sides and links, then timers and messages, then clients and nodes with their labels.
-//! Moving shapes therefore never cover a name. A [`ClusterPicture`] holds the state that is constant between two events.
+//! Moving shapes therefore never cover a name. A [`ClusterPicture`] holds the state that is constant between two
+//! events.
 
 use quorumscope_core::types::{LogIndex, NodeId};
 use quorumscope_lab::trace::explanation::committed::CommitSupport;

@@ -1,7 +1,7 @@
 //! Draws a space-time diagram: a lane for each client and node, and an arrow for each message. Time runs to the right.
 //!
-//! The output of [`static_layer`] is constant until the time window moves, and the [`cursor`] is drawn on top of it. See
-//! `round` for the same lanes with one equal-width column per phase.
+//! The output of [`static_layer`] is constant until the time window moves, and the [`cursor`] is drawn on top of it.
+//! See `round` for the same lanes with one equal-width column per phase.
 
 use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{Term, Time};

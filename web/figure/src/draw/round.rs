@@ -1,7 +1,7 @@
 //! Draws a round as in the papers: a lane for each client and node, and an equal-width column for each phase.
 //!
-//! Every arrow spans its column, regardless of the message's latency. [`static_layer`] draws the whole round faintly, and
-//! [`filled`] overlays the part up to the cursor. `tally` adds each node's vote counts. Shapes that reveal future
+//! Every arrow spans its column, regardless of the message's latency. [`static_layer`] draws the whole round faintly,
+//! and [`filled`] overlays the part up to the cursor. `tally` adds each node's vote counts. Shapes that reveal future
 //! events have the class `ahead`, so that a lesson can hide them.
 
 use quorumscope_core::record::{DropReason, Endpoint};

@@ -29,7 +29,8 @@ pub(super) fn first_fit(texts: impl IntoIterator<Item = String>, font: Font, max
     texts.into_iter().find(|text| font.width(text) <= max_width).unwrap_or_default()
 }
 
-/// Shrinks `font` so that `text` fits into `max_width` pixels. The size stops at `TINY`, so the text may still overflow.
+/// Shrinks `font` so that `text` fits into `max_width` pixels. The size stops at `TINY`, so the text may still
+/// overflow.
 pub(super) fn shrunk(text: &str, font: Font, max_width: f64) -> Font {
     let fitting = font.size * (max_width - 0.01) / font.width(text).max(1.0);
     Font { size: fitting.max(TINY).min(font.size), ..font }

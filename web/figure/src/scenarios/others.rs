@@ -231,7 +231,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         "PBFT: the primary falls silent|leader crash|byzantine",
         1_000,
         &[
-            "The primary is about to crash while a request is pending. Who starts the view change, and who leads the next view?",
+            "The primary is about to crash, and the next request has to wait. Who starts the view change, and who leads the next view?",
             "Crash n2 as well, before [4 s]. What still works with two of four replicas?",
         ],
         include_str!("../../../../tests/scenarios/pbft-silent-primary.toml"),

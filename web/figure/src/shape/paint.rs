@@ -136,8 +136,8 @@ impl Font {
         self.size * share * if self.bold { 1.13 } else { 1.0 }
     }
 
-    /// Truncates `text` with an ellipsis if it is wider than `max_width` pixels. Returns an empty string if fewer than two
-    /// characters would remain.
+    /// Truncates `text` with an ellipsis if it is wider than `max_width` pixels. Returns an empty string if fewer than
+    /// two characters would remain.
     #[must_use]
     pub fn fit(self, text: &str, max_width: f64) -> String {
         if self.width(text) <= max_width {

@@ -85,7 +85,8 @@ pub struct Rounds<R: Rules = AllOn> {
     quorum: ByzantineQuorum,
 
     term: Term,
-    /// Whether the replica has the quorum of votes (`TermProof`) that started the current term. The first term needs none.
+    /// Whether the replica has the quorum of votes (`TermProof`) that started the current term. The first term needs
+    /// none.
     active: bool,
     /// Whether the replica has the history from which the current term continues.
     rooted: bool,

@@ -128,7 +128,7 @@ impl<'a> Logs<'a> {
         if let Some(old) = self.revealed.get(in_own_log).filter(|old| old.entry.term != term) {
             self.append_only.note(&[old.by, leader], || {
                 let (who, before) = (title(leader), old.entry.term);
-                format!("{who} sends an entry of term {before} at index {index}, and later one of term {term}.")
+                format!("{who} has an entry of term {before} at index {index}, and later one of term {term}.")
             });
         }
         let in_any_log = (!text.is_empty()).then(|| *self.by_entry.entry((term, index)).or_insert(next));
@@ -156,7 +156,7 @@ impl<'a> Logs<'a> {
             };
             let text = |committed: String| {
                 format!(
-                    "{} reports index {index} as committed{committed}. {} sends an entry of term {term} at that \
+                    "{} reports index {index} as committed{committed}. {} has an entry of term {term} at that \
                      index. A committed entry must stay in the log of every later leader.",
                     title(earlier),
                     title(later),
@@ -169,7 +169,7 @@ impl<'a> Logs<'a> {
                 });
             } else if let Some(RevealedEntry { entry, by }) = committed.filter(|it| it.entry.term != *term) {
                 finding
-                    .note(&[by, earlier, later], || text(format!(", and sends an entry of term {} there", entry.term)));
+                    .note(&[by, earlier, later], || text(format!(", and has an entry of term {} there", entry.term)));
             }
         }
         finding

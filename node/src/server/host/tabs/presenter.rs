@@ -18,8 +18,8 @@ pub struct Presenter {
     pub link: String,
     /// The latest `quorumscope_live::host::Overview` as JSON, extended with `link`, `code`, `round` and `error`.
     pub overview: watch::Receiver<String>,
-    /// Accepts a `quorumscope_live::host::PresenterCommand` as JSON, with a reply channel. If the command is rejected, the reply is
-    /// `{"refused": REASON}`.
+    /// Accepts a `quorumscope_live::host::PresenterCommand` as JSON, with a reply channel. If the command is rejected,
+    /// the reply is `{"refused": REASON}`.
     pub commands: mpsc::Sender<(String, oneshot::Sender<String>)>,
     /// The error that currently prevents tabs from joining, if any.
     pub error: watch::Receiver<Option<String>>,

@@ -73,8 +73,8 @@ impl Figure {
         let node = |shape: &ring::NodeShape| {
             object(&[
                 ("id", shape.id.to_string().into()),
-                ("x", shape.offset.x.into()),
-                ("y", shape.offset.y.into()),
+                ("x", shape.position.x.into()),
+                ("y", shape.position.y.into()),
                 ("r", layout.radius.into()),
                 ("up", (shape.role_display.ring != RingStyle::Crossed).into()),
                 ("leader", (shape.role_display.ring == RingStyle::Crowned).into()),

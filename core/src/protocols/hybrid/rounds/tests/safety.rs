@@ -48,8 +48,8 @@ fn mark(term: u64, link: &ChainLink) -> Mark {
 }
 
 impl Cluster {
-    /// Lets the test impersonate the replica `byzantine`: the test reads its incoming messages and sends messages in its
-    /// name.
+    /// Lets the test impersonate the replica `byzantine`: the test reads its incoming messages and sends messages in
+    /// its name.
     fn play(&mut self, byzantine: u32) {
         self.crash(byzantine);
         self.byzantine.insert(n(byzantine));
