@@ -216,7 +216,7 @@ fn run_warns_when_removal_exceeds_fault_bound() {
         .expect("it is written");
     let path = path.display().to_string();
     let report_text = text(&quorumscope(&["run", &path]).stdout);
-    assert!(report_text.contains("epoch 1 with voters n1, n2, n3; no faults are tolerated"), "{report_text}");
+    assert!(report_text.contains("epoch 1 with voters n1, n2, n3; no Byzantine fault is tolerated"), "{report_text}");
     assert!(
         report_text.contains("  warning: at ")
             && report_text.contains("n2 is Byzantine, but only 0 of 3 can be tolerated"),

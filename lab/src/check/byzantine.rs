@@ -143,7 +143,8 @@ impl Checks for ByzantineChecks {
         if commit == LogIndex::ZERO || (decided.is_some() && decided == believed) {
             return;
         }
-        let detail = format!("{node} has commit index {commit}, but no log contains the decided entries up to it");
+        let detail =
+            format!("{node} has commit index {commit}, but its log does not match a decided entry at that index");
         self.report(at, node, (COMMIT_IS_DECIDED, detail));
     }
 

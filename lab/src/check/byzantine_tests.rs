@@ -107,7 +107,7 @@ fn commit_decides_entries_only_within_log() {
     analysis.0.commit_changed(AT, NodeId(1), LogIndex(1), &log);
     analysis.holds();
     analysis.0.commit_changed(AT, NodeId(1), LogIndex(2), &log);
-    analysis.breaks_only(COMMIT_IS_DECIDED, "no log contains the decided entries");
+    analysis.breaks_only(COMMIT_IS_DECIDED, "does not match a decided entry");
     analysis.decides(2, &[entry(1, 2, b"b")]);
     analysis.breaks_only(AGREEMENT, "but n1 decided");
 }

@@ -68,7 +68,7 @@ mod tests {
             let [(1 | 2, false, begun), (1 | 2, true, warned)] = told.as_slice() else {
                 panic!("{protocol}: {told:?}")
             };
-            assert!(begun.contains("voters n1, n2, n3; no faults are tolerated"), "{begun}");
+            assert!(begun.contains("voters n1, n2, n3; no Byzantine fault is tolerated"), "{begun}");
             assert!(warned.starts_with("n2 is Byzantine, but only 0 of 3 can be tolerated"), "{warned}");
         }
     }

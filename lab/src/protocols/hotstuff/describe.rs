@@ -124,7 +124,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             with!(out, view, block, voter, have, needed)
                 .clause("source", if *in_timeout { ", from a timeout" } else { "" })
                 .set_sentence(
-                    "{node} received {voter}'s vote for block {block} of view {view}{source}: {have} of {needed}.",
+                    "{node} counted {voter}'s vote for block {block} of view {view}{source}: {have} of {needed}.",
                 )
                 .because(if *in_timeout { LAST_VOTE } else { CERTIFICATE })
                 .cites(CERTIFICATE.1)
@@ -169,7 +169,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .by(&[Rule::HotStuffTimeoutCertificates, Rule::HotStuffTimerIsCapped])
             .succession(Succession::GaveUp),
         Event::TimeoutCounted { view, voter, have, needed } => with!(out, view, voter, have, needed)
-            .set_sentence("{node} received {voter}'s timeout for view {view}: {have} of {needed}.")
+            .set_sentence("{node} counted {voter}'s timeout for view {view}: {have} of {needed}.")
             .because(LAST_VOTE)
             .by(&[Rule::HotStuffVotesInTimeouts]),
         Event::TimeoutCertificateFormed { view, highest } => with!(out, view, highest)

@@ -134,7 +134,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .headline("{node}: a membership change waits until the threat is below medium")
             .because(CHANGE),
         Event::ChangeWaits { until: WaitCondition::Rounds } => out
-            .set_sentence("{node} delays a membership change until two-round mode resumes: PBFT does not order them.")
+            .set_sentence("{node} delays a membership change until two-round mode resumes: PBFT does not order membership changes.")
             .headline("{node}: a membership change waits for two-round mode")
             .because(CHANGE),
         Event::ChangeFree => out

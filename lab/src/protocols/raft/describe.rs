@@ -162,7 +162,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                     .because(rationale::COMMIT)
                     .by(&[Rule::MajorityQuorum, Rule::CommitOwnTermOnly]),
                 CommitReason::LeaderSaid(leader) => with!(out, leader)
-                    .reason("{leader} reported them as committed")
+                    .reason("{leader} reported those entries as committed")
                     .because(rationale::LEADER_COMMIT)
                     .by(&[Rule::CommitVerifiedPrefix]),
             }
@@ -358,8 +358,10 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .shows(LAST_INCLUDED, index),
 
         Event::DiskHangs { waited } => with!(out, waited)
-            .set_sentence("{node}'s disk has not completed a write for {waited}, so it gives up leadership.")
-            .headline("{node}'s disk is stalled: it gives up leadership")
+            .set_sentence(
+                "{node}'s disk has not completed a write for {waited}, so it leaves leadership to other nodes.",
+            )
+            .headline("{node}'s disk is stalled: it will not lead")
             .because(rationale::DISK)
             .cites("thesis §3.10")
             .by(&[Rule::LeaderDiskWorks])

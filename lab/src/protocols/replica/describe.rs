@@ -91,7 +91,7 @@ pub(crate) fn epoch(event: &epoch::Event, out: &mut Description) {
         Event::Begun { epoch, sequence, voters, by, with_state, votes } => {
             let most = ByzantineQuorum::of(voters, false).max_faulty();
             with!(out, epoch, sequence, voters, most)
-                .clause("may", if most == 0 { "no faults are tolerated" } else { "up to {most} may be faulty" })
+                .clause("may", if most == 0 { "no Byzantine fault is tolerated" } else { "up to {most} may be faulty" })
                 .because(ROOT)
                 .by(&[Rule::EpochLinkOfQuorum])
                 .shows("epoch", epoch)

@@ -116,7 +116,7 @@ pub(crate) fn unsupported(command: &StepCommand, protocol: ProtocolName) -> Opti
         }
         StepCommand::Subscribe { .. } => needs(Feature::Edges, "edges"),
         StepCommand::Transfer { .. } => {
-            needs(Feature::Transfers, "leadership transfer: its leader changes only on a timeout")
+            needs(Feature::Transfers, "leadership transfer: the protocol chooses its own leader")
         }
         StepCommand::Read { how, .. } | StepCommand::Ask { how: Some(how), .. } if !protocol.reads(*how) => {
             needs(Feature::IndexReads, "reads that bypass the log").or(Some("reads of this kind: use how = \"index\""))

@@ -136,6 +136,6 @@ impl Run {
 
     /// A [`quorumscope_federation_lab::map::history::PlacementReasons`], or `null`.
     pub fn why(&self, agent: u32) -> String {
-        json(&if let Kind::Agents(map) = &self.0 { map.why(agent) } else { None })
+        json(&if let Kind::Agents(map) = &self.0 { map.placement_reasons(agent) } else { None })
     }
 }
