@@ -4,7 +4,7 @@
 //! and state machine. To mix several kinds of state machine, use an enum. The groups append to one [`SharedLog`], so
 //! that one sync covers all of them.
 //!
-//! The owner drives the event loop: it awaits [`Groups::oldest_wait`] along with its own channels, then calls
+//! The owner drives the event loop: it awaits [`Groups::wait`] along with its own channels, then calls
 //! [`Groups::turn`] and handles the [`Event`]s. Each turn makes at most one write to the shared log and one flush to
 //! each peer. See `group` for a single replica. [`federation`] and `shards` are two such owners.
 //!
