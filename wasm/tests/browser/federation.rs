@@ -4,7 +4,7 @@
 
 use quorumscope_federation::rules::{Rule, Rules};
 use quorumscope_federation::shard;
-use quorumscope_federation_lab::agents::{self, Options, draw, named};
+use quorumscope_federation_lab::agents::{self, Options, generate, named};
 use quorumscope_federation_lab::shards;
 use quorumscope_federation_lab::sim::Report;
 use wasm_bindgen_test::wasm_bindgen_test;
@@ -28,8 +28,8 @@ fn agent_runs_match_golden_digests() {
     let replay = |name: &str, script: agents::Script, rules: Rules| {
         check(GOLDEN_AGENTS, name, &agents::run(&script, &Options { rules, ..Options::default() }));
     };
-    (0..4).for_each(|seed| replay(&format!("heavy-{seed}"), draw::heavy(seed), Rules::default()));
-    replay("regions-0", draw::regions(0), Rules::default());
+    (0..4).for_each(|seed| replay(&format!("heavy-{seed}"), generate::heavy(seed), Rules::default()));
+    replay("regions-0", generate::regions(0), Rules::default());
     for rule in [Rule::LeaseFromSend, Rule::TokenProof, Rule::TakeFirst] {
         replay(rule.name(), named::witness(rule).0, Rules::default());
         replay(&format!("without-{rule}"), named::witness(rule).0, Rules::default().without(rule));
