@@ -52,7 +52,7 @@ async fn walk_through(page: &Page, server: &Server, protocol: &'static str) {
     picture("3-after").await;
     page.click_node("n5").await;
     let values = text(page, ".upper .values").await;
-    assert!(values.contains("epoch1") && values.contains("partvoter"), "{values}");
+    assert!(values.contains("epoch1") && values.contains("membershipvoter"), "{values}");
     let why: Vec<String> =
         page.read("return [...document.querySelectorAll('[data-testid=why]')].map(why => why.textContent)").await;
     assert!(
@@ -124,7 +124,7 @@ async fn check_hybrid(page: &Page, server: &Server) {
     picture("2-after").await;
     page.click_node("n5").await;
     let values = text(page, ".upper .values").await;
-    assert!(values.contains("epoch1") && values.contains("partvoter"), "{values}");
+    assert!(values.contains("epoch1") && values.contains("membershipvoter"), "{values}");
     let why: Vec<String> =
         page.read("return [...document.querySelectorAll('[data-testid=why]')].map(why => why.textContent)").await;
     assert!(
