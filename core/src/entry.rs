@@ -1,8 +1,8 @@
 //! Log entries.
 //!
 //! All protocols use the same entry format and treat the payload as opaque bytes. Entries are reference-counted in
-//! [runs](EntryRun), so the log, the messages that carry a batch and the write that stores it share the same memory. See
-//! `storage` for writes.
+//! [runs](EntryRun), so the log, the messages that carry a batch and the write that stores it share the same memory.
+//! See `storage` for writes.
 
 mod entries;
 mod run;
@@ -29,7 +29,7 @@ pub enum EntryKind {
     /// Carries only a log time. A leader appends it to expire values.
     Tick,
     /// A command without its payload, sent to an edge that does not hold its ranges. Voters never store one. Its
-    /// payload is a [`ElidedPayload`].
+    /// payload is an [`ElidedPayload`].
     Elided,
 }
 

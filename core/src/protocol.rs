@@ -49,8 +49,8 @@ pub type EffectsOf<P> = Effects<<P as Protocol>::Message, <P as Protocol>::Hard,
 ///
 /// An *executor* runs the protocol: it starts a node with [`recover`](Self::recover), calls [`step`](Self::step) for
 /// each input in turn, and executes the resulting effects in order. A step may produce no effects.
-/// [`Executor`](crate::executor::Executor) does this in memory, and [`DurableExecutor`](crate::executor::DurableExecutor) on a real
-/// disk.
+/// [`Executor`](crate::executor::Executor) does this in memory, and
+/// [`DurableExecutor`](crate::executor::DurableExecutor) on a real disk.
 ///
 /// # Storage
 /// - Give a new node [`DiskImage::formatted`] with the cluster's initial members, even if it joins later. It then waits

@@ -79,7 +79,7 @@ pub struct Snapshot {
 #[error("cannot decode the snapshot: it was written by a different version of the state machine")]
 pub struct InvalidSnapshot;
 
-/// An [`SnapshotAssembler`] reserves at most this multiple of the bytes received so far.
+/// A [`SnapshotAssembler`] reserves at most this multiple of the bytes received so far.
 const GROWTH: usize = 8;
 
 /// A snapshot that is being reassembled from chunks.

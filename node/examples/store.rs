@@ -2,7 +2,7 @@
 //!
 //! `cargo run --release -p quorumscope-node --example store -- [FOLDER] [MEGABYTES]`
 //!
-//! Runs in a temporary directory inside `DIR` (default `.`). The long log has `MEGABYTES` of frames (default 1000).
+//! Runs in a temporary directory inside `FOLDER` (default `.`). The long log has `MEGABYTES` of frames (default 1000).
 
 use std::error::Error;
 use std::fs::File;

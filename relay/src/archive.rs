@@ -4,7 +4,7 @@
 //! in time to a key event, so an observer who joins late can still trace its cause. Of the other records, it keeps only
 //! those needed to reconstruct the cluster's state at that time.
 //!
-//! Records are archived one *segment* (`segment`) at a time. A segment runs from one resync round to the next and
+//! Records are archived one *segment* at a time. A segment runs from one resync round to the next and
 //! starts with the state of every node, so it can be read on its own. Segments with no record near a key event are
 //! dropped, and the oldest segment is evicted when the archive is full.
 

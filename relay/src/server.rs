@@ -1,7 +1,7 @@
 //! The listener and its shutdown.
 //!
 //! One listener serves the page and the WebSocket endpoints: `/live` for observers and controllers, `/peer` for nodes
-//! and hosts, `/tab` for the switch, and `/presenter` for the presenter. On shutdown the relay notifies every
+//! and hosts, `/tab` for the switch, and `/desk` for the presenter. On shutdown the relay notifies every
 //! connection and waits briefly for it to close.
 
 use std::collections::BTreeMap;

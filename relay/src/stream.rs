@@ -5,7 +5,7 @@
 //!
 //! Records are only meaningful relative to earlier state, so the relay requests the full state of all nodes in *resync
 //! rounds*. Once all have responded, the position at which the round began becomes a *sync point*, from which the
-//! stream can be read. An observer that joins late reads the archive (`archive`) and then the ring buffer from its
+//! stream can be read. An observer that joins late reads the `archive` and then the ring buffer from its
 //! oldest sync point. A slow observer skips to the newest sync point.
 
 use std::collections::{BTreeSet, VecDeque};

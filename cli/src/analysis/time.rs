@@ -1,4 +1,4 @@
-//! Parses a point in time on an `Analysis`'s axis, in the format that the report uses.
+//! Parses a point in time on the axis of an `Analysis`, in the format that the report uses.
 
 use quorumscope_analysis::{Analysis, Axis, Timestamp, time};
 use quorumscope_lab::scenario::parse_duration;

@@ -155,7 +155,7 @@ impl ClusterOptions {
         Ok(ClusterPlan { backup, ..plan })
     }
 
-    /// Checks that a cluster of kind `kind` can be restored from the backup, and returns the backup's name.
+    /// Checks that a cluster of this `kind` can be restored from the backup, and returns the backup's name.
     fn check_backup(&self, file: &Path, kind: ClusterKind) -> Result<String, Failure> {
         let bytes = std::fs::read(file).map_err(|error| Failure::reading(file, &error))?;
         let to_failure = |error| Failure::input(format!("{}: {error}", file.display()));

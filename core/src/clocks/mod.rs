@@ -66,7 +66,8 @@ pub struct AgreedTime(Option<(MonoTime, WallTime)>);
 /// One node's view of the cluster's clocks. It is not persisted across restarts.
 ///
 /// Call [`on_reading`](Self::on_reading) for each reading that arrives. Before a step, call [`review`](Self::review) if
-/// [`is_due`](Self::is_due) returns true, and pass the local clock readings to the protocol through [`AgreedTime::read`].
+/// [`is_due`](Self::is_due) returns true, and pass the local clock readings to the protocol through
+/// [`AgreedTime::read`].
 #[derive(Clone, Debug)]
 pub struct Clocks {
     node: NodeId,

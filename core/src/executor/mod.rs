@@ -2,8 +2,8 @@
 //!
 //! - [`Executor`] holds one node of any protocol, with its store and state machine in memory. It executes each effect
 //!   synchronously. A [`MemoryCluster`] connects several of them in one process.
-//! - [`DurableExecutor`] runs a node on a real disk. It passes each write to the caller, and holds a message until the write
-//!   that it depends on is durable.
+//! - [`DurableExecutor`] runs a node on a real disk. It passes each write to the caller, and holds a message until the
+//!   write that it depends on is durable.
 //! - [`RecordingExecutor`] is a durable key-value node that also publishes records.
 
 mod applier;

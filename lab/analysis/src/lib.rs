@@ -1,8 +1,8 @@
 //! Reconstructs the leadership history of real clusters: which member led, when, and why the leader changed.
 //!
-//! [`LogReader`] parses server logs into an [`Analysis`], and [`watch`] parses the status responses of live servers. [`import`]
-//! detects a file's format and also reads traces, histories and counterexamples. [`journal`] checks a run of a user's
-//! own program. [`report`] renders an analysis as text.
+//! [`LogReader`] parses server logs into an [`Analysis`], and [`watch`] parses the status responses of live servers.
+//! [`import`] detects a file's format and also reads traces, histories and counterexamples. [`journal`] checks a run of
+//! a user's own program. [`report`] renders an analysis as text.
 //!
 //! # Examples
 //!

@@ -58,7 +58,7 @@ pub struct Analysis {
     pub lines: Vec<Line>,
 }
 
-/// The unit of an analysis's time.
+/// The unit of time in an analysis.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Axis {

@@ -121,7 +121,7 @@ impl Lesson {
         headers.any(|(name, _)| matches!(name.trim_start_matches('[').trim(), "page" | "pages"))
     }
 
-    /// Creates an error at the byte offset `offset` in this file.
+    /// Creates an error at byte `offset` in this file.
     #[must_use]
     pub fn error(&self, offset: usize, message: impl Into<String>) -> Error {
         Error::at(&self.text, offset, message)

@@ -4,9 +4,9 @@
 //! order. It does not wait for disk writes. It holds only its own key and those of colluding nodes, so it cannot sign
 //! for an honest node. The run's seed determines its random choices.
 //!
-//! `generic` has the attacks that work in every protocol, and `protocols/<name>/lies` has the others. `targets`
+//! `generic` has the attacks that work in every protocol, and `protocols/<name>/attacks` has the others. `targets`
 //! validates an attack's targets, `epoch` carries attacks across membership changes, `frame` forges evidence, and
-//! `copy` runs a twin's second copy. `sim::attack` delivers the resulting messages. Crash-tolerant protocols have no
+//! `twin` runs a twin's second copy. `sim::byzantine` delivers the resulting messages. Crash-tolerant protocols have no
 //! Byzantine nodes.
 
 mod attack;

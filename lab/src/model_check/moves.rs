@@ -1,7 +1,7 @@
 //! The encoding of transitions, and their cost against the bounds.
 //!
 //! A move encodes a node and an input as a small number. Its outcome is then a table lookup, and millions of paths fit
-//! in memory. `cluster` applies moves, and `tell` describes them.
+//! in memory. `cluster` applies moves, and `describe` describes them.
 
 use super::local::small;
 

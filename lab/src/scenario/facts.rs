@@ -1,6 +1,6 @@
 //! Evaluates facts at the current moment of a run.
 //!
-//! Facts come from the simulation: nodes, disks, the oracle's commits and the clients' history. `check` decides when
+//! Facts come from the simulation: nodes, disks, the oracle's commits and the clients' history. `evaluate` decides when
 //! they must hold.
 
 use quorumscope_core::entry::EntryRef;

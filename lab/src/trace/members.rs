@@ -125,7 +125,7 @@ impl View {
         self.member_status_in(id, &self.members())
     }
 
-    /// Like `part`, with a given configuration.
+    /// Like `member_status`, with a given configuration.
     #[must_use]
     pub fn member_status_in(&self, id: NodeId, members: &Membership) -> MemberStatus {
         let part = MemberStatus::of(id, members);

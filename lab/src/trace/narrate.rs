@@ -1,7 +1,7 @@
 //! One-line summaries for the event list.
 //!
 //! Most records have no line, because the animation already shows events such as message deliveries. A line is either a
-//! headline (announced through an ARIA live region) or a detail (only listed). `why` has full explanations.
+//! headline (announced through an ARIA live region) or a detail (only listed). `explanation` has the full texts.
 
 use quorumscope_core::record::Record;
 use quorumscope_core::types::RecordId;

@@ -5,7 +5,7 @@
 //! and the remainder starts with a gap that counts the missing records.
 //!
 //! Positions count from the oldest retained record: the view at position `p` has the first `p` records folded. Read
-//! `why` next.
+//! `explanation` next.
 
 use litemap::LiteMap;
 use std::collections::VecDeque;

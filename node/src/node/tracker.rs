@@ -1,7 +1,7 @@
 //! Detects whether this replica has caught up and whether a peer has lost acknowledged entries.
 //!
-//! [`ProgressTracker`] infers both from Raft and Paxos messages, and from the `reports` of Byzantine replicas. Only health
-//! checks use the results. The protocols do not, so a wrong result cannot violate safety.
+//! [`ProgressTracker`] infers both from Raft and Paxos messages, and from the `reports` of Byzantine replicas. Only
+//! health checks use the results. The protocols do not, so a wrong result cannot violate safety.
 
 #[cfg(test)]
 mod tests;

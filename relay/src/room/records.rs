@@ -1,6 +1,6 @@
 //! Appends records to a room's stream.
 //!
-//! Members publish their own records, and the host also publishes those of tabs. The relay adds `StreamStart` and `Gap`
+//! Members publish their own records, and the host also publishes those of tabs. The relay adds `Began` and `Gap`
 //! records and reports lost messages.
 
 use std::time::Instant;
@@ -108,7 +108,7 @@ impl State {
         }
     }
 
-    /// Returns the marker records that precede a run of records: `StreamStart` for a new observer, and `Gap` if records
+    /// Returns the marker records that precede a run of records: `Began` for a new observer, and `Gap` if records
     /// were skipped.
     pub(super) fn start_markers(&mut self, at: Time, new: bool, missing: u64) -> Option<Bytes> {
         let mut marks = RecordBatch::default();

@@ -178,7 +178,7 @@ impl Lookups {
         near.filter(reaches).min_by_key(|stop| stop.abs_diff(at)).unwrap_or(at)
     }
 
-    /// Returns the spans of a lane that are active at `at`. The final spans are still active at the analysis's end.
+    /// Returns the spans of a lane that are active at `at`. The final spans are still active when the analysis ends.
     pub fn spans_at(&self, lane: LaneId, at: Timestamp) -> Vec<&Span> {
         let positions = self.lanes.get(lane.0 as usize).map_or(&[][..], |content| &content.spans);
         let started = positions.iter().map(|n| &self.analysis.spans[*n]).take_while(|span| span.from <= at);

@@ -30,7 +30,7 @@ extern "C" {
     pub fn focus(selector: &str);
     #[wasm_bindgen(js_name = openExample)]
     pub fn open_example();
-    /// Removes the analysis's files from the browser's storage.
+    /// Removes the input files from the browser's storage.
     #[wasm_bindgen(js_name = forgetFiles)]
     pub fn forget_files();
     /// Cancels the file import in progress.

@@ -62,7 +62,7 @@ impl Window {
         Self { from: anchor - (anchor - self.from) * factor, until: anchor + (self.until - anchor) * factor }
     }
 
-    /// Clamps the window to the analysis's extent.
+    /// Clamps the window to the time range of the analysis.
     pub fn within(self, analysis: &Analysis) -> Self {
         let whole = Self::whole(analysis);
         let length = self.length().max(min_length(analysis.axis));

@@ -1,8 +1,8 @@
 //! Rule switches and the counterexample search.
 //!
-//! Toggling a rule edits the scenario. The search runs in the source (`source::active_search`); the model requests one
-//! slice of work after another until the search ends or times out. If it finds nothing, the model fetches the rule's
-//! witness. In both cases the run opens shortly before its violation, plays, and pauses at the violation.
+//! Toggling a rule edits the scenario. The search runs in the source (`source::targeted_search`); the model requests
+//! one slice of work after another until the search ends or times out. If it finds nothing, the model fetches the
+//! rule's witness. In both cases the run opens shortly before its violation, plays, and pauses at the violation.
 
 use quorumscope_core::rules::{Rule, RuleKind};
 use quorumscope_lab::check::property;

@@ -1,7 +1,7 @@
 //! The source for a live cluster.
 //!
 //! It connects to the relay over a WebSocket, with the token from the URL that `serve` prints
-//! (`#live=MARK_SPACING&token=…`). Once admitted, the tab stores the token and the fragment becomes `#live`, so a
+//! (`#live=ROOM&token=…`). Once admitted, the tab stores the token and the fragment becomes `#live`, so a
 //! reload reconnects and a projector does not show the token. Without a token the page does not connect.
 //!
 //! Records arrive in batches, and each numbered command gets a response. The page offers only the commands that the
@@ -42,8 +42,7 @@ pub struct Attachment {
 }
 
 impl Attachment {
-    /// Reads `#live=MARK_SPACING&token=TOKEN`, or `#live` for what this tab remembers. The relay is the page's own
-    /// host.
+    /// Reads `#live=ROOM&token=TOKEN`, or `#live` for what this tab remembers. The relay is the page's own host.
     #[must_use]
     pub fn from_fragment(fragment: &str) -> Option<Self> {
         let remembered = || js::tab::load_session(STORAGE_KEY).and_then(|fragment| read(&fragment)).unwrap_or_default();
@@ -158,7 +157,7 @@ impl LiveSource {
     }
 }
 
-/// Translates a relay frame into an `Response`.
+/// Translates a relay frame into a `Response`.
 fn receive(frame: Frame, state: &RefCell<State>, respond: &Callback<Response>) {
     match frame {
         Frame::Cluster(cluster) => respond.emit(Response::Attached { offers: offers(&cluster) }),

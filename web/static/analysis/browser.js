@@ -51,7 +51,7 @@ export function cancel() {
   return () => current === generation;
 }
 
-/** Analyses files and shows the result. `isStored` means they are already in browser storage. */
+/** Analyzes files and shows the result. `isStored` means they are already in browser storage. */
 async function open(found, earlier = [], isStored = false) {
   const isCurrent = cancel();
   if (location.hash) history.replaceState(null, "", location.pathname);

@@ -1,4 +1,4 @@
-// Analyses files in a worker, so that analysis.html stays responsive.
+// Analyzes files in a worker, so that analysis.html stays responsive.
 import init, { Reading } from "./quorumscope_analysis.js";
 
 /** The minimum interval between progress reports. */

@@ -1,4 +1,4 @@
-//! Command handlers of the cluster group. `settle` runs after each of them to advance migrations and placements.
+//! Command handlers of the cluster group. `reconcile` runs after each of them to advance migrations and placements.
 
 use std::collections::BTreeMap;
 
@@ -213,7 +213,7 @@ impl ClusterGroup {
         });
     }
 
-    /// The node may still serve its agents under a lease, so they must be migrated. `settle` starts the migrations.
+    /// The node may still serve its agents under a lease, so they must be migrated. `reconcile` starts the migrations.
     fn on_leave(&mut self, node: NodeId) -> Result<(), ClusterRejection> {
         let admission = self.state.roster.members().get(&node).ok_or(ClusterRejection::NotAMember(node))?;
         if admission.departure.is_some() {

@@ -69,7 +69,7 @@ pub enum Message {
     Hint,
     /// A request from a client or the agent's previous host, or a mailbox message from the data group's leader.
     Request(Request),
-    /// A voter's response to an [`GroupRequest`].
+    /// A voter's response to a [`GroupRequest`].
     Told {
         /// The low 20 bits of the requester's incarnation.
         start: u32,

@@ -1,7 +1,7 @@
 //! One node of a federation, without I/O.
 //!
-//! A [`AgentHost`] hosts agents, probes other nodes, and performs the leader's duties if it leads the cluster group. It
-//! is driven by a [`Process`](crate::process::Process), which calls [`AgentHost::tick`] when the clock reaches
+//! An [`AgentHost`] hosts agents, probes other nodes, and performs the leader's duties if it leads the cluster group.
+//! It is driven by a [`Process`](crate::process::Process), which calls [`AgentHost::tick`] when the clock reaches
 //! [`AgentHost::next_tick`], passes messages to [`AgentHost::receive`], calls [`AgentHost::lead`],
 //! [`AgentHost::deliver`] and [`AgentHost::begin_turn`], and executes the resulting [`Effect`]s.
 //!

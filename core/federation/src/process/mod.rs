@@ -1,7 +1,7 @@
 //! One process of a federation, without I/O.
 //!
-//! A [`Process`] connects the network, the replicas of the three groups, and the agent host (a [`AgentHost`]). Both the
-//! native node and the simulation run it. The caller repeats three steps:
+//! A [`Process`] connects the network, the replicas of the three groups, and the agent host (an [`AgentHost`]). Both
+//! the native node and the simulation run it. The caller repeats three steps:
 //!
 //! 1. Pass an [`Input`] and the time to [`Process::step`], which reads local state through a [`Platform`].
 //! 2. Execute each [`Output`].

@@ -6,8 +6,8 @@
 //! 2. Keep the nodes whose zone has the fewest copies of the agent.
 //! 3. Take the highest [`Score`]. Ties go to the lowest node ID.
 //!
-//! [`Scheduler::explain`] evaluates every node and is the reference implementation. [`Scheduler::choose`] computes the same
-//! result using an index.
+//! [`Scheduler::explain`] evaluates every node and is the reference implementation. [`Scheduler::choose`] computes the
+//! same result using an index.
 //!
 //! Preemption is not supported.
 

@@ -1,7 +1,7 @@
 //! The key-value client used by the host and by each tab.
 //!
 //! The client opens a session and numbers its requests. Retries reuse the number, so the cluster executes each request
-//! at most once. The client does no I/O: it takes the time and incoming responses, and returns an [`ClientAction`].
+//! at most once. The client does no I/O: it takes the time and incoming responses, and returns a [`ClientAction`].
 
 use std::collections::{BTreeMap, VecDeque};
 

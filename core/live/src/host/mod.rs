@@ -145,7 +145,7 @@ impl NodeInfo {
 }
 
 impl Host {
-    /// Starts a host from its persisted state `state`, for relays that use `token`.
+    /// Starts a host from its persisted `state`, for relays that use `token`.
     #[must_use]
     pub fn new(settings: Settings, state: &HostState, token: &str, mut entropy: Entropy, now: Now) -> Self {
         let key = Key::new(state.secret);

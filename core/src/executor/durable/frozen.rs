@@ -4,7 +4,8 @@
 //! take longer than an election timeout, so a machine can opt into one of two alternatives:
 //!
 //! - [`LogApplier::freeze`] gives the other thread a cheap copy.
-//! - [`LogApplier::allows_replay`] lets the other thread rebuild the state from the last snapshot and the entries after it.
+//! - [`LogApplier::allows_replay`] lets the other thread rebuild the state from the last snapshot and the entries after
+//!   it.
 //!
 //! Replay is not the default, because a second instance may share state with the live one, for example through an
 //! `Arc<Mutex<_>>`. Each replayed entry would then take effect twice.

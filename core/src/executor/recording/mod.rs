@@ -1,7 +1,8 @@
 //! An executor for live nodes that publishes the same records as the simulator.
 //!
-//! [`RecordingExecutor`] is a [`DurableExecutor`] key-value node. It records each input, verifies its signatures, and steps the node.
-//! The caller supplies the [`Clock`] and the keys. This file records inputs, and `recorder` records effects.
+//! [`RecordingExecutor`] is a [`DurableExecutor`] key-value node. It records each input, verifies its signatures, and
+//! steps the node. The caller supplies the [`Clock`] and the keys. This file records inputs, and `recorder` records
+//! effects.
 
 mod recorder;
 #[cfg(test)]

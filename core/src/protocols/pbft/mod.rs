@@ -24,7 +24,7 @@
 //! [`epoch`](crate::replica::epoch) starts a new instance.
 //!
 //! Start with `message` and `normal_case`, then read `execute`, `checkpoint`, `view_change`, `timers`, `catch_up` and
-//! `state_transfer`. `receive` dispatches messages, `restore_hard_state` recovers after a restart, and `accuse` detects
+//! `state_transfer`. `receive` dispatches messages, `recovery` recovers after a restart, and `accuse` detects
 //! Byzantine replicas.
 
 mod accuse;

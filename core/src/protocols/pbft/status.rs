@@ -1,7 +1,7 @@
 //! The externally visible status of a replica.
 //!
-//! [`ReplicaStatus`] extends [`Status`](crate::protocol::Status) with PBFT details for the UI, such as which replicas have
-//! voted at each sequence number.
+//! [`ReplicaStatus`] extends [`Status`](crate::protocol::Status) with PBFT details for the UI, such as which replicas
+//! have voted at each sequence number.
 
 use serde::{Deserialize, Serialize};
 

@@ -161,7 +161,7 @@ impl Progress {
         news
     }
 
-    /// Handles a rejection of `prev_log_index == refused` by probing from `next`. Returns `false` if the rejection is
+    /// Handles a rejection of `prev_log_index == rejected` by probing from `next`. Returns `false` if the rejection is
     /// stale.
     pub(super) fn back_up(&mut self, rejected: LogIndex, next: LogIndex) -> bool {
         let late = match self.mode {

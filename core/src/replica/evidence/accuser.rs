@@ -93,7 +93,8 @@ impl Accuser {
         self.is_on
     }
 
-    /// Scans the verified attestations that `attestations` yields. `index` is the index of their domain in `watches`.
+    /// Scans the verified attestations that `attestations` yields. `index` is the position of their domain in
+    /// `watches`.
     pub(crate) fn scan(&mut self, index: usize, attestations: impl FnOnce(&mut dyn FnMut(NodeId, SignedAttestation))) {
         let Some(watch) = self.watches.get_mut(index) else { return };
         let mut found = Vec::new();

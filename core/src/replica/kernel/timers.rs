@@ -111,7 +111,7 @@ fn backed_off((base, cap): (TimeDelta, TimeDelta), doublings: u64) -> TimeDelta 
 pub(crate) struct RateLimiter(Vec<Option<MonoTime>>);
 
 impl RateLimiter {
-    /// Returns whether a response to the voter at index `index` is allowed now, and if so records it.
+    /// Returns whether a response to the voter at `index` is allowed now, and if so records it.
     pub(crate) fn allow(&mut self, index: usize, voters: usize, now: Now, pause: TimeDelta) -> bool {
         self.0.resize(voters, None);
         let Some(last) = self.0.get_mut(index) else { return false };

@@ -135,9 +135,9 @@ fn role_of(value: &Value) -> Option<SpanKind> {
 struct Builder<'a> {
     draft: Draft<'a>,
     nodes: BTreeMap<String, LaneId>,
-    /// Each node's current role and leadership, as indexes into the analysis's spans and leaders.
+    /// Each node's current role and leadership, as indexes into `Analysis::spans` and `Analysis::leaders`.
     roles: BTreeMap<LaneId, (usize, Option<usize>)>,
-    /// The messages of the last state, as indexes into the analysis's arrows.
+    /// The messages of the last state, as indexes into `Analysis::arrows`.
     messages: BTreeMap<String, usize>,
     /// `None` until a node has a role and a term.
     safety: Option<ElectionSafety>,

@@ -1,4 +1,4 @@
-//! An analysis builder shared by all document readers: looks up lanes by name, quotes lines and finalizes the analysis.
+//! The builder shared by all document readers: looks up lanes by name, quotes lines and finalizes the analysis.
 
 use std::collections::BTreeMap;
 
@@ -164,7 +164,7 @@ impl<'a> Draft<'a> {
             *at = (*at).clamp(-MAX_AT, MAX_AT);
             times.push(*at);
         });
-        // The first two are the analysis's own begin and end.
+        // The first two are the begin and end of the analysis itself.
         let times = || times.iter().skip(2).copied();
         (analysis.begin, analysis.end) = (times().min().unwrap_or(0), times().max().unwrap_or(0));
         // Shorter names first: n2 comes before n10.

@@ -1,7 +1,7 @@
 //! Imports logs, traces, histories and counterexamples from other systems.
 //!
-//! [`Reader`] consumes the bytes of files and produces one [`Analysis`](crate::Analysis). [`convert()`] converts them to
-//! another format, and [`what_if()`] generates a scenario from a point in an analysis. This module does no I/O and
+//! [`Reader`] consumes the bytes of files and produces one [`Analysis`](crate::Analysis). [`convert()`] converts them
+//! to another format, and [`what_if()`] generates a scenario from a point in an analysis. This module does no I/O and
 //! builds for wasm. From the laboratory it links only the linearizability checker and the journal types.
 //!
 //! Each format has its own file. `docs/reference/formats.md` describes what each one reads and checks.

@@ -17,7 +17,7 @@ type Id = (String, String);
 
 pub(crate) fn read(documents: &[Document]) -> Result<Analysis, String> {
     let mut draft = Draft::new(documents, Axis::Wall);
-    // Indexes into the analysis's spans.
+    // Indexes into `Analysis::spans`.
     let (mut indexes, mut children) = (BTreeMap::new(), Vec::new());
     for request in documents.iter().flat_map(|document| Json.values(&document.text)) {
         let mut is_damage_unsaid = serde_json::from_str::<serde::de::IgnoredAny>(request).is_err();

@@ -12,7 +12,7 @@ use super::reader::Document;
 
 pub(crate) fn read(document: &Document) -> Result<Analysis, String> {
     let mut draft = Draft::new(std::slice::from_ref(document), Axis::Elapsed);
-    // Indexes into the analysis's arrows, by the id of the record that sent them.
+    // Indexes into `Analysis::arrows`, by the id of the record that sent them.
     let mut arrows = BTreeMap::new();
     for line in document.text.lines().skip(1) {
         let record: Value = serde_json::from_str(line).unwrap_or_default();

@@ -107,9 +107,9 @@ struct Trace<'a> {
 }
 
 struct Member {
-    /// The current role, as an index into the analysis's spans.
+    /// The current role, as an index into `Analysis::spans`.
     span: usize,
-    /// An index into the analysis's leaders while the member is leader.
+    /// An index into `Analysis::leaders` while the member is leader.
     leadership: Option<usize>,
     last: EventLocation,
     voters: String,

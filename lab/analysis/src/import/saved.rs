@@ -1,6 +1,6 @@
 //! Reads an analysis that was saved as JSON.
 //!
-//! The report and the web UI use an analysis's ids as indexes and subtract its timestamps, so both are validated here.
+//! The report and the web UI use its ids as indexes and subtract its timestamps, so both are validated here.
 
 use std::collections::BTreeSet;
 
@@ -39,7 +39,7 @@ fn check(analysis: &mut Analysis) -> Result<(), &'static str> {
     analysis.other_groups.iter_mut().try_for_each(check)
 }
 
-/// Rejects a saved analysis that shares a member with another analysis, because merging would duplicate members and
+/// Rejects a saved analysis that shares a member with another one, because merging would duplicate members and
 /// terms.
 pub(crate) fn check_disjoint(name: &str, analysis: Analysis, others: &[Analysis]) -> Result<Analysis, String> {
     fn members(analysis: &Analysis) -> impl Iterator<Item = &Lane> {

@@ -20,7 +20,7 @@ type Clock<'a> = BTreeMap<&'a str, u64>;
 #[derive(Default)]
 struct Event<'a> {
     marks: Vec<&'a str>,
-    /// Indexes into the analysis's arrows.
+    /// Indexes into `Analysis::arrows`.
     sends: Vec<usize>,
     receives: Vec<usize>,
 }

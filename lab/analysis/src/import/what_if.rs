@@ -44,7 +44,7 @@ struct Member<'a> {
     role: Option<SpanKind>,
 }
 
-/// Returns the TOML of a scenario that starts from the analysis's state at time `at`.
+/// Returns the TOML of a scenario that starts from the cluster's state at time `at`.
 ///
 /// # Errors
 /// Fails if the analysis has no Raft members, or more than the simulator supports.

@@ -1,4 +1,4 @@
-//! Troubleshooting advice: what to check for each cause, and what would resolve the analysis's remaining uncertainty.
+//! Troubleshooting advice: what to check for each cause, and what would resolve the remaining uncertainty.
 
 use super::cause::Finding;
 use super::cluster::Cluster;

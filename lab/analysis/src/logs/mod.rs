@@ -6,8 +6,8 @@
 //!
 //! At the end of the input, `writers` and `mixed` attribute lines to members, `cluster` joins the files, `complete`
 //! infers missing fields from neighbouring lines, and `clocks` corrects clock skew. Then `leaders` finds the
-//! leaderships, `cause` explains why each ended, `leaderless` explains a missing leader, and `roles` and `build` build
-//! the analysis. `servers` covers the servers that use neither etcd's nor HashiCorp's Raft library.
+//! leaderships, `cause` explains why each ended, `leaderless` explains a missing leader, and `roles` and `build`
+//! assemble the analysis. `servers` covers the servers that use neither etcd's nor HashiCorp's Raft library.
 
 mod advice;
 mod announcements;
@@ -109,7 +109,7 @@ impl LogReader {
         }
     }
 
-    /// Analyzes all files and returns the analysis.
+    /// Returns the analysis of all files.
     pub fn finish(mut self) -> Analysis {
         self.end_file();
         for (file, bytes) in std::mem::take(&mut self.waiting) {

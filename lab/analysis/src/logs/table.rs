@@ -8,8 +8,8 @@
 //! | `<me>`, `<peer>`, `<leader>` | a member's id or address; two holes of one name give both |
 //! | `<my_name>`, `<peer_name>` | a display name |
 //! | `<voters>`, `<roster>` | a list of members; a roster only associates ids, addresses and names |
-//! | `<term>`, `<old_term>`, `<index>`, `<commit>`, `<got>`, `<needed>` | a number |
-//! | `<duration>`, `<error>`, `<cluster>` | a duration, a network error, the cluster's id |
+//! | `<term>`, `<was>`, `<index>`, `<commit>`, `<got>`, `<needed>` | a number |
+//! | `<took>`, `<error>`, `<cluster>` | a duration, a network error, the cluster's id |
 //! | `<_>` | anything |
 
 use std::borrow::Cow;

@@ -1,6 +1,6 @@
 //! Renders an analysis as a report: the summary first, then the evidence.
 //!
-//! The report's length is bounded for any analysis. It states how much it omits; the analysis's JSON has the rest.
+//! The report's length is bounded for any analysis. It states how much it omits; the JSON output has the rest.
 
 mod groups;
 mod render;

@@ -3,7 +3,7 @@
 use crate::import::{COUNTEREXAMPLE, has_no_log};
 use crate::{Analysis, Check};
 
-/// Summarizes the results of an analysis's checks.
+/// Summarizes the results of the checks in an analysis.
 ///
 /// Empty for server logs unless a check fails or is undecided, because their summary is about leaders.
 pub fn verdict(analysis: &Analysis) -> Vec<String> {

@@ -4,7 +4,7 @@
 //! use the core's Raft. The network drops, duplicates, delays and partitions. Nodes crash, pause and forge packets,
 //! disks stall, clocks drift and jump, and clients retry. The checker verifies each [`Invariant`] during the run.
 //!
-//! A [`Script`] describes a run. [`generate`] generates scripts from seeds, and [`named`] has the hand-written ones.
+//! A [`Script`] describes a run. [`generate`] derives scripts from seeds, and [`named`] has the hand-written ones.
 //! [`run`] runs a script to completion, and a [`Player`](crate::scenario::Player) runs it incrementally.
 
 mod attacks;

@@ -1,6 +1,6 @@
 //! The expectations of a scenario.
 //!
-//! An expectation has facts and a time at which they hold. The serde attributes give their form in a file; `judge`
+//! An expectation has facts and a time at which they hold. The serde attributes give their form in a file; `evaluate`
 //! evaluates them.
 
 use quorumscope_core::machine::any::AnyCommand;

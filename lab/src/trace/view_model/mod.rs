@@ -2,8 +2,8 @@
 //!
 //! Messages, roles, entries and outcomes get a shape, a letter, a symbol and text, so colour is never the only
 //! difference. The web UI decides layout, colours and animation. Read `kinds` for the shapes of messages, `messages`
-//! for their contents, and `nodes`, `entries` and `outcomes` for the rest. Then read `why`, which explains events and
-//! their rules.
+//! for their contents, and `nodes`, `entries` and `outcomes` for the rest. Then read `explanation`, which covers events
+//! and their rules.
 
 mod board;
 #[cfg(test)]

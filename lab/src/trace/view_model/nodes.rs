@@ -154,8 +154,7 @@ fn attack_label(attack: Attack) -> &'static str {
     }
 }
 
-/// The endpoints that `byzantine` can target with the attack `attack`: honest nodes or clients, depending on the
-/// attack.
+/// The endpoints that `byzantine` can target with `attack`: honest nodes or clients, depending on the attack.
 #[must_use]
 pub fn victims(view: &View, attack: &str, byzantine: &[NodeId]) -> Vec<Endpoint> {
     let attack = Attack::of(view.protocol_name()).find(|known| known.name() == attack);

@@ -25,7 +25,7 @@ use crate::setup::token::{Capability, Operation, TokenError};
 /// Capacity of the cache of verified tokens. The cache is cleared when it is full.
 const CACHED_TOKENS: usize = 1_024;
 
-/// Maximum difference between `RequestSignature-At` and the current time, in either direction. A replay within this
+/// Maximum difference between `Signed-At` and the current time, in either direction. A replay within this
 /// window only opens another empty session.
 const SIGNED_AT_TOLERANCE_S: u64 = 60;
 
@@ -100,7 +100,7 @@ pub fn proposal_message(cluster: u64, in_session: SessionRequest, body: &[u8]) -
 }
 
 /// Returns the message that a client must sign for `POST /sessions`. `unix_s` is the Unix time in seconds, as sent in
-/// the `RequestSignature-At` header.
+/// the `Signed-At` header.
 #[must_use]
 pub fn session_message(cluster: u64, unix_s: u64) -> Vec<u8> {
     format!("quorumscope session 1\n{cluster:016x}\n{unix_s}\n").into_bytes()

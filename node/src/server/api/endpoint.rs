@@ -1,6 +1,6 @@
 //! Matches requests to operations and rejects parameters and headers that an operation does not support.
 //!
-//! An [`Endpoint`] declares its query parameters, its headers and whether it takes a body. `shell` rejects anything
+//! An [`Endpoint`] declares its query parameters, its headers and whether it takes a body. `pipeline` rejects anything
 //! undeclared before the handler runs. Ignoring it would be unsafe: a misspelt `ttl_ms` would store a key forever, and
 //! an ignored `If-Match` would break a lock.
 
@@ -78,7 +78,7 @@ impl<R: Copy> Endpoint<R> {
         path.strip_prefix(before)?.strip_suffix(after).filter(|value| name == "key" || !value.contains('/'))
     }
 
-    /// Rejects undeclared or duplicate query parameters, and likewise headers for which `is_binding` holds.
+    /// Rejects undeclared or duplicate query parameters, and likewise headers for which `is_semantic` holds.
     pub(super) fn validate(&self, head: &Parts) -> Result<(), Problem> {
         for (at, (name, _)) in pairs(head).enumerate() {
             if !self.query.contains(&name) {

@@ -1,4 +1,4 @@
-//! The `/health` and `/ready_response` endpoints.
+//! The `/health` and `/ready` endpoints.
 //!
 //! Each check is a function of one `ReplicaReading`, and the worst result determines the node's health. Checks never
 //! send messages or write to disk. On a node with several groups, each check reports the worst group.
@@ -43,7 +43,7 @@ pub(super) enum Health {
 pub(super) struct Check {
     status: Health,
     detail: String,
-    /// Whether this finding fails `/ready_response`.
+    /// Whether this finding fails `/ready`.
     #[serde(skip)]
     blocks: bool,
 }
@@ -72,11 +72,11 @@ pub(super) struct CheckContext<'a> {
 struct CheckSpec {
     name: &'static str,
     check: fn(&CheckContext<'_>, &ReplicaReading) -> Check,
-    /// Whether a critical result fails `/ready_response`.
+    /// Whether a critical result fails `/ready`.
     gates_ready: bool,
 }
 
-/// Low disk space does not fail `/ready_response`, because the node still serves reads and deletes.
+/// Low disk space does not fail `/ready`, because the node still serves reads and deletes.
 #[rustfmt::skip]
 const CHECKS: &[CheckSpec] = &[
     CheckSpec { name: "consensus", check: |node, reading| consensus(node.config.node.id, &reading.now), gates_ready: true },
@@ -102,7 +102,7 @@ impl Health {
 }
 
 impl Check {
-    /// Makes this result fail `/ready_response`.
+    /// Makes this result fail `/ready`.
     pub(super) fn blocking(self) -> Self {
         Self { blocks: true, ..self }
     }

@@ -42,7 +42,7 @@ pub(super) struct SpaceAccount {
     /// The last measurement and the budget derived from it.
     measured: Option<(Space, u64)>,
     reservations: BTreeMap<u64, Reservation>,
-    /// The sum of all claims. Each store contributes the larger of `next` and `rejected` to `next`.
+    /// The sum of all reservations. Each store contributes the larger of `next` and `rejected` to `next`.
     total: Reservation,
     low: bool,
 }

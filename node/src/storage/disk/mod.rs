@@ -9,7 +9,7 @@
 //! - `gauges` is the handle for other threads.
 //! - `repair` decides whether a peer's image may replace a corrupt log.
 //! - `shared` opens the stores of several groups together with their shared log.
-//! - `dir` is the only module that calls the file system.
+//! - `directory` is the only module that calls the file system.
 
 mod account;
 mod directory;

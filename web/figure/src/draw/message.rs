@@ -17,7 +17,7 @@ pub fn colour(display: &MessageDisplay) -> Colour {
     display.term.map_or(SOFT, Colour::of)
 }
 
-/// Draws the symbol of a message in the colour `colour`.
+/// Draws the symbol of a message in `colour`.
 #[must_use]
 pub fn symbol(display: &MessageDisplay, colour: Colour, at: Point, scale: f64) -> Shape {
     let letter = display.glyph.map_or(display.letter, |sign| sign.text());

@@ -1,8 +1,8 @@
 //! The positions of nodes and clients.
 //!
 //! A connected cluster is one ring that fills the picture. During a partition, each side is a ring in its own box, with
-//! a gap between the boxes. Clients are placed at the edges. `arrange` computes the node positions, and `floor` places
-//! the labels.
+//! a gap between the boxes. Clients are placed at the edges. `arrange` computes the node positions, and `occupancy`
+//! places the labels.
 
 use litemap::LiteMap;
 use quorumscope_core::small_sort;

@@ -109,13 +109,13 @@ impl RoundLayout {
         Self { frame, shown, current, begun, width, top, font_size: letters, bold, staggered, title, aside }
     }
 
-    /// The left edge of the column at index `index` of the current page.
+    /// The left edge of the column at `index` of the current page.
     #[must_use]
     pub fn x(&self, index: usize) -> f64 {
         self.frame.gutter + self.width * index as f64
     }
 
-    /// Whether the column at index `index` of the current page lies ahead of the cursor.
+    /// Whether the column at `index` of the current page lies ahead of the cursor.
     #[must_use]
     pub fn is_ahead(&self, index: usize) -> bool {
         !self.begun || self.shown.start + index > self.current

@@ -257,7 +257,7 @@ impl Model {
         self.sent(side, effects)
     }
 
-    /// Applies a `PairAction` action.
+    /// Applies a `PairAction`.
     pub(super) fn pairing(&mut self, pairing: PairAction) -> Vec<Effect> {
         match pairing {
             PairAction::Open(_) | PairAction::Beside(..) if self.pair.is_none() && self.computing().is_some() => {

@@ -3,7 +3,7 @@
 //! Acknowledgements form two kinds of certificate. [`Prepared`] shows that a quorum has the same history in one term,
 //! so no conflicting history can be prepared in that term. [`Committed`] shows that a quorum has *confirmed* such a
 //! certificate (`Ack::named`) in that same term, so every quorum of votes for a later term reveals it. `Wish`, `Vote`
-//! and `TermProof` messages change the term. The other messages are requests and responses, which are either
+//! and `Lead` messages change the term. The other messages are requests and responses, which are either
 //! self-authenticating or make no promise.
 //!
 //! See `replicate` for the two rounds and `terms` for term changes.

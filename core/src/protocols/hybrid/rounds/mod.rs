@@ -135,7 +135,7 @@ pub struct Rounds<R: Rules = AllOn> {
 
     timers: Timers,
     progress: timers::Progress,
-    /// Per-peer rate limits for responses to status reports (`answered`) and to link requests (`bodies`).
+    /// Per-peer rate limits for responses to status reports (`response_limiter`) and to link requests (`bodies`).
     response_limiter: RateLimiter,
     bodies: RateLimiter,
     has_started: bool,

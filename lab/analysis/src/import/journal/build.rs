@@ -25,11 +25,11 @@ struct Builder<'a> {
     /// The time of the last entry. Spans that are still open end here.
     end: Timestamp,
     nodes: Vec<NodeState>,
-    /// The current partition, as an index into the analysis's spans.
+    /// The current partition, as an index into `Analysis::spans`.
     cut: Option<usize>,
 }
 
-/// A node's open spans and leadership, as indexes into the analysis's spans and leaders.
+/// A node's open spans and leadership, as indexes into `Analysis::spans` and `Analysis::leaders`.
 #[derive(Clone, Default)]
 struct NodeState {
     role: Option<usize>,

@@ -13,7 +13,7 @@ use super::point;
 /// The maximum displayed length of a field: about two log entries.
 const MAX_FIELD_BYTES: usize = 200;
 
-/// Describes the entry at index `index` in one line, if it is a message, a request or an outcome.
+/// Describes the entry at `index` in one line, if it is a message, a request or an outcome.
 pub(super) fn evidence(entries: &[Entry], index: usize) -> Option<String> {
     let entry = entries.get(index)?;
     let what = match &entry.event {

@@ -1,4 +1,4 @@
-//! Tests what-if scenarios, which start a simulation from a point in time of an analysis.
+//! Tests what-if scenarios, which start a simulation from a point in an analysis.
 
 use quorumscope_analysis::import::{WhatIfError, what_if};
 use quorumscope_analysis::{Analysis, SpanKind};

@@ -16,7 +16,7 @@ const COMMAND_QUEUE: usize = 16;
 pub struct Presenter {
     /// The initial invitation link.
     pub link: String,
-    /// The latest `quorumscope_live::host::Overview` as JSON, extended with `link`, `code`, `round` and `error`.
+    /// The latest `quorumscope_live::host::Overview` as JSON, extended with `link`, `code`, `round` and `trouble`.
     pub overview: watch::Receiver<String>,
     /// Accepts a `quorumscope_live::host::PresenterCommand` as JSON, with a reply channel. If the command is rejected,
     /// the reply is `{"refused": REASON}`.

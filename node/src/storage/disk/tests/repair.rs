@@ -28,7 +28,7 @@ enum RepairStrategy {
     FromPeer,
     /// Unsafe: truncates the log at the hole.
     TruncateAtHole,
-    /// Unsafe: truncates the log at the hole if a majority lacks that entry. Otherwise acts like `TakeOver`.
+    /// Unsafe: truncates the log at the hole if a majority lacks that entry. Otherwise acts like `FromPeer`.
     TruncateIfMajorityLacks,
 }
 

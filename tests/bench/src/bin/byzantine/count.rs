@@ -41,7 +41,7 @@ impl OpCounter {
     }
 }
 
-/// A snapshot of a `OpCounter`'s counters.
+/// A snapshot of an `OpCounter`'s counters.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Total {
     pub operations: u64,

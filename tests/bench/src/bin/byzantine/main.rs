@@ -13,7 +13,7 @@
 //! `messages` counts the messages and bytes between replicas for one normal-case decision and compares them with the
 //! formulas. `overhead` compares the hybrid, with no attacker, against plain Raft and the other protocols.
 //!
-//! Read next: `cluster` for the measured loop, then `count`, `overhead` and `picture`.
+//! Read next: `cluster` for the measured loop, then `count`, `overhead` and `plot`.
 
 mod cluster;
 mod count;
