@@ -347,7 +347,7 @@ fn sweep(explore: &ExploreOptions, format: Format) -> Result<ExitCode, Failure> 
     let seconds = started.elapsed().as_secs_f64();
     let mut text = format!("all invariants hold in {runs} runs ({seconds:.1} s)\n");
     text.extend(coverage.iter().map(|(name, count)| format!("{count:>12}  {name}\n")));
-    let coverage: Value = coverage.into_iter().collect();
+    let coverage: Value = coverage.into_iter().map(|(name, count)| (name.replace(' ', "_"), count)).collect();
     let json = json!({ "first_failure": null, "runs": runs, "seconds": seconds, "coverage": coverage });
     format.print(Output::new(json, text))?;
     Ok(ExitCode::SUCCESS)

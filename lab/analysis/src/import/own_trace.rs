@@ -5,12 +5,14 @@
 use std::collections::BTreeMap;
 
 use crate::{Analysis, Axis, LaneKind, Timestamp};
+use quorumscope_lab::trace::file::{Problem, VERSION};
 use serde_json::Value;
 
 use super::draft::{Draft, number, plain};
 use super::reader::Document;
 
 pub(crate) fn read(document: &Document) -> Result<Analysis, String> {
+    check_header(document).map_err(|problem| format!("{}: {problem}", document.name))?;
     let mut draft = Draft::new(std::slice::from_ref(document), Axis::Elapsed);
     // Indexes into `Analysis::arrows`, by the id of the record that sent them.
     let mut arrows = BTreeMap::new();
@@ -30,6 +32,22 @@ pub(crate) fn read(document: &Document) -> Result<Analysis, String> {
         }
     }
     draft.finish()
+}
+
+/// Checks the format's version, and the number of records if the header states it.
+fn check_header(document: &Document) -> Result<(), Problem> {
+    let mut lines = document.text.lines();
+    let header: Value = serde_json::from_str(lines.next().unwrap_or_default()).unwrap_or_default();
+    match header["quorumscope_trace"].as_u64() {
+        Some(version) if version == u64::from(VERSION) => {}
+        Some(version) => return Err(Problem::Version(version)),
+        None => return Err(Problem::NotAHeader("it has no version".into())),
+    }
+    let found = lines.count() as u64;
+    match header["records"].as_u64() {
+        Some(promised) if promised != found => Err(Problem::Count { promised, found }),
+        Some(_) | None => Ok(()),
+    }
 }
 
 /// Returns the innermost variant name in a message: `AppendEntries` in `{"Raft":{"AppendEntries":{…}}}`.

@@ -1,8 +1,8 @@
 //! Tests every import format through the public API. `tests/samples/README.md` lists each sample's expected result.
 
 mod ccf;
-mod door;
 mod histories;
+mod input;
 mod journal;
 mod models;
 mod shiviz;

@@ -77,6 +77,16 @@ fn native_trace_converts_but_does_not_open() {
 }
 
 #[test]
+fn own_trace_of_other_version_or_truncated_is_rejected() {
+    let error = |trace: String| converted(&trace, Target::ShiViz).expect_err("it is rejected").to_string();
+    let version = file::VERSION;
+    let old = error(format!("{{\"quorumscope_trace\":{}}}\n", version - 1));
+    assert!(old.contains(&format!("this program reads version {version}")), "{old}");
+    let truncated = error(format!("{{\"quorumscope_trace\":{version},\"records\":7}}\n"));
+    assert!(truncated.ends_with(&file::Problem::Count { promised: 7, found: 0 }.to_string()), "{truncated}");
+}
+
+#[test]
 fn truncated_log_is_not_a_violation() {
     let analysis = open(&sample(SAMPLE).lines().take(21).collect::<Vec<_>>().join("\n"));
     assert_eq!(alarms(&analysis), [""; 0]);
