@@ -74,143 +74,143 @@ macro_rules! rules {
 pub(crate) use rules;
 
 rules! {
-    /// A silence that raised a doubt is learnt as the longest silence that raises none.
+    /// The failure detector records an interval longer than its timeout as a sample equal to the timeout.
     LearnCapped = "learn-capped", Liveness;
-    /// After its own pause a node counts silence anew.
+    /// A node resets its failure detector's timers after its own process was paused.
     OwnPause = "own-pause", Liveness;
-    /// Other nodes probe a silent node before the verdict.
+    /// A node asks other nodes to probe an unresponsive node before it reports that node as suspect.
     IndirectProbes = "indirect-probes", Liveness;
-    /// A node that answers probes but has no lease becomes suspect.
+    /// A node that responds to probes but remains without a lease becomes suspect.
     NoLeaseIsSuspect = "no-lease-is-suspect", Liveness;
-    /// A lease runs from the sending of its request.
+    /// A lease starts when its request is sent, not when the response arrives.
     LeaseFromSend = "lease-from-send", Safety;
-    /// Each read from memory checks the lease against the clock.
+    /// Each read from memory checks the clock to see whether the lease has expired.
     ClockPerRead = "clock-per-read", Safety;
-    /// Each suspicion has a wait of its own, and a confirmation names its suspicion.
+    /// Each suspicion restarts the wait for lease expiry, and a confirmation applies only to the suspicion it names.
     ConfirmByIndex = "confirm-by-index", Safety;
-    /// The leader waits for the end of a lease on its monotonic clock.
+    /// The leader uses its monotonic clock to wait for a lease to expire.
     WaitByMono = "wait-by-mono", Safety;
     /// A host acquires its epoch before it loads the agent.
     AcquireFirst = "acquire-first", Safety;
-    /// The data group accepts records of the acquired epoch only.
+    /// The data group accepts records only from the agent's most recently acquired epoch.
     FenceRecords = "fence-records", Safety;
-    /// A host answers a write only after the data group has accepted its record.
+    /// A host responds to a write only after the data group has accepted its record.
     AcceptFirst = "accept-first", Safety;
-    /// A client's session outlives the host that served it.
+    /// A client's session survives a change of host, so a retried request is not applied twice.
     ClientsSession = "clients-session", Safety;
-    /// A host applies a change only if the data group's answer names that record.
+    /// A host applies a write only if the data group's response has that record's epoch and sequence number.
     AnswerNamesRecord = "answer-names-record", Safety;
-    /// A refused record does not use up the number of the client's request.
+    /// A record rejected for its epoch does not consume the client's request number, so the request can be retried.
     RefusalFreesNumber = "refusal-frees-number", Liveness;
-    /// An aborted move gives the source a new epoch.
+    /// An aborted migration gives the source a new epoch.
     AbortNewEpoch = "abort-new-epoch", Safety;
     /// The agents of a restarted node get new epochs.
     RestartNewEpoch = "restart-new-epoch", Safety;
-    /// The scheduler spreads the copies of an agent over zones before it compares scores.
+    /// The scheduler spreads an agent's copies across zones before it compares scores.
     ZoneFirst = "zone-first", Safety;
     /// A placement reserves its capacity before the next placement is chosen.
     ReserveFirst = "reserve-first", Safety;
-    /// A reservation ends only after the node has deleted its copy.
+    /// A migration's source keeps its capacity reservation until it has deleted its copy.
     FreeLast = "free-last", Safety;
-    /// A joining node proves that it holds the token's secret.
+    /// A joining node must prove that it holds the join token's secret key.
     TokenProof = "token-proof", Safety;
-    /// The data group drops an ended agent only after its copies are gone.
+    /// The data group drops a deleted agent's history only after all copies of the agent are gone.
     DropLast = "drop-last", Safety;
-    /// The data group refuses every epoch of an agent that it has dropped.
+    /// The data group rejects commands for a dropped agent, regardless of their epoch.
     EndForGood = "end-for-good", Safety;
-    /// A node leaves only after its agents have moved away.
+    /// A node leaves only after its agents have migrated to other nodes.
     DrainFirst = "drain-first", Safety;
     /// A host that cannot reach the data group gives up its agents.
     NoDataResigns = "no-data-resigns", Liveness;
-    /// A host gives up its agents only if another node reaches the data group.
+    /// A host that cannot reach the data group gives up its agents only if another node can reach it.
     AskBeforeResign = "ask-before-resign", Liveness;
-    /// The data group refuses a request that may have run in an expired session.
+    /// The data group rejects a request that may have run in an expired session.
     ExpireSafely = "expire-safely", Safety;
-    /// The data group refuses the commands of a node in quarantine.
+    /// The data group rejects commands from a quarantined node.
     BanInData = "ban-in-data", Safety;
-    /// An agent moves by choice only to a node that has been up for long, after a rest, and among few others.
+    /// Rebalancing requires a minimum uptime of the target and a cooldown per agent, and limits concurrent migrations.
     NoRushBack = "no-rush-back", Liveness;
-    /// The log decides the scheduler's version, and the replica's program does not.
+    /// The replicated log determines the scheduler version, regardless of which binary a replica runs.
     SchedulerVersion = "scheduler-version", Safety;
-    /// A verdict starts no agent: only an entry of the log does.
+    /// Only a log entry can start an agent on another host; a failure detector's verdict alone cannot.
     DecideByLog = "decide-by-log", Safety;
-    /// A demotion or a quarantine leaves a majority of voters that are up.
+    /// A demotion or quarantine is rejected unless a majority of the voters would still be up.
     KeepMajority = "keep-majority", Liveness;
-    /// A leader changes its group's members only after it has read the decision in its own term.
+    /// A leader starts a membership change only after reading the cluster group's voter list in its current term.
     ReadVotersFirst = "read-voters-first", Safety;
-    /// The voters tell all nodes who votes.
+    /// Voters periodically announce the voter list to all nodes.
     AnnounceVoters = "announce-voters", Liveness;
-    /// The log refuses a node that starts with another disk than before.
+    /// The cluster group rejects a node that restarts with a different disk.
     SameDisk = "same-disk", Safety;
-    /// A replica with an empty store stays silent until the log has accepted its node.
+    /// A replica with an empty store takes part only in a bootstrap election until the cluster group accepts its node.
     EmptyStoreWaits = "empty-store-waits", Safety;
-    /// The data group takes effects only from a record that it accepts.
+    /// The data group enqueues a record's outgoing messages only if it accepts the record.
     EffectsWithRecord = "effects-with-record", Safety;
-    /// The data group accepts the record of an effect only while that effect is the first of its mailbox.
+    /// The data group accepts the record for a message only while that message is at the head of its mailbox.
     TakeFirst = "take-first", Safety;
-    /// The data group's leader repeats an effect until it has run.
+    /// The data group's leader redelivers a message until the agent has processed it.
     RepeatEffects = "repeat-effects", Liveness;
-    /// A request that sends to a full mailbox changes nothing.
+    /// A client request that sends a message to a full mailbox fails and leaves the agent's state unchanged.
     BoundMailbox = "bound-mailbox", Safety;
-    /// An effect whose own effects do not fit stays in its mailbox.
+    /// A message stays queued while processing it would send to a full mailbox.
     WaitForRoom = "wait-for-room", Safety;
-    /// An effect fails if its wait would close a circle of full mailboxes.
+    /// A message fails instead of blocking if it would complete a cycle of full mailboxes (a deadlock).
     NoCircularWait = "no-circular-wait", Liveness;
-    /// A full mailbox admits a sender that has waited longer than all its effects.
+    /// For fairness, a full mailbox admits a sender that has waited longer than all of its queued messages.
     WaitHasTurn = "wait-has-turn", Liveness;
-    /// A device's acknowledgement removes only the effects up to its number.
+    /// A device's acknowledgement removes only the messages up to the acknowledged number.
     AcknowledgeByNumber = "acknowledge-by-number", Safety;
-    /// A host of a global agent also needs a lease from the global group.
+    /// A global agent's host also needs a lease from the global group to serve reads that are not marked stale.
     RegionLease = "region-lease", Safety;
-    /// A gateway reports that its region has stopped an agent only after the region's log says so.
+    /// A gateway reports that its region has stopped an agent only after the region's log has committed that change.
     ReleaseFirst = "release-first", Safety;
     /// A region ignores a list of global agents that is older than its own.
     MirrorByIndex = "mirror-by-index", Liveness;
-    /// A region stays the holder of its agents when its gateway restarts.
+    /// A region keeps its agents when its gateway restarts.
     RegionOutlivesGateway = "region-outlives-gateway", Safety;
-    /// A region whose cluster group does not answer its gateway becomes suspect.
+    /// A region becomes suspect if its cluster group stops responding to its gateway.
     SilentRegionIsSuspect = "silent-region-is-suspect", Liveness;
-    /// A peer asks a group only about itself and within its role.
+    /// A peer may send a group only the requests that its role permits, and may not act as another node.
     MayAsk = "may-ask", Safety;
-    /// A replica takes Raft's messages only from voters.
+    /// A replica accepts Raft messages only from voters.
     RaftFromVoters = "raft-from-voters", Safety;
-    /// A host takes a group's answers only from voters.
+    /// A host accepts a group's responses only from voters.
     AnswersFromVoters = "answers-from-voters", Safety;
-    /// A voter takes probes and rumours only from members that are not in quarantine.
+    /// A voter accepts probes and gossip only from members that are not quarantined.
     ProbesFromMembers = "probes-from-members", Liveness;
-    /// A host takes requests only from voters, which check the tokens of clients.
+    /// A host accepts client requests only from voters, because only voters verify client tokens.
     CallsFromVoters = "calls-from-voters", Safety;
-    /// A voter takes replies only from members that are not in quarantine.
+    /// A voter accepts replies to calls only from members that are not quarantined.
     RepliesFromMembers = "replies-from-members", Safety;
-    /// A voter repeats a call that gets no reply.
+    /// A voter retries a call if no reply arrives before the timeout.
     RepeatCalls = "repeat-calls", Liveness;
-    /// A node believes an announcement of the voters only from a voter.
+    /// A node accepts an announcement of the voter list only from a voter, unless lost-node-listens applies.
     VotersNameVoters = "voters-name-voters", Liveness;
-    /// A node without a lease that reaches no majority believes any node's announcement.
+    /// A node that has no lease and cannot reach a majority of its known voters accepts a voter list from other nodes.
     LostNodeListens = "lost-node-listens", Liveness;
-    /// A node also counts the voters that its own logs name.
+    /// A node also trusts the voters in its local Raft configurations, even if no announcement lists them.
     LogNamesVoters = "log-names-voters", Liveness;
-    /// A node with a slow disk answers no probe.
+    /// A node with a slow disk does not respond to probes.
     SlowDiskIsSilent = "slow-disk-is-silent", Liveness;
-    /// A node with a slow disk renews no lease and refutes no suspicion.
+    /// A node with a slow disk neither renews its lease nor refutes suspicions.
     SlowDiskNoLease = "slow-disk-no-lease", Liveness;
-    /// A node with a slow disk hands the cluster group over to another leader.
+    /// The cluster group's leader transfers leadership if its disk is slow.
     SlowLeaderYields = "slow-leader-yields", Liveness;
-    /// A host runs no request before it has the agent's program.
+    /// A host does not run a request until it has the agent's program.
     WaitForProgram = "wait-for-program", Safety;
-    /// A voter gives programs only to members that are not in quarantine.
+    /// A voter serves programs only to members that are not quarantined.
     ProgramsForMembers = "programs-for-members", Safety;
-    /// A host installs only a program that it has asked for.
+    /// A host installs a program only if it has requested that program.
     InstallOnDemand = "install-on-demand", Safety;
-    /// A region asks the global groups only about itself and the agents that it holds.
+    /// A region may send the global groups requests only about itself and the agents that it holds.
     RegionMayAsk = "region-may-ask", Safety;
-    /// A region takes its list of global agents only from its own gateway.
+    /// A region accepts its list of global agents only from its own gateway.
     GatewayMayAsk = "gateway-may-ask", Safety;
-    /// A gateway calls only global agents.
+    /// A region accepts calls from a gateway only for global agents.
     GlobalCallsOnly = "global-calls-only", Safety;
-    /// A gateway takes a reply only from the region that holds the agent.
+    /// A gateway accepts a reply only from the region that holds the agent.
     RepliesFromHolder = "replies-from-holder", Safety;
-    /// An answer from the other level counts only for a question to that level.
+    /// A response from the other level (regional or global) is accepted only if the request was sent to that level.
     AnswersByLevel = "answers-by-level", Safety;
 }
 

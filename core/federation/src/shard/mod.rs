@@ -145,10 +145,10 @@ impl Settings {
 }
 
 rules! {
-    /// A group checks that it serves the key when it applies a write.
+    /// A group checks that it still serves the key when it applies a write.
     CheckAtApply = "check-at-apply", Safety;
-    /// The source of a move serves the range again only after the target's log has refused it.
+    /// The source of a move resumes serving the range only after the target has committed its rejection of the move.
     ThawAfterRefuse = "thaw-after-refuse", Safety;
-    /// The sessions of the source travel with a range.
+    /// A move transfers the source's client sessions with the range, so a retried write is not applied twice.
     SessionsTravel = "sessions-travel", Safety;
 }

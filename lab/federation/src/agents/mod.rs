@@ -138,15 +138,15 @@ counters! {
     disks_refused,
     /// Global agents that a region started to run.
     adoptions,
-    /// Effects that were executed by an agent.
+    /// Messages that an agent processed.
     effects_run,
-    /// Effects that had to wait for space in a downstream mailbox.
+    /// Messages that had to wait for space in a downstream mailbox.
     effects_waited,
-    /// Effects that failed because waiting would have caused a deadlock.
+    /// Messages that failed because waiting would have caused a deadlock.
     effects_failed,
     /// Client requests that encountered a full mailbox.
     mailbox_full,
-    /// Effects that were redelivered to the device.
+    /// Messages that were redelivered to the device.
     device_repeats,
     /// Responses that a voter forwarded to its client.
     calls,
