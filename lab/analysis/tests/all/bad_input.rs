@@ -45,8 +45,8 @@ fn log_of_other_cluster_is_ignored() {
 
 #[test]
 fn log_in_other_format_is_ignored() {
-    let expected = "a has lines from another cluster in another format (hashicorp/raft log), which are left out; open \
-                    them on their own.";
+    let expected = "a has lines from another cluster in another format (hashicorp/raft log), which were skipped; open \
+                    them separately.";
     assert_eq!(problems_with("a", hashicorp().remove(0).1), [expected]);
 }
 
