@@ -96,7 +96,7 @@ try {
     const { columns, ...viewport } = WINDOWS[room];
     const page = await newTab(browser, { viewport, colorScheme, hasTouch: room === "phone", reducedMotion: "reduce" });
     page.setDefaultTimeout(15_000);
-    await page.goto(site.url);
+    await page.goto(`${site.url}/#learn`);
     await page.getByTestId("all-lessons").click();
     await page.getByTestId("lesson-why-agree").waitFor();
     const ids = await page.locator('.lessons [data-testid^="lesson-"]').evaluateAll((all) => all.map((one) => one.dataset.testid));

@@ -30,6 +30,7 @@ mod address;
 mod breaking;
 mod caption;
 mod files;
+mod home;
 mod learn;
 mod pair;
 mod picture;
@@ -48,6 +49,8 @@ fn pace(still: bool) -> Pace {
 /// The root component.
 pub struct App {
     model: Model,
+    /// Whether the first screen is shown in place of the model's run.
+    is_home: bool,
     source: Box<dyn Source>,
     on: Callback<Action>,
     /// The action callbacks of the two runs in a side-by-side comparison.
@@ -79,7 +82,7 @@ pub struct App {
     /// The browser tabs that are nodes of a live cluster, with their display names, which may be empty.
     names: Shared<Vec<(NodeId, String)>>,
     focus: js::focus::Focus,
-    frames: FrameTimes,
+    frames: Shared<FrameTimes>,
     ticking: bool,
     last_frame: Option<f64>,
     /// The last notice, and the number of notices so far.
@@ -141,6 +144,7 @@ impl Component for App {
         };
         let mut app = Self {
             model: Model::new(source.offers(), pace),
+            is_home: false,
             source,
             reseed: context.link().callback(Message::Reseed),
             files: context.link().callback(Message::File),
@@ -164,7 +168,7 @@ impl Component for App {
             help: None,
             names: Shared::default(),
             focus: js::focus::Focus::watch(),
-            frames: FrameTimes::default(),
+            frames: Shared::default(),
             ticking: false,
             last_frame: None,
             last_notice: (None, 0),
@@ -216,6 +220,9 @@ impl Component for App {
     fn view(&self, _context: &Context<Self>) -> Html {
         if self.model.is_outside() {
             return self.connect_page();
+        }
+        if self.is_home {
+            return self.home_page();
         }
         let model = &self.model;
         if let Some(learning) = &model.learning {
@@ -309,6 +316,7 @@ fn watch(node: &NodeRef, callback: impl Fn(Size) + 'static) -> Option<SizeWatch>
 
 impl App {
     fn dispatch(&mut self, context: &Context<Self>, action: Action) {
+        self.leave_home_for(&action);
         if matches!(
             action,
             Action::Open { .. }
@@ -356,12 +364,7 @@ impl App {
         }
         self.ticking = true;
         let (link, frames) = (context.link().clone(), self.frames.clone());
-        js::next_frame(move |now| {
-            let begun = js::now_ms();
-            link.send_message(Message::Frame(now));
-            // Rendering is queued as a separate task. This task runs after it, so the time includes the render.
-            wasm_bindgen_futures::spawn_local(async move { frames.push(js::now_ms() - begun) });
-        });
+        js::next_frame(move |now| frames.measure(|| link.send_message(Message::Frame(now))));
     }
 
     fn viewport(&self) -> Viewport {

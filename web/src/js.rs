@@ -327,8 +327,15 @@ struct RingBuffer {
 const FRAMES: usize = 2_048;
 
 impl FrameTimes {
-    /// Records one frame's script time.
-    pub fn push(&self, milliseconds: f64) {
+    /// Runs `frame`, and records its script time together with that of the render that it causes.
+    pub fn measure(&self, frame: impl FnOnce()) {
+        let (begun, times) = (now_ms(), self.clone());
+        frame();
+        // Rendering is queued as a separate task. This task runs after it.
+        wasm_bindgen_futures::spawn_local(async move { times.push(now_ms() - begun) });
+    }
+
+    fn push(&self, milliseconds: f64) {
         let mut ring = self.0.borrow_mut();
         if ring.times.len() < FRAMES {
             ring.times.push(milliseconds);

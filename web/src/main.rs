@@ -5,6 +5,7 @@
 
 mod app;
 mod document;
+mod home;
 mod js;
 mod keys;
 mod link;

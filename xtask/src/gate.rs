@@ -19,7 +19,7 @@ struct Step {
     check: fn() -> Result<()>,
 }
 
-const STEPS: [Step; 18] = [
+const STEPS: [Step; 19] = [
     Step { name: "architecture", shows: "the dependency rules are met", check: architecture::check },
     Step { name: "licences", shows: "every dependency's licence is allowed", check: licences::check },
     Step { name: "format", shows: "the code is formatted", check: format },
@@ -35,6 +35,11 @@ const STEPS: [Step; 18] = [
     Step { name: "wasm-browser", shows: "the wasm tests pass in headless Chromium", check: wasm_in_browser },
     Step { name: "tests", shows: "native, cross-crate and page tests pass", check: tests },
     Step { name: "element", shows: "figures, log analysis and the map work in Chromium", check: element::test },
+    Step {
+        name: "visualizer",
+        shows: "the first screen, challenges and editor work in Chromium",
+        check: visualizer_works,
+    },
     Step { name: "tabs", shows: "browser tabs work as nodes in Chromium and Firefox", check: tabs_work },
     Step { name: "site", shows: "the documentation site and its examples work", check: site_works },
     Step { name: "run", shows: "./run switches servers, resumes and reports failures", check: run_works },
@@ -64,7 +69,7 @@ pub fn run(names: &[String]) -> Result<ExitCode> {
     let (last, builds): (Vec<_>, Vec<_>) = STEPS
         .iter()
         .filter(chosen)
-        .partition(|step| matches!(step.name, "tests" | "element" | "tabs" | "site" | "run"));
+        .partition(|step| matches!(step.name, "tests" | "element" | "visualizer" | "tabs" | "site" | "run"));
     let (shipped, others) = builds.into_iter().partition(|step| matches!(step.name, "page" | "package" | "format"));
     let lane = |steps: Vec<_>| steps.into_iter().map(perform).collect::<Vec<_>>();
     let (others, shipped) = paths::join(|| lane(others), || lane(shipped));
@@ -163,6 +168,17 @@ fn tests() -> Result<()> {
     // With this program's own features, so that its dependencies are built already.
     let features = if cfg!(feature = "wasm-pack") { "run wasm-pack" } else { "run" };
     paths::run(&mut paths::cargo(&["test", "--locked", "-p", "xtask", "--features", features]))
+}
+
+/// `tests/page` drives the main page with Playwright.
+fn visualizer_works() -> Result<()> {
+    build_missing()?;
+    tools::npm()?;
+    let tests = paths::root().join("tests/page");
+    let files = paths::files_in(&tests)?.into_iter().filter(|file| file.to_string_lossy().ends_with(".test.mjs"));
+    let mut command = Command::new("node");
+    command.args(["--test", "--test-reporter=spec", "--test-concurrency=2"]).args(files.map(|file| tests.join(file)));
+    paths::run(command.env("QUORUMSCOPE_BIN", paths::binary()))
 }
 
 /// `tests/tabs` drives real browsers against the program and the page.

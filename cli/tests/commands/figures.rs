@@ -65,13 +65,3 @@ fn documented_figures_are_up_to_date() {
     }
     assert_eq!(compared, 4);
 }
-
-#[test]
-fn page_still_images_are_up_to_date() {
-    let still = Path::new(env!("CARGO_MANIFEST_DIR")).join("../web/still");
-    for (file, size) in [("wide.svg", "--width 795 --height 638"), ("phone.svg", "--width 390 --height 354")] {
-        let arguments = format!("why-agree/1 --at 499ms {size}");
-        let is_current = figure(&arguments) == fs::read_to_string(still.join(file)).expect(file);
-        assert!(is_current, "{file} is stale; run in web/still/: quorumscope figure {arguments} --out {file}");
-    }
-}

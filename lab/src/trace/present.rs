@@ -11,7 +11,9 @@ use quorumscope_core::types::{LogIndex, NodeId, Term};
 use super::describe::{Description, Rationale};
 use super::explanation::committed::{self, CommitSupport};
 use super::explanation::{ExplainedRecord, LeaderRounds, Lookup, Records, role};
-use super::view_model::{Board, MessageDisplay, MessageStyle, ThreatDisplay, VoteTag};
+use super::view_model::{
+    Board, Delivery, MessageDisplay, MessageLabel, MessageStyle, NodeSet, ShownValue, ThreatDisplay, VoteTag,
+};
 use crate::protocols;
 use crate::protocols::ProtocolName;
 use crate::view::{NodeView, View};
@@ -78,6 +80,12 @@ pub struct Presentation {
     /// The proposals that a node has accepted, if proposals for one position can conflict.
     pub(crate) vote_tags: fn(&NodeView) -> Vec<VoteTag>,
     pub(crate) threat: fn(&NodeView) -> Option<ThreatDisplay>,
+    /// The text of a message in the cluster picture. `None` falls back to the message's display name.
+    pub(crate) message_label: fn(&AnyMessage, Delivery<'_>) -> Option<MessageLabel>,
+    /// The values that a node has accepted but keeps outside its log until they commit.
+    pub(crate) accepted: fn(&NodeView) -> Vec<(LogIndex, ShownValue)>,
+    /// The sets of nodes that back a value or a leader, oldest first.
+    pub(crate) node_sets: fn(&View) -> Vec<NodeSet>,
     /// The nodes whose copies or votes committed an entry.
     pub(crate) support: fn(Records<'_, '_>, &View, LogIndex, Term) -> CommitSupport,
     /// Explains why an entry is committed. The description has the placeholders `{node}` and `{entry}`.
@@ -133,6 +141,9 @@ impl Presentation {
         rejects_log: |_, _| false,
         vote_tags: |_| Vec::new(),
         threat: |_| None,
+        message_label: |_, _| None,
+        accepted: |_| Vec::new(),
+        node_sets: |_| Vec::new(),
         support: |_, view, index, _| committed::known_to(view, index),
         explain_committed: |_, _, _, _, out| _ = out.set_sentence("Entry {entry} is committed."),
         explain_uncommitted: |_, _, _, out| _ = out.set_sentence("Entry {entry} is not committed yet."),

@@ -70,7 +70,7 @@ impl Script {
         scenario.expect.clear();
         scenario.until = until.max(LONG);
         let chosen = named.and_then(named::NamedRun::details).unwrap_or_default();
-        let details = Details { disks: false, arrows: true, controls: false, ..chosen };
+        let details = Details { disks: false, controls: false, tools: false, ..chosen };
         let mut script = Self { scenario, details, captions: Vec::new(), start: Time(0), end: Time(0) };
         // Built-in captions are only accurate for the original protocol, node count and seed.
         let changed = options.protocol.is_some() || options.nodes.is_some() || options.seed.is_some();

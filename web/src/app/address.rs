@@ -86,9 +86,12 @@ enum OpenedFrom {
 }
 
 impl App {
-    /// Opens the run in the URL, or else the learner's next lesson.
+    /// Opens the run or the lesson in the URL, or else the first screen.
     pub(super) fn open_from_url(&mut self, context: &Context<Self>) {
         let fragment = js::fragment();
+        if self.show_home(&fragment) {
+            return;
+        }
         match link::open(&fragment).filter(|_| !learn::is_addressed(&fragment)) {
             Some(Ok(opened)) => self.show(context, opened),
             Some(Err(reason)) => {
@@ -123,6 +126,9 @@ impl App {
             fragment = left;
         }
         self.model.notice = None;
+        if self.show_home(&fragment) {
+            return;
+        }
         match link::open(&fragment).filter(|_| !learn::is_addressed(&fragment)) {
             Some(Ok(opened)) => self.show(context, opened),
             Some(Err(reason)) => self.notify(notice::and(&reason, notice::GOES_ON), true),
@@ -188,7 +194,7 @@ impl App {
     /// Whether the current run can be encoded in the URL.
     fn is_addressed(&self) -> bool {
         let is_open = self.model.computing().is_none() && self.model.pair.as_ref().is_none_or(|pair| pair.is_open());
-        self.model.offers.past && is_open && !self.model.cursor.view.nodes.is_empty()
+        !self.is_home && self.model.offers.past && is_open && !self.model.cursor.view.nodes.is_empty()
     }
 
     fn write_url(&mut self, as_another: bool) {

@@ -33,7 +33,7 @@ pub(super) fn opening(name: &str, text: &str) -> Action {
 
 /// Whether a URL fragment refers to the lessons.
 pub(super) fn is_addressed(fragment: &str) -> bool {
-    matches!(fragment, "" | "#" | "#learn") || fragment.starts_with(link::PREFIX)
+    fragment == "#learn" || fragment.starts_with(link::PREFIX)
 }
 
 impl App {

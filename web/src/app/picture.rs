@@ -23,7 +23,12 @@ impl App {
         let Some(learning) = &self.model.learning else {
             // A small picture needs all its space for the nodes.
             let roomy = self.model.has_two || self.model.pair.is_none() && self.model.shown_views() != Views::Both;
-            return Details { legend: roomy, disks: roomy, ..Details::default() };
+            return Details {
+                legend: roomy,
+                disks: roomy,
+                client_names: self.model.offers.past && self.model.file.is_none(),
+                ..Details::default()
+            };
         };
         self.viewport().details(&learning.slide().show)
     }

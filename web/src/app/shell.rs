@@ -76,6 +76,9 @@ impl App {
             self.names = Shared::new(names.filter(|_| !self.model.offers.past).collect());
             return;
         }
+        if self.is_home && name != "help" {
+            return;
+        }
         match keys::command(name, value, &self.model) {
             Some(Command::Do(action)) => self.dispatch(context, action),
             Some(Command::Focus(selector, sheet)) => {

@@ -7,13 +7,13 @@ use std::collections::BTreeSet;
 
 use quorumscope_core::record::Command;
 use quorumscope_core::small_sort;
-use quorumscope_core::types::NodeId;
+use quorumscope_core::types::{LogIndex, NodeId};
 use quorumscope_figure::draw::cluster::{ClusterPicture, Details, Highlights};
 use quorumscope_figure::draw::traffic::TrafficFrame;
-use quorumscope_figure::draw::{message, node, traffic, wording};
+use quorumscope_figure::draw::{message, node, wording};
 use quorumscope_figure::shape::colour::{BAD, MUTED};
 use quorumscope_figure::shape::{Shape, stroke};
-use quorumscope_lab::trace::view_model;
+use quorumscope_lab::trace::view_model::{self, MessageKind};
 use quorumscope_lab::view::View;
 use yew::prelude::*;
 
@@ -144,8 +144,8 @@ pub fn Stage(props: &Props) -> Html {
             if let Some(node) = acted {
                 { part(menu::Props { view: view.clone(), cluster: cluster.clone(), node, offers: *offers, on: on.clone() }, menu::menu) }
             }
-            if details.legend { { part((view.clone(), !props.recent.losses.is_empty(), *details), ring_legend) } }
-            if details.controls { { part(tools_props(props), tools) } }
+            if details.legend { { part((view.clone(), !props.recent.losses.is_empty(), cluster.clone()), ring_legend) } }
+            if details.controls && details.tools { { part(tools_props(props), tools) } }
         </div>
     }
 }
@@ -222,19 +222,37 @@ fn nodes(RestProps { cluster, view, selection, tool, on, .. }: &RestProps) -> Ht
 fn traffic(props: &Props, cluster: &ClusterPicture, on: &Callback<Selection>) -> Html {
     let Props { view, recent, time, linger, pace, selection, .. } = props;
     let now = TrafficFrame { time: *time, pace: *pace, losses: &recent.losses, linger: *linger, selection: *selection };
-    canvas(&[cluster.timers(view, *time), cluster.losses(now), cluster.messages(view, now)].map(Shape::group), on)
+    let quorum = fading_commit(props).and_then(|(_, strength)| cluster.commit_quorum(&recent.support.by, strength));
+    let layers =
+        [Vec::from_iter(quorum), cluster.timers(view, *time), cluster.losses(now), cluster.messages(view, now)];
+    canvas(&layers.map(Shape::group), on)
+}
+
+/// The entry that has just been committed, and the strength of its flash from 1 down to 0.
+fn fading_commit(Props { recent, time, linger, details, .. }: &Props) -> Option<(LogIndex, f64)> {
+    let fading = recent.decided.iter().rev().map(|(index, _, at)| (*index, fade(*at, *time, *linger)));
+    fading.filter(|_| details.commits).find(|(_, strength)| *strength > 0.0)
 }
 
 /// The flash of the entry that has just been committed, and the copies of that entry or of the selected one.
-fn flashes(Props { view, recent, insight, time, linger, details, .. }: &Props, cluster: &ClusterPicture) -> Vec<Shape> {
-    let fading = recent.decided.iter().rev().map(|(index, _, at)| (*index, fade(*at, *time, *linger)));
-    let decided = fading.filter(|_| details.commits).find(|(_, strength)| *strength > 0.0);
+fn flashes(props: &Props, cluster: &ClusterPicture) -> Vec<Shape> {
+    let (Props { view, recent, insight, details, .. }, decided) = (props, fading_commit(props));
     let lit = insight.support.as_ref().map(|(index, support)| (*index, support, 1.0));
     let lit = lit.or_else(|| decided.map(|(index, strength)| (index, &recent.support, strength)));
     let copies =
         lit.filter(|_| details.disks).map(|(index, support, strength)| cluster.copies(index, support, strength));
     let flash = |(index, strength)| {
-        cluster.commit([&view.decided_caption(index), &recent.support.words], &recent.support.by, strength)
+        // The logs next to the nodes have no indexes, so the caption names the value.
+        let entry = view
+            .nodes
+            .values()
+            .filter(|_| details.entries)
+            .find_map(|node| node.entry(index).filter(|entry| view.decided.get(&index) == Some(&entry.term)));
+        let caption = match entry {
+            Some(entry) => words::committed(&view_model::entry(entry.borrowed()).label),
+            None => view.decided_caption(index),
+        };
+        cluster.commit([&caption, &recent.support.words], &recent.support.by, strength)
     };
     copies.into_iter().chain(decided.and_then(flash)).collect()
 }
@@ -249,27 +267,23 @@ pub(super) struct LegendProps {
 
 /// Explains what is on the stage now, and nothing else.
 pub(super) fn legend(props: &LegendProps) -> Html {
-    legend_of(props, Details::default())
+    legend_of(props, Details::default(), &view_model::legend(&props.view))
 }
 
-fn ring_legend((view, losing, details): &(Shared<View>, bool, Details)) -> Html {
-    legend_of(&LegendProps { view: view.clone(), losing: *losing, ring: true }, *details)
+fn ring_legend((view, losing, cluster): &(Shared<View>, bool, Shared<ClusterPicture>)) -> Html {
+    legend_of(
+        &LegendProps { view: view.clone(), losing: *losing, ring: true },
+        cluster.details,
+        &cluster.message_symbols(),
+    )
 }
 
-fn legend_of(LegendProps { view, losing, ring }: &LegendProps, details: Details) -> Html {
+fn legend_of(LegendProps { view, losing, ring }: &LegendProps, details: Details, kinds: &[MessageKind]) -> Html {
     /// The most terms in the legend. Further terms are identified by their numbers alone.
     const TERMS: usize = 4;
     let terms = table::legend_terms(view, if details.terms { TERMS } else { 0 });
-    let is_drawn = |kind: &view_model::MessageKind| match kind {
-        view_model::MessageKind::ClientRequest | view_model::MessageKind::ClientAnswer => details.clients,
-        other => details.heartbeats || !other.appearance().1.is_empty(),
-    };
-    let kinds = view_model::legend(view).into_iter().filter(is_drawn);
-    let sample = |kind| match ring {
-        true => traffic::sample(view, kind, Point::default(), 1.0),
-        false => message::sample(kind, Point::default(), 1.0),
-    };
-    let mut signs: Vec<_> = kinds.map(|kind| (sample(kind), wording::kind(view, kind))).collect();
+    let sign = |kind: &MessageKind| (message::sample(*kind, Point::default(), 1.0), wording::kind(view, *kind));
+    let mut signs: Vec<_> = kinds.iter().map(sign).collect();
     if *ring && details.timers && view.nodes.values().any(|node| node.status.timer.is_some()) {
         signs.push((Shape::path("M0-10A10 10 0 1 1-8.700-5", stroke(MUTED, 4.5)), words::TIMER));
     }

@@ -31,6 +31,12 @@ pub mod stage {
         format!("Actions for {node}")
     }
 
+    /// The notice that a value has been committed.
+    #[must_use]
+    pub fn committed(value: &str) -> String {
+        format!("{value} is committed")
+    }
+
     /// The button that splits the chosen nodes off.
     #[must_use]
     pub fn split(chosen: &BTreeSet<NodeId>) -> String {

@@ -57,10 +57,8 @@ function openPresenter() {
 
 /** Starts the page. Rejects if the browser cannot load or run it. */
 export default async function () {
-  // The placeholder only matches the first lesson.
-  if (location.hash.length > 1) {
-    for (const picture of document.querySelectorAll("#still > div")) picture.remove();
-  }
+  // The placeholder only matches the first screen.
+  if (location.hash.length > 1) document.getElementById("still")?.classList.add("elsewhere");
   let worker = startWorker();
   worker?.addEventListener("error", () => (worker = undefined));
   const module = await compile(await fetch(sibling("quorumscope_web_bg.wasm")));

@@ -3,7 +3,7 @@
 const LABORATORY = ["laboratory", "live"];
 const LECTURES = ["learn", ...LABORATORY];
 const PLAYERS = [...LABORATORY, "analysis", "map"];
-const EVERYWHERE = ["learn", ...PLAYERS, "docs", "other"];
+const EVERYWHERE = ["home", "learn", ...PLAYERS, "docs", "other"];
 
 /**
  * Each row is `[{ key: command }, pages, description]`. A key with a `null` command is handled by the focused

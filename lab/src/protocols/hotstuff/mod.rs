@@ -7,6 +7,7 @@ pub(crate) mod describe;
 mod explore;
 pub(crate) mod messages;
 pub(crate) mod phases;
+mod picture;
 pub(crate) mod present;
 mod rival;
 pub mod setup;

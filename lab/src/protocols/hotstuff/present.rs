@@ -2,7 +2,7 @@
 
 use quorumscope_core::rules::Rule;
 
-use super::{board, describe};
+use super::{board, describe, picture};
 use crate::protocols::replica::present as shared;
 use crate::trace::describe::Rationale;
 use crate::trace::present::Presentation;
@@ -15,6 +15,8 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     commit: describe::COMMIT,
     commit_rules: &[Rule::HotStuffQuorum, Rule::HotStuffConsecutiveViews],
     board: Some(("Blocks", board::tree)),
+    message_label: picture::message_label,
+    accepted: picture::accepted,
     ..shared::BASE
 };
 

@@ -7,8 +7,8 @@ use quorumscope_core::record::{Body, Detail, Record};
 use quorumscope_core::rules::Rule;
 use quorumscope_core::small_sort;
 
-use super::board;
 use super::messages::{BFT, INSTANCES, OPENING};
+use super::{board, picture};
 use crate::protocols::replica::present as shared;
 use crate::text::text;
 use crate::trace::describe::Rationale;
@@ -34,6 +34,7 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     board: Some(("Votes", board::grids)),
     threat,
     role_cause,
+    message_label: picture::message_label,
     ..shared::BASE
 };
 

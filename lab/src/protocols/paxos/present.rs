@@ -5,7 +5,7 @@ use quorumscope_core::record::{Detail, Role};
 use quorumscope_core::rules::Rule;
 
 use super::describe::{ADOPT, CHOSEN, SNAPSHOT};
-use super::{board, messages};
+use super::{board, messages, picture};
 use crate::trace::describe::Rationale;
 use crate::trace::present::{Presentation, Sections};
 use crate::view::NodeView;
@@ -39,6 +39,9 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     flash: board::chosen,
     phases: super::phases::PHASES,
     explain_committed: |_, _, _, _, out| _ = out.set_sentence(PRESENTATION.decided).because(CHOSEN),
+    message_label: picture::message_label,
+    accepted: picture::accepted,
+    node_sets: picture::node_sets,
     ..Presentation::BASE
 };
 

@@ -7,5 +7,6 @@ pub(crate) mod describe;
 mod explore;
 pub(crate) mod messages;
 pub(crate) mod phases;
+pub(crate) mod picture;
 pub(crate) mod present;
 pub mod setup;

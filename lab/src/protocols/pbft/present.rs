@@ -3,7 +3,7 @@
 use quorumscope_core::record::{Detail, Role};
 use quorumscope_core::rules::Rule;
 
-use super::{board, describe, messages};
+use super::{board, describe, messages, picture};
 use crate::protocols::replica::present as shared;
 use crate::trace::describe::Rationale;
 use crate::trace::present::Presentation;
@@ -27,6 +27,9 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     commit_rules: &[Rule::PbftQuorum, Rule::PbftCommitAfterPrepared],
     board: Some(("Votes", board::grids)),
     vote_tags,
+    message_label: picture::message_label,
+    accepted: picture::accepted,
+    node_sets: picture::node_sets,
     ..shared::BASE
 };
 

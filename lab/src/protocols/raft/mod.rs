@@ -6,6 +6,7 @@ mod explanation;
 mod explore;
 pub(crate) mod messages;
 pub(crate) mod phases;
+mod picture;
 pub(crate) mod present;
 mod rationale;
 mod reasons;

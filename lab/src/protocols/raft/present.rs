@@ -2,7 +2,7 @@
 
 use quorumscope_core::rules::Rule;
 
-use super::{explanation, rationale, rounds};
+use super::{explanation, picture, rationale, rounds};
 use crate::trace::describe::Rationale;
 use crate::trace::present::{Presentation, Sections};
 use crate::view::NodeView;
@@ -28,6 +28,8 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     explain_uncommitted: explanation::uncommitted,
     explain_vote: |records, lookup, voter| explanation::explain_vote(records, lookup, voter, None, None),
     rounds: |records, lookup, view, leader| rounds::rounds(records, lookup, view, leader),
+    message_label: picture::message_label,
+    node_sets: picture::node_sets,
     ..Presentation::BASE
 };
 

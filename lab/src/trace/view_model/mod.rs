@@ -9,6 +9,7 @@ mod board;
 #[cfg(test)]
 mod board_tests;
 mod conflict;
+mod contents;
 mod entries;
 pub(crate) mod kinds;
 mod messages;
@@ -27,6 +28,11 @@ pub use board::{
 };
 pub(crate) use board::{is_running, received_from};
 pub use conflict::{Conflict, ConflictSide, conflict};
+pub(crate) use contents::{Delivery, holders};
+pub use contents::{
+    LogSlot, LogTails, MessageLabel, NodeSet, RequestStatus, ShownValue, client_name, log_tails, message_label,
+    node_sets, request_status,
+};
 pub use entries::{EntryClass, EntryDisplay, entry};
 pub use kinds::{ChunkRange, Glyph, MessageDisplay, MessageKind, MessageStyle, Shape};
 pub use messages::{legend, message};

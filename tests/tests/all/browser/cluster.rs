@@ -217,13 +217,13 @@ fn leader_inspector_shows_heartbeat_and_flow_control() {
 #[test]
 fn manual_reads_and_transfers_show_distinct_messages() {
     browse(Screen::WIDE.light(), async |page, server| {
-        let shows = |letter: &str| {
+        let shows = |name: &str| {
             format!(
-                "return [...document.querySelectorAll('[data-testid=message] .glyph text')].some(text => text.textContent === '{letter}')"
+                "return [...document.querySelectorAll('[data-testid=message] text')].some(text => text.textContent === '{name}')"
             )
         };
         open_at(page, server, "reads", 1.695).await;
-        step_until(page, &shows("R")).await;
+        step_until(page, &shows("ReadIndex")).await;
         page.screenshot("wide-light-read-index").await;
 
         open_at(page, server, "transfer", 1.9).await;
@@ -231,7 +231,7 @@ fn manual_reads_and_transfers_show_distinct_messages() {
         let next = page.seen().await.nodes.iter().find(|node| node.id != old).expect("there are five").id.clone();
         page.click_node(&next).await;
         page.click("transfer").await;
-        step_until(page, &shows("T")).await;
+        step_until(page, &shows("TimeoutNow")).await;
         page.screenshot("wide-light-timeout-now").await;
         step_until(page, &format!("return document.querySelector('[data-node={next}]').dataset.role === 'leader'"))
             .await;

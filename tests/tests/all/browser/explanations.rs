@@ -76,11 +76,11 @@ fn vote_messages_show_their_purpose() {
 }
 
 #[test]
-fn hotstuff_legend_labels_votes() {
+fn hotstuff_messages_are_named_votes() {
     browse(Screen::WIDE.light(), async |page, server| {
         open_at(page, server, "hotstuff-silent-leader", 0.2).await;
-        step_until(page, "return document.querySelector('.legend').textContent.includes('vote')").await;
-        assert!(!text(page, ".legend").await.contains("prepare"));
+        step_until(page, "return document.querySelector('[data-testid=ring]').textContent.includes('Vote')").await;
+        assert!(!text(page, "[data-testid=ring]").await.contains("Prepare"));
         page.screenshot("wide-light-why-votes").await;
     });
 }

@@ -28,9 +28,9 @@ async fn runs(page: &Page, scenario: &str) {
 }
 
 #[test]
-fn first_visit_shows_question_and_few_controls() {
+fn first_lesson_shows_question_and_few_controls() {
     browse(Screen::WIDE, async |page, server| {
-        page.open(&server.page).await;
+        page.open(&format!("{}#learn", server.page)).await;
         on_page(page, "why-agree", 0, "asked").await;
         let controls: usize = page.read(CONTROLS).await;
         assert!((10..=15).contains(&controls), "{controls} controls");
@@ -40,7 +40,7 @@ fn first_visit_shows_question_and_few_controls() {
         let aloud = text(page, "[aria-live][data-testid=outcome]").await;
         assert!(aloud.starts_with("No: Both. The copies have diverged"), "{aloud}");
 
-        page.open(&server.page).await;
+        page.open(&format!("{}#learn", server.page)).await;
         on_page(page, "why-agree", 1, "asked").await;
         page.click("all-lessons").await;
         assert!(text(page, "[data-testid=lesson-why-agree]").await.ends_with("1 of 3 pages"));

@@ -23,13 +23,13 @@ for (const look of [WIDE, PHONE]) {
     await page.getByText("Loading the laboratory").waitFor();
     assert.ok(await page.locator("#not-there").isHidden());
     assert.deepEqual(await axe(page), []);
-    const still = await page.locator("#still > div:visible").evaluate(centres);
+    const still = await page.locator("#still .picture > div:visible").evaluate(centres);
 
     await (await held).continue();
     await page.getByTestId("node-n2").waitFor();
     assert.equal(await page.locator("#still").count(), 0);
     const running = await page.locator(".ring").evaluate(centres);
     const apart = running.map(([x, y], node) => Math.round(Math.hypot(x - still[node][0], y - still[node][1])));
-    assert.ok(apart.length === 2 && Math.max(...apart) <= MOST_PIXELS_APART, `${still.join(" ")} became ${running.join(" ")}`);
+    assert.ok(apart.length === 5 && Math.max(...apart) <= MOST_PIXELS_APART, `${still.join(" ")} became ${running.join(" ")}`);
   }, look);
 }

@@ -8,86 +8,19 @@ use quorumscope_core::types::{LogIndex, NodeId};
 use quorumscope_lab::trace::explanation::committed::CommitSupport;
 use quorumscope_lab::view::View;
 
-use super::{labels, node};
+use super::card::Card;
+pub use super::details::Details;
+use super::labels::NodeLabel;
+use super::log_tail::LogTailRows;
+use super::{card, client, labels, node, node_set, violation};
 use crate::scene::geometry::Point;
 use crate::scene::glyph;
-use crate::scene::layout::{Layout, Participants, PartitionSide, RIM, RING_LIMIT};
+use crate::scene::layout::{Layout, PartitionSide, RIM, RING_LIMIT};
 use crate::scene::occupancy::{Occupancy, PlacementRequest};
 use crate::scene::ring::{self, LaneShape, LaneState, NodeShape};
 use crate::scene::sides::{self, QuorumCheck};
-use crate::shape::colour::{ACCENT, BACKGROUND, BAD, FAINT, GOOD, LINE, MUTED, SIDES, SOFT, SURFACE};
-use crate::shape::{Bounds, Layer, Motion, Paint, Selection, Shape, fill, font, stroke, tint};
-
-/// The optional elements of the picture, which a lesson can show or hide. The default is what the web app shows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Details {
-    /// The term of each node, as a number and a hue.
-    pub terms: bool,
-    /// Crowns, votes and role names. A node that is down is always marked as such.
-    pub roles: bool,
-    /// The timers.
-    pub timers: bool,
-    /// The disks.
-    pub disks: bool,
-    /// The clients and their messages.
-    pub clients: bool,
-    /// Heartbeats and their replies.
-    pub heartbeats: bool,
-    /// The values in the state machine of each node.
-    pub values: bool,
-    /// Facts known to the checkers but not to the nodes: commits, conflicting entries, and quorums weakened by a
-    /// disabled rule.
-    pub commits: bool,
-    /// An arrow along each message's path, which shows its direction in a static image.
-    pub arrows: bool,
-    /// The legend.
-    pub legend: bool,
-    /// The action menu of the selected node.
-    pub actions: bool,
-    /// Interactive controls: tools, click targets and tab stops.
-    pub controls: bool,
-}
-
-impl Default for Details {
-    fn default() -> Self {
-        Self {
-            terms: true,
-            roles: true,
-            timers: true,
-            disks: true,
-            clients: true,
-            heartbeats: true,
-            values: false,
-            commits: true,
-            arrows: false,
-            legend: true,
-            actions: true,
-            controls: true,
-        }
-    }
-}
-
-impl Details {
-    /// The details for a lesson page, which has no controls. `shows` returns whether the page enables the named detail.
-    #[must_use]
-    pub fn of_lesson(shows: impl Fn(&str) -> bool) -> Self {
-        let [terms, roles, timers, disks, clients, heartbeats, values, commits, legend] =
-            ["terms", "roles", "timers", "disks", "clients", "heartbeats", "values", "commits", "legend"].map(shows);
-        let plain = Self { actions: false, controls: false, ..Self::default() };
-        Self { terms, roles, timers, disks, clients, heartbeats, values, commits, legend, ..plain }
-    }
-
-    /// Returns the nodes and clients of `view` that need to be laid out.
-    #[must_use]
-    pub fn cast(self, view: &View) -> Participants {
-        let notes = view.nodes.values().next().map_or(0, |node| view.notes(node).len());
-        Participants {
-            groups: ring::groups(view),
-            clients: view.clients.keys().copied().filter(|_| self.clients).collect(),
-            lines: 1 + notes + usize::from(self.values),
-        }
-    }
-}
+use crate::shape::colour::{ACCENT, BACKGROUND, BAD, FAINT, GOOD, LINE, MUTED};
+use crate::shape::{Bounds, Colour, Layer, Motion, Paint, Selection, Shape, fill, font, stroke, tint};
 
 /// The items that the user has selected or highlighted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -108,10 +41,23 @@ pub struct ClusterPicture {
     /// The optional elements to show.
     pub details: Details,
     pub(super) floor: Occupancy,
+    pub(super) cards: Vec<Card>,
+    /// The colour of each client of the layout.
+    clients: Vec<Colour>,
     nodes: Vec<(NodeShape, Vec<Shape>)>,
+    /// Annotations below the messages, and above the nodes.
+    below: Vec<Shape>,
+    above: Vec<Shape>,
     verdicts: Vec<QuorumCheck>,
     /// Whether each side of a partition has a caption that says if it has a quorum.
     captioned: bool,
+}
+
+/// The two parts of an annotation: shapes below the messages, and labels above the nodes.
+#[derive(Default)]
+pub(super) struct Layers {
+    pub below: Vec<Shape>,
+    pub above: Vec<Shape>,
 }
 
 impl ClusterPicture {
@@ -134,43 +80,56 @@ impl ClusterPicture {
         for (shape, goal) in shapes.iter().filter_map(|shape| Some((shape, layout.goal(shape.id)?))) {
             floor.discs.extend(node::discs(shape, layout.radius).map(|(at, radius)| (goal.moved(at.x, at.y), radius)));
         }
-        floor.boxes.extend(layout.clients().map(|(_, at)| Bounds::new(at, 0.0, 0.0).grown(layout.client)));
+        floor.boxes.extend(layout.clients().map(|(id, at)| client::bounds(id, at, &layout, details)));
         let caption =
             |side: &PartitionSide| Bounds { to: Point::new(side.bounds.to.x, side.inside.from.y - 3.0), ..side.bounds };
         floor.boxes.extend(layout.sides.iter().map(caption));
-        let worded = |notes: bool| {
+        let logs = details.entries.then(|| LogTailRows::new(view, details));
+        let arranged = |(notes, has_requests): (bool, bool)| {
             let mut floor = floor.clone();
-            let name = |node| names.iter().find(|(named, _)| *named == node).map(|(_, name)| name.as_str());
-            let words = |shape: &NodeShape| {
-                labels::of_node(view, (shape, name(shape.id)), &layout, (details, notes), &mut floor)
+            let requests = if has_requests { client::requests(view, &layout, details, &mut floor) } else { Vec::new() };
+            let label = |shape: &NodeShape| {
+                let name = names.iter().find(|(named, _)| *named == shape.id).map(|(_, name)| name.as_str());
+                labels::of_node(view, (shape, name), &layout, (details, notes, logs.as_ref()), &mut floor)
             };
-            let words: Vec<Vec<Shape>> = shapes.iter().map(words).collect();
-            (words, floor)
+            let labels: Vec<NodeLabel> = shapes.iter().map(label).collect();
+            (labels, requests, floor)
         };
-        let is_note = |line: &&Shape| line.hooks.as_ref().is_some_and(|hooks| hooks.class.ends_with("note"));
-        // If the notes of any node do not fit, omit the notes of all nodes.
-        let lacks = |words: &[Vec<Shape>]| {
-            shapes.iter().zip(words).any(|(shape, words)| words.iter().filter(is_note).count() < shape.notes.len())
-        };
-        let (words, floor) = Some(worded(true)).filter(|(words, _)| !lacks(words)).unwrap_or_else(|| worded(false));
-        let nodes = shapes.into_iter().zip(words).collect();
-        let verdicts = layout.sides.iter().map(|side| sides::verdict(view, &side.nodes, weakened)).collect();
-        Self { layout, details, floor, nodes, verdicts, captioned: details.commits || !weakened }
+        // If a label does not fit, omit the clients' requests, and then the notes of all nodes.
+        let mut attempts = [(true, true), (true, false), (false, true)].into_iter().map(arranged);
+        let (labels, requests, mut floor) = attempts
+            .find(|(labels, ..)| labels.iter().all(|label| label.is_complete))
+            .unwrap_or_else(|| arranged((false, false)));
+        let violation = violation::draw(view, &layout, &mut floor);
+        let sets = if details.quorums { node_set::draw(view, &layout, details, &mut floor) } else { Layers::default() };
+        Self {
+            cards: card::all(view, &layout, details),
+            clients: layout.clients().map(|(id, _)| details.colour(view, Some(id), None)).collect(),
+            nodes: shapes.into_iter().zip(labels.into_iter().map(|label| label.shapes)).collect(),
+            verdicts: layout.sides.iter().map(|side| sides::verdict(view, &side.nodes, weakened)).collect(),
+            captioned: details.commits || !weakened,
+            below: [sets.below, violation.below].concat(),
+            above: [requests, sets.above, violation.above].concat(),
+            layout,
+            details,
+            floor,
+        }
     }
 
     /// Draws the background layer: partition sides and links.
     #[must_use]
     pub fn background(&self, view: &View, selection: Option<Selection>) -> Vec<Shape> {
         let Layout { sides, settled, .. } = &self.layout;
-        let side = |(index, (side, verdict)): (usize, (&PartitionSide, &QuorumCheck))| {
-            let (Bounds { from, to }, colour) = (side.bounds, [SIDES[0], SIDES[1], MUTED][index % 3]);
+        let side = |(side, verdict): (&PartitionSide, &QuorumCheck)| {
+            let (Bounds { from, to }, colour) =
+                (side.bounds, if verdict.has_quorum && self.captioned { GOOD } else { MUTED });
             let from = if self.captioned { from } else { Point::new(from.x, side.inside.from.y - 6.0) };
             // A side with a quorum has a solid outline.
             let paint = tint(colour, 0.07).stroke(colour, 1.4);
             let paint = if verdict.has_quorum { paint } else { paint.dashed(5.0, 6.0) };
             Shape::rect(from, (to.x - from.x, to.y - from.y), 16.0, paint).class("hull")
         };
-        let mut boxes: Vec<Shape> = sides.iter().zip(&self.verdicts).enumerate().map(side).collect();
+        let mut boxes: Vec<Shape> = sides.iter().zip(&self.verdicts).map(side).collect();
         // Without captions, mark the partition with a cross between the two sides.
         if let ([left, right], false) = (&sides[..], self.captioned)
             && left.bounds.to.x < right.bounds.from.x
@@ -182,46 +141,30 @@ impl ClusterPicture {
         let sides = Shape::group(boxes);
         // In a large cluster, open links would clutter the picture. Links across a partition are implied by the gap.
         let is_drawn = |link: &LaneShape| match link.state {
-            LaneState::Open | LaneState::Idle => view.nodes.len() <= RING_LIMIT,
+            LaneState::Open | LaneState::Idle => self.details.links && view.nodes.len() <= RING_LIMIT,
             LaneState::Cut | LaneState::CutOneWay => true,
             LaneState::Apart => false,
         };
         let links = ring::lanes(view, &self.layout).into_iter().filter(is_drawn);
         let links = links.map(|shape| link(&shape, selection == Some(Selection::Link(shape.from, shape.to))));
         let sides = sides.moving(Motion::Opacity(settled * settled));
-        vec![sides.on(Layer::Background), Shape::group(links.collect()).on(Layer::Background)]
+        let annotations = Shape::group(self.below.clone()).moving(Motion::Opacity(*settled));
+        [sides, Shape::group(links.collect()), annotations].map(|shape| shape.on(Layer::Background)).into()
     }
 
     /// Draws the clients, the nodes and the captions of the partition sides.
     #[must_use]
     pub fn nodes(&self, pointed: &Highlights) -> Vec<Shape> {
         let (layout, mut shapes) = (&self.layout, Vec::new());
-        for (id, at) in layout.clients() {
-            let (selection, name) = (Selection::Client(id), id.to_string());
-            let selected = pointed.selection == Some(selection);
-            let paint = fill(SURFACE).stroke(if selected { ACCENT } else { LINE }, 1.3);
-            let plate = Shape::rect(
-                at.moved(-layout.client, -layout.client),
-                (layout.client * 2.0, layout.client * 2.0),
-                5.0,
-                paint,
-            );
-            let text = Shape::text(
-                at.moved(0.0, layout.client * 0.34),
-                &name,
-                font(SOFT, (layout.client * 0.9).max(layout.space.font_size)).bold(),
-            )
-            .label();
-            let mut client = Shape::group(vec![plate, text]).class("client").test(format!("client-{id}"));
-            if self.details.controls {
-                client = client.button(selection, format!("client {id}"), selected).selects(selection);
-            }
-            shapes.push(client.key(name));
+        for ((id, at), colour) in layout.clients().zip(&self.clients) {
+            let selected = pointed.selection == Some(Selection::Client(id));
+            shapes.push(client::draw((id, at), *colour, layout, self.details, selected));
         }
         shapes.extend(self.nodes.iter().map(|(shape, words)| node::node(shape, words, layout, self.details, pointed)));
         let sides = layout.sides.iter().zip(&self.verdicts).filter(|_| layout.settled >= 1.0 && self.captioned);
         let captions = sides.map(|(side, verdict)| labels::of_side(side, verdict, layout.space.font_size));
         shapes.push(Shape::group(captions.collect()).key("sides"));
+        shapes.extend(self.above.iter().cloned());
         shapes
     }
 
@@ -240,10 +183,18 @@ impl ClusterPicture {
         Shape::group(copies.collect()).class("copies").moving(Motion::Opacity(strength))
     }
 
-    /// Draws a brief commit notice among the nodes in `by`. Returns `None` if its text does not fit.
+    /// Draws the nodes whose copies or votes have just committed an entry, as one set.
+    #[must_use]
+    pub fn commit_quorum(&self, by: &[NodeId], strength: f64) -> Option<Shape> {
+        let is_wanted = !self.details.quorums && self.layout.banner.is_none();
+        is_wanted.then(|| node_set::hull(by, &self.layout, GOOD, 0).moving(Motion::Opacity(strength)))
+    }
+
+    /// Draws a brief commit notice among the nodes in `by`. Returns `None` if its text does not fit, and after a
+    /// violation, which must not look like a success.
     #[must_use]
     pub fn commit(&self, [what, how]: [&str; 2], by: &[NodeId], strength: f64) -> Option<Shape> {
-        let Layout { area, space, .. } = self.layout;
+        let Layout { area, space, banner: None, .. } = self.layout else { return None };
         let middle = by.first().map_or(area.center(), |node| self.layout.home(*node).1);
         let plain = font(GOOD, space.font_size * 0.95).bold();
         let (width, height) = (plain.width(what).max(plain.width(how)), plain.size * 2.5);
@@ -260,14 +211,14 @@ impl ClusterPicture {
         ];
         if has_tick {
             let at = Point::new(last.x, bounds.from.y + 22.0);
-            shapes.push(Shape::circle(at, 22.0 - 5.0 * strength, tint(GOOD, 0.1).stroke(GOOD, 1.6)));
+            shapes.push(Shape::circle(at, 22.0 - 5.0 * strength, fill(BACKGROUND).stroke(GOOD, 1.6)));
             shapes.push(Shape::path(format!("M{at}m-7 0l5 6 9-12"), stroke(GOOD, 2.6)));
         }
         Some(Shape::group(shapes).class("decided").moving(Motion::Opacity(strength)))
     }
 
     /// Places a menu next to `node`. Returns the index and bounds of the first of `sizes` that covers no node and no
-    /// label. If there is none, falls back to the last size, which may then cover labels but not nodes.
+    /// label. If there is none, falls back to the last size, which may then cover labels and the banner, but not nodes.
     #[must_use]
     pub fn menu(&self, node: NodeId, sizes: &[(f64, f64)]) -> Option<(usize, Bounds)> {
         let Layout { area, space, radius, .. } = self.layout;
@@ -280,6 +231,7 @@ impl ClusterPicture {
         });
         free.or_else(|| {
             let boxes = self.floor.boxes[..self.layout.clients().count()].to_vec();
+            let within = Bounds { from: Point::new(2.0, space.reserved.0), ..within };
             let discs = self.layout.nodes().map(|(_, at)| (at, radius + 2.0)).collect();
             let (floor, size) = (Occupancy { discs, boxes }, *sizes.last()?);
             Some((sizes.len() - 1, floor.beside(request(-6.0, true), size).or_else(|| floor.near(at, size, within))?))

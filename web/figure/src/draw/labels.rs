@@ -8,6 +8,8 @@ use quorumscope_lab::trace::view_model::RingStyle;
 use quorumscope_lab::view::View;
 
 use super::cluster::Details;
+use super::log_tail::LogTailRows;
+use super::node;
 use crate::scene::geometry::Point;
 use crate::scene::layout::{Anchor, Layout, PartitionSide, RIM};
 use crate::scene::occupancy::{Occupancy, PlacementRequest};
@@ -29,35 +31,66 @@ struct LabelLine {
     class: &'static str,
 }
 
+/// A node's label, relative to the node's centre.
+pub(super) struct NodeLabel {
+    pub shapes: Vec<Shape>,
+    /// Whether the role, the notes and the log have found space.
+    pub is_complete: bool,
+}
+
 /// Lays out a node's label relative to the node's centre, and reserves its space in `floor`.
 pub(super) fn of_node(
     view: &View,
     (shape, name): (&NodeShape, Option<&str>),
     layout: &Layout,
-    (details, notes): (Details, bool),
+    (details, notes, logs): (Details, bool, Option<&LogTailRows>),
     floor: &mut Occupancy,
-) -> Vec<Shape> {
+) -> NodeLabel {
     let mut lines = lines(view, shape, layout.space.font_size, details);
+    lines.retain(|line| line.class != "role" || !node::has_role_inside(shape, layout, details));
     let named = |name: &str| LabelLine {
         text: name.into(),
         font: font(FOREGROUND, layout.space.font_size * 1.3).bold(),
         class: "role chosen",
     };
     lines.splice(..0, name.filter(|name| !name.is_empty()).map(named));
-    lines.retain(|line| notes || line.class != "role note");
-    let Some(at) = layout.goal(shape.id).filter(|_| !lines.is_empty()) else { return Vec::new() };
-    let (within, middle) = layout.home(shape.id);
+    lines.retain(|line| (notes && !details.entries) || line.class != "role note");
+    let Some(at) = layout.goal(shape.id).filter(|_| !lines.is_empty() || logs.is_some()) else {
+        return NodeLabel { shapes: Vec::new(), is_complete: true };
+    };
+    let (within, mut middle) = layout.home(shape.id);
+    let mut outward = 0.0;
+    if logs.is_some() {
+        // Logs are easiest to compare if they are centred on their nodes: above the top node, and below the others.
+        let is_top = at.y < middle.y - layout.radius && (at.x - middle.x).abs() < layout.radius;
+        // A log below a node at the side moves outwards, away from the link to the next node.
+        if !is_top && at.y < middle.y + layout.radius && layout.sides.is_empty() {
+            outward = (layout.radius * 1.1).copysign(at.x - middle.x);
+        }
+        middle = at.moved(outward, if is_top { 1.0 } else { -1.0 });
+    }
     let forms = [(false, 1.0), (true, 1.0), (false, 0.9), (true, 0.9)].map(|(wrap, scale)| (false, wrap, scale));
     let inward = [(true, false, 1.0), (true, false, 0.9), (true, true, 0.9), (true, false, 0.78), (true, true, 0.78)];
     let tried = |count| forms.into_iter().chain(inward).map(move |form| (count, form));
-    let found = (1..=lines.len()).rev().flat_map(tried).find_map(|(count, (inward, wrap, scale))| {
-        let lines: Vec<LabelLine> = lines[..count].iter().flat_map(|line| line.set(wrap, scale)).collect();
-        let width = lines.iter().map(|line| line.font.width(&line.text)).fold(0.0, f64::max);
-        let height = lines.iter().map(|line| line.font.size * LEADING).sum();
-        let request = PlacementRequest { at, reach: layout.radius + RIM + 1.0, middle, within, inward };
-        Some((floor.beside(request, (width, height))?, lines))
-    });
-    let Some((bounds, lines)) = found else { return Vec::new() };
+    let log_size = |scale: f64| logs.map_or((0.0, 0.0), |logs| logs.size(layout.space.font_size * scale));
+    let found =
+        (usize::from(logs.is_none())..=lines.len()).rev().flat_map(tried).find_map(|(count, (inward, wrap, scale))| {
+            let lines: Vec<LabelLine> = lines[..count].iter().flat_map(|line| line.set(wrap, scale)).collect();
+            let width = lines.iter().map(|line| line.font.width(&line.text)).fold(log_size(scale).0, f64::max);
+            let height = lines.iter().map(|line| line.font.size * LEADING).sum::<f64>() + log_size(scale).1;
+            let request = PlacementRequest {
+                at: at.moved(outward, 0.0),
+                reach: layout.radius + RIM + 1.0,
+                middle,
+                within,
+                inward,
+            };
+            Some((floor.beside(request, (width, height))?, lines, count, scale))
+        });
+    let Some((bounds, placed, count, scale)) = found else {
+        return NodeLabel { shapes: Vec::new(), is_complete: false };
+    };
+    let is_complete = lines[count..].iter().all(|line| line.class == "role value");
     floor.boxes.push(bounds);
     let (x, anchor) = match (bounds.from.x > at.x, bounds.to.x < at.x) {
         (true, _) => (bounds.from.x, Anchor::Start),
@@ -72,7 +105,11 @@ pub(super) fn of_node(
         let is_first = class == "role differs" && !core::mem::replace(&mut named, true);
         if is_first { text.test(format!("differs-{}", shape.id)) } else { text }
     };
-    lines.into_iter().map(text).collect()
+    let mut shapes: Vec<Shape> = placed.into_iter().map(text).collect();
+    let (width, height) = log_size(scale);
+    let corner = Point::new(bounds.center().x - width / 2.0 - at.x, bounds.to.y - height - at.y);
+    shapes.extend(logs.map(|logs| logs.draw(shape.id, corner, layout.space.font_size * scale)));
+    NodeLabel { shapes, is_complete }
 }
 
 fn lines(view: &View, shape: &NodeShape, letters: f64, details: Details) -> Vec<LabelLine> {

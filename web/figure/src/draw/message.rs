@@ -39,16 +39,12 @@ pub fn tag(subject: impl Into<String>) -> Shape {
 /// Draws the legend symbol for a message kind, in grey.
 #[must_use]
 pub fn sample(kind: MessageKind, at: Point, scale: f64) -> Shape {
-    sample_in(kind, MUTED, at, scale)
-}
-
-pub(super) fn sample_in(kind: MessageKind, colour: Colour, at: Point, scale: f64) -> Shape {
     let (shape, letter, filled) = kind.appearance();
     let letter = if kind.is_response() && !letter.is_empty() { "±" } else { letter };
     Shape::placed(
         at,
         scale,
-        if kind == MessageKind::Snapshot { chunk(letter) } else { outline((shape, letter, filled), colour) },
+        if kind == MessageKind::Snapshot { chunk(letter) } else { outline((shape, letter, filled), MUTED) },
     )
 }
 

@@ -5,15 +5,20 @@
 //! so any number of them can share a page.
 
 pub mod board;
+mod card;
 mod chain;
+mod client;
 pub mod cluster;
+mod details;
 mod film;
 mod labels;
 pub mod lanes;
+mod log_tail;
 pub mod logs;
 pub mod message;
 pub mod names;
 pub mod node;
+mod node_set;
 mod ring;
 pub mod round;
 #[cfg(test)]
@@ -23,6 +28,7 @@ mod tally;
 mod text_fit;
 mod theme;
 pub mod traffic;
+mod violation;
 pub mod wording;
 
 use quorumscope_core::types::{NodeId, Time};
@@ -34,7 +40,7 @@ use strum::EnumString;
 
 pub(crate) use film::{FRAME_MS, Film};
 pub(crate) use ring::RingInputs;
-use svg::{LAYERS, Sprite, escape};
+use svg::{Sprite, escape};
 pub use theme::{Theme, stylesheet};
 
 use crate::Error;
@@ -181,12 +187,7 @@ pub(crate) struct FrameData<'a> {
 impl FrameData<'_> {
     /// Renders this frame as a static SVG document.
     pub fn svg(&self, options: &FrameOptions) -> String {
-        let (sprites, mut body) = (self.sprites(options), String::new());
-        for layer in LAYERS {
-            for sprite in sprites.iter().filter(|sprite| sprite.layer == layer) {
-                body.extend(["<g", &svg::attribute(sprite.motion), ">", &sprite.markup, "</g>"]);
-            }
-        }
+        let body = svg::layered(&self.sprites(options));
         let mut label = format!("{} at {}", self.view.name, self.clock());
         for node in crate::scene::ring::nodes(self.view, &ring::layout(self.view, options.size(), self.outlook.details))
         {
@@ -228,6 +229,13 @@ impl FrameData<'_> {
             Panel::Board => board::within(view, size),
         }
     }
+}
+
+/// Renders `shapes` as a static SVG document. `label` is its accessible name.
+#[must_use]
+pub fn still_image(shapes: Vec<Shape>, options: &FrameOptions, label: &str) -> String {
+    let sprites: Vec<Sprite> = svg::sprites(shapes, Point::default(), options.theme).collect();
+    document(options, label, &svg::layered(&sprites))
 }
 
 fn document(options: &FrameOptions, label: &str, body: &str) -> String {

@@ -12,7 +12,7 @@ use crate::scene::glyph;
 use crate::scene::layout::{Layout, RIM};
 use crate::scene::ring::{DiskState, NodeShape, VoteDot, status_name};
 use crate::shape::colour::{ACCENT, BACKGROUND, BAD, FAINT, FOREGROUND, MUTED, SOFT, SURFACE, TERMS, WARN};
-use crate::shape::{Colour, Motion, Paint, Selection, Shape, fill, font, stroke, tint};
+use crate::shape::{Colour, Font, Motion, Paint, Selection, Shape, fill, font, stroke, tint};
 
 const CENTER: Point = Point::new(0.0, 0.0);
 
@@ -42,6 +42,7 @@ pub(super) fn node(
     let halo = match (chosen, selected) {
         (true, _) => stroke(ACCENT, 2.5).dashed(5.0, 5.0),
         (false, true) => stroke(ACCENT, 1.8),
+        (false, false) if shape.differs.is_some() && layout.banner.is_some() => stroke(BAD, 4.0),
         (false, false) => Paint::default(),
     };
     let mut body = Shape::circle(CENTER, radius, outline(ring, shape.part, colour)).class("body");
@@ -52,7 +53,7 @@ pub(super) fn node(
     if let Some((_, definition)) = &pointed.term {
         body = body.with("aria-describedby", definition);
     }
-    let mut drawn = inside(shape, (ring, colour), radius, layout.space.font_size, details, pointed);
+    let mut drawn = inside(shape, (ring, colour), radius, layout, details, pointed);
     drawn.extend(icons(shape, colour, full, details));
     drawn.extend_from_slice(words);
     let ground = Shape::circle(CENTER, radius, fill(BACKGROUND));
@@ -73,7 +74,7 @@ fn outline(ring: RingStyle, part: MemberStatus, colour: Colour) -> Paint {
     let paint = match ring {
         RingStyle::Plain => plain,
         RingStyle::Dashed => plain.stroke(colour, 2.6).dashed(5.0, 7.0),
-        RingStyle::Crowned => tint(colour, 0.23).stroke(colour, 4.2),
+        RingStyle::Crowned => fill(colour).stroke(colour, 3.0),
         RingStyle::Small => tint(colour, 0.0).stroke(colour, 1.6),
         RingStyle::Paused => plain.dashed(1.0, 5.0),
         RingStyle::Crossed => fill(SURFACE).stroke(FAINT, 1.6).dashed(2.0, 5.0),
@@ -85,21 +86,38 @@ fn outline(ring: RingStyle, part: MemberStatus, colour: Colour) -> Paint {
     }
 }
 
+/// Whether a node's role is written inside its circle, which leaves the space next to it to its log.
+pub(super) fn has_role_inside(shape: &NodeShape, layout: &Layout, details: Details) -> bool {
+    // Measure a long role too, so that the label does not move when a follower campaigns.
+    let fits = |role: &str| role_font(layout).width(role) <= layout.radius * 1.7;
+    details.entries && details.roles && !details.terms && fits("candidate") && fits(&shape.status_label())
+}
+
+fn role_font(layout: &Layout) -> Font {
+    font(SOFT, (layout.space.font_size * 0.82).max(10.0))
+}
+
 /// Draws the inside of a node. From top to bottom: the role icon, the name and the term.
 fn inside(
     shape: &NodeShape,
     (ring, colour): (RingStyle, Colour),
     radius: f64,
-    letters: f64,
+    layout: &Layout,
     details: Details,
     pointed: &Highlights,
 ) -> Vec<Shape> {
-    let down = ring == RingStyle::Crossed;
-    let name = font(if down { MUTED } else { FOREGROUND }, (radius * 0.5).max(letters).min(radius * 0.85)).bold();
-    let small = font(SOFT, (radius * 0.3).max(letters * 0.9));
+    let (letters, down) = (layout.space.font_size, ring == RingStyle::Crossed);
+    let (strong, soft) = match ring {
+        RingStyle::Crowned => (BACKGROUND, BACKGROUND),
+        RingStyle::Crossed => (MUTED, SOFT),
+        RingStyle::Plain | RingStyle::Dashed | RingStyle::Small | RingStyle::Paused => (FOREGROUND, SOFT),
+    };
+    let name = font(strong, (radius * 0.5).max(letters).min(radius * 0.85)).bold();
+    let small = font(soft, (radius * 0.3).max(letters * 0.9));
+    let has_role = has_role_inside(shape, layout, details);
     // An acceptor's label already shows its full ballot.
     let has_term = details.terms && !down && shape.notes.is_empty() && radius >= letters * 1.5;
-    let baseline = if has_term || down { radius * 0.06 } else { name.size * 0.36 };
+    let baseline = if has_term || has_role || down { radius * 0.06 } else { name.size * 0.36 };
     let mut drawn = vec![Shape::text(Point::new(0.0, baseline), shape.id.to_string(), name).class("name").label()];
     if has_term {
         let number = shape.term.within_instance().0.to_string();
@@ -112,11 +130,18 @@ fn inside(
             None => text,
         });
     }
+    if has_role {
+        let role = Font { colour: if down { BAD } else { soft }, ..role_font(layout) };
+        let at = Point::new(0.0, baseline + name.size * 0.25 + role.size * 0.85);
+        drawn.push(Shape::text(at, shape.status_label(), role).class("role").label());
+    }
     let top = Point::new(0.0, -radius * 0.6);
     drawn.extend(match ring {
-        RingStyle::Crowned => Some(Shape::glyph(glyph::CROWN, top, radius / 46.0, fill(colour)).class("crown")),
+        RingStyle::Crowned => Some(Shape::glyph(glyph::CROWN, top, radius / 46.0, fill(BACKGROUND)).class("crown")),
         RingStyle::Crossed => {
-            Some(Shape::path(glyph::cross(Point::new(0.0, radius * 0.5), radius * 0.22), stroke(BAD, 3.0)))
+            let (at, half) =
+                if has_role { (top, radius * 0.15) } else { (Point::new(0.0, radius * 0.5), radius * 0.22) };
+            Some(Shape::path(glyph::cross(at, half), stroke(BAD, (radius * 0.08).max(3.0))))
         }
         RingStyle::Paused => Some(Shape::glyph("M-4-5v9M4-5v9", top, radius / 38.0, stroke(FOREGROUND, 3.0))),
         RingStyle::Small if shape.part == MemberStatus::Observer => {

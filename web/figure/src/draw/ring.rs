@@ -6,12 +6,12 @@ use quorumscope_lab::view::View;
 
 use super::cluster::{ClusterPicture, Details, Highlights};
 use super::traffic::TrafficFrame;
-use super::{FrameData, FrameOptions, traffic, wording};
+use super::{FrameData, FrameOptions, message, wording};
 use crate::scene::geometry::Point;
 use crate::scene::layout::{Anchor, Layout, Participants, Size, Space};
 use crate::scene::ring::hue_in;
 use crate::scene::table;
-use crate::shape::colour::{BAD, MUTED, TERMS};
+use crate::shape::colour::{MUTED, TERMS};
 use crate::shape::{Selection, Shape, fill, font};
 
 /// The height of the legend below the nodes, in pixels.
@@ -62,21 +62,16 @@ pub(super) fn shapes(moment: &FrameData<'_>, size: Size, options: &FrameOptions)
     shapes.extend(cluster.losses(now));
     shapes.extend(cluster.nodes(&Highlights { selection, ..Highlights::default() }));
     if details.legend || details.commits {
-        shapes.extend(legend(view, size));
+        shapes.extend(legend(view, &cluster, size));
     }
     let corner = Point::new(size.width - 10.0, size.height - 9.0);
     shapes.push(Shape::text(corner, moment.clock(), font(MUTED, 11.0).anchor(Anchor::End)).label());
     shapes
 }
 
-/// Draws the first violation if there is one. Otherwise draws as many of the latest terms and in-flight message kinds
-/// as fit.
-fn legend(view: &View, size: Size) -> Vec<Shape> {
+/// Draws as many of the latest terms and of the message symbols in the picture as fit.
+fn legend(view: &View, cluster: &ClusterPicture, size: Size) -> Vec<Shape> {
     let (mut at, max_width) = (Point::new(10.0, size.height - 9.0), size.width - CLOCK);
-    if let Some(violation) = view.violations.first() {
-        let font = font(BAD, 12.0).bold().anchor(Anchor::Start);
-        return vec![Shape::text(at, font.fit(&format!("Violated: {}", violation.property), max_width - 10.0), font)];
-    }
     let plain = font(MUTED, 11.0).anchor(Anchor::Start);
     let mut item = |sign: Shape, words: &str| {
         let here = at;
@@ -85,12 +80,12 @@ fn legend(view: &View, size: Size) -> Vec<Shape> {
         (at.x <= max_width + 12.0).then(|| Shape::placed(here, 1.0, vec![sign, words]))
     };
     let mut shapes = Vec::new();
-    for term in table::legend_terms(view, (size.width / 200.0) as usize) {
+    for term in table::legend_terms(view, if cluster.details.terms { (size.width / 200.0) as usize } else { 0 }) {
         let swatch = Shape::rect(Point::new(2.0, -8.5), (9.0, 9.0), 3.0, fill(TERMS[hue_in(view, term) as usize]));
         shapes.extend(item(swatch, &view_model::term(view.protocol_name(), view.epoch_of(term), term)));
     }
-    for kind in view_model::legend(view) {
-        shapes.extend(item(traffic::sample(view, kind, Point::new(6.0, -4.0), 0.58), wording::kind(view, kind)));
+    for kind in cluster.message_symbols() {
+        shapes.extend(item(message::sample(kind, Point::new(6.0, -4.0), 0.58), wording::kind(view, kind)));
     }
     shapes
 }

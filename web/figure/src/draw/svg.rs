@@ -28,6 +28,17 @@ pub(super) fn sprites(shapes: Vec<Shape>, origin: Point, theme: Theme) -> impl I
     })
 }
 
+/// The markup of one frame's sprites, from back to front.
+pub(super) fn layered(sprites: &[Sprite]) -> String {
+    let mut body = String::new();
+    for layer in LAYERS {
+        for sprite in sprites.iter().filter(|sprite| sprite.layer == layer) {
+            body.extend(["<g", &attribute(sprite.motion), ">", &sprite.markup, "</g>"]);
+        }
+    }
+    body
+}
+
 /// Formats `motion` as an SVG attribute with a leading space.
 pub(super) fn attribute(motion: Motion) -> String {
     motion.attribute().map_or_else(String::new, |(name, value)| format!(" {name}=\"{value}\""))

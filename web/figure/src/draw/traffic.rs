@@ -3,22 +3,18 @@
 use core::f64::consts::TAU;
 
 use quorumscope_core::record::{DropReason, Endpoint};
-use quorumscope_lab::trace::chart::phase_hue;
-use quorumscope_lab::trace::view_model::{self, ChunkRange, MessageDisplay, MessageKind, VoteTags};
-use quorumscope_lab::view::{Content, MessageView, View};
+use quorumscope_core::small_sort;
+use quorumscope_lab::trace::view_model::MessageKind;
+use quorumscope_lab::view::View;
 
 use super::cluster::ClusterPicture;
-use super::message::{self, REACH};
 use crate::scene::geometry::Point;
 use crate::scene::glyph;
-use crate::scene::layout::{Anchor, RING_LIMIT};
+use crate::scene::layout::Anchor;
 use crate::scene::motion::{self, Loss, Micros, MovingMessage, Pace};
 use crate::scene::ring::hue_in;
-use crate::shape::colour::{ACCENT, BAD, MUTED, SOFT, TERMS, WARN};
-use crate::shape::{Bounds, Colour, Layer, Motion, Paint, Selection, Shape, fill, font, stroke};
-
-/// The maximum number of messages drawn. Any more would only overlap.
-const MAX_MESSAGES: usize = 400;
+use crate::shape::colour::{ACCENT, BAD, TERMS, WARN};
+use crate::shape::{Bounds, Colour, Footprint, Layer, Motion, Paint, Selection, Shape, fill, font, stroke};
 
 /// The per-frame inputs for drawing messages.
 #[derive(Clone, Copy, Debug)]
@@ -55,56 +51,58 @@ impl ClusterPicture {
         motion::timers(view, time).filter(|_| self.details.timers).filter_map(timer).collect()
     }
 
-    /// Draws the messages in flight.
+    /// Draws the messages in flight, each on an arrow from its sender to its receiver. `view` must be the view that the
+    /// picture was made from.
     #[must_use]
     pub fn messages(&self, view: &View, now: TrafficFrame<'_>) -> Vec<Shape> {
-        let (subjects, mut shapes) = (VoteTags::at(view), Vec::new());
-        let scale =
-            (self.layout.radius / 33.0).clamp(0.62, 1.0) * (self.layout.space.font_size / 12.0).clamp(1.0, 1.35);
-        let travelling = motion::messages(view, &self.layout, now.time, now.pace);
-        let displays: Vec<_> =
-            travelling.iter().take(MAX_MESSAGES).map(|moving| view_model::message(&moving.message.content)).collect();
-        // Only show tags if they differ, or if a tag's letter identifies one of two conflicting proposals.
-        let tags: Vec<_> = displays.iter().map(|display| subjects.tag(display)).collect();
-        let first = tags.iter().flatten().next().cloned();
-        let is_news = tags.iter().flatten().any(|tag| Some(tag) != first.as_ref() || tag.ends_with(char::is_uppercase));
-        for ((moving, display), tag) in travelling.iter().zip(displays).zip(tags) {
-            if display.letter.is_empty() && !self.details.heartbeats {
-                continue;
-            }
+        let mut shapes = Vec::new();
+        for moving in motion::messages(view, &self.layout, now.time, now.pace) {
+            let Some(card) = self.cards.iter().find(|card| card.key == moving.key) else { continue };
             let (id, copy) = moving.key;
             let (selection, key) = (Selection::Message(id, copy), format!("{id}/{copy}"));
             let selected = now.selection == Some(selection);
-            let colour = match (phase(view, moving.message), display.term) {
-                (Some(colour), _) => colour,
-                (None, Some(term)) => TERMS[if self.details.terms { hue_in(view, term) as usize } else { 1 }],
-                (None, None) => SOFT,
-            };
-            if selected || self.details.arrows {
-                let strength = if view.nodes.len() > RING_LIMIT { 0.15 } else { 0.5 };
-                let way =
-                    if selected { route_arrow(moving, ACCENT, 0.9) } else { route_arrow(moving, colour, strength) };
-                shapes.push(way.key(format!("way {key}")));
-            }
+            let arrow = if selected { Some((ACCENT, 0.9)) } else { card.arrow.map(|strength| (card.colour, strength)) };
+            shapes.extend(
+                arrow.map(|(colour, strength)| self.route(&moving, colour, strength).key(format!("way {key}"))),
+            );
             let rim = match (selected, moving.message.held) {
                 (true, _) => stroke(ACCENT, 1.5),
                 (false, true) => stroke(WARN, 1.6).dashed(2.0, 4.0),
                 (false, false) => Paint::default(),
             };
-            let mut parts = vec![
-                Shape::circle(Point::default(), REACH * scale + 4.5, rim).class("reach"),
-                message::symbol(&display, colour, Point::default(), scale),
-            ];
-            parts.extend(
-                tag.filter(|_| is_news)
-                    .map(message::tag)
-                    .or_else(|| part_of_snapshot(&display, scale, self.layout.space.font_size)),
-            );
-            let shape = Shape::group(parts).class("message").class_if(selected, "selected");
+            let (width, height) = (card.size.0 + 9.0, card.size.1 + 9.0);
+            let reach = Shape::rect(Point::new(-width / 2.0, -height / 2.0), (width, height), height / 2.0, rim);
+            let parts = core::iter::once(reach.class("reach")).chain(card.shapes.iter().cloned());
+            let shape = Shape::group(parts.collect()).class("message").class_if(selected, "selected");
             let shape = shape.class_if(moving.message.held, "held").test("message").key(key).selects(selection);
             shapes.push(shape.moving(Motion::At(moving.at)).on(Layer::Background).beneath());
         }
-        shapes
+        // No arrow may cross another message.
+        let (mut arrows, cards): (Vec<_>, Vec<_>) =
+            shapes.into_iter().partition(|shape| shape.footprint == Footprint::Free);
+        arrows.extend(cards);
+        arrows
+    }
+
+    /// The kinds of the messages that are drawn as a symbol without their name, in legend order.
+    #[must_use]
+    pub fn message_symbols(&self) -> Vec<MessageKind> {
+        small_sort::distinct(self.cards.iter().filter_map(|card| card.symbol))
+    }
+
+    /// Draws a message's path as an arrow, dashed for client messages.
+    fn route(&self, MovingMessage { lane, message, .. }: &MovingMessage<'_>, colour: Colour, strength: f64) -> Shape {
+        let scale = (self.layout.radius / 30.0).clamp(0.9, 1.8);
+        let between_nodes = matches!((message.from, message.to), (Endpoint::Node(_), Endpoint::Node(_)));
+        let line = stroke(colour, 1.2 * scale);
+        let line = if between_nodes { line } else { line.dashed(2.0, 4.0 * scale) };
+        // The arrowhead ends outside the receiver's timer.
+        let end = (1.0 - 6.0 / lane.from.distance(lane.to).max(1.0)).max(0.5);
+        let at = lane.at(end);
+        let tip =
+            Shape::glyph(&glyph::tip(lane.bend.moved(-at.x, -at.y), Point::default()), at, 1.25 * scale, fill(colour));
+        let arrow = vec![Shape::path(lane.path_until(end - (1.0 - end) * scale), line), tip];
+        Shape::group(arrow).class("way").moving(Motion::Opacity(strength)).on(Layer::Background)
     }
 
     /// Draws a cross for each recently dropped message. The latest one is labelled with the reason if there is space.
@@ -117,8 +115,7 @@ impl ClusterPicture {
             let (at, why) = (loss.at.moved(12.0, 4.0), reason(loss.reason));
             // During a partition, the gap between the sides already shows that the link is cut.
             let is_news = index + 1 == marks.len() && (loss.reason != DropReason::Cut || self.layout.sides.is_empty());
-            if is_news && self.details.controls && self.floor.is_free(Bounds::of_text(at, why, plain), self.layout.area)
-            {
+            if is_news && self.details.tools && self.floor.is_free(Bounds::of_text(at, why, plain), self.layout.area) {
                 shapes.push(Shape::text(at, why, plain));
             }
             Shape::group(shapes)
@@ -129,40 +126,6 @@ impl ClusterPicture {
         };
         marks.iter().enumerate().map(mark).collect()
     }
-}
-
-/// The colour of a message's phase in the round panel. Returns `None` for Raft, and for Paxos from the second ballot
-/// on: these use the term's colour, which distinguishes competing leaders.
-fn phase(view: &View, message: &MessageView) -> Option<Colour> {
-    let (Content::Peer(content), Endpoint::Node(from)) = (&message.content, message.from) else { return None };
-    let has_one_ballot = || view.era() == "ballot" && view.nodes.values().all(|node| node.status.term.0 <= 1);
-    (view.is_bft() || has_one_ballot())
-        .then(|| phase_hue(view.protocol_name(), content, from))
-        .flatten()
-        .map(Colour::of)
-}
-
-/// Draws the legend symbol for a message kind, in the colour of its phase or else in grey.
-#[must_use]
-pub fn sample(view: &View, kind: MessageKind, at: Point, scale: f64) -> Shape {
-    let coloured =
-        |message: &MessageView| phase(view, message).filter(|_| view_model::message(&message.content).kind == kind);
-    message::sample_in(kind, view.messages.values().find_map(coloured).unwrap_or(MUTED), at, scale)
-}
-
-/// Draws a message's path as an arrow, dashed for client messages.
-fn route_arrow(MovingMessage { lane, message, .. }: &MovingMessage<'_>, colour: Colour, strength: f64) -> Shape {
-    let between_nodes = matches!((message.from, message.to), (Endpoint::Node(_), Endpoint::Node(_)));
-    let line = if between_nodes { stroke(colour, 1.2) } else { stroke(colour, 1.2).dashed(2.0, 4.0) };
-    let arrow = vec![Shape::path(lane.path(), line), Shape::path(glyph::tip(lane.bend, lane.to), fill(colour))];
-    Shape::group(arrow).class("way").moving(Motion::Opacity(strength)).on(Layer::Background)
-}
-
-/// Draws a label with the byte range of a snapshot chunk.
-fn part_of_snapshot(display: &MessageDisplay, scale: f64, letters: f64) -> Option<Shape> {
-    let ChunkRange { offset, bytes, total } = display.chunk?;
-    let words = format!("{offset}–{} of {total} B", offset.saturating_add(bytes));
-    Some(Shape::text(Point::new(0.0, REACH * scale + letters * 0.8), words, font(SOFT, letters * 0.9).halo()))
 }
 
 fn reason(reason: DropReason) -> &'static str {

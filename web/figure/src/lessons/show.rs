@@ -11,8 +11,20 @@ use crate::draw::cluster::Details;
 const PLACES: [&[&str]; 2] = [&["cluster", "lanes", "round"], &["log", "board"]];
 
 /// The transport bar, and the details of the cluster's picture.
-const DETAILS: [&str; 10] =
-    ["timeline", "terms", "roles", "timers", "disks", "clients", "heartbeats", "values", "commits", "legend"];
+const DETAILS: [&str; 12] = [
+    "timeline",
+    "terms",
+    "roles",
+    "timers",
+    "disks",
+    "clients",
+    "heartbeats",
+    "values",
+    "entries",
+    "quorums",
+    "commits",
+    "legend",
+];
 
 /// The panels and details that a page shows.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,7 +63,9 @@ impl PageDisplay {
             below,
             timeline: shows("timeline"),
             // A lesson that selects nothing uses the laboratory's defaults.
-            details: Details::of_lesson(|name| shows(name) || (words.is_empty() && name != "values")),
+            details: Details::of_lesson(|name| {
+                shows(name) || (words.is_empty() && !["values", "entries", "quorums"].contains(&name))
+            }),
             panels: panels[0].or(Some("cluster")).into_iter().chain(panels[1]).collect::<Vec<_>>().join(" "),
         })
     }

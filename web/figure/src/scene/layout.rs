@@ -77,6 +77,8 @@ pub struct Participants {
     pub clients: Vec<ClientId>,
     /// The number of lines in a node's label.
     pub lines: usize,
+    /// Whether a violation is reported above the nodes.
+    pub has_banner: bool,
 }
 
 /// One side of a partition.
@@ -99,8 +101,10 @@ pub struct Layout {
     pub area: Bounds,
     /// A node's radius.
     pub radius: f64,
-    /// Half the side length of a client's square.
+    /// Half the width and height of a client.
     pub client: f64,
+    /// The space for the report of a violation, if there is one.
+    pub banner: Option<Bounds>,
     /// The sides of the partition, or empty if there is no partition.
     pub sides: Vec<PartitionSide>,
     /// The progress of the transition to this layout, from 0 to 1.
@@ -120,7 +124,7 @@ pub const GLIDE_MS: f64 = 600.0;
 pub const RIM: f64 = 11.0;
 
 /// Below this width, clients are placed below the nodes instead of beside them.
-const NARROW: f64 = 560.0;
+pub const NARROW: f64 = 560.0;
 
 /// The margin around the picture, in pixels.
 const MARGIN: f64 = 5.0;
@@ -130,11 +134,17 @@ impl Layout {
     #[must_use]
     pub fn new(space: Space, cast: &Participants) -> Self {
         let Space { size, reserved: (head, foot), font_size: letters } = space;
-        let (floor, half) = (size.height - foot - MARGIN, letters.max(letters * 2.4 - 18.0).max(13.0));
+        let floor = size.height - foot - MARGIN;
+        let half = letters * if size.width < NARROW { 1.3 } else { 1.55 };
+        let banner = cast.has_banner.then(|| {
+            let height = letters * if size.height < letters * 27.0 { 1.9 } else { 4.0 };
+            Bounds::new(Point::new(MARGIN, head + MARGIN), size.width - 2.0 * MARGIN, height)
+        });
+        let head = banner.map_or(head, |banner| banner.to.y - 2.0);
         let (edge, strip) = match cast.clients.len() {
             0 => (MARGIN, 0.0),
             _ if size.width < NARROW => (MARGIN, 2.0 * half + 4.0),
-            _ => (2.0 * half + 24.0, 0.0),
+            _ => (2.0 * half + client_inset(half) + 12.0, 0.0),
         };
         let area = Bounds { from: Point::new(edge, head + MARGIN), to: Point::new(size.width - edge, floor - strip) };
         let counts: Vec<usize> = cast.groups.iter().map(Vec::len).collect();
@@ -158,7 +168,7 @@ impl Layout {
             None => (*client, client_position(index, cast.clients.len(), size, (floor, half))),
         };
         let clients = small_sort::map(cast.clients.iter().enumerate().map(client));
-        Self { space, area, radius, client: half, sides, settled: 1.0, nodes: small_sort::map(nodes), clients }
+        Self { space, area, radius, client: half, banner, sides, settled: 1.0, nodes: small_sort::map(nodes), clients }
     }
 
     /// Interpolates from `earlier` (`share` = 0) to this layout (`share` = 1) with smoothstep easing.
@@ -227,12 +237,17 @@ impl Layout {
     }
 }
 
+/// The distance of a client from the side of a wide picture. A large client needs more for its request.
+fn client_inset(half: f64) -> f64 {
+    (2.2 * half - 30.0).max(12.0)
+}
+
 /// Places clients in the two lower corners, and further ones beside or above them.
 fn client_position(index: usize, count: usize, size: Size, (floor, half): (f64, f64)) -> Point {
     let narrow = size.width < NARROW;
     let room = if narrow { size.width / 2.0 - 4.0 * half } else { size.height * 0.7 };
     let along = (index / 2) as f64 * (room / (count.div_ceil(2).max(2) - 1) as f64).min(2.0 * half + 14.0);
-    let (inset, rise) = if narrow { (MARGIN + 4.0 + along, 0.0) } else { (12.0, 6.0 + along) };
+    let (inset, rise) = if narrow { (MARGIN + 4.0 + along, 0.0) } else { (client_inset(half), 6.0 + along) };
     let x = if index.is_multiple_of(2) { inset + half } else { size.width - inset - half };
     Point::new(x, floor - half - rise)
 }
@@ -244,7 +259,10 @@ pub(super) mod tests {
     /// A layout with `count` nodes, two clients and no partition.
     pub fn layout(size: Size, count: u32) -> Layout {
         let groups = vec![(1..=count).map(NodeId).collect()];
-        Layout::new(size.into(), &Participants { groups, clients: vec![ClientId(1), ClientId(2)], lines: 1 })
+        Layout::new(
+            size.into(),
+            &Participants { groups, clients: vec![ClientId(1), ClientId(2)], lines: 1, has_banner: false },
+        )
     }
 
     #[test]

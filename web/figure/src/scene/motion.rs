@@ -135,8 +135,14 @@ impl Loss {
     /// Returns the dropped message that `record` reports, if any.
     #[must_use]
     pub fn of(record: &Record, timeline: &Timeline) -> Option<Self> {
+        Self::with_lookup(record, |id| timeline.record(timeline.find(id)?))
+    }
+
+    /// Like [`of`](Self::of), with `find` to look up the record that sent the message.
+    #[must_use]
+    pub fn with_lookup<'a>(record: &Record, find: impl FnOnce(RecordId) -> Option<&'a Record>) -> Option<Self> {
         let Body::Dropped { message, reason } = record.body else { return None };
-        let sent = timeline.record(timeline.find(message)?)?;
+        let sent = find(message)?;
         let (from, to) = match (&sent.body, sent.node) {
             (Body::Sent { to, .. }, Some(from)) => (Endpoint::Node(from), Endpoint::Node(*to)),
             (Body::Answered { client, .. }, Some(from)) => (Endpoint::Node(from), Endpoint::Client(*client)),

@@ -1,0 +1,34 @@
+//! HotStuff's data in the cluster picture.
+
+use quorumscope_core::protocols::hotstuff::Message;
+use quorumscope_core::record::{AnyHard, AnyMessage, Detail};
+use quorumscope_core::types::LogIndex;
+
+use crate::protocols::pbft::picture::{appended, with_batch};
+use crate::text::text;
+use crate::trace::view_model::{Delivery, MessageLabel, ShownValue};
+use crate::view::NodeView;
+
+pub(super) fn message_label(message: &AnyMessage, _: Delivery<'_>) -> Option<MessageLabel> {
+    let AnyMessage::HotStuff(message) = message else { return None };
+    let mut message: &Message = message;
+    while let Message::Later { message: inner, .. } = message {
+        message = inner;
+    }
+    let Message::Proposal(proposal) = message else { return None };
+    Some(with_batch(&text!("Proposal {view}", view = proposal.block.view()), proposal.block.batch()))
+}
+
+/// The requests in the blocks that a replica holds above its newest committed block.
+pub(super) fn accepted(node: &NodeView) -> Vec<(LogIndex, ShownValue)> {
+    let (Some(Detail::HotStuff(replica)), Some(AnyHard::HotStuff(hard))) = (node.status.detail.as_deref(), &node.hard)
+    else {
+        return Vec::new();
+    };
+    let committed = replica.blocks.iter().filter(|block| block.committed).map(|block| block.view).max();
+    let open = replica.blocks.iter().filter(|block| block.requests > 0 && Some(block.view) > committed);
+    appended(
+        node,
+        open.filter_map(|block| Some(hard.blocks.iter().rfind(|stored| stored.hash() == block.hash)?.batch())),
+    )
+}

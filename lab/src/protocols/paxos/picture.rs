@@ -1,0 +1,63 @@
+//! Multi-Paxos's data in the cluster picture.
+
+use quorumscope_core::protocols::paxos::{Body, HardState, Message};
+use quorumscope_core::record::{AnyHard, AnyMessage};
+use quorumscope_core::types::{LogIndex, NodeId};
+
+use crate::text::text;
+use crate::trace::view_model::{Delivery, MessageLabel, NodeSet, ShownValue, holders};
+use crate::view::{NodeView, View};
+
+pub(super) fn message_label(message: &AnyMessage, delivery: Delivery<'_>) -> Option<MessageLabel> {
+    let AnyMessage::Paxos(Message { ballot, body, .. }) = message else { return None };
+    let named = |template| MessageLabel::named(text!(template, ballot));
+    Some(match body {
+        Body::Promise(votes) => named("Promise {ballot}").carrying(votes.iter().map(|vote| vote.value.borrowed())),
+        Body::Accept(value) => named("Accept {ballot}").carrying([value.borrowed()]),
+        Body::Accepted(instance) => {
+            let vote = delivery.receiver.and_then(hard).and_then(|hard| hard.vote(*instance));
+            let client = vote.and_then(|vote| ShownValue::of(vote.value.borrowed()).client);
+            MessageLabel { client, ..named("Accepted {ballot}") }
+        }
+        Body::Chosen => MessageLabel::named("Chosen"),
+        Body::Values(values) => MessageLabel::named("Chosen").carrying(values.iter()),
+        Body::Prepare
+        | Body::Rejected
+        | Body::Heartbeat(_)
+        | Body::HeartbeatReply { .. }
+        | Body::Fetch { .. }
+        | Body::Chunk { .. } => return None,
+    })
+}
+
+/// An acceptor's votes.
+pub(super) fn accepted(node: &NodeView) -> Vec<(LogIndex, ShownValue)> {
+    let votes = hard(node).map_or(&[][..], |hard| &hard.accepted);
+    votes.iter().map(|vote| (vote.value.index, ShownValue::of(vote.value.borrowed()))).collect()
+}
+
+/// The holders of the newest value, and the acceptors that have promised a ballot in which none has voted yet. The
+/// proposer learns the value from their overlap (§2.2).
+pub(super) fn node_sets(view: &View) -> Vec<NodeSet> {
+    let mut sets = holders(view);
+    let all = || view.nodes.iter().filter_map(|(id, node)| Some((*id, hard(node)?)));
+    let Some(ballot) = all().map(|(_, hard)| hard.promised).max().filter(|ballot| ballot.round.0 > 0) else {
+        return sets;
+    };
+    let has_vote = all().any(|(_, hard)| hard.accepted.iter().any(|vote| vote.ballot == ballot));
+    let has_chosen = view.nodes.values().any(|node| node.log.last().is_some_and(|entry| entry.term == ballot.round));
+    if !has_vote && !has_chosen {
+        let nodes: Vec<NodeId> = all().filter(|(_, hard)| hard.promised == ballot).map(|(id, _)| id).collect();
+        sets.push(NodeSet {
+            nodes,
+            predicate: text!("promised {ballot}", ballot),
+            client: None,
+            term: Some(ballot.round),
+        });
+    }
+    sets
+}
+
+fn hard(node: &NodeView) -> Option<&HardState> {
+    if let AnyHard::Paxos(hard) = node.hard.as_ref()? { Some(hard) } else { None }
+}

@@ -1,0 +1,112 @@
+//! PBFT's data in the cluster picture.
+
+use quorumscope_core::crypto::Hash256;
+use quorumscope_core::protocols::pbft::{HardState, Message, ReplicaStatus};
+use quorumscope_core::record::{AnyHard, AnyMessage, Detail};
+use quorumscope_core::replica::Batch;
+use quorumscope_core::small_sort;
+use quorumscope_core::types::{LogIndex, NodeId, Sequence, Term};
+
+use crate::text::text;
+use crate::trace::view_model::{Delivery, MessageLabel, NodeSet, ShownValue, is_running};
+use crate::view::{NodeView, View};
+
+pub(super) fn message_label(message: &AnyMessage, delivery: Delivery<'_>) -> Option<MessageLabel> {
+    if let AnyMessage::Pbft(message) = message { label(message, delivery.view) } else { None }
+}
+
+pub(crate) fn label(message: &Message, view: &View) -> Option<MessageLabel> {
+    match message {
+        Message::PrePrepare(proposal) => Some(with_batch("Pre-prepare", proposal.value.batch())),
+        Message::Prepare(vote) | Message::Commit(vote) => {
+            let name = if matches!(message, Message::Prepare(_)) { "Prepare" } else { "Commit" };
+            let value = first_value(view, vote.subject.sequence, vote.subject.hash);
+            Some(MessageLabel { client: value.and_then(|value| value.client), ..MessageLabel::named(name) })
+        }
+        Message::Requests(_) => Some(MessageLabel::named("forwarded")),
+        Message::ViewChange(change) => {
+            // The certificates in a view change are what keeps a prepared request at its sequence number (§4.4).
+            let newest = change.prepared.last().map(|prepared| prepared.subject);
+            let values =
+                newest.and_then(|target| first_value(view, target.sequence, target.hash)).into_iter().collect();
+            let more = change.prepared.len().saturating_sub(1);
+            Some(MessageLabel { values, more, ..MessageLabel::named(text!("View-change {v}", v = change.view)) })
+        }
+        Message::Later { message, .. } => label(message, view),
+        Message::Checkpoint(_)
+        | Message::NewView(_)
+        | Message::StatusReport(_)
+        | Message::Committed(_)
+        | Message::Stable(_)
+        | Message::FetchValues(_)
+        | Message::Body(..)
+        | Message::FetchChunk(_)
+        | Message::Chunk(_)
+        | Message::Evidence(_)
+        | Message::Epoch(_) => None,
+    }
+}
+
+/// The label of a message that carries a batch.
+pub(crate) fn with_batch(name: &str, batch: &Batch) -> MessageLabel {
+    MessageLabel::named(name).carrying(batch.entries(LogIndex::ZERO, Term(0)).iter())
+}
+
+/// The entries that `batches` would append to a node's log.
+pub(crate) fn appended<'a>(node: &NodeView, batches: impl Iterator<Item = &'a Batch>) -> Vec<(LogIndex, ShownValue)> {
+    let mut values: Vec<(LogIndex, ShownValue)> = Vec::new();
+    for batch in batches {
+        let last = values.last().map_or(node.last_index(), |(index, _)| *index);
+        values.extend(batch.entries(last, Term(0)).iter().map(|entry| (entry.index, ShownValue::of(entry))));
+    }
+    values
+}
+
+/// The requests of the pre-prepares that a replica has accepted and not yet executed.
+pub(super) fn accepted(node: &NodeView) -> Vec<(LogIndex, ShownValue)> {
+    let Some(hard) = hard(node) else { return Vec::new() };
+    let open = hard.slots.iter().filter(|(sequence, _)| *sequence > hard.executed);
+    appended(node, open.filter_map(|(_, slot)| Some(slot.value(slot.accepted?.0.hash)?.batch())))
+}
+
+/// For each batch at the newest sequence number, the replicas whose prepares honest replicas have received. A Byzantine
+/// replica can be in both of two sets. During a view change, the replicas that request it come last.
+pub(super) fn node_sets(view: &View) -> Vec<NodeSet> {
+    let honest = || view.nodes.values().filter(|node| !node.is_byzantine).filter_map(replica);
+    let slots = || honest().flat_map(|replica| &replica.slots).filter(|slot| slot.hash.is_some());
+    let mut sets = Vec::new();
+    if let Some(newest) = slots().map(|slot| slot.sequence).max() {
+        let rivals = || slots().filter(|slot| slot.sequence == newest);
+        for hash in small_sort::distinct(rivals().filter_map(|slot| slot.hash)) {
+            let Some(ShownValue { client, label }) = first_value(view, newest, hash) else { continue };
+            let votes = rivals().filter(|slot| slot.hash == Some(hash)).flat_map(|slot| &slot.prepares);
+            let nodes: Vec<NodeId> = small_sort::distinct(votes.copied());
+            sets.push(NodeSet { nodes, predicate: text!("voted for {label}", label), client, term: None });
+        }
+    }
+    if let Some(replica) = honest().max_by_key(|replica| (replica.view, replica.view_changes.len())) {
+        let (nodes, predicate) = (replica.view_changes.clone(), text!("want view {view}", view = replica.view));
+        sets.push(NodeSet { nodes, predicate, client: None, term: Some(replica.view) });
+    }
+    sets.retain(|set| !set.nodes.is_empty());
+    sets
+}
+
+/// The first request of a batch, from any replica that stores it.
+fn first_value(view: &View, sequence: Sequence, hash: Hash256) -> Option<ShownValue> {
+    let slots = view.nodes.values().filter_map(hard).flat_map(|hard| &hard.slots);
+    let value = slots.filter(|(at, _)| *at == sequence).find_map(|(_, slot)| slot.value(hash))?;
+    value.batch().entries(LogIndex::ZERO, Term(0)).iter().next().map(ShownValue::of)
+}
+
+fn hard(node: &NodeView) -> Option<&HardState> {
+    if let AnyHard::Pbft(hard) = node.hard.as_ref()? { Some(hard) } else { None }
+}
+
+fn replica(node: &NodeView) -> Option<&ReplicaStatus> {
+    if let Detail::Pbft(replica) = node.status.detail.as_deref().filter(|_| is_running(node))? {
+        Some(replica)
+    } else {
+        None
+    }
+}

@@ -1,0 +1,81 @@
+//! Raft's data in the cluster picture.
+
+use quorumscope_core::protocols::raft::{AppendEntries, AppendOutcome, HardState, InstallOutcome, Message};
+use quorumscope_core::record::{AnyHard, AnyMessage, Endpoint, Progress};
+use quorumscope_core::types::{LogIndex, NodeId};
+
+use crate::text::text;
+use crate::trace::view_model::{Delivery, MessageLabel, NodeSet, holders};
+use crate::view::{Content, MessageView, NodeView, View};
+
+pub(super) fn message_label(message: &AnyMessage, delivery: Delivery<'_>) -> Option<MessageLabel> {
+    let AnyMessage::Raft(message) = message else { return None };
+    let append = |append: &AppendEntries| MessageLabel::named("AppendEntries").carrying(append.entries.iter());
+    Some(match message {
+        Message::PreVote(_) => MessageLabel::named("PreVote"),
+        Message::PreVoteReply(_) => MessageLabel::named("pre-vote"),
+        Message::RequestVote(_) => MessageLabel::named("RequestVote"),
+        Message::RequestVoteReply(_) => MessageLabel::named("vote"),
+        Message::AppendEntries(sent) => append(sent),
+        Message::FeedEdge(feed) => append(&feed.append),
+        Message::Relayed(relayed) => append(&relayed.append),
+        Message::AppendEntriesReply(reply) => match reply.outcome {
+            AppendOutcome::Matched(index) => acknowledgement(index, delivery),
+            AppendOutcome::Conflict { .. } => MessageLabel::named("log mismatch"),
+            AppendOutcome::StaleTerm => MessageLabel::named("stale term"),
+            AppendOutcome::OtherSubscription => MessageLabel::named("rejected"),
+        },
+        Message::InstallSnapshot(_) => MessageLabel::named("InstallSnapshot"),
+        Message::InstallSnapshotReply(reply) => MessageLabel::named(match reply.outcome {
+            InstallOutcome::Received { .. } => "chunk received",
+            InstallOutcome::Installed => "installed",
+            InstallOutcome::StaleTerm => "stale term",
+        }),
+        Message::Relay(_) | Message::ReadIndex(_) | Message::ReadIndexReply(_) | Message::TimeoutNow(_) => return None,
+    })
+}
+
+/// A response that will not raise the leader's `matchIndex` is routine.
+fn acknowledgement(index: LogIndex, Delivery { view, message, receiver }: Delivery<'_>) -> MessageLabel {
+    let is_sender = |progress: &&Progress| Endpoint::Node(progress.node) == message.from;
+    let progress = receiver.and_then(|leader| leader.status.progress.iter().find(is_sender));
+    let says_the_same = |other: &MessageView| {
+        let Content::Peer(AnyMessage::Raft(Message::AppendEntriesReply(reply))) = &other.content else { return false };
+        other.from == message.from && reply.outcome == AppendOutcome::Matched(index)
+    };
+    let first = view.messages.values().find(|other| says_the_same(other));
+    if progress.is_none_or(|progress| progress.matched >= index) || first.is_some_and(|first| first != message) {
+        return MessageLabel::default();
+    }
+    let client = receiver.and_then(|leader| leader.entry(index)).map(|entry| entry.client);
+    MessageLabel { client: client.filter(|client| client.0 > 0), ..MessageLabel::named("stored") }
+}
+
+/// The holders of the newest command, and the voters of each candidate in a later term. Leader Completeness rests on
+/// their overlap (§5.4.1).
+pub(super) fn node_sets(view: &View) -> Vec<NodeSet> {
+    let mut sets = holders(view);
+    let Some(term) = view.nodes.values().filter_map(hard).map(|hard| hard.current_term).max() else { return sets };
+    let has_command = |node: &NodeView| node.log.last().is_some_and(|entry| entry.term == term && entry.client.0 > 0);
+    if view.nodes.values().any(has_command) {
+        return sets;
+    }
+    for candidate in view.nodes.keys() {
+        let voted =
+            |node: &NodeView| hard(node).is_some_and(|it| it.current_term == term && it.voted_for == Some(*candidate));
+        let nodes: Vec<NodeId> = view.nodes.iter().filter(|(_, node)| voted(node)).map(|(id, _)| *id).collect();
+        if !nodes.is_empty() {
+            sets.push(NodeSet {
+                nodes,
+                predicate: text!("voted for {candidate}", candidate),
+                client: None,
+                term: Some(term),
+            });
+        }
+    }
+    sets
+}
+
+fn hard(node: &NodeView) -> Option<&HardState> {
+    if let AnyHard::Raft(hard) = node.hard.as_ref()? { Some(hard) } else { None }
+}

@@ -1,0 +1,205 @@
+//! Draws a message with its name and contents.
+//!
+//! A message that carries values is drawn as those values. Any other is a pill with its name, filled for a request and
+//! hollow for a response. If the picture has no space for that, the message is a symbol, which the legend explains.
+
+use quorumscope_core::record::Endpoint;
+use quorumscope_core::types::{ClientId, RecordId};
+use quorumscope_lab::trace::view_model::{
+    self, ChunkRange, Glyph, MessageDisplay, MessageKind, MessageLabel, VoteTags,
+};
+use quorumscope_lab::view::{MessageView, View};
+
+use super::cluster::Details;
+use super::message::{self, REACH};
+use crate::scene::geometry::{Lane, Point};
+use crate::scene::layout::{Layout, RING_LIMIT};
+use crate::shape::colour::{BACKGROUND, SOFT};
+use crate::shape::{Colour, Shape, fill, font, tint};
+
+/// The maximum number of messages drawn. Any more would only overlap.
+const MAX_MESSAGES: usize = 400;
+
+/// With more nodes, the messages of an all-to-all phase are symbols.
+const MAX_NODES_ALL_TO_ALL: usize = 4;
+
+/// The maximum width of a value or a name, in multiples of the font size.
+const MAX_TEXT: f64 = 11.0;
+
+/// A message's appearance, centred on the origin. It changes only with the view.
+#[derive(Clone, Debug)]
+pub(super) struct Card {
+    pub key: (RecordId, u32),
+    pub shapes: Vec<Shape>,
+    /// The width and height, without any text above or below.
+    pub size: (f64, f64),
+    pub colour: Colour,
+    /// The opacity of the arrow along the message's path. Routine messages have none.
+    pub arrow: Option<f64>,
+    /// The kind that the legend must explain, if the message is drawn as a symbol.
+    pub symbol: Option<MessageKind>,
+}
+
+/// A message that is about to be drawn.
+struct InFlight<'a> {
+    key: (RecordId, u32),
+    message: &'a MessageView,
+    lane: Lane,
+    display: MessageDisplay,
+    label: MessageLabel,
+}
+
+/// Draws the messages in flight.
+pub(super) fn all(view: &View, layout: &Layout, details: Details) -> Vec<Card> {
+    let mut flights = Vec::new();
+    for (key, message) in view.messages.iter().take(MAX_MESSAGES) {
+        let Some(lane) = layout.lane(message.from, message.to) else { continue };
+        let display = view_model::message(&message.content);
+        let label = view_model::message_label(view, message, &display);
+        if details.heartbeats || !label.name.is_empty() {
+            flights.push(InFlight { key: *key, message, lane, display, label });
+        }
+    }
+    let tags = VoteTags::at(view);
+    // The names of a broadcast's copies would overlap, so only the outermost copy has one.
+    let is_outermost = |flight: &InFlight<'_>| {
+        let rank = |flight: &InFlight<'_>| ((flight.lane.to.x - flight.lane.from.x).abs() as u32, flight.key);
+        let is_copy =
+            |other: &&InFlight<'_>| other.message.from == flight.message.from && other.label.name == flight.label.name;
+        flights.iter().filter(is_copy).all(|other| rank(other) <= rank(flight))
+    };
+    let card = |flight| draw(flight, view, (layout, details), tags.tag(&flight.display), is_outermost(flight));
+    flights.iter().map(card).collect()
+}
+
+fn draw(
+    flight: &InFlight<'_>,
+    view: &View,
+    (layout, details): (&Layout, Details),
+    tag: Option<String>,
+    is_named: bool,
+) -> Card {
+    let InFlight { key, message, lane, display, label } = flight;
+    let client = label.values.iter().find_map(|value| value.client).or(label.client);
+    let colour = details.colour(view, client, display.term);
+    let scale = (layout.radius / 33.0).clamp(0.62, 1.0) * (layout.space.font_size / 12.0).clamp(1.0, 1.35);
+    let symbol = |kind: MessageKind, shape: Shape, arrow| {
+        let size = (2.0 * REACH * scale, 2.0 * REACH * scale);
+        Card { key: *key, shapes: vec![shape], size, colour, arrow, symbol: Some(kind) }
+    };
+    if label.name.is_empty() {
+        let dot = Shape::circle(Point::default(), 4.2 * scale, fill(BACKGROUND).stroke(colour, 1.9 * scale));
+        let kind = if display.letter.is_empty() { display.kind } else { MessageKind::Heartbeat };
+        return symbol(kind, dot.class("glyph"), None);
+    }
+
+    let (letters, length) = ((layout.space.font_size * 0.86).max(10.0), lane.from.distance(lane.to));
+    let is_all_to_all = matches!(
+        display.kind,
+        MessageKind::Prepare | MessageKind::Commit | MessageKind::Checkpoint | MessageKind::ViewChange
+    );
+    let is_crowded = view.nodes.len() > if is_all_to_all { MAX_NODES_ALL_TO_ALL } else { RING_LIMIT };
+    let arrow = Some(if is_crowded {
+        0.2
+    } else if is_all_to_all {
+        0.35
+    } else {
+        0.6
+    });
+    let caption = |text: &str, y: f64| {
+        let small = font(SOFT, (letters * 0.9).max(10.0)).halo();
+        Shape::text(Point::new(0.0, y), small.fit(text, letters * MAX_TEXT * 1.5), small).class("caption")
+    };
+    if display.kind == MessageKind::Snapshot {
+        let mut card = symbol(display.kind, message::symbol(display, colour, Point::default(), scale * 1.3), arrow);
+        card.shapes.push(caption(&label.name, -REACH * scale - 4.0));
+        card.shapes.extend(display.chunk.map(|ChunkRange { offset, bytes, total }| {
+            caption(&format!("{offset}–{} of {total} B", offset.saturating_add(bytes)), REACH * scale + letters)
+        }));
+        return card;
+    }
+
+    // The letter of a tag tells two conflicting proposals apart.
+    let tag = tag.filter(|tag| tag.ends_with(char::is_uppercase));
+    let name = tag.as_ref().map_or_else(|| label.name.clone(), |tag| format!("{} {tag}", label.name));
+    let (mut shapes, size) = if label.values.is_empty() {
+        pill(&name, display, colour, letters)
+    } else {
+        let of_value = |client| details.colour(view, client, display.term.filter(|_| details.terms));
+        values(label, &of_value, letters, length)
+    };
+    let is_between_nodes = matches!((message.from, message.to), (Endpoint::Node(_), Endpoint::Node(_)));
+    if !label.values.is_empty() && is_named && is_between_nodes {
+        shapes.push(caption(&name, -size.1 / 2.0 - letters * 0.35));
+    }
+    // A value is worth covering most of a short link.
+    if !is_crowded && size.0 <= length * if label.values.is_empty() { 1.25 } else { 2.5 } {
+        return Card { key: *key, shapes, size, colour, arrow, symbol: None };
+    }
+    let mut card = symbol(display.kind, message::symbol(display, colour, Point::default(), scale), arrow);
+    card.shapes.extend(tag.map(message::tag));
+    card
+}
+
+/// Draws a message's name in a pill, and returns the pill's size.
+fn pill(name: &str, display: &MessageDisplay, colour: Colour, letters: f64) -> (Vec<Shape>, (f64, f64)) {
+    let (ground, ink) = if display.filled { (colour, BACKGROUND) } else { (BACKGROUND, colour) };
+    let sign = match display.glyph {
+        Some(Glyph::Plus) => "✓ ",
+        Some(Glyph::Minus) => "✕ ",
+        Some(Glyph::Question) | None => "",
+    };
+    let bold = font(ink, letters).bold();
+    let text = bold.fit(&format!("{sign}{name}"), letters * MAX_TEXT);
+    let (width, height) = (bold.width(&text) + letters * 0.9, letters * 1.6);
+    let plate = Shape::rect(
+        Point::new(-width / 2.0, -height / 2.0),
+        (width, height),
+        height / 2.0,
+        fill(ground).stroke(colour, 1.6),
+    );
+    (vec![plate, Shape::text(Point::new(0.0, letters * 0.35), text, bold)], (width, height))
+}
+
+/// Draws as many of a message's values as suit a link of this `length`, and returns their size.
+fn values(
+    label: &MessageLabel,
+    colour: &dyn Fn(Option<ClientId>) -> Colour,
+    letters: f64,
+    length: f64,
+) -> (Vec<Shape>, (f64, f64)) {
+    let (bold, height) = (font(SOFT, letters).bold(), letters * CELL_HEIGHT);
+    let (mut cells, mut width) = (Vec::new(), 0.0);
+    for value in &label.values {
+        let text = bold.fit(&value.label, letters * MAX_TEXT);
+        let cell_width = bold.width(&text) + letters;
+        if !cells.is_empty() && width + cell_width > length * 0.55 {
+            break;
+        }
+        cells.push(cell(Point::new(width, 0.0), (cell_width, height), &text, colour(value.client), false));
+        width += cell_width + 2.0;
+    }
+    let more = label.more + label.values.len() - cells.len();
+    if more > 0 {
+        let text = format!("+{more}");
+        let cell_width = bold.width(&text) + letters * 0.6;
+        cells.push(cell(Point::new(width, 0.0), (cell_width, height), &text, SOFT, false));
+        width += cell_width + 2.0;
+    }
+    (vec![Shape::placed(Point::new(1.0 - width / 2.0, -height / 2.0), 1.0, cells)], (width - 2.0, height))
+}
+
+/// The height of a cell, in multiples of its font size.
+pub(super) const CELL_HEIGHT: f64 = 1.8;
+
+/// Draws a value. It looks the same in a message and in a log: dashed until it is committed, and then filled.
+pub(super) fn cell(corner: Point, size: (f64, f64), text: &str, colour: Colour, is_committed: bool) -> Shape {
+    let (letters, round) = (size.1 / CELL_HEIGHT, size.1 * 0.2);
+    let mut shapes = vec![Shape::rect(corner, size, round, fill(if is_committed { colour } else { BACKGROUND }))];
+    if !is_committed {
+        shapes.push(Shape::rect(corner, size, round, tint(colour, 0.1).stroke(colour, 1.6).dashed(3.0, 3.5)));
+    }
+    let at = corner.moved(size.0 / 2.0, size.1 / 2.0 + letters * 0.35);
+    shapes.push(Shape::text(at, text, font(if is_committed { BACKGROUND } else { colour }, letters).bold()));
+    Shape::group(shapes).class("value").class_if(is_committed, "committed")
+}

@@ -1,0 +1,132 @@
+//! Draws a client: a person with a name, and a bubble with the latest request and its outcome.
+
+use quorumscope_core::types::ClientId;
+use quorumscope_lab::trace::view_model::{self, Glyph, RequestStatus};
+use quorumscope_lab::view::View;
+
+use super::cluster::Details;
+use crate::scene::geometry::Point;
+use crate::scene::layout::{Layout, NARROW};
+use crate::scene::occupancy::Occupancy;
+use crate::shape::colour::{ACCENT, BACKGROUND, BAD, FOREGROUND, GOOD, SOFT, WARN};
+use crate::shape::{Bounds, Colour, Font, Selection, Shape, fill, font, tint};
+
+/// A head and shoulders. The shoulders end on the x axis and are 20 units wide.
+const PERSON: &str = "M-10 0a10 9 0 0 1 20 0ZM0-10.5a5.2 5.2 0 1 1 .01 0Z";
+
+/// The width of a bubble's text, in multiples of the font size. The minimum keeps the labels around it in place.
+const TEXT_WIDTH: (f64, f64) = (5.4, 12.0);
+
+/// The name below a client, with its baseline. The Laboratory's panels use ids, so its picture shows both.
+fn name(id: ClientId, at: Point, layout: &Layout, details: Details) -> (Point, String, Font) {
+    let has_both = details.controls && details.tools && layout.space.size.width >= NARROW;
+    let text = match view_model::client_name(id).filter(|_| details.client_names) {
+        Some(name) if has_both => format!("{name} ({id})"),
+        Some(name) => name.into(),
+        None => id.to_string(),
+    };
+    let plain = font(FOREGROUND, (layout.space.font_size * 0.88).max(11.0));
+    (at.moved(0.0, layout.client - plain.size * 0.25), text, Font { bold: !has_both, ..plain })
+}
+
+/// The space that a client and its name occupy.
+pub(super) fn bounds(id: ClientId, at: Point, layout: &Layout, details: Details) -> Bounds {
+    let (baseline, text, font) = name(id, at, layout, details);
+    Bounds::new(at, 0.0, 0.0).grown(layout.client).with(Bounds::of_text(baseline, &text, font))
+}
+
+pub(super) fn draw(
+    (id, at): (ClientId, Point),
+    colour: Colour,
+    layout: &Layout,
+    details: Details,
+    selected: bool,
+) -> Shape {
+    let (half, (baseline, text, font)) = (layout.client, name(id, at, layout, details));
+    let Bounds { from, to } = bounds(id, at, layout, details);
+    let paint = if selected { tint(BACKGROUND, 0.0).stroke(ACCENT, 1.5) } else { tint(BACKGROUND, 0.0) };
+    let plate = Shape::rect(from, (to.x - from.x, to.y - from.y), 5.0, paint);
+    let feet = baseline.moved(0.0, -font.size * 0.95);
+    let person = Shape::glyph(PERSON, feet, (feet.y - at.y + half - 1.0) / 21.0, fill(colour));
+    let label = format!("client {text}");
+    let client = Shape::group(vec![plate, person, Shape::text(baseline, text, font).label()]);
+    let client = client.class("client").test(format!("client-{id}")).key(id.to_string());
+    let selection = Selection::Client(id);
+    if details.controls && details.tools {
+        client.button(selection, label, selected).selects(selection)
+    } else {
+        client
+    }
+}
+
+/// Draws each client's latest request above or beside it, and reserves the space in `floor`. A request that finds no
+/// space is left out.
+pub(super) fn requests(view: &View, layout: &Layout, details: Details, floor: &mut Occupancy) -> Vec<Shape> {
+    let mut bubbles = Vec::new();
+    for (id, at) in layout.clients() {
+        let Some(operation) = view.clients.get(&id).and_then(|client| client.operations.last()) else { continue };
+        let (status, colour) = (view_model::request_status(operation), details.colour(view, Some(id), None));
+        let bubble = bubble(&status, colour, bounds(id, at, layout, details), layout, floor);
+        bubbles.extend(
+            bubble.map(|bubble| bubble.class("request").test(format!("request-{id}")).key(format!("request {id}"))),
+        );
+    }
+    bubbles
+}
+
+fn bubble(
+    status: &RequestStatus,
+    colour: Colour,
+    client: Bounds,
+    layout: &Layout,
+    floor: &mut Occupancy,
+) -> Option<Shape> {
+    let (size, letters) = (layout.space.size, (layout.space.font_size * 0.9).max(10.5));
+    let (sign, state_colour) = match status.glyph {
+        Some(Glyph::Plus) => ("✓ ", GOOD),
+        Some(Glyph::Minus) => ("✕ ", BAD),
+        Some(Glyph::Question) => ("? ", WARN),
+        None => ("", SOFT),
+    };
+    let waits = if status.glyph.is_none() { "…" } else { "" };
+    let lines = [
+        (status.request.clone(), font(if colour == SOFT { FOREGROUND } else { colour }, letters).bold()),
+        (
+            format!("{sign}{}{waits}", status.state),
+            Font { bold: status.glyph.is_some(), ..font(state_colour, letters * 0.92) },
+        ),
+    ]
+    .map(|(text, font)| (font.fit(&text, letters * TEXT_WIDTH.1), font));
+    let width = lines.iter().map(|(text, font)| font.width(text)).fold(letters * TEXT_WIDTH.0, f64::max) + letters;
+    let height = letters * 2.75;
+
+    let middle = client.center();
+    let above =
+        Point::new((middle.x - width / 2.0).min(size.width - width - 4.0).max(4.0), client.from.y - height - 5.0);
+    let beside = Point::new(
+        if middle.x < size.width / 2.0 { client.to.x + 5.0 } else { client.from.x - width - 5.0 },
+        middle.y - height / 2.0,
+    );
+    let picture = Bounds {
+        from: Point::new(0.0, layout.area.from.y),
+        to: Point::new(size.width, size.height - layout.space.reserved.1),
+    };
+    let corners = if size.width < NARROW { [beside, above] } else { [above, beside] };
+    let bounds = corners
+        .map(|corner| Bounds::new(corner, width, height))
+        .into_iter()
+        .find(|bounds| floor.is_free(*bounds, picture))?;
+    floor.boxes.push(bounds);
+
+    let paint = fill(BACKGROUND).stroke(colour, 1.4);
+    let mut shapes = vec![Shape::rect(
+        bounds.from,
+        (width, height),
+        letters * 0.7,
+        if status.glyph.is_none() { paint.dashed(3.0, 3.5) } else { paint },
+    )];
+    for ((text, font), drop) in lines.into_iter().zip([1.15, 2.3]) {
+        shapes.push(Shape::text(Point::new(bounds.center().x, bounds.from.y + letters * drop), text, font).label());
+    }
+    Some(Shape::group(shapes))
+}

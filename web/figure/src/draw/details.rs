@@ -1,0 +1,106 @@
+//! The optional elements of the cluster picture, and what its colours mean.
+
+use quorumscope_core::types::{ClientId, Term};
+use quorumscope_lab::view::View;
+
+use crate::scene::layout::Participants;
+use crate::scene::ring::{self, hue_in};
+use crate::shape::Colour;
+use crate::shape::colour::{SOFT, TERMS};
+
+/// The optional elements of the picture, which a lesson can show or hide. The default is what the web app shows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Details {
+    /// The term of each node, as a number and a hue. Without it, a hue shows the client that a value comes from.
+    pub terms: bool,
+    /// Crowns, votes and role names. A node that is down is always marked as such.
+    pub roles: bool,
+    /// The timers.
+    pub timers: bool,
+    /// The disks.
+    pub disks: bool,
+    /// The clients and their messages.
+    pub clients: bool,
+    /// Heartbeats and their replies.
+    pub heartbeats: bool,
+    /// The values in the state machine of each node.
+    pub values: bool,
+    /// Facts known to the checkers but not to the nodes: commits, conflicting entries, and quorums weakened by a
+    /// disabled rule.
+    pub commits: bool,
+    /// The end of each node's log, next to the node.
+    pub entries: bool,
+    /// The nodes that back a value or a leader, as sets with their overlap.
+    pub quorums: bool,
+    /// The links that are not cut.
+    pub links: bool,
+    /// Names such as Ann and Bob for the clients. The clients of a live cluster keep their ids.
+    pub client_names: bool,
+    /// The legend.
+    pub legend: bool,
+    /// The action menu of the selected node.
+    pub actions: bool,
+    /// Click targets and tab stops.
+    pub controls: bool,
+    /// The tools above the picture, if it has `controls`.
+    pub tools: bool,
+}
+
+impl Default for Details {
+    fn default() -> Self {
+        Self {
+            terms: true,
+            roles: true,
+            timers: true,
+            disks: true,
+            clients: true,
+            heartbeats: true,
+            values: false,
+            commits: true,
+            entries: false,
+            quorums: false,
+            links: true,
+            client_names: true,
+            legend: true,
+            actions: true,
+            controls: true,
+            tools: true,
+        }
+    }
+}
+
+impl Details {
+    /// The details for a lesson page, which has no controls. `shows` returns whether the page enables the named detail.
+    #[must_use]
+    pub fn of_lesson(shows: impl Fn(&str) -> bool) -> Self {
+        let [terms, roles, timers, disks, clients, heartbeats, values, commits, legend] =
+            ["terms", "roles", "timers", "disks", "clients", "heartbeats", "values", "commits", "legend"].map(&shows);
+        let plain = Self { actions: false, controls: false, tools: false, ..Self::default() };
+        let (entries, quorums) = (shows("entries"), shows("quorums"));
+        Self { terms, roles, timers, disks, clients, heartbeats, values, commits, entries, quorums, legend, ..plain }
+    }
+
+    /// Returns the nodes and clients of `view` that need to be laid out.
+    #[must_use]
+    pub fn cast(self, view: &View) -> Participants {
+        let notes = view.nodes.values().next().map_or(0, |node| view.notes(node).len());
+        Participants {
+            groups: ring::groups(view),
+            clients: view.clients.keys().copied().filter(|_| self.clients).collect(),
+            // A log is two lines high, and replaces the notes.
+            lines: if self.entries { 3 } else { 1 + notes } + usize::from(self.values),
+            has_banner: !view.violations.is_empty() && (self.commits || ring::find_conflict(view).is_some()),
+        }
+    }
+
+    /// The colour of something that concerns `client` and happens in `term`. One picture uses hues either for terms
+    /// or for clients, never for both.
+    pub(super) fn colour(self, view: &View, client: Option<ClientId>, term: Option<Term>) -> Colour {
+        match (self.terms, client, term) {
+            (true, _, Some(term)) => TERMS[hue_in(view, term) as usize],
+            (false, Some(client), _) => Colour::of_client(client),
+            (false, None, Some(_)) => TERMS[1],
+            (true, _, None) | (false, None, None) => SOFT,
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! Draws a violated property: a red banner and frame, and a line between two nodes that disagree.
+
+use quorumscope_lab::trace::view_model::{Conflict, ConflictSide};
+use quorumscope_lab::view::View;
+
+use super::cluster::Layers;
+use crate::scene::geometry::Point;
+use crate::scene::layout::Layout;
+use crate::scene::occupancy::Occupancy;
+use crate::scene::ring::find_conflict;
+use crate::shape::colour::{BACKGROUND, BAD};
+use crate::shape::{Bounds, Font, Shape, fill, font, stroke};
+
+/// Draws the first violation of `view` if the layout has a banner. Reserves the space of the ≠ sign in `floor`.
+pub(super) fn draw(view: &View, layout: &Layout, floor: &mut Occupancy) -> Layers {
+    let Some((banner, violation)) = layout.banner.zip(view.violations.first()) else { return Layers::default() };
+    let (letters, conflict) = (layout.space.font_size, find_conflict(view).filter(|conflict| conflict.sides.len() > 1));
+    let (width, height) = (banner.to.x - banner.from.x, banner.to.y - banner.from.y);
+    let line = |text: &str, font: Font, y: f64| {
+        // Shrink a long line slightly before truncating it.
+        let font = Font { size: font.size * ((width - 17.0) / font.width(text)).clamp(0.85, 1.0), ..font };
+        Shape::text(Point::new(banner.center().x, banner.from.y + y), font.fit(text, width - 16.0), font).label()
+    };
+    let title = format!("Violated: {}", violation.property);
+    let mut above = vec![Shape::rect(banner.from, (width, height), 7.0, fill(BAD))];
+    if height > letters * 3.0 {
+        let detail = conflict.as_ref().map_or_else(|| violation.detail.clone(), disagreement);
+        above.push(line(&title, font(BACKGROUND, letters * 1.35).bold(), letters * 1.7));
+        above.push(line(&detail, font(BACKGROUND, letters), letters * 3.25));
+    } else {
+        above.push(line(&title, font(BACKGROUND, letters * 1.15).bold(), letters * 1.35));
+    }
+
+    let frame = (width - 2.0, layout.space.size.height - layout.space.reserved.1 - banner.from.y - 4.0);
+    let mut below = vec![Shape::rect(banner.from.moved(1.0, 1.0), frame, 7.0, stroke(BAD, 2.0))];
+    let position = |side: &ConflictSide| layout.node(*side.nodes.first()?);
+    if let Some((one, other)) =
+        conflict.and_then(|conflict| position(&conflict.sides[0]).zip(position(&conflict.sides[1])))
+    {
+        let radius = (layout.radius * 0.42).max(11.0);
+        let sign = floor.near(one.towards(other, 0.5), (2.0 * radius, 2.0 * radius), layout.area);
+        let middle = sign.map_or(one.towards(other, 0.5), Bounds::center);
+        below.push(Shape::path(format!("M{one}L{middle}L{other}"), stroke(BAD, radius * 0.25)));
+        if let Some(sign) = sign {
+            floor.boxes.push(sign);
+            above.push(Shape::circle(middle, radius, fill(BAD)));
+            above.push(Shape::glyph(
+                "M-5.5-2.5h11M-5.5 2.5h11M3-6.5-3 6.5",
+                middle,
+                radius / 11.0,
+                stroke(BACKGROUND, 1.7),
+            ));
+        }
+    }
+    let part = |shapes| Shape::group(shapes).class("violation-mark");
+    Layers { below: vec![part(below)], above: vec![part(above).test("violation-banner").key("violation")] }
+}
+
+fn disagreement(conflict: &Conflict) -> String {
+    let side = |side: &ConflictSide| {
+        let nodes: Vec<String> = side.nodes.iter().map(ToString::to_string).collect();
+        format!("{} on {}", side.label, nodes.join(", "))
+    };
+    let sides: Vec<String> = conflict.sides.iter().map(side).collect();
+    format!("Committed entry {} is {}", conflict.index.0, sides.join(", but "))
+}

@@ -1,0 +1,114 @@
+//! The text of the first screen.
+
+use quorumscope_core::quorum::{ByzantineQuorum, majority};
+use quorumscope_core::record::Role;
+use quorumscope_core::types::NodeId;
+use quorumscope_lab::protocols::ProtocolName;
+use quorumscope_lab::trace::view_model;
+use quorumscope_lab::view::{Liveness, View};
+
+pub const CLICK: &str = "Click any server to crash or restart it.";
+pub const TAP: &str = "Tap any server to crash or restart it.";
+pub const CUT: &str = "Cut the network";
+pub const HEAL: &str = "Heal the network";
+pub const RESTART: &str = "Restart all";
+pub const PLAY: &str = "Play";
+pub const PAUSE: &str = "Pause";
+pub const PROTOCOL: &str = "Protocol";
+pub const NEXT_STEPS: &str = "Next steps";
+
+/// The links to the rest of the page: fragment, title and description.
+pub const LINKS: [(&str, &str, &str); 3] = [
+    ("#learn", "Learn", "how it works, step by step"),
+    ("#challenges", "Challenges", "be the network, or the traitor"),
+    ("#laboratory", "Laboratory", "rewind, inspect and edit any run"),
+];
+
+/// The lines of the headline.
+pub fn headline(view: &View) -> [&'static str; 3] {
+    [if view.nodes.len() == 4 { "Four servers." } else { "Five servers." }, "One log.", "Try to break it."]
+}
+
+/// Says what the picture is.
+pub fn pitch(view: &View) -> String {
+    format!("This is a real {} cluster, running in slow motion in your browser.", view.presentation().title)
+}
+
+/// The protocol's word for its leader.
+fn leader(view: &View) -> &'static str {
+    view_model::role(view.protocol_name(), Liveness::Up, Role::Leader).text
+}
+
+/// The size of a quorum: `3 of 5`.
+fn quorum(view: &View) -> String {
+    let all = view.nodes.len();
+    let needed = if view.is_bft() { ByzantineQuorum::of(&view.voters, false).needed() } else { majority(all as u32) };
+    format!("{needed} of {all}")
+}
+
+/// The main button.
+pub fn crash_leader(view: &View) -> String {
+    format!("Crash the {}", leader(view))
+}
+
+/// The counts of acknowledged writes and of failed safety checks.
+pub fn score(committed: u64, violations: usize) -> String {
+    let plural = |count: u64| if count == 1 { "" } else { "s" };
+    let violations = violations as u64;
+    format!("{committed} write{} committed, {violations} safety violation{}", plural(committed), plural(violations))
+}
+
+/// Names the leader, for screen readers.
+pub fn status(view: &View) -> String {
+    view.leader().map_or_else(|| format!("No {}.", leader(view)), |node| format!("{node} is the {}.", leader(view)))
+}
+
+pub fn violated(property: &str) -> String {
+    format!("{property} is violated.")
+}
+
+pub fn no_quorum(view: &View) -> String {
+    format!("A commit needs {} servers, and too few can reach each other. Writes wait.", quorum(view))
+}
+
+pub fn campaigns(view: &View, candidate: NodeId) -> String {
+    let request = if view.protocol_name() == ProtocolName::Paxos { "promises" } else { "votes" };
+    format!("{candidate} has timed out and asks for {request}. It needs {}.", quorum(view))
+}
+
+pub fn no_leader(view: &View) -> &'static str {
+    match view.protocol_name() {
+        ProtocolName::Raft | ProtocolName::Paxos => {
+            "There is no leader. Each ring is a timeout, and the first server to run out campaigns."
+        }
+        ProtocolName::Pbft | ProtocolName::Hybrid => {
+            "There is no primary. When a request has waited too long, the backups change the view."
+        }
+        ProtocolName::HotStuff => "The leader changes with each view. If a leader fails, its view times out.",
+    }
+}
+
+pub fn cut_off(view: &View, node: NodeId) -> String {
+    format!(
+        "{node} still acts as the {}, but it cannot reach {} servers, so it cannot commit.",
+        leader(view),
+        quorum(view)
+    )
+}
+
+pub fn acknowledged(client: &str, value: &str) -> String {
+    format!("{client}’s write {value} is committed, and {client} knows it.")
+}
+
+pub fn retries(view: &View, client: &str, value: &str, node: NodeId) -> String {
+    format!("{node} is the {}. {client} retries {value} until a response arrives.", leader(view))
+}
+
+pub fn replicates(view: &View, client: &str, value: &str) -> String {
+    let condition = match view.protocol_name() {
+        ProtocolName::Raft | ProtocolName::Paxos => "servers have stored it",
+        ProtocolName::Pbft | ProtocolName::Hybrid => "servers have voted for it twice",
+        ProtocolName::HotStuff => "servers have voted for its block and for the next two",
+    };
+    format!("{client} writes {value}. It commits once {} {condition}.", quorum(view))
+}
