@@ -227,6 +227,17 @@ pub struct ClientView {
     pub operations: Vec<OperationView>,
 }
 
+impl ClientView {
+    /// The latest operation, unless it has only opened a session and is complete.
+    #[must_use]
+    pub fn latest_request(&self) -> Option<&OperationView> {
+        self.operations.last().filter(|latest| latest.operation != OPEN_SESSION || latest.completion.is_none())
+    }
+}
+
+/// The text of the operation with which a simulated client opens its session.
+pub(crate) const OPEN_SESSION: &str = "open a session";
+
 /// A client operation and its progress.
 #[derive(Clone, Debug, PartialEq)]
 pub struct OperationView {

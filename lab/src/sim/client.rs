@@ -23,7 +23,7 @@ use quorumscope_core::types::{LogIndex, NodeId, RecordId, RequestNumber};
 
 use super::setup::ClientSetup;
 use crate::text::OperationResult;
-use crate::view::{ClientView, OperationView, ReplyView};
+use crate::view::{ClientView, OPEN_SESSION, OperationView, ReplyView};
 
 /// The maximum number of operations per client that are kept for display.
 pub(crate) const VISIBLE_OPERATIONS: usize = 1_024;
@@ -155,7 +155,7 @@ impl Client {
         self.last = RequestNumber(self.last.0 + 1);
         let number = self.last;
         let (payload, text): (_, Arc<str>) = match (&operation, consistency) {
-            (None, _) => (Payload::Open.encode(), "open a session".into()),
+            (None, _) => (Payload::Open.encode(), OPEN_SESSION.into()),
             (Some(operation), None) => {
                 let (session, acknowledged) = (self.opened, self.acknowledged());
                 let payload = Payload::Command { session, acknowledged, command: operation.encode() };

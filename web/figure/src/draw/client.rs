@@ -2,7 +2,7 @@
 
 use quorumscope_core::types::ClientId;
 use quorumscope_lab::trace::view_model::{self, Glyph, RequestStatus};
-use quorumscope_lab::view::View;
+use quorumscope_lab::view::{ClientView, View};
 
 use super::cluster::Details;
 use crate::scene::geometry::Point;
@@ -64,7 +64,7 @@ pub(super) fn draw(
 pub(super) fn requests(view: &View, layout: &Layout, details: Details, floor: &mut Occupancy) -> Vec<Shape> {
     let mut bubbles = Vec::new();
     for (id, at) in layout.clients() {
-        let Some(operation) = view.clients.get(&id).and_then(|client| client.operations.last()) else { continue };
+        let Some(operation) = view.clients.get(&id).and_then(ClientView::latest_request) else { continue };
         let (status, colour) = (view_model::request_status(operation), details.colour(view, Some(id), None));
         let bubble = bubble(&status, colour, bounds(id, at, layout, details), layout, floor);
         bubbles.extend(
