@@ -23,15 +23,15 @@ const RESERVED_FILES: u64 = 128;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:
   openssl rand -hex 16 > relay.token
-  quorumscope relay --token-file relay.token --listen 0.0.0.0:8081
+  quorumscope relay --relay-token-file relay.token --listen 0.0.0.0:8081
   quorumscope serve --class --relay http://192.168.1.7:8081 --relay-token-file relay.token")]
 pub struct Arguments {
     /// Address to listen on; port 0 picks a free port
     #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:8081", value_parser = serve::listen)]
     listen: SocketAddr,
     /// File with a secret of 16 to 128 characters, which a host needs to open a room
-    #[arg(long, value_name = "FILE")]
-    token_file: PathBuf,
+    #[arg(long, alias = "token-file", value_name = "FILE")]
+    relay_token_file: PathBuf,
     /// Maximum number of connections
     #[arg(long, value_name = "N", default_value_t = MAX_CONNECTIONS, value_parser = integer::<usize>(1..=1_000_000))]
     max_connections: usize,
@@ -63,7 +63,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
 }
 
 async fn serve(arguments: &Arguments) -> Result<(), Failure> {
-    let token = read_token(&arguments.token_file).map_err(Failure::input)?;
+    let token = read_token(&arguments.relay_token_file).map_err(Failure::input)?;
     let tls = arguments.tls_cert.as_deref().zip(arguments.tls_key.as_deref());
     let tls = tls.map(|(chain, key)| quorumscope_node::tls::acceptor(chain, key)).transpose();
     let tls = tls.map_err(|error| Failure::input(error.to_string()))?;

@@ -77,7 +77,7 @@ async fn main() {
     let token = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&token, TOKEN).unwrap();
     let mut relay = Command::new(binary);
-    relay.args(["relay", "--listen", "127.0.0.1:0", "--token-file"]).arg(token.path()).stdout(Stdio::piped());
+    relay.args(["relay", "--listen", "127.0.0.1:0", "--relay-token-file"]).arg(token.path()).stdout(Stdio::piped());
     let mut relay = relay.spawn().unwrap();
     let mut lines = BufReader::new(relay.stdout.take().unwrap()).lines();
     let address = lines.next().unwrap().unwrap().rsplit("//").next().unwrap().to_owned();

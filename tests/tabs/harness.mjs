@@ -100,7 +100,7 @@ export class Site {
   /** Starts `quorumscope relay` on a free port. */
   async relay(...words) {
     const port = await freePort();
-    const relay = this.start(BINARY, ["relay", "--listen", `127.0.0.1:${port}`, "--token-file", this.token, "--web-dir", DIST, "--allow-host", "lan.test", ...words]);
+    const relay = this.start(BINARY, ["relay", "--listen", `127.0.0.1:${port}`, "--relay-token-file", this.token, "--web-dir", DIST, "--allow-host", "lan.test", ...words]);
     return { ...relay, port, url: await relay.said(/relay +(http\S+)/) };
   }
 

@@ -38,10 +38,10 @@ pub struct Arguments {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Print one row for each node, or with --json each node's /raft/status
-    #[command(after_help = "Example:\n  quorumscope admin status --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope admin status --client demo/client.toml")]
     Status,
     /// Add a node: as a learner with raft and paxos, otherwise as a voter
-    #[command(after_help = "Example:\n  quorumscope admin add n4 --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope admin add n4 --client demo/client.toml")]
     Add {
         /// The node, such as n4
         node: NodeId,
@@ -55,13 +55,13 @@ enum Command {
         key: KeyOptions,
     },
     /// Promote a learner to voter once it has caught up
-    #[command(after_help = "Example:\n  quorumscope admin promote n4 --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope admin promote n4 --client demo/client.toml")]
     Promote {
         /// The learner
         node: NodeId,
     },
     /// Remove a member
-    #[command(after_help = "Example:\n  quorumscope admin remove n2 --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope admin remove n2 --client demo/client.toml")]
     Remove {
         /// The member
         node: NodeId,
@@ -69,17 +69,17 @@ enum Command {
         key: KeyOptions,
     },
     /// Transfer leadership to a voter
-    #[command(after_help = "Example:\n  quorumscope admin transfer n3 --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope admin transfer n3 --client demo/client.toml")]
     Transfer {
         /// The voter
         node: NodeId,
     },
     /// Take a snapshot on the first node that responds; choose one with --endpoint
     #[command(after_help = "Example:
-  quorumscope admin snapshot --config demo/client.toml --endpoint http://127.0.0.1:7102")]
+  quorumscope admin snapshot --client demo/client.toml --endpoint http://127.0.0.1:7102")]
     Snapshot,
     /// Save a backup of the cluster's state
-    #[command(after_help = "Example:\n  quorumscope admin backup demo.backup --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope admin backup demo.backup --client demo/client.toml")]
     Backup {
         /// The file to write; it must not exist
         file: PathBuf,
@@ -88,7 +88,7 @@ enum Command {
         skip_region: Vec<String>,
     },
     /// Upgrade the disk format once all nodes run the new release. This cannot be undone
-    #[command(after_help = "Example:\n  quorumscope admin upgrade --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope admin upgrade --client demo/client.toml")]
     Upgrade {
         /// The new disk format version
         #[arg(long, default_value_t = NEWEST_FORMAT)]

@@ -45,24 +45,24 @@ pub struct Arguments {
 enum Command {
     /// Start an agent
     #[command(after_help = "Examples:
-  quorumscope agent run counter --replicas 3 --config demo/client.toml
-  quorumscope agent run my-agent.wasm --global --config demo/client.toml")]
+  quorumscope agent run counter --replicas 3 --client demo/client.toml
+  quorumscope agent run my-agent.wasm --global --client demo/client.toml")]
     Run(RunOptions),
     /// Send a request and print the response. The request runs only once, even if retried
-    #[command(after_help = "Example:\n  quorumscope agent call counter --number 1 --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope agent call counter --number 1 --client demo/client.toml")]
     Call(CallOptions),
     /// Print one row for each agent
-    #[command(after_help = "Example:\n  quorumscope agent list --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope agent list --client demo/client.toml")]
     List {
         /// List the global agents of a federation with regions
         #[arg(long)]
         global: bool,
     },
     /// Print one row for each mailbox that has pending or failed messages (effects)
-    #[command(after_help = "Example:\n  quorumscope agent mailboxes --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope agent mailboxes --client demo/client.toml")]
     Mailboxes,
     /// Migrate an agent and wait for the migration to finish
-    #[command(after_help = "Example:\n  quorumscope agent migrate counter --to n2 --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope agent migrate counter --to n2 --client demo/client.toml")]
     Migrate {
         /// The agent's name or id
         agent: String,
@@ -74,7 +74,7 @@ enum Command {
         stop_start: bool,
     },
     /// Replace an agent's program, keeping its state
-    #[command(after_help = "Example:\n  quorumscope agent upgrade counter counter-v2.wasm --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope agent upgrade counter counter-v2.wasm --client demo/client.toml")]
     Upgrade {
         /// The agent's name or id
         agent: String,
@@ -82,14 +82,14 @@ enum Command {
         program: String,
     },
     /// Explain the scheduler's placement of an agent
-    #[command(after_help = "Example:\n  quorumscope agent why counter --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope agent why counter --client demo/client.toml")]
     Why {
         /// The agent's name or id
         agent: String,
     },
     /// Stop an agent and delete its state. Asks for confirmation if standard input is a terminal
     #[command(alias = "stop")]
-    #[command(after_help = "Example:\n  quorumscope agent delete counter --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope agent delete counter --client demo/client.toml")]
     Delete {
         /// The agent's name or id
         agent: String,
@@ -113,17 +113,17 @@ struct RunOptions {
     #[arg(long)]
     count: Option<u32>,
     /// CPU that each copy reserves, in thousandths of a core [default: 10]
-    #[arg(long)]
-    cpu_milli: Option<u32>,
+    #[arg(long, alias = "cpu-milli", value_name = "N")]
+    reserve_cpu_milli: Option<u32>,
     /// Memory that each copy reserves, in MiB [default: 16]
-    #[arg(long)]
-    memory_mib: Option<u32>,
+    #[arg(long, alias = "memory-mib", value_name = "N")]
+    reserve_memory_mib: Option<u32>,
     /// In a federation with regions: make the agent survive the loss of its region
     #[arg(long)]
     global: bool,
     /// Preferred zone, or preferred region with --global
-    #[arg(long)]
-    zone: Option<String>,
+    #[arg(long, alias = "zone", value_name = "ZONE")]
+    prefer_zone: Option<String>,
     /// A node that holds the agent's input data; may be repeated
     #[arg(long, alias = "data", value_name = "NODE")]
     data_node: Vec<NodeId>,
@@ -225,9 +225,9 @@ async fn start(client: &mut Client, run: &RunOptions) -> Result<Output, Failure>
         "program": program,
         "replicas": run.replicas,
         "count": run.count,
-        "cpu_milli": run.cpu_milli,
-        "memory_mib": run.memory_mib,
-        "zone": run.zone,
+        "cpu_milli": run.reserve_cpu_milli,
+        "memory_mib": run.reserve_memory_mib,
+        "zone": run.prefer_zone,
         "data": run.data_node.iter().map(NodeId::to_string).collect::<Vec<_>>(),
         "beside": run.beside,
     });

@@ -170,8 +170,8 @@ impl Processes {
             false if self.0.iter().any(|it| it.config.cluster.shards.is_some()) => ["kv set x 1", "shards show"],
             false => ["kv set x 1", "admin status"],
         };
-        print_line(&format!("\nTry, in another terminal:\n  quorumscope {first} --config {client}"));
-        print_line(&format!("  quorumscope {second} --config {client}\nCtrl-C stops the nodes and keeps their data."));
+        print_line(&format!("\nTry, in another terminal:\n  quorumscope {first} --client {client}"));
+        print_line(&format!("  quorumscope {second} --client {client}\nCtrl-C stops the nodes and keeps their data."));
     }
 }
 

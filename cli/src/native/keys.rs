@@ -221,12 +221,12 @@ fn next_steps(dir: &Path, file: &Path) -> Result<String, Failure> {
         NodeConfig::load_with(file, []).map_err(|error| Failure::input(error.to_string()))?;
     let (node_dir, client) =
         (file.parent().unwrap_or(file).display(), keys::client_file(dir, &cluster.regions, node.id));
-    let line = |command: &String| format!("  quorumscope {command} --config {}\n", client.display());
+    let line = |command: &String| format!("  quorumscope {command} --client {}\n", client.display());
     let admission: String = advice::admission(cluster.kind(), node.id).iter().map(line).collect();
     if cluster.kind() == ClusterKind::Federation {
         return Ok(format!(
             "Wrote {node_dir}. Invite the node, copy both to its machine, let it join, and start it:\n  \
-             quorumscope federation invite --config {} > invitation\n  \
+             quorumscope federation invite --client {} > invitation\n  \
              quorumscope federation join --config {file} --invitation invitation && quorumscope node --config {file}\n\
              To make it a voter:\n{admission}",
             client.display(),

@@ -41,8 +41,8 @@ pub struct Arguments {
 enum Command {
     /// Store a value. The write is applied only once, even if retried
     #[command(after_help = "Examples:
-  quorumscope kv set greeting hello --config demo/client.toml
-  quorumscope kv set locks/report alice --if-absent --ttl 30s --config demo/client.toml")]
+  quorumscope kv set greeting hello --client demo/client.toml
+  quorumscope kv set locks/report alice --if-absent --ttl 30s --client demo/client.toml")]
     Set {
         /// The key
         key: String,
@@ -62,7 +62,7 @@ enum Command {
         show_revision: bool,
     },
     /// Print a value, followed by a newline if it is text
-    #[command(after_help = "Example:\n  quorumscope kv get greeting --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope kv get greeting --client demo/client.toml")]
     Get {
         /// The key
         key: String,
@@ -77,7 +77,7 @@ enum Command {
         raw: bool,
     },
     /// Remove a key
-    #[command(after_help = "Example:\n  quorumscope kv delete greeting --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope kv delete greeting --client demo/client.toml")]
     Delete {
         /// The key
         key: String,
@@ -85,7 +85,7 @@ enum Command {
         only: ConditionOptions,
     },
     /// Reset a key's time to live without changing its value or revision
-    #[command(after_help = "Example:\n  quorumscope kv renew locks/report --ttl 30s --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope kv renew locks/report --ttl 30s --client demo/client.toml")]
     Renew {
         /// The key
         key: String,
@@ -99,7 +99,7 @@ enum Command {
     /// Print keys in order, each on a line with its revision and its value
     ///
     /// Fields are tab-separated. Control characters, backslashes and non-UTF-8 bytes are escaped with a backslash.
-    #[command(after_help = "Example:\n  quorumscope kv list locks/ --limit 10 --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope kv list locks/ --limit 10 --client demo/client.toml")]
     List {
         /// Only keys with this prefix
         #[arg(default_value = "", hide_default_value = true)]
@@ -120,7 +120,7 @@ enum Command {
     /// Print changes as they happen, and reconnect if a node fails
     ///
     /// Each line has the change type (set, delete or expire), key, revision and, for a set, the value, as in `kv list`.
-    #[command(after_help = "Example:\n  quorumscope kv watch locks/ --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope kv watch locks/ --client demo/client.toml")]
     Watch {
         /// Only keys with this prefix
         #[arg(default_value = "", hide_default_value = true)]
@@ -172,12 +172,12 @@ impl From<Consistency> for ReadConsistency {
     }
 }
 
-/// Which cluster to ask, and as whom.
+/// The options that select a cluster and the credentials for it.
 #[derive(Debug, Args)]
 pub struct Target {
     /// The cluster's client.toml [default: $QUORUMSCOPE_CLIENT]
-    #[arg(long, global = true, value_name = "FILE")]
-    config: Option<PathBuf>,
+    #[arg(long, alias = "config", global = true, value_name = "FILE")]
+    client: Option<PathBuf>,
     /// A node's URL, overriding the endpoints in client.toml; may be repeated
     #[arg(long, global = true, value_name = "URL")]
     endpoint: Vec<String>,
@@ -196,7 +196,7 @@ impl Target {
     /// Runs `work` with a client of the cluster.
     pub fn with_client<T>(&self, work: impl AsyncFnOnce(Client) -> Result<T, Failure>) -> Result<T, Failure> {
         let inherited = std::env::var_os("QUORUMSCOPE_CLIENT").filter(|path| !path.is_empty());
-        let file = self.config.clone().or(inherited.map(PathBuf::from)).map(ClientConfig::load).transpose();
+        let file = self.client.clone().or(inherited.map(PathBuf::from)).map(ClientConfig::load).transpose();
         let file = file.map_err(|error| Failure::input(error.to_string()))?.unwrap_or_default();
         let config = ClientConfig {
             endpoints: if self.endpoint.is_empty() { file.endpoints } else { self.endpoint.clone() },
@@ -205,7 +205,7 @@ impl Target {
         };
         if config.endpoints.is_empty() {
             return Err(Failure::input(
-                "specify a cluster with --config DIR/client.toml, QUORUMSCOPE_CLIENT or --endpoint",
+                "specify a cluster with --client DIR/client.toml, QUORUMSCOPE_CLIENT or --endpoint",
             ));
         }
         with_client(&config, self.timeout, work)

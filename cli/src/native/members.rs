@@ -20,13 +20,13 @@ use crate::report::{self, Format, Output};
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Print one row for each node of a running federation
-    #[command(after_help = "Example:\n  quorumscope federation status --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope federation status --client demo/client.toml")]
     Status {
         #[command(flatten)]
         target: Target,
     },
     /// Print an invitation for one node. Keep it secret
-    #[command(after_help = "Example:\n  quorumscope federation invite --config demo/client.toml > invitation")]
+    #[command(after_help = "Example:\n  quorumscope federation invite --client demo/client.toml > invitation")]
     Invite {
         /// How long the invitation is valid, up to 24h
         #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = parse_duration)]
@@ -42,7 +42,7 @@ pub enum Command {
   quorumscope federation join --config demo/n6/node.toml --invitation invitation")]
     Join(JoinOptions),
     /// Promote a node to voter, and wait until it has caught up
-    #[command(after_help = "Example:\n  quorumscope federation promote n6 --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope federation promote n6 --client demo/client.toml")]
     Promote {
         /// A node that has joined and is up, such as n6
         node: NodeId,
@@ -50,7 +50,7 @@ pub enum Command {
         target: Target,
     },
     /// Demote a voter, and wait until it is no longer a voter in any group
-    #[command(after_help = "Example:\n  quorumscope federation demote n2 --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope federation demote n2 --client demo/client.toml")]
     Demote {
         /// A voter, running or not, such as n2
         node: NodeId,
@@ -58,7 +58,7 @@ pub enum Command {
         target: Target,
     },
     /// Move a node's agents away, then remove the node
-    #[command(after_help = "Example:\n  quorumscope federation leave n6 --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope federation leave n6 --client demo/client.toml")]
     Leave {
         /// A non-voting node, such as n6
         node: NodeId,
@@ -66,7 +66,7 @@ pub enum Command {
         target: Target,
     },
     /// Permanently exclude a compromised node. Its agents restart on other nodes
-    #[command(after_help = "Example:\n  quorumscope federation quarantine n6 --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope federation quarantine n6 --client demo/client.toml")]
     Quarantine {
         /// The node, such as n6
         node: NodeId,

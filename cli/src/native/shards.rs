@@ -25,7 +25,7 @@ pub struct Arguments {
 #[derive(Debug, clap::Subcommand)]
 enum Command {
     /// Print the ranges, and the groups with their leaders
-    #[command(after_help = "Example:\n  quorumscope shards show --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope shards show --client demo/client.toml")]
     Show,
     /// Print the slot of a key
     #[command(after_help = "Example:\n  quorumscope shards slot users/alice")]
@@ -34,14 +34,14 @@ enum Command {
         key: String,
     },
     /// Split a range at a slot. Both parts stay in the same group
-    #[command(after_help = "Example:\n  quorumscope shards split 1000 --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope shards split 1000 --client demo/client.toml")]
     Split {
         /// The first slot of the new range
         #[arg(value_parser = integer::<u32>(0..=u64::from(SLOTS - 1)))]
         slot: u32,
     },
     /// Move a range to another group, and wait for the move to finish
-    #[command(after_help = "Example:\n  quorumscope shards move 1000 g2 --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope shards move 1000 g2 --client demo/client.toml")]
     Move {
         /// Any slot of the range
         #[arg(value_parser = integer::<u32>(0..=u64::from(SLOTS - 1)))]

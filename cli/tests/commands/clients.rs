@@ -22,7 +22,7 @@ fn kv_and_admin_output_and_exit_codes() {
     let daemon = runtime.block_on(Daemon::start(config)).unwrap();
     let [client, backup] = ["client.toml", "backup"].map(|name| dir.join(name).display().to_string());
     let endpoint = format!("http://{}", daemon.api());
-    let target = ["--config", &client, "--endpoint", &endpoint, "--timeout", "60s"];
+    let target = ["--client", &client, "--endpoint", &endpoint, "--timeout", "60s"];
     let run = |words: &[&str], code: i32| {
         let output = quorumscope(&[words, &target].concat());
         assert_eq!(output.status.code(), Some(code), "{words:?}: {}", text(&output.stderr));

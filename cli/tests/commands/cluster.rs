@@ -74,7 +74,7 @@ fn cluster_survives_restarts_and_leaves_no_orphans() {
     let stopped = || ports(port).all(|address| TcpStream::connect(address).is_err());
 
     let mut cluster = Cluster::start(&dir, port);
-    eventually("a write succeeds", || quorumscope(&["kv", "set", "x", "kept", "--config", &client]).status.success());
+    eventually("a write succeeds", || quorumscope(&["kv", "set", "x", "kept", "--client", &client]).status.success());
     let second = quorumscope(&["cluster", "--dir", &dir]);
     assert!(second.status.code() == Some(3) && text(&second.stderr).contains("n1 cannot listen"), "{second:?}");
     let other = test_dir("second").join("cluster");
@@ -92,7 +92,7 @@ fn cluster_survives_restarts_and_leaves_no_orphans() {
 
     let has =
         |table: &str, node: &str, role: &str| table.lines().any(|line| line.starts_with(node) && line.contains(role));
-    let admin = |words: &[&str]| text(&quorumscope(&[&["admin"], words, &["--config", &client]].concat()).stdout);
+    let admin = |words: &[&str]| text(&quorumscope(&[&["admin"], words, &["--client", &client]].concat()).stdout);
     let mut cluster = Cluster::start(&dir, port);
     let lists = |list: &str, node: &str| {
         let rows: serde_json::Value = serde_json::from_str(&admin(&["status", "--json"])).unwrap_or_default();
@@ -119,7 +119,7 @@ fn cluster_survives_restarts_and_leaves_no_orphans() {
     kill_process(cluster.nodes[0], Signal::KILL).expect("it runs");
     cluster.read_until("n1 stopped");
     eventually("two nodes answer", || {
-        text(&quorumscope(&["kv", "get", "x", "--config", &client]).stdout).contains("kept")
+        text(&quorumscope(&["kv", "get", "x", "--client", &client]).stdout).contains("kept")
     });
     drop(cluster);
     eventually("the nodes stop after their supervisor is killed", stopped);

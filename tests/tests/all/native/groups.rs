@@ -232,7 +232,7 @@ fn corrupt_voter_is_replaced_as_error_advises() {
 #[test]
 fn backup_includes_global_and_regional_agents() {
     let mut old = Cluster::launch(federation::regions(&binary(), "").with("NODE_SEGMENT_BYTES", 1 << 20));
-    retry(&old, "agent run counter --name own --config cluster/client-eu.toml");
+    retry(&old, "agent run counter --name own --client cluster/client-eu.toml");
     retry(&old, "agent run counter --name visits --global");
     let callers = |cluster: &Cluster, session| {
         [AgentClient::through(cluster, &[4], "own", session), AgentClient::through(cluster, &[1, 2], "visits", session)]

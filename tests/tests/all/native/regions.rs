@@ -11,7 +11,7 @@ use super::binary;
 
 /// Runs a command with the endpoints of one region.
 fn within(cluster: &Cluster, region: &str, command: &str) -> Result<String, String> {
-    cluster.try_run(&format!("{command} --config cluster/client-{region}.toml"))
+    cluster.try_run(&format!("{command} --client cluster/client-{region}.toml"))
 }
 
 /// The command must be safe to repeat.
@@ -46,7 +46,7 @@ fn agents_survive_outage_of_other_level() {
         .unwrap();
 
     // The voter of us is full, so a global agent runs there on a node that no gateway's configuration lists.
-    retry(&cluster, "us", "agent run counter --name ballast --cpu-milli 4000");
+    retry(&cluster, "us", "agent run counter --name ballast --reserve-cpu-milli 4000");
     cluster.run("config add-node --dir cluster --region us");
     fs::write(cluster.sandbox.dir.join("invitation"), retry(&cluster, "us", "federation invite")).unwrap();
     cluster.run("federation join --config cluster/n8/node.toml --invitation invitation --timeout 60s");
@@ -66,15 +66,19 @@ fn agents_survive_outage_of_other_level() {
         assert_eq!(retry(&cluster, region, &format!("agent call {agent} --read")), format!("{count}\n"));
     }
     await_rejection(&cluster, "agent run counter", "add --global");
-    await_rejection(&cluster, "agent run counter --global --zone mars", "no node of this federation is in this zone");
     await_rejection(
         &cluster,
-        "agent run counter --data-node n5 --config cluster/client-eu.toml",
+        "agent run counter --global --prefer-zone mars",
+        "no node of this federation is in this zone",
+    );
+    await_rejection(
+        &cluster,
+        "agent run counter --data-node n5 --client cluster/client-eu.toml",
         "n5 is not a node of this",
     );
     await_rejection(
         &cluster,
-        "agent delete visits --config cluster/client-eu.toml",
+        "agent delete visits --client cluster/client-eu.toml",
         "to delete a global agent, use its id",
     );
     await_rejection(&cluster, "agent mailboxes", "mailboxes belong to a region");
@@ -92,7 +96,7 @@ fn agents_survive_outage_of_other_level() {
             rows.iter().any(|row| output.contains(row)).then_some(())
         });
     }
-    await_rejection(&cluster, "agent call own --config cluster/client-ap.toml", "no running agent");
+    await_rejection(&cluster, "agent call own --client cluster/client-ap.toml", "no running agent");
 
     // The region returns with its own agent, and gives up the global one.
     eu.iter().for_each(|node| cluster.start(*node));
