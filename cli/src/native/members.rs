@@ -176,11 +176,14 @@ fn change_vote(target: &Target, path: &str, node: NodeId, wanted: &str) -> Resul
 }
 
 fn join(join: &JoinOptions) -> Result<Output, Failure> {
+    let fix = "create one with `quorumscope config add-node`";
+    if let Ok(false) = join.config.try_exists() {
+        return Err(Failure::input(format!("{}: no such file; {fix}", join.config.display())));
+    }
     let config = NodeConfig::load(&join.config).map_err(|error| Failure::input(error.to_string()))?;
     let (node, cluster) = (config.node.id, &config.cluster);
     let (Some(member), Some(usual)) = (cluster.member(node).filter(|own| own.role == Role::Joining), cluster.agents)
     else {
-        let fix = "create one with `quorumscope config add-node`";
         return Err(Failure::input(format!("{} is not a new node of a federation; {fix}", join.config.display())));
     };
     let capacity = Capacity {

@@ -45,7 +45,10 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         println!("formatted {} for {node}", data.display());
     } else if let Some(file) = &arguments.restore {
         let backup = std::fs::read(file).map_err(|error| Failure::reading(file, &error))?;
-        Daemon::restore(&config, &backup).map_err(failed)?;
+        Daemon::restore(&config, &backup).map_err(|error| match error {
+            DaemonError::Input(problem) => Failure::input(format!("{}: {problem}", file.display())),
+            other => failed(other),
+        })?;
         println!("restored {} into {} for {node}", file.display(), data.display());
     } else if let Some(file) = &arguments.retire {
         retire(&config, &arguments.lost, file)?;

@@ -144,3 +144,20 @@ fn config_validates_input_and_prints_token() {
     let printed = text(&quorumscope(&[&token[..], &["get,set"]].concat()).stdout);
     assert_eq!((printed.lines().count(), printed.split('.').count()), (1, 3));
 }
+
+#[test]
+fn join_without_config_suggests_add_node() {
+    let config = test_dir("join").join("node.toml").display().to_string();
+    let line = expect_error(&["federation", "join", "--config", &config, "--invitation", "invitation"]);
+    assert!(line.contains(&config) && line.contains("config add-node"), "{line}");
+}
+
+#[test]
+fn restore_error_names_the_backup() {
+    let dir = test_dir("restore").display().to_string();
+    assert!(quorumscope(&["config", "generate", "--dir", &dir]).status.success());
+    let backup = format!("{dir}/old.backup");
+    std::fs::write(&backup, b"QSBACKUP\x01").expect("the directory is writable");
+    let line = expect_error(&["node", "--config", &format!("{dir}/n1/node.toml"), "--restore", &backup]);
+    assert!(line.contains(&format!("{backup}: the backup has version 1")), "{line}");
+}
