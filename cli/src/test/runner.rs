@@ -103,9 +103,9 @@ mod supervisor {
 
     use super::{RealTimeNode, Rng};
 
-    pub struct Supervised;
+    pub struct SupervisedNode;
 
-    impl Supervised {
+    impl SupervisedNode {
         pub fn start(_: &[String], _: Rng) -> io::Result<RealTimeNode> {
             Err(absent())
         }
