@@ -6,14 +6,13 @@ mod shards;
 use std::fmt::{Display, Write as _};
 use std::fs::File;
 use std::io::Read as _;
-use std::num::NonZeroUsize;
+use std::mem;
 use std::ops::Range;
+use std::panic::{self, AssertUnwindSafe};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::str::FromStr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::thread;
 use std::time::Instant;
 
 use quorumscope_core::types::Time;
@@ -27,6 +26,7 @@ use serde_json::{Value, json};
 
 use crate::failure::Failure;
 use crate::number::integer;
+use crate::parallel;
 use crate::report::{Format, Output, exit_code, millis};
 
 /// Simulate a federation of agents, or manage the nodes of a running one
@@ -298,7 +298,7 @@ fn sweep(explore: &ExploreOptions, format: Format) -> Result<ExitCode, Failure> 
     let first = explore.first + explore.seeds.start;
     let runs = (explore.seeds.end - explore.seeds.start) * cases;
     let nth = |run: u64| (first + run / cases, explore.migration.then_some((run % cases) as usize + 1));
-    let (next, end, started) = (AtomicU64::new(0), AtomicU64::new(runs), Instant::now());
+    let started = Instant::now();
     let options = options(&explore.rule_off);
     let check = |(seed, case)| {
         if explore.sharded {
@@ -307,32 +307,26 @@ fn sweep(explore: &ExploreOptions, format: Format) -> Result<ExitCode, Failure> 
         let report = agents::run(&generate_script(seed, case, explore.multi_region), &options);
         outcome(&report, report.coverage.counters())
     };
-    // Runs start in order and none starts after a failure, so the first failure is found regardless of scheduling.
-    let work = || {
-        let mut coverage = Vec::new();
-        loop {
-            let run = next.fetch_add(1, Ordering::Relaxed);
-            if run >= end.load(Ordering::Relaxed) {
-                return (coverage, None);
-            }
-            let (counters, violation) = check(nth(run));
-            coverage = sum(coverage, counters);
-            if let Some(violation) = violation {
-                end.fetch_min(run, Ordering::Relaxed);
-                return (coverage, Some((run, violation)));
-            }
-        }
+    let run_nth = |_, run| match panic::catch_unwind(AssertUnwindSafe(|| check(nth(run)))) {
+        Ok((counters, violation)) => Ok((counters, violation.map(|violation| (run, violation)))),
+        Err(_) => Err(Failure::environment("a run panicked: report this as a bug")),
     };
-    let jobs = explore.jobs.unwrap_or_else(|| thread::available_parallelism().map_or(1, NonZeroUsize::get));
-    let results: Result<Vec<_>, _> = thread::scope(|scope| {
-        let threads: Vec<_> = (0..jobs).map(|_| scope.spawn(work)).collect();
-        threads.into_iter().map(thread::ScopedJoinHandle::join).collect()
-    });
-    let results = results.map_err(|_| Failure::environment("a run panicked: report this as a bug"))?;
+    let mut coverage = Vec::new();
+    let mut failures = Vec::new();
+    let threads = parallel::threads(explore.jobs);
+    parallel::sweep(
+        0..runs,
+        threads,
+        run_nth,
+        |(_, failure)| failure.is_some(),
+        |(counters, failure)| {
+            coverage = sum(mem::take(&mut coverage), counters);
+            failures.extend(failure);
+        },
+    )?;
 
-    if let Some((run, violation)) = results.iter().filter_map(|(_, failed)| failed.as_ref()).min_by_key(|(run, _)| run)
-    {
-        let (seed, case) = nth(*run);
+    if let Some((run, violation)) = failures.into_iter().min() {
+        let (seed, case) = nth(run);
         let mut replay = format!("quorumscope federation run --seed {seed}");
         replay.extend(case.map(|case| format!(" --kills {case}")));
         replay.extend(explore.multi_region.then_some(" --multi-region"));
@@ -343,7 +337,6 @@ fn sweep(explore: &ExploreOptions, format: Format) -> Result<ExitCode, Failure> 
         format.print(Output::new(json, format!("seed {seed} FAILED: {violation}\nreplay: {replay}")))?;
         return Ok(exit_code(true, false));
     }
-    let coverage = results.into_iter().map(|(part, _)| part).fold(Vec::new(), sum);
     let seconds = started.elapsed().as_secs_f64();
     let mut text = format!("all invariants hold in {runs} runs ({seconds:.1} s)\n");
     text.extend(coverage.iter().map(|(name, count)| format!("{count:>12}  {name}\n")));

@@ -29,6 +29,28 @@ const MAX_LIMIT: u64 = 1_000_000_000;
   quorumscope model-check --terms 1 --commands 1
   quorumscope model-check --terms 2 --commands 0 --rule-off raft.up-to-date-check")]
 pub struct Arguments {
+    #[command(flatten)]
+    bounds: BoundOptions,
+    /// Disable a rule; may be repeated
+    #[arg(long, value_name = "RULE")]
+    rule_off: Vec<String>,
+    /// Stop after this many states
+    #[arg(long, value_name = "N", value_parser = integer::<u64>(1..=MAX_LIMIT))]
+    max_states: Option<u64>,
+    /// Stop after this many seconds
+    #[arg(long, value_name = "N", value_parser = integer::<u64>(1..=MAX_LIMIT))]
+    max_seconds: Option<u64>,
+    /// Stop once this much memory is used, in megabytes
+    #[arg(long, value_name = "N", default_value_t = 4_096, value_parser = integer::<u64>(1..=MAX_LIMIT))]
+    max_megabytes: u64,
+    /// Print one JSON object
+    #[arg(long)]
+    json: bool,
+}
+
+/// The options that bound the state space. The JSON report repeats them.
+#[derive(Clone, Copy, Debug, clap::Args, Serialize)]
+struct BoundOptions {
     /// Number of nodes
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = integer::<u8>(0..=MAX_BOUND))]
     nodes: u8,
@@ -53,33 +75,12 @@ pub struct Arguments {
     /// Maximum number of entries per AppendEntries message
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = integer::<u8>(0..=MAX_BOUND))]
     batch: u8,
-    /// Disable a rule; may be repeated
-    #[arg(long, value_name = "RULE")]
-    rule_off: Vec<String>,
-    /// Stop after this many states
-    #[arg(long, value_name = "N", value_parser = integer::<u64>(1..=MAX_LIMIT))]
-    max_states: Option<u64>,
-    /// Stop after this many seconds
-    #[arg(long, value_name = "N", value_parser = integer::<u64>(1..=MAX_LIMIT))]
-    max_seconds: Option<u64>,
-    /// Stop once this much memory is used, in megabytes
-    #[arg(long, value_name = "N", default_value_t = 4_096, value_parser = integer::<u64>(1..=MAX_LIMIT))]
-    max_megabytes: u64,
-    /// Print one JSON object
-    #[arg(long)]
-    json: bool,
 }
 
 #[derive(Serialize)]
 struct Report {
-    nodes: u8,
-    terms: u8,
-    commands: u8,
-    crashes: u8,
-    lost_stores: u8,
-    in_flight: u8,
-    pending: u8,
-    batch: u8,
+    #[serde(flatten)]
+    bounds: BoundOptions,
     rules_off: Vec<&'static str>,
     /// The disabled rules that do not affect this search.
     outside: Vec<&'static str>,
@@ -126,13 +127,10 @@ impl StopReason {
 /// Runs the command.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let bounds = validate(arguments).map_err(Failure::input)?;
-    let outside: Vec<_> = bounds.irrelevant_rules().map(Rule::name).collect();
     let mut search = Search::new(bounds).map_err(|error| Failure::input(format!("--{error}")))?;
     let began = Instant::now();
     let end = explore(&mut search, arguments, began);
-    let took = began.elapsed();
-    let counterexample = search.counterexample();
-    let report = Report { outside, ..make_report(&search, end, took, counterexample) };
+    let report = make_report(arguments.bounds, &mut search, end, began.elapsed());
     if arguments.json {
         report::print_json(&report)?;
     } else {
@@ -142,21 +140,12 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
 }
 
 fn validate(arguments: &Arguments) -> Result<Bounds, String> {
-    let (lost, crashes) = (arguments.lost_stores, arguments.crashes);
-    if lost > crashes {
-        return Err(format!("--lost-stores {lost}: must not exceed --crashes, which is {crashes}"));
+    let BoundOptions { nodes, terms, commands, crashes, lost_stores, in_flight, pending, batch } = arguments.bounds;
+    if lost_stores > crashes {
+        return Err(format!("--lost-stores {lost_stores}: must not exceed --crashes, which is {crashes}"));
     }
-    Ok(Bounds {
-        nodes: arguments.nodes,
-        terms: arguments.terms,
-        commands: arguments.commands,
-        crashes: arguments.crashes,
-        lost_stores: arguments.lost_stores,
-        in_flight: arguments.in_flight,
-        pending: arguments.pending,
-        batch: arguments.batch,
-        rules_off: arguments.rule_off.iter().map(|name| rule(name)).collect::<Result<_, _>>()?,
-    })
+    let rules_off = arguments.rule_off.iter().map(|name| rule(name)).collect::<Result<_, _>>()?;
+    Ok(Bounds { nodes, terms, commands, crashes, lost_stores, in_flight, pending, batch, rules_off })
 }
 
 fn explore(search: &mut Search, arguments: &Arguments, began: Instant) -> StopReason {
@@ -191,21 +180,13 @@ fn progress() -> ProgressBar {
     ProgressBar::new_spinner().with_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()))
 }
 
-fn make_report(search: &Search, end: StopReason, took: Duration, counterexample: Option<Counterexample>) -> Report {
-    let bounds = search.bounds().clone();
+fn make_report(bounds: BoundOptions, search: &mut Search, end: StopReason, took: Duration) -> Report {
     let SearchStats { states, transitions, depth, waiting, bytes, .. } = search.stats();
     let seconds = took.as_secs_f64().max(1e-6);
     Report {
-        nodes: bounds.nodes,
-        terms: bounds.terms,
-        commands: bounds.commands,
-        crashes: bounds.crashes,
-        lost_stores: bounds.lost_stores,
-        in_flight: bounds.in_flight,
-        pending: bounds.pending,
-        batch: bounds.batch,
-        rules_off: bounds.rules_off.iter().copied().map(Rule::name).collect(),
-        outside: Vec::new(),
+        bounds,
+        rules_off: search.bounds().rules_off.iter().copied().map(Rule::name).collect(),
+        outside: search.bounds().irrelevant_rules().map(Rule::name).collect(),
         states,
         transitions,
         depth,
@@ -214,11 +195,9 @@ fn make_report(search: &Search, end: StopReason, took: Duration, counterexample:
         states_per_second: (states as f64 / seconds) as u64,
         megabytes: bytes >> 20,
         ended: end.name(),
-        counterexample: counterexample.map(|Counterexample { property, detail, steps }| CounterexampleReport {
-            property,
-            detail,
-            steps,
-        }),
+        counterexample: search
+            .counterexample()
+            .map(|Counterexample { property, detail, steps }| CounterexampleReport { property, detail, steps }),
     }
 }
 
@@ -229,12 +208,12 @@ fn to_text(report: &Report) -> String {
         text,
         "{} nodes, {} terms, {} commands, {} crashes, {} in flight, {} pending: {} states, {} transitions in {:.1} s \
          ({} states/s), {} MB",
-        report.nodes,
-        report.terms,
-        report.commands,
-        report.crashes,
-        report.in_flight,
-        report.pending,
+        report.bounds.nodes,
+        report.bounds.terms,
+        report.bounds.commands,
+        report.bounds.crashes,
+        report.bounds.in_flight,
+        report.bounds.pending,
         report.states,
         report.transitions,
         report.seconds,

@@ -7,11 +7,12 @@ use std::sync::Arc;
 
 use quorumscope_relay::{Relay, Settings, Switch, SwitchSettings};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use tokio::runtime::Builder;
 
 use crate::failure::Failure;
 use crate::native::shutdown_signal;
 use crate::number::integer;
-use crate::{page, serve};
+use crate::{page, runtime, serve};
 
 /// The default connection limit, about twice what 2,000 followers need.
 pub const MAX_CONNECTIONS: usize = 4_096;
@@ -55,11 +56,7 @@ pub struct Arguments {
 
 /// Serves until SIGINT or SIGTERM.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| Failure::environment(format!("cannot start threads: {error}")))?;
-    let served = runtime.block_on(serve(arguments));
-    runtime.shutdown_background();
-    served.map(|()| ExitCode::SUCCESS)
+    runtime::block_on_with(Builder::new_multi_thread(), serve(arguments)).map(|()| ExitCode::SUCCESS)
 }
 
 async fn serve(arguments: &Arguments) -> Result<(), Failure> {

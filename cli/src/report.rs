@@ -128,11 +128,16 @@ pub fn link(page: &str, scenario: &Scenario, cursor: Time, digest: Option<Digest
 
 /// Prints to standard output, ignoring a broken pipe.
 pub fn print(text: &str) -> Result<(), Failure> {
-    match io::stdout().lock().write_all(text.as_bytes()) {
-        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
-            Err(Failure::environment(format!("standard output: {error}")))
-        }
-        Ok(()) | Err(_) => Ok(()),
+    write(text.as_bytes()).map(drop)
+}
+
+/// Writes to standard output and flushes. Returns `false` on a broken pipe.
+pub fn write(bytes: &[u8]) -> Result<bool, Failure> {
+    let mut output = io::stdout().lock();
+    match output.write_all(bytes).and_then(|()| output.flush()) {
+        Ok(()) => Ok(true),
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),
+        Err(error) => Err(Failure::environment(format!("standard output: {error}"))),
     }
 }
 

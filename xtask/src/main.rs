@@ -174,46 +174,27 @@ fn start(task: Task) -> Result<ExitCode> {
             } else {
                 page::build_into(build, &out)?;
             }
-            Ok(ExitCode::SUCCESS)
         }
-        Task::Package => {
-            package::build()?;
-            Ok(ExitCode::SUCCESS)
-        }
-        Task::Docs => site::build_with_page().map(|()| ExitCode::SUCCESS),
-        Task::DocsInto { out } => site::build_into(&out).map(|()| ExitCode::SUCCESS),
-        Task::Install(install) => install.run().map(|()| ExitCode::SUCCESS),
-        Task::Dist => dist::build().map(|()| ExitCode::SUCCESS),
-        Task::EmbedMatrix { names } => {
-            package::matrix(&names)?;
-            Ok(ExitCode::SUCCESS)
-        }
-        Task::BenchEvents { seeds, rounds, against } => {
-            match against {
-                Some(commit) => events::against(&commit, seeds, rounds)?,
-                None => events::run(seeds, rounds)?,
-            }
-            Ok(ExitCode::SUCCESS)
-        }
-        Task::BenchLoad { against, rounds } => load::against(&against, rounds).map(|()| ExitCode::SUCCESS),
-        Task::BenchPeers { arguments } => {
-            peers::native(&arguments)?;
-            Ok(ExitCode::SUCCESS)
-        }
-        Task::BenchPeersWasm { rounds } => {
-            peers::wasm(rounds)?;
-            Ok(ExitCode::SUCCESS)
-        }
-        Task::BenchNode { arguments } => native::bench("bench-node", &arguments).map(|()| ExitCode::SUCCESS),
-        Task::BenchFederation { arguments } => {
-            native::bench("bench-federation", &arguments).map(|()| ExitCode::SUCCESS)
-        }
-        Task::BenchLogs { arguments } => native::on_logs("speed.mjs", &arguments).map(|()| ExitCode::SUCCESS),
-        Task::EtcdCauses { arguments } => native::on_logs("causes.mjs", &arguments).map(|()| ExitCode::SUCCESS),
-        Task::Chaos { arguments } => native::chaos(&arguments).map(|()| ExitCode::SUCCESS),
-        Task::Faults(faults) => faults.run().map(|()| ExitCode::SUCCESS),
+        Task::Package => package::build()?,
+        Task::Docs => site::build_with_page()?,
+        Task::DocsInto { out } => site::build_into(&out)?,
+        Task::Install(install) => install.run()?,
+        Task::Dist => dist::build()?,
+        Task::EmbedMatrix { names } => package::matrix(&names)?,
+        Task::BenchEvents { seeds, rounds, against: Some(commit) } => events::against(&commit, seeds, rounds)?,
+        Task::BenchEvents { seeds, rounds, against: None } => events::run(seeds, rounds)?,
+        Task::BenchLoad { against, rounds } => load::against(&against, rounds)?,
+        Task::BenchPeers { arguments } => peers::native(&arguments)?,
+        Task::BenchPeersWasm { rounds } => peers::wasm(rounds)?,
+        Task::BenchNode { arguments } => native::bench("bench-node", &arguments)?,
+        Task::BenchFederation { arguments } => native::bench("bench-federation", &arguments)?,
+        Task::BenchLogs { arguments } => native::on_logs("speed.mjs", &arguments)?,
+        Task::EtcdCauses { arguments } => native::on_logs("causes.mjs", &arguments)?,
+        Task::Chaos { arguments } => native::chaos(&arguments)?,
+        Task::Faults(faults) => faults.run()?,
         #[cfg(feature = "run")]
-        Task::Run { serve } => run::serve(&serve),
-        Task::Test { steps } => gate::run(&steps),
+        Task::Run { serve } => return run::serve(&serve),
+        Task::Test { steps } => return gate::run(&steps),
     }
+    Ok(ExitCode::SUCCESS)
 }

@@ -11,10 +11,11 @@ use quorumscope_relay::Published;
 use tokio::sync::watch;
 
 use super::page::PageOptions;
-use super::{block_on, input, json, time};
+use super::{input, json, time};
 use crate::failure::Failure;
 use crate::native::shutdown_signal;
 use crate::report;
+use crate::runtime::block_on;
 
 const EXAMPLES: &str = "Reads the logs of etcd, Consul, Nomad, Vault, MongoDB, ovsdb-server, ZooKeeper, Ceph's
 monitors, NATS JetStream, RabbitMQ and Quorumscope's own nodes.
@@ -97,9 +98,5 @@ fn summarize_problems(problems: &[String]) -> Failure {
 fn verdict(analysis: &Analysis) -> ExitCode {
     let checks = || [analysis].into_iter().chain(&analysis.other_groups).flat_map(|group| &group.checks);
     let any = |holds| checks().any(|check| check.holds == holds);
-    match (any(Some(false)), any(None)) {
-        (true, _) => ExitCode::FAILURE,
-        (false, true) => ExitCode::from(4),
-        (false, false) => ExitCode::SUCCESS,
-    }
+    report::exit_code(any(Some(false)), any(None))
 }

@@ -16,11 +16,12 @@ use quorumscope_relay::Published;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Interval, MissedTickBehavior, interval, sleep};
 
+use super::json;
 use super::page::PageOptions;
 use super::source::{Group, StatusClient, TlsOptions, base_url};
-use super::{block_on, json};
 use crate::failure::Failure;
 use crate::native::shutdown_signal;
+use crate::runtime::block_on;
 
 /// How often the output file and the page are updated. The page polls at the same interval.
 const PUBLISH_INTERVAL: Duration = Duration::from_secs(1);

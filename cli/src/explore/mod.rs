@@ -16,7 +16,6 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::thread;
 use std::time::Duration;
 
 use quorumscope_core::types::Time;
@@ -26,6 +25,7 @@ use quorumscope_node::config::parse_duration;
 
 use crate::failure::Failure;
 use crate::number::integer;
+use crate::parallel;
 use crate::report as output;
 use report::{FailureReport, make_report, to_text};
 use search::{SearchOptions, SearchPlan, command, validate};
@@ -102,7 +102,7 @@ const SEARCH: [&str; 11] = [
 
 /// Runs the command.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
-    let threads = arguments.jobs.unwrap_or_else(|| thread::available_parallelism().map_or(1, usize::from));
+    let threads = parallel::threads(arguments.jobs);
     if arguments.idle.is_some() && !arguments.worker {
         return Err(Failure::input("--idle needs --worker"));
     }

@@ -16,7 +16,7 @@ use quorumscope_node::{ClusterKind, NEWEST_FORMAT, backup};
 use serde_json::{Value, json};
 
 use super::kv::Target;
-use super::members::{items, text};
+use super::members::{items, table, text};
 use super::roles;
 use super::voters;
 use crate::failure::Failure;
@@ -181,7 +181,7 @@ fn members(response: &Value) -> Output {
 const KINDS: [&str; 3] = ["voters", "learners", "observers"];
 
 fn names(list: &Value) -> impl Iterator<Item = &str> {
-    list.as_array().into_iter().flatten().filter_map(Value::as_str)
+    items(list).filter_map(Value::as_str)
 }
 
 async fn save(client: &mut Client, file: &Path, skipped: &[String]) -> Result<Output, Failure> {
@@ -259,7 +259,7 @@ async fn status(client: &Client, format: Format) -> Result<ExitCode, Failure> {
         if rows.iter().any(is_member) {
             continue;
         }
-        let peer = newest["peers"].as_array().into_iter().flatten().find(|peer| peer["node"] == member);
+        let peer = items(&newest["peers"]).find(|peer| peer["node"] == member);
         let endpoint = peer.and_then(|peer| peer["api"].as_str());
         let known = rows.iter().position(|row| Some(&*row.endpoint) == endpoint && row.status.is_err());
         let status = match (known.map(|known| rows.remove(known)), endpoint) {
@@ -282,7 +282,7 @@ async fn status(client: &Client, format: Format) -> Result<ExitCode, Failure> {
         }
     }
     rows.sort_by_key(|row| row["node"].as_str().and_then(|node| node.parse().ok()).unwrap_or(NodeId(u32::MAX)));
-    format.print(Output::new(json!(rows), table(&rows)))?;
+    format.print(Output::new(json!(rows), status_table(&rows)))?;
     Ok(if complete { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
@@ -296,21 +296,11 @@ impl StatusRow {
     }
 }
 
-fn table(rows: &[Value]) -> String {
-    const COLUMNS: [&str; 9] =
-        ["node", "role", "term", "leader", "commit", "applied", "snapshot_index", "format", "endpoint"];
-    let cell = |value: &Value| match value {
-        Value::Null => "-".to_owned(),
-        Value::String(text) => text.clone(),
-        other => other.to_string(),
-    };
-    let head = (COLUMNS.map(|name| name.trim_end_matches("_index").to_uppercase()), "");
-    let body = rows.iter().map(|row| (COLUMNS.map(|name| cell(&row[name])), row["error"].as_str().unwrap_or_default()));
-    let lines: Vec<_> = [head].into_iter().chain(body).collect();
-    let width = |column: usize| lines.iter().map(|(cells, _)| cells[column].len()).max().unwrap_or(0);
-    let line = |(cells, error): &([String; 9], &str)| {
-        let padded: String = cells.iter().enumerate().map(|(at, cell)| format!("{cell:0$}  ", width(at))).collect();
-        (padded + error).trim_end().to_owned() + "\n"
-    };
-    lines.iter().map(line).collect()
+fn status_table(rows: &[Value]) -> String {
+    const FIELDS: [&str; 10] =
+        ["node", "role", "term", "leader", "commit", "applied", "snapshot_index", "format", "endpoint", "error"];
+    let head = ["NODE", "ROLE", "TERM", "LEADER", "COMMIT", "APPLIED", "SNAPSHOT", "FORMAT", "ENDPOINT", ""];
+    let cell =
+        |row: &Value, field| if field == "error" && row[field].is_null() { String::new() } else { text(&row[field]) };
+    table(head, rows.iter().map(|row| FIELDS.map(|field| cell(row, field))))
 }

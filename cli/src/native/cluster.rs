@@ -16,12 +16,12 @@ use quorumscope_node::config::NodeConfig;
 use quorumscope_node::keys;
 use rustix::process::{Signal, getpid, kill_process};
 use tokio::net::TcpStream;
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
 use super::keys::{ClusterOptions, failure, generate};
-use super::{preflight, roles};
+use super::{preflight, roles, shutdown_signal};
 use crate::failure::Failure;
+use crate::runtime::block_on;
 
 /// The environment variable that marks a node as a child of this command.
 const SUPERVISED: &str = "QUORUMSCOPE_SUPERVISED";
@@ -100,14 +100,12 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     if files.is_empty() {
         return Err(Failure::input(format!("{} contains no node directories; choose a new --dir", dir.display())));
     }
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(environment)?;
     let mut processes = Processes::default();
-    runtime.block_on(async {
-        let mut interrupt = signal(SignalKind::interrupt()).map_err(environment)?;
-        let mut terminate = signal(SignalKind::terminate()).map_err(environment)?;
+    block_on(async {
         tokio::select! {
-            _ = interrupt.recv() => Ok(ExitCode::SUCCESS),
-            _ = terminate.recv() => Ok(ExitCode::SUCCESS),
+            // Install the signal handlers before the first node starts.
+            biased;
+            () = shutdown_signal() => Ok(ExitCode::SUCCESS),
             failure = processes.supervise(dir, &files, exists) => failure,
         }
     })

@@ -16,8 +16,8 @@ use quorumscope_node::config::{ClientConfig, parse_duration};
 use serde_json::json;
 
 use crate::failure::Failure;
-use crate::report::{Format, Output};
-use lines::print;
+use crate::report::{self, Format, Output};
+use crate::runtime::block_on;
 
 const NO_VALUE: u8 = 1;
 const CONDITION_FAILED: u8 = 4;
@@ -218,9 +218,7 @@ pub fn with_client<T>(
     timeout: Duration,
     work: impl AsyncFnOnce(Client) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
-    let client = Client::new(config, timeout)?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(|error| Failure::environment(error.to_string()))?.block_on(work(client))
+    block_on(work(Client::new(config, timeout)?))
 }
 
 impl From<ClientError> for Failure {
@@ -267,7 +265,7 @@ async fn perform(client: &mut Client, command: &Command, format: Format) -> Resu
             }
             let revision = if *show_revision { format!("{} ", entry.revision) } else { String::new() };
             let end = if *raw || str::from_utf8(&entry.value).is_err() { "" } else { "\n" };
-            return print(&[revision.as_bytes(), &entry.value, end.as_bytes()].concat()).map(drop);
+            return report::write(&[revision.as_bytes(), &entry.value, end.as_bytes()].concat()).map(drop);
         }
         Command::Delete { key, only } => {
             let written = client.delete_if(key, only.condition()).await?;
@@ -296,7 +294,7 @@ async fn perform(client: &mut Client, command: &Command, format: Format) -> Resu
                 if *show_cursor {
                     change.text = format!("{}\t{}", watch.cursor(), change.text);
                 }
-                if !print(format.render(change).as_bytes())? {
+                if !report::write(format.render(change).as_bytes())? {
                     break;
                 }
             }
@@ -321,7 +319,7 @@ async fn list(
         let mut page = client.list(prefix, after.as_deref(), limit, how).await?;
         let cursor = first.get_or_insert(page.cursor);
         let text: String = page.entries.iter().map(|entry| format.render(lines::entry(entry))).collect();
-        let is_read = print(text.as_bytes())?;
+        let is_read = report::write(text.as_bytes())?;
         left = left.saturating_sub(page.entries.len() as u64);
         after = page.entries.pop().map(|entry| entry.key);
         if !is_read || !page.more || left == 0 || after.is_none() {

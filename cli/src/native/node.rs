@@ -12,6 +12,7 @@ use quorumscope_node::{Daemon, DaemonError, GroupDaemon, RetiredState, StoreErro
 
 use super::shutdown_signal;
 use crate::failure::Failure;
+use crate::runtime::block_on;
 
 /// Run a native node, or prepare its data directory
 #[derive(Debug, clap::Args)]
@@ -54,11 +55,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         retire(&config, &arguments.lost, file)?;
     } else {
         telemetry::init_logs();
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(|error| Failure::environment(format!("cannot start the runtime: {error}")))?;
-        let served = runtime.block_on(serve(config));
-        runtime.shutdown_background();
-        served?;
+        block_on(serve(config))?;
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -4,9 +4,10 @@ use std::process::ExitCode;
 
 use hyper::Method;
 use quorumscope_federation::shard::{SLOTS, Slot};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::kv::Target;
+use super::members::{items, text};
 use crate::failure::Failure;
 use crate::number::integer;
 use crate::report::{Format, Output};
@@ -64,18 +65,16 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         Command::Move { slot, to } => (Method::POST, "/shards/move", json!({ "slot": slot, "to": to }).to_string()),
     };
     let map = arguments.target.with_client(async |mut client| Ok(client.request(method, path, body).await?))?;
-    let rows = |name: &str| map[name].as_array().cloned().unwrap_or_default();
-    let cell = |value: &Value| value.as_u64().map_or_else(|| value.as_str().unwrap_or("-").into(), |it| it.to_string());
-    let mut text = String::from("first   last  group\n");
-    for range in rows("ranges") {
-        let [first, last, group] = ["first", "last", "group"].map(|name| cell(&range[name]));
+    let mut lines = String::from("first   last  group\n");
+    for range in items(&map["ranges"]) {
+        let [first, last, group] = ["first", "last", "group"].map(|name| text(&range[name]));
         let moving = range["moving_to"].as_str().map(|to| format!(", moving to {to}")).unwrap_or_default();
-        text += &format!("{first:>5}  {last:>5}  {group}{moving}\n");
+        lines += &format!("{first:>5}  {last:>5}  {group}{moving}\n");
     }
-    text += "\ngroup      leader      keys       bytes\n";
-    for group in rows("groups") {
-        let [name, leader, keys, bytes] = ["name", "leader", "keys", "bytes"].map(|name| cell(&group[name]));
-        text += &format!("{name:<10} {leader:<6}{keys:>10}{bytes:>12}\n");
+    lines += "\ngroup      leader      keys       bytes\n";
+    for group in items(&map["groups"]) {
+        let [name, leader, keys, bytes] = ["name", "leader", "keys", "bytes"].map(|name| text(&group[name]));
+        lines += &format!("{name:<10} {leader:<6}{keys:>10}{bytes:>12}\n");
     }
-    arguments.format.print(Output::new(map, text)).map(|()| ExitCode::SUCCESS)
+    arguments.format.print(Output::new(map, lines)).map(|()| ExitCode::SUCCESS)
 }

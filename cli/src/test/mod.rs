@@ -14,7 +14,6 @@ use std::fs;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::thread;
 use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
@@ -25,6 +24,7 @@ use quorumscope_lab::scenario::{format_duration, parse_duration};
 
 use crate::failure::Failure;
 use crate::number::integer;
+use crate::parallel;
 use crate::run::{read_text, seed};
 use report::{FailureReport, Report, ShrinkReport};
 pub use runner::{BecomeNode, become_node};
@@ -107,7 +107,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         Some(file) => runner.run(file, FaultLevel::None),
         None => runner.run(&Scenario::generate(arguments.nodes, seed, arguments.until), arguments.faults),
     };
-    let jobs = arguments.jobs.unwrap_or_else(|| thread::available_parallelism().map_or(1, usize::from));
+    let jobs = parallel::threads(arguments.jobs);
     let swept = sweep::sweep(&runner, seeds, jobs, arguments.keep_going, &run_seed)?;
     let mut report = Report::new(&swept, runner.is_virtual());
     if let Some(checked) = &swept.reported {

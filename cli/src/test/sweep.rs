@@ -1,18 +1,14 @@
 //! Runs a range of seeds on several threads.
-//!
-//! Threads take seeds in order and start no higher seed after a failure, so the sweep finds the lowest failing seed.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc;
-use std::thread;
 
 use quorumscope_core::types::Time;
 
 use super::runner::{CheckedRun, Runner};
 use crate::explore::progress;
 use crate::failure::Failure;
+use crate::parallel;
 
 /// The result of a sweep.
 #[derive(Default)]
@@ -37,37 +33,20 @@ pub fn sweep(
     run_seed: &(impl Fn(u64) -> Result<CheckedRun, Failure> + Sync),
 ) -> Result<SweepResult, Failure> {
     let count = seeds.end - seeds.start;
-    let (next, stop, bar) = (AtomicU64::new(seeds.start), AtomicU64::new(seeds.end), progress(count));
-    let (to_main, results) = mpsc::sync_channel(0);
+    let bar = progress(count);
     bar.tick();
-    let swept = thread::scope(|scope| {
-        for job in (0..jobs).take(count as usize) {
-            let (to_main, next, stop) = (to_main.clone(), &next, &stop);
-            scope.spawn(move || {
-                runner.pin_thread(job);
-                while let seed = next.fetch_add(1, Ordering::Relaxed)
-                    && seed < stop.load(Ordering::Relaxed)
-                {
-                    let result = run_seed(seed);
-                    if !result.as_ref().is_ok_and(|checked| keep_going || checked.verdict.failure.is_none()) {
-                        stop.fetch_min(seed, Ordering::Relaxed);
-                    }
-                    if to_main.send(result).is_err() {
-                        return;
-                    }
-                }
-            });
-        }
-        drop(to_main);
-        let mut swept = SweepResult::default();
-        for result in results {
-            swept.add(result?, count == 1);
-            bar.inc(1);
-        }
-        Ok(swept)
+    let run = |thread, seed| {
+        runner.pin_thread(thread);
+        run_seed(seed)
+    };
+    let ends_sweep = |checked: &CheckedRun| !keep_going && checked.verdict.failure.is_some();
+    let mut result = SweepResult::default();
+    let swept = parallel::sweep(seeds, jobs, run, ends_sweep, |checked| {
+        result.add(checked, count == 1);
+        bar.inc(1);
     });
     bar.finish_and_clear();
-    swept
+    swept.map(|()| result)
 }
 
 impl SweepResult {

@@ -10,10 +10,10 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use super::ledger::{ClaimOutcome, Ledger, MAX_CLAIMS};
 use super::{COORDINATORS, CoordinatorResponse, JOBS, Job, Request, Server, encode};
-use crate::analysis::block_on;
 use crate::explore::search::{ENGINE, SearchPlan};
 use crate::explore::sweep::{SweepResult, progress};
 use crate::failure::Failure;
+use crate::runtime::block_on;
 
 /// How often the coordinator checks whether the queue has lost its jobs.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);

@@ -11,12 +11,12 @@ use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
 use super::{COORDINATORS, CoordinatorResponse, JOBS, Job, Request, Server, encode};
-use crate::analysis::block_on;
 use crate::explore::search::{ENGINE, SearchOptions, validate};
 use crate::explore::sweep::sweep;
 use crate::explore::tally::Tally;
 use crate::failure::Failure;
 use crate::report;
+use crate::runtime::block_on;
 
 /// All workers share this consumer.
 const CONSUMER: &str = "workers";

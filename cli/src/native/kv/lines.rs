@@ -2,14 +2,11 @@
 //!
 //! Keys and values come from other clients, so they are escaped to prevent forged lines and terminal escape injection.
 
-use std::io::{self, Write as _};
-
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use quorumscope_node::api::client::{Entry, WatchEvent, WatchEventKind};
 use serde_json::{Value, json};
 
-use crate::failure::Failure;
 use crate::report::Output;
 
 pub(super) fn entry(Entry { key, revision, value, ttl }: &Entry) -> Output {
@@ -18,8 +15,8 @@ pub(super) fn entry(Entry { key, revision, value, ttl }: &Entry) -> Output {
     Output::new(json, format!("{}\t{revision}\t{}", escape(key.as_bytes()), escape(value)))
 }
 
-pub(super) fn change(WatchEvent { key, revision, kind: effect }: &WatchEvent) -> Output {
-    let (kind, value) = match effect {
+pub(super) fn change(WatchEvent { key, revision, kind }: &WatchEvent) -> Output {
+    let (kind, value) = match kind {
         WatchEventKind::Set(value) => ("set", Some(value)),
         WatchEventKind::Delete => ("delete", None),
         WatchEventKind::Expire => ("expire", None),
@@ -39,16 +36,6 @@ fn with_value(mut json: Value, value: &[u8]) -> Value {
         Err(_) => json["value_base64"] = BASE64.encode(value).into(),
     }
     json
-}
-
-/// Writes to standard output and flushes. Returns `false` on a broken pipe.
-pub(super) fn print(bytes: &[u8]) -> Result<bool, Failure> {
-    let mut output = io::stdout().lock();
-    match output.write_all(bytes).and_then(|()| output.flush()) {
-        Ok(()) => Ok(true),
-        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),
-        Err(error) => Err(Failure::environment(format!("standard output: {error}"))),
-    }
 }
 
 /// Escapes control characters, backslashes and invalid UTF-8. Bash's `printf %b` reverses the escaping.
