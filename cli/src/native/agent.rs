@@ -58,7 +58,7 @@ enum Command {
         #[arg(long)]
         global: bool,
     },
-    /// Print one row for each mailbox that has pending or failed messages (effects)
+    /// Print one row for each mailbox that has pending or failed messages
     #[command(after_help = "Example:\n  quorumscope agent mailboxes --client demo/client.toml")]
     Mailboxes,
     /// Migrate an agent and wait for the migration to finish
@@ -300,7 +300,7 @@ fn mailboxes(list: Value) -> Output {
     let row = |it: &Value| {
         [text(&it["name"]), text(&it["agent"]), text(&it["bytes"]), format_backlog(it), text(&it["fault"])]
     };
-    let text = table(["NAME", "AGENT", "BYTES", "EFFECTS", "LAST-FAULT"], items(&list["mailboxes"]).map(row));
+    let text = table(["NAME", "AGENT", "BYTES", "MESSAGES", "LAST-FAULT"], items(&list["mailboxes"]).map(row));
     Output::new(list, text)
 }
 

@@ -20,7 +20,7 @@ const FAULTS: [(&str, Cell); 7] = [
     ("full disk", full_disk::at_all_sizes),
     ("three days off", cells::three_days_off),
     ("clock jump", cells::clock_jump),
-    ("old copy of a folder", cells::old_copy),
+    ("old copy of a directory", cells::old_copy),
     ("flipped bit", cells::flipped_bit),
     ("backup and restore", cells::backup_and_restore),
     ("replacement", cells::replacement),
