@@ -14,10 +14,10 @@
 # Commits 100 entries each way in a process that is then killed. Takes some
 # minutes to compile. Fails if this has changed.
 set -eu
-folder=$(mktemp -d)
-trap 'rm -rf "$folder"' EXIT
-mkdir "$folder/src"
-cat >"$folder/Cargo.toml" <<'TOML'
+dir=$(mktemp -d)
+trap 'rm -rf "$dir"' EXIT
+mkdir "$dir/src"
+cat >"$dir/Cargo.toml" <<'TOML'
 [package]
 name = "batches"
 version = "0.0.0"
@@ -26,7 +26,7 @@ edition = "2021"
 [dependencies]
 fjall = "=3.1.13"
 TOML
-cat >"$folder/src/main.rs" <<'RUST'
+cat >"$dir/src/main.rs" <<'RUST'
 use fjall::{Database, KeyspaceCreateOptions, OwnedWriteBatch};
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Stdio};
@@ -51,8 +51,8 @@ fn write(path: &str, kind: &str) -> fjall::Result<()> {
 }
 
 /// How many entries are there after the process that committed them was killed.
-fn survive(folder: &str, kind: &str) -> fjall::Result<usize> {
-    let path = format!("{folder}/{kind}");
+fn survive(dir: &str, kind: &str) -> fjall::Result<usize> {
+    let path = format!("{dir}/{kind}");
     let program = std::env::current_exe().unwrap();
     let mut child = Command::new(program).args([&path, kind]).stdout(Stdio::piped()).spawn().unwrap();
     let mut line = String::new();
@@ -76,4 +76,4 @@ fn main() -> fjall::Result<()> {
     Ok(())
 }
 RUST
-cargo run --quiet --manifest-path "$folder/Cargo.toml" -- "$folder"
+cargo run --quiet --manifest-path "$dir/Cargo.toml" -- "$dir"

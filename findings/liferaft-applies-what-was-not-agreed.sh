@@ -10,23 +10,23 @@
 # the terms. The old leader's log, with its own command, is as long as that of
 # the others with theirs. So it keeps its command and, told that the first
 # entry is committed, emits `commit` for it. Later commands arrive everywhere, so
-# nobody notices. (The leader also emits some commands twice.)
+# no member notices. (The leader also emits some commands twice.)
 #
 # Runs three members in one process, without a network: the first leader is
 # cut off, writes "blue", and comes back after the others agreed on "red". Then
 # all agree on "green".
 # Takes about 10 s. Fails if this has changed.
 set -eu
-folder=$(mktemp -d)
-trap 'rm -rf "$folder"' EXIT
-npm install --silent --ignore-scripts --no-audit --no-fund --prefix "$folder" @markwylde/liferaft@1.4.0 leveldown@6.1.1
-cat >"$folder/main.js" <<'JS'
+dir=$(mktemp -d)
+trap 'rm -rf "$dir"' EXIT
+npm install --silent --ignore-scripts --no-audit --no-fund --prefix "$dir" @markwylde/liferaft@1.4.0 leveldown@6.1.1
+cat >"$dir/main.js" <<'JS'
 const Raft = require("@markwylde/liferaft");
 const Log = require("@markwylde/liferaft/log");
 const leveldown = require("leveldown");
 
 const members = new Map();
-let cutOff = null; // The member that nobody reaches.
+let cutOff = null; // The isolated member.
 class Member extends Raft {
   write(packet, callback) {
     if (cutOff === packet.address || cutOff === this.address) return;
@@ -74,4 +74,4 @@ const leader = () => [...members.values()].find((member) => member.state === Raf
   process.exit(first === "blue" ? 0 : 1);
 })();
 JS
-timeout 250 node "$folder/main.js"
+timeout 250 node "$dir/main.js"

@@ -15,10 +15,10 @@
 # Runs three members on the loopback, once with equal clocks and once with the
 # idle member's clock 30 s ahead. Takes about 30 s. Fails if this has changed.
 set -eu
-folder=$(mktemp -d)
-trap 'rm -rf "$folder"' EXIT
-python3 -m pip install --quiet --disable-pip-version-check --target "$folder/lib" pysyncobj==0.3.17
-cat > "$folder/member.py" <<'PYTHON'
+dir=$(mktemp -d)
+trap 'rm -rf "$dir"' EXIT
+python3 -m pip install --quiet --disable-pip-version-check --target "$dir/lib" pysyncobj==0.3.17
+cat > "$dir/member.py" <<'PYTHON'
 """A member: `member.py SECONDS_AHEAD OWN_PORT OTHER_PORT...`, driven by lines on its standard input."""
 import sys, time
 
@@ -43,7 +43,7 @@ for line in sys.stdin:
 locks.destroy()
 cluster.destroy()
 PYTHON
-cat > "$folder/main.py" <<'PYTHON'
+cat > "$dir/main.py" <<'PYTHON'
 import socket, subprocess, sys, time
 
 def free_ports(count):
@@ -86,4 +86,4 @@ print(f"equal clocks: the second member gets the held lock: {same}")
 print(f"idle third member 30 s ahead: the second member gets the held lock: {wrong}")
 sys.exit(0 if (same, wrong) == (False, True) else "the behaviour has changed")
 PYTHON
-PYTHONPATH="$folder/lib" timeout 100 python3 "$folder/main.py" "$folder/member.py"
+PYTHONPATH="$dir/lib" timeout 100 python3 "$dir/main.py" "$dir/member.py"

@@ -16,13 +16,13 @@
 # antlr4ts is pinned because Quint does not start with 0.5.0-dev, which npm may
 # choose. Takes about a minute. Fails if this has changed.
 set -eu
-folder=$(mktemp -d)
-trap 'rm -rf "$folder"' EXIT
-npm install --silent --ignore-scripts --no-audit --no-fund --prefix "$folder" \
+dir=$(mktemp -d)
+trap 'rm -rf "$dir"' EXIT
+npm install --silent --ignore-scripts --no-audit --no-fund --prefix "$dir" \
     @informalsystems/quint@0.35.0 antlr4ts@0.5.0-alpha.4
-cat >"$folder/locks.qnt" <<'QUINT'
+cat >"$dir/locks.qnt" <<'QUINT'
 module locks {
-  /// Who holds each lock; "" is nobody.
+  /// Who holds each lock; "" means free.
   var holder: str -> str
 
   action init = holder' = Map("left" -> "", "right" -> "")
@@ -54,12 +54,12 @@ module locks {
 QUINT
 check() { # INVARIANT: prints the verdict, fails as Quint does
     code=0
-    timeout 300 "$folder/node_modules/.bin/quint" run --backend=typescript --seed=1 --max-samples=50 \
-        --invariant="$1" "$folder/locks.qnt" >"$folder/output" 2>&1 || code=$?
+    timeout 300 "$dir/node_modules/.bin/quint" run --backend=typescript --seed=1 --max-samples=50 \
+        --invariant="$1" "$dir/locks.qnt" >"$dir/output" 2>&1 || code=$?
     echo "$1: exit code $code"
-    grep -E '^(\[(ok|violation)\]|Trace length)' "$folder/output"
+    grep -E '^(\[(ok|violation)\]|Trace length)' "$dir/output"
     return "$code"
 }
 check locksHaveHolders
 if check notStuck; then exit 1; fi
-grep -q '^\[violation\]' "$folder/output"
+grep -q '^\[violation\]' "$dir/output"

@@ -14,10 +14,10 @@
 # Runs three members in one process, without a network. Takes a minute or two to
 # compile. Fails if this has changed.
 set -eu
-folder=$(mktemp -d)
-trap 'rm -rf "$folder"' EXIT
-mkdir "$folder/src"
-cat >"$folder/Cargo.toml" <<'TOML'
+dir=$(mktemp -d)
+trap 'rm -rf "$dir"' EXIT
+mkdir "$dir/src"
+cat >"$dir/Cargo.toml" <<'TOML'
 [package]
 name = "early-reads"
 version = "0.0.0"
@@ -27,7 +27,7 @@ edition = "2021"
 raft = { version = "=0.7.0", default-features = false, features = ["protobuf-codec"] }
 slog = "2"
 TOML
-cat >"$folder/src/main.rs" <<'RUST'
+cat >"$dir/src/main.rs" <<'RUST'
 use raft::{prelude::*, storage::MemStorage, StateRole};
 
 /// Lets every member do what it has to, then delivers the messages. Says whether there were any.
@@ -86,4 +86,4 @@ fn main() {
     assert_eq!(answered, ["late"], "the behaviour has changed");
 }
 RUST
-cargo run --quiet --manifest-path "$folder/Cargo.toml"
+cargo run --quiet --manifest-path "$dir/Cargo.toml"

@@ -8,17 +8,17 @@
 #
 # Seen: what is written between `partition` and `repair` never arrives, and
 # neither does anything written later on that connection, though `write` says Ok
-# and nobody gets an error. A protocol that relies on TCP hangs in the test as it
+# and neither side gets an error. A protocol that relies on TCP hangs in the test as it
 # never would outside, and one looks for the error in one's own code. Use `hold`
 # and `release`, or time limits and new connections.
 #
 # Simulates 20 s in a moment. Takes a minute or two to compile. Fails if
 # this has changed.
 set -eu
-folder=$(mktemp -d)
-trap 'rm -rf "$folder"' EXIT
-mkdir "$folder/src"
-cat >"$folder/Cargo.toml" <<'TOML'
+dir=$(mktemp -d)
+trap 'rm -rf "$dir"' EXIT
+mkdir "$dir/src"
+cat >"$dir/Cargo.toml" <<'TOML'
 [package]
 name = "lost"
 version = "0.0.0"
@@ -28,7 +28,7 @@ edition = "2021"
 turmoil = "=0.7.2"
 tokio = { version = "1", features = ["io-util", "time"] }
 TOML
-cat >"$folder/src/main.rs" <<'RUST'
+cat >"$dir/src/main.rs" <<'RUST'
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -36,7 +36,7 @@ use tokio::time::sleep;
 use turmoil::net::{TcpListener, TcpStream};
 
 /// What the server got of three words; the network fails while the second is written.
-fn received(fail: fn(), mend: fn()) -> String {
+fn received(fail: fn(), heal: fn()) -> String {
     let received = Arc::new(Mutex::new(String::new()));
     let mut simulation = turmoil::Builder::new().simulation_duration(Duration::from_secs(60)).build();
     let log = received.clone();
@@ -61,7 +61,7 @@ fn received(fail: fn(), mend: fn()) -> String {
         fail();
         stream.write_all(b"two ").await?;
         sleep(Duration::from_secs(1)).await;
-        mend();
+        heal();
         stream.write_all(b"three ").await?;
         sleep(Duration::from_secs(20)).await;
         Ok(())
@@ -79,4 +79,4 @@ fn main() {
     assert_eq!((&lost[..], &held[..]), ("one ", "one two three "), "the behaviour has changed");
 }
 RUST
-cargo run --quiet --manifest-path "$folder/Cargo.toml"
+cargo run --quiet --manifest-path "$dir/Cargo.toml"

@@ -14,11 +14,11 @@
 # with one that goes back by 50 ms during one span. Takes some seconds. Fails if
 # this has changed.
 set -eu
-folder=$(mktemp -d)
-trap 'rm -rf "$folder"' EXIT
-python3 -m pip install --quiet --root-user-action=ignore --disable-pip-version-check --target "$folder/lib" \
+dir=$(mktemp -d)
+trap 'rm -rf "$dir"' EXIT
+python3 -m pip install --quiet --root-user-action=ignore --disable-pip-version-check --target "$dir/lib" \
     opentelemetry-exporter-zipkin-proto-http==1.45.1 opentelemetry-sdk==1.46.2
-cat >"$folder/main.py" <<'PYTHON'
+cat >"$dir/main.py" <<'PYTHON'
 import http.server, logging, sys, threading, time
 
 ahead = 0
@@ -62,4 +62,4 @@ steady, stepped = arrived_of_100(0), arrived_of_100(-50_000_000)
 print(f"spans that arrived, of 100: {steady} with a steady clock, {stepped} with one step back by 50 ms")
 sys.exit(0 if (steady, stepped) == (100, 0) else "the behaviour has changed")
 PYTHON
-PYTHONPATH="$folder/lib" timeout 100 python3 "$folder/main.py"
+PYTHONPATH="$dir/lib" timeout 100 python3 "$dir/main.py"

@@ -9,9 +9,9 @@ import { after, test } from "node:test";
 import { startServer } from "../docs/site/test/server.js";
 import { launch, newTab } from "../wasm/package/element/test/harness.mjs";
 
-const folder = mkdtempSync(join(tmpdir(), "quorumscope-dist-"));
-process.on("exit", () => rmSync(folder, { recursive: true }));
-copyFileSync(process.argv[2], join(folder, "quorumscope"));
+const dir = mkdtempSync(join(tmpdir(), "quorumscope-dist-"));
+process.on("exit", () => rmSync(dir, { recursive: true }));
+copyFileSync(process.argv[2], join(dir, "quorumscope"));
 const browser = await launch();
 after(() => browser.close());
 
@@ -21,22 +21,22 @@ const ANALYZE = ["analyze", "etcd-slow-disk", "--web"];
 /** Defines a test that starts the executable with `words` and runs `check` in a tab. Fails on console output. */
 function served(name, words, check) {
   test(name, async (context) => {
-    const server = await startServer("./quorumscope", words, { cwd: folder });
+    const server = await startServer("./quorumscope", words, { cwd: dir });
     context.after(server.close);
     const tab = await newTab(browser, { baseURL: server.url, viewport: { width: 1440, height: 900 } });
     await check(tab);
     assert.deepEqual(tab.messages, []);
-    assert.deepEqual(readdirSync(folder), ["quorumscope"]);
+    assert.deepEqual(readdirSync(dir), ["quorumscope"]);
     await tab.close();
   });
 }
 
 test("the examples of the top-level help work", () => {
-  const run = (words) => execFileSync("./quorumscope", words, { cwd: folder, encoding: "utf8" });
+  const run = (words) => execFileSync("./quorumscope", words, { cwd: dir, encoding: "utf8" });
   const examples = run(["--help"]).match(/(?<=^ {2}quorumscope ).*/gm);
   // The other tests run `serve`, on a free port.
   for (const example of examples.filter((example) => example !== "serve")) run(example.split(" "));
-  assert.deepEqual(readdirSync(folder), ["quorumscope"]);
+  assert.deepEqual(readdirSync(dir), ["quorumscope"]);
 });
 
 served("the laboratory is served with brotli and a CSP, and elects a leader", SERVE, async (tab) => {

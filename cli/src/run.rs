@@ -317,8 +317,8 @@ mod tests {
                        [[client]]\noperations = 4000000000\nthink = \"0s\"\nreads = \"lease\"\n";
         for text in [timers, no_time] {
             let scenario = Scenario::from_toml(&format!("protocol = \"raft\"\n{text}")).expect("a scenario");
-            let mut run = Run::new(&scenario).expect("it can run");
-            let message = run_within(2_000, &mut run, scenario.until, "x.toml").expect_err("it has more").to_string();
+            let mut run = Run::new(&scenario).expect("valid scenario");
+            let message = run_within(2_000, &mut run, scenario.until, "x.toml").expect_err("over limit").to_string();
             let start = "x.toml: the run exceeded the limit of 2000 events after ";
             assert!(message.starts_with(start) && message.contains(" of 10000 ms: use longer timers"), "{message}");
         }

@@ -8,11 +8,11 @@ export const binary = process.env.QUORUMSCOPE_BIN ?? join(root, "target/debug/qu
 
 export const read = (path) => readFileSync(join(root, path), "utf8");
 
-/** Recursively lists the paths in `folder` that end in `ending`. A listing of docs/ excludes docs/site/. */
-export function list(folder, ending) {
-  const names = readdirSync(join(root, folder), { recursive: true });
-  const isTool = (name) => folder === "docs" && name.startsWith("site/");
-  return names.filter((name) => name.endsWith(ending) && !isTool(name)).sort().map((name) => `${folder}/${name}`);
+/** Recursively lists the paths in `dir` that end in `ending`. A listing of docs/ excludes docs/site/. */
+export function list(dir, ending) {
+  const names = readdirSync(join(root, dir), { recursive: true });
+  const isTool = (name) => dir === "docs" && name.startsWith("site/");
+  return names.filter((name) => name.endsWith(ending) && !isTool(name)).sort().map((name) => `${dir}/${name}`);
 }
 
 /** The pages that explain a protocol with figures. Each of their figures must quote its run. */

@@ -112,7 +112,7 @@ impl Cluster {
             if !matches!(cluster.plan.protocol.as_str(), "raft" | "paxos") {
                 let signers =
                     std::fs::copy(backup.with_file_name("cluster/cluster.toml"), cluster.sandbox.dir.join("old.toml"));
-                signers.expect("a signed backup lies in the folder of its cluster");
+                signers.expect("a signed backup is in its cluster's directory");
                 command.push_str(" --trust old.toml");
             }
         }

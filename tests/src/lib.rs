@@ -27,7 +27,7 @@ pub fn eventually<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
         if let Some(value) = attempt() {
             return value;
         }
-        assert!(start.elapsed() < TIMEOUT, "waited {TIMEOUT:?} in vain until {what}");
+        assert!(start.elapsed() < TIMEOUT, "timed out after {TIMEOUT:?} waiting until {what}");
         std::thread::sleep(Duration::from_millis(10));
     }
 }

@@ -31,7 +31,7 @@ impl Process {
     /// Sends a signal, unless the process has ended.
     pub fn signal(&mut self, signal: Signal) {
         if self.ended().is_none() {
-            rustix::process::kill_process(Pid::from_child(&self.0), signal).expect("a child takes signals");
+            rustix::process::kill_process(Pid::from_child(&self.0), signal).expect("the child can be signalled");
         }
     }
 
@@ -82,7 +82,7 @@ impl Sandbox {
         let dir = parent.join(format!("quorumscope-{}-{port}", std::process::id()));
         // Remove leftovers from a failed run with the same process id.
         let _ = fs::remove_dir_all(&dir);
-        fs::create_dir_all(&dir).unwrap_or_else(|error| panic!("cannot make {}: {error}", dir.display()));
+        fs::create_dir_all(&dir).unwrap_or_else(|error| panic!("cannot create {}: {error}", dir.display()));
         Self { dir, port, _reservation }
     }
 

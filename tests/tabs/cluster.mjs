@@ -118,11 +118,11 @@ test("two relays share a room over NATS, and killing a relay or NATS loses no wr
 
 test("a relay serves TLS, and a tab keeps its id and data across a host restart", async (t) => {
   const site = new Site(t);
-  const [certificate, key] = ["relay.crt", "relay.key"].map((name) => join(site.folder, name));
+  const [certificate, key] = ["relay.crt", "relay.key"].map((name) => join(site.dir, name));
   const request = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=relay -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE";
   execFileSync("openssl", [...request.split(" "), "-out", certificate, "-keyout", key], { stdio: "ignore" });
   const relay = await site.relay("--tls-cert", certificate, "--tls-key", key);
-  const words = ["--nodes", 1, "--data", join(site.folder, "data"), "--relay", relay.url, "--relay-token-file", site.token];
+  const words = ["--nodes", 1, "--data", join(site.dir, "data"), "--relay", relay.url, "--relay-token-file", site.token];
   const distrustful = await site.serve(words);
   await distrustful.said(/tabs cannot join: .*(certificate)/);
   await distrustful.kill();

@@ -37,8 +37,8 @@ export async function until(what, attempt) {
 }
 
 function installed(...names) {
-  const folders = [...process.env.PATH.split(delimiter), "/usr/sbin"];
-  const found = names.flatMap((name) => folders.map((folder) => join(folder, name))).find(existsSync);
+  const dirs = [...process.env.PATH.split(delimiter), "/usr/sbin"];
+  const found = names.flatMap((name) => dirs.map((dir) => join(dir, name))).find(existsSync);
   if (!found) throw new Error(`${names[0]} is not installed; ./test tabs installs it`);
   return found;
 }
@@ -62,8 +62,8 @@ export async function freePort(offsets = [0]) {
 
 /** Test fixture that owns a temporary directory, processes and browsers. `end` cleans them all up. */
 export class Site {
-  folder = mkdtempSync(join(tmpdir(), "quorumscope-tabs-"));
-  token = join(this.folder, "relay.token");
+  dir = mkdtempSync(join(tmpdir(), "quorumscope-tabs-"));
+  token = join(this.dir, "relay.token");
   /** Uncaught errors and warnings of all pages. */
   complaints = [];
   #ends = [];
@@ -75,7 +75,7 @@ export class Site {
 
   async end() {
     for (const end of this.#ends.splice(0).reverse()) await end();
-    rmSync(this.folder, { recursive: true, force: true, maxRetries: 10 });
+    rmSync(this.dir, { recursive: true, force: true, maxRetries: 10 });
   }
 
   atEnd(action) {
@@ -137,28 +137,28 @@ export class Site {
   /** Starts `count` daemons that accept tabs as members, and their host. Tabs connect through `relay` if given. */
   async daemons(count, relay, publicUrl = relay && `http://lan.test:${relay.port}`) {
     const ids = Array.from({ length: count }, (_, at) => at + 1);
-    const [port, base, folder] = [await freePort(), await freePort(ids.flatMap((id) => [id, id + 100])), join(this.folder, "cluster")];
-    execFileSync(BINARY, ["config", "generate", "--dir", folder, "--nodes", `${count}`, "--port", `${base}`]);
-    const config = (id) => join(folder, `n${id}/node.toml`);
+    const [port, base, dir] = [await freePort(), await freePort(ids.flatMap((id) => [id, id + 100])), join(this.dir, "cluster")];
+    execFileSync(BINARY, ["config", "generate", "--dir", dir, "--nodes", `${count}`, "--port", `${base}`]);
+    const config = (id) => join(dir, `n${id}/node.toml`);
     for (const id of ids) appendFileSync(config(id), `\n[relay]\nurl = "ws://127.0.0.1:${port}/peer"\ntoken_file = "${this.token}"\n`);
     // Browsers and unoptimised nodes share two cores.
     const env = { QUORUMSCOPE_CONSENSUS_PROFILE: "wan", QUORUMSCOPE_NODE_ALLOW_FAULTS: "true" };
     const outside = relay ? ["--relay", relay.url, "--public-url", publicUrl] : [];
-    const host = await this.serve(["--watch", config(1), "--tabs", join(this.folder, "host.json"), ...outside], { port, env });
+    const host = await this.serve(["--watch", config(1), "--tabs", join(this.dir, "host.json"), ...outside], { port, env });
     const more = `${await host.said(/(tabs_host = "\w+")/)}\n${relay ? `tabs_url = "ws://127.0.0.1:${relay.port}"\n` : ""}`;
     const nodes = ids.map((id) => {
       appendFileSync(config(id), more);
       execFileSync(BINARY, ["node", "--config", config(id), "--init"], { stdio: "ignore" });
       return this.start(BINARY, ["node", "--config", config(id)], env);
     });
-    const headers = { Authorization: `Bearer ${readFileSync(join(folder, "admin.token"), "utf8").trim()}` };
+    const headers = { Authorization: `Bearer ${readFileSync(join(dir, "admin.token"), "utf8").trim()}` };
     const ask = (id, path, options) => fetch(`http://127.0.0.1:${base + id}${path}`, { redirect: "manual", signal: AbortSignal.timeout(5_000), ...options, headers: { ...headers, ...options?.headers } });
     return { host, nodes, ask };
   }
 
   /** Launches a browser with the named profile. `kill` sends SIGKILL to its process group to simulate a crash. */
   async browser(engine, profile = engine, more = []) {
-    const userDataDir = join(this.folder, profile);
+    const userDataDir = join(this.dir, profile);
     mkdirSync(userDataDir, { recursive: true });
     const sandbox = process.getuid?.() === 0 ? ["--no-sandbox"] : [];
     const options = {

@@ -37,7 +37,7 @@ for (const engine of ENGINES) {
     await page.reload();
     assert.deepEqual(promise(await untilMember(page)), voted);
     await browser.kill();
-    cpSync(browser.userDataDir, join(site.folder, "copy"), { recursive: true, verbatimSymlinks: true });
+    cpSync(browser.userDataDir, join(site.dir, "copy"), { recursive: true, verbatimSymlinks: true });
     browser = await site.browser(engine);
     page = await site.open(browser, host.link);
     assert.deepEqual(promise(await untilMember(page)), voted);

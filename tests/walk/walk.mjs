@@ -116,8 +116,8 @@ const built = (name) => readFileSync(join(DIST, name), "utf8");
 for (const [name, html] of Object.entries({ "index.html": built("index.html"), "analysis.html": built("analysis.html"), "figure.html": FIGURE })) {
   site.files.set(`/${name}`, html.replace('<meta charset="utf-8">', `$&<script>(${listen})()</script>`));
 }
-const folder = join(ROOT, "target/walk");
-mkdirSync(folder, { recursive: true });
+const dir = join(ROOT, "target/walk");
+mkdirSync(dir, { recursive: true });
 
 /** The result of each step in the first engine that passed it. */
 const results = {};
@@ -126,7 +126,7 @@ for (const engine of engines) {
   try {
     tab = await open(engine);
     for (step in STEPS) {
-      const picture = async () => writeFileSync(join(folder, `${engine}-${step}.png`), await tab.screenshot());
+      const picture = async () => writeFileSync(join(dir, `${engine}-${step}.png`), await tab.screenshot());
       const result = await STEPS[step](tab, site.url).finally(picture);
       assert.equal(await tab.run(() => sessionStorage.errors ?? ""), "", "the page reports no error");
       results[step] ??= result;

@@ -1,4 +1,4 @@
-// node compress.mjs FOLDER: writes FILE.br and FILE.gz next to each text file and wasm module under FOLDER.
+// node compress.mjs DIR: writes FILE.br and FILE.gz next to each text file and wasm module under DIR.
 import { readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
@@ -8,10 +8,10 @@ import { cached } from "./cache.mjs";
 /** These files have no size budget, and brotli's highest level would add seconds to the build. */
 const QUICK = /^docs|standalone/;
 
-const [folder] = process.argv.slice(2);
+const [dir] = process.argv.slice(2);
 
 async function compress(name) {
-  const path = join(folder, name);
+  const path = join(dir, name);
   const bytes = readFileSync(path);
   const params = { [constants.BROTLI_PARAM_QUALITY]: QUICK.test(name) ? 6 : 11 };
   const both = () => Promise.all([promisify(brotliCompress)(bytes, { params }), promisify(gzip)(bytes, { level: 9 })]);
@@ -20,5 +20,5 @@ async function compress(name) {
   writeFileSync(`${path}.gz`, gz);
 }
 
-const names = readdirSync(folder, { recursive: true }).filter(name => /\.(css|html|js|json|svg|wasm)$/.test(name));
+const names = readdirSync(dir, { recursive: true }).filter(name => /\.(css|html|js|json|svg|wasm)$/.test(name));
 await Promise.all(names.map(compress));

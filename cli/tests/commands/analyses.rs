@@ -27,7 +27,7 @@ fn analysis(command: &mut Command) -> Value {
 
 #[test]
 fn analyze_reads_directories_recursively() {
-    let (root, logs) = (test_dir("open-folder"), ["e1", "e2", "e3"].map(|name| format!("etcd-server-{name}.log")));
+    let (root, logs) = (test_dir("analyze-dir"), ["e1", "e2", "e3"].map(|name| format!("etcd-server-{name}.log")));
     for (log, below) in logs.iter().zip(["a", "b/c", "d"]) {
         fs::create_dir_all(root.join(below)).unwrap();
         fs::copy(sample(log), root.join(below).join(log)).unwrap();

@@ -86,9 +86,9 @@ fn cluster_survives_restarts_and_leaves_no_orphans() {
     assert!(quorumscope(&["config", "add-node", "--dir", &dir]).status.success());
     let mut init = Command::new(env!("CARGO_BIN_EXE_quorumscope"));
     init.args(["node", "--config", &format!("{dir}/n4/node.toml"), "--init"]);
-    assert!(init.env("QUORUMSCOPE_NODE_SEGMENT_BYTES", "65536").output().expect("it runs").status.success());
-    kill_process(Pid::from_child(&cluster.child), Signal::INT).expect("it runs");
-    assert!(cluster.child.wait().expect("it ends").success() && stopped());
+    assert!(init.env("QUORUMSCOPE_NODE_SEGMENT_BYTES", "65536").output().expect("the binary starts").status.success());
+    kill_process(Pid::from_child(&cluster.child), Signal::INT).expect("a live process");
+    assert!(cluster.child.wait().expect("the process exits").success() && stopped());
 
     let has =
         |table: &str, node: &str, role: &str| table.lines().any(|line| line.starts_with(node) && line.contains(role));
@@ -105,8 +105,8 @@ fn cluster_survives_restarts_and_leaves_no_orphans() {
     change(["promote", "n4"], &|| lists("voters", "n4"));
     change(["remove", "n3"], &|| has(&admin(&["status"]), "n3", "removed"));
     eventually("the status calls n3 removed", || has(&admin(&["status"]), "n3", "removed"));
-    kill_process(Pid::from_child(&cluster.child), Signal::INT).expect("it runs");
-    assert!(cluster.child.wait().expect("it ends").success());
+    kill_process(Pid::from_child(&cluster.child), Signal::INT).expect("a live process");
+    assert!(cluster.child.wait().expect("the process exits").success());
 
     let mut cluster = Cluster::start(&dir, port);
     let report_text = &cluster.announcement;
@@ -116,7 +116,7 @@ fn cluster_survives_restarts_and_leaves_no_orphans() {
         "{report_text}"
     );
     eventually("n3 is still removed", || has(&admin(&["status"]), "n3", "removed"));
-    kill_process(cluster.nodes[0], Signal::KILL).expect("it runs");
+    kill_process(cluster.nodes[0], Signal::KILL).expect("a live process");
     cluster.read_until("n1 stopped");
     eventually("two nodes answer", || {
         text(&quorumscope(&["kv", "get", "x", "--client", &client]).stdout).contains("kept")

@@ -27,13 +27,13 @@ fn figure_renders_frame_diagram_and_animation() {
 fn figure_from_file_matches_built_in_scenario() {
     let out = test_dir("figure").join("f.svg").display().to_string();
     assert!(quorumscope(&["figure", &shipped("snapshot.toml"), "--at", "2s", "--out", &out]).status.success());
-    assert_eq!(fs::read_to_string(out).expect("it was written"), figure("snapshot --at 2s"));
+    assert_eq!(fs::read_to_string(out).expect("the file was written"), figure("snapshot --at 2s"));
 }
 
 #[test]
 fn figure_rejects_invalid_input() {
     let file = test_dir("bad-figure").join("bad.toml").display().to_string();
-    fs::write(&file, "nodes = 3\nsede = 2\n").expect("it can be written");
+    fs::write(&file, "nodes = 3\nsede = 2\n").expect("the file is writable");
     for (arguments, part) in [
         (&[file.as_str()][..], "bad.toml:2: "),
         (&["missing.toml"], "no such file"),
@@ -55,7 +55,7 @@ fn documented_figures_are_up_to_date() {
     let read = |name: &str| fs::read_to_string(docs.join(name)).expect(name);
     let (page, mut compared) = (read("how-to/figures.md"), 0);
     for command in page.lines().filter_map(|line| line.strip_prefix("quorumscope figure ")) {
-        let (arguments, file) = command.split_once(" --out ").expect("it names a file");
+        let (arguments, file) = command.split_once(" --out ").expect("the command names a file");
         let svg = figure(arguments);
         if page.contains(&format!("](../images/{file})")) {
             let saved = read(&format!("images/{file}"));

@@ -44,7 +44,7 @@ fn correct_raft_passes_and_bug_is_shrunk() {
     let buggy = ["python3", &raft, "answer-early"];
     let (code, report) = test("own-bug", "--until 10s --shrink-timeout 2s", &buggy);
     assert_eq!((code, &report["first_failure"]["repeats"]), (Some(1), &true.into()), "{report}");
-    let file = report["first_failure"]["shrunk"]["file"].as_str().expect("a shrunken scenario");
+    let file = report["first_failure"]["shrunk"]["file"].as_str().expect("a shrunk scenario");
     let again = |command: &[&str]| {
         let out = test_dir("own-again").display().to_string();
         quorumscope(&[&["test", "--out-dir", &out, "--scenario", file, "--"], command].concat())
@@ -118,7 +118,7 @@ fn killed_command_leaves_no_orphans() {
         let mut command = command.stdout(Stdio::null()).spawn().expect("the binary starts");
         let mut pipe = BufReader::new(std::fs::File::open(&pipe).expect("the pipe opens"));
         pipe.read_line(&mut String::new()).expect("the child runs");
-        command.kill().and_then(|()| command.wait()).expect("it can be killed");
+        command.kill().and_then(|()| command.wait()).expect("the process can be killed");
         assert_eq!(pipe.read_to_end(&mut Vec::new()).ok(), Some(0));
     }
 }

@@ -30,11 +30,11 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// A folder of its own for one test, emptied.
+/// Creates an empty directory for one test.
 fn test_dir(name: &str) -> PathBuf {
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     let _ = fs::remove_dir_all(&dir);
-    fs::create_dir_all(&dir).expect("a folder of its own");
+    fs::create_dir_all(&dir).expect("the directory can be created");
     dir
 }
 
@@ -46,7 +46,7 @@ fn shipped(name: &str) -> String {
     scenarios().join(name).display().to_string()
 }
 
-/// Runs what must be refused, and returns its one line.
+/// Runs a command that must be rejected as invalid input, and returns its one-line error.
 #[track_caller]
 fn expect_error(arguments: &[&str]) -> String {
     let output = quorumscope(arguments);
@@ -129,7 +129,7 @@ fn run_reports_profile_only_for_raft() {
 fn failed_expectation_exits_with_1() {
     let path = test_dir("fails").join("fails.toml");
     fs::write(&path, "protocol = \"raft\"\nnodes = 3\nuntil = \"1s\"\n[[expect]]\nat = \"900ms\"\nleaders = 2\n")
-        .expect("it is written");
+        .expect("the file is writable");
     let output = quorumscope(&["run", &path.display().to_string()]);
     assert_eq!(output.status.code(), Some(1));
     assert!(text(&output.stdout).contains("FAILED  at 900ms: leaders = 2"), "{}", text(&output.stdout));
@@ -147,7 +147,8 @@ fn undecided_run_exits_with_4() {
     let steps: String = (5_000..8_000).map(step).collect();
     let path = test_dir("undecided").join("undecided.toml");
     let rest = "[network]\nlatency = \"200ms\"\n[[expect]]\nat = \"10s\"\nlinearizable = true\n";
-    fs::write(&path, format!("protocol = \"raft\"\nnodes = 1\nuntil = \"10s\"\n{rest}{steps}")).expect("it is written");
+    fs::write(&path, format!("protocol = \"raft\"\nnodes = 1\nuntil = \"10s\"\n{rest}{steps}"))
+        .expect("the file is writable");
     let path = path.display().to_string();
     let output = quorumscope(&["run", &path]);
     let report_text = text(&output.stdout);
@@ -169,10 +170,10 @@ fn undecided_run_exits_with_4() {
 fn oversized_input_files_are_rejected() {
     let dir = test_dir("endless");
     let path = dir.join("endless.toml").display().to_string();
-    fs::write(&path, " ".repeat(5 << 20)).expect("it is written");
+    fs::write(&path, " ".repeat(5 << 20)).expect("the file is writable");
     assert!(expect_error(&["run", &path]).contains("a scenario must not exceed"));
     let trace = dir.join("endless.qs-trace").display().to_string();
-    fs::write(&trace, " ".repeat(65 << 20)).expect("it is written");
+    fs::write(&trace, " ".repeat(65 << 20)).expect("the file is writable");
     assert!(expect_error(&["trace", "show", &trace]).contains("line 1: the line has "));
 }
 
@@ -180,7 +181,7 @@ fn oversized_input_files_are_rejected() {
 fn expectations_after_early_end_are_unchecked() {
     let path = test_dir("ended").join("ended.toml");
     let steps = "[[step]]\nat = \"1s\"\nrestart = \"n1\"\n[[expect]]\nat = \"2s\"\nleaders = 1\n";
-    fs::write(&path, format!("protocol = \"raft\"\nnodes = 3\nuntil = \"3s\"\n{steps}")).expect("it is written");
+    fs::write(&path, format!("protocol = \"raft\"\nnodes = 3\nuntil = \"3s\"\n{steps}")).expect("the file is writable");
     let output = quorumscope(&["run", &path.display().to_string()]);
     let report_text = text(&output.stdout);
     assert_eq!(output.status.code(), Some(1), "{report_text}");
@@ -193,7 +194,7 @@ fn run_reports_lost_disk_once_with_remedy() {
     let steps = "[[step]]\nat = \"1s\"\ncrash = \"n2\"\n[[step]]\nat = \"1100ms\"\nlose-disk = \"n2\"\n\
                  [[step]]\nat = \"1200ms\"\nrestart = \"n2\"\n[[step]]\nat = \"2s\"\ncrash = \"n2\"\n\
                  [[step]]\nat = \"2100ms\"\nrestart = \"n2\"\n[[expect]]\nat = \"1900ms\"\nagree = true\n";
-    fs::write(&path, format!("protocol = \"raft\"\nnodes = 3\nuntil = \"3s\"\n{steps}")).expect("it is written");
+    fs::write(&path, format!("protocol = \"raft\"\nnodes = 3\nuntil = \"3s\"\n{steps}")).expect("the file is writable");
     let report_text = text(&quorumscope(&["run", &path.display().to_string()]).stdout);
     let line = "  new disk at 1200 ms: n2 started with a new disk. It has lost its earlier votes and promises";
     assert!(
@@ -213,7 +214,7 @@ fn run_warns_when_removal_exceeds_fault_bound() {
     let steps = "[[step]]\nat = \"500ms\"\nbyzantine = { node = \"n2\", as = [\"repeat\"] }\n\
                  [[step]]\nat = \"1s\"\nmembers = { to = \"n1\", remove = \"n4\" }\n";
     fs::write(&path, format!("protocol = \"hybrid\"\nnodes = 4\nseed = 3\nuntil = \"4s\"\n{steps}"))
-        .expect("it is written");
+        .expect("the file is writable");
     let path = path.display().to_string();
     let report_text = text(&quorumscope(&["run", &path]).stdout);
     assert!(report_text.contains("epoch 1 with voters n1, n2, n3; no Byzantine fault is tolerated"), "{report_text}");
@@ -260,7 +261,7 @@ fn run_reports_rejected_operator_requests() {
     let steps =
         "[[step]]\nat = \"1s\"\nmembers = { add = \"n1\" }\n[[step]]\nat = \"2s\"\ntransfer = { to = \"n4\" }\n";
     fs::write(&path, format!("protocol = \"raft\"\nnodes = 4\nvoters = 3\nuntil = \"3s\"\n{steps}"))
-        .expect("it is written");
+        .expect("the file is writable");
     let path = path.display().to_string();
     let output = quorumscope(&["run", &path]);
     let report_text = text(&output.stdout);
@@ -312,13 +313,13 @@ fn scenario_errors_give_location_and_suggestion() {
         ("syntax", "protocol = \"raft\nnodes = 3\n", ":1: "),
     ] {
         let path = dir.join(format!("{name}.toml"));
-        fs::write(&path, content).expect("it is written");
+        fs::write(&path, content).expect("the file is writable");
         let path = path.display().to_string();
         let line = expect_error(&["run", &path]);
         assert!(line.contains(&format!("{path}{expected}")), "{line}");
     }
     let binary = dir.join("binary.toml");
-    fs::write(&binary, [0xFF, 0xFE, 0x00]).expect("it is written");
+    fs::write(&binary, [0xFF, 0xFE, 0x00]).expect("the file is writable");
     assert!(expect_error(&["run", &binary.display().to_string()]).contains("not valid UTF-8 text"));
 }
 
@@ -409,8 +410,8 @@ fn explore_failure_replays_from_link_and_command() {
     let property = failure["violations"][0]["property"].as_str().expect("a property");
 
     let link = failure["replay"].as_str().expect("a link");
-    let link = quorumscope_lab::scenario::share::decode(link).expect("it can be read");
-    let outcome = quorumscope_lab::explore::explore(&link.scenario).expect("it can run");
+    let link = quorumscope_lab::scenario::share::decode(link).expect("the input is readable");
+    let outcome = quorumscope_lab::explore::explore(&link.scenario).expect("valid scenario");
     assert!(outcome.violates(property));
     assert_eq!(Some(outcome.digest), link.digest);
     assert_eq!(Some(link.cursor), outcome.first().map(|finding| finding.at));

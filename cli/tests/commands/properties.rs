@@ -24,7 +24,7 @@ fn run_explains_rejected_bft_membership_changes() {
     for protocol in ["pbft", "hotstuff", "hybrid"] {
         let path = dir.join(format!("{protocol}.toml"));
         let head = format!("protocol = \"{protocol}\"\nsigner = \"cheap\"\nnodes = 5\nvoters = 4\nuntil = \"8s\"\n");
-        fs::write(&path, head + &steps.concat()).expect("it is written");
+        fs::write(&path, head + &steps.concat()).expect("the file is writable");
         let path = path.display().to_string();
         let output = quorumscope(&["run", &path]);
         let report_text = text(&output.stdout);
@@ -96,18 +96,18 @@ fn keep_going_counts_violations_per_property() {
 fn documented_byzantine_example_violates_agreement() {
     let manual = include_str!("../../../docs/tutorials/command-line.md");
     let line = manual.lines().find(|line| line.contains("--liars 2")).expect("the example");
-    let (_, arguments) = line.split_once(" -- ").expect("its arguments");
+    let (_, arguments) = line.split_once(" -- ").expect("the example has arguments");
     let output = quorumscope(&[&arguments.split(' ').collect::<Vec<_>>()[..], &["--json"]].concat());
     assert_eq!(output.status.code(), Some(1));
     let report: Value = serde_json::from_slice(&output.stdout).expect("JSON");
-    let detail = report["first_failure"]["violations"][0]["detail"].as_str().expect("what contradicts it");
+    let detail = report["first_failure"]["violations"][0]["detail"].as_str().expect("the violation has a detail");
     let decided: Vec<&str> = detail.split(" decided ").skip(1).filter_map(|rest| rest.split(" (").next()).collect();
     assert!(matches!(decided.as_slice(), [one, other] if one != other && one.starts_with('c')), "{detail}");
     // The page at the link marks both: there two honest nodes hold entries that look different.
     let (_, link) = report["first_failure"]["replay"].as_str().and_then(|link| link.split_once('#')).expect("a link");
-    let link = share::decode(link).expect("it can be read");
-    let mut run = Run::new(&link.scenario).expect("it can run");
+    let link = share::decode(link).expect("the input is readable");
+    let mut run = Run::new(&link.scenario).expect("valid scenario");
     run.run_until(link.cursor);
-    let conflict = view_model::conflict(&run.simulation().view()).expect("they differ");
+    let conflict = view_model::conflict(&run.simulation().view()).expect("the logs conflict");
     assert!(conflict.sides.len() > 1, "{}", conflict.text);
 }

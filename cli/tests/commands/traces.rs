@@ -15,7 +15,7 @@ fn trace_is_written_shown_and_verified() {
     let trace = dir.join("run.jsonl").display().to_string();
     let output = quorumscope(&["run", &shipped("leader-lost.toml"), "--trace", &trace]);
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
-    assert_eq!(fs::read_dir(&dir).expect("the folder").count(), 1, "nothing is left beside the trace");
+    assert_eq!(fs::read_dir(&dir).expect("the directory").count(), 1, "no temporary file remains");
     let verified = quorumscope(&["trace", "verify", &trace]);
     assert_eq!(verified.status.code(), Some(0), "{}", text(&verified.stderr));
     assert!(text(&verified.stdout).contains("replays with the same digest"));
@@ -23,7 +23,7 @@ fn trace_is_written_shown_and_verified() {
     let unsealed = dir.join("unsealed.jsonl");
     let header = sealed.lines().next().and_then(|header| header.split_once(",\"records\"")).expect("a seal").0;
     let rest = sealed.split_once('\n').expect("records").1.replacen("\"mono\":1", "\"mono\":2", 1);
-    fs::write(&unsealed, format!("{header}}}\n{rest}")).expect("it is written");
+    fs::write(&unsealed, format!("{header}}}\n{rest}")).expect("the file is writable");
     let verified = quorumscope(&["trace", "verify", &unsealed.display().to_string()]);
     assert_eq!(verified.status.code(), Some(1), "a changed record: {}", text(&verified.stdout));
     let shown = quorumscope(&["trace", "show", &trace]);
@@ -35,12 +35,12 @@ fn trace_is_written_shown_and_verified() {
     let mut lines: Vec<&str> = whole.lines().collect();
     let half = &lines[6][..lines[6].len() / 2];
     lines[6] = half;
-    fs::write(&broken, lines.join("\n")).expect("it is written");
+    fs::write(&broken, lines.join("\n")).expect("the file is writable");
     let line = expect_error(&["trace", "verify", &broken.display().to_string()]);
     assert!(line.contains("line 7"), "{line}");
-    fs::write(&broken, &whole[..whole.len() / 2]).expect("it is written");
+    fs::write(&broken, &whole[..whole.len() / 2]).expect("the file is writable");
     expect_error(&["trace", "show", &broken.display().to_string()]);
-    fs::write(&broken, "").expect("it is written");
+    fs::write(&broken, "").expect("the file is writable");
     expect_error(&["trace", "verify", &broken.display().to_string()]);
     expect_error(&["trace", "verify", "/nonexistent/trace.jsonl"]);
 }
@@ -49,9 +49,9 @@ fn trace_is_written_shown_and_verified() {
 #[test]
 fn verify_compares_records_without_digest() {
     let scenario = fs::read_to_string(shipped("leader-lost.toml")).expect("the scenario");
-    let mut run = Run::new(&Scenario::from_toml(&scenario).expect("it can be read")).expect("it can run");
+    let mut run = Run::new(&Scenario::from_toml(&scenario).expect("the input is readable")).expect("valid scenario");
     run.run_until(Time(1_000_000));
-    run.command(Command::Crash(NodeId(1))).expect("it can crash");
+    run.command(Command::Crash(NodeId(1))).expect("the node can crash");
     run.run_until(Time(1_400_000));
     let records = run.take_records();
     let mut late = records[200..].to_vec();
@@ -59,7 +59,7 @@ fn verify_compares_records_without_digest() {
     let path = test_dir("saved").join("saved.qs-trace");
     let verified = |scenario: String, records: &[Record]| {
         let header = Header { scenario: Some(scenario), ..Header::recording("raft", "A run") };
-        fs::write(&path, file::write(header, records)).expect("it is written");
+        fs::write(&path, file::write(header, records)).expect("the file is writable");
         let output = quorumscope(&["trace", "verify", &path.display().to_string()]);
         (output.status.code(), text(&output.stdout))
     };
@@ -84,10 +84,7 @@ fn trace_show_applies_filters_and_options() {
     assert!(!plain.contains("reached") && !plain.contains("[Raft"));
     let votes = shown(&["--kind", "request-vote", "--node", "n2", "--reasons"]);
     assert!(votes.contains("RequestVote") && votes.contains(" reached n"), "{votes}");
-    assert!(
-        votes.contains("voted for") && votes.contains("[Raft §5.2"),
-        "what a request brings about, and why: {votes}"
-    );
+    assert!(votes.contains("voted for") && votes.contains("[Raft §5.2"), "the votes and their reasons: {votes}");
     assert!(!votes.contains("AppendEntries"), "{votes}");
     let arrivals = shown(&["--arrivals", "--until", "500ms"]);
     assert!(arrivals.contains(" reached n") && arrivals.contains(" reached c1") && !arrivals.contains(" n0"));
@@ -113,8 +110,8 @@ fn reasons_do_not_repeat_the_event() {
     let trace = test_dir("reasons").join("run.jsonl").display().to_string();
     assert!(quorumscope(&["run", &shipped("leader-lost.toml"), "--trace", &trace]).status.success());
     let shown = text(&quorumscope(&["trace", "show", &trace, "--reasons"]).stdout);
-    let vote = shown.lines().find(|line| line.contains(" voted for ")).expect("somebody votes");
-    assert!(vote.contains(": both logs are empty, so "), "the values that decided stand beside it: {vote}");
+    let vote = shown.lines().find(|line| line.contains(" voted for ")).expect("a node votes");
+    assert!(vote.contains(": both logs are empty, so "), "the line gives the deciding values: {vote}");
     let lines: Vec<&str> = shown.lines().collect();
     for pair in lines.windows(2).filter(|pair| pair[1].starts_with(&" ".repeat(17))) {
         let event = pair[0].split_whitespace().skip(2).take(4).collect::<Vec<_>>().join(" ");
@@ -137,7 +134,7 @@ fn stalled_cluster_and_lost_disk_are_explained() {
 
 #[test]
 fn failed_trace_write_leaves_no_file() {
-    let missing = test_dir("missing").join("no/such/folder/run.jsonl").display().to_string();
+    let missing = test_dir("missing").join("no/such/dir/run.jsonl").display().to_string();
     let line = expect_error(&["run", &shipped("first-election.toml"), "--trace", &missing]);
     assert!(line.contains("parent directory does not exist"), "{line}");
 }

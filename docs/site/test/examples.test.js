@@ -43,8 +43,8 @@ function programExists(line) {
   const task = line.match(/^cargo xtask (\S+)/)?.[1];
   if (task) return new RegExp(`Task::${task.replaceAll("-", "")}\\b`, "i").test(read("xtask/src/main.rs"));
   const [, crate, kind, name] = line.match(/-p quorumscope-(\w+) .*--(bin|example) (\S+)/) ?? [];
-  const folder = crate === "bench" ? "tests/bench" : crate;
-  const path = crate ? `${folder}/${kind === "bin" ? "src/bin" : "examples"}/${name}` : line.replace(/^node /, "").split(" ")[0];
+  const dir = crate === "bench" ? "tests/bench" : crate;
+  const path = crate ? `${dir}/${kind === "bin" ? "src/bin" : "examples"}/${name}` : line.replace(/^node /, "").split(" ")[0];
   return [path, `${path}.rs`].some((path) => existsSync(join(root, path)));
 }
 
@@ -65,10 +65,10 @@ function session(path, examples) {
   }`;
   const commands = examples.map(({ code }) => code.replace(/^(.*) &$/gm, "serve $1").replace(/^curl /gm, "curl --fail --retry 9 "));
   const script = ["set -ex", "trap 'kill $(jobs -p); wait' EXIT", serve, ...commands].join("\n");
-  const folder = join(cwd, path);
-  mkdirSync(folder, { recursive: true });
+  const dir = join(cwd, path);
+  mkdirSync(dir, { recursive: true });
   const env = { ...process.env, PATH: `${dirname(binary)}:${process.env.PATH}` };
-  const { status, stdout, stderr } = spawnSync("bash", ["-c", script], { cwd: folder, env, timeout: 180_000 });
+  const { status, stdout, stderr } = spawnSync("bash", ["-c", script], { cwd: dir, env, timeout: 180_000 });
   assert.equal(status, 0, `${stdout}${stderr}`);
 }
 

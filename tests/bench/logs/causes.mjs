@@ -29,8 +29,8 @@ const USAGE = `Usage: cargo xtask etcd-causes [OPTIONS]
   --etcd FILE     The etcd to start [etcd]
   --text          Use the text logger, the default of etcd 3.4
   --jobs N        Clusters at once [2]
-  --keep FOLDER   Keep the runs there; runs that it has already are not made again
-  --judge FOLDER  Make nothing, and judge all runs below this folder`;
+  --keep DIR      Keep the runs there; runs that it has already are not made again
+  --judge DIR     Make nothing, and judge all runs below this directory`;
 
 function readOptions() {
   const text = fallback => ({ type: "string", ...(fallback && { default: fallback }) });
@@ -50,29 +50,29 @@ async function make(root, options) {
   checkMachine({ [options.etcd]: "etcd-server" });
   const script = fileURLToPath(new URL("incident.mjs", import.meta.url));
   const runs = Array.from({ length: options.runs }, (_, index) =>
-    causes.map(cause => ({ cause, number: `${index + 1}`, folder: join(root, `${cause}-${index + 1}`) })),
+    causes.map(cause => ({ cause, number: `${index + 1}`, dir: join(root, `${cause}-${index + 1}`) })),
   ).flat();
   const queue = runs.values();
   const work = async () => {
-    for (const { cause, number, folder } of queue) {
-      for (let attempt = 1; !existsSync(join(folder, "truth.json")); attempt++) {
-        if (attempt > ATTEMPTS) fail(`${cause}, run ${number}, failed ${ATTEMPTS} times: see the logs in ${folder}.`);
+    for (const { cause, number, dir } of queue) {
+      for (let attempt = 1; !existsSync(join(dir, "truth.json")); attempt++) {
+        if (attempt > ATTEMPTS) fail(`${cause}, run ${number}, failed ${ATTEMPTS} times: see the logs in ${dir}.`);
         console.error(`${cause}, run ${number}${attempt > 1 ? ", again" : ""}`);
-        rmSync(folder, { recursive: true, force: true });
-        mkdirSync(folder, { recursive: true });
-        await isolated(script, [folder, "3", cause, number, options.etcd, ...(options.text ? [] : ["--logger=zap"])]);
+        rmSync(dir, { recursive: true, force: true });
+        mkdirSync(dir, { recursive: true });
+        await isolated(script, [dir, "3", cause, number, options.etcd, ...(options.text ? [] : ["--logger=zap"])]);
       }
     }
   };
   await Promise.all(Array.from({ length: options.jobs }, work));
-  return runs.map(run => run.folder);
+  return runs.map(run => run.dir);
 }
 
 /** Returns the verdict for one run and the cause that `analyze` reported. */
-function judge(binary, folder, truth) {
-  const logs = readdirSync(folder).filter(name => name.endsWith(".log"));
+function judge(binary, dir, truth) {
+  const logs = readdirSync(dir).filter(name => name.endsWith(".log"));
   // The directory name reveals the cause, so `analyze` gets only the file names.
-  const opened = spawnSync(binary, ["analyze", "--json", ...logs], { cwd: folder, maxBuffer: Infinity });
+  const opened = spawnSync(binary, ["analyze", "--json", ...logs], { cwd: dir, maxBuffer: Infinity });
   if (opened.error) fail(`Cannot run ${binary}: ${opened.error.message}`);
   if (opened.status !== 0) return ["wrong", `exit code ${opened.status} ${opened.stderr}`.trim()];
   const { leaders, lanes } = JSON.parse(opened.stdout);
@@ -91,14 +91,14 @@ function judge(binary, folder, truth) {
 }
 
 /** Prints the summary table and each "unsure" or "wrong" run. Returns true if no run is "wrong". */
-function report(binary, folders) {
+function report(binary, dirs) {
   const table = {};
-  for (const folder of folders) {
-    const truth = JSON.parse(readFileSync(join(folder, "truth.json")));
-    const [verdict, said] = judge(binary, folder, truth);
+  for (const dir of dirs) {
+    const truth = JSON.parse(readFileSync(join(dir, "truth.json")));
+    const [verdict, said] = judge(binary, dir, truth);
     table[truth.cause] ??= { right: 0, unsure: 0, wrong: 0 };
     table[truth.cause][verdict]++;
-    if (verdict !== "right") console.log(`${verdict}: ${folder} (${truth.detail}; term ${truth.term}): ${said}`);
+    if (verdict !== "right") console.log(`${verdict}: ${dir} (${truth.detail}; term ${truth.term}): ${said}`);
   }
   console.log("\n| cause | right | unsure | wrong |\n| --- | --- | --- | --- |");
   for (const [cause, row] of Object.entries(table)) console.log(`| ${cause} | ${Object.values(row).join(" | ")} |`);
@@ -119,6 +119,6 @@ if (options.help) {
 }
 if (!options.binary && !options.keep) fail(`Give --binary or --keep.\n${USAGE}`);
 const root = resolve(options.judge ?? options.keep ?? mkdtempSync(join(tmpdir(), "etcd-causes-")));
-const folders = options.judge ? keptRuns(root) : await make(root, options);
-if (options.binary && !report(resolve(options.binary), folders)) process.exit(1);
+const dirs = options.judge ? keptRuns(root) : await make(root, options);
+if (options.binary && !report(resolve(options.binary), dirs)) process.exit(1);
 if (!options.judge && !options.keep) rmSync(root, { recursive: true });

@@ -1,6 +1,6 @@
-// node incident.mjs FOLDER MEMBERS CAUSE[,CAUSE…] NUMBER ETCD [ETCD'S OPTIONS…] (start it with `isolated`)
+// node incident.mjs DIR MEMBERS CAUSE[,CAUSE…] NUMBER ETCD [ETCD'S OPTIONS…] (start it with `isolated`)
 // Starts etcd under a light load, injects a fault into the leader, heals it, and writes the logs and truth.json to
-// FOLDER. truth.json records the leader and term, because a busy machine also causes spurious elections. Multiple
+// DIR. truth.json records the leader and term, because a busy machine also causes spurious elections. Multiple
 // causes are injected in sequence; truth.json then describes the last one and lists the others under `earlier`.
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -26,9 +26,9 @@ const ONE_WAY = [
   ["packets from the leader", { output: "" }],
 ];
 
-const [folder, count, causes, number, etcd, ...options] = process.argv.slice(2);
+const [dir, count, causes, number, etcd, ...options] = process.argv.slice(2);
 const pick = choices => choices[(number - 1) % choices.length];
-const members = machines(folder, Number(count));
+const members = machines(dir, Number(count));
 
 function start(member) {
   const [peer, client] = [`http://${member.ip}:2380`, `http://${member.ip}:2379`];
@@ -136,5 +136,5 @@ const truths = [];
 for (const cause of causes.split(",")) truths.push(await incident(cause));
 const version = /[\d.]+/.exec(execFileSync(etcd, ["--version"], { encoding: "utf8" }))[0];
 const truth = { ...truths.pop(), version, earlier: truths };
-writeFileSync(`${folder}/truth.json`, `${JSON.stringify(truth, null, 2)}\n`);
+writeFileSync(`${dir}/truth.json`, `${JSON.stringify(truth, null, 2)}\n`);
 process.exit(0);

@@ -49,10 +49,10 @@ export async function eventually(what, ask) {
 const shell = script => execFileSync("sh", ["-ec", script], { stdio: ["ignore", "ignore", "inherit"] });
 
 class Machine {
-  constructor(number, folder) {
+  constructor(number, dir) {
     this.name = `m${number}`;
     this.ip = `10.0.0.${10 + number}`;
-    this.log = openSync(`${folder}/${this.name}.log`, "a");
+    this.log = openSync(`${dir}/${this.name}.log`, "a");
     this.enter = `--net=/run/netns/${this.name}`;
     shell(`ip netns add ${this.name}
       ip link add ${this.name} type veth peer name eth0 netns ${this.name}
@@ -84,12 +84,12 @@ class Machine {
   }
 }
 
-/** Creates `count` machines (at most nine), which write their logs to `folder`. */
-export function machines(folder, count) {
+/** Creates `count` machines (at most nine), which write their logs to `dir`. */
+export function machines(dir, count) {
   shell(`mount -t tmpfs tmpfs /run
     ip link set lo up
     ip link add switch type bridge
     ip address add 10.0.0.1/24 dev switch
     ip link set switch up`);
-  return Array.from({ length: count }, (_, index) => new Machine(index + 1, folder));
+  return Array.from({ length: count }, (_, index) => new Machine(index + 1, dir));
 }

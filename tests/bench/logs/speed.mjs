@@ -22,16 +22,16 @@ const FILTER = 'fromjson? | select(.caller | startswith("raft/"))';
 const USAGE = `Usage: cargo xtask bench-logs [OPTIONS]
   --binary FILE   The quorumscope to measure; without it, the logs are only made
   --megabytes N   The size of the logs together [1000]
-  --keep FOLDER   Keep the logs there; if it has some already, they are measured`;
+  --keep DIR      Keep the logs there; if it has some already, they are measured`;
 
-async function make(folder, megabytes) {
+async function make(dir, megabytes) {
   checkMachine({ etcd: "etcd-server" });
   const run = mkdtempSync(join(tmpdir(), "bench-logs-run-"));
   const script = fileURLToPath(new URL("incident.mjs", import.meta.url));
   console.error("Recording five members of etcd; this takes two minutes.");
   if (!(await isolated(script, [run, "5", CAUSES, "1", "etcd", "--logger=zap"]))) fail(`See the logs in ${run}.`);
-  const faults = stretch(run, folder, { bytes: megabytes * 1e6, ms: megabytes * MS_PER_MB });
-  writeFileSync(join(folder, "faults.json"), `${JSON.stringify(faults, null, 2)}\n`);
+  const faults = stretch(run, dir, { bytes: megabytes * 1e6, ms: megabytes * MS_PER_MB });
+  writeFileSync(join(dir, "faults.json"), `${JSON.stringify(faults, null, 2)}\n`);
   rmSync(run, { recursive: true });
 }
 
@@ -44,8 +44,8 @@ function measure(words) {
 }
 
 /** Prints the table. Returns the checks that failed. */
-function compare(binary, folder) {
-  const logs = readdirSync(folder).flatMap(name => (name.endsWith(".log") ? [join(folder, name)] : []));
+function compare(binary, dir) {
+  const logs = readdirSync(dir).flatMap(name => (name.endsWith(".log") ? [join(dir, name)] : []));
   const megabytes = logs.reduce((sum, log) => sum + statSync(log).size, 0) / 1e6;
   const [ours, jq] = [measure([binary, "analyze", "--json", ...logs]), measure(["jq", "-cR", FILTER, ...logs])];
   console.log(`${megabytes.toFixed(0)} MB from ${logs.length} members\n`);
@@ -56,7 +56,7 @@ function compare(binary, folder) {
   }
   console.log(`\nopen is ${(jq.seconds / ours.seconds).toFixed(1)} times as fast as jq.`);
   const ended = JSON.parse(ours.output).leaders.flatMap(leader => (leader.ending ? [leader.term] : []));
-  const faults = JSON.parse(readFileSync(join(folder, "faults.json")));
+  const faults = JSON.parse(readFileSync(join(dir, "faults.json")));
   return [
     faults.some(fault => !ended.includes(fault.term)) && "analyze missed a change of leader",
     megabytes / ours.seconds < LEAST_MB_PER_SECOND && `analyze must read ${LEAST_MB_PER_SECOND} MB/s`,
@@ -83,10 +83,10 @@ if (!(binary || keep) || !(megabytes >= 1)) fail(USAGE);
 for (const program of binary ? ["jq", "time"] : []) {
   if (spawnSync(program, ["--version"]).error) fail(`${program} is missing: install Debian's package ${program}.`);
 }
-const folder = keep ?? mkdtempSync(join(tmpdir(), "bench-logs-"));
-if (!keep) process.on("exit", () => rmSync(folder, { recursive: true }));
-mkdirSync(folder, { recursive: true });
-if (!existsSync(join(folder, "faults.json"))) await make(folder, megabytes);
-const failures = binary ? compare(resolve(binary), folder) : [];
+const dir = keep ?? mkdtempSync(join(tmpdir(), "bench-logs-"));
+if (!keep) process.on("exit", () => rmSync(dir, { recursive: true }));
+mkdirSync(dir, { recursive: true });
+if (!existsSync(join(dir, "faults.json"))) await make(dir, megabytes);
+const failures = binary ? compare(resolve(binary), dir) : [];
 for (const failure of failures) console.error(`Missed: ${failure}.`);
 process.exitCode = failures.length ? 1 : 0;

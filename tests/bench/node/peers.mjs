@@ -9,7 +9,7 @@ const [name, ...numbers] = process.argv.slice(2);
 const [nodes, payloadBytes, batch, warmUp, commands, compactEvery] = numbers.map(Number);
 const position = contenders().indexOf(name);
 if (position < 0) {
-  throw new Error(`nobody is called ${name}; there are ${contenders().join(", ")}`);
+  throw new Error(`unknown contender ${name}; expected one of ${contenders().join(", ")}`);
 }
 const race = new Loop(position, nodes, payloadBytes, batch, compactEvery);
 race.run(warmUp);

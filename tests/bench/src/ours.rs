@@ -17,7 +17,7 @@ struct Ours {
 }
 
 /// A placeholder client id. As with the other crates, no client waits for a response.
-const NOBODY: ClientId = ClientId(0);
+const NO_CLIENT: ClientId = ClientId(0);
 
 pub(crate) fn elected(setup: &Setup) -> Box<dyn Cluster> {
     let voters = (1..=setup.nodes).map(NodeId).collect();
@@ -34,7 +34,7 @@ pub(crate) fn elected(setup: &Setup) -> Box<dyn Cluster> {
 
 impl Cluster for Ours {
     fn round(&mut self, batch: usize, commands: &mut Commands) {
-        let proposal = |_| Proposal::new(NOBODY, RequestNumber(0), Bytes::copy_from_slice(commands.take()));
+        let proposal = |_| Proposal::new(NO_CLIENT, RequestNumber(0), Bytes::copy_from_slice(commands.take()));
         self.cluster.step(self.leader, Input::Propose((0..batch).map(proposal).collect())).expect("no node stops");
     }
 
@@ -52,7 +52,7 @@ impl LogApplier for Tally {
         if kind == EntryKind::Command {
             self.apply(entry.payload);
         }
-        (client != NOBODY).then(|| ApplyResult { index, client, number, result: self.read(&[]) })
+        (client != NO_CLIENT).then(|| ApplyResult { index, client, number, result: self.read(&[]) })
     }
 
     fn read(&self, _: &[u8]) -> Bytes {

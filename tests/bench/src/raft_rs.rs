@@ -98,7 +98,7 @@ impl Peers {
 impl Cluster for Peers {
     fn round(&mut self, batch: usize, commands: &mut Commands) {
         for _ in 0..batch {
-            self.nodes[0].raw.propose(vec![], commands.take().to_vec()).expect("the leader takes proposals");
+            self.nodes[0].raw.propose(vec![], commands.take().to_vec()).expect("the leader accepts proposals");
         }
         self.deliver_until_quiet();
     }
@@ -106,7 +106,7 @@ impl Cluster for Peers {
     fn compact(&mut self) {
         for node in &mut self.nodes {
             let applied = node.raw.raft.raft_log.applied;
-            node.raw.raft.raft_log.store.wl().compact(applied).expect("what is applied may go");
+            node.raw.raft.raft_log.store.wl().compact(applied).expect("applied entries can be compacted");
         }
     }
 

@@ -254,7 +254,7 @@ impl Cluster for Peers {
         let Node { endpoint, log, stable } = &mut self.nodes[0];
         for _ in 0..batch {
             let command = Bytes::copy_from_slice(commands.take());
-            endpoint.propose(self.now, log, stable, &command).expect("the leader takes proposals");
+            endpoint.propose(self.now, log, stable, &command).expect("the leader accepts proposals");
         }
         self.pump(0);
         self.deliver_until_quiet();

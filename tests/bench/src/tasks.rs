@@ -296,12 +296,12 @@ pub(crate) fn elected(setup: &Setup) -> Box<dyn Cluster> {
         let _ = everybody.set(nodes.clone());
         let voters = (1..=NodeId::from(setup.nodes)).map(|id| (id, BasicNode::default()));
         nodes[0].initialize(voters.collect::<std::collections::BTreeMap<_, _>>()).await.expect("logs are empty");
-        nodes[0].wait(Some(PATIENCE)).current_leader(1, "the first node leads").await.expect("it is elected");
+        nodes[0].wait(Some(PATIENCE)).current_leader(1, "the first node leads").await.expect("the node is elected");
         nodes[0]
             .wait(Some(PATIENCE))
             .applied_index_at_least(Some(1), "it has a lease")
             .await
-            .expect("a quorum answers");
+            .expect("a quorum responds");
         nodes
     });
     Box::new(Peers { runtime, nodes, machines })
@@ -313,16 +313,16 @@ impl Cluster for Peers {
         self.runtime.block_on(async {
             let batch: Vec<_> = (0..batch).map(|_| Command(Bytes::copy_from_slice(commands.take()))).collect();
             let written = leader.client_write_many(batch).await;
-            let mut answers = written.expect("the leader takes commands");
+            let mut answers = written.expect("the leader accepts commands");
             while let Some(answer) = answers.next().await {
-                answer.expect("the leader lives").expect("the command is committed");
+                answer.expect("the leader is running").expect("the command is committed");
             }
         });
     }
 
     fn finish(&mut self) -> Vec<Tally> {
         self.runtime.block_on(async {
-            self.nodes[0].trigger().heartbeat().await.expect("the leader lives");
+            self.nodes[0].trigger().heartbeat().await.expect("the leader is running");
             let last = self.nodes[0].metrics().borrow_watched().last_log_index;
             for node in &self.nodes {
                 let applied = node.wait(Some(PATIENCE)).applied_index_at_least(last, "everything is applied").await;

@@ -36,13 +36,13 @@ const MAX_EFFECTS: usize = 512;
 /// Runs `bytes` through the frame, message and membership decoders.
 pub fn decode(bytes: &[u8]) {
     if let Ok(frame) = Frame::decode(bytes) {
-        assert_eq!(Frame::decode(&frame.encode()), Ok(frame), "a frame survives the wire");
+        assert_eq!(Frame::decode(&frame.encode()), Ok(frame), "a frame round-trips");
     }
     if let Ok(message) = wire::decode_message(bytes) {
-        assert_eq!(wire::decode_message(&wire::encode_message(&message)), Ok(message), "a message survives the wire");
+        assert_eq!(wire::decode_message(&wire::encode_message(&message)), Ok(message), "a message round-trips");
     }
     if let Some(members) = Membership::decode(bytes) {
-        assert!(members.is_well_formed(), "only a configuration is taken for one");
+        assert!(members.is_well_formed(), "a decoded configuration is well formed");
     }
 }
 
@@ -280,7 +280,7 @@ impl Node {
             ..Config::new(voters, AllOn)
         };
         let now = Now { mono: MonoTime(0), wall: WallTime(0) };
-        let raft = Raft::recover(&config, NodeId(1), &image, 1, now).expect("settings that can run");
+        let raft = Raft::recover(&config, NodeId(1), &image, 1, now).expect("valid settings");
         Self { raft, image, writes: VecDeque::new(), snapshot: None, projected: None, now, halted: false }
     }
 
@@ -358,7 +358,7 @@ impl Node {
                             InstallOutcome::Received { offset } => offset,
                             InstallOutcome::Installed | InstallOutcome::StaleTerm => 0,
                         };
-                        assert!(held <= u64::from(MAX_SNAPSHOT_BYTES), "no more is taken in than was allowed");
+                        assert!(held <= u64::from(MAX_SNAPSHOT_BYTES), "the received bytes are within the limit");
                     }
                     Effect::Fatal(_) => self.halted = true,
                     Effect::Send { .. }

@@ -139,7 +139,7 @@ pub(super) fn by_key(changes: impl IntoIterator<Item = WatchEvent>) -> BTreeMap<
     let raises = keys.entry(KEY.into()).or_default();
     raises.sort_by_key(|raise| raise.revision);
     for (count, raise) in (1..).zip(raises) {
-        assert_eq!(raise.value.as_deref().map(count_of), Some(count), "raise {count} of the counter is {raise:?}");
+        assert_eq!(raise.value.as_deref().map(count_of), Some(count), "increment {count} of the counter is {raise:?}");
     }
     keys
 }

@@ -219,6 +219,6 @@ fn cut(nodes: &[u16]) -> Value {
 /// Requests a leadership transfer. An election may interfere, so only a malformed request or a server error panics.
 fn transfer(cluster: &Cluster, from: u16, to: u16) {
     let body = json!({ "to": format!("n{to}") }).to_string();
-    let reply = cluster.connect(from, TIMEOUT).request("POST /raft/transfer", &body).expect("the leader answers");
+    let reply = cluster.connect(from, TIMEOUT).request("POST /raft/transfer", &body).expect("the leader responds");
     assert!(reply.is_rejection() || matches!(reply.status, 200..300 | 409 | 504), "the transfer got {reply:?}");
 }

@@ -151,5 +151,5 @@ fn simulated_classrooms_stay_safe_and_recover() {
         swaps += class.swaps;
     }
     println!("{swaps} swaps, {stops} stops");
-    assert!(swaps > 0 && stops > 0, "the classes met no swap or never stopped");
+    assert!(swaps > 0 && stops > 0, "no class had a swap, or none stopped");
 }

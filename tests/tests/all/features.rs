@@ -26,7 +26,7 @@ fn teaching(name: &str) -> Scenario {
 }
 
 fn run(scenario: &Scenario) -> Run {
-    let mut run = Run::new(scenario).expect("settings that can run");
+    let mut run = Run::new(scenario).expect("valid settings");
     run.run_to_end();
     run
 }
@@ -97,34 +97,34 @@ const CASES: [Case; 75] = [
         (scenario.settings.hybrid.bft.retransmit, scenario.settings.hybrid.bft.request_timeout) =
             (TimeDelta::from_millis(1), (TimeDelta::from_millis(2), TimeDelta::from_millis(2)));
     }),
-    ("hybrid-under-attack", "nobody who lies", honest),
+    ("hybrid-under-attack", "no Byzantine node", honest),
     ("hybrid-under-attack", "signs that are forgotten at once", |scenario| {
         scenario.settings.hybrid.threat.window = TimeDelta(10)
     }),
-    ("pbft-convicted", "nobody who lies", honest),
-    ("pbft-convicted", "nobody who looks for evidence", |scenario| scenario.settings.pbft.evidence = false),
-    ("hotstuff-convicted", "nobody who looks for evidence", |scenario| scenario.settings.hotstuff.evidence = false),
-    ("hotstuff-members", "nobody who takes another's place", |scenario| {
+    ("pbft-convicted", "no Byzantine node", honest),
+    ("pbft-convicted", "no evidence collection", |scenario| scenario.settings.pbft.evidence = false),
+    ("hotstuff-convicted", "no evidence collection", |scenario| scenario.settings.hotstuff.evidence = false),
+    ("hotstuff-members", "no replacement", |scenario| {
         scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Reconfigure { .. })));
     }),
-    ("hybrid-members", "nobody who lies", honest),
-    ("hybrid-members", "nobody who takes another's place", |scenario| {
+    ("hybrid-members", "no Byzantine node", honest),
+    ("hybrid-members", "no replacement", |scenario| {
         scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Reconfigure { .. })));
     }),
-    ("hybrid-convicted", "nobody who lies", honest),
-    ("hybrid-convicted", "nobody who looks for evidence", |scenario| scenario.settings.hybrid.bft.evidence = false),
-    ("log-repair", "nobody who backs up", |scenario| scenario.rules_off.push(Rule::BackUpOnConflict)),
+    ("hybrid-convicted", "no Byzantine node", honest),
+    ("hybrid-convicted", "no evidence collection", |scenario| scenario.settings.hybrid.bft.evidence = false),
+    ("log-repair", "no backtracking", |scenario| scenario.rules_off.push(Rule::BackUpOnConflict)),
     ("batching", "one entry a message", |scenario| scenario.settings.raft.config.max_entries_per_append = 1),
     ("batching", "no bound in entries", |scenario| scenario.settings.raft.config.max_entries_per_append = 1_000),
     ("batching", "no bound in bytes", |scenario| scenario.settings.raft.config.max_bytes_per_append = 1 << 20),
     ("leader-disk", "a leader that writes before it sends", write_before_sending),
-    ("workflow", "nobody who creates the case", |scenario| {
+    ("workflow", "no creation of the case", |scenario| {
         edit_commands(scenario, |text| text.replace("case c1 ", "case c2 "))
     }),
     ("workflow", "a second worker that takes the next version for the same change", |scenario| {
         edit_commands(scenario, |text| text.replace("c1 v2 rejected", "c1 v3 rejected"));
     }),
-    ("workflow", "nobody who sends a change again", |scenario| {
+    ("workflow", "no retried change", |scenario| {
         edit_commands(scenario, |text| text.replace("v5 owner", "v6 owner"));
     }),
     ("compare-and-swap", "writes without conditions", |scenario| {
@@ -152,7 +152,7 @@ const CASES: [Case; 75] = [
     }),
     ("snapshot-interval", "no interval", |scenario| scenario.settings.raft.config.snapshots.interval = TimeDelta(0)),
     ("snapshot-bytes", "no bound in bytes", |scenario| scenario.settings.raft.config.snapshots.threshold_bytes = 0),
-    ("replaced-node", "nobody who takes its place", |scenario| {
+    ("replaced-node", "no replacement", |scenario| {
         let joins = |step: &Step| matches!(&step.command, Some(StepCommand::Reconfigure { change: MemberChange { add, .. }, .. }) if !add.is_empty());
         scenario.steps.retain(|step| !joins(step));
     }),
@@ -189,15 +189,15 @@ const CASES: [Case; 75] = [
             }
         }
     }),
-    ("reads", "reads that nobody confirms", |scenario| scenario.rules_off.push(Rule::ReadIndexConfirmsLeadership)),
-    ("members", "nobody who changes members", |scenario| {
+    ("reads", "unconfirmed reads", |scenario| scenario.rules_off.push(Rule::ReadIndexConfirmsLeadership)),
+    ("members", "no membership change", |scenario| {
         scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Reconfigure { .. })));
     }),
     ("members", "no joint configuration", |scenario| scenario.rules_off.push(Rule::JointConsensus)),
-    ("members", "nobody who leaves the joint configuration", |scenario| scenario.rules_off.push(Rule::AutoLeave)),
-    ("zones", "nobody who is near", |scenario| scenario.zones.clear()),
+    ("members", "no automatic exit from the joint configuration", |scenario| scenario.rules_off.push(Rule::AutoLeave)),
+    ("zones", "no zones", |scenario| scenario.zones.clear()),
     ("zones", "all in one zone", |scenario| scenario.zones = vec![scenario.nodes.clone()]),
-    ("edge", "nobody who subscribes", |scenario| {
+    ("edge", "no subscription", |scenario| {
         scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Subscribe { .. })));
     }),
     ("edge", "an observer in its place", |scenario| {
@@ -222,7 +222,7 @@ const CASES: [Case; 75] = [
         let removes = |step: &Step| matches!(&step.command, Some(StepCommand::Reconfigure { change: MemberChange { remove, .. }, .. }) if !remove.is_empty());
         scenario.steps.retain(|step| !removes(step));
     }),
-    ("observers", "nobody who observes", |scenario| {
+    ("observers", "no observers", |scenario| {
         scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Reconfigure { .. })));
     }),
     ("observers", "learners in their place", |scenario| {
@@ -284,7 +284,7 @@ fn feature_scenarios_fail_without_their_feature() {
         assert!(with.succeeded(), "{name}: {:?} {:?}", with.error(), with.expectations());
         without(&mut scenario);
         if run(&scenario).succeeded() {
-            silent.push(format!("{name}: it says nothing of {what}"));
+            silent.push(format!("{name} still passes with {what}"));
         }
     }
     assert!(silent.is_empty(), "{silent:#?}");
@@ -311,7 +311,7 @@ fn each_profile_elects_leader_and_commits() {
         let operation = Operation::Set { key: "x".into(), value: "1".into() };
         let proposal = StepCommand::Propose { to: Some(Selector::Leader), operation: operation.encode() };
         scenario.steps = vec![Step::new(elected, proposal)];
-        let mut run = Run::new(&scenario).expect("settings that can run");
+        let mut run = Run::new(&scenario).expect("valid settings");
         run.set_recording(false);
         run.run_until(elected);
         let leader = run.leader();
@@ -322,7 +322,7 @@ fn each_profile_elects_leader_and_commits() {
         assert_eq!(run.leader(), leader, "{name}, seed {seed}: the leader in term {:?}", leader.map(term));
         assert_eq!(simulation.coverage().leaders, 1, "{name}, seed {seed}");
         let told = simulation.operations().next().and_then(|asked| asked.completion.clone());
-        assert!(told.is_some(), "{name}, seed {seed}: it was committed and answered");
+        assert!(told.is_some(), "{name}, seed {seed}: the command completed");
         let holds = |node| simulation.node(node).and_then(|state| state.machine.machine().lookup("x"));
         assert!((1..=5).all(|node| holds(NodeId(node)).as_deref() == Some("1")), "{name}, seed {seed}");
     }
@@ -346,10 +346,10 @@ fn with_one_way_cut(seed: u64) -> (Scenario, Time) {
 
 /// Whether the leader from before the cut leads at the end, and in the same term.
 fn keeps_its_leader(scenario: &Scenario, cut: Time) -> bool {
-    let mut run = Run::new(scenario).expect("it can run");
+    let mut run = Run::new(scenario).expect("valid scenario");
     run.set_recording(false);
     run.run_until(Time(cut.0 - 1));
-    let leader = run.leader().expect("a leader stands before the cut");
+    let leader = run.leader().expect("there is a leader before the cut");
     let term = |run: &Run| run.simulation().node(leader).map(|state| state.status.term);
     let before = term(&run);
     run.run_to_end();
@@ -375,5 +375,5 @@ fn one_way_link_disrupts_leader_without_guards() {
         !keeps_its_leader(&scenario, cut)
     };
     let deposed = (0..100).filter(deposed).count();
-    assert!(deposed >= 40, "{deposed} of 100: every cut towards the node, which are about half");
+    assert!(deposed >= 40, "only {deposed} of 100 deposed; expected about half");
 }

@@ -28,7 +28,7 @@ fn digests(sweep: &Sweep, recording: bool) -> String {
         let name = format!("{} seed {seed}", sweep.protocol.name());
         assert_eq!((run.error(), run.simulation().violations()), (None, &[][..]), "{name}");
         let (digest, events) = (run.simulation().digest(), run.simulation().events());
-        writeln!(lines, "{seed} {} {digest} {events}", signer.name()).expect("a text takes any line");
+        writeln!(lines, "{seed} {} {digest} {events}", signer.name()).expect("writing to a String cannot fail");
     }
     lines
 }
@@ -39,9 +39,9 @@ fn heavy_runs_match_digests_with_and_without_recording() {
         let unrecorded = digests(sweep, false);
         assert!(!sweep::is_whole() || unrecorded == digests(sweep, true), "recording must not change a run");
         if sweep::is_whole() && std::env::var_os("BLESS").is_some() {
-            std::fs::write(golden(sweep), &unrecorded).expect("the folder of golden files can be written to");
+            std::fs::write(golden(sweep), &unrecorded).expect("the golden directory is writable");
         }
-        let kept = std::fs::read_to_string(golden(sweep)).expect("the golden file is there");
+        let kept = std::fs::read_to_string(golden(sweep)).expect("the golden file exists");
         let changed: Vec<_> = unrecorded.lines().filter(|line| kept.lines().all(|kept| kept != *line)).collect();
         assert!(
             changed.is_empty() && (!sweep::is_whole() || kept == unrecorded),

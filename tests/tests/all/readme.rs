@@ -4,7 +4,7 @@
 #[test]
 fn library_guide_matches_the_example() {
     let program = include_str!("../../../core/examples/three_nodes.rs");
-    assert!(program.lines().count() < 80, "it is to be read at a glance");
+    assert!(program.lines().count() < 80, "the example must stay short");
     let guide = include_str!("../../../docs/tutorials/library.md");
     assert!(
         guide.contains(&format!("```rust\n{program}```")),

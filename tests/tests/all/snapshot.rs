@@ -8,8 +8,8 @@ use quorumscope_lab::view::View;
 
 fn scenario() -> Scenario {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("scenarios/snapshot.toml");
-    let text = std::fs::read_to_string(&path).expect("the scenario is there");
-    Scenario::from_toml(&text).expect("it can be read")
+    let text = std::fs::read_to_string(&path).expect("the scenario exists");
+    Scenario::from_toml(&text).expect("the input is readable")
 }
 
 #[test]
@@ -18,7 +18,7 @@ fn snapshot_threshold_bounds_logs_without_losing_entries() {
     scenario.steps.retain(|step| !matches!(step.command, Some(StepCommand::Snapshot(_))));
     scenario.settings.raft.config.snapshots.threshold = 4;
     scenario.expect.clear();
-    let mut run = Run::new(&scenario).expect("settings that can run");
+    let mut run = Run::new(&scenario).expect("valid settings");
     let mut view = View::default();
     while run.step() {
         run.take_records().iter().for_each(|record| view.fold(record));

@@ -85,7 +85,7 @@ fn list_of_rules() -> String {
 
 /// All source files of `core`.
 fn sources(dir: &Path, found: &mut Vec<String>) {
-    for entry in std::fs::read_dir(dir).expect("a folder of sources").map(|entry| entry.expect("an entry").path()) {
+    for entry in std::fs::read_dir(dir).expect("a source directory").map(|entry| entry.expect("an entry").path()) {
         if entry.is_dir() {
             sources(&entry, found);
         } else if entry.extension().is_some_and(|extension| extension == "rs") {
@@ -95,7 +95,7 @@ fn sources(dir: &Path, found: &mut Vec<String>) {
 }
 
 fn run(scenario: &Scenario) -> Run {
-    let mut run = Run::new(scenario).expect("settings that can run");
+    let mut run = Run::new(scenario).expect("valid settings");
     run.run_to_end();
     assert_eq!(run.error(), None, "{}", scenario.name);
     run
@@ -113,7 +113,7 @@ fn each_witness_disables_exactly_its_rule() {
         let names = facts().all(|fact| matches!(fact, Fact::Violation(Some(_))));
         assert!(names && facts().count() > 0, "{} names the property that breaks", scenario.name);
     }
-    let files = std::fs::read_dir(witness_dir()).expect("the folder of witnesses").count();
+    let files = std::fs::read_dir(witness_dir()).expect("the directory of witnesses").count();
     assert_eq!(files, witnessed().count(), "a file for each rule and no other");
 }
 
@@ -151,13 +151,13 @@ fn rules_without_witness_have_documented_unit_test() {
         let cells = row(&text, rule);
         assert_eq!((cells.len(), cells[2].as_str()), (6, kind(rule)), "{cells:?}");
         assert_eq!(cells[3], format!("`{test}`"));
-        assert!(!cells[4].is_empty(), "{} says why", rule.name());
+        assert!(!cells[4].is_empty(), "{} gives a reason", rule.name());
     }
 }
 
 /// The section of the list with this heading, as the cells of its rows.
 fn section(text: &str, heading: &str) -> Vec<Vec<String>> {
-    let (_, after) = text.split_once(heading).expect("the section is there");
+    let (_, after) = text.split_once(heading).expect("the section exists");
     let lines = after.lines().take_while(|line| !line.starts_with("## "));
     let rows = lines.filter(|line| line.starts_with("| ")).skip(2);
     rows.map(|row| row.split('|').map(|cell| cell.trim().to_owned()).collect()).collect()

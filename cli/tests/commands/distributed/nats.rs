@@ -68,7 +68,7 @@ fn server(port: &str, options: &[&str]) -> (Process, String) {
     let arguments = [&["-a", "127.0.0.1", "-p", port], options].concat();
     // Debian installs it outside an ordinary user's PATH.
     let server = ["nats-server", "/usr/sbin/nats-server"].iter().find_map(|it| Process::start(it, &arguments).ok());
-    let server = server.expect("nats-server is installed; `./test all` does that");
+    let server = server.expect("nats-server is installed; `./test all` installs it");
     let address = after(&server.stderr, "Listening for client connections on ");
     after(&server.stderr, "Server is ready");
     (server, address)

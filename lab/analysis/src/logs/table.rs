@@ -91,12 +91,11 @@ pub(super) struct Matched<'a> {
 
 impl Matched<'_> {
     fn new(event: Event) -> Self {
-        let nobody = Member::default;
         Self {
             event,
-            me: nobody(),
-            peer: nobody(),
-            leader: nobody(),
+            me: Member::default(),
+            peer: Member::default(),
+            leader: Member::default(),
             voters: Vec::new(),
             roster: Vec::new(),
             cluster: "",

@@ -75,11 +75,11 @@ fn leadership_ends_at_last_evidence() {
         recording.analysis().leaders[0].until.map(|at| at / 1_000_000)
     };
     // Line 2 is the leader, 5 its missing response, 0 a follower that names it, and 6 that follower after the election.
-    assert_eq!(ends(&[(1, 0), (2, 2), (3, 5), (4, 0), (9, 6)]), Some(2), "a follower remembers a dead leader");
-    assert_eq!(ends(&[(1, 0), (2, 2), (3, 5), (600, 0), (609, 6)]), Some(600), "only the watcher has lost it");
+    assert_eq!(ends(&[(1, 0), (2, 2), (3, 5), (4, 0), (9, 6)]), Some(2), "a follower reports a dead leader");
+    assert_eq!(ends(&[(1, 0), (2, 2), (3, 5), (600, 0), (609, 6)]), Some(600), "only the watcher lost contact");
     assert_eq!(ends(&[(1, 0), (2, 0), (600, 6)]), Some(2), "only a follower is watched");
-    assert_eq!(ends(&[(1, 2), (2, 2), (600, 5)]), Some(2), "no member answers");
-    assert_eq!(ends(&[(1, 2), (2, 5), (3, 2)]), None, "it answers again");
+    assert_eq!(ends(&[(1, 2), (2, 2), (600, 5)]), Some(2), "no member responds");
+    assert_eq!(ends(&[(1, 2), (2, 5), (3, 2)]), None, "the member responds again");
 }
 
 #[test]

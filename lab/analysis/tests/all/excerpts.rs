@@ -52,10 +52,10 @@ struct Sample {
 }
 
 /// Recursively collects the log files of each sample directory.
-fn folders(dir: &Path, all: &mut Vec<Files>) {
+fn collect_dirs(dir: &Path, all: &mut Vec<Files>) {
     let mut paths: Vec<PathBuf> = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).collect();
     paths.sort();
-    paths.iter().filter(|path| path.is_dir() && !path.ends_with("pasted")).for_each(|path| folders(path, all));
+    paths.iter().filter(|path| path.is_dir() && !path.ends_with("pasted")).for_each(|path| collect_dirs(path, all));
     let logs = paths.iter().filter(|path| path.extension().is_some_and(|it| it == "log") && !dir.ends_with("samples"));
     let name = |path: &Path| path.to_str().unwrap().rsplit_once("samples/").unwrap().1.to_owned();
     let files: Files = logs.map(|path| (name(path), std::fs::read_to_string(path).unwrap())).collect();
@@ -64,7 +64,7 @@ fn folders(dir: &Path, all: &mut Vec<Files>) {
 
 fn samples() -> Vec<Sample> {
     let mut all = vec![etcd(), hashicorp()];
-    folders(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/samples"), &mut all);
+    collect_dirs(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/samples"), &mut all);
     all.into_iter().map(|files| Sample { whole: read(&files), files }).collect()
 }
 

@@ -60,14 +60,14 @@ fn scenario(protocol: ProtocolName, trick: Attack, seed: u64) -> Scenario {
         protocol.name(),
         trick.name(),
     );
-    Scenario::from_toml(&text).expect("a scenario that can be read")
+    Scenario::from_toml(&text).expect("valid scenario")
 }
 
 fn attack(protocol: ProtocolName, trick: Attack, seed: u64) -> Outcome {
-    let mut run = Run::new(&scenario(protocol, trick, seed)).expect("settings that can run");
+    let mut run = Run::new(&scenario(protocol, trick, seed)).expect("valid settings");
     run.set_recording(false);
     let name = format!("lies: {}", trick.name());
-    let place = Coverage::NAMES.iter().position(|known| *known == name).expect("each trick has a counter");
+    let place = Coverage::NAMES.iter().position(|known| *known == name).expect("each attack has a counter");
     let mut outcome = Outcome::default();
     let (mut served, mut is_last) = (0, false);
     while run.step() {

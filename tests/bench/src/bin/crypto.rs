@@ -69,19 +69,19 @@ fn main() {
         black_box(signers[0].sign(&claims[0].statement));
     });
     let alone = |claims: &[SignatureCheck]| {
-        claims.iter().for_each(|claim| ring.verify(std::slice::from_ref(claim)).expect("it holds"));
+        claims.iter().for_each(|claim| ring.verify(std::slice::from_ref(claim)).expect("the signature is valid"));
     };
     measure("Ed25519 verify alone", 1, || alone(&claims[..1]));
     println!("batches from {MIN_BATCH_SIZE} on; a claim of a batch, and one by one");
     for count in [2, 3, 4, 6, 8, 16, 64, 256] {
-        let together = nanoseconds(count, || ring.verify(black_box(&claims[..count])).expect("they hold"));
+        let together = nanoseconds(count, || ring.verify(black_box(&claims[..count])).expect("valid signatures"));
         let singly = nanoseconds(count, || alone(&claims[..count]));
-        let of_one = nanoseconds(count, || ring.verify(black_box(&one_signers[..count])).expect("they hold"));
+        let of_one = nanoseconds(count, || ring.verify(black_box(&one_signers[..count])).expect("valid signatures"));
         println!("{:<40} {together:>10.0} {singly:>10.0}   of one signer {of_one:>6.0}", format!("  {count}"));
     }
     let mut memory = SignatureCache::new(claims.len());
-    memory.check(&ring, &claims).expect("they hold");
-    measure("found in the memory", claims.len(), || memory.check(&ring, &claims).expect("they hold"));
+    memory.check(&ring, &claims).expect("valid signatures");
+    measure("found in the memory", claims.len(), || memory.check(&ring, &claims).expect("valid signatures"));
 
     let keys = Keys::new(1, Scheme::Cheap);
     let nodes = || (1..=SIGNERS).map(NodeId);
@@ -91,5 +91,5 @@ fn main() {
     measure("cheap sign", 1, || {
         black_box(signer.sign(&claims[0].statement));
     });
-    measure("cheap verify", claims.len(), || ring.verify(black_box(&claims)).expect("they hold"));
+    measure("cheap verify", claims.len(), || ring.verify(black_box(&claims)).expect("valid signatures"));
 }

@@ -36,9 +36,9 @@ fn without_leader(seed: u64) -> TimeDelta {
     let mut run = begin(&scenario(seed, Time(at.0 + 60_000_000), vec![crash]));
     run.run_until(Time(at.0 - 1));
     let old = run.leader();
-    assert!(old.is_some(), "seed {seed}: nobody led before the crash");
+    assert!(old.is_some(), "seed {seed}: no leader before the crash");
     while run.leader().is_none() || run.leader() == old {
-        assert!(run.step(), "seed {seed}: nobody is elected within a minute");
+        assert!(run.step(), "seed {seed}: no leader within a minute");
     }
     TimeDelta(run.simulation().now().0 - at.0)
 }
@@ -58,7 +58,7 @@ fn is_disturbed(seed: u64) -> bool {
         (run.leader(), (1..=NODES).map(term).collect())
     };
     let before = reign(&run);
-    assert!(before.0.is_some(), "seed {seed}: nobody led when the cut began");
+    assert!(before.0.is_some(), "seed {seed}: no leader before the cut");
     while run.step() {
         if reign(&run) != before {
             return true;

@@ -31,7 +31,7 @@ fn outage(nodes: u32, seed: u64) -> TimeDelta {
     let mut run = Run::new(&scenario).expect("default settings can run");
     run.set_recording(false);
     run.run_until(at);
-    assert!(run.error().is_none(), "seed {seed}: nobody led before the disk hung");
+    assert!(run.error().is_none(), "seed {seed}: no leader before the disk hung");
     loop {
         if let Some(heard) = run.simulation().history().notified_since(at).flatten().min() {
             return TimeDelta(heard.0 - at.0);

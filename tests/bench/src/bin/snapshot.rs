@@ -61,7 +61,7 @@ fn main() {
         restored.restore(&data).expect("a state of this machine");
         restored
     });
-    let count = u32::try_from(payloads.len()).expect("a few thousand");
+    let count = u32::try_from(payloads.len()).expect("the count fits in a u32");
     measure("apply", count, || filled(&payloads));
     let mut restored = Sessions::<KeyValue>::default();
     restored.restore(&data).expect("a state of this machine");

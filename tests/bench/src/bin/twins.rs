@@ -40,7 +40,7 @@ fn main() {
     for (protocol, off, views) in ROWS {
         let begin = Instant::now();
         let bounds = Bounds { views, scenarios: most, seed: 1 };
-        let report = enumerate(protocol, off, bounds).expect("a protocol whose nodes may lie");
+        let report = enumerate(protocol, off, bounds).expect("a Byzantine fault-tolerant protocol");
         let names: Vec<String> = off.iter().map(|rule| format!("`{}`", rule.name())).collect();
         let names = if names.is_empty() { "nothing".into() } else { names.join(", ") };
         let broken = report.broken.map_or("no".into(), |(after, _)| after.to_string());

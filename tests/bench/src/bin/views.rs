@@ -53,9 +53,9 @@ fn view_change(seed: u64) -> TimeDelta {
     let has_left = |run: &Run| {
         (2..=4).any(|node| run.simulation().node(NodeId(node)).is_some_and(|state| state.status.term.0 > 0))
     };
-    assert!(!has_left(&run), "seed {seed}: somebody has left the first view before the crash");
+    assert!(!has_left(&run), "seed {seed}: a view change began before the crash");
     while !has_left(&run) {
-        assert!(run.step(), "seed {seed}: nobody leaves the view within a minute");
+        assert!(run.step(), "seed {seed}: no view change within a minute");
     }
     let (left, committed) = (run.simulation().now(), run.simulation().decided().len());
     while run.simulation().decided().len() == committed {

@@ -123,8 +123,8 @@ async fn paused_leader_steps_down_on_resume() {
 async fn invalid_commands_return_error_codes() {
     let hub = TestRelay::start().await;
     let mut alone = Watcher::controller(&hub).await;
-    let nobody = alone.command(Command::Heal).await.unwrap_err();
-    assert_eq!(nobody.code, ErrorCode::NoHost);
+    let error = alone.command(Command::Heal).await.unwrap_err();
+    assert_eq!(error.code, ErrorCode::NoHost);
     let host = hub.host(3);
     let mut watcher = Watcher::controller(&hub).await;
     watcher.elect().await;

@@ -53,9 +53,9 @@ async fn stop_leader(mut nodes: Vec<(NodeId, Node)>) {
     within("the leader stops", first.stop()).await;
     let mut highest = Term(0);
     for (_, node) in &nodes {
-        highest = highest.max(node.report().await.expect("it runs").status.term);
+        highest = highest.max(node.report().await.expect("the node is up").status.term);
     }
-    assert!(highest > term, "the next term began before the leader was gone");
+    assert!(highest > term, "the next term began before the leader stopped");
     for (_, node) in nodes {
         node.kill().await;
     }

@@ -91,12 +91,12 @@ async fn spare_node_joins_only_when_added() {
                 && leads(view).is_some_and(|leader| voters.iter().all(|n| view.nodes[n].status.leader == Some(leader)))
         })
         .await;
-    assert_eq!(watcher.view.voters, voters, "who votes is said at the beginning");
+    assert_eq!(watcher.view.voters, voters, "the first record lists the voters");
     assert_eq!(watcher.cluster.as_ref().map(|cluster| cluster.nodes.len()), Some(4));
     let leader = leads(&watcher.view).expect("a leader");
     watcher.set("1").await;
-    let report = host.report(spare).await.expect("it runs");
-    assert_eq!((report.status.role, report.status.term.0, report.log.len()), (Role::Learner, 0, 0), "it waits");
+    let report = host.report(spare).await.expect("the node is up");
+    assert_eq!((report.status.role, report.status.term.0, report.log.len()), (Role::Learner, 0, 0), "a waiting spare");
 
     let none = MembershipChange::default;
     change(&mut watcher, leader, MembershipChange { add: one(spare), ..none() }).await.unwrap();

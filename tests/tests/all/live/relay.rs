@@ -36,7 +36,7 @@ async fn relay_rejects_foreign_origin_and_dns_rebinding() {
             let mut request = url.into_client_request().unwrap();
             request.headers_mut().insert(name, value.parse().unwrap());
             let rejected = within("an answer", tokio_tungstenite::connect_async(request)).await;
-            let Err(Error::Http(answer)) = rejected else { panic!("{name}: {value} was let in") };
+            let Err(Error::Http(answer)) = rejected else { panic!("{name}: {value} was accepted") };
             assert_eq!(answer.status(), 403);
         }
     }

@@ -19,7 +19,7 @@ fn faults_preserve_linearizability_and_durability() {
         chaos::run(&Settings { binary: &binary(), protocol: "raft", seed: 1, length, hold, stale_reads: false });
     println!("{report}");
     assert_eq!(report.rounds, Fault::fault_list("raft", true).len());
-    assert!(report.completed > report.rounds * 3, "the clients got no answers");
+    assert!(report.completed > report.rounds * 3, "the clients got no responses");
 }
 
 #[test]

@@ -51,7 +51,7 @@ fn effects_run_exactly_once_despite_host_crashes() {
     cluster.start_all();
     let mut got = Vec::new();
     while let Some(effects) = mailbox(&cluster, "lamp")["effects"].as_array().filter(|effects| !effects.is_empty()) {
-        assert_eq!(mailbox(&cluster, "lamp")["effects"][0], effects[0], "an effect stays until it is acknowledged");
+        assert_eq!(mailbox(&cluster, "lamp")["effects"][0], effects[0], "a message stays until it is acknowledged");
         got.extend(effects.iter().map(|it| ["number", "epoch", "record"].map(|key| it[key].as_u64().unwrap())));
         send_request(
             &cluster,
@@ -86,11 +86,11 @@ fn full_mailbox_applies_backpressure() {
     let acknowledge = |cluster: &Cluster, name: &str| {
         cluster.retry(&format!("POST /federation/mailboxes/{name}/acknowledge"), "", r#"{"number":1}"#).status
     };
-    assert_eq!(acknowledge(&cluster, "late"), 409, "an agent's effects are not a device's");
+    assert_eq!(acknowledge(&cluster, "late"), 409, "a device cannot acknowledge an agent's messages");
     relay.call(json!({ "text": "unplaced x" }));
     let unplaced = r#"{"name":"unplaced","program":"counter","cpu_milli":1000000}"#;
     cluster.retry("POST /federation/agents", "", unplaced);
-    assert_eq!(acknowledge(&cluster, "unplaced"), 409, "an agent without a host keeps its effects too");
+    assert_eq!(acknowledge(&cluster, "unplaced"), 409, "an agent without a host keeps its messages too");
     cluster.token = cluster.run("config token --dir cluster --subject lamp --allow get --prefix lamp").trim().into();
     let read = |path: &str| cluster.retry(&format!("GET /federation/mailboxes{path}"), "", "").status;
     assert_eq!([read("/lamp"), read("/late"), read(""), acknowledge(&cluster, "lamp")], [200, 403, 403, 403]);

@@ -87,7 +87,7 @@ fn agent_survives_migration_kill_and_full_restart() {
 
     let killed = host(&cluster, "own");
     cluster.kill(&[killed]);
-    assert_eq!(counter.repeat(json!({ "number": 1 }))["number"], before["number"], "a retry gets the first answer");
+    assert_eq!(counter.repeat(json!({ "number": 1 }))["number"], before["number"], "a retry gets the first response");
     assert_ne!(number(&counter.increment()["host"]), Some(killed));
 
     cluster.kill(&cluster.others(killed));
@@ -175,7 +175,7 @@ fn invalid_invitations_get_distinct_errors() {
         );
     }
     assert_eq!(status(&cluster)["nodes"].as_array().map(Vec::len), Some(2));
-    assert!(entries() < before + 5, "a stranger must not fill the log");
+    assert!(entries() < before + 5, "a non-member must not fill the log");
 }
 
 #[test]
@@ -185,7 +185,7 @@ fn token_is_scoped_to_own_agents_and_sessions() {
     AgentClient::new(&cluster, "app-1", "s", 0).increment();
     cluster.token = cluster.run("config token --dir cluster --subject app --allow set --prefix app-").trim().into();
     let answer: Value = AgentClient::new(&cluster, "app-1", "s", 0).call(json!({ "number": 1 }));
-    assert_eq!(answer["number"], 2, "the administrator's session of this name is another one");
+    assert_eq!(answer["number"], 2, "sessions are scoped to their subject");
     let earlier = r#"{"number":1,"session":{"id":"s","number":0}}"#;
     let earlier = cluster.retry("POST /federation/agents/app-1/call", "", earlier);
     assert_eq!((earlier.status, earlier.text("code").as_deref()), (409, Some("forgotten")));

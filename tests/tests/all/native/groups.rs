@@ -78,7 +78,7 @@ fn backup_during_range_moves_restores_each_key_once() {
     let map = new.retry("GET /shards", "", "").json();
     let held: u64 = map["groups"].as_array().unwrap().iter().filter_map(|group| group["keys"].as_u64()).sum();
     assert_eq!((held, &map["moves"], map["ranges"].as_array().unwrap().len()), (32, &json!(0), 4));
-    assert_eq!(new.retry("PUT /kv/abc", &headers, "first").json(), first, "a retry gets the first answer");
+    assert_eq!(new.retry("PUT /kv/abc", &headers, "first").json(), first, "a retry gets the first response");
     let values = ["/kv/abc", "/global/abc", "/local/abc"].map(|path| get(&new, path));
     assert_eq!(values, [Some("second".into()), Some("global".into()), None]);
     assert!(put(&new, "abc", "third") > lost, "a revision repeats");
@@ -180,7 +180,7 @@ fn federation_restore_recovers_all_agents() {
     AgentClient::new(&new, "relay", "t", 0).call(json!({ "text": "lamp off" }));
     let effects = lamp(&new);
     assert_eq!([&effects[0]["text"], &effects[1]["text"], &effects[2]], [&json!("on"), &json!("off"), &Value::Null]);
-    assert!(effects[1]["number"].as_u64() > Some(seen), "the lamp would skip this effect");
+    assert!(effects[1]["number"].as_u64() > Some(seen), "the lamp would skip this message");
     retry(&new, "agent run queue --name jobs");
     let mut jobs = AgentClient::new(&new, "jobs", "s", 0);
     eventually("the waiting effect runs", || (jobs.call(json!({ "text": "-" }))["text"] == "wash").then_some(()));

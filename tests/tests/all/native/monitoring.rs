@@ -42,7 +42,7 @@ pub fn await_health(cluster: &Cluster, node: u16, status: u16, checks: &[(&str, 
 fn assert_well_formed(text: &str) {
     let (mut seen, docs) = (BTreeSet::new(), include_str!("../../../../docs/how-to/monitoring.md"));
     for (start, _) in text.lines().filter_map(|line| line.rsplit_once(' ')) {
-        assert!(seen.insert(start), "{start} is there twice");
+        assert!(seen.insert(start), "{start} appears twice");
         let name = start.strip_prefix("# TYPE ").filter(|name| !name.starts_with("consensus_proposals"));
         assert!(name.is_none_or(|name| docs.contains(name)), "the documentation lacks {start}");
     }

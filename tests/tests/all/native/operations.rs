@@ -81,7 +81,7 @@ fn restored_cluster_keeps_data_and_sessions() {
 
     let mut new = Cluster::restore(raft(), &old.sandbox.dir.join("saved"));
     let retry = new.retry("PUT /kv/once", &headers, "first");
-    assert_eq!((retry.status, retry.text("previous")), (200, None), "the retry gets its first answer: {retry:?}");
+    assert_eq!((retry.status, retry.text("previous")), (200, None), "the retry gets its first response: {retry:?}");
     assert_eq!(new.get("once").as_deref(), Some("second"));
     assert_eq!(new.get("late"), None);
     let index = new.set("new", "write");

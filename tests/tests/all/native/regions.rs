@@ -26,7 +26,7 @@ fn await_rejection(cluster: &Cluster, command: &str, sentence: &str) {
 }
 
 fn served_in(answer: &Value) -> &'static str {
-    region_of(number(&answer["host"]).expect("an answer names its host"))
+    region_of(number(&answer["host"]).expect("a response names its host"))
 }
 
 /// Moves the global agent until a write is answered in this region.
@@ -86,7 +86,7 @@ fn agents_survive_outage_of_other_level() {
 
     let eu = processes(&cluster, "eu");
     cluster.kill(&eu);
-    assert_eq!(global.repeat(json!({ "number": 1 }))["number"], count, "a retry gets the first answer");
+    assert_eq!(global.repeat(json!({ "number": 1 }))["number"], count, "a retry gets the first response");
     assert_ne!(served_in(&global.increment()), "eu");
     for (command, rows) in
         [("federation status", &["n1 eu yes down"][..]), ("agent why visits", &["us holder", "ap holder"])]

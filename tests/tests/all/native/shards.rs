@@ -105,7 +105,7 @@ fn writes_apply_once_during_splits_moves_and_kills() {
     cluster.start_all();
     let again = cluster.retry("PUT /kv/abc", &headers, "abc").json();
     assert_eq!([&again["revision"], &again["previous"]], [&first.json()["revision"], &Value::Null]);
-    assert_eq!(again["group"], "g1", "the session has travelled");
+    assert_eq!(again["group"], "g1", "the session moved with its range");
     let mut nodes = connections(&cluster);
     for key in &keys {
         assert_eq!(retry(&mut nodes, &format!("GET /kv/{key}"), "", "").text("value").as_ref(), Some(key));

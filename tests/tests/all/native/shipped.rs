@@ -188,7 +188,7 @@ fn wiped_follower_fails_to_start_and_is_replaced() {
     let wiped = cluster.others(cluster.leader())[0];
     cluster.kill(&[wiped]);
     let data = cluster.sandbox.dir.join(format!("cluster/n{wiped}/data"));
-    std::fs::remove_dir_all(&data).and_then(|()| std::fs::create_dir(&data)).expect("the node has a data folder");
+    std::fs::remove_dir_all(&data).and_then(|()| std::fs::create_dir(&data)).expect("the node has a data directory");
     cluster.start(wiped);
     assert_eq!(cluster.await_exit(wiped).code(), Some(3));
     assert!(cluster.log(wiped).contains("the data directory contains no store"));
@@ -214,9 +214,11 @@ fn transfer_to_crashing_node_terminates() {
     cluster.pause(target);
     cluster.set("x", "the target is behind");
     let mut transfer = cluster.connect(old, TIMEOUT);
-    transfer.send("POST /raft/transfer", "", &json!({ "to": format!("n{target}") }).to_string()).expect("it listens");
+    transfer
+        .send("POST /raft/transfer", "", &json!({ "to": format!("n{target}") }).to_string())
+        .expect("the node listens");
     cluster.kill(&[target, third]);
-    transfer.receive().expect("the transfer gets an answer");
+    transfer.receive().expect("the transfer gets a response");
     eventually("the leader steps down", || cluster.status(old).filter(|status| status["role"] != "leader"));
 
     // The target lacks an entry, so only the old leader can win its vote.

@@ -64,7 +64,7 @@ fn agents_survive_replacing_all_initial_voters() {
     }
     // n3 and n4 are a majority only if n4 votes and n2 does not.
     cluster.kill(&[1]);
-    assert_eq!(counter.repeat(json!({ "number": 1 }))["number"], 23, "a retry gets the first answer");
+    assert_eq!(counter.repeat(json!({ "number": 1 }))["number"], 23, "a retry gets the first response");
     counter.increment();
 
     // A live voter goes into quarantine, and the dead one loses its vote.
@@ -77,7 +77,7 @@ fn agents_survive_replacing_all_initial_voters() {
 
     // Each process starts with the founders as its voters, and none of them runs.
     restart(&mut cluster, &[4, 5]);
-    assert_eq!(counter.repeat(json!({ "number": 1 }))["number"], 24, "a retry gets the first answer");
+    assert_eq!(counter.repeat(json!({ "number": 1 }))["number"], 24, "a retry gets the first response");
     add(&mut cluster, 6);
     move_to(&cluster, "own", 6);
     counter.increment();

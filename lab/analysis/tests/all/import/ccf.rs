@@ -68,8 +68,8 @@ fn trace_yields_leaders_and_vote_arrows() {
 #[test]
 fn translated_scenario_runs_and_checks_assertions() {
     let succeeds = |script: &str, more: &str| {
-        let toml = converted(script, Target::Scenario).expect("it translates").text + more;
-        let mut run = Run::new(&Scenario::from_toml(&toml).expect("it parses")).expect("it is valid");
+        let toml = converted(script, Target::Scenario).expect("the scenario translates").text + more;
+        let mut run = Run::new(&Scenario::from_toml(&toml).expect("the scenario parses")).expect("valid scenario");
         run.run_to_end();
         assert_eq!(run.error(), None);
         run.succeeded()
@@ -86,7 +86,7 @@ fn translated_scenario_runs_and_checks_assertions() {
 
 #[test]
 fn unsupported_command_is_reported_with_line() {
-    let translated = converted(SCENARIO, Target::Scenario).expect("it translates");
+    let translated = converted(SCENARIO, Target::Scenario).expect("the scenario translates");
     assert!(translated.notes[0].starts_with("Skipped \"assert_commit_idx\" (1 ×, first at line 18)"));
     assert!(translated.text.contains("# line 3: emit_signature,2 (skipped)"));
     let rejection = converted("start_node,0\ndisconnect,0,7", Target::Scenario).expect_err("there is no node 7");
@@ -104,7 +104,7 @@ fn assertions_after_known_divergence_are_dropped() {
         ("periodic_all,100\ndispatch_single,1,0", "pre-votes"),
     ] {
         let script = format!("start_node,0\ntrust_node,2,1\ndispatch_all\n{commands}\nassert_is_backup,0");
-        let translated = converted(&script, Target::Scenario).expect("it translates");
+        let translated = converted(&script, Target::Scenario).expect("the scenario translates");
         assert!(translated.notes[0].contains(why) && !translated.text.contains("role ="), "{:?}", translated.notes);
     }
 }

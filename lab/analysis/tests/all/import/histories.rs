@@ -36,7 +36,7 @@ fn injected_stale_read_is_first_violation() {
     let mut lines: Vec<_> = sample(JEPSEN).lines().map(str::to_owned).collect();
     let place =
         40 + lines[40..].iter().position(|line| line.contains(":ok") && line.contains(":read")).expect("a read");
-    lines[place] = format!("{}:value 1}}", lines[place].split(":value").next().expect("it has a value"));
+    lines[place] = format!("{}:value 1}}", lines[place].split(":value").next().expect("the read has a value"));
     let analysis = open(&lines.join("\n"));
     let found = check(&analysis, "linearizability");
     assert_eq!((found.holds, numbers(&analysis, &found.lines)[1]), (Some(false), place as u64 + 1));
@@ -174,7 +174,7 @@ fn porcupine_json_and_html_show_stale_read() {
 
 #[test]
 fn jepsen_porcupine_conversion_preserves_verdicts() {
-    let to = |text: &str, target| converted(text, target).expect("it converts").text;
+    let to = |text: &str, target| converted(text, target).expect("the input converts").text;
     let data = to(&sample(JEPSEN), Target::Porcupine);
     assert_eq!(open(&data).checks, open(&sample(JEPSEN)).checks);
     assert_eq!(open(&to(&data, Target::Jepsen)).checks, open(&sample(JEPSEN)).checks);
@@ -193,7 +193,7 @@ fn history_start_time_follows_precedence() {
         start.into_iter().for_each(|start| reader.start_history_at(start));
         let analysis = reader.finish();
         assert_eq!((lanes(&analysis), &analysis.problems), (vec!["client 0", "1", "2", "3", "4"], &vec![]));
-        let call = analysis.spans.iter().find(|span| span.text == "write 1").expect("it is drawn");
+        let call = analysis.spans.iter().find(|span| span.text == "write 1").expect("the write has a span");
         assert_eq!(analysis.lines[call.lines[0].0 as usize].text, history);
         (call.from, analysis.missing.iter().any(|sentence| sentence.contains("--history-start")))
     };

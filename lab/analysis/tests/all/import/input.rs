@@ -22,8 +22,8 @@ const DOCUMENTS: [&str; 8] = [
 
 fn gzip(bytes: &[u8]) -> Vec<u8> {
     let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::default());
-    encoder.write_all(bytes).expect("a vector takes all");
-    encoder.finish().expect("a vector takes all")
+    encoder.write_all(bytes).expect("writing to a Vec cannot fail");
+    encoder.finish().expect("writing to a Vec cannot fail")
 }
 
 fn saved(analysis: &Analysis) -> String {
@@ -112,7 +112,7 @@ fn scenario_file_suggests_run_command() {
 
 #[test]
 fn unsupported_conversion_lists_valid_targets() {
-    let rejection = |text: &str, target| converted(text, target).expect_err("it cannot").to_string();
+    let rejection = |text: &str, target| converted(text, target).expect_err("the conversion fails").to_string();
     assert_eq!(
         rejection(&sample(JEPSEN), Target::ShiViz),
         "shiviz cannot represent this input; convert it to analysis or porcupine"

@@ -63,7 +63,7 @@ fn lanes(analysis: &Analysis) -> Vec<&str> {
 }
 
 fn leaders(analysis: &Analysis) -> Vec<(u64, &str)> {
-    analysis.leaders.iter().map(|it| (it.term.expect("it has a term"), name(analysis, it.leader))).collect()
+    analysis.leaders.iter().map(|it| (it.term.expect("the leader has a term"), name(analysis, it.leader))).collect()
 }
 
 /// The sender and the receiver of each arrow.
@@ -74,5 +74,5 @@ fn arrows(analysis: &Analysis) -> Vec<(&str, &str)> {
 /// Returns the last value of `variable`. An empty `lane` selects the global variables.
 fn last<'a>(analysis: &'a Analysis, lane: &str, variable: &str) -> &'a str {
     let mut values = analysis.values.iter().filter(|value| value.lane.map_or("", |id| name(analysis, id)) == lane);
-    &values.rfind(|value| value.name == variable).expect("it has a value").value
+    &values.rfind(|value| value.name == variable).expect("the read has a value").value
 }

@@ -66,10 +66,10 @@ fn tlc_to_itf_preserves_values_and_lasso() {
     let values =
         |analysis: Analysis| analysis.values.into_iter().map(|it| (it.lane, it.name, it.value)).collect::<Vec<_>>();
     for (name, back) in [("tlc-two-leaders.json", None), ("tlc-lasso.json", Some(0))] {
-        let itf = converted(&sample(name), Target::Itf).expect("it converts").text;
+        let itf = converted(&sample(name), Target::Itf).expect("the input converts").text;
         assert_eq!(open(&itf).formats, ["ITF trace"]);
         assert_eq!(values(open(&itf)), values(open(&sample(name))));
-        assert_eq!(serde_json::from_str::<serde_json::Value>(&itf).expect("it is JSON")["loop"].as_u64(), back);
+        assert_eq!(serde_json::from_str::<serde_json::Value>(&itf).expect("the output is JSON")["loop"].as_u64(), back);
     }
 }
 

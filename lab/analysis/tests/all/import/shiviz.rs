@@ -55,7 +55,7 @@ fn inconsistent_vector_clocks_are_reported() {
 
 #[test]
 fn exported_log_has_header_and_consistent_clocks() {
-    let written = |text: &str| converted(text, Target::ShiViz).expect("it has arrows").text;
+    let written = |text: &str| converted(text, Target::ShiViz).expect("the analysis has arrows").text;
     let log = written(&sample(SAMPLE));
     assert!(log.starts_with("(?<host>\\S*) (?<clock>{.*})\\n(?<event>.*)\n\nn1 {\"n1\":1}\n"));
     assert_eq!((open(&log).marks.len(), arrows(&open(&log))), (13, ARROWS.to_vec()));
@@ -66,11 +66,11 @@ fn exported_log_has_header_and_consistent_clocks() {
 
 #[test]
 fn native_trace_converts_but_does_not_open() {
-    let mut run = Run::new(&Scenario::new(ProtocolName::Raft, 3, 1)).expect("it is valid");
+    let mut run = Run::new(&Scenario::new(ProtocolName::Raft, 3, 1)).expect("valid scenario");
     run.set_recording(true);
     run.run_until(quorumscope_core::types::Time(500_000));
     let trace = file::write(file::Header::recording("raft", "a run"), &run.take_records());
-    let analysis = open(&converted(&trace, Target::ShiViz).expect("it converts").text);
+    let analysis = open(&converted(&trace, Target::ShiViz).expect("the input converts").text);
     assert_eq!((lanes(&analysis), alarms(&analysis)), (vec!["n1", "n2", "n3"], vec![]));
     assert!(analysis.arrows.iter().any(|arrow| arrow.text.contains("send AppendEntries to")));
     assert_eq!(open(&trace).problems, ["file1 is a Quorumscope trace; use `quorumscope trace show`."]);
@@ -78,7 +78,7 @@ fn native_trace_converts_but_does_not_open() {
 
 #[test]
 fn own_trace_of_other_version_or_truncated_is_rejected() {
-    let error = |trace: String| converted(&trace, Target::ShiViz).expect_err("it is rejected").to_string();
+    let error = |trace: String| converted(&trace, Target::ShiViz).expect_err("the input is rejected").to_string();
     let version = file::VERSION;
     let old = error(format!("{{\"quorumscope_trace\":{}}}\n", version - 1));
     assert!(old.contains(&format!("this program reads version {version}")), "{old}");

@@ -87,7 +87,7 @@ fn otlp_spans_cite_their_starting_lines() {
     let analysis = open(&text);
     assert_eq!((lanes(&analysis), analysis.spans.len()), (vec!["unknown_service:o"], 2));
     assert!(analysis.arrows.is_empty() && analysis.problems.is_empty() && analysis.missing.is_empty());
-    let child = analysis.spans.iter().find(|span| span.text == "receive").expect("the child is there");
+    let child = analysis.spans.iter().find(|span| span.text == "receive").expect("the child span exists");
     assert_eq!(child.from, 1_797_634_654_498_579);
     let after_its_brace = text.lines().nth(numbers(&analysis, &child.lines)[0] as usize + 1);
     assert!(after_its_brace.is_some_and(|line| line.contains("9844b33c1bf2407d")));

@@ -7,8 +7,8 @@ use quorumscope_lab::scenario::{Run, Scenario};
 use super::{ETCD_TRACE, JEPSEN, name, open, sample};
 
 fn start(analysis: &Analysis, at: i64) -> Run {
-    let toml = what_if(analysis, at).expect("it has members");
-    Run::new(&Scenario::from_toml(&toml).unwrap_or_else(|error| panic!("{error}\n{toml}"))).expect("it is valid")
+    let toml = what_if(analysis, at).expect("the cluster has members");
+    Run::new(&Scenario::from_toml(&toml).unwrap_or_else(|error| panic!("{error}\n{toml}"))).expect("valid scenario")
 }
 
 /// The term and the log length of each node.
@@ -45,7 +45,7 @@ fn long_logs_are_trimmed_or_scaled() {
     ] {
         let mut analysis = open(&sample(ETCD_TRACE));
         for value in analysis.values.iter_mut().filter(|value| value.name == "last_index") {
-            value.value = lengths[value.lane.expect("it is a member's").0 as usize].into();
+            value.value = lengths[value.lane.expect("the value belongs to a member").0 as usize].into();
         }
         assert_eq!(states(&start(&analysis, analysis.end)), expected.map(|length| (2, length)));
         assert!(what_if(&analysis, analysis.end).is_ok_and(|toml| toml.contains(comment)));
@@ -77,7 +77,7 @@ fn match_indexes_require_leader_and_are_capped() {
     analysis.formats = vec!["etcd status".into()];
     for value in analysis.values.iter_mut().filter(|value| value.name == "last_index") {
         value.name = "match".into();
-        value.value = ["0", "8", "9", "5"][value.lane.expect("it is a member's").0 as usize].into();
+        value.value = ["0", "8", "9", "5"][value.lane.expect("the value belongs to a member").0 as usize].into();
     }
     assert_eq!(states(&start(&analysis, analysis.end)), [5, 8, 8, 5].map(|length| (2, length)));
     analysis.leaders.clear();

@@ -61,14 +61,14 @@ struct Options {
     #[arg(long, default_value_t = 20, value_parser = value_parser!(u16).range(1..=65))]
     thousands: u16,
     /// Parent of the data directories; must be on the disk to measure
-    #[arg(long, default_value_os_t = std::env::temp_dir())]
-    folder: PathBuf,
+    #[arg(long, alias = "folder", default_value_os_t = std::env::temp_dir())]
+    dir: PathBuf,
 }
 
 impl Options {
     fn launch(&self) -> Cluster {
         let shape = format!("--latency {} --cpu-milli 1000000 --memory-mib 1000000", self.latency);
-        let parent = std::path::absolute(&self.folder).expect("the folder has a path");
+        let parent = std::path::absolute(&self.dir).expect("the directory has an absolute path");
         Cluster::launch(ClusterPlan { parent, ..federation::plan(&self.binary, 5, &shape) })
     }
 }
@@ -125,7 +125,7 @@ fn placements(options: &Options) {
 
         // A host starts its agents in the order of their numbers.
         let list = send_request(&cluster, "GET /federation/agents", &json!(null));
-        let agents = list["agents"].as_array().expect("the answer has a list");
+        let agents = list["agents"].as_array().expect("the response has a list");
         for node in cluster.nodes() {
             let last = agents.iter().rfind(|agent| number(&agent["host"]) == Some(node));
             if let Some(name) = last.and_then(|agent| agent["name"].as_str()) {

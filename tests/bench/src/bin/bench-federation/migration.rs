@@ -55,11 +55,11 @@ pub fn measure(options: &Options) {
         thread::sleep(REST);
         let moves = scope.spawn(|| (0..options.moves).map(|_| move_once(&cluster)).collect::<Vec<_>>()).join();
         done.store(true, Relaxed);
-        let join = |client: thread::ScopedJoinHandle<'_, Vec<_>>| client.join().expect("each request is answered");
-        (moves.expect("each move ends"), clients.map(|all| all.into_iter().flat_map(join).collect::<Vec<_>>()))
+        let join = |client: thread::ScopedJoinHandle<'_, Vec<_>>| client.join().expect("each request gets a response");
+        (moves.expect("each migration ends"), clients.map(|all| all.into_iter().flat_map(join).collect::<Vec<_>>()))
     });
     assert_eq!(filler.call(json!({ "read": true }))["number"], jobs + requests[0].len(), "each write added one job");
-    assert!(filler.call(json!({ "text": "-" }))["text"] == job(0), "the oldest job is whole");
+    assert!(filler.call(json!({ "text": "-" }))["text"] == job(0), "the oldest job is intact");
 
     println!(
         "\n| an agent of {} MB | count | p50 | p99 | max |\n| --- | ---: | ---: | ---: | ---: |",

@@ -95,7 +95,7 @@ fn kill(cluster: &mut Cluster, options: &Options, round: usize, victim: usize) -
         };
         killed.get_or_init(Instant::now);
         cluster.kill(&doomed);
-        (label, clients.into_iter().map(|client| client.join().expect("each count is right")).collect())
+        (label, clients.into_iter().map(|client| client.join().expect("each count is correct")).collect())
     });
     doomed.iter().for_each(|node| cluster.start(*node));
     doomed.iter().for_each(|node| cluster.await_applied(*node, 0));

@@ -14,7 +14,7 @@ use crate::{Options, row};
 
 pub fn measure(options: &Options) {
     let shape = format!("--latency {} --cpu-milli 1000000 --memory-mib 1000000", options.region_latency);
-    let parent = std::path::absolute(&options.folder).expect("the folder has a path");
+    let parent = std::path::absolute(&options.dir).expect("the directory has an absolute path");
     let mut cluster = Cluster::launch(ClusterPlan { parent, ..federation::regions(&options.binary, &shape) });
     let mut times = Vec::new();
     for (round, region) in (0..options.kills).zip(REGIONS.into_iter().cycle()) {
@@ -35,7 +35,7 @@ pub fn measure(options: &Options) {
             killed.elapsed()
         };
         let clients: Vec<_> = callers.into_iter().map(|caller| thread::spawn(move || recover(caller))).collect();
-        times.extend(clients.into_iter().map(|client| client.join().expect("each count is right")));
+        times.extend(clients.into_iter().map(|client| client.join().expect("each count is correct")));
         eprintln!("round {round}: {region} was killed; all serve after {:?}", killed.elapsed());
         doomed.iter().for_each(|node| cluster.start(*node));
         doomed.iter().for_each(|node| cluster.await_applied(*node, 0));

@@ -106,7 +106,7 @@ impl Load {
         let request = request(target, operation);
         let key_in_base64 = matches!(target.api, Api::Gateway);
         let key = if key_in_base64 { BASE64_STANDARD.encode(KEY) } else { KEY.into() };
-        let key_at = request.windows(key.len()).position(|part| part == key.as_bytes()).expect("it holds the key");
+        let key_at = request.windows(key.len()).position(|part| part == key.as_bytes()).expect("the key is present");
         let answer_bytes = if operation == Operation::Read { VALUE_BYTES } else { 1 };
         let leaders = leaders(target, keys);
         let client = |(link, (_, own_keys)): (Link, (u16, Rc<[u64]>))| Client {
@@ -151,7 +151,7 @@ impl Load {
         tasks.block_on(&self.runtime, async {
             for task in running {
                 let ended = tokio::time::timeout_at((start + patience).into(), task).await;
-                self.clients.push(ended.expect("the server answers").expect("the client does not panic"));
+                self.clients.push(ended.expect("the server responds").expect("the client does not panic"));
             }
         });
         self.issued = issued.get();
@@ -174,7 +174,7 @@ impl Client {
         }
         let place = &mut self.request[self.key_at..];
         if self.key_in_base64 {
-            BASE64_STANDARD.encode_slice(key, place).expect("the request has room");
+            BASE64_STANDARD.encode_slice(key, place).expect("the request has space");
         } else {
             place[..key.len()].copy_from_slice(&key);
         }
@@ -254,7 +254,7 @@ async fn links(target: &Target, ports: &[u16], operation: Operation, count: usiz
         tokio::spawn(connection);
         let method = if operation == Operation::Write { "Put" } else { "Range" };
         let uri = format!("http://127.0.0.1:{}/etcdserverpb.KV/{method}", target.port);
-        let uri: http::Uri = uri.parse().expect("it is a URI");
+        let uri: http::Uri = uri.parse().expect("the URI is valid");
         links.resize_with(count, || Link::Grpc { sender: sender.clone(), uri: uri.clone() });
     }
     while links.len() < count {

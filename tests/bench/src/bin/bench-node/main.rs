@@ -66,8 +66,8 @@ struct Options {
     #[arg(long, default_value_t = 10_000_000, value_parser = clap::value_parser!(u64).range(1..))]
     memory_writes: u64,
     /// Directory for the data and the etcd binaries; must be on the disk to measure
-    #[arg(long, default_value_os_t = default_dir())]
-    folder: PathBuf,
+    #[arg(long, alias = "folder", default_value_os_t = default_dir())]
+    dir: PathBuf,
 }
 
 fn default_dir() -> PathBuf {
@@ -85,7 +85,7 @@ fn main() -> std::process::ExitCode {
     if options.measure.iter().any(|measure| matches!(measure, Measure::Writes | Measure::Reads)) {
         let (mut samples, mut bare) = (Samples::new(), Vec::new());
         for round in 1..=options.rounds {
-            bare.push(bare_syncs(&options.folder, Duration::from_secs(options.seconds)));
+            bare.push(bare_syncs(&options.dir, Duration::from_secs(options.seconds)));
             eprintln!("round {round}: append and fdatasync, {:.0} a second", bare[bare.len() - 1]);
             options.systems.iter().for_each(|system| turn(*system, &options, &mut samples));
         }
@@ -110,7 +110,7 @@ fn main() -> std::process::ExitCode {
 
 /// Fills the log of a single Raft node that makes no snapshots. Returns the seconds from each start until it is ready.
 fn restarts(options: &Options) -> Vec<f64> {
-    let parent = std::path::absolute(&options.folder).expect("the folder has a path");
+    let parent = std::path::absolute(&options.dir).expect("the directory has an absolute path");
     let plan = ClusterPlan { parent, nodes: 1, ..ClusterPlan::new(&options.binary, "raft") };
     let mut cluster = Cluster::launch(plan.with("CONSENSUS_SNAPSHOT_BYTES", u32::MAX));
     let value = "v".repeat(RESTART_LOG.1);
@@ -128,10 +128,10 @@ fn restarts(options: &Options) -> Vec<f64> {
 /// Measures the disk's baseline with a loop of append and `fdatasync`. Returns syncs per second.
 fn bare_syncs(dir: &Path, length: Duration) -> f64 {
     let site = Sandbox::new(dir);
-    let mut file = File::create(site.dir.join("bare")).expect("the folder takes a file");
+    let mut file = File::create(site.dir.join("bare")).expect("the directory is writable");
     let (start, mut count) = (Instant::now(), 0_u32);
     while start.elapsed() < length {
-        file.write_all(&[b'v'; VALUE_BYTES]).and_then(|()| file.sync_data()).expect("the disk takes a write");
+        file.write_all(&[b'v'; VALUE_BYTES]).and_then(|()| file.sync_data()).expect("the write succeeds");
         count += 1;
     }
     f64::from(count) / start.elapsed().as_secs_f64()
@@ -183,7 +183,7 @@ fn memory(system: System, options: &Options) -> Memory {
         // Reconnect for each step, in case the leader has changed.
         let step = Limit::Successes(MEMORY_STEP.min(options.memory_writes - written));
         let done = bulk(&running, system, options).run(step).latencies_us.len() as u64;
-        assert!(done > 0, "{system} takes no more writes after {written}");
+        assert!(done > 0, "{system} accepts no writes after {written}");
         written += done;
         last = running.resident_mib();
         peak = peak.max(last);

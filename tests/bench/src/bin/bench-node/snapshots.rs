@@ -38,7 +38,7 @@ pub fn measure(options: &Options) {
 
 /// Runs one round on a new cluster and returns the table's columns.
 fn round(protocol: &str, options: &Options) -> [u64; 5] {
-    let parent = std::path::absolute(&options.folder).expect("the folder has a path");
+    let parent = std::path::absolute(&options.dir).expect("the directory has an absolute path");
     let mut plan = ClusterPlan { parent, ..ClusterPlan::new(&options.binary, protocol) };
     plan.overrides.clear();
     let mut cluster = Cluster::launch(plan);

@@ -78,7 +78,7 @@ impl System {
     }
 
     fn program(self, options: &Options) -> PathBuf {
-        let etcd = self.etcd().map(|(version, _)| options.folder.join(format!("etcd-{version}/etcd")));
+        let etcd = self.etcd().map(|(version, _)| options.dir.join(format!("etcd-{version}/etcd")));
         etcd.unwrap_or_else(|| options.binary.clone())
     }
 
@@ -96,7 +96,7 @@ impl System {
             return self.version(options).map(drop).ok_or_else(missing);
         };
         if !program.is_file() {
-            let dir = program.parent().expect("the program is in a folder");
+            let dir = program.parent().expect("the program has a parent directory");
             fs::create_dir_all(dir).map_err(|error| format!("cannot make {}: {error}", dir.display()))?;
             eprintln!("$ {script}");
             // The version check below reports a failure.
@@ -135,7 +135,7 @@ enum Servers {
 
 impl Running {
     pub fn start(system: System, options: &Options, compacts: bool) -> Self {
-        let dir = std::path::absolute(&options.folder).expect("the folder has a path");
+        let dir = std::path::absolute(&options.dir).expect("the directory has an absolute path");
         if system.etcd().is_none() {
             let protocol = if system == System::Pbft { "pbft" } else { "raft" };
             let mut plan =

@@ -89,7 +89,7 @@ impl BenchProtocol for Epochs<pbft::Pbft<AllOn>> {
     const REPEATS_SIGNATURES: bool = false;
 
     fn config(setup: &Setup, signers: Arc<CountingKeys>) -> Self::Config {
-        pbft::Config::new(pbft_settings(setup), AllOn, signers).expect("settings that can work")
+        pbft::Config::new(pbft_settings(setup), AllOn, signers).expect("valid settings")
     }
 
     fn decision(message: &pbft::Message) -> Option<u64> {
@@ -111,7 +111,7 @@ impl BenchProtocol for Epochs<hotstuff::HotStuff<AllOn>> {
         config.settings.max_batch_requests = setup.batch as u32;
         config.settings.checkpoint_interval = setup.checkpoint_interval;
         config.settings.max_blocks = 4 * setup.checkpoint_interval + 64;
-        config.validate().expect("settings that can work");
+        config.validate().expect("valid settings");
         config
     }
 
@@ -132,7 +132,7 @@ impl BenchProtocol for Epochs<hybrid::Hybrid<AllOn>> {
 
     fn config(setup: &Setup, signers: Arc<CountingKeys>) -> Self::Config {
         let settings = hybrid::Settings { bft: pbft_settings(setup), threat: Default::default() };
-        hybrid::Config::new(settings, AllOn, signers).expect("settings that can work")
+        hybrid::Config::new(settings, AllOn, signers).expect("valid settings")
     }
 
     /// Always `None`, because a batch's commit is piggybacked on the next batch.
@@ -240,7 +240,7 @@ impl<P: BenchProtocol> Cluster<P> {
             while (self.number - self.done) + self.setup.batch <= IN_FLIGHT * self.setup.batch {
                 self.submit();
             }
-            let (from, to, message) = self.queue.pop_front().expect("something is on its way while requests wait");
+            let (from, to, message) = self.queue.pop_front().expect("a message is in flight while requests wait");
             self.deliver(from, to, message);
         }
     }
@@ -338,11 +338,11 @@ impl<P: BenchProtocol> Cluster<P> {
         pending.left -= 1;
         if !self.setup.bundled {
             let claims: Vec<_> = replies.iter().map(|reply| reply.claim(CLUSTER)).collect();
-            self.keys.verify(&claims).expect("replicas sign what they answer");
+            self.keys.verify(&claims).expect("replicas sign their replies");
             self.done += 1;
         } else if pending.left == 0 {
             let claims: Vec<_> = pending.replies.iter().flatten().map(|reply| reply.claim(CLUSTER)).collect();
-            self.keys.verify(&claims).expect("replicas sign what they answer");
+            self.keys.verify(&claims).expect("replicas sign their replies");
             self.done += self.setup.batch;
         }
         self.remove_completed();
@@ -366,7 +366,7 @@ impl<P: BenchProtocol> Cluster<P> {
 
     fn count(&mut self, message: &P::Message) {
         let (Some(sent), Some(decision)) = (&mut self.sent, P::decision(message)) else { return };
-        let bytes = postcard::to_allocvec(message).expect("messages can be written").len();
+        let bytes = postcard::to_allocvec(message).expect("messages encode").len();
         let at = decision as usize;
         if sent.len() <= at {
             sent.resize(at + 1, (0, 0));

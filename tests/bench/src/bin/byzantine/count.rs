@@ -144,7 +144,7 @@ impl CountingKeys {
 
     /// Replays the recorded operations and returns each kind's rate per second, or 0 if none was recorded.
     pub fn rates(&self) -> [f64; 4] {
-        let tape = self.shared.tape.lock().expect("one thread").take().expect("it was recorded");
+        let tape = self.shared.tape.lock().expect("one thread").take().expect("recording was started");
         let [of_clients, of_replicas] = &tape.signed;
         let [alone, together] = &tape.verified;
         let sign = |list: &Vec<(Arc<dyn Signer>, Statement)>| {
@@ -156,7 +156,7 @@ impl CountingKeys {
         };
         let verify = |list: &Vec<Vec<SignatureCheck>>| {
             rate(list.iter().map(Vec::len).sum(), || {
-                list.iter().for_each(|claims| self.verifier.verify(claims).expect("they held"));
+                list.iter().for_each(|claims| self.verifier.verify(claims).expect("valid signatures"));
             })
         };
         [sign(of_clients), sign(of_replicas), verify(alone), verify(together)]

@@ -171,9 +171,9 @@ fn cost<P: BenchProtocol>(nodes: u32, formula: u64) -> Cost {
     cluster.sent = Some(Vec::new());
     cluster.run(16);
     cluster.check();
-    let sent = cluster.sent.take().expect("it is counted");
+    let sent = cluster.sent.take().expect("counting is enabled");
     let (messages, bytes) = sent[8];
-    assert_eq!((sent[7].0, sent[9].0), (messages, messages), "each decision takes as many messages");
+    assert_eq!((sent[7].0, sent[9].0), (messages, messages), "all decisions take equally many messages");
     Cost { nodes: u64::from(nodes), messages, bytes, formula }
 }
 

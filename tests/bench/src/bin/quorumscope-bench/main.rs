@@ -58,7 +58,7 @@ fn main() -> Result<()> {
         Some(Task::Nodes(nodes)) => nodes.run(),
         Some(Task::Native(native)) => {
             let contender = CONTENDERS.iter().find(|contender| contender.name == native.contender);
-            let contender = contender.with_context(|| format!("nobody is called `{}`", native.contender))?;
+            let contender = contender.with_context(|| format!("unknown contender `{}`", native.contender))?;
             let setup = setup(native.nodes, native.payload_bytes, native.batch);
             let speed = sample(contender, &setup, native.warm_up, native.commands)?;
             println!("{}", json!({ "commits_per_second": speed }));

@@ -33,7 +33,7 @@ impl Nodes {
         if self.samples == 0 || self.commands == 0 || self.batches.contains(&0) {
             bail!("--samples, --commands and --batches must be at least 1");
         }
-        let ours = CONTENDERS.first().context("nobody takes part")?;
+        let ours = CONTENDERS.first().context("there are no contenders")?;
         if !self.json {
             println!("{}, 16-byte commands, median of {}", ours.name, self.samples);
             println!("{:>5} {:>5} {:>10} {:>18}", "nodes", "batch", "ns/commit", "ns/commit and node");

@@ -50,7 +50,7 @@ impl Peers {
         };
         let contenders: Vec<&Contender> = CONTENDERS.iter().filter(chosen).collect();
         if contenders.is_empty() {
-            bail!("nobody's name contains what --only asks for");
+            bail!("no contender matches --only");
         }
         if !self.json {
             self.print_head(&contenders);

@@ -97,7 +97,7 @@ pub(super) fn clock_jump(kind: &'static str) -> CellResult {
     if trial.has_keys() {
         trial.retry("kv set --ttl 1s short lived");
         eventually("a key of one second expires", || trial.cluster.get("short").is_none().then_some(()));
-        assert!(trial.cluster.get("lock").is_some(), "one wrong clock has ended a lock");
+        assert!(trial.cluster.get("lock").is_some(), "one wrong clock expired a lock");
         client.push_str("; a key of 30 minutes stays, and one of a second expires");
     }
     trial.verify();
@@ -175,7 +175,7 @@ pub(super) fn flipped_bit(kind: &'static str) -> CellResult {
         // Under shards and agents, the later values may all be in the shared log.
         let names_it = error.contains("damaged") || error.contains("the log ends at frame");
         assert!(code != 0 && names_it && error.contains("`config add-node`"), "{error}");
-        assert!(!error.contains("from a peer"), "only an ordinary node of Raft can repair: {error}");
+        assert!(!error.contains("from a peer"), "only a plain Raft node can repair: {error}");
         format!("the node names the damage, exits with {code}, and advises {}", advised.join(", "))
     };
     trial.write(5);
@@ -195,7 +195,7 @@ pub(super) fn backup_and_restore(kind: &'static str) -> CellResult {
     std::mem::swap(&mut new.cluster.token, &mut old.cluster.token);
     let (request, body) = new.request(0, None);
     let rejection = new.cluster.retry(&request, "", &body).status;
-    assert_eq!(rejection, 401, "a restore founds a new cluster");
+    assert_eq!(rejection, 401, "a restore creates a new cluster");
     CellResult {
         client: format!("the new cluster has all {kept} values and takes writes; an old token gets {rejection}"),
         operator: format!(

@@ -27,11 +27,10 @@ const REJECTION_TIMEOUT: Duration = Duration::from_millis(2_500);
 struct Mounts(Child);
 
 impl Mounts {
-    fn new(folders: &[PathBuf], mib: u64) -> Option<Self> {
-        let script =
-            format!(r#"for folder; do mount -t tmpfs -o size={mib}m none "$folder" || exit; done; echo; exec cat"#);
+    fn new(dirs: &[PathBuf], mib: u64) -> Option<Self> {
+        let script = format!(r#"for dir; do mount -t tmpfs -o size={mib}m none "$dir" || exit; done; echo; exec cat"#);
         let mut command = Command::new("unshare");
-        command.args(["-rm", "sh", "-c", &script, "sh"]).args(folders).stdin(Stdio::piped()).stdout(Stdio::piped());
+        command.args(["-rm", "sh", "-c", &script, "sh"]).args(dirs).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut mounts = Self(command.spawn().ok()?);
         let said = BufReader::new(mounts.0.stdout.take()?).read_line(&mut String::new()).ok()?;
         (said > 0).then_some(mounts)
@@ -132,7 +131,7 @@ fn fill(trial: &mut Trial, mib: u64) -> Reply {
     let (mut draws, mut nodes) = (Xoshiro256PlusPlus::seed_from_u64(mib), trial.cluster.nodes().into_iter().cycle());
     let (mut node, length) = (1, if trial.has_keys() { 400_000 } else { 60_000 });
     for key in 0.. {
-        assert!(key * length < (mib as usize) << 20, "{} never refuses on {mib} MiB", trial.kind);
+        assert!(key * length < (mib as usize) << 20, "{} never rejects a write on {mib} MiB", trial.kind);
         let letters = (0..length / 8).flat_map(|_| draws.next_u64().to_le_bytes()).map(|byte| b'?' + byte % 64);
         let value =
             String::from_utf8(letters.map(|letter| if letter == b'\\' { b'0' } else { letter }).collect()).unwrap();

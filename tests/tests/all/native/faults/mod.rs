@@ -42,7 +42,7 @@ fn is_selected(variable: &str, name: &str) -> bool {
 
 /// Replaces one cell of the page's table.
 fn with_cell(page: &str, kind: &str, column: usize, text: &str) -> String {
-    let row = page.lines().find(|line| line.starts_with(&format!("| {kind} |"))).expect("each sort has a row");
+    let row = page.lines().find(|line| line.starts_with(&format!("| {kind} |"))).expect("each kind has a row");
     let mut cells: Vec<_> = row.split('|').map(str::trim).collect();
     let text = text.replace('|', "/");
     cells[column + 2] = &text;
