@@ -16,7 +16,7 @@ use quorumscope_node::{ClusterKind, NEWEST_FORMAT, backup};
 use serde_json::{Value, json};
 
 use super::kv::Target;
-use super::members::{items, text};
+use super::members::{items, table, text};
 use super::roles;
 use super::voters;
 use crate::failure::Failure;
@@ -38,10 +38,10 @@ pub struct Arguments {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Print one row for each node, or with --json each node's /raft/status
-    #[command(after_help = "Example:\n  quorumscope admin status --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope admin status --client demo/client.toml")]
     Status,
     /// Add a node: as a learner with raft and paxos, otherwise as a voter
-    #[command(after_help = "Example:\n  quorumscope admin add n4 --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope admin add n4 --client demo/client.toml")]
     Add {
         /// The node, such as n4
         node: NodeId,
@@ -55,13 +55,13 @@ enum Command {
         key: KeyOptions,
     },
     /// Promote a learner to voter once it has caught up
-    #[command(after_help = "Example:\n  quorumscope admin promote n4 --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope admin promote n4 --client demo/client.toml")]
     Promote {
         /// The learner
         node: NodeId,
     },
     /// Remove a member
-    #[command(after_help = "Example:\n  quorumscope admin remove n2 --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope admin remove n2 --client demo/client.toml")]
     Remove {
         /// The member
         node: NodeId,
@@ -69,17 +69,17 @@ enum Command {
         key: KeyOptions,
     },
     /// Transfer leadership to a voter
-    #[command(after_help = "Example:\n  quorumscope admin transfer n3 --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope admin transfer n3 --client demo/client.toml")]
     Transfer {
         /// The voter
         node: NodeId,
     },
     /// Take a snapshot on the first node that responds; choose one with --endpoint
     #[command(after_help = "Example:
-  quorumscope admin snapshot --config demo/client.toml --endpoint http://127.0.0.1:7102")]
+  quorumscope admin snapshot --client demo/client.toml --endpoint http://127.0.0.1:7102")]
     Snapshot,
     /// Save a backup of the cluster's state
-    #[command(after_help = "Example:\n  quorumscope admin backup demo.backup --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope admin backup demo.backup --client demo/client.toml")]
     Backup {
         /// The file to write; it must not exist
         file: PathBuf,
@@ -88,7 +88,7 @@ enum Command {
         skip_region: Vec<String>,
     },
     /// Upgrade the disk format once all nodes run the new release. This cannot be undone
-    #[command(after_help = "Example:\n  quorumscope admin upgrade --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope admin upgrade --client demo/client.toml")]
     Upgrade {
         /// The new disk format version
         #[arg(long, default_value_t = NEWEST_FORMAT)]
@@ -181,7 +181,7 @@ fn members(response: &Value) -> Output {
 const KINDS: [&str; 3] = ["voters", "learners", "observers"];
 
 fn names(list: &Value) -> impl Iterator<Item = &str> {
-    list.as_array().into_iter().flatten().filter_map(Value::as_str)
+    items(list).filter_map(Value::as_str)
 }
 
 async fn save(client: &mut Client, file: &Path, skipped: &[String]) -> Result<Output, Failure> {
@@ -259,7 +259,7 @@ async fn status(client: &Client, format: Format) -> Result<ExitCode, Failure> {
         if rows.iter().any(is_member) {
             continue;
         }
-        let peer = newest["peers"].as_array().into_iter().flatten().find(|peer| peer["node"] == member);
+        let peer = items(&newest["peers"]).find(|peer| peer["node"] == member);
         let endpoint = peer.and_then(|peer| peer["api"].as_str());
         let known = rows.iter().position(|row| Some(&*row.endpoint) == endpoint && row.status.is_err());
         let status = match (known.map(|known| rows.remove(known)), endpoint) {
@@ -282,7 +282,7 @@ async fn status(client: &Client, format: Format) -> Result<ExitCode, Failure> {
         }
     }
     rows.sort_by_key(|row| row["node"].as_str().and_then(|node| node.parse().ok()).unwrap_or(NodeId(u32::MAX)));
-    format.print(Output::new(json!(rows), table(&rows)))?;
+    format.print(Output::new(json!(rows), status_table(&rows)))?;
     Ok(if complete { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
@@ -296,21 +296,11 @@ impl StatusRow {
     }
 }
 
-fn table(rows: &[Value]) -> String {
-    const COLUMNS: [&str; 9] =
-        ["node", "role", "term", "leader", "commit", "applied", "snapshot_index", "format", "endpoint"];
-    let cell = |value: &Value| match value {
-        Value::Null => "-".to_owned(),
-        Value::String(text) => text.clone(),
-        other => other.to_string(),
-    };
-    let head = (COLUMNS.map(|name| name.trim_end_matches("_index").to_uppercase()), "");
-    let body = rows.iter().map(|row| (COLUMNS.map(|name| cell(&row[name])), row["error"].as_str().unwrap_or_default()));
-    let lines: Vec<_> = [head].into_iter().chain(body).collect();
-    let width = |column: usize| lines.iter().map(|(cells, _)| cells[column].len()).max().unwrap_or(0);
-    let line = |(cells, error): &([String; 9], &str)| {
-        let padded: String = cells.iter().enumerate().map(|(at, cell)| format!("{cell:0$}  ", width(at))).collect();
-        (padded + error).trim_end().to_owned() + "\n"
-    };
-    lines.iter().map(line).collect()
+fn status_table(rows: &[Value]) -> String {
+    const FIELDS: [&str; 10] =
+        ["node", "role", "term", "leader", "commit", "applied", "snapshot_index", "format", "endpoint", "error"];
+    let head = ["NODE", "ROLE", "TERM", "LEADER", "COMMIT", "APPLIED", "SNAPSHOT", "FORMAT", "ENDPOINT", ""];
+    let cell =
+        |row: &Value, field| if field == "error" && row[field].is_null() { String::new() } else { text(&row[field]) };
+    table(head, rows.iter().map(|row| FIELDS.map(|field| cell(row, field))))
 }

@@ -12,6 +12,7 @@ use quorumscope_node::{Daemon, DaemonError, GroupDaemon, RetiredState, StoreErro
 
 use super::shutdown_signal;
 use crate::failure::Failure;
+use crate::runtime::block_on;
 
 /// Run a native node, or prepare its data directory
 #[derive(Debug, clap::Args)]
@@ -45,17 +46,16 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         println!("formatted {} for {node}", data.display());
     } else if let Some(file) = &arguments.restore {
         let backup = std::fs::read(file).map_err(|error| Failure::reading(file, &error))?;
-        Daemon::restore(&config, &backup).map_err(failed)?;
+        Daemon::restore(&config, &backup).map_err(|error| match error {
+            DaemonError::Input(problem) => Failure::input(format!("{}: {problem}", file.display())),
+            other => failed(other),
+        })?;
         println!("restored {} into {} for {node}", file.display(), data.display());
     } else if let Some(file) = &arguments.retire {
         retire(&config, &arguments.lost, file)?;
     } else {
         telemetry::init_logs();
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(|error| Failure::environment(format!("cannot start the runtime: {error}")))?;
-        let served = runtime.block_on(serve(config));
-        runtime.shutdown_background();
-        served?;
+        block_on(serve(config))?;
     }
     Ok(ExitCode::SUCCESS)
 }

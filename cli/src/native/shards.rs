@@ -4,9 +4,10 @@ use std::process::ExitCode;
 
 use hyper::Method;
 use quorumscope_federation::shard::{SLOTS, Slot};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::kv::Target;
+use super::members::{items, text};
 use crate::failure::Failure;
 use crate::number::integer;
 use crate::report::{Format, Output};
@@ -25,7 +26,7 @@ pub struct Arguments {
 #[derive(Debug, clap::Subcommand)]
 enum Command {
     /// Print the ranges, and the groups with their leaders
-    #[command(after_help = "Example:\n  quorumscope shards show --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope shards show --client demo/client.toml")]
     Show,
     /// Print the slot of a key
     #[command(after_help = "Example:\n  quorumscope shards slot users/alice")]
@@ -34,14 +35,14 @@ enum Command {
         key: String,
     },
     /// Split a range at a slot. Both parts stay in the same group
-    #[command(after_help = "Example:\n  quorumscope shards split 1000 --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope shards split 1000 --client demo/client.toml")]
     Split {
         /// The first slot of the new range
         #[arg(value_parser = integer::<u32>(0..=u64::from(SLOTS - 1)))]
         slot: u32,
     },
     /// Move a range to another group, and wait for the move to finish
-    #[command(after_help = "Example:\n  quorumscope shards move 1000 g2 --config demo/client.toml")]
+    #[command(after_help = "Example:\n  quorumscope shards move 1000 g2 --client demo/client.toml")]
     Move {
         /// Any slot of the range
         #[arg(value_parser = integer::<u32>(0..=u64::from(SLOTS - 1)))]
@@ -64,18 +65,16 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         Command::Move { slot, to } => (Method::POST, "/shards/move", json!({ "slot": slot, "to": to }).to_string()),
     };
     let map = arguments.target.with_client(async |mut client| Ok(client.request(method, path, body).await?))?;
-    let rows = |name: &str| map[name].as_array().cloned().unwrap_or_default();
-    let cell = |value: &Value| value.as_u64().map_or_else(|| value.as_str().unwrap_or("-").into(), |it| it.to_string());
-    let mut text = String::from("first   last  group\n");
-    for range in rows("ranges") {
-        let [first, last, group] = ["first", "last", "group"].map(|name| cell(&range[name]));
+    let mut lines = String::from("first   last  group\n");
+    for range in items(&map["ranges"]) {
+        let [first, last, group] = ["first", "last", "group"].map(|name| text(&range[name]));
         let moving = range["moving_to"].as_str().map(|to| format!(", moving to {to}")).unwrap_or_default();
-        text += &format!("{first:>5}  {last:>5}  {group}{moving}\n");
+        lines += &format!("{first:>5}  {last:>5}  {group}{moving}\n");
     }
-    text += "\ngroup      leader      keys       bytes\n";
-    for group in rows("groups") {
-        let [name, leader, keys, bytes] = ["name", "leader", "keys", "bytes"].map(|name| cell(&group[name]));
-        text += &format!("{name:<10} {leader:<6}{keys:>10}{bytes:>12}\n");
+    lines += "\ngroup      leader      keys       bytes\n";
+    for group in items(&map["groups"]) {
+        let [name, leader, keys, bytes] = ["name", "leader", "keys", "bytes"].map(|name| text(&group[name]));
+        lines += &format!("{name:<10} {leader:<6}{keys:>10}{bytes:>12}\n");
     }
-    arguments.format.print(Output::new(map, text)).map(|()| ExitCode::SUCCESS)
+    arguments.format.print(Output::new(map, lines)).map(|()| ExitCode::SUCCESS)
 }

@@ -74,7 +74,7 @@ fn cluster_survives_restarts_and_leaves_no_orphans() {
     let stopped = || ports(port).all(|address| TcpStream::connect(address).is_err());
 
     let mut cluster = Cluster::start(&dir, port);
-    eventually("a write succeeds", || quorumscope(&["kv", "set", "x", "kept", "--config", &client]).status.success());
+    eventually("a write succeeds", || quorumscope(&["kv", "set", "x", "kept", "--client", &client]).status.success());
     let second = quorumscope(&["cluster", "--dir", &dir]);
     assert!(second.status.code() == Some(3) && text(&second.stderr).contains("n1 cannot listen"), "{second:?}");
     let other = test_dir("second").join("cluster");
@@ -86,13 +86,13 @@ fn cluster_survives_restarts_and_leaves_no_orphans() {
     assert!(quorumscope(&["config", "add-node", "--dir", &dir]).status.success());
     let mut init = Command::new(env!("CARGO_BIN_EXE_quorumscope"));
     init.args(["node", "--config", &format!("{dir}/n4/node.toml"), "--init"]);
-    assert!(init.env("QUORUMSCOPE_NODE_SEGMENT_BYTES", "65536").output().expect("it runs").status.success());
-    kill_process(Pid::from_child(&cluster.child), Signal::INT).expect("it runs");
-    assert!(cluster.child.wait().expect("it ends").success() && stopped());
+    assert!(init.env("QUORUMSCOPE_NODE_SEGMENT_BYTES", "65536").output().expect("the binary starts").status.success());
+    kill_process(Pid::from_child(&cluster.child), Signal::INT).expect("a live process");
+    assert!(cluster.child.wait().expect("the process exits").success() && stopped());
 
     let has =
         |table: &str, node: &str, role: &str| table.lines().any(|line| line.starts_with(node) && line.contains(role));
-    let admin = |words: &[&str]| text(&quorumscope(&[&["admin"], words, &["--config", &client]].concat()).stdout);
+    let admin = |words: &[&str]| text(&quorumscope(&[&["admin"], words, &["--client", &client]].concat()).stdout);
     let mut cluster = Cluster::start(&dir, port);
     let lists = |list: &str, node: &str| {
         let rows: serde_json::Value = serde_json::from_str(&admin(&["status", "--json"])).unwrap_or_default();
@@ -105,8 +105,8 @@ fn cluster_survives_restarts_and_leaves_no_orphans() {
     change(["promote", "n4"], &|| lists("voters", "n4"));
     change(["remove", "n3"], &|| has(&admin(&["status"]), "n3", "removed"));
     eventually("the status calls n3 removed", || has(&admin(&["status"]), "n3", "removed"));
-    kill_process(Pid::from_child(&cluster.child), Signal::INT).expect("it runs");
-    assert!(cluster.child.wait().expect("it ends").success());
+    kill_process(Pid::from_child(&cluster.child), Signal::INT).expect("a live process");
+    assert!(cluster.child.wait().expect("the process exits").success());
 
     let mut cluster = Cluster::start(&dir, port);
     let report_text = &cluster.announcement;
@@ -116,10 +116,10 @@ fn cluster_survives_restarts_and_leaves_no_orphans() {
         "{report_text}"
     );
     eventually("n3 is still removed", || has(&admin(&["status"]), "n3", "removed"));
-    kill_process(cluster.nodes[0], Signal::KILL).expect("it runs");
+    kill_process(cluster.nodes[0], Signal::KILL).expect("a live process");
     cluster.read_until("n1 stopped");
     eventually("two nodes answer", || {
-        text(&quorumscope(&["kv", "get", "x", "--config", &client]).stdout).contains("kept")
+        text(&quorumscope(&["kv", "get", "x", "--client", &client]).stdout).contains("kept")
     });
     drop(cluster);
     eventually("the nodes stop after their supervisor is killed", stopped);
@@ -143,4 +143,21 @@ fn config_validates_input_and_prints_token() {
     assert!(expect_error(&[&token[..], &["read"]].concat()).contains("expected get, set, delete or admin"));
     let printed = text(&quorumscope(&[&token[..], &["get,set"]].concat()).stdout);
     assert_eq!((printed.lines().count(), printed.split('.').count()), (1, 3));
+}
+
+#[test]
+fn join_without_config_suggests_add_node() {
+    let config = test_dir("join").join("node.toml").display().to_string();
+    let line = expect_error(&["federation", "join", "--config", &config, "--invitation", "invitation"]);
+    assert!(line.contains(&config) && line.contains("config add-node"), "{line}");
+}
+
+#[test]
+fn restore_error_names_the_backup() {
+    let dir = test_dir("restore").display().to_string();
+    assert!(quorumscope(&["config", "generate", "--dir", &dir]).status.success());
+    let backup = format!("{dir}/old.backup");
+    std::fs::write(&backup, b"QSBACKUP\x01").expect("the directory is writable");
+    let line = expect_error(&["node", "--config", &format!("{dir}/n1/node.toml"), "--restore", &backup]);
+    assert!(line.contains(&format!("{backup}: the backup has version 1")), "{line}");
 }

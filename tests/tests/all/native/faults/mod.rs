@@ -20,7 +20,7 @@ const FAULTS: [(&str, Cell); 7] = [
     ("full disk", full_disk::at_all_sizes),
     ("three days off", cells::three_days_off),
     ("clock jump", cells::clock_jump),
-    ("old copy of a folder", cells::old_copy),
+    ("old copy of a directory", cells::old_copy),
     ("flipped bit", cells::flipped_bit),
     ("backup and restore", cells::backup_and_restore),
     ("replacement", cells::replacement),
@@ -42,7 +42,7 @@ fn is_selected(variable: &str, name: &str) -> bool {
 
 /// Replaces one cell of the page's table.
 fn with_cell(page: &str, kind: &str, column: usize, text: &str) -> String {
-    let row = page.lines().find(|line| line.starts_with(&format!("| {kind} |"))).expect("each sort has a row");
+    let row = page.lines().find(|line| line.starts_with(&format!("| {kind} |"))).expect("each kind has a row");
     let mut cells: Vec<_> = row.split('|').map(str::trim).collect();
     let text = text.replace('|', "/");
     cells[column + 2] = &text;
