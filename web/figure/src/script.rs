@@ -1,7 +1,8 @@
 //! Parses the source of a figure.
 //!
 //! The source consists of a scenario (TOML or a built-in name), options that override it, and captions. A caption is a
-//! comment line such as `#: 600ms The network splits.`, so the text remains a valid scenario.
+//! comment line such as `#: 600ms The network splits.`, so the text remains a valid scenario. A line such as
+//! `#: show roles values` selects the details of the cluster panel.
 
 use quorumscope_core::types::Time;
 use quorumscope_lab::scenario::{self, MAX_DOCUMENT_BYTES, Scenario, ScenarioError, parse_duration};
@@ -69,7 +70,7 @@ impl Script {
         let until = scenario.until;
         scenario.expect.clear();
         scenario.until = until.max(LONG);
-        let chosen = named.and_then(named::NamedRun::details).unwrap_or_default();
+        let chosen = read_details(&text)?.or(named.and_then(named::NamedRun::details)).unwrap_or_default();
         let details = Details { disks: false, arrows: true, controls: false, ..chosen };
         let mut script = Self { scenario, details, captions: Vec::new(), start: Time(0), end: Time(0) };
         // Built-in captions are only accurate for the original protocol, node count and seed.
@@ -136,6 +137,21 @@ impl Script {
         }
         Ok(())
     }
+}
+
+/// Parses the first `#: show` line, if there is one. It takes the same names of details as a lesson page.
+fn read_details(text: &str) -> Result<Option<Details>, ScenarioError> {
+    for (number, line) in (1..).zip(text.lines()) {
+        let Some(names) = line.trim().strip_prefix("#: show ") else { continue };
+        let names: Vec<&str> = names.split(' ').filter(|name| !name.is_empty()).collect();
+        let only = |name: &str| Details::of_lesson(|detail| detail == name);
+        if let Some(name) = names.iter().find(|name| only(name) == only("")) {
+            let message = format!("no detail is named \"{name}\"; write a list such as #: show roles clients values");
+            return Err(ScenarioError { line: Some(number), message });
+        }
+        return Ok(Some(Details::of_lesson(|detail| names.contains(&detail))));
+    }
+    Ok(None)
 }
 
 /// Parses a scenario with `options` overriding its keys, and also returns whether it sets `until`. The overrides are

@@ -59,6 +59,19 @@ fn figure_matches_simulator_for_every_protocol() {
 }
 
 #[test]
+fn show_line_selects_details() {
+    let shows_value = |header: &str| {
+        let svg =
+            prepared(&format!("{header}\nnodes = 3\n{PROPOSAL}"), ms(900)).frame(ms(900), &FrameOptions::default());
+        texts(&svg).iter().any(|text| text == "x = 1")
+    };
+    assert!(shows_value("#: show roles values"));
+    assert!(!shows_value("#: show roles"));
+    let error = Script::read("nodes = 3\n#: show roles valuez", &Overrides::default()).expect_err("an unknown detail");
+    assert!(matches!(&error, Error::Scenario(error) if error.line == Some(2) && error.message.contains("valuez")));
+}
+
+#[test]
 fn scenarios_and_lesson_pages_load_by_name() {
     assert_eq!(names().count(), scenarios::all().count());
     for (name, built) in names().zip(scenarios::all()) {

@@ -4,10 +4,12 @@
 //! Errors are `Error` objects with a `code` (`scenario`, `option` or `command`) and, if known, a `line`.
 
 use js_sys::{Array, Object, Reflect};
-use quorumscope_core::types::{NodeId, Time};
+use quorumscope_core::types::{ClientId, NodeId, Time};
 use quorumscope_figure::scene::{motion::Pace, ring};
 use quorumscope_figure::{Error, Event, EventKind, FrameOptions, Overrides, Panel, Script, Theme, read_time};
+use quorumscope_lab::trace::state::state_of;
 use quorumscope_lab::trace::view_model::RingStyle;
+use quorumscope_lab::view::OperationView;
 use wasm_bindgen::prelude::*;
 
 /// A simulation run that can be rendered at any point in time.
@@ -113,6 +115,26 @@ impl Figure {
         self.0.events().iter().filter(|event| from < millis(event.at) && event.at <= time(to)).map(event).collect()
     }
 
+    /// Returns the state at `at`: `{violation?, values, requests}`. `violation` names the first violated property.
+    /// `values` lists the state machines of the honest nodes as `[{node, key, value}]`. `requests` lists the clients'
+    /// operations as `[{client, operation, sent, completed?, verdict?, result?}]`.
+    pub fn state(&mut self, at: f64) -> JsValue {
+        let view = self.0.view(time(at));
+        let (values, requests) = (Array::new(), Array::new());
+        for (id, _) in view.nodes.iter().filter(|(_, node)| !node.is_byzantine) {
+            for (key, value) in state_of(view, *id, |_| None).map(|(_, rows)| rows).unwrap_or_default() {
+                values.push(&object(&[("node", id.to_string().into()), ("key", key.into()), ("value", value.into())]));
+            }
+        }
+        for (id, client) in &view.clients {
+            for operation in &client.operations {
+                requests.push(&request(*id, operation));
+            }
+        }
+        let violation = view.violations.first().map(|violation| violation.property.as_str());
+        object(&[("violation", violation.into()), ("values", values.into()), ("requests", requests.into())])
+    }
+
     /// Adds a scenario step at `at` and replays the run. Call it repeatedly until it returns true.
     pub fn command(&mut self, at: f64, step: &str) -> Result<bool, Thrown> {
         Ok(self.0.command(time(at), step)?)
@@ -186,6 +208,18 @@ fn event(event: &Event) -> JsValue {
         ("term", term.map(|term| term.within_instance().0 as f64).into()),
         ("index", index.into()),
         ("property", property.into()),
+    ])
+}
+
+fn request(client: ClientId, operation: &OperationView) -> JsValue {
+    let completion = operation.completion.as_ref();
+    object(&[
+        ("client", client.to_string().into()),
+        ("operation", operation.operation.as_str().into()),
+        ("sent", millis(operation.invoked_at).into()),
+        ("completed", completion.map(|(at, ..)| millis(*at)).into()),
+        ("verdict", completion.map(|(_, verdict, _)| <&str>::from(*verdict)).into()),
+        ("result", completion.map(|(.., result)| result.as_str()).into()),
     ])
 }
 
