@@ -31,6 +31,8 @@ export interface Options {
   pauseAt?: Stop[] | string | null;
   /** The panels to show. Default: "ring". */
   panels?: Panel[] | string | null;
+  /** The panels to show instead if the figure is less than 480 pixels wide. Default: `panels`. */
+  narrowPanels?: Panel[] | string | null;
   theme?: Theme | null;
   /** The height of the whole figure in CSS pixels, from 300 to 4000. */
   height?: number | string | null;
@@ -86,11 +88,15 @@ export interface QuorumScopeElement extends HTMLElement, Required<Options> {
   readonly time: number;
   /** The scenario text as the figure received it, or null until the figure is ready. */
   readonly source: string | null;
+  /** The current value of the figure's slider or switch, or null if it has none or is not ready. */
+  readonly selected: string | null;
   play(): Promise<void>;
   pause(): Promise<void>;
   seek(time: Time): Promise<void>;
   /** Discards all commands and returns to the start. */
   reset(): Promise<void>;
+  /** Sets the figure's slider or switch to `value`, discards all commands, and shows the end of the new run. */
+  select(value: string | number): Promise<void>;
   /** Proposes a write of `key` to the leader. */
   propose(key: string, value: string | number): Promise<void>;
   crash(node: NodeName): Promise<void>;

@@ -6,7 +6,7 @@ import { make, sheetOf } from "./dom.js";
 import { FLAGS, OPTIONS, RUN_OPTIONS, checkOptions, heightOf, propertyOf } from "./options.js";
 
 export const TAG = "quorum-scope";
-const METHODS = ["play", "pause", "seek", "reset", "propose", "crash", "restart", "partition", "heal", "export"];
+const METHODS = ["play", "pause", "seek", "reset", "select", "propose", "crash", "restart", "partition", "heal", "export"];
 
 /** Resolves to a module that exports `open(host, frame, signal, fail)`. Each entry point provides its own loader. */
 let loadPlayer;
@@ -105,6 +105,10 @@ class QuorumScope extends Base {
 
   get source() {
     return this.#run?.player?.source ?? null;
+  }
+
+  get selected() {
+    return this.#run?.player?.control?.selected ?? null;
   }
 
   get ready() {

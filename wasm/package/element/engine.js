@@ -1,9 +1,10 @@
 // Resolves a figure's scenario and starts the wasm engine. All figures on a page share one engine instance.
 
 import { Figure } from "engine";
+import { Control } from "./control.js";
 import { milliseconds } from "./options.js";
 import { Player } from "./player.js";
-import { Run } from "./run.js";
+import { Run, isTrap } from "./run.js";
 import { nextTask } from "./slices.js";
 import { STRINGS } from "./strings.js";
 
@@ -37,6 +38,15 @@ function newFigure(source, { protocol, nodes, seed, start, end, captions }) {
   return figure;
 }
 
+/** Like `newFigure`, for the current value of a control. An error names the value, since others may be valid. */
+function newControlledFigure(control, host) {
+  try {
+    return newFigure(control.scenario, host);
+  } catch (error) {
+    throw isTrap(error) ? error : new Error(STRINGS.withValue(control, error.message));
+  }
+}
+
 /** Memoizes an async job. After a failure, the next call retries. */
 function once(job) {
   let result;
@@ -64,8 +74,10 @@ export function opener(start, complete) {
     const [source] = await Promise.all([sourceOf(host, signal), started()]);
     // Yield, so that figures that were all waiting for the engine start in separate tasks.
     await nextTask(signal);
-    const run = new Run(() => newFigure(source, host), completed, signal);
-    const player = new Player({ host, source, run, signal, fail });
+    const control = Control.parse(source);
+    const build = () => (control ? newControlledFigure(control, host) : newFigure(source, host));
+    const run = new Run(build, completed, signal);
+    const player = new Player({ host, source, control, run, signal, fail });
     await player.call("mount", frame);
     return player;
   };

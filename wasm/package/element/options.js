@@ -3,7 +3,7 @@
 /** Changing one of these options starts a new run. */
 export const RUN_OPTIONS = ["scenario", "src", "protocol", "nodes", "seed", "start", "end"];
 export const FLAGS = ["autoplay", "loop"];
-const DISPLAY_OPTIONS = ["speed", "pause-at", "panels", "theme", "height", "poster", "label", "page"];
+const DISPLAY_OPTIONS = ["speed", "pause-at", "panels", "narrow-panels", "theme", "height", "poster", "label", "page"];
 export const OPTIONS = [...RUN_OPTIONS, ...FLAGS, ...DISPLAY_OPTIONS];
 
 /** Heights in CSS pixels. They are independent of the scenario, so a figure can reserve space before it loads. */
@@ -11,6 +11,7 @@ const PANEL_HEIGHTS = { ring: 340, log: 150, lanes: 220, round: 340, board: 180,
 const CONTROLS_HEIGHT = 160;
 const CHOICES = {
   panels: Object.keys(PANEL_HEIGHTS),
+  "narrow-panels": Object.keys(PANEL_HEIGHTS),
   theme: ["auto", "light", "dark"],
   "pause-at": ["caption", "election", "commit", "fault", "violation", "none"],
 };

@@ -3,6 +3,7 @@
 
 import { exportFigure } from "./export.js";
 import { listOf, milliseconds } from "./options.js";
+import { describeOutcome } from "./outcome.js";
 import { isTrap } from "./run.js";
 import { cancelFrame, nextTask, requestFrame } from "./slices.js";
 import { View } from "./view.js";
@@ -12,6 +13,8 @@ import { STRINGS } from "./strings.js";
 const FRAME_MS_MAX = 100;
 /** Determines how long a caption is shown if playback does not pause for it. */
 const READING_MS_PER_LETTER = 60;
+/** Below this width in CSS pixels, a figure shows its `narrow-panels`. */
+const NARROW_WIDTH = 480;
 
 const nodeName = (node) => (typeof node === "number" ? `n${node}` : node);
 const quote = JSON.stringify;
@@ -40,8 +43,9 @@ export class Player {
   #pending = 0;
   #reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
 
-  constructor({ host, source, run, signal, fail }) {
+  constructor({ host, source, control, run, signal, fail }) {
     this.source = source;
+    this.control = control;
     this.#host = host;
     this.#run = run;
     this.#signal = signal;
@@ -65,9 +69,8 @@ export class Player {
     this.#run.reset();
     await pause();
     this.#info = this.#figure.info();
-    this.#opening = !this.#autoplays() && this.#host.start === null;
-    await this.#moveTo(this.#opening ? this.#info.poster : this.#info.start);
-    if (this.#opening) await this.#moveTo(this.#figure.opening());
+    this.#opening = !this.#autoplays() && (this.#host.start === null || this.control !== null);
+    await (this.#opening ? this.#moveToPreview() : this.#moveTo(this.#info.start));
     await pause();
     // Warm-up: compiles the rendering code. The result is discarded, so this task causes no layout.
     this.#figure.frame(this.time, { width: 720, height: 490, panels: this.#panels(), theme: "page" });
@@ -168,6 +171,16 @@ export class Player {
     this.pause();
   }
 
+  async select(value) {
+    if (!this.control) throw new Error(STRINGS.noControl);
+    this.control.select(value);
+    this.pause();
+    this.#run.reset();
+    this.#runChanged();
+    this.#opening = true;
+    await this.#moveToPreview();
+  }
+
   propose(key, value) {
     const set = `{ key = ${quote(String(key))}, value = ${quote(String(value))} }`;
     return this.#command(`propose = { to = "leader", set = ${set} }`);
@@ -221,6 +234,13 @@ export class Player {
   #runChanged() {
     this.#info = this.#figure.info();
     this.#complete = false;
+  }
+
+  /** A figure with a control rests on its outcome. Others rest on a moment at which something happens. */
+  async #moveToPreview() {
+    if (this.control) return this.#moveTo(this.#info.end);
+    await this.#moveTo(this.#info.poster);
+    await this.#moveTo(this.#figure.opening());
   }
 
   async #moveTo(wanted) {
@@ -283,16 +303,32 @@ export class Player {
   #draw() {
     // An event listener may have changed the scenario, which frees this run.
     if (this.#signal.aborted) return;
-    const style = { ...this.#view.size, panels: this.#panels(), theme: "page", still: this.#reducedMotion.matches };
-    const text = this.#caption?.text || (this.#opening && this.#info.about) || this.#figure.narration(this.time);
+    const style = { ...this.#view.size, panels: this.#visiblePanels(), theme: "page", still: this.#reducedMotion.matches };
+    const outcome = this.#outcome();
+    const text = outcome?.text || this.#caption?.text || (this.#opening && this.#info.about) || this.#figure.narration(this.time);
     this.#view.show({
       info: this.#info,
       marks: this.#marks,
       svg: this.#figure.frame(this.time, { ...style, playing: this.state === "playing" }),
       nodes: this.#figure.nodes(this.time, style),
-      text: text || STRINGS.hint,
-      stressed: Boolean(this.#caption) && !this.#opening,
+      text: text || (this.control ? "" : STRINGS.hint),
+      stressed: Boolean(this.#caption) && !this.#opening && !outcome,
+      outcome,
       offer: this.#offer(),
+    });
+  }
+
+  /** Describes the result of the run if the figure has a control and has reached its end. */
+  #outcome() {
+    const { protocol, start, end } = this.#info;
+    if (!this.control || this.time < end) return undefined;
+    const { requests, ...state } = this.#figure.state(end);
+    return describeOutcome(this.control.facts, {
+      ...state,
+      protocol,
+      end,
+      events: this.#figure.events(start, end),
+      requests: requests.filter(({ sent }) => sent >= start),
     });
   }
 
@@ -314,6 +350,11 @@ export class Player {
 
   #panels() {
     return listOf(this.#host.panels).join(" ") || "ring";
+  }
+
+  #visiblePanels() {
+    const narrow = this.#view.size.width < NARROW_WIDTH && listOf(this.#host.narrowPanels).join(" ");
+    return narrow || this.#panels();
   }
 
   #emit(type, detail) {

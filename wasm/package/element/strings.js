@@ -20,6 +20,8 @@ export const STRINGS = {
   noVideo: "This browser cannot record video. Export an animated SVG instead.",
   longVideo: "The video would be longer than two minutes. Choose an earlier end or a higher speed.",
   emptyRange: "Nothing to export: the start must be before the end.",
+  noControl: "This figure has no control. Declare one in its scenario, such as #: slider Nodes: 3 | [5] | 7",
+  withValue: ({ label, selected }, message) => `${label} = ${selected}: ${message}`,
   noFormat: (format, known) => `Unknown format "${format}". Choose from ${known.join(", ")}.`,
   noElement: (id) => `No element has the id "${id}". Put the scenario in <script type="application/toml" id="${id}">.`,
   notLoaded: (url, status) => `${url} did not load${status ? ` (HTTP ${status})` : ""}. Check the URL.`,

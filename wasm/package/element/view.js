@@ -3,7 +3,9 @@
 
 import { stylesheet } from "engine";
 import { TRANSPORT, TRANSPORT_ICONS } from "../../../web/static/shell/parts.js";
+import CONTROL_CSS from "./control.css";
 import VIEW_CSS from "./view.css";
+import { ControlView } from "./control-view.js";
 import { make, sheetOf } from "./dom.js";
 import { STRINGS } from "./strings.js";
 
@@ -58,15 +60,18 @@ export class View {
   #host;
   #player;
   #scene;
+  /** The slider or switch, if the figure has a control. */
+  #control;
 
   constructor(host, frame, player) {
     this.#host = host;
     this.#player = player;
-    viewSheet ??= sheetOf(stylesheet() + VIEW_CSS);
+    viewSheet ??= sheetOf(stylesheet() + VIEW_CSS + CONTROL_CSS);
     host.shadowRoot.adoptedStyleSheets = [...new Set([...host.shadowRoot.adoptedStyleSheets, viewSheet])];
     this.#root.innerHTML = MARKUP;
     this.#root.style.visibility = "hidden";
     for (const part of this.#root.querySelectorAll("[id]")) this.#parts[part.id] = part;
+    if (player.control) this.#addControl(player.control);
     frame.append(this.#root);
     this.#listen();
     this.#measure();
@@ -94,13 +99,26 @@ export class View {
     this.#update("nodes", JSON.stringify(scene.nodes), () => this.#showNodes());
     this.#update("marks", scene.marks, () => this.#showTicks());
     this.#update("page", this.#host.page, () => this.#showLink(""));
-    this.#update("state", state, () => {
-      this.#root.dataset.state = state;
-      toggle.title = toggle.ariaLabel = state === "playing" ? STRINGS.pause : STRINGS.play;
-    });
+    this.#update("state", state, () => (this.#root.dataset.state = state));
+    this.#update("toggle", this.#toggleLabel(), (label) => (toggle.title = toggle.ariaLabel = label));
+    this.#control?.show();
     slider.value = this.#fraction(time) * SLIDER_STEPS;
     track.style.setProperty("--done", `${this.#fraction(time) * 100}%`);
     clock.textContent = slider.ariaValueText = `${(time / 1000).toFixed(3)} s`;
+  }
+
+  #addControl(control) {
+    const { head, bar, open } = this.#parts;
+    this.#control = new ControlView(control, (value) => this.#act(["select", value]));
+    this.#root.classList.add("controlled");
+    bar.prepend(this.#control.element);
+    head.append(open);
+  }
+
+  #toggleLabel() {
+    if (this.#player.state === "playing") return STRINGS.pause;
+    // A figure with a control has no separate button for resuming.
+    return this.#control && this.#scene.offer === STRINGS.resume ? STRINGS.resume : STRINGS.play;
   }
 
   /** Calls `apply` if `value` has changed since the last call with this `name`. */
@@ -128,6 +146,8 @@ export class View {
     const scene = this.#scene;
     const focused = this.#host.shadowRoot.activeElement;
     caption.classList.toggle("stressed", scene.stressed);
+    caption.classList.toggle("final", Boolean(scene.outcome));
+    caption.classList.toggle("violated", Boolean(scene.outcome?.violated));
     this.#update("caption", scene.text + scene.offer + this.size.width, () => {
       if (focused === offer && !scene.offer) toggle.focus({ preventScroll: true });
       offer.textContent = scene.offer;
@@ -198,9 +218,9 @@ export class View {
       const { start, end } = this.#scene.info;
       this.#act(["seek", start + ((end - start) * slider.value) / SLIDER_STEPS], ["pause"]);
     };
-    // A slide deck would interpret dragging the slider as a swipe.
+    // A slide deck would interpret dragging a slider as a swipe.
     for (const type of ["pointerdown", "pointermove", "touchstart", "touchmove"]) {
-      slider.addEventListener(type, (event) => event.stopPropagation(), { passive: true });
+      (this.#control?.element ?? slider).addEventListener(type, (event) => event.stopPropagation(), { passive: true });
     }
     // Encode the link on demand instead of on every frame.
     const link = () => this.#player.call("link").then((fragment) => this.#showLink(fragment), () => {});
@@ -219,7 +239,7 @@ export class View {
     const direction = { ArrowLeft: -1, ArrowRight: 1 }[key];
     if (key === "Escape") target.blur();
     else if (key === " " && !target.matches("button")) this.#act(["toggle"]);
-    else if (direction && target !== this.#parts.slider) this.#act(["jump", direction]);
+    else if (direction && !target.matches("input")) this.#act(["jump", direction]);
     else return;
     event.preventDefault();
   }

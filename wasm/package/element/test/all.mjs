@@ -2,6 +2,7 @@
 // They run in one process so that they share a browser.
 
 import "./playing.mjs";
+import "./controls.mjs";
 import "./hosts.mjs";
 import "./loading.mjs";
 import "./sharing.mjs";
