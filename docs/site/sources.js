@@ -15,8 +15,8 @@ export function list(folder, ending) {
   return names.filter((name) => name.endsWith(ending) && !isTool(name)).sort().map((name) => `${folder}/${name}`);
 }
 
-/** The pages that explain a protocol with figures. Each of their figures must quote its run. */
-export const explainers = ["raft", "paxos", "pbft", "hotstuff", "hybrid"].map((name) => `docs/explanation/${name}.md`);
+/** The pages that explain protocols with figures. Each of their figures must have a control and expectations. */
+export const explainers = ["raft", "paxos", "pbft", "hotstuff", "hybrid", "misconceptions"].map((name) => `docs/explanation/${name}.md`);
 
 /** The Markdown files that the site publishes. */
 export const documents = () => [

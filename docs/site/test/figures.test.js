@@ -4,6 +4,7 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import test from "node:test";
+import { Control } from "../../../wasm/package/element/control.js";
 import { binary, blocks, explainers, list, read, root } from "../sources.js";
 
 const cwd = join(root, "target/site-figures");
@@ -17,35 +18,45 @@ function quorumscope(...words) {
 
 const quotes = (text) => [...text.matchAll(/^#: > (.+)/gm)].map(([, quote]) => quote);
 
-/** Checks that the quotes still equal the lesson page's captions. The lesson tests check the captions themselves. */
-function checkLessonPage(code, lesson, number) {
-  const page = read(`web/figure/lessons/${lesson}.toml`).split("\n[[page]]\n")[number];
-  const captions = [...page.matchAll(/\{ at = "\w+", say = "(.+?)"/g)].map(([, caption]) => caption);
-  assert.deepEqual(quotes(code), captions);
-}
+const CAPTION = /^#: (\d+)ms (.*)\n((?:#: > .*\n)*)/gm;
 
 /** Checks that the scenario passes, and that each quoted event occurs between its caption and the previous one. */
 function checkScenario(code) {
   writeFileSync(join(cwd, "figure.toml"), code);
   quorumscope("run", "figure.toml", "--trace", "figure.trace");
   const lines = quorumscope("trace", "show", "figure.trace").split("\n");
-  const found = [];
   let from = 0;
-  for (const [, until, below] of code.matchAll(/^#: (\d+)ms .*\n((?:#: > .*\n)*)/gm)) {
+  for (const [, until, caption, below] of code.matchAll(CAPTION)) {
     const events = lines.filter((line) => from <= parseFloat(line) && parseFloat(line) <= Number(until)).join("\n");
-    found.push(...quotes(below).filter((quote) => events.includes(quote)));
+    assert.deepEqual(quotes(below).filter((quote) => !events.includes(quote)), [], `"${caption}" follows:\n${events}`);
     from = Number(until);
   }
-  assert.deepEqual(found, quotes(code));
+}
+
+/** Draws the end of a scenario. */
+function poster(code) {
+  writeFileSync(join(cwd, "figure.toml"), code);
+  return quorumscope("figure", "figure.toml", "--at", code.match(/^until = "(\w+)"/m)[1]);
+}
+
+/** Checks the run of each value. `run` also fails on a violation that the scenario does not expect. */
+function checkControl(code) {
+  const control = Control.parse(code);
+  assert.ok(control, "the figure has no control");
+  // The block as written is the initial run, so the command line can draw its poster.
+  assert.equal(poster(code), poster(control.scenario));
+  for (const value of control.values) {
+    control.select(value);
+    assert.match(control.scenario, /^expect = \[\s*\{/m, `${control.label} = ${value} has no expectation`);
+    checkScenario(control.scenario);
+  }
 }
 
 for (const path of list("docs", ".md")) {
   const isChecked = ({ code }) => code.startsWith("#: quorum-scope") && (explainers.includes(path) || quotes(code).length > 0);
   for (const { section, code } of blocks(read(path)).filter(isChecked)) {
-    test(`the figure of "${section}" in ${path} matches its quoted events`, () => {
-      assert.notDeepEqual(quotes(code), [], "it quotes no event");
-      const [, lesson, number] = code.match(/^.* scenario=([\w-]+)\/(\d+)/) ?? [];
-      if (lesson) checkLessonPage(code, lesson, number);
+    test(`the figure of "${section}" in ${path} meets its expectations and matches its quoted events`, () => {
+      if (explainers.includes(path) || Control.parse(code)) checkControl(code);
       else checkScenario(code);
     });
   }

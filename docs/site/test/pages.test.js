@@ -4,7 +4,8 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import test, { after } from "node:test";
 import { axe, launch, newTab } from "../../../wasm/package/element/test/harness.mjs";
-import { binary, list, read, root } from "../sources.js";
+import { Control } from "../../../wasm/package/element/control.js";
+import { binary, blocks, explainers, list, read, root } from "../sources.js";
 import { startServer } from "./server.js";
 
 const pages = new Map(list("dist/docs", ".html").map((path) => [path.slice("dist".length), read(path)]));
@@ -89,6 +90,49 @@ test("every figure starts", () =>
     }
     assert.ok(count > 150, `only ${count} figures`);
   }));
+
+/** The engine shrinks a label to this size at most. Smaller text means that a whole panel was scaled down. */
+const MIN_TEXT_PX = 8.5;
+
+/** Runs in the page. Selects a value, and returns the outcome and the measurements of the resting frame. */
+async function restingFrame(figure, value) {
+  await figure.select(value);
+  const root = figure.shadowRoot;
+  const size = (text) => parseFloat(getComputedStyle(text).fontSize) * Math.hypot(text.getScreenCTM().a, text.getScreenCTM().b);
+  const overflows = (part) => part.scrollHeight > part.clientHeight + 1 || part.scrollWidth > part.clientWidth + 1;
+  // A single character is the glyph of a symbol, not text to read.
+  const texts = [...root.querySelectorAll("#picture text")].filter(({ textContent }) => textContent.length > 1);
+  return {
+    outcome: root.querySelector(".final #text")?.textContent,
+    picture: root.querySelector("#picture").innerHTML,
+    smallest: Math.min(...texts.map(size)),
+    clipped: [...root.querySelectorAll("#text, #bar")].some(overflows),
+  };
+}
+
+// figures.test.js checks the scenarios' expectations. This test checks what the reader sees of the same runs.
+for (const path of explainers) {
+  test(`every value of every control in ${path} shows a legible outcome on a phone`, () =>
+    inTab(PHONE, async (tab) => {
+      await tab.goto(`/${path.replace(/md$/, "html")}`);
+      for (const [index, { section, code }] of blocks(read(path)).entries()) {
+        const control = Control.parse(code);
+        const frames = new Set();
+        for (const value of control.values) {
+          control.select(value);
+          const { outcome, picture, smallest, clipped } = await tab.locator("quorum-scope").nth(index).evaluate(restingFrame, value);
+          const subject = `${section}, ${control.label} = ${value}: ${outcome}`;
+          // Linearizability is checked after the run, so a figure does not report it.
+          const expectsViolation = /violation = "(?!linearizability)/.test(control.scenario);
+          assert.equal(outcome?.startsWith("Safety is violated"), expectsViolation, subject);
+          assert.ok(smallest > MIN_TEXT_PX - 0.01, `${subject} has text of ${smallest} px`);
+          assert.ok(!clipped, `${subject} is clipped`);
+          frames.add(picture + outcome);
+        }
+        assert.equal(frames.size, control.values.length, `${section}: two values look the same`);
+      }
+    }));
+}
 
 test("search is usable with the keyboard", () =>
   inTab(WIDE, async (tab) => {
