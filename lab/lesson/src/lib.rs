@@ -6,8 +6,9 @@
 //!
 //! This crate does not depend on a simulator and does not interpret scenario keys, expectations or times. It passes
 //! them to its host (the laboratory or the map) as a [`Script`], and maps the host's errors back to lines of the
-//! lesson.
+//! lesson. [`challenge`] reads challenge files in the same way.
 
+pub mod challenge;
 mod read;
 mod script;
 #[cfg(test)]
@@ -112,6 +113,23 @@ impl fmt::Display for Error {
 }
 
 impl core::error::Error for Error {}
+
+/// A lesson file or a challenge file.
+pub trait SourceFile {
+    /// Returns the source text.
+    fn text(&self) -> &str;
+
+    /// Creates an error at byte `offset` in this file.
+    fn error(&self, offset: usize, message: impl Into<String>) -> Error {
+        Error::at(self.text(), offset, message)
+    }
+}
+
+impl SourceFile for Lesson {
+    fn text(&self) -> &str {
+        &self.text
+    }
+}
 
 impl Lesson {
     /// Returns whether `text` looks like a lesson rather than a plain scenario. Accepts misspellings of `[[page]]`.

@@ -12,41 +12,41 @@ const MAX_CHOICES: usize = 6;
 /// Bounds the host's work, because it parses one scenario per page.
 const MAX_PAGES: usize = 40;
 
-type ParseResult<T> = Result<T, Error>;
+pub(crate) type ParseResult<T> = Result<T, Error>;
 
 /// A value in the file, with its key.
 #[derive(Clone, Copy)]
-struct Value<'a> {
-    file: &'a str,
-    key: &'a str,
-    tree: &'a Spanned<DeValue<'a>>,
+pub(crate) struct Value<'a> {
+    pub file: &'a str,
+    pub key: &'a str,
+    pub tree: &'a Spanned<DeValue<'a>>,
 }
 
 impl<'a> Value<'a> {
-    fn offset(self) -> usize {
+    pub fn offset(self) -> usize {
         self.tree.span().start
     }
 
-    fn error(self, message: impl Into<String>) -> Error {
+    pub fn error(self, message: impl Into<String>) -> Error {
         Error::at(self.file, self.offset(), message)
     }
 
-    fn table(self, example: &str) -> ParseResult<&'a DeTable<'a>> {
+    pub fn table(self, example: &str) -> ParseResult<&'a DeTable<'a>> {
         self.tree
             .get_ref()
             .as_table()
             .ok_or_else(|| self.error(format!("{}: expected a table, such as {example}", self.key)))
     }
 
-    fn get(self, key: &'a str) -> Option<Self> {
+    pub fn get(self, key: &'a str) -> Option<Self> {
         Some(Self { key, tree: self.tree.get_ref().as_table()?.get(key)?, ..self })
     }
 
-    fn require(self, owner: &str, key: &'a str, meaning: &str) -> ParseResult<Self> {
+    pub fn require(self, owner: &str, key: &'a str, meaning: &str) -> ParseResult<Self> {
         self.get(key).ok_or_else(|| self.error(format!("{owner} needs \"{key}\", {meaning}")))
     }
 
-    fn word(self) -> ParseResult<SpannedString> {
+    pub fn word(self) -> ParseResult<SpannedString> {
         match self.tree.get_ref().as_str().map(str::trim) {
             Some("") => Err(self.error(format!("\"{}\" is empty", self.key))),
             Some(text) => Ok(SpannedString { text: text.into(), offset: self.offset() }),
@@ -54,17 +54,17 @@ impl<'a> Value<'a> {
         }
     }
 
-    fn optional(self, key: &'a str) -> ParseResult<Option<SpannedString>> {
+    pub fn optional(self, key: &'a str) -> ParseResult<Option<SpannedString>> {
         self.get(key).map(Self::word).transpose()
     }
 
     /// The elements of a list. Any other value counts as a list of one.
-    fn items(self) -> Vec<Self> {
+    pub fn items(self) -> Vec<Self> {
         let list = self.tree.get_ref().as_array();
         list.map_or_else(|| vec![self], |list| list.iter().map(|tree| Self { tree, ..self }).collect())
     }
 
-    fn words(self) -> ParseResult<Vec<SpannedString>> {
+    pub fn words(self) -> ParseResult<Vec<SpannedString>> {
         self.items().into_iter().map(Self::word).collect()
     }
 }

@@ -7,7 +7,7 @@
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use crate::{Claim, Error, Lesson, Page, read};
+use crate::{Claim, Error, Lesson, Page, SpannedString, read};
 
 /// A key with its value as inline TOML.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,6 +30,11 @@ impl Entry {
                 offset: value.span().start,
             })
             .collect()
+    }
+
+    /// Returns the entry as a line of TOML, with the position of its value.
+    pub fn line(&self) -> SpannedString {
+        SpannedString { text: format!("{} = {}", self.raw_key, self.value), offset: self.offset }
     }
 }
 
@@ -134,13 +139,21 @@ impl Script {
         self.entries(&claim.expectation);
     }
 
+    pub(crate) fn layer(&mut self, layer: &Layer) {
+        self.entries(&layer.values);
+        for section in &layer.sections {
+            self.line(&section.header, section.offset);
+            self.entries(&section.entries);
+        }
+    }
+
     fn entries(&mut self, entries: &[Entry]) {
         for entry in entries {
             self.line(&format!("{} = {}", entry.raw_key, entry.value), entry.offset);
         }
     }
 
-    fn line(&mut self, text: &str, offset: usize) {
+    pub(crate) fn line(&mut self, text: &str, offset: usize) {
         self.text.extend([text, "\n"]);
         self.offsets.extend(text.split('\n').map(|_| offset));
     }
@@ -162,11 +175,7 @@ impl Lesson {
         whole.add(&self.layer);
         whole.add(&page.with);
         let mut script = Script::default();
-        script.entries(&whole.values);
-        for section in &whole.sections {
-            script.line(&section.header, section.offset);
-            script.entries(&section.entries);
-        }
+        script.layer(&whole);
         Ok(script)
     }
 }

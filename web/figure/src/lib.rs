@@ -13,6 +13,7 @@
 //! # Ok::<(), quorumscope_figure::Error>(())
 //! ```
 
+pub mod challenges;
 pub mod draw;
 pub mod glossary;
 pub mod lessons;

@@ -1,9 +1,9 @@
 //! The selection of panels and details on a lesson page.
 
 use quorumscope_lab::scenario::unknown;
-use quorumscope_lesson::SpannedString;
+use quorumscope_lesson::{SourceFile, SpannedString};
 
-use super::{Error, File};
+use super::Error;
 use crate::Panel;
 use crate::draw::cluster::Details;
 
@@ -30,7 +30,7 @@ pub struct PageDisplay {
 }
 
 impl PageDisplay {
-    pub(super) fn read(file: &File, words: &[SpannedString]) -> Result<Self, Error> {
+    pub(crate) fn read(file: &impl SourceFile, words: &[SpannedString]) -> Result<Self, Error> {
         let (known, mut panels) = ([PLACES[0], PLACES[1], &DETAILS].concat(), [None; 2]);
         for SpannedString { text, offset: place } in words {
             if !known.contains(&text.as_str()) {

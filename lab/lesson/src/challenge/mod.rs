@@ -1,0 +1,152 @@
+//! The challenge file format.
+//!
+//! A challenge is a scenario file with goals, and with the moves that a player may make to reach them. Each move is a
+//! template of scenario steps. `docs/reference/challenges.md` describes the format.
+//!
+//! As with lessons, the host interprets scenario keys, facts, times and node names. It receives them as a [`Script`].
+
+mod read;
+
+use core::ops::{Range, RangeInclusive};
+
+use crate::script::Layer;
+use crate::{Script, SourceFile, SpannedString};
+
+/// The upper bound of `limit`. The host replays all moves after each move.
+pub const MAX_MOVES: usize = 40;
+
+/// The lines of one TOML table.
+type Table = Vec<SpannedString>;
+
+/// A challenge file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Challenge {
+    /// The title.
+    pub name: String,
+    /// A summary for lists. May be empty.
+    pub about: String,
+    /// The situation and the goal, for the player.
+    pub task: SpannedString,
+    /// The time of the first move.
+    pub start: SpannedString,
+    /// The maximum number of moves in an attempt, from 1 to [`MAX_MOVES`].
+    pub limit: usize,
+    /// The panels and details to show.
+    pub show: Vec<SpannedString>,
+    /// Facts that the task states about the start.
+    pub given: Vec<Condition>,
+    /// The goals, in the order in which they must be reached; at least one.
+    pub goals: Vec<Condition>,
+    /// Conditions that must hold after every move.
+    pub keep: Vec<Condition>,
+    /// The moves that the player can choose from; at least one.
+    pub moves: Vec<MoveKind>,
+    /// The hints, in the order in which they are revealed.
+    pub hints: Vec<SpannedString>,
+    /// The moves of a solution. Empty if the file has none.
+    pub solution: Vec<SpannedString>,
+    /// Attempts that must not solve the challenge.
+    pub wrong: Vec<Vec<SpannedString>>,
+    /// The explanation that follows a solution.
+    pub explanation: SpannedString,
+    /// A citation for the explanation. May be empty.
+    pub source: String,
+    /// The source text of the file.
+    pub text: String,
+    /// The byte ranges of the keys `solution` and `wrong` with their values.
+    answers: Vec<Range<usize>>,
+    layer: Layer,
+}
+
+/// A statement about the run, and the facts that verify it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Condition {
+    /// The text for the player. Empty in `given`.
+    pub statement: String,
+    /// The condition does not hold before this many moves.
+    pub after_moves: usize,
+    /// The byte offset in the file.
+    pub offset: usize,
+    /// The condition holds if all facts of one of these tables hold.
+    alternatives: Vec<Table>,
+}
+
+/// A move that the file allows.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MoveKind {
+    /// The name in solutions and links: lower-case letters, digits and hyphens.
+    pub id: SpannedString,
+    /// The button's label, in which `$nodes` stands for the selected nodes.
+    pub label: String,
+    /// How many nodes the player selects.
+    pub select: RangeInclusive<usize>,
+    /// The nodes that can be selected. Empty for all.
+    pub among: Vec<SpannedString>,
+    /// How often an attempt may use the move. `None` if only the challenge's limit applies.
+    pub uses: Option<usize>,
+    /// How long the run plays on after the move.
+    pub turn: SpannedString,
+    steps: Vec<Table>,
+}
+
+impl SourceFile for Challenge {
+    fn text(&self) -> &str {
+        &self.text
+    }
+}
+
+impl Challenge {
+    /// Returns whether `text` looks like a challenge rather than a lesson or a plain scenario.
+    #[must_use]
+    pub fn is_challenge(text: &str) -> bool {
+        let mut keys = text.lines().filter_map(|line| line.trim_start_matches([' ', '[']).split_once(['=', ']']));
+        keys.any(|(key, _)| matches!(key.trim(), "goals" | "moves"))
+    }
+
+    /// Builds the scenario without any move. `until` is its end, such as `600s`.
+    #[must_use]
+    pub fn script(&self, until: &str) -> Script {
+        let mut script = Script::default();
+        script.line(&format!("until = \"{until}\""), 0);
+        script.layer(&self.layer);
+        script
+    }
+
+    /// Returns the file without its solution and its wrong attempts, for homework.
+    #[must_use]
+    pub fn without_answers(&self) -> String {
+        let is_kept = |offset: &usize| self.answers.iter().all(|range| !range.contains(offset));
+        self.text.char_indices().filter(|(offset, _)| is_kept(offset)).map(|(_, letter)| letter).collect()
+    }
+}
+
+impl Script {
+    /// Appends one `[[expect]]` for each alternative of `condition`.
+    pub fn condition(&mut self, condition: &Condition) {
+        for facts in &condition.alternatives {
+            self.line("[[expect]]\nalways = true", condition.offset);
+            for fact in facts {
+                self.line(&fact.text, fact.offset);
+            }
+        }
+    }
+
+    /// Appends the steps of a move at `at_us` microseconds. `selected` and `others` are the names of the nodes that
+    /// the player did and did not select.
+    pub fn play(&mut self, kind: &MoveKind, at_us: u64, selected: &[String], others: &[String]) {
+        let quoted = |name: &String| format!("\"{name}\"");
+        let list = |names: &[String]| format!("[{}]", names.iter().map(quoted).collect::<Vec<_>>().join(", "));
+        let first = selected.first().map(quoted).unwrap_or_default();
+        let values = [("$nodes", list(selected)), ("$others", list(others)), ("$node", first)];
+        for step in &kind.steps {
+            self.line(&format!("[[step]]\nat = \"{at_us}us\""), step.first().unwrap_or(&kind.id).offset);
+            for line in step {
+                let mut text = line.text.clone();
+                for (name, value) in &values {
+                    text = text.replace(&format!("\"{name}\""), value).replace(&format!("'{name}'"), value);
+                }
+                self.line(&text, line.offset);
+            }
+        }
+    }
+}

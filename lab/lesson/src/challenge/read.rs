@@ -1,0 +1,211 @@
+//! Parses and validates challenge files. Every error has a line number.
+
+use core::ops::RangeInclusive;
+
+use toml::Spanned;
+use toml::de::DeValue;
+
+use super::{Challenge, Condition, MAX_MOVES, MoveKind, Table};
+use crate::read::{ParseResult, Value, parse};
+use crate::script::{Entry, Layer};
+use crate::{Error, MAX_BYTES, SpannedString};
+
+/// The top-level keys that do not belong to the scenario.
+const KEYS: [&str; 13] =
+    ["task", "start", "turn", "limit", "show", "given", "goals", "keep", "moves", "hints", "solution", "wrong", "why"];
+const MOVE_KEYS: [&str; 7] = ["id", "say", "select", "among", "uses", "turn", "steps"];
+
+/// Scenario keys that a challenge cannot have, each with the alternative.
+const REJECTED_KEYS: [(&str, &str); 2] =
+    [("until", "use \"limit\" to bound an attempt"), ("expect", "use \"given\", \"goals\" or \"keep\"")];
+
+/// The moves that need no definition: id, label and step.
+const STANDARD_MOVES: [(&str, &str, &str); 6] = [
+    ("crash", "Crash $nodes", "crash = \"$nodes\""),
+    ("restart", "Restart $nodes", "restart = \"$nodes\""),
+    ("timeout", "Time out $nodes", "timeout = \"$nodes\""),
+    ("partition", "Cut off $nodes", "partition = [\"$nodes\", [\"rest\"]]"),
+    ("heal", "Heal the network", "heal = true"),
+    ("wait", "Wait", ""),
+];
+
+/// The maximum length of each list in the file. More items would not fit beside the picture.
+const MAX_ITEMS: usize = 12;
+
+impl Challenge {
+    /// Parses a challenge file. Validating the scenario, the facts and the attempts is left to the host.
+    ///
+    /// # Errors
+    /// Returns the first error in the file.
+    pub fn read(text: &str) -> Result<Self, Error> {
+        if text.len() > MAX_BYTES {
+            return Err(Error::at(text, 0, format!("a challenge must not exceed {MAX_BYTES} bytes")));
+        }
+        let tree = Spanned::new(0..0, DeValue::Table(parse(text)?));
+        let file = Value { file: text, key: "a challenge", tree: &tree };
+        let table = file.table("")?;
+        for (key, advice) in REJECTED_KEYS {
+            if let Some(value) = file.get(key) {
+                return Err(value.error(format!("a challenge cannot have \"{key}\"; {advice}")));
+            }
+        }
+        let need = |key, meaning| file.require("a challenge", key, meaning);
+        let turn = need("turn", "how long the run plays on after a move")?.word()?;
+        let mut moves: Vec<MoveKind> = Vec::new();
+        for value in items(Some(need("moves", "the moves that the player can make")?))? {
+            let kind = move_kind(value, &turn)?;
+            if moves.iter().any(|known| known.id.text == kind.id.text) {
+                return Err(value.error(format!("two moves have the id \"{}\"; rename one", kind.id.text)));
+            }
+            moves.push(kind);
+        }
+        let answers = table.iter().filter(|(key, _)| matches!(&**key.get_ref(), "solution" | "wrong"));
+        Ok(Self {
+            name: need("name", "its title")?.word()?.text,
+            about: file.optional("about")?.unwrap_or_default().text,
+            task: need("task", "the text that states the goal")?.word()?,
+            start: need("start", "the time of the first move")?.word()?,
+            limit: number(need("limit", "the maximum number of moves")?)?,
+            show: words(file.get("show"))?,
+            given: conditions(file.get("given"), false)?,
+            goals: conditions(Some(need("goals", "what the player must reach")?), true)?,
+            keep: conditions(file.get("keep"), true)?,
+            moves,
+            hints: words(file.get("hints"))?,
+            solution: words(file.get("solution"))?,
+            wrong: items(file.get("wrong"))?.into_iter().map(attempt).collect::<ParseResult<_>>()?,
+            explanation: need("why", "the explanation of the solution")?.word()?,
+            source: file.optional("source")?.unwrap_or_default().text,
+            text: text.into(),
+            answers: answers.map(|(key, value)| key.span().start..value.span().end).collect(),
+            layer: Layer::of(text, table, &[&KEYS[..], &["source"]].concat()),
+        })
+    }
+}
+
+/// Returns the items of an optional list, which must have 1 to [`MAX_ITEMS`] of them.
+fn items(list: Option<Value<'_>>) -> ParseResult<Vec<Value<'_>>> {
+    let Some(list) = list else { return Ok(Vec::new()) };
+    let items = list.items();
+    if (1..=MAX_ITEMS).contains(&items.len()) {
+        Ok(items)
+    } else {
+        Err(list.error(format!("\"{}\" needs 1 to {MAX_ITEMS} items", list.key)))
+    }
+}
+
+fn words(list: Option<Value<'_>>) -> ParseResult<Vec<SpannedString>> {
+    list.map_or(Ok(Vec::new()), Value::words)
+}
+
+fn attempt(value: Value<'_>) -> ParseResult<Vec<SpannedString>> {
+    match value.tree.get_ref().as_array() {
+        Some(moves) if !moves.is_empty() => value.words(),
+        Some(_) | None => Err(value.error("wrong: expected lists of moves, such as [[\"crash n1\", \"heal\"]]")),
+    }
+}
+
+fn number(value: Value<'_>) -> ParseResult<usize> {
+    let digits = value.file.get(value.tree.span()).unwrap_or_default();
+    let number = digits.parse().ok().filter(|number| (1..=MAX_MOVES).contains(number));
+    number.ok_or_else(|| value.error(format!("{}: expected a number from 1 to {MAX_MOVES}", value.key)))
+}
+
+fn lines(value: Value<'_>, example: &str, except: &[&str]) -> ParseResult<Table> {
+    Ok(Entry::all(value.file, value.table(example)?, except).iter().map(Entry::line).collect())
+}
+
+fn conditions(list: Option<Value<'_>>, needs_text: bool) -> ParseResult<Vec<Condition>> {
+    items(list)?.into_iter().map(|value| condition(value, needs_text)).collect()
+}
+
+fn condition(value: Value<'_>, needs_text: bool) -> ParseResult<Condition> {
+    let shared = facts(value, &["say", "any", "after_moves"])?;
+    if needs_text {
+        value.require("a condition", "say", "its text")?;
+    }
+    let mut alternatives = Vec::new();
+    for alternative in items(value.get("any"))? {
+        alternatives.push([shared.clone(), facts(alternative, &[])?].concat());
+    }
+    if alternatives.is_empty() {
+        alternatives.push(shared);
+    }
+    Ok(Condition {
+        statement: value.optional("say")?.unwrap_or_default().text,
+        after_moves: value.get("after_moves").map_or(Ok(0), number)?,
+        offset: value.offset(),
+        alternatives,
+    })
+}
+
+fn facts(value: Value<'_>, except: &[&str]) -> ParseResult<Table> {
+    match ["at", "by", "always"].into_iter().find_map(|key| value.get(key)) {
+        Some(time) => Err(time.error(format!("remove \"{}\": conditions are checked after each move", time.key))),
+        None => lines(value, "{ say = \"n5 is the leader\", leader = \"n5\" }", except),
+    }
+}
+
+/// Reads a move: the id of a standard move, or a table that defines a move or changes a standard one.
+fn move_kind(value: Value<'_>, turn: &SpannedString) -> ParseResult<MoveKind> {
+    let id = match value.tree.get_ref().as_table() {
+        Some(table) => {
+            if let Some(key) = table.keys().find(|key| !MOVE_KEYS.contains(&&**key.get_ref())) {
+                let message = format!("unknown move key \"{}\"; valid keys: {}", key.get_ref(), MOVE_KEYS.join(", "));
+                return Err(Error::at(value.file, key.span().start, message));
+            }
+            value.require("a move", "id", "its name in solutions and links")?.word()?
+        }
+        None => value.word()?,
+    };
+    if !id.text.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-')) {
+        return Err(value.error("a move's id may contain only lower-case letters, digits and hyphens"));
+    }
+    let standard = STANDARD_MOVES.iter().find(|(name, ..)| *name == id.text);
+    let steps = match (value.get("steps"), standard) {
+        (Some(steps), _) => items(Some(steps))?.into_iter().map(step).collect::<ParseResult<_>>()?,
+        (None, Some((_, _, ""))) => Vec::new(),
+        (None, Some((.., line))) => vec![vec![SpannedString { text: (*line).into(), offset: id.offset }]],
+        (None, None) => {
+            let known = STANDARD_MOVES.map(|(name, ..)| name).join(", ");
+            return Err(value.error(format!("the move \"{}\" needs \"steps\"; standard moves: {known}", id.text)));
+        }
+    };
+    let label = match (value.get("say"), standard) {
+        (None, Some((_, label, _))) => (*label).into(),
+        (Some(_), _) | (None, None) => value.require("a move", "say", "the label of its button")?.word()?.text,
+    };
+    let uses_nodes = steps.iter().flatten().any(|line| line.text.contains("$node") || line.text.contains("$others"));
+    if uses_nodes != label.contains("$nodes") {
+        return Err(value.error("a move's label must contain $nodes if, and only if, its steps use the selection"));
+    }
+    let select = match value.get("select") {
+        Some(select) if uses_nodes => range(select)?,
+        Some(select) => return Err(select.error("remove \"select\", or use \"$nodes\" in the move's steps")),
+        None => usize::from(uses_nodes)..=usize::from(uses_nodes),
+    };
+    Ok(MoveKind {
+        id,
+        label,
+        select,
+        among: words(value.get("among"))?,
+        uses: value.get("uses").map(number).transpose()?,
+        turn: value.optional("turn")?.unwrap_or_else(|| turn.clone()),
+        steps,
+    })
+}
+
+fn step(value: Value<'_>) -> ParseResult<Table> {
+    match value.get("at") {
+        Some(at) => Err(at.error("a move's step runs when the move is made; use \"delay\" instead of \"at\"")),
+        None => lines(value, "{ crash = \"$nodes\" }", &[]),
+    }
+}
+
+fn range(value: Value<'_>) -> ParseResult<RangeInclusive<usize>> {
+    match value.items().into_iter().map(number).collect::<ParseResult<Vec<_>>>()?[..] {
+        [count] => Ok(count..=count),
+        [least, most] if least <= most => Ok(least..=most),
+        _ => Err(value.error("select: expected a number of nodes, or a range such as [1, 2]")),
+    }
+}

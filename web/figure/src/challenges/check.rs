@@ -1,0 +1,76 @@
+//! Checks a challenge against its own attempts.
+//!
+//! The start must be as the file describes it, and the solution must solve the challenge. Doing nothing must not, and
+//! neither may any attempt in `wrong`.
+
+use quorumscope_core::types::Time;
+use quorumscope_lesson::{Error, SourceFile as _, SpannedString};
+
+use super::{Attempt, Challenge, Move, Status};
+
+impl Challenge {
+    /// Runs the file's attempts, and returns the problems that they reveal.
+    #[must_use]
+    pub fn check(&self) -> Vec<Error> {
+        let file = &self.file;
+        let start = match self.play(&[]) {
+            Ok(start) => start,
+            Err((_, reason)) => return vec![file.error(file.start.offset, format!("the run cannot start: {reason}"))],
+        };
+        let mut problems = Vec::new();
+        for (condition, unmet) in file.given.iter().zip(&start.given) {
+            if let Some(reason) = unmet {
+                problems.push(file.error(condition.offset, format!("this does not hold at the start: {reason}")));
+            }
+        }
+        if start.last().status != Status::Open {
+            let message = format!("the challenge is over before the first move: {}", self.verdict(&start));
+            problems.push(file.error(file.start.offset, message));
+        } else if self.is_solved_by_waiting() {
+            problems.push(file.error(file.start.offset, "waiting solves the challenge without any other move"));
+        }
+        if file.solution.is_empty() {
+            problems.push(file.error(0, "add a \"solution\" to show that the challenge can be solved"));
+        }
+        problems.extend(self.check_attempt(&self.solution, &file.solution, true));
+        for (moves, texts) in self.wrong.iter().zip(&file.wrong) {
+            problems.extend(self.check_attempt(moves, texts, false));
+        }
+        problems
+    }
+
+    /// Describes the result of `attempt` in one line.
+    #[must_use]
+    pub fn verdict(&self, attempt: &Attempt) -> String {
+        let turn = attempt.last();
+        let (condition, problem) = match turn.status {
+            Status::Solved if attempt.moves.len() == 1 => return "solved in 1 move".into(),
+            Status::Solved => return format!("solved in {} moves", attempt.moves.len()),
+            Status::Broken(index) => (self.file.keep.get(index), "does not hold"),
+            Status::Open | Status::OutOfMoves => (self.file.goals.get(turn.reached), "is not reached"),
+        };
+        let statement = condition.map_or("", |condition| &condition.statement);
+        format!("not solved: \"{statement}\" {problem} ({})", turn.detail)
+    }
+
+    fn check_attempt(&self, moves: &[Move], texts: &[SpannedString], must_solve: bool) -> Option<Error> {
+        let first = texts.first()?;
+        match self.play(moves) {
+            Ok(attempt) if (attempt.last().status == Status::Solved) == must_solve => None,
+            Ok(attempt) if must_solve => Some(self.file.error(first.offset, self.verdict(&attempt))),
+            Ok(_) => Some(self.file.error(first.offset, "this wrong attempt solves the challenge")),
+            Err((number, reason)) => {
+                let offset = texts.get(number.saturating_sub(1)).unwrap_or(first).offset;
+                Some(self.file.error(offset, format!("move {number} is rejected: {reason}")))
+            }
+        }
+    }
+
+    /// Returns whether the goals are reached if the player only waits, even if the file has no move for waiting.
+    fn is_solved_by_waiting(&self) -> bool {
+        let turn = self.kinds.iter().map(|(_, turn)| turn.0).max().unwrap_or_default();
+        let ends: Vec<Time> = (0..=self.file.limit as u64).map(|number| Time(self.start.0 + number * turn)).collect();
+        let judged = self.judge_run(&self.scenario, &ends);
+        judged.is_ok_and(|(turns, _)| turns.last().is_some_and(|turn| turn.status == Status::Solved))
+    }
+}

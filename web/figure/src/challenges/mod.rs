@@ -1,0 +1,294 @@
+//! Challenges: turn-based puzzles in which the player is the network or a Byzantine node.
+//!
+//! `quorumscope_lesson::challenge` parses the file. This module resolves its scenario, times, facts and moves, so that
+//! errors appear on loading. `attempt` turns moves into a scenario and judges its run, for both the page and the
+//! command line. `check` tests a file's own attempts, and `link` encodes an attempt in a URL. To add a challenge, write
+//! a file in `challenges/` and list it in [`BUILT_IN`].
+
+mod attempt;
+mod check;
+pub mod link;
+#[cfg(test)]
+mod tests;
+
+use std::sync::{Arc, OnceLock};
+
+use quorumscope_core::small_sort;
+use quorumscope_core::types::{NodeId, Time, TimeDelta};
+use quorumscope_lab::scenario::{Fact, Scenario, format_duration, parse_duration, unknown};
+pub use quorumscope_lesson::challenge::{Challenge as File, Condition, MoveKind};
+use quorumscope_lesson::{Error, Script, SourceFile as _, SpannedString};
+
+pub use attempt::{Attempt, MoveError, Status, Turn};
+
+use crate::Panel;
+use crate::lessons::PageDisplay;
+
+/// The end of a challenge's scenario. The latest start and the longest attempt fit into it.
+const END: &str = "600s";
+const LATEST_START: TimeDelta = TimeDelta::from_secs(60);
+const LONGEST_TURN: TimeDelta = TimeDelta::from_secs(10);
+
+/// A challenge that ships with the web page.
+#[derive(Debug)]
+pub struct BuiltIn {
+    /// The name in URLs, which is also the file name.
+    pub id: &'static str,
+    /// The id of the lesson that leads to the challenge. Empty if there is none.
+    pub lesson: &'static str,
+    /// The file's contents.
+    pub text: &'static str,
+    read: OnceLock<Arc<Challenge>>,
+}
+
+macro_rules! built_in {
+    ($(($id:literal, $lesson:literal)),* $(,)?) => {
+        [$(BuiltIn {
+            id: $id,
+            lesson: $lesson,
+            text: include_str!(concat!("../../challenges/", $id, ".toml")),
+            read: OnceLock::new(),
+        }),*]
+    };
+}
+
+/// The challenges in the order of their list, each with the lesson that leads to it.
+pub static BUILT_IN: [BuiltIn; 16] = built_in![
+    ("elect-n5", "first-election"),
+    ("two-leaders", "cut-off-leader"),
+    ("two-down", "log-replication"),
+    ("split-vote", "split-vote"),
+    ("split-brain", "why-agree"),
+    ("erase-a-write", ""),
+    ("install-snapshot", "snapshot"),
+    ("stale-read", "stale-read"),
+    ("figure-8", "figure-8"),
+    ("paxos-rescue", "paxos-single-decree"),
+    ("paxos-duel", ""),
+    ("view-change", "pbft-view-change"),
+    ("sell-twice", "pbft-two-faced-primary"),
+    ("correct-quorum", ""),
+    ("one-too-many", ""),
+    ("break-the-chain", "hotstuff-chain"),
+];
+
+/// Returns the built-in challenge at this index.
+///
+/// # Panics
+/// Never: a test reads every built-in file.
+#[must_use]
+pub fn nth(index: usize) -> Option<Arc<Challenge>> {
+    let built = BUILT_IN.get(index)?;
+    let read = || Challenge {
+        index: Some(index),
+        ..Challenge::read(built.text).expect("built-in challenges are validated by a test")
+    };
+    Some(Arc::clone(built.read.get_or_init(|| Arc::new(read()))))
+}
+
+/// Returns the built-in challenges, in their order.
+pub fn all() -> impl Iterator<Item = Arc<Challenge>> {
+    (0..BUILT_IN.len()).filter_map(nth)
+}
+
+/// Returns the built-in challenge with this id.
+///
+/// # Errors
+/// Names the closest id, or lists all of them.
+pub fn by_id(id: &str) -> Result<Arc<Challenge>, String> {
+    let found = BUILT_IN.iter().position(|built| built.id == id).and_then(nth);
+    found.ok_or_else(|| unknown("challenge", &shortened(id), BUILT_IN.iter().map(|built| built.id).collect::<Vec<_>>()))
+}
+
+/// Returns the challenge that the built-in lesson with this id leads to.
+#[must_use]
+pub fn after_lesson(lesson: &str) -> Option<Arc<Challenge>> {
+    nth(BUILT_IN.iter().position(|built| built.lesson == lesson)?)
+}
+
+/// A challenge that can be played.
+#[derive(Debug)]
+pub struct Challenge {
+    /// The index among the built-in challenges; `None` for a custom one.
+    pub index: Option<usize>,
+    /// The parsed file.
+    pub file: File,
+    /// The scenario without any move.
+    pub scenario: Scenario,
+    /// The panels and details.
+    pub show: PageDisplay,
+    /// The file's solution. Empty if it has none.
+    pub solution: Vec<Move>,
+    /// The file's attempts that must fail.
+    pub wrong: Vec<Vec<Move>>,
+    start: Time,
+    /// For each of `file.moves`, the nodes that can be selected and the length of the turn.
+    kinds: Vec<(Vec<NodeId>, TimeDelta)>,
+    /// For each of `file.given`, `file.goals` and `file.keep`, in this order, the facts of its alternatives.
+    facts: Vec<Vec<Vec<Fact>>>,
+}
+
+impl PartialEq for Challenge {
+    fn eq(&self, other: &Self) -> bool {
+        core::ptr::eq(self, other) || self.file.text == other.file.text
+    }
+}
+
+/// One move of an attempt.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Move {
+    /// The index in the file's `moves`.
+    pub kind: usize,
+    /// The selected nodes, sorted and distinct.
+    pub nodes: Vec<NodeId>,
+}
+
+impl Challenge {
+    /// Reads a challenge file. This does not run it; see [`check`](Self::check).
+    ///
+    /// # Errors
+    /// Returns the first error, with its line.
+    pub fn read(text: &str) -> Result<Self, Error> {
+        let file = File::read(text)?;
+        let scenario = parse(&file, &file.script(END))?;
+        let mut facts = Vec::new();
+        for condition in file.given.iter().chain(&file.goals).chain(&file.keep) {
+            let mut script = file.script(END);
+            script.condition(condition);
+            facts.push(parse(&file, &script)?.expect.into_iter().map(|expect| expect.facts).collect());
+        }
+        for text in [&file.task, &file.explanation].into_iter().chain(&file.hints) {
+            if let Some(name) = crate::glossary::unknown(&text.text).first() {
+                let message = format!("the glossary has no term \"{name}\"; remove its brackets");
+                return Err(file.error(text.offset, message));
+            }
+        }
+        let show = PageDisplay::read(&file, &file.show)?;
+        if show.picture != Panel::Cluster || show.timeline {
+            let offset = file.show.first().map_or(0, |word| word.offset);
+            return Err(file.error(offset, "a challenge shows the cluster; remove lanes, round and timeline"));
+        }
+        let start = Time(duration(&file, &file.start, LATEST_START)?.0);
+        let kinds = file.moves.iter().map(|kind| resolve(&file, kind, &scenario.nodes)).collect::<Result<_, _>>()?;
+        let mut challenge =
+            Self { index: None, file, scenario, show, solution: Vec::new(), wrong: Vec::new(), start, kinds, facts };
+        challenge.parse_each_move()?;
+        challenge.solution = challenge.read_moves(&challenge.file.solution)?;
+        challenge.wrong =
+            challenge.file.wrong.iter().map(|moves| challenge.read_moves(moves)).collect::<Result<_, _>>()?;
+        Ok(challenge)
+    }
+
+    /// Returns the challenge's id, if it is built in.
+    #[must_use]
+    pub fn id(&self) -> Option<&'static str> {
+        Some(BUILT_IN.get(self.index?)?.id)
+    }
+
+    /// Returns whether both files are the same, apart from their answers, blank lines and line endings.
+    #[must_use]
+    pub fn is_same_task(&self, other: &Self) -> bool {
+        let [own, other] = [self, other].map(|challenge| challenge.file.without_answers());
+        let is_filled = |line: &&str| !line.trim().is_empty();
+        own.lines().filter(is_filled).eq(other.lines().filter(is_filled))
+    }
+
+    /// Returns the nodes that at least one move can select, sorted.
+    #[must_use]
+    pub fn selectable(&self) -> Vec<NodeId> {
+        small_sort::distinct(self.kinds.iter().flat_map(|(among, _)| among.iter().copied()))
+    }
+
+    /// Returns the move's label, such as `Crash n1, n2`. An ellipsis stands for an empty selection.
+    #[must_use]
+    pub fn label(&self, played: &Move) -> String {
+        let nodes = if played.nodes.is_empty() { "…".into() } else { names(&played.nodes).join(", ") };
+        self.file.moves.get(played.kind).map(|kind| kind.label.replace("$nodes", &nodes)).unwrap_or_default()
+    }
+
+    /// Parses a move's id and its nodes, which spaces or dots separate: `crash n1` or `crash.n1`.
+    fn read_move(&self, text: &str) -> Result<Move, String> {
+        let mut words = text.split([' ', '.']).filter(|word| !word.is_empty());
+        let id = words.next().unwrap_or_default();
+        let ids: Vec<&str> = self.file.moves.iter().map(|kind| kind.id.text.as_str()).collect();
+        let kind = ids.iter().position(|known| *known == id);
+        let kind =
+            kind.ok_or_else(|| format!("\"{}\" is not allowed; the moves are {}", shortened(id), ids.join(", ")))?;
+        let nodes: Vec<NodeId> = words.map(|word| node(word, &self.scenario.nodes)).collect::<Result<_, _>>()?;
+        Ok(Move { kind, nodes: small_sort::distinct(nodes) })
+    }
+
+    fn read_moves(&self, texts: &[SpannedString]) -> Result<Vec<Move>, Error> {
+        let read =
+            |text: &SpannedString| self.read_move(&text.text).map_err(|error| self.file.error(text.offset, error));
+        texts.iter().map(read).collect()
+    }
+
+    /// Parses the steps of each move with a sample selection, to report their errors before anybody plays.
+    fn parse_each_move(&self) -> Result<(), Error> {
+        for (index, (kind, (among, _))) in self.file.moves.iter().zip(&self.kinds).enumerate() {
+            let nodes = among.iter().copied().take(*kind.select.start()).collect();
+            self.scenario_after(&[Move { kind: index, nodes }])?;
+        }
+        Ok(())
+    }
+
+    /// Returns the scenario with `moves` as steps, and the times at which the start and each turn end.
+    fn scenario_after(&self, moves: &[Move]) -> Result<(Scenario, Vec<Time>), Error> {
+        let mut script = self.file.script(END);
+        let mut now = self.start;
+        let mut ends = vec![now];
+        for Move { kind, nodes } in moves {
+            let Some((kind, (among, turn))) = self.file.moves.get(*kind).zip(self.kinds.get(*kind)) else { continue };
+            let others: Vec<NodeId> = among.iter().copied().filter(|node| !nodes.contains(node)).collect();
+            script.play(kind, now.0, &names(nodes), &names(&others));
+            now = Time(now.0 + turn.0);
+            ends.push(now);
+        }
+        Ok((parse(&self.file, &script)?, ends))
+    }
+}
+
+fn parse(file: &File, script: &Script) -> Result<Scenario, Error> {
+    Scenario::from_toml(&script.text)
+        .map_err(|error| file.error(error.line.map_or(0, |line| script.offset(line as usize)), error.message))
+}
+
+/// Returns the nodes that a move can select, and the length of its turn.
+fn resolve(file: &File, kind: &MoveKind, nodes: &[NodeId]) -> Result<(Vec<NodeId>, TimeDelta), Error> {
+    let turn = duration(file, &kind.turn, LONGEST_TURN)?;
+    if *kind.select.end() == 0 {
+        return Ok((Vec::new(), turn));
+    }
+    let read = |word: &SpannedString| node(&word.text, nodes).map_err(|error| file.error(word.offset, error));
+    let listed: Vec<NodeId> = kind.among.iter().map(read).collect::<Result<_, _>>()?;
+    let among = if listed.is_empty() { nodes.to_vec() } else { small_sort::distinct(listed) };
+    if among.len() < *kind.select.end() {
+        return Err(file.error(kind.id.offset, format!("select: this move has only {} to choose from", among.len())));
+    }
+    Ok((among, turn))
+}
+
+fn duration(file: &File, word: &SpannedString, longest: TimeDelta) -> Result<TimeDelta, Error> {
+    match parse_duration(&word.text) {
+        Ok(span) if span.0 > 0 && span <= longest => Ok(span),
+        Ok(_) => {
+            Err(file.error(word.offset, format!("expected a time above 0 and up to {}", format_duration(longest))))
+        }
+        Err(message) => Err(file.error(word.offset, message)),
+    }
+}
+
+fn node(word: &str, nodes: &[NodeId]) -> Result<NodeId, String> {
+    let found = word.parse().ok().filter(|node| nodes.contains(node));
+    found.ok_or_else(|| format!("\"{}\" is not a node; the nodes are {}", shortened(word), names(nodes).join(", ")))
+}
+
+fn names(nodes: &[NodeId]) -> Vec<String> {
+    nodes.iter().map(ToString::to_string).collect()
+}
+
+/// Truncates untrusted text for an error message.
+fn shortened(text: &str) -> String {
+    text.chars().take(40).collect()
+}

@@ -1,0 +1,192 @@
+//! Tests of the built-in challenges, of links, and of errors in challenge files.
+
+use super::*;
+use crate::lessons;
+
+const FILE: &str = r#"name = "Two"
+task = "Elect n2."
+start = "100ms"
+turn = "100ms"
+limit = 2
+moves = ["timeout", { id = "crash", among = ["n1", "n3"], uses = 1 }]
+goals = [{ say = "n2 leads", leader = "n2" }]
+solution = ["timeout n2"]
+wrong = [["timeout n3"]]
+why = "It asked first."
+protocol = "raft"
+nodes = 3
+protocol-config = { election_timeout = ["1000s", "2000s"], pre_vote = false, check_quorum = false }
+"#;
+
+fn changed(from: &str, to: &str) -> Result<Challenge, Error> {
+    assert!(FILE.contains(from), "{from}");
+    Challenge::read(&FILE.replace(from, to))
+}
+
+fn built_in(id: &str) -> Arc<Challenge> {
+    by_id(id).expect(id)
+}
+
+/// The solution succeeds, while doing nothing and each wrong attempt fail.
+#[test]
+fn built_in_challenges_pass_their_check() {
+    for challenge in all() {
+        let file = &challenge.file;
+        assert_eq!(challenge.check(), [], "{}", file.name);
+        assert!(!challenge.wrong.is_empty() && file.hints.len() >= 2 && !file.about.is_empty(), "{}", file.name);
+        assert!(File::is_challenge(&file.text), "{}", file.name);
+    }
+}
+
+#[test]
+fn every_file_is_listed_and_lessons_exist() {
+    let files = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/challenges")).expect("the directory exists");
+    assert_eq!(files.count(), BUILT_IN.len());
+    for built in BUILT_IN.iter().filter(|built| !built.lesson.is_empty()) {
+        assert!(lessons::by_id(built.lesson).is_some(), "{}", built.lesson);
+        assert_eq!(after_lesson(built.lesson).and_then(|challenge| challenge.id()), Some(built.id));
+    }
+    assert!(lessons::BUILT_IN.iter().all(|lesson| !File::is_challenge(lesson.text)));
+}
+
+/// Returns every complete attempt that the file and the simulator allow.
+fn all_attempts(challenge: &Challenge, moves: &[Move]) -> Vec<Attempt> {
+    let Ok(attempt) = challenge.play(moves) else { return Vec::new() };
+    if attempt.last().status != Status::Open {
+        return vec![attempt];
+    }
+    let nodes = challenge.selectable();
+    let mut attempts = Vec::new();
+    for kind in 0..challenge.file.moves.len() {
+        for bits in 0..1_u32 << nodes.len() {
+            let nodes = (0..).zip(&nodes).filter(|(bit, _)| (bits >> bit) & 1 == 1).map(|(_, node)| *node).collect();
+            attempts.extend(all_attempts(challenge, &[moves, &[Move { kind, nodes }]].concat()));
+        }
+    }
+    attempts
+}
+
+/// The closing explanation says that no choice of moves sells the seat twice.
+#[test]
+fn correct_quorum_survives_every_attack() {
+    let (weak, correct) = (built_in("sell-twice"), built_in("correct-quorum"));
+    assert_eq!(weak.kinds, correct.kinds);
+    let attack = Challenge::read(&weak.file.text.replace("\"pbft.quorum\" = false", "")).expect("only a rule changes");
+    assert_eq!(attack.scenario.setup().rules, correct.scenario.setup().rules);
+    let attempts = all_attempts(&attack, &[]);
+    assert_eq!(attempts.len(), 2 * 6 * 6);
+    assert!(attempts.iter().all(|attempt| attempt.last().status == Status::OutOfMoves));
+}
+
+#[test]
+fn figure_8_starts_with_the_entry_on_a_majority() {
+    let challenge = built_in("figure-8");
+    let mut run = quorumscope_lab::scenario::Run::new(&challenge.scenario).expect("the scenario is valid");
+    run.run_until(challenge.start);
+    let view = run.simulation().view();
+    let index = quorumscope_core::types::LogIndex(2);
+    let terms: Vec<_> = view.nodes.values().map(|node| node.term_at(index).map(|term| term.0)).collect();
+    assert_eq!(terms, [Some(1), Some(1), Some(1), None, Some(2)]);
+}
+
+#[test]
+fn links_round_trip() {
+    for challenge in [built_in("sell-twice"), Arc::new(Challenge::read(FILE).expect("it is valid"))] {
+        let made = format!("https://example.org/{}&lecture", link::make(&challenge, &challenge.solution));
+        let (opened, moves) = link::open(&made).expect(&made);
+        assert_eq!((opened.id(), &opened), (challenge.id(), &challenge));
+        assert_eq!(link::replay(&opened, moves).expect(moves).moves, challenge.solution);
+    }
+    let embedded = link::embed(FILE);
+    assert!(link::open(&embedded[..embedded.len() - 3]).is_err_and(|error| error.contains("damaged")));
+    assert!(link::open("#challenge=split-vot").is_err_and(|error| error.contains("\"split-vote\"")));
+}
+
+#[test]
+fn replay_rejects_forbidden_moves() {
+    let challenge = Challenge::read(FILE).expect("it is valid");
+    for (moves, reason) in [
+        ("heal", "move 1 is rejected: \"heal\" is not allowed; the moves are timeout, crash"),
+        ("timeout.n9", "move 1 is rejected: \"n9\" is not a node"),
+        ("timeout.n1.n2", "move 1 is rejected: select one node"),
+        ("crash.n2", "move 1 is rejected: this move applies only to n1, n3"),
+        ("crash.n1/crash.n3", "move 2 is rejected: this move is used up"),
+        ("crash.n1/timeout.n1", "move 2 is rejected: n1 is crashed"),
+        ("timeout.n1/timeout.n3/timeout.n2", "move 3 is rejected: the limit is 2 moves"),
+        ("timeout.n2/timeout.n3", "move 2 is rejected: the attempt is already over"),
+    ] {
+        let error = link::replay(&challenge, moves).expect_err(moves);
+        assert!(error.starts_with(reason), "{moves}: {error}");
+    }
+}
+
+#[test]
+fn goals_count_in_order_and_keep_ends_the_attempt() {
+    let goals = "goals = [{ say = 'a', leader = 'n3' }, { say = 'b', leader = 'n2' }]\n\
+        keep = [{ say = 'c', counted = { what = 'crashes', is = 0 } }]\n#";
+    let challenge = changed("goals = ", goals).expect("it is valid");
+    let status = |moves| link::replay(&challenge, moves).expect(moves).last().status;
+    assert_eq!(status("timeout.n3/timeout.n2"), Status::Solved);
+    assert_eq!(status("timeout.n2/timeout.n3"), Status::OutOfMoves);
+    assert_eq!(status("crash.n1"), Status::Broken(0));
+}
+
+#[test]
+fn homework_copy_lacks_only_the_answers() {
+    let challenge = Challenge::read(FILE).expect("it is valid");
+    let homework = Challenge::read(&challenge.file.without_answers()).expect("it is still valid");
+    assert!(homework.solution.is_empty() && homework.wrong.is_empty() && !homework.file.text.contains("timeout n"));
+    assert!(challenge.is_same_task(&homework));
+    assert!(challenge.is_same_task(&changed("\n", "\r\n").expect("it is valid")));
+    assert!(!challenge.is_same_task(&changed("limit = 2", "limit = 3").expect("it is valid")));
+}
+
+#[test]
+fn file_errors_name_their_line() {
+    for (from, to, line, message) in [
+        ("limit = 2", "limit = 0", 5, "expected a number from 1 to 40"),
+        ("limit = 2", "limit = 2\nuntil = '1s'", 6, "cannot have \"until\""),
+        ("turn = \"100ms\"", "turn = \"1m\"", 4, "up to 10s"),
+        ("[\"timeout\", ", "[\"explode\", ", 6, "needs \"steps\""),
+        ("[\"timeout\", ", "[\"crash\", ", 6, "two moves have the id"),
+        ("uses = 1", "use = 1", 6, "unknown move key"),
+        ("uses = 1", "select = 3", 6, "only 2 to choose from"),
+        ("uses = 1", "say = 'Boom'", 6, "must contain $nodes"),
+        ("uses = 1", "steps = [{ crush = '$nodes' }]", 6, "\"crash\""),
+        ("leader = \"n2\"", "leader = \"n7\"", 7, "n7"),
+        ("leader = \"n2\"", "by = '1s', leader = \"n2\"", 7, "remove \"by\""),
+        ("[\"timeout n2\"]", "[\"heal\"]", 8, "is not allowed"),
+        ("[[\"timeout n3\"]]", "[\"timeout n3\"]", 9, "expected lists of moves"),
+        ("asked first", "[[asked]] first", 10, "the glossary has no term"),
+        ("nodes = 3", "nodes = 3\nseeed = 1", 13, "\"seed\""),
+        ("task = ", "# ", 1, "needs \"task\""),
+    ] {
+        let error = changed(from, to).expect_err(to);
+        assert!(error.line == line && error.message.contains(message), "{to}: {error}");
+    }
+}
+
+#[test]
+fn check_reports_false_claims() {
+    assert_eq!(Challenge::read(FILE).expect("it is valid").check(), []);
+    for (from, to, line, message) in [
+        ("[\"timeout n2\"]", "[\"timeout n1\"]", 8, "\"n2 leads\" is not reached (n1 leads)"),
+        ("[[\"timeout n3\"]]", "[[\"timeout n2\"]]", 9, "this wrong attempt solves"),
+        ("[[\"timeout n3\"]]", "[[\"crash n2\"]]", 9, "move 1 is rejected"),
+        ("nodes = 3", "nodes = 3\ngiven = [{ leaders = 1 }]", 13, "does not hold at the start"),
+        ("nodes = 3", "nodes = 3\nstep = [{ at = '1ms', timeout = 'n2' }]", 3, "over before the first move"),
+        ("nodes = 3", "nodes = 3\nstep = [{ at = '210ms', timeout = 'n2' }]", 3, "waiting solves"),
+        ("nodes = 3", "nodes = 3\nstep = [{ at = '1ms', crash = 'leader' }]", 3, "cannot start"),
+        ("solution = ", "# ", 1, "add a \"solution\""),
+    ] {
+        let problems = changed(from, to).expect(to).check();
+        assert!(problems.iter().any(|it| it.line == line && it.message.contains(message)), "{to}: {problems:?}");
+    }
+}
+
+#[test]
+fn busy_run_is_rejected() {
+    let busy = FILE.replace("pre_vote", "heartbeat = '100us', pre_vote").replace("turn = \"100ms\"", "turn = '10s'");
+    let error = link::replay(&Challenge::read(&busy).expect("it is valid"), "timeout.n1").expect_err("it is too long");
+    assert!(error.contains("exceeds 50000 events"), "{error}");
+}
