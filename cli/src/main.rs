@@ -4,6 +4,7 @@
 //! *undecided* (nothing failed, but a check exhausted its budget or cannot evaluate the input).
 
 mod analysis;
+mod challenge;
 mod completions;
 mod explore;
 mod failure;
@@ -84,6 +85,7 @@ enum Command {
     Trace(trace::Arguments),
     Figure(figure::Arguments),
     Lesson(lesson::Arguments),
+    Challenge(challenge::Arguments),
     Federation(federation::Arguments),
     #[command(flatten)]
     Native(native::Command),
@@ -115,6 +117,7 @@ fn main() -> ExitCode {
         Command::Trace(arguments) => trace::run(arguments),
         Command::Figure(arguments) => figure::run(arguments),
         Command::Lesson(arguments) => lesson::run(arguments),
+        Command::Challenge(arguments) => challenge::run(arguments),
         Command::Federation(arguments) => federation::run(arguments),
         Command::Native(command) => native::run(command),
         Command::Completions(arguments) => completions::run(arguments, &Arguments::command()),

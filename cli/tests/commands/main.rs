@@ -9,6 +9,7 @@ use serde_json::Value;
 
 mod agents;
 mod analyses;
+mod challenges;
 mod clients;
 mod cluster;
 mod distributed;

@@ -1,0 +1,168 @@
+//! `quorumscope challenge`: lists challenges, checks challenge files, and verifies the links of solutions.
+//!
+//! A link is untrusted. `verify` takes only its moves, and replays them in a built-in challenge or in the teacher's
+//! own file. A challenge that is embedded in the link is compared with that file, and is never played.
+
+use std::fmt::Write as _;
+use std::path::Path;
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use quorumscope_figure::challenges::{self, Challenge, Status, link};
+use quorumscope_figure::lessons::Error;
+use serde_json::json;
+
+use crate::failure::Failure;
+use crate::report::{self, Format, Output};
+use crate::run::read_text;
+
+const VERIFY_HELP: &str = "Examples:
+  quorumscope challenge verify 'http://127.0.0.1:8080/#challenge=two-leaders/partition.n1/timeout.n2'
+  quorumscope challenge verify '#challenge=two-leaders/partition.n1/timeout.n2' --challenge two-leaders --json
+
+Exit codes:
+  0  the moves solve the challenge
+  1  they do not, a move is not allowed, or the link is for a different challenge
+  2  the link or the file cannot be read, or the link embeds a challenge and --challenge is missing";
+
+/// List challenges, check a challenge file, or verify a solution
+#[derive(Debug, clap::Args)]
+pub struct Arguments {
+    #[command(subcommand)]
+    command: Command,
+    #[command(flatten)]
+    format: Format,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Command {
+    /// List the built-in challenges
+    #[command(after_help = "Example:\n  quorumscope challenge list")]
+    List,
+    /// Check a challenge against its solution and its wrong attempts, and print the links that open it
+    #[command(after_help = "Example:\n  quorumscope challenge check web/figure/challenges/split-vote.toml")]
+    Check {
+        /// A challenge file, or the name of a built-in challenge
+        challenge: String,
+        /// Base URL of the page for the printed link
+        #[arg(long, value_name = "URL", default_value = report::DEFAULT_BASE_URL, value_parser = report::page)]
+        base_url: String,
+    },
+    /// Replay the moves in a link, and report whether they solve the challenge
+    #[command(after_help = VERIFY_HELP)]
+    Verify {
+        /// The link that the page shows after the last move
+        link: String,
+        /// The challenge that was assigned: a file, or the name of a built-in challenge
+        #[arg(long, value_name = "NAME|FILE")]
+        challenge: Option<String>,
+    },
+}
+
+/// Runs the subcommand.
+pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
+    match &arguments.command {
+        Command::List => list(arguments.format),
+        Command::Check { challenge, base_url } => check(challenge, base_url, arguments.format),
+        Command::Verify { link, challenge } => verify(link, challenge.as_deref(), arguments.format),
+    }
+}
+
+fn list(format: Format) -> Result<ExitCode, Failure> {
+    let mut text = String::new();
+    for challenge in challenges::all() {
+        let id = challenge.id().unwrap_or_default();
+        let (file, protocol) = (&challenge.file, challenge.scenario.protocol.name());
+        let json =
+            json!({ "id": id, "name": file.name, "about": file.about, "protocol": protocol, "limit": file.limit });
+        text += &format.render(Output::new(json, format!("{id:<18}{protocol:<10}{}", file.name)));
+    }
+    report::print(&text)?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Loads a built-in challenge, or a file if `name` looks like a path or names an existing file.
+fn load(name: &str) -> Result<Arc<Challenge>, Failure> {
+    let path = Path::new(name);
+    if !name.contains(['.', '/']) && !path.is_file() {
+        return challenges::by_id(name).map_err(Failure::input);
+    }
+    Challenge::read(&read_text(path)?).map(Arc::new).map_err(|error| Failure::input(located(name, &error)))
+}
+
+fn located(file: &str, error: &Error) -> String {
+    format!("{file}:{}: {}", error.line, error.message)
+}
+
+fn check(name: &str, base_url: &str, format: Format) -> Result<ExitCode, Failure> {
+    let challenge = load(name)?;
+    let base_url = base_url.trim_end_matches('#');
+    let mut text = format!("{}\n", challenge.file.name);
+    let mut attempts = Vec::new();
+    let solution = Some(&challenge.solution).filter(|moves| !moves.is_empty()).map(|moves| ("solution", moves));
+    // Writing to a string cannot fail.
+    for (kind, moves) in solution.into_iter().chain(challenge.wrong.iter().map(|moves| ("wrong", moves))) {
+        let labels: Vec<String> = moves.iter().map(|played| challenge.label(played)).collect();
+        let verdict = challenge.play(moves).map_or_else(|_| "rejected".into(), |attempt| challenge.verdict(&attempt));
+        let _ = writeln!(text, "{kind}: {}\n  {verdict}", labels.join("; "));
+        attempts.push(json!({ "kind": kind, "moves": labels, "verdict": verdict }));
+    }
+    let problems: Vec<String> = challenge.check().iter().map(|problem| located(name, problem)).collect();
+    for problem in &problems {
+        let _ = writeln!(text, "{problem}");
+    }
+    let link = format!("{base_url}{}", link::make(&challenge, &[]));
+    let homework = format!("{base_url}{}", link::embed(&challenge.file.without_answers()));
+    let _ = writeln!(text, "play (while ./run serves the page):  {link}\nhomework, without the solution:  {homework}");
+    let json = json!({
+        "name": challenge.file.name,
+        "attempts": attempts,
+        "problems": problems,
+        "link": link,
+        "homework_link": homework,
+    });
+    format.print(Output::new(json, text))?;
+    Ok(report::exit_code(!problems.is_empty(), false))
+}
+
+fn verify(link: &str, assigned: Option<&str>, format: Format) -> Result<ExitCode, Failure> {
+    let (linked, moves) = link::open(link).map_err(Failure::input)?;
+    let challenge = match assigned {
+        Some(name) => load(name)?,
+        None if linked.id().is_some() => Arc::clone(&linked),
+        None => {
+            return Err(Failure::input(
+                "this link embeds its own challenge, which its sender could have changed: \
+                 pass the original file with --challenge FILE",
+            ));
+        }
+    };
+    let attempt = if challenge.is_same_task(&linked) {
+        link::replay(&challenge, moves)
+    } else {
+        Err("the link is for a different challenge, or for a changed copy of this one".into())
+    };
+    let solved = attempt.as_ref().is_ok_and(|attempt| attempt.last().status == Status::Solved);
+    let verdict = match &attempt {
+        Ok(attempt) => challenge.verdict(attempt),
+        Err(reason) => format!("not solved: {reason}"),
+    };
+    let labels: Vec<String> =
+        attempt.iter().flat_map(|attempt| &attempt.moves).map(|played| challenge.label(played)).collect();
+    let mut text = format!("{}\n", challenge.file.name);
+    for (number, label) in (1..).zip(&labels) {
+        // Writing to a string cannot fail.
+        let _ = writeln!(text, "{number:>3}. {label}");
+    }
+    text += &verdict;
+    let json = json!({
+        "id": challenge.id(),
+        "name": challenge.file.name,
+        "solved": solved,
+        "verdict": verdict,
+        "moves": labels,
+        "scenario": attempt.ok().map(|attempt| attempt.scenario.to_toml()),
+    });
+    format.print(Output::new(json, text))?;
+    Ok(report::exit_code(!solved, false))
+}
