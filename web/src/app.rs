@@ -8,6 +8,7 @@ use web_sys::Element;
 use yew::prelude::*;
 
 use crate::js::{self, FrameTimes, SizeWatch};
+use crate::model::challenge::ChallengeAction;
 use crate::model::lesson::LessonAction;
 use crate::model::selection::{Selection, Sheet, Views};
 use crate::model::{Action, Effect, Model, Notice};
@@ -29,6 +30,7 @@ use crate::words::{inspect, regions};
 mod address;
 mod breaking;
 mod caption;
+mod challenge;
 mod files;
 mod learn;
 mod pair;
@@ -65,6 +67,8 @@ pub struct App {
     stage_width: f64,
     watches: Vec<SizeWatch>,
     ring_watch: Option<(Element, SizeWatch)>,
+    /// The stage element that `watches` observes.
+    watched_stage: Option<Element>,
     address: address::Address,
     /// The selector of the element to focus after the next render.
     pending_focus: Option<&'static str>,
@@ -156,6 +160,7 @@ impl Component for App {
             stage_width: 860.0,
             watches: Vec::new(),
             ring_watch: None,
+            watched_stage: None,
             address: address::Address::default(),
             pending_focus: None,
             staged: None,
@@ -170,6 +175,7 @@ impl Component for App {
             last_notice: (None, 0),
         };
         app.model.progress = js::load_local(PROGRESS).unwrap_or_default();
+        app.model.challenges.solved = js::load_local(challenge::SOLVED).unwrap_or_default();
         app.frames.publish();
         if attached.is_none() {
             app.open_from_url(context);
@@ -218,6 +224,9 @@ impl Component for App {
             return self.connect_page();
         }
         let model = &self.model;
+        if model.challenges.screen.is_some() {
+            return self.challenge_screen();
+        }
         if let Some(learning) = &model.learning {
             return self.lesson_stage(learning);
         }
@@ -273,7 +282,9 @@ impl Component for App {
 
     fn rendered(&mut self, context: &Context<Self>, _first: bool) {
         // The laboratory and the lesson stage have different elements.
-        if self.restage() {
+        let stage = self.stage.cast::<Element>();
+        let has_new_stage = core::mem::replace(&mut self.watched_stage, stage) != self.watched_stage;
+        if self.restage() || has_new_stage {
             self.ring_watch = None;
             let (link, of_stage) = (context.link().clone(), context.link().clone());
             let strip = watch(&self.strip, move |size| link.send_message(Message::StripSize(size)));
@@ -314,6 +325,7 @@ impl App {
             Action::Open { .. }
                 | Action::Trace(_)
                 | Action::RunAgain
+                | Action::Challenge(ChallengeAction::Open(..))
                 | Action::Learn(LessonAction::Open(..) | LessonAction::Leave)
         ) || pair::is_new_page(&action)
         {
@@ -334,6 +346,8 @@ impl App {
                 Effect::Send(request) => self.source.request(request),
                 Effect::ShowAnswer => self.reveal_answer = true,
                 Effect::SaveProgress(progress) => js::store_local(PROGRESS, &progress),
+                Effect::SaveSolved(solved) => js::store_local(challenge::SOLVED, &solved),
+                Effect::Focus(selector) => self.pending_focus = Some(selector),
                 Effect::Break(number, chore) => self.run_search_task(number, chore),
                 Effect::Save => self.save(),
                 Effect::Share { lecture } => self.share(context, lecture),

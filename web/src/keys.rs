@@ -8,12 +8,16 @@ use quorumscope_core::record::Command as World;
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::view::Liveness;
 
+use crate::model::challenge::ChallengeAction;
 use crate::model::lesson::{LessonAction, LessonState, Phase};
 use crate::model::selection::{Selection, Sheet, Tool, Views};
 use crate::model::speed::Speed;
 use crate::model::{Action, Model, Notice};
 use crate::parts::search;
 use crate::words::notice as words;
+
+/// The commands of an open challenge. In the list of challenges they must not reach the run behind it.
+const GAME_COMMANDS: [&str; 3] = ["lead-on", "undo", "number"];
 
 /// The application's response to a shell command.
 #[derive(Clone, Debug, PartialEq)]
@@ -41,8 +45,26 @@ pub fn command(name: &str, value: &str, model: &Model) -> Option<Command> {
     if model.blank {
         return Some(Command::Do(Action::Blank(false)));
     }
+    if model.challenges.screen.is_some() && model.challenges.game().is_none() && GAME_COMMANDS.contains(&name) {
+        return None;
+    }
+    if let Some(action) = model.challenges.game().and_then(|_| in_challenge(name, value, model)) {
+        return Some(Command::Do(action));
+    }
     let in_lesson = model.learning.as_ref().and_then(|learning| in_lesson(name, value, learning));
     in_lesson.map(|learn| Command::Do(Action::Learn(learn))).or_else(|| resolve(name, value, model))
+}
+
+/// Resolves the commands that have a different meaning in a challenge.
+fn in_challenge(name: &str, value: &str, model: &Model) -> Option<Action> {
+    match name {
+        "lead-on" => Some(Action::Challenge(ChallengeAction::Skip)),
+        "undo" => Some(Action::Challenge(ChallengeAction::Undo)),
+        "number" => Some(Action::Choose(NodeId(value.parse().ok()?))),
+        "escape" if model.selected_nodes().is_empty() && model.notice.is_none() => Some(Action::Lecture(false)),
+        "escape" if model.selected_nodes().is_empty() => Some(Action::Notice(None)),
+        _ => None,
+    }
 }
 
 /// Resolves the commands that have a different meaning in a lesson.

@@ -102,6 +102,9 @@ fn without(name: &str) -> Option<LinkContent> {
 /// Builds a link to the current moment, optionally in lecture mode.
 #[must_use]
 pub fn make(model: &Model, lecture: bool) -> Option<String> {
+    if let Some(link) = model.challenges.link() {
+        return Some(link.to_owned() + if lecture { LESSON_LECTURE } else { "" });
+    }
     if let Some(learning) = &model.learning {
         return Some(lessons::link::make(&learning.lesson, learning.page) + if lecture { LESSON_LECTURE } else { "" });
     }

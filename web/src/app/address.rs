@@ -8,7 +8,7 @@
 
 use yew::prelude::*;
 
-use super::{App, Message, learn};
+use super::{App, Message, challenge, learn};
 use crate::document::Document;
 use crate::js;
 use crate::link::{self, LinkContent};
@@ -33,6 +33,8 @@ pub(super) struct Address {
     is_scheduled: bool,
     /// The link to the run that the user left for a lesson.
     left: Option<String>,
+    /// The last fragment written for a challenge.
+    challenge: String,
 }
 
 impl Address {
@@ -45,7 +47,7 @@ impl Address {
 
     /// Remembers the laboratory's run before a lesson replaces it.
     fn leave(&mut self, model: &Model) {
-        if model.learning.is_none() {
+        if model.learning.is_none() && model.challenges.screen.is_none() {
             self.left = link::make(model, false);
         }
     }
@@ -89,6 +91,9 @@ impl App {
     /// Opens the run in the URL, or else the learner's next lesson.
     pub(super) fn open_from_url(&mut self, context: &Context<Self>) {
         let fragment = js::fragment();
+        if challenge::is_addressed(&fragment) {
+            return self.show_challenge(context, &fragment);
+        }
         match link::open(&fragment).filter(|_| !learn::is_addressed(&fragment)) {
             Some(Ok(opened)) => self.show(context, opened),
             Some(Err(reason)) => {
@@ -109,6 +114,21 @@ impl App {
         }
     }
 
+    fn show_challenge(&mut self, context: &Context<Self>, fragment: &str) {
+        self.address.opening = Some(OpenedFrom::Address);
+        self.open_challenge(context, fragment);
+    }
+
+    /// Writes the open challenge and its moves to the URL if they have changed. The cursor is not part of that link.
+    fn sync_challenge_url(&mut self) {
+        let Some(fragment) = link::make(&self.model, self.model.lecture) else { return };
+        let opening = self.address.opening.take();
+        if opening.is_some() || fragment != self.address.challenge {
+            js::set_fragment(&fragment, opening == Some(OpenedFrom::Page));
+            self.address.challenge = fragment;
+        }
+    }
+
     /// Opens the run in the URL after a `hashchange` event. Undo restores the previous run.
     pub(super) fn on_url_change(&mut self, context: &Context<Self>) {
         let mut fragment = js::fragment();
@@ -117,6 +137,9 @@ impl App {
             // A live cluster needs another source, and the page chooses its source only when it loads.
             js::reload();
             return;
+        }
+        if challenge::is_addressed(&fragment) {
+            return self.show_challenge(context, &fragment);
         }
         if let Some(left) = self.address.way_back(&fragment, &self.model) {
             js::set_fragment(&left, false);
@@ -161,6 +184,9 @@ impl App {
 
     /// Updates the URL now, or schedules an update.
     pub(super) fn sync_url(&mut self, context: &Context<Self>) {
+        if self.model.challenges.screen.is_some() {
+            return self.sync_challenge_url();
+        }
         if !self.is_addressed() {
             return;
         }

@@ -19,6 +19,9 @@ use crate::words::{learn as words, notice, regions};
 
 /// Returns the action that opens a TOML file, either as a lesson or as a plain scenario in the laboratory.
 pub(super) fn opening(name: &str, text: &str) -> Action {
+    if quorumscope_figure::challenges::File::is_challenge(text) {
+        return super::challenge::opening(name, text);
+    }
     // Only lessons have a `scenario` key, so it identifies a lesson file even if the pages are missing.
     let builds_on = text.lines().filter_map(|line| line.split_once('=')).any(|(key, _)| key.trim() == "scenario");
     let action = if File::is_lesson(text) || builds_on {

@@ -20,12 +20,12 @@ const SMALLEST: f64 = 0.65;
 impl App {
     /// Returns the optional elements to show in the cluster picture.
     fn details(&self) -> Details {
-        let Some(learning) = &self.model.learning else {
+        let Some(show) = self.model.display() else {
             // A small picture needs all its space for the nodes.
             let roomy = self.model.has_two || self.model.pair.is_none() && self.model.shown_views() != Views::Both;
             return Details { legend: roomy, disks: roomy, ..Details::default() };
         };
-        self.viewport().details(&learning.slide().show)
+        self.viewport().details(show)
     }
 
     /// Renders a run's cluster picture or its sequence diagram (lanes).
@@ -35,9 +35,12 @@ impl App {
 
     fn cluster_of(&self, run: &Model, on: &Callback<Action>) -> Html {
         let (Model { cursor, scenario, .. }, details) = (run, self.details());
+        let space = self.viewport().space(self.ring_size, details);
+        // A challenge has the layout of a lesson, but its nodes can be selected.
+        let details = Details { controls: details.controls || self.model.challenges.game().is_some(), ..details };
         html! {
             <Stage view={cursor.view.clone()} recent={cursor.recent.clone()} insight={run.insight.clone()}
-                space={self.viewport().space(self.ring_size, details)} {details} weakened={scenario.parsed().is_some_and(is_weakened)}
+                {space} {details} weakened={scenario.parsed().is_some_and(is_weakened)}
                 time={cursor.time} linger={run.linger()} pace={run.pace} selection={run.selection} tool={run.tool.clone()}
                 offers={run.offered()} names={self.names.clone()} history={(run.can_undo(), run.can_redo())} on={on.clone()} />
         }
@@ -65,8 +68,7 @@ impl App {
     pub(super) fn table_of(&self, run: &Model, on: &Callback<Action>) -> Html {
         let (view, shown, width) = (run.cursor.view.clone(), self.model.shown_views(), self.table_width());
         let (selection, on) = (run.selection, on.clone());
-        let wants_log =
-            self.model.learning.as_ref().is_some_and(|learning| learning.slide().show.below == Some(Panel::Logs));
+        let wants_log = self.model.display().is_some_and(|show| show.below == Some(Panel::Logs));
         if shown != Views::Log && !wants_log && view_model::board_kind(&view).is_some() {
             let (alone, tall) = (shown == Views::Board, shown == Views::Board && self.viewport().has_two());
             // Two rows of grids do not fit in half the stage, so scale down a single row instead.
@@ -82,12 +84,12 @@ impl App {
     /// the stage.
     fn table_width(&self) -> f64 {
         const ENLARGED: f64 = 1.45;
-        let below = self.model.learning.as_ref().and_then(|learning| learning.slide().show.below);
+        let below = self.model.display().and_then(|show| show.below);
         if below == Some(Panel::Board) {
             return self.viewport().board_width(self.stage_width, self.model.cursor.view.protocol_name());
         }
         let is_large = self.model.lecture && self.model.has_two || !self.model.shown_views().has_picture();
-        let is_large = is_large && self.model.learning.is_none() && self.model.pair.is_none();
+        let is_large = is_large && self.model.display().is_none() && self.model.pair.is_none();
         let across = if self.model.pair.is_some() && !self.viewport().is_phone() { 2.0 } else { 1.0 };
         self.stage_width / across / if is_large && !self.viewport().is_phone() { ENLARGED } else { 1.0 }
     }

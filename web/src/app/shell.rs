@@ -25,15 +25,17 @@ impl App {
             (true, true) => "laboratory",
             (_, false) => "live",
         };
+        let keys = model.challenges.screen.as_ref().map(|_| "challenge");
         // A link holds a scenario, so a run without one can only be saved.
         let (link, offers) = match model.scenario.parsed() {
+            _ if keys.is_some() => ("page", ""),
             _ if model.learning.is_some() => ("lesson", "embed"),
             Some(_) => ("run", "save-trace embed"),
             None => ("none", "save-trace"),
         };
         html! {
             <div class="top" inert={model.blank}>
-                <shell-header {page} {link} {offers} note={model.note.clone()} lecture={model.lecture.to_string()} blank={model.blank.to_string()} />
+                <shell-header {page} {keys} {link} {offers} note={model.note.clone()} lecture={model.lecture.to_string()} blank={model.blank.to_string()} />
                 if has_tools { <section class="bar" aria-label={regions::BAR}>{ self.tool_bar() }{ self.tools() }{ part(self.on.clone(), bar::panels) }</section> }
                 if let Some(place) = &self.help { { create_portal(part((), |()| help::signs()), place.clone()) } }
             </div>

@@ -105,6 +105,7 @@ impl Model {
     /// Resets the selection, the tool, the notices and all typed input before this scenario opens.
     fn leave(&mut self, scenario: &Document) {
         self.end_pair();
+        self.challenges.screen = None;
         self.speed = scenario.speed();
         self.selection = None;
         self.search = None;

@@ -17,6 +17,7 @@ use crate::source::{Capabilities, Expectation, Request, Response};
 use crate::words;
 
 pub mod breaking;
+pub mod challenge;
 pub mod cursor;
 mod edits;
 pub mod hint;
@@ -106,6 +107,8 @@ pub struct Model {
     pub list: Option<(String, usize)>,
     /// The open lesson. Without one the page is the laboratory.
     pub learning: Option<LessonState>,
+    /// The open challenge or their list, and the solved ones.
+    pub challenges: challenge::Challenges,
     /// The second run of a side-by-side comparison.
     pub pair: Option<Box<pair::Pair>>,
     pairs: pair::Pairs,
@@ -243,6 +246,8 @@ pub enum Action {
     },
     /// Open or navigate a lesson.
     Learn(LessonAction),
+    /// Open or play a challenge.
+    Challenge(challenge::ChallengeAction),
     /// Set the scenario list's filter text and highlighted index. `None` closes the list.
     List(Option<(String, usize)>),
     /// Open, inspect or close a side-by-side comparison.
@@ -276,6 +281,10 @@ pub enum Effect {
     ShowAnswer,
     /// Store the learner's progress in each lesson.
     SaveProgress(String),
+    /// Store the ids of the solved challenges.
+    SaveSolved(String),
+    /// Focus the element that matches this selector after the next render.
+    Focus(&'static str),
 }
 
 /// The lanes' initial time span: one PBFT request, from the client and back, in the default network.
@@ -321,6 +330,7 @@ impl Model {
             progress: String::new(),
             list: None,
             learning: None,
+            challenges: challenge::Challenges::default(),
             pair: None,
             pairs: pair::Pairs::default(),
             pending: Vec::new(),
@@ -349,6 +359,7 @@ impl Model {
         let before = self.cursor.time;
         let mut effects = self.reduce_both(action);
         effects.extend(self.reveal());
+        effects.extend(self.announce_result());
         if let Some(search) = &mut self.search {
             search.follow(&self.cursor.timeline);
         }
@@ -390,6 +401,9 @@ impl Model {
     }
 
     fn reduce(&mut self, action: Action) -> Vec<Effect> {
+        if let Some(effects) = self.reduce_in_challenge(&action) {
+            return effects;
+        }
         match action {
             Action::Frame(elapsed_ms) => return self.frame(elapsed_ms),
             Action::TogglePlay => {
@@ -449,6 +463,7 @@ impl Model {
             }
             Action::RunAgain => return self.open(self.scenario.prolonged(), Some(self.cursor.place())),
             Action::Learn(learn) => return self.learn(learn),
+            Action::Challenge(action) => return self.on_challenge_action(action),
             Action::List(list) => self.list = list,
             Action::Trace(trace) => self.show_trace(trace),
             Action::Pair(pairing) => return self.pairing(pairing),

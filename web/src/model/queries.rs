@@ -8,6 +8,7 @@ use quorumscope_lab::trace::view_model;
 
 use super::selection::Views;
 use super::{Computing, Model};
+use crate::lessons::PageDisplay;
 use crate::scenarios;
 use crate::scene::motion::Micros;
 use crate::source::{Capabilities, Expectation};
@@ -20,6 +21,13 @@ impl Model {
     #[must_use]
     pub fn board_kind(&self) -> Option<&'static str> {
         view_model::board_kind(&self.cursor.view).or_else(|| self.pair.as_ref()?.other.board_kind())
+    }
+
+    /// The panels and details that the open lesson page or challenge selects.
+    #[must_use]
+    pub fn display(&self) -> Option<&PageDisplay> {
+        let of_challenge = || self.challenges.game().map(|game| &game.challenge.show);
+        self.learning.as_ref().map(|learning| &learning.slide().show).or_else(of_challenge)
     }
 
     /// Whether a board or a log fits below the ring. HotStuff's single row of blocks also fits in lecture mode.

@@ -74,6 +74,7 @@ pub fn page(props: &PageProps) -> Html {
                     </p>
                 }
             </div>
+            if matches!(phase, Phase::Answered(_)) && page + 1 == lesson.slides.len() { { super::challenge::after_lesson(lesson.id()) } }
             // A newcomer's first screen has only the question.
             if (lesson.number, *page, *phase) != (Some(0), 0, Phase::Asked) { { ways(props) } }
         </div>
@@ -142,6 +143,7 @@ pub fn list(props: &ListProps) -> Html {
             <p>{ words::INVITATION }</p>
             <ol>
                 { for lessons::all().map(card) }
+                { super::challenge::card() }
                 <li><a href="map.html#lesson=declared-dead"><i aria-hidden="true">{ "→" }</i><b>{ words::MAP }</b><span>{ words::MAP_ABOUT }</span></a></li>
             </ol>
             <label class="open-file">{ words::OPEN_FILE }<input type="file" accept=".toml" data-testid="open-file" onchange={chosen} /></label>

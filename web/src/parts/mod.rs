@@ -7,6 +7,7 @@
 pub mod bar;
 pub mod board;
 pub mod canvas;
+pub mod challenge;
 pub mod connect;
 pub mod custom_run;
 pub mod forms;

@@ -1,9 +1,9 @@
 // Keyboard shortcuts for all pages. One table maps keys to commands and fills the help dialog.
 
 const LABORATORY = ["laboratory", "live"];
-const LECTURES = ["learn", ...LABORATORY];
+const LECTURES = ["learn", "challenge", ...LABORATORY];
 const PLAYERS = [...LABORATORY, "analysis", "map"];
-const EVERYWHERE = ["learn", ...PLAYERS, "docs", "other"];
+const EVERYWHERE = ["learn", "challenge", ...PLAYERS, "docs", "other"];
 
 /**
  * Each row is `[{ key: command }, pages, description]`. A key with a `null` command is handled by the focused
@@ -24,6 +24,10 @@ export const KEYS = [
   [{ "→": "lead-on", PageDown: "lead-on" }, ["learn"], "next step: question, run, answer, next page"],
   [{ "←": "lead-back", PageUp: "lead-back" }, ["learn"], "back"],
   [{ "1 … 9": "number" }, ["learn"], "choose an answer"],
+  [{ "1 … 9": "number" }, ["challenge"], "select or deselect a node"],
+  [{ Tab: null, Enter: null }, ["challenge"], "focus a move and make it"],
+  [{ "→": "lead-on", Space: "lead-on" }, ["challenge"], "skip to the end of the turn"],
+  [{ "←": "undo", "Ctrl Z": "undo" }, ["challenge"], "undo the last move"],
   [{ "1 … 9": "number" }, LABORATORY, "select a node; in lecture mode, select a view"],
   [{ K: "crash" }, LABORATORY, "crash or restart the selected node"],
   [{ Z: "pause-node" }, LABORATORY, "pause or resume the selected node"],

@@ -3,8 +3,9 @@
 // Keys and buttons dispatch a `shell-command` event on the document, with `{ name, value }`. Each page handles the
 // commands that it supports and exposes its state through the attributes of two elements:
 //
-//   <shell-header page link offers note lecture blank>
+//   <shell-header page keys link offers note lecture blank>
 //     page     a key of `PAGES`, or "other"
+//     keys     the name of the page's shortcuts in `KEYS`; default `page`
 //     link     a key of `SHARE_INTROS`; default "page"
 //     offers   keys of `SHARE_ACTIONS`
 //     note     the shared link's note
@@ -21,6 +22,7 @@ const ROOT = new URL("..", import.meta.url).href.replace(/builds\/[0-9a-f]{16}-(
 
 const headerElement = () => document.querySelector("shell-header");
 const pageAttribute = (name) => headerElement()?.getAttribute(name);
+const keysName = () => pageAttribute("keys") ?? pageAttribute("page");
 const send = (name, value = "") => document.dispatchEvent(new CustomEvent("shell-command", { detail: { name, value } }));
 
 /** Calls `callback` with each command's name and value. */
@@ -108,11 +110,11 @@ function openDialog(id, title, content) {
 
 /** Opens the help. Pages may add a legend to `#help-more`. */
 function openHelp() {
-  const { about, manual } = PAGES[pageAttribute("page")] ?? {};
+  const { about, manual } = PAGES[keysName()] ?? {};
   const row = ([keys, , meaning]) => `<div><dt>${Object.keys(keys).map((key) => `<kbd>${key}</kbd>`).join(" ")}</dt><dd>${meaning}</dd></div>`;
   const link = manual ? `<a href="${ROOT}${manual[1]}" data-testid="manual">${manual[0]}</a>` : "";
   openDialog("help", STRINGS.help, `${about ? `<p>${about} ${link}</p>` : ""}
-    <dl class="keys">${keysOf(pageAttribute("page")).map(row).join("")}</dl><div id="help-more"></div>`);
+    <dl class="keys">${keysOf(keysName()).map(row).join("")}</dl><div id="help-more"></div>`);
 }
 
 function openShare() {
@@ -171,7 +173,7 @@ function onKey(event) {
   if (!headerElement() || !key || event.defaultPrevented || event.isComposing) return;
   const dialog = /** @type {HTMLDialogElement} */ (document.querySelector("dialog[open]"));
   if (dialog) return key === "?" && dialog.dataset.testid === "help" ? dialog.close() : undefined;
-  let command = commandOf(event, pageAttribute("page"));
+  let command = commandOf(event, keysName());
   if (pageAttribute("blank") === "true") command = "escape";
   else if (key === "Escape" && target.matches(FIELDS)) return target.blur();
   else if (isHandledByTarget(event)) return;

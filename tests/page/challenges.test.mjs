@@ -1,0 +1,183 @@
+// Plays every built-in challenge through the page's visible controls: by mouse, by keyboard and by touch.
+import assert from "node:assert/strict";
+import { readFileSync, readdirSync } from "node:fs";
+import { join } from "node:path";
+import test, { after } from "node:test";
+import { DIST, ROOT, axe, launch, newTab, serve } from "../../wasm/package/element/test/harness.mjs";
+
+const DIRECTORY = join(ROOT, "web/figure/challenges");
+
+/** The built-in challenges. Their files have `solution` and `wrong` on one line each, in JSON's syntax. */
+const CHALLENGES = readdirSync(DIRECTORY).map((name) => {
+  const text = readFileSync(join(DIRECTORY, name), "utf8");
+  const value = (key) => JSON.parse(text.match(new RegExp(`^${key} = (.*)$`, "m"))[1]);
+  return { id: name.replace(".toml", ""), text, solution: value("solution"), wrong: value("wrong") };
+});
+
+const [browser, server] = await Promise.all([launch(), serve(DIST)]);
+after(() => Promise.all([browser.close(), server.close()]));
+
+const DESKTOP = { viewport: { width: 1440, height: 900 }, reducedMotion: "reduce" };
+const PHONE = { viewport: { width: 390, height: 844 }, reducedMotion: "reduce", hasTouch: true, isMobile: true };
+
+/** Runs `body` in a new tab, and checks that the console stays empty. */
+async function inTab(options, fragment, body) {
+  const page = await newTab(browser, options);
+  await page.goto(`${server.url}/${fragment}`);
+  await body(page);
+  assert.deepEqual(page.messages, []);
+  await page.close();
+}
+
+const state = (page) => page.getByTestId("challenge").getAttribute("data-state");
+const waitFor = (page, attributes) => page.locator(`[data-testid="challenge"]${attributes}`).waitFor();
+
+/** Presses Tab or Shift+Tab until the control has the focus, and then presses Enter. */
+async function pressByKeys(page, id) {
+  const control = await page.getByTestId(id).elementHandle();
+  for (let presses = 0; presses < 60; presses++) {
+    const key = await control.evaluate((target) => {
+      if (document.activeElement === target) return "Enter";
+      const isBefore = document.activeElement.compareDocumentPosition(target) & Node.DOCUMENT_POSITION_PRECEDING;
+      return isBefore ? "Shift+Tab" : "Tab";
+    });
+    await page.keyboard.press(key);
+    if (key === "Enter") return;
+  }
+  assert.fail(`the keyboard does not reach ${id}`);
+}
+
+/** How each kind of player presses a control, selects a node, and skips a turn. */
+const PLAYERS = {
+  mouse: (page) => ({
+    press: (id) => page.getByTestId(id).click(),
+    select: (node) => page.getByTestId(`select-${node}`).click(),
+    skip: () => page.getByTestId("skip").click(),
+  }),
+  keyboard: (page) => ({
+    press: (id) => pressByKeys(page, id),
+    select: (node) => page.keyboard.press(node.slice(1)),
+    skip: () => page.keyboard.press("ArrowRight"),
+  }),
+  touch: (page) => ({
+    press: (id) => page.getByTestId(id).tap(),
+    // The node's name covers its body, and is part of the same control.
+    select: (node) => page.getByTestId(`node-${node}`).locator(".body").tap({ force: true }),
+    skip: () => page.getByTestId("skip").tap(),
+  }),
+};
+
+/** Makes `moves` from the start of the open challenge. Returns the state after the last turn. */
+async function play(page, player, moves) {
+  for (const [index, move] of moves.entries()) {
+    const [id, ...nodes] = move.split(" ");
+    for (const node of nodes) {
+      await player.select(node);
+      await page.locator(`[data-testid="select-${node}"][aria-pressed="true"]`).waitFor();
+    }
+    await player.press(`move-${id}`);
+    await waitFor(page, `[data-moves="${index + 1}"]`);
+    if ((await state(page)) === "playing") await player.skip();
+    await waitFor(page, ':not([data-state="playing"])');
+    await pictureShown(page);
+  }
+  return state(page);
+}
+
+const pictureShown = (page) => page.locator('main.stage[aria-busy="false"]').waitFor();
+
+async function open(page, id) {
+  await page.evaluate((id) => (location.hash = `challenge=${id}`), id);
+  await waitFor(page, `[data-challenge="${id}"][data-moves="0"]`);
+  await pictureShown(page);
+}
+
+for (const [name, options] of [["keyboard", DESKTOP], ["touch", PHONE]]) {
+  test(`every challenge is solved by ${name}`, () =>
+    inTab(options, "#challenges", async (page) => {
+      const player = PLAYERS[name](page);
+      assert.equal(await page.getByTestId("solved-count").textContent(), `0 of ${CHALLENGES.length} solved`);
+      for (const { id, solution } of CHALLENGES) {
+        await open(page, id);
+        assert.equal(await play(page, player, solution), "solved", id);
+        const moves = solution.map((move) => move.replaceAll(" ", ".")).join("/");
+        assert.equal(await page.evaluate(() => location.hash), `#challenge=${id}/${moves}`);
+      }
+      assert.deepEqual(await axe(page), []);
+      await player.press("all-challenges");
+      await page.getByTestId("solved-count").waitFor();
+      await page.reload();
+      assert.equal(await page.getByTestId("solved-count").textContent(), `${CHALLENGES.length} of ${CHALLENGES.length} solved`);
+      assert.deepEqual(await axe(page), []);
+    }));
+}
+
+test("doing nothing and a wrong attempt solve no challenge", () =>
+  inTab(DESKTOP, "#challenges", async (page) => {
+    for (const { id, wrong } of CHALLENGES) {
+      await open(page, id);
+      assert.equal(await state(page), "open", id);
+      assert.match(await play(page, PLAYERS.mouse(page), wrong[0]), /^(open|failed)$/, id);
+    }
+    await page.getByTestId("all-challenges").click();
+    assert.equal(await page.getByTestId("solved-count").textContent(), `0 of ${CHALLENGES.length} solved`);
+  }));
+
+test("undo, start over, hints and the solution work", () =>
+  inTab(DESKTOP, "#challenge=split-vote", async (page) => {
+    const mouse = PLAYERS.mouse(page);
+    await mouse.press("move-timeout");
+    await page.getByText("Select one node for this move.").waitFor();
+    assert.equal(await play(page, mouse, ["partition n2", "timeout n3"]), "failed");
+    assert.match(await page.getByTestId("result").textContent(), /Nobody is elected/);
+    await mouse.press("undo-move");
+    await waitFor(page, '[data-state="open"][data-moves="1"]');
+    await page.locator('[data-testid="node-n3"][data-role="follower"]').waitFor();
+    for (const count of [1, 2]) {
+      await mouse.press("next-hint");
+      await page.getByText(`Hint ${count}/3`).waitFor();
+      assert.equal(await page.getByTestId("hints").locator("li").count(), count);
+    }
+    assert.deepEqual(await axe(page), []);
+
+    await mouse.press("watch-solution");
+    await waitFor(page, '[data-state="playing"]');
+    await mouse.skip();
+    await waitFor(page, '[data-state="watched"]');
+    await page.locator('[data-role="candidate"]').nth(1).waitFor();
+    await mouse.press("stop-watching");
+    await waitFor(page, '[data-state="open"][data-moves="1"]');
+    await mouse.press("start-over");
+    await waitFor(page, '[data-moves="0"]');
+  }));
+
+test("a teacher's file opens, and its link keeps the moves", () =>
+  inTab(DESKTOP, "#challenges", async (page) => {
+    const { text, solution } = CHALLENGES.find(({ id }) => id === "two-leaders");
+    const choose = (text) => page.getByTestId("open-file").setInputFiles({ name: "own.toml", mimeType: "text/plain", buffer: Buffer.from(text) });
+    await choose(text.replace("limit = 3", "limit = 0"));
+    assert.match(await page.getByTestId("notice").textContent(), /own\.toml cannot be opened: line 7: limit/);
+    await choose(text);
+    await pictureShown(page);
+    assert.equal(await play(page, PLAYERS.mouse(page), solution), "solved");
+    assert.match(await page.evaluate(() => location.hash), /^#challenge=~[\w-]+\/partition\.n1\/timeout\.n2$/);
+    await page.reload();
+    await waitFor(page, '[data-state="solved"]');
+    await page.getByTestId("to-laboratory").click();
+    await page.locator('shell-header[page="laboratory"]').waitFor();
+    await page.locator('[data-testid="node-n2"][data-role="leader"]').waitFor();
+  }));
+
+test("the lessons lead to the challenges", () => {
+  const pages = readFileSync(join(ROOT, "web/figure/lessons/stale-read.toml"), "utf8").match(/^\[\[page\]\]/gm).length;
+  return inTab(DESKTOP, `#learn=stale-read/${pages}`, async (page) => {
+    await page.getByTestId("choice-0").click();
+    await page.getByTestId("to-challenge").click();
+    await waitFor(page, '[data-challenge="stale-read"]');
+    await page.goBack();
+    await page.getByTestId("all-lessons").click();
+    await page.getByTestId("to-challenges").click();
+    await page.getByTestId("challenge-figure-8").click();
+    await waitFor(page, '[data-challenge="figure-8"]');
+  });
+});

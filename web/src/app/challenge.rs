@@ -1,0 +1,123 @@
+//! The layout of the challenges: the list, or a challenge's panel beside its picture.
+
+use std::sync::Arc;
+
+use quorumscope_figure::challenges::{Challenge, link};
+use yew::prelude::*;
+
+use super::App;
+use crate::js;
+use crate::link::LESSON_LECTURE;
+use crate::model::challenge::{ChallengeAction, Game};
+use crate::model::{Action, Notice};
+use crate::parts::challenge::{ListProps, PanelProps, list, panel};
+use crate::parts::emits;
+use crate::parts::glossary::Glossary;
+use crate::parts::part::part;
+use crate::words::{challenge as words, learn, notice, regions};
+
+/// The storage key of the solved challenges.
+pub(super) const SOLVED: &str = "quorumscope.challenges";
+
+/// Returns the action that opens a challenge file, or that reports its error.
+pub(super) fn opening(name: &str, text: &str) -> Action {
+    match Challenge::read(text) {
+        Ok(challenge) => Action::Challenge(ChallengeAction::Open(Arc::new(challenge), String::new())),
+        Err(error) => Action::Notice(Some(Notice { text: learn::invalid_file(name, &error), bad: true, undo: false })),
+    }
+}
+
+/// Whether a URL fragment refers to the challenges.
+pub(super) fn is_addressed(fragment: &str) -> bool {
+    fragment.trim_end_matches(LESSON_LECTURE) == link::LIST || fragment.starts_with(link::PREFIX)
+}
+
+impl App {
+    /// Opens the challenge in a URL fragment, or else the list.
+    pub(super) fn open_challenge(&mut self, context: &Context<Self>, fragment: &str) {
+        // The links between challenges must not end a lecture.
+        self.model.lecture |= fragment.ends_with(LESSON_LECTURE);
+        self.model.notice = None;
+        let action = match fragment.starts_with(link::PREFIX).then(|| link::open(fragment)) {
+            Some(Ok((challenge, moves))) => ChallengeAction::Open(challenge, moves.into()),
+            Some(Err(reason)) => {
+                self.notify(notice::and(&reason, words::CHOOSE), true);
+                ChallengeAction::List
+            }
+            None => ChallengeAction::List,
+        };
+        self.dispatch(context, Action::Challenge(action));
+    }
+
+    /// Renders the whole page while a challenge or the list is open.
+    pub(super) fn challenge_screen(&self) -> Html {
+        let (model, viewport) = (&self.model, self.viewport());
+        let class = classes!(
+            "app",
+            "learning",
+            "challenges",
+            viewport.names(),
+            model.lecture.then_some("lecture"),
+            model.playing.then_some("playing")
+        );
+        let style = model.lecture.then(|| format!("zoom:{0:.3};--scale:{0:.3}", viewport.scale));
+        html! {
+            <div key="challenges" {class} {style} onclick={Callback::from(|event: MouseEvent| js::release(&event))}>
+                { self.top(false) }
+                if let Some(game) = model.challenges.game() { { self.game(game) } } else {
+                    <main key="list" class="lessons" inert={model.blank} aria-label={words::CHALLENGES}>
+                        { self.notice() }
+                        { part(ListProps { solved: model.challenges.solved.clone(), files: self.files.clone() }, list) }
+                    </main>
+                }
+                if model.blank { { self.blank() } }
+                <Glossary />
+            </div>
+        }
+    }
+
+    fn game(&self, game: &Game) -> Html {
+        let model = &self.model;
+        let (finished, inert) = (model.finished_turns(), model.blank);
+        let props = PanelProps { game: game.clone(), finished, selected: model.selected_nodes(), on: self.on.clone() };
+        html! {
+            <>
+                // The key resets the scroll position for each challenge.
+                <section key={model.run} class="slide" tabindex="-1" {inert} aria-label={words::PANEL}>{ part(props, panel) }</section>
+                <main key="stage" ref={self.stage.clone()} class="stage" {inert} aria-busy={(!model.has_arrived()).to_string()} aria-label={regions::STAGE}>
+                    <div class="ring-box">
+                        <div class="picture" ref={self.ring.clone()}>{ self.picture_of(model, &self.on) }</div>
+                        <div class="caption">{ self.turn_caption(game, finished) }{ self.notice() }</div>
+                    </div>
+                    if game.challenge.show.below.is_some() { { self.table_of(model, &self.on) } }
+                </main>
+            </>
+        }
+    }
+
+    /// Renders the latest move, its latest main event while it plays, and the button that skips or replays it.
+    fn turn_caption(&self, game: &Game, finished: usize) -> Html {
+        let moves = &game.attempt.moves;
+        let index = finished.min(moves.len().saturating_sub(1));
+        let Some((played, before)) = moves.get(index).zip(game.attempt.turns.get(index)) else {
+            let text = words::first_move(!game.challenge.selectable().is_empty());
+            return html! { <p class="hint" data-testid="hint">{ text }</p> };
+        };
+        let is_recent = |at| at > before.end && self.model.has_arrived() && finished < moves.len();
+        let event = self.model.cursor.lines.iter().find(|line| line.headline && is_recent(line.at));
+        let (text, action) = if finished < moves.len() {
+            (words::SKIP, ChallengeAction::Skip)
+        } else {
+            (words::REPLAY, ChallengeAction::Replay)
+        };
+        html! {
+            <div class="turn">
+                <p class="hint" aria-live="polite" data-testid="hint">
+                    <b>{ words::numbered(index + 1, &game.challenge.label(played)) }</b>{ " " }
+                    <span>{ event.map(|line| line.text.clone()).unwrap_or_default() }</span>
+                </p>
+                <button data-testid="skip" onclick={emits(&self.on, Action::Challenge(action))}>{ text }</button>
+            </div>
+        }
+    }
+}

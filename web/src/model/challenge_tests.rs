@@ -1,0 +1,103 @@
+//! Tests of the challenges' reducer, with the real engine.
+
+use quorumscope_figure::challenges::by_id;
+
+use super::*;
+use crate::model::lesson::LessonAction;
+use crate::model::tests::Page;
+
+fn open(id: &str, moves: &str) -> Page {
+    let mut page = Page::open();
+    send(&mut page, ChallengeAction::Open(by_id(id).expect(id), moves.into()));
+    page
+}
+
+fn send(page: &mut Page, action: ChallengeAction) {
+    page.run(Action::Challenge(action));
+}
+
+fn game(page: &Page) -> &Game {
+    page.model.challenges.game().expect("a challenge is open")
+}
+
+fn play(page: &mut Page, id: &str, nodes: &[u32]) {
+    for node in nodes {
+        page.run(Action::Choose(NodeId(*node)));
+    }
+    let kind = game(page).challenge.file.moves.iter().position(|kind| kind.id.text == id);
+    send(page, ChallengeAction::Move(kind.expect(id)));
+}
+
+fn play_to_rest(page: &mut Page) {
+    for _ in 0..1_000 {
+        page.run(Action::Frame(50.0));
+    }
+    assert!(!page.model.playing);
+}
+
+#[test]
+fn turn_plays_to_its_end_before_it_is_judged() {
+    let mut page = open("two-leaders", "partition.n1");
+    play(&mut page, "timeout", &[2]);
+    assert!(page.model.playing && page.model.selected_nodes().is_empty());
+    assert_eq!(page.model.finished_turns(), 1);
+    play_to_rest(&mut page);
+    assert_eq!(page.model.finished_turns(), 2);
+    assert_eq!(page.model.cursor.time, end_of(game(&page).attempt.last()));
+    assert_eq!(page.model.cursor.view.leader(), Some(NodeId(2)));
+    assert_eq!(page.model.challenges.solved, "two-leaders");
+    assert_eq!(page.model.challenges.link(), Some("#challenge=two-leaders/partition.n1/timeout.n2"));
+}
+
+#[test]
+fn undo_and_restart_restore_the_picture() {
+    let mut page = open("two-leaders", "");
+    let start = page.model.cursor.view.clone();
+    play(&mut page, "partition", &[1]);
+    send(&mut page, ChallengeAction::Skip);
+    let after_one = page.model.cursor.view.clone();
+    assert!(*after_one != *start);
+    play(&mut page, "timeout", &[2]);
+    send(&mut page, ChallengeAction::Undo);
+    assert!(*page.model.cursor.view == *after_one);
+    send(&mut page, ChallengeAction::Restart);
+    assert!(*page.model.cursor.view == *start);
+    assert!(game(&page).attempt.moves.is_empty() && !page.model.playing);
+}
+
+#[test]
+fn rejected_move_costs_nothing() {
+    let mut page = open("elect-n5", "");
+    play(&mut page, "timeout", &[]);
+    assert_eq!(game(&page).rejection.as_deref(), Some("Select one node for this move."));
+    play(&mut page, "timeout", &[1]);
+    assert!(game(&page).rejection.as_ref().is_some_and(|reason| reason.starts_with("n1 is crashed")));
+    assert!(game(&page).attempt.moves.is_empty());
+}
+
+#[test]
+fn watching_is_not_solving() {
+    let mut page = open("two-leaders", "timeout.n3");
+    send(&mut page, ChallengeAction::Watch);
+    play_to_rest(&mut page);
+    assert_eq!(game(&page).attempt.turns[page.model.finished_turns()].status, Status::Solved);
+    assert_eq!(page.model.challenges.solved, "");
+    assert_eq!(page.model.challenges.link(), Some("#challenge=two-leaders/timeout.n3"));
+    send(&mut page, ChallengeAction::Undo);
+    assert_eq!(page.model.cursor.view.leader(), Some(NodeId(3)));
+}
+
+#[test]
+fn link_with_forbidden_move_opens_at_the_start() {
+    let page = open("two-leaders", "restart.n1");
+    assert!(game(&page).attempt.moves.is_empty());
+    assert!(page.model.notice.as_ref().is_some_and(|notice| notice.text.starts_with("Move 1 is rejected")));
+}
+
+#[test]
+fn another_run_closes_the_challenge() {
+    let mut page = open("two-leaders", "");
+    page.run(Action::Learn(LessonAction::Resume));
+    assert!(page.model.challenges.screen.is_none());
+    assert_eq!(page.model.tool, Tool::Select);
+}
