@@ -32,6 +32,7 @@ const sections = {
   "How-to guides": inDirectory("how-to", [
     "installing",
     "teaching",
+    "challenges",
     "comparing",
     "logs",
     "watching",
@@ -54,6 +55,7 @@ const sections = {
       "rules",
       "traps",
       "scenarios",
+      "challenges",
       "trace-files",
       "picture",
       "map",

@@ -49,7 +49,7 @@ function programExists(line) {
 }
 
 function shell({ code }) {
-  for (const line of code.replace(/ *#.*/g, "").split("\n").filter(Boolean)) {
+  for (const line of code.replace(/(^| +)#.*/gm, "").split("\n").filter(Boolean)) {
     const own = line.match(/^(?:quorumscope|cargo run .*-p quorumscope --) (.*)/);
     if (own) quorumscope(own[1]);
     else assert.ok(programExists(line), `no program is known for: ${line}`);
@@ -97,7 +97,8 @@ const RUNNERS = {
   toml({ code, file }) {
     writeFileSync(join(cwd, file ?? "example.toml"), code);
     const isLesson = /^\[\[page\]\]$/m.test(code);
-    const command = ["federation.toml", "range.toml"].includes(file) ? "federation run" : isLesson ? "lesson" : "run";
+    const own = /^goals = /m.test(code) ? "challenge check" : isLesson ? "lesson" : "run";
+    const command = ["federation.toml", "range.toml"].includes(file) ? "federation run" : own;
     // pages.test.js starts the figures, and figures.test.js checks their captions.
     if (!code.startsWith("#: quorum-scope")) quorumscope(`${command} ${file ?? "example.toml"}`);
   },
