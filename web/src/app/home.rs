@@ -18,7 +18,7 @@ impl App {
 
     /// Leaves the first screen if `action` opens something, such as a dropped file.
     pub(super) fn leave_home_for(&mut self, action: &Action) {
-        if matches!(action, Action::Open { .. } | Action::Trace(_) | Action::Learn(_)) {
+        if matches!(action, Action::Open { .. } | Action::Trace(_) | Action::Learn(_) | Action::Challenge(_)) {
             self.set_home(false);
         }
     }
