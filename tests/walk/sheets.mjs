@@ -26,7 +26,7 @@ const CLASSICS = [
   ["View change", marks(2)],
   ["Single-decree Paxos", marks(3)],
   ["Duelling proposers", marks(4)],
-  ["HotStuff's chain of three", marks(3)],
+  ["HotStuff three-chain", marks(3)],
   ["Snapshot install", marks(2)],
 ];
 

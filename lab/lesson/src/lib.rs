@@ -45,6 +45,9 @@ pub struct Page {
     pub at: SpannedString,
     /// The time until which the run continues, even if the question is decided earlier.
     pub until: Option<SpannedString>,
+    /// The time until which the correct choice must stay true, if the question is about a passing state. By default it
+    /// must stay true as the run continues.
+    pub holds_until: Option<SpannedString>,
     /// The panels and details to show. Defaults to those of the previous page.
     pub show: Vec<SpannedString>,
     /// The text that introduces the idea.

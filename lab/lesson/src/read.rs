@@ -6,7 +6,8 @@ use toml::de::{DeTable, DeValue};
 use crate::script::{Entry, Layer};
 use crate::{Claim, Error, Lesson, MAX_BYTES, Page, SpannedString};
 
-const PAGE_KEYS: [&str; 10] = ["at", "until", "show", "with", "text", "ask", "choices", "events", "why", "source"];
+const PAGE_KEYS: [&str; 11] =
+    ["at", "until", "holds_until", "show", "with", "text", "ask", "choices", "events", "why", "source"];
 /// More choices would not fit on a slide.
 const MAX_CHOICES: usize = 6;
 /// Bounds the host's work, because it parses one scenario per page.
@@ -127,6 +128,7 @@ fn page(page: Value<'_>, before: Option<&Page>) -> ParseResult<Page> {
     Ok(Page {
         at,
         until: page.optional("until")?,
+        holds_until: page.optional("holds_until")?,
         show: show.or_else(|| Some(before?.show.clone())).unwrap_or_default(),
         text,
         question: ask,

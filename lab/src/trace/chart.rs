@@ -48,8 +48,8 @@ pub struct PhaseColumn {
     pub round: String,
     /// The round's full name, with the operations that it orders.
     pub title: String,
-    /// The colour of the phase, or of the round if the chart shows competing rounds. Encoded as a term with that hue.
-    pub hue: Term,
+    /// The round's term, which determines the colour. `None` for a column of client requests or replies.
+    pub term: Option<Term>,
     /// The messages, in order of departure.
     pub flights: Vec<Flight>,
     /// The nodes that are crashed when the phase begins.
@@ -63,8 +63,8 @@ pub struct VoteLocation {
     pub label: String,
     /// The round's term.
     pub term: Term,
-    /// For each of the group's last columns: the phase's name, its hue, and the label shown once it has a quorum.
-    pub phases: Vec<(&'static str, Term, &'static str)>,
+    /// For each of the group's last columns: the phase's name, and the label shown once it has a quorum.
+    pub phases: Vec<(&'static str, &'static str)>,
     /// The requests that the round orders.
     pub requests: Vec<RequestKey>,
 }
@@ -118,6 +118,11 @@ impl RoundKey {
 
     pub(crate) fn phase(self, phase: usize) -> MessageRole {
         MessageRole::Of(self, phase, Vec::new())
+    }
+
+    /// The term as nodes report it, which includes the epoch.
+    fn global_term(self) -> Term {
+        if self.term.instance() == 0 { self.term.in_instance(self.epoch) } else { self.term }
     }
 
     fn named(&self, template: &str) -> String {
@@ -203,12 +208,11 @@ impl Charts {
             // An empty phase inherits the start time of the previous one.
             began = flights.first().map_or(began, |flight| flight.departed);
             let chained = round.key.filter(|key| key.route.chained && matches!(step, ColumnKind::Phase(_)));
-            let rival = chained.filter(|_| has_rivals).map(|key| key.owner.map_or(key.term, |by| Term(by.0.into())));
             PhaseColumn {
                 phase: step.name(round.key),
                 round: chained.map(|key| key.named(key.route.label)).unwrap_or_default(),
                 title: title(round, timeline),
-                hue: rival.unwrap_or(step.hue()),
+                term: round.key.filter(|_| matches!(step, ColumnKind::Phase(_))).map(RoundKey::global_term),
                 flights,
                 down: down(timeline, began),
             }
@@ -222,13 +226,18 @@ impl Charts {
 
 fn votes(round: &Round) -> Option<VoteLocation> {
     let key = round.key.filter(|key| !key.route.counted.is_empty())?;
-    let phase = |&(phase, word)| (ColumnKind::Phase(phase).name(Some(key)), ColumnKind::Phase(phase).hue(), word);
+    let phase = |&(phase, word)| (ColumnKind::Phase(phase).name(Some(key)), word);
     let phases = key.route.counted.iter().map(phase).collect();
-    Some(VoteLocation { label: key.named(key.route.label), term: key.term, phases, requests: round.requests.clone() })
+    Some(VoteLocation {
+        label: key.named(key.route.label),
+        term: key.global_term(),
+        phases,
+        requests: round.requests.clone(),
+    })
 }
 
 fn title(round: &Round, timeline: &Timeline) -> String {
-    let name = round.key.map_or("A request outside any round".into(), |key| key.named(key.route.title));
+    let name = round.key.map_or("Request, not ordered yet".into(), |key| key.named(key.route.title));
     let asked = round.of(ColumnKind::Request).find_map(|trip| match &timeline.record(trip.position)?.body {
         Body::Asked { operation, .. } => Some(operation),
         _ => None,

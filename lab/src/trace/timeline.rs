@@ -48,6 +48,12 @@ pub enum MarkKind {
     Crash,
     /// A node restarted.
     Restart,
+    /// A node took a snapshot of its own state.
+    SnapshotTaken,
+    /// A snapshot transfer to a lagging node began.
+    SnapshotSent,
+    /// A node installed another node's snapshot.
+    SnapshotInstalled,
     /// A replica switched to another protocol.
     Switch,
     /// A replica returned to its initial protocol.

@@ -143,6 +143,7 @@ impl Recording {
             (_, Body::Violated { property, .. }) => EventKind::Violation(property.clone()),
             (MarkKind::Crash | MarkKind::Restart | MarkKind::Lie | MarkKind::Fault, _) => EventKind::Fault,
             (MarkKind::Switch | MarkKind::Return | MarkKind::Epoch, _) => EventKind::Change,
+            (MarkKind::SnapshotTaken | MarkKind::SnapshotSent | MarkKind::SnapshotInstalled, _) => return None,
             (MarkKind::Election | MarkKind::Commit | MarkKind::Violation | MarkKind::Gap, _) => return None,
         };
         Some(Event { at, node, kind, text })

@@ -48,7 +48,7 @@ pub static CLASSICS: [BuiltInScenario; 9] = [
         "The first election|vote|term|timeout|candidate",
         0,
         &[
-            "There is no leader yet. Press play: whose timer runs out first?",
+            "There is no leader yet. Press play: whose election timeout expires first?",
             "Crash the leader. How long do the others take to notice?",
         ],
         include_str!("../scenarios/first-election.toml"),
@@ -69,7 +69,7 @@ pub static CLASSICS: [BuiltInScenario; 9] = [
         "Split vote",
         "A split vote|tie|random timeout|livelock",
         0,
-        &["Two nodes ask for votes at once. What breaks the tie?", "Try other seeds: who wins the next term?"],
+        &["Two nodes request votes at once. What breaks the tie?", "Try other seeds: who wins the next term?"],
         include_str!("../../../tests/scenarios/split-vote.toml"),
     ),
     shown(
@@ -78,7 +78,7 @@ pub static CLASSICS: [BuiltInScenario; 9] = [
         "Figure 8, held back|old entry on a majority|overwritten",
         710,
         &[
-            "n5 lacks x = old and is about to ask for votes. Who votes for it?",
+            "n5 lacks x = old and is about to request votes. Who votes for it?",
             "At [995 ms] a majority holds x = old. Select the entry: why is it not committed?",
         ],
         include_str!("../scenarios/figure-8.toml"),
@@ -118,7 +118,7 @@ pub static CLASSICS: [BuiltInScenario; 9] = [
         "PBFT: the primary has two faces|byzantine|lying leader|equivocation",
         500,
         &[
-            "The primary is about to send n4 a different batch than n2 and n3. Which batch gets a quorum?",
+            "The primary is about to propose Ann's booking to n2 and n3, and Bob's to n4. Which one gets a quorum?",
             "Select n1 later: what evidence is there against it?",
         ],
         include_str!("../../../tests/scenarios/pbft-two-faced-primary.toml"),

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use quorumscope_figure::lessons::{File, Lesson, link};
+use quorumscope_figure::Panel;
+use quorumscope_figure::lessons::{File, Lesson, PageDisplay, Panels, link};
 use quorumscope_lab::scenario::Scenario;
 use yew::prelude::*;
 
@@ -15,6 +16,8 @@ use crate::model::{Action, Notice};
 use crate::parts::glossary::Glossary;
 use crate::parts::learn::{ListProps, PageProps, list, page};
 use crate::parts::part::part;
+use crate::parts::{board, table};
+use crate::scene::layout::Size;
 use crate::words::{learn as words, notice, regions};
 
 /// Returns the action that opens a TOML file, either as a lesson or as a plain scenario in the laboratory.
@@ -70,6 +73,21 @@ impl App {
         before.map(|(had_lesson, _)| had_lesson) != Some(now.0)
     }
 
+    /// Renders the logs or the board of a lesson page in a drawing of `size`.
+    fn lesson_table(&self, show: &PageDisplay, size: Size) -> Html {
+        let (model, view) = (&self.model, self.model.cursor.view.clone());
+        // The stage has not been measured yet.
+        if size.width < 1.0 || size.height < 1.0 {
+            return Html::default();
+        }
+        if show.below == Some(Panel::Board) {
+            return part((view, size), board::fitted);
+        }
+        let (time, pace, selection, on) = (model.cursor.time, model.pace, model.selection, self.on.clone());
+        let (width, height) = (size.width, Some(size.height));
+        part(table::Props { view, time, pace, width, height, selection, on }, table::log_table)
+    }
+
     /// Renders the whole page while a lesson is open.
     pub(super) fn lesson_stage(&self, learning: &LessonState) -> Html {
         let (model, room, show) = (&self.model, self.viewport(), &learning.slide().show);
@@ -77,6 +95,11 @@ impl App {
         // The timeline would reveal the outcome, so it appears only after the answer. Small viewports omit it.
         let has_bar = show.timeline && room.has_two() && !room.is_narrow();
         let shows_bar = has_bar && matches!(learning.phase, Phase::Answered(_));
+        let panels = room.panels(show);
+        let picture = match panels {
+            Panels::Table => self.lesson_table(show, self.ring_size),
+            Panels::Picture | Panels::Both => self.picture_of(model, &self.on),
+        };
         let class = classes!(
             "app",
             "learning",
@@ -94,13 +117,13 @@ impl App {
                 </section>
                 <main ref={self.stage.clone()} class="stage" {inert} aria-label={regions::STAGE}>
                     <div class="ring-box">
-                        <div class="picture" inert={model.views != Views::Ring} ref={self.ring.clone()}>{ self.picture_of(model, &self.on) }</div>
+                        <div class="picture" inert={model.views != Views::Ring} ref={self.ring.clone()}>{ picture }</div>
                         <div class="caption">
                             <p class="hint" aria-live="polite" data-testid="hint">{ learning.caption(model.cursor.time).unwrap_or_default() }</p>
                             if !learning.listing { { self.notice() } }
                         </div>
                     </div>
-                    if show.below.is_some() { { self.table_of(model, &self.on) } }
+                    if panels == Panels::Both { { self.lesson_table(show, room.table_size(show, &model.cursor.view, self.stage_width)) } }
                 </main>
                 <footer class={classes!("time", shows_bar.then_some("shown"))} {inert} aria-label={regions::TIMELINE}>{ self.timeline() }</footer>
                 if learning.listing {

@@ -1,7 +1,7 @@
 //! Connects the pictures and tables of a run to its model.
 
-use quorumscope_figure::Panel;
 use quorumscope_figure::draw::cluster::Details;
+use quorumscope_figure::draw::logs;
 use quorumscope_figure::scene::board::width_of_row;
 use quorumscope_lab::trace::view_model;
 use yew::prelude::*;
@@ -16,6 +16,8 @@ use crate::scene::sides::is_weakened;
 
 /// The minimum scale of the board in a side-by-side comparison.
 const SMALLEST: f64 = 0.65;
+/// The height of the stage that logs leave free for its padding and a notice, if they are its only view.
+const STAGE_MARGIN: f64 = 70.0;
 
 impl App {
     /// Returns the optional elements to show in the cluster picture.
@@ -65,16 +67,18 @@ impl App {
     pub(super) fn table_of(&self, run: &Model, on: &Callback<Action>) -> Html {
         let (view, shown, width) = (run.cursor.view.clone(), self.model.shown_views(), self.table_width());
         let (selection, on) = (run.selection, on.clone());
-        let wants_log =
-            self.model.learning.as_ref().is_some_and(|learning| learning.slide().show.below == Some(Panel::Logs));
-        if shown != Views::Log && !wants_log && view_model::board_kind(&view).is_some() {
+        if shown != Views::Log && view_model::board_kind(&view).is_some() {
             let (alone, tall) = (shown == Views::Board, shown == Views::Board && self.viewport().has_two());
             // Two rows of grids do not fit in half the stage, so scale down a single row instead.
             let one_row = width_of_row(view.nodes.len()).min(width / SMALLEST);
             let width = if self.model.pair.is_some() { width.max(one_row) } else { width };
             part(board::Props { view, width, alone, tall, selection, on }, board::board)
         } else {
-            part(table::Props { view, time: run.cursor.time, pace: run.pace, width, selection, on }, table::log_table)
+            let is_alone = shown == Views::Log && self.model.pair.is_none();
+            let filling = (self.stage_height - STAGE_MARGIN) * width / self.stage_width;
+            let height = is_alone.then(|| filling.max(logs::height(&view, width)));
+            let (time, pace) = (run.cursor.time, run.pace);
+            part(table::Props { view, time, pace, width, height, selection, on }, table::log_table)
         }
     }
 
@@ -82,12 +86,8 @@ impl App {
     /// the stage.
     fn table_width(&self) -> f64 {
         const ENLARGED: f64 = 1.45;
-        let below = self.model.learning.as_ref().and_then(|learning| learning.slide().show.below);
-        if below == Some(Panel::Board) {
-            return self.viewport().board_width(self.stage_width, self.model.cursor.view.protocol_name());
-        }
         let is_large = self.model.lecture && self.model.has_two || !self.model.shown_views().has_picture();
-        let is_large = is_large && self.model.learning.is_none() && self.model.pair.is_none();
+        let is_large = is_large && self.model.pair.is_none();
         let across = if self.model.pair.is_some() && !self.viewport().is_phone() { 2.0 } else { 1.0 };
         self.stage_width / across / if is_large && !self.viewport().is_phone() { ENLARGED } else { 1.0 }
     }

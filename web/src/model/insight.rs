@@ -319,7 +319,7 @@ pub fn lines(timeline: &Timeline, position: u64) -> Vec<EventRow> {
     }
     let before = timeline.marks().partition_point(|mark| mark.position <= position);
     let turns = timeline.marks().get(..before).unwrap_or_default().iter().rev();
-    let turns = turns.filter(|mark| !matches!(mark.kind, MarkKind::Commit | MarkKind::Gap));
+    let turns = turns.filter(|mark| !matches!(mark.kind, MarkKind::Commit | MarkKind::Gap | MarkKind::SnapshotTaken));
     let mut turns: Vec<(u64, EventRow)> = turns.filter_map(|mark| turn(timeline, mark)).take(MAJOR_LINES).collect();
     let oldest = turns.last().map_or(0, |(at, _)| *at);
     turns.extend(stepped_down(timeline, position).filter(|(at, _)| *at > oldest));

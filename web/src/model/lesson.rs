@@ -4,6 +4,8 @@
 //! expectations. After a prediction, the run plays until the answer is known and the page's last event has been shown,
 //! slowly enough for each caption to be read.
 
+pub mod progress;
+
 use std::sync::Arc;
 
 use quorumscope_core::types::Time;
@@ -17,6 +19,7 @@ use crate::lessons::{self, Lesson, Page, Slide};
 use crate::scene::motion::Micros;
 use crate::source::Expectation;
 use crate::words::learn as words;
+use progress::PageResult;
 
 /// A caption's display time in milliseconds: a base time, and an additional time per word.
 const READING_MS: (f64, f64) = (700.0, 230.0);
@@ -110,18 +113,15 @@ impl LessonState {
     }
 }
 
-/// Returns the number of answered pages of a lesson. `progress` has one `ID=PAGES` item per started lesson, the most
-/// recent last.
-#[must_use]
-pub fn read(progress: &str, lesson: &Lesson) -> usize {
-    let pages = |word: &str| word.strip_prefix(lesson.id()?)?.strip_prefix('=')?.parse().ok();
-    progress.split(' ').find_map(pages).unwrap_or(0).min(lesson.slides.len())
+/// Returns the first page of a lesson whose answer the learner has not seen.
+fn first_unseen(progress: &str, lesson: &Lesson) -> Option<usize> {
+    progress::results(progress, lesson).iter().position(|result| *result == PageResult::Unseen)
 }
 
 /// Returns the action that resumes a lesson, or restarts it if it is finished.
 #[must_use]
 pub fn resume(progress: &str, lesson: Arc<Lesson>) -> LessonAction {
-    let page = read(progress, &lesson) % lesson.slides.len();
+    let page = first_unseen(progress, &lesson).unwrap_or(0);
     LessonAction::Open(lesson, page)
 }
 
@@ -160,7 +160,7 @@ impl Model {
         let last = self.progress.rsplit(' ').next().and_then(|word| word.split('=').next());
         let from = lessons::BUILT_IN.iter().position(|built| Some(built.id) == last).unwrap_or(0);
         let mut later = (from..).map_while(lessons::nth);
-        let open = later.find(|lesson| read(&self.progress, lesson) < lesson.slides.len());
+        let open = later.find(|lesson| first_unseen(&self.progress, lesson).is_some());
         let listing = open.is_none();
         let Some(lesson) = open.or_else(|| lessons::nth(0)) else { return Vec::new() };
         let effects = self.learn(resume(&self.progress, lesson));
@@ -265,11 +265,14 @@ impl Model {
             return Vec::new();
         }
         let (mut effects, start) = (vec![Effect::ShowAnswer], learning.slide().start.0 as f64);
-        if let Some(id) = learning.lesson.id() {
-            let pages = read(&self.progress, &learning.lesson).max(learning.page + 1);
-            let others = self.progress.split_whitespace().filter(|word| word.split('=').next() != Some(id));
-            self.progress = others.flat_map(|word| [word, " "]).collect::<String>() + &format!("{id}={pages}");
-            effects.push(Effect::SaveProgress(self.progress.clone()));
+        let result = match learning.chosen {
+            None => PageResult::Watched,
+            chosen if chosen == answer => PageResult::Correct,
+            Some(_) => PageResult::Wrong,
+        };
+        if let Some(progress) = progress::record(&self.progress, &learning.lesson, learning.page, result) {
+            effects.push(Effect::SaveProgress(progress.clone()));
+            self.progress = progress;
         }
         // The timeline shows this page, and a little of what follows.
         self.window = Some((end - start).max(MIN_WINDOW) * 1.8);

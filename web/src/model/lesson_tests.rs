@@ -37,6 +37,33 @@ fn place(page: &Page) -> (&'static str, usize, Phase) {
     (learning.lesson.id().unwrap_or_default(), learning.page, learning.phase)
 }
 
+/// The progress that the list shows for a lesson.
+fn listed(page: &Page, lesson: &lessons::Lesson) -> String {
+    words::learn::progress(&lesson::progress::results(&page.model.progress, lesson))
+}
+
+#[test]
+fn list_counts_only_seen_pages_and_correct_predictions() {
+    let lesson = lessons::by_id("why-agree").expect("it is built in");
+    let answers: Vec<usize> = lesson.check().filter_map(|checked| checked.answer).collect();
+    let mut page = Page::open();
+    for (number, is_correct, expected) in [
+        (2, None, "1 of 3 pages watched"),
+        (0, Some(false), "2 of 3 pages seen, 0 correct"),
+        (1, Some(true), "3 of 3 pages seen, 1 correct"),
+        (1, None, "3 of 3 pages seen, 1 correct"),
+        (2, Some(true), "3 of 3 pages seen, 2 correct"),
+        (0, Some(true), "✓ all 3 correct"),
+    ] {
+        learn(&mut page, LessonAction::Open(lesson.clone(), number));
+        let choice =
+            is_correct.map(|is_correct| if is_correct { answers[number] } else { usize::from(answers[number] == 0) });
+        learn(&mut page, choice.map_or(LessonAction::Forward, LessonAction::Predict));
+        learn(&mut page, LessonAction::Forward);
+        assert_eq!(listed(&page, &lesson), expected);
+    }
+}
+
 /// A presenter remote is enough for all lessons, and each page stops at the same time as its check.
 #[test]
 fn forward_key_completes_all_lessons() {
@@ -55,7 +82,8 @@ fn forward_key_completes_all_lessons() {
             assert_eq!((page.model.cursor.time, page.model.playing), (checked.end.0 as f64, false), "{id} {number}");
             learn(&mut page, LessonAction::Forward);
         }
-        assert_eq!(lesson::read(&page.model.progress, &lesson), lesson.slides.len());
+        let pages = lesson.slides.len();
+        assert_eq!(listed(&page, &lesson), format!("{pages} of {pages} pages watched"));
     }
     assert!(page.model.learning.as_ref().is_some_and(|learning| learning.listing));
 }
@@ -98,6 +126,7 @@ fn resume_opens_next_unanswered_page() {
         ("", "why-agree", 0),
         ("first-election=4 figure-8=2", "figure-8", 2),
         ("split-vote=3 log-replication=9", "figure-8", 0),
+        ("figure-8=cx-w", "figure-8", 2),
         ("gone=1 =", "why-agree", 0),
     ] {
         let mut page = Page::open();

@@ -100,7 +100,7 @@ pub struct Model {
     pub span: Micros,
     /// Whether the connection to the live cluster has closed or was rejected.
     pub disconnected: bool,
-    /// The learner's progress, as space-separated `ID=PAGES` items.
+    /// The learner's progress, in the format of [`lesson::progress`].
     pub progress: String,
     /// The scenario list's filter text and highlighted index. `None` while the list is closed.
     pub list: Option<(String, usize)>,

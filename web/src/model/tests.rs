@@ -219,6 +219,7 @@ fn skipped_step_is_reported_when_passed() {
 #[test]
 fn operation_is_pending_until_session_opens() {
     let mut page = Page::open();
+    page.run(Action::Open { scenario: "protocol = 'raft'\nnodes = 3".into(), at: Some(0.0) });
     let operation = Operation::Set { key: "x".into(), value: "1".into() };
     page.run(Action::Act(Command::Propose { to: None, operation: operation.encode() }));
     assert_eq!(page.model.pending(), [operation.to_string()]);

@@ -4,7 +4,7 @@ use quorumscope_figure::draw;
 use quorumscope_lab::view::View;
 use yew::prelude::*;
 
-use super::canvas::resting;
+use super::canvas::{canvas, resting};
 use super::table::view_box;
 use crate::model::Action;
 use crate::model::selection::Selection;
@@ -36,6 +36,15 @@ pub fn board(props: &Props) -> Html {
     html! {
         <div class={classes!("board", alone.then_some("alone"))} role="group" aria-label={regions::BOARD} tabindex="0" data-testid="board">
             <svg viewBox={view_box(Size { width: *width, height })} role="group">{ resting(shapes, on) }</svg>
+        </div>
+    }
+}
+
+/// The board of a lesson, scaled to fill `size`.
+pub fn fitted((view, size): &(Shared<View>, Size)) -> Html {
+    html! {
+        <div class="board" role="group" aria-label={regions::BOARD} data-testid="board">
+            <svg viewBox={view_box(*size)} role="group">{ canvas(&draw::board::within(view, *size), &Callback::noop()) }</svg>
         </div>
     }
 }

@@ -9,6 +9,7 @@ use super::glossary::explained;
 use crate::js;
 use crate::lessons::{self, Lesson};
 use crate::model::Action;
+use crate::model::lesson::progress::{self, PageResult};
 use crate::model::lesson::{self, LessonAction, LessonState, Phase};
 use crate::words::learn as words;
 
@@ -122,12 +123,13 @@ pub struct ListProps {
 /// All lessons, with the learner's progress.
 pub fn list(props: &ListProps) -> Html {
     let card = |lesson: Arc<Lesson>| {
-        let (read, pages) = (lesson::read(&props.progress, &lesson), lesson.slides.len());
+        let results = progress::results(&props.progress, &lesson);
+        let is_done = results.iter().all(|result| *result == PageResult::Correct);
         let open = emits(&props.on, Action::Learn(lesson::resume(&props.progress, Arc::clone(&lesson))));
         html! {
             <li><button aria-current={(lesson.number == props.open).then_some("true")} data-testid={lesson.id().map(|id| format!("lesson-{id}"))} onclick={open}>
                 <i>{ lesson.number.unwrap_or_default() }</i><b>{ &lesson.file.name }</b><span>{ &lesson.file.about }</span>
-                <small class={(read == pages).then_some("done")}>{ words::progress(read, pages) }</small>
+                <small class={is_done.then_some("done")}>{ words::progress(&results) }</small>
             </button></li>
         }
     };

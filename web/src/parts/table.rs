@@ -18,12 +18,14 @@ use crate::words::regions;
 pub struct Props {
     /// The view at the cursor.
     pub view: Shared<View>,
-    /// The cursor's time, which animates snapshot chunks.
+    /// The cursor's time, which animates entries and snapshots.
     pub time: Micros,
     /// Whether animations are smooth or move in steps.
     pub pace: Pace,
     /// The width in unscaled pixels, which determines the number of columns.
     pub width: f64,
+    /// The height to fill in unscaled pixels, if the table is not to have its smallest height.
+    pub height: Option<f64>,
     /// The current selection, if any.
     pub selection: Option<Selection>,
     /// Callback that dispatches actions to the model.
@@ -32,14 +34,14 @@ pub struct Props {
 
 /// Renders the logs of all nodes.
 pub fn log_table(props: &Props) -> Html {
-    let Props { view, time, pace, width, selection, on } = props;
-    let size = Size { width: *width, height: logs::height(view, *width) };
+    let Props { view, time, pace, width, height, selection, on } = props;
+    let size = Size { width: *width, height: height.unwrap_or_else(|| logs::height(view, *width)) };
     let rows = part((view.clone(), size, *selection, on.clone()), |(view, size, selection, on)| {
         resting(logs::draw(view, *size, *selection), on)
     });
     html! {
         <div class="log" role="group" aria-label={regions::LOG} data-testid="log">
-            <svg viewBox={view_box(size)} role="group">{ rows }{ canvas(&logs::chunks(view, size, *time, *pace), &Callback::noop()) }</svg>
+            <svg viewBox={view_box(size)} role="group">{ rows }{ canvas(&logs::moving(view, size, *time, *pace), &Callback::noop()) }</svg>
         </div>
     }
 }

@@ -249,7 +249,7 @@ fn band_of(band: &TermBand, protocol: ProtocolName, begun: bool, height: f64, ru
 }
 
 /// Of two overlapping marks, keeps the more important. An epoch that begins right after the hybrid switched protocols
-/// appears beside that mark, because neither implies the other.
+/// appears beside that mark, because neither implies the other. So does a snapshot transfer right after a restart.
 fn thinned<'a>(marks: &'a [Mark], ruler: &Ruler) -> Vec<(&'a Mark, f64)> {
     /// The minimum distance between two marks, in pixels.
     const MARK_SPACING: f64 = 13.0;
@@ -259,9 +259,10 @@ fn thinned<'a>(marks: &'a [Mark], ruler: &Ruler) -> Vec<(&'a Mark, f64)> {
         match shown.last_mut() {
             Some((before, at)) if x - *at < MARK_SPACING => {
                 let changes = matches!(before.kind, MarkKind::Switch | MarkKind::Return);
+                let is_transfer = matches!(mark.kind, MarkKind::SnapshotSent | MarkKind::SnapshotInstalled);
                 if weight(mark) > weight(before) {
                     *before = mark;
-                } else if mark.kind == MarkKind::Epoch && changes {
+                } else if (mark.kind == MarkKind::Epoch && changes) || (is_transfer && before.kind < mark.kind) {
                     let beside = *at + MARK_SPACING;
                     shown.push((mark, beside));
                 }
@@ -280,6 +281,7 @@ fn weight(mark: &Mark) -> u8 {
         MarkKind::Leader | MarkKind::Restart => 4,
         MarkKind::Lie => 4,
         MarkKind::Fault | MarkKind::Gap => 3,
+        MarkKind::SnapshotTaken | MarkKind::SnapshotSent | MarkKind::SnapshotInstalled => 3,
         MarkKind::Election => 2,
         MarkKind::Commit => 1,
     }
@@ -295,6 +297,11 @@ fn mark_of(mark: &Mark, x: f64, Marks { words, leaderless, .. }: &Marks) -> Html
         MarkKind::Commit => ("commit", "M0-3.800a3.800 3.800 0 1 1 0 7.600a3.800 3.800 0 1 1 0-7.600Z"),
         MarkKind::Crash => ("crash", "M-4-4 4 4M4-4-4 4"),
         MarkKind::Restart => ("restart", "M-4.500 0a4.500 4.500 0 1 0 1.500-3.300M-4.500-4.500v2.700h2.700"),
+        MarkKind::SnapshotTaken => ("snapshot-taken", "M-5-4H5V4H-5ZM-5-1.300H5M-5 1.300H5"),
+        MarkKind::SnapshotSent => {
+            ("snapshot-sent", "M-6.500-3.500H-1V3.500H-6.500ZM-1 0H6.500M3.500-3 6.500 0 3.500 3")
+        }
+        MarkKind::SnapshotInstalled => ("snapshot-installed", "M-5.500 1V5H5.500V1M0-6V2M-3-1 0 2 3-1"),
         MarkKind::Switch => {
             ("switch", "M-5.500-2.500H4.500M1.500-5.500 4.500-2.500M5.500 2.500H-4.500M-1.500 5.500-4.500 2.500")
         }
@@ -331,6 +338,16 @@ mod tests {
         let kinds: Vec<MarkKind> = shown.iter().map(|(kind, _)| *kind).collect();
         assert_eq!(kinds, [Return, Epoch]);
         assert!(shown[1].1 - shown[0].1 >= 13, "{shown:?}");
+    }
+
+    #[test]
+    fn thinning_keeps_snapshot_transfer_beside_restart() {
+        use MarkKind::{Restart, SnapshotInstalled, SnapshotSent};
+        let kinds = [Restart, SnapshotSent, SnapshotInstalled, SnapshotSent, SnapshotInstalled];
+        let marks: Vec<Mark> =
+            (1..).zip(kinds).map(|(at, kind)| Mark { at: Time(at), position: at, node: None, kind }).collect();
+        let shown = thinned(&marks, &Ruler::new(0.0, 10_000_000.0, 1_000.0));
+        assert_eq!(shown.iter().map(|(mark, _)| mark.kind).collect::<Vec<_>>(), kinds[..3]);
     }
 
     /// A Paxos band names a proposer instead of a leader, and view 0 is not grey.

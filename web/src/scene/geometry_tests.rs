@@ -8,10 +8,10 @@ use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_figure::draw::cluster::{ClusterPicture, Details, Highlights};
 use quorumscope_figure::draw::traffic::TrafficFrame;
-use quorumscope_figure::draw::{board, lanes, logs, round};
-use quorumscope_figure::lessons::{self, PageDisplay};
+use quorumscope_figure::draw::{lanes, round};
+use quorumscope_figure::lessons::{self, PageDisplay, Panels};
 use quorumscope_figure::shape::{Bounds, Geometry, Shape, faults};
-use quorumscope_figure::{Figure, Overrides, Panel, Script, names, pages};
+use quorumscope_figure::{Figure, Overrides, Script, names, pages};
 use quorumscope_lab::scenario::Run;
 use quorumscope_lab::trace::chart::{Chart, Charts};
 use quorumscope_lab::trace::lanes::Lanes;
@@ -119,11 +119,9 @@ fn show(name: &str) -> Option<PageDisplay> {
 }
 
 /// Returns the size left for a lesson's picture above the log or the board.
-fn above(below: Option<Panel>, viewport: Viewport, view: &View, (width, height): Pixels) -> Size {
-    let wide = viewport.board_width(width, view.protocol_name());
-    let board = board::draw(view, wide, false, None).filter(|_| below == Some(Panel::Board));
-    let taken = board.map(|(_, high)| high * width / wide).or(below.map(|_| logs::height(view, width)));
-    Size { width, height: height - taken.unwrap_or(0.0) }
+fn above(show: &PageDisplay, viewport: Viewport, view: &View, (width, height): Pixels) -> Size {
+    let table = (viewport.panels(show) == Panels::Both).then(|| viewport.table_size(show, view, width));
+    Size { width, height: height - table.map_or(0.0, |table| table.height * width / table.width) }
 }
 
 /// The times of a script's captions and steps, its start and its end, and those of these events.
@@ -207,8 +205,11 @@ fn cluster_labels_are_never_obscured() {
             for ((window, lecture, _), picture) in STAGES.into_iter().zip(LESSONS) {
                 let Some(show) = &show else { continue };
                 let viewport = Viewport::new(Size { width: window.0, height: window.1 }, lecture);
+                if viewport.panels(show) == Panels::Table {
+                    continue;
+                }
                 let details = viewport.details(show);
-                let space = viewport.space(above(show.below, viewport, figure.view(at), picture), details);
+                let space = viewport.space(above(show, viewport, figure.view(at), picture), details);
                 let found = self::flaws(figure.view(at), at, space, details).into_iter();
                 flaws.extend(found.map(|flaw| format!("{name} at {}us, lesson {} wide: {flaw}", at.0, picture.0)));
             }

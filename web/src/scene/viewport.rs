@@ -3,9 +3,13 @@
 //! A phone, browser zoom and lecture mode all give a small viewport and are handled alike. The style sheet uses the
 //! class names from here instead of widths. Lecture mode lays out a small viewport and scales it to fill the window.
 
+use quorumscope_figure::Panel;
 use quorumscope_figure::draw::cluster::Details;
-use quorumscope_figure::lessons::PageDisplay;
+use quorumscope_figure::draw::{board, logs};
+use quorumscope_figure::lessons::{PageDisplay, Panels};
 use quorumscope_lab::protocols::ProtocolName;
+use quorumscope_lab::trace::view_model::{self, Board};
+use quorumscope_lab::view::View;
 
 use super::layout::{Size, Space};
 
@@ -64,22 +68,42 @@ impl Viewport {
         self.size.height > SHORT
     }
 
+    fn is_roomy(self) -> bool {
+        self.has_two() && !self.is_phone()
+    }
+
+    /// Returns the panels of a lesson page that fit into this viewport.
+    #[must_use]
+    pub fn panels(self, show: &PageDisplay) -> Panels {
+        if self.is_roomy() { show.large } else { show.small }
+    }
+
     /// Returns the optional elements of a lesson's cluster picture. In a small viewport with a panel below, the clients
     /// and the legend are hidden.
     #[must_use]
     pub fn details(self, show: &PageDisplay) -> Details {
-        let is_roomy = show.below.is_none() || (self.has_two() && !self.is_phone());
+        let is_roomy = self.is_roomy() || self.panels(show) != Panels::Both;
         Details { clients: show.details.clients && is_roomy, legend: show.details.legend && is_roomy, ..show.details }
     }
 
-    /// Returns the unscaled width of a lesson's board on a stage of this width. Lessons do not scroll, so a phone
-    /// scales the board down. HotStuff's blocks need little height, so a tall viewport scales them up.
+    /// Returns the size of the drawing of a lesson's logs or board below its picture. The drawing is scaled to the
+    /// width of the `stage`: HotStuff's blocks need little height, so a tall viewport scales them up.
     #[must_use]
-    pub fn board_width(self, stage: f64, protocol: ProtocolName) -> f64 {
-        /// The width at which the grids of four replicas fit in one row.
-        const FOUR_GRIDS: f64 = 488.0;
-        let scale = if protocol == ProtocolName::HotStuff && self.size.height > LOW { 1.6 } else { 1.0 };
-        (stage / scale).max(FOUR_GRIDS)
+    pub fn table_size(self, show: &PageDisplay, view: &View, stage: f64) -> Size {
+        /// The width below which a chain of four blocks is not enlarged.
+        const FOUR_BLOCKS: f64 = 488.0;
+        let is_tall = self.size.height > LOW;
+        let board = view_model::board(view, 1).filter(|_| show.below == Some(Panel::Board));
+        let (width, height) = match board {
+            None => (stage, logs::height_with_pitch(view, stage, if is_tall { 32.0 } else { 25.0 })),
+            Some(Board::Grids(_)) => (stage, if is_tall { 224.0 } else { 182.0 }),
+            Some(Board::Tree(_) | Board::Table(_)) => {
+                let scale = if view.protocol_name() == ProtocolName::HotStuff && is_tall { 1.6 } else { 1.0 };
+                let width = (stage / scale).max(stage.min(FOUR_BLOCKS));
+                (width, board::draw(view, width, false, None).map_or(0.0, |(_, height)| height))
+            }
+        };
+        Size { width, height }
     }
 
     /// Returns the space for the cluster in a picture of this size, reserving a top row for the legend and the tools.

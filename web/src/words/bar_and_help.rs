@@ -161,7 +161,7 @@ pub mod help {
     /// Heading of the symbol legend.
     pub const SIGNS_TITLE: &str = "Symbols";
     /// Each symbol and its meaning.
-    pub const SIGNS: [(&str, &str); 27] = [
+    pub const SIGNS: [(&str, &str); 28] = [
         ("△ on the timeline", "a node asks for votes; red with an exclamation mark: a check failed"),
         ("♛", "a node becomes leader"),
         ("● green", "an entry is committed"),
@@ -169,6 +169,7 @@ pub mod help {
         ("↻", "a node restarted"),
         ("⇄  ↩", "a replica switches to PBFT, or back to two rounds"),
         ("⚑", "a new epoch begins: the voters change"),
+        ("▤  →  ⤓", "a snapshot is taken, sent, or installed"),
         ("squiggle", "another intervention: a pause, a cut link, a held message, a network change, a reconfiguration"),
         ("‖", "records are missing here"),
         ("arc around a node", "the time until its timer runs out"),
@@ -177,7 +178,7 @@ pub mod help {
         ("+ − at a node", "during a membership change: votes only in the new (+) or old (−) configuration"),
         ("E at a node", "an edge: it holds the part of the state that it subscribes to"),
         ("striped entry", "a command that an edge does not store: only its index, term and digest"),
-        ("hatched block", "a snapshot that replaces entries; dashed: in flight"),
+        ("grey block in a log", "a snapshot, with the entries that it covers; dashed: in transit"),
         ("horned mask", "a Byzantine node; on the timeline, an attack starts or changes"),
         ("≠ at a node", "honest nodes committed different entries; the label shows this node's entry"),
         ("A, B in the grids", "conflicting batches for one sequence number: a vote counts only for its own letter"),
@@ -186,9 +187,9 @@ pub mod help {
         ("platter at a node", "its disk: filled while it writes, dashed while the node is down"),
         ("box around nodes", "a side of a partition: solid if it holds a quorum, dashed if not"),
         ("dotted ring, bars", "the node is paused"),
-        ("log entry", "solid: committed. Dashed: not known to be committed. Faint: not on disk yet"),
-        ("underlined entry", "the leader knows that the follower holds it"),
-        ("bar between entries", "the next entry that the leader will send to that follower"),
+        ("log entry", "solid: committed. Dashed: on disk, not known to be committed. Hollow: not on disk yet"),
+        ("underlined entry", "matchIndex: the last entry that the leader knows the follower to have stored"),
+        ("bar between entries", "nextIndex: the next entry that the leader will send to that follower"),
     ];
     /// Heading of the message legend.
     pub const MESSAGES_TITLE: &str = "Messages";

@@ -1,5 +1,7 @@
 //! Text for the lesson stage, apart from the lessons' own texts.
 
+use crate::model::lesson::progress::PageResult;
+
 /// Accessible name of the lesson panel.
 pub const PANEL: &str = "Lesson";
 /// Heading of the lesson list, and the button that opens it.
@@ -25,7 +27,7 @@ pub const AGAIN: &str = "Again";
 /// Plays the run without a prediction.
 pub const WATCH: &str = "Just watch";
 /// Skips the rest of the run.
-pub const SKIP: &str = "Skip to the answer";
+pub const SKIP: &str = "Skip ahead";
 /// Pauses the run.
 pub const PAUSE: &str = "Pause";
 /// Resumes the run.
@@ -44,13 +46,17 @@ pub fn place(number: Option<usize>, page: usize, pages: usize) -> String {
     format!("{lesson}{page} of {pages}")
 }
 
-/// Formats the learner's progress in a lesson.
+/// Formats the learner's progress in a lesson, given the result of each page.
 #[must_use]
-pub fn progress(read: usize, pages: usize) -> String {
-    match read {
-        0 => format!("{pages} pages"),
-        _ if read == pages => "✓ done".into(),
-        _ => format!("{read} of {pages} pages"),
+pub fn progress(results: &[PageResult]) -> String {
+    let count = |wanted: PageResult| results.iter().filter(|result| **result == wanted).count();
+    let (pages, correct) = (results.len(), count(PageResult::Correct));
+    let (seen, predicted) = (pages - count(PageResult::Unseen), correct + count(PageResult::Wrong));
+    match (seen, predicted) {
+        (0, _) => format!("{pages} pages"),
+        _ if correct == pages => format!("✓ all {pages} correct"),
+        (_, 0) => format!("{seen} of {pages} pages watched"),
+        _ => format!("{seen} of {pages} pages seen, {correct} correct"),
     }
 }
 

@@ -138,7 +138,7 @@ function question(state) {
   const verdict = html`<p class="verdict" id="answer"><b>${it.verdicts.at(answer ?? -1).at(picked ?? -1)}</b> ${why}
     ${it.source && html`<cite>${it.source}</cite>`}</p>`;
   const next = page + 1 < questions.length ? "Next" : nextLesson ? "Next lesson" : "Free play";
-  const forward = { asked: "Just watch", running: "Skip to the answer", answered: next }[now];
+  const forward = { asked: "Just watch", running: "Skip ahead", answered: next }[now];
   return html`<div class="page" data-phase="${now}"><div class="place"><p>${page + 1} of ${questions.length}</p></div><h1>${name}</h1>
     <p class="idea">${it.text}</p><p class="ask">${it.ask}</p>
     <div class="choices" role="group" aria-label="${it.ask}">${it.choices.map(choice)}</div>${now === "answered" && verdict}

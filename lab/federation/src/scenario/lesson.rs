@@ -15,7 +15,7 @@ pub(super) fn read(text: &str) -> ParseResult<Scenario> {
     if let Some(location) = lesson.pages.iter().find_map(unsupported) {
         return Err(ParseError(
             location,
-            "pages of a map lesson share one run and cannot use with, until, show or line".into(),
+            "pages of a map lesson share one run and cannot use with, until, holds_until, show or line".into(),
         ));
     }
     let built_in =
@@ -49,7 +49,7 @@ pub(super) fn read(text: &str) -> ParseResult<Scenario> {
 
 /// Returns the byte offset of a key that laboratory lessons support but map lessons do not.
 fn unsupported(page: &Page) -> Option<usize> {
-    let word = page.until.as_ref().or(page.show.first()).map(|word| word.offset);
+    let word = page.until.as_ref().or(page.holds_until.as_ref()).or(page.show.first()).map(|word| word.offset);
     let line = |event: &Claim| (!event.lines.is_empty()).then_some(event.offset);
     page.first_override().or(word).or_else(|| page.events.iter().find_map(line))
 }

@@ -80,7 +80,8 @@ fn chain_of_three(blocks: &[Block]) -> Option<CommitChain> {
         blocks.iter().position(|block| block.certified && follows(block))
     };
     let first = blocks.iter().rposition(|block| !block.committed.is_empty())?;
-    let long = text!("a three-chain commits view {view}", view = blocks[first].term.within_instance());
+    let long =
+        text!("three consecutive QCs commit the block of view {view}", view = blocks[first].term.within_instance());
     Some(CommitChain { first, last: next(next(first)?)?, description: [long, "three-chain".into()] })
 }
 

@@ -8,6 +8,7 @@ use crate::protocols::replica::describe::{CHECKPOINT, bad_state, forged};
 use crate::text::Count::{Blocks, Bytes, Requests};
 use crate::trace::describe::{CommitProof, Description, Rationale, RoleCause, Succession, with};
 use crate::trace::lanes::Track;
+use crate::trace::timeline::MarkKind;
 
 const ROTATE: Rationale =
     Rationale("Each [[view]] has a different leader, so a faulty leader costs only one view.", "DiemBFT v4 §3.3");
@@ -193,11 +194,13 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         Event::TransferBegan { index, from, bytes } => with!(out, index, from, bytes = Bytes(*bytes))
             .set_sentence("{node} fetches the state of the checkpoint at entry {index} from {from}: {bytes}.")
             .headline("{node} fetches the state after entry {index} from {from}")
+            .mark(MarkKind::SnapshotSent)
             .because(CHECKPOINT),
         Event::TransferSpoilt { by } => bad_state(*by, out).because(CHECKPOINT),
         Event::StateInstalled { index } => with!(out, index)
             .set_sentence("{node} installed the checkpoint at entry {index}.")
             .headline("{node} installed the checkpoint at entry {index}")
+            .mark(MarkKind::SnapshotInstalled)
             .because(CHECKPOINT),
         Event::Ignored { from, reason } => {
             with!(out, from).set_sentence("{node} ignored a message from {from}: {reason}.").reason(match reason {

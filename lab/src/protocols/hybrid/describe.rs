@@ -254,11 +254,13 @@ pub(crate) fn rounds(event: &rounds::Event, out: &mut Description) {
         Event::TransferBegan { sequence, from, .. } => with!(out, sequence, from)
             .set_sentence("{node} fetches the state after sequence number {sequence} from {from}.")
             .headline("{node} fetches checkpoint {sequence} from {from}")
+            .mark(MarkKind::SnapshotSent)
             .because(CHECKPOINT),
         Event::TransferSpoilt { sequence, .. } => bad_state(None, out).because(CHECKPOINT).shows("n", sequence),
         Event::Transferred { sequence, index } => with!(out, sequence, index)
             .set_sentence("{node} installed the state at sequence number {sequence} and continues after index {index}.")
             .headline("{node} installed checkpoint {sequence}")
+            .mark(MarkKind::SnapshotInstalled)
             .because(CHECKPOINT),
         Event::AskedForMissing { committed } => with!(out, sequence = committed)
             .set_sentence("{node} has committed up to sequence number {sequence} and requests the missing batches.")

@@ -8,6 +8,7 @@ use crate::text::{Count, Value};
 use crate::trace::describe::{Description, Rationale, RoleCause, Succession, with};
 use crate::trace::lanes::Track;
 use crate::trace::operator::OperatorOutcome;
+use crate::trace::timeline::MarkKind;
 
 const PREPARE: Rationale =
     Rationale("A [[proposer]] first asks a [[majority]] which values may already be [[chosen]].", "Paxos §2.2");
@@ -96,12 +97,15 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .set_sentence("A majority confirmed {node}'s ballot, so it serves a read at instance {instance}.")
             .because(READ)
             .by(&[Rule::PaxosReadAfterRecovery]),
-        Event::Compacted(instance) => {
-            with!(out, instance).set_sentence("{node} took a snapshot up to instance {instance}.").because(SNAPSHOT)
-        }
+        Event::Compacted(instance) => with!(out, instance)
+            .set_sentence("{node} took a snapshot up to instance {instance}.")
+            .detail("{node} took a snapshot up to instance {instance}")
+            .mark(MarkKind::SnapshotTaken)
+            .because(SNAPSHOT),
         Event::SnapshotInstalled(instance, from) => with!(out, instance, from)
             .set_sentence("{node} received {from}'s snapshot up to instance {instance}.")
             .detail("{node} received {from}'s snapshot")
+            .mark(MarkKind::SnapshotInstalled)
             .because(SNAPSHOT),
         Event::Change(change) => changed(change, out.because(WINDOW)),
     };

@@ -8,16 +8,23 @@ use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::record::Detail;
 use quorumscope_core::types::NodeId;
 
+use super::certificates;
 use crate::protocols::replica::board;
 use crate::text::text;
 use crate::trace::view_model::{Board, VoteColumn, VoteGroup, VoteMark, VoteProgress, received_from};
 use crate::view::View;
 
 pub(crate) fn grids(view: &View, most: usize) -> Board {
-    board::grids(view, &|_, detail, quorum| {
+    let mut board = board::grids(view, &|_, detail, quorum| {
         let Detail::Pbft(replica) = detail else { return None };
         Some((heading(replica), groups(replica, quorum, most)))
-    })
+    });
+    if let Board::Grids(grids) = &mut board {
+        for grid in grids {
+            certificates::annotate(grid, view);
+        }
+    }
+    board
 }
 
 /// The groups for the newest sequence numbers, and for a view change in progress.
@@ -38,7 +45,7 @@ pub(crate) fn heading(replica: &ReplicaStatus) -> String {
             text!("view {view}, primary {primary}", view = replica.view.0, primary)
         }
         Phase::ViewChange => text!("changing to view {view}", view = replica.view.0),
-        Phase::StateTransfer => "fetches a checkpoint".into(),
+        Phase::StateTransfer => "fetching a checkpoint".into(),
     }
 }
 

@@ -9,6 +9,7 @@ use crate::protocols::replica::describe::{CHECKPOINT, RETRY, bad_state, forged};
 use crate::text::Count::{Bytes, Entries, Requests};
 use crate::trace::describe::{CommitProof, Description, Rationale, RoleCause, Succession, with};
 use crate::trace::lanes::Track;
+use crate::trace::timeline::MarkKind;
 
 const RELAY: Rationale =
     Rationale("A replica that holds a request makes the [[primary]] order it, or replaces the primary.", "PBFT §4.1");
@@ -131,6 +132,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         Event::TransferBegan { sequence, from, bytes } => with!(out, sequence, from, bytes = Bytes(*bytes))
             .set_sentence("{node} fetches the state of the checkpoint at sequence number {sequence} from {from}: {bytes}.")
             .headline("{node} fetches checkpoint {sequence} from {from}")
+            .mark(MarkKind::SnapshotSent)
             .because(TRANSFER)
             .by(&[Rule::PbftSnapshotMatchesProof]),
         Event::TransferSpoilt { sequence, by } => {
@@ -139,6 +141,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
         Event::Transferred { sequence, index } => with!(out, sequence, index)
             .set_sentence("{node} installed the checkpoint at sequence number {sequence} (index {index} of its log).")
             .headline("{node} installed checkpoint {sequence}")
+            .mark(MarkKind::SnapshotInstalled)
             .because(TRANSFER)
             .by(&[Rule::PbftSnapshotMatchesProof]),
         Event::RequestTimerSet { timeout, attempts } => with!(out, timeout, attempts)

@@ -3,6 +3,7 @@
 pub(crate) mod adapter;
 mod attacks;
 pub(super) mod board;
+mod certificates;
 pub(crate) mod describe;
 mod explore;
 pub(crate) mod messages;

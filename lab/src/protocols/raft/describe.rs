@@ -16,6 +16,7 @@ use crate::trace::describe::{Description, RoleCause, Succession, with};
 use crate::trace::lanes::Track;
 use crate::trace::operator::OperatorOutcome;
 use crate::trace::record::EARLY;
+use crate::trace::timeline::MarkKind;
 
 const LAST_INCLUDED: &str = "last included index";
 
@@ -294,6 +295,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                 .clause("log", if *dropped == 0 { "keeps its log" } else { "drops {entries} up to index {base}" })
                 .set_sentence("{node} writes its snapshot through index {index} ({bytes} bytes) and {log}.")
                 .headline("{node} stores a snapshot through index {index}")
+                .mark(MarkKind::SnapshotTaken)
                 .because(rationale::SNAPSHOT)
                 .shows(LAST_INCLUDED, index)
                 .shows("bytes", bytes)
@@ -306,6 +308,7 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                      entry {next}, but {node}'s log starts after index {base}.",
                 )
                 .headline("{node} sends {follower} its snapshot through index {index}")
+                .mark(MarkKind::SnapshotSent)
                 .because(rationale::INSTALL)
                 .shows("nextIndex", next)
                 .shows("log starts after", base)
@@ -328,6 +331,8 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .set_sentence(
                 "{node} received all of {leader}'s snapshot through index {index} and replaces its log with it.",
             )
+            .headline("{node} installs {leader}'s snapshot through index {index}")
+            .mark(MarkKind::SnapshotInstalled)
             .because(rationale::INSTALLED)
             .by(&[Rule::SnapshotDurableBeforeReply, Rule::StaleSnapshotIgnored])
             .shows("last included", &pair(last.0, last.1))

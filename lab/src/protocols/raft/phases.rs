@@ -8,7 +8,7 @@ use crate::trace::chart::{MessageRole, Route, request_of};
 const ELECTION: Route = Route {
     title: "{owner} campaigns in term {term}",
     label: "{owner}, term {term}",
-    phases: &["pre-vote", "answer", "request vote", "vote"],
+    phases: &["PreVote", "response", "RequestVote", "vote"],
     chained: true,
     counted: &[],
 };
@@ -16,7 +16,7 @@ const ELECTION: Route = Route {
 const ENTRY: Route = Route {
     title: "Term {term}, entry {number}",
     label: "",
-    phases: &["append", "acknowledge"],
+    phases: &["AppendEntries", "response"],
     chained: false,
     counted: &[],
 };
@@ -24,7 +24,7 @@ const ENTRY: Route = Route {
 const CHUNK: Route = Route {
     title: "Snapshot, from byte {number}",
     label: "byte {number}",
-    phases: &["chunk", "received"],
+    phases: &["InstallSnapshot", "response"],
     chained: true,
     counted: &[],
 };

@@ -42,6 +42,8 @@ pub(crate) fn grids(view: &View, of: Content<'_>) -> Board {
             votes,
             rows: quorum.voters().to_vec(),
             groups,
+            certificate: None,
+            new_view: None,
         }
     };
     let mut grids: Vec<Grid> = view.nodes.iter().map(grid).collect();
@@ -96,11 +98,27 @@ pub(crate) fn slot(
 ) -> VoteGroup {
     let requests = count.map_or_else(|| "requests not received yet".into(), requests);
     let words = text!("sequence number {sequence}: {requests}, {reached}", sequence, requests, reached = state);
-    VoteGroup { label: sequence.to_string(), description: words, hash, batch: None, reached, columns }
+    VoteGroup {
+        label: sequence.to_string(),
+        description: words,
+        value: String::new(),
+        hash,
+        batch: None,
+        reached,
+        columns,
+    }
 }
 
 /// Builds a single-column group that counts the votes for leaving a view or protocol.
 pub(crate) fn tally(label: String, words: String, column: VoteColumn) -> VoteGroup {
     let reached = if column.full { VoteProgress::Half } else { VoteProgress::Open };
-    VoteGroup { label, description: words, hash: None, batch: None, reached, columns: vec![column] }
+    VoteGroup {
+        label,
+        description: words,
+        value: String::new(),
+        hash: None,
+        batch: None,
+        reached,
+        columns: vec![column],
+    }
 }

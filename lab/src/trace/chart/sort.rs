@@ -80,9 +80,20 @@ pub(super) struct Round {
     pub requests: Vec<RequestKey>,
     /// The round's messages, in order of departure.
     trips: Vec<Trip>,
+    /// Whether the round's request had to wait for a leader change.
+    deferred: bool,
 }
 
 impl Round {
+    fn new(key: Option<RoundKey>, requests: Vec<RequestKey>) -> Self {
+        Self { key, requests, trips: Vec::new(), deferred: false }
+    }
+
+    /// The time from which the round may be shown. Before a leader change, a deferred round would reveal its outcome.
+    fn opens(&self) -> Time {
+        self.trips.first().filter(|_| !self.deferred).map_or_else(|| self.begins(), |trip| trip.departed)
+    }
+
     pub fn of(&self, step: ColumnKind) -> impl Iterator<Item = &Trip> {
         self.trips.iter().filter(move |trip| trip.step == step)
     }
@@ -195,7 +206,7 @@ pub(super) fn rounds(timeline: &Timeline, positions: Range<u64>) -> Vec<Round> {
             let earlier =
                 rounds.iter().rfind(|round| trip.step != ColumnKind::Phase(0) && index(round.key) == index(*key));
             let requests = earlier.filter(|_| requests.is_empty()).map(|round| round.requests.clone());
-            rounds.push(Round { key: *key, requests: requests.unwrap_or_default(), trips: Vec::new() });
+            rounds.push(Round::new(*key, requests.unwrap_or_default()));
             rounds.len() - 1
         });
         let round = &mut rounds[number];
@@ -205,13 +216,31 @@ pub(super) fn rounds(timeline: &Timeline, positions: Range<u64>) -> Vec<Round> {
     for (trip, _, requests) in scan.trips.iter().filter(|(_, key, _)| key.is_none()) {
         let orders = |round: &Round| requests.iter().any(|request| round.requests.contains(request));
         let next = rounds.iter().position(|round| orders(round) && round.begins() >= trip.departed);
-        let last = rounds.iter().rposition(|round| orders(round) && round.begins() <= trip.departed);
-        match if trip.step == ColumnKind::Reply { last.or(next) } else { next.or(last) } {
+        let precedes = |round: &Round| orders(round) && round.begins() <= trip.departed;
+        let ordered = rounds.iter().rposition(|round| round.key.is_some() && precedes(round));
+        let last = ordered.or_else(|| rounds.iter().rposition(precedes));
+        let is_reply = trip.step == ColumnKind::Reply;
+        let mut own = if is_reply { last.or(next) } else { next.or(last) };
+        // A request that waits for a leader change also gets a chart of its own, which is shown while it waits.
+        if let Some(next) = next.filter(|next| !is_reply && follows_leader_change(&rounds, *next, trip.departed)) {
+            rounds[next].deferred = true;
+            rounds[next].add(*trip);
+            own = last;
+        }
+        match own {
             Some(number) => rounds[number].add(*trip),
-            None => rounds.push(Round { key: None, requests: requests.clone(), trips: vec![*trip] }),
+            None => rounds.push(Round { trips: vec![*trip], ..Round::new(None, requests.clone()) }),
         }
     }
     rounds
+}
+
+/// Whether a round of another kind, such as an election or a view change, begins between `since` and round `number`.
+fn follows_leader_change(rounds: &[Round], number: usize, since: Time) -> bool {
+    let Some(key) = rounds[number].key.filter(|key| !key.route.chained) else { return false };
+    let is_change = |other: RoundKey| other.route != key.route && other.term == key.term;
+    let between = since..=rounds[number].begins();
+    rounds.iter().any(|other| other.key.is_some_and(is_change) && between.contains(&other.begins()))
 }
 
 /// The columns of one chart, and the intervals in which its messages are in flight.
@@ -221,6 +250,8 @@ pub(super) struct ChartDraft {
     pub columns: Vec<(usize, ColumnKind)>,
     /// The start and the end of each message, and whether it belongs to a phase.
     trips: Vec<(Time, Time, bool)>,
+    /// The time from which the chart may be shown.
+    opens: Time,
 }
 
 impl ChartDraft {
@@ -258,7 +289,7 @@ pub(super) fn drafts(rounds: &[Round]) -> Vec<ChartDraft> {
         let round = &rounds[number];
         let chained = round.key.is_some_and(|key| key.route.chained);
         let (at, open) = chain.filter(|(_, open)| chained && round.begins() <= *open).unwrap_or_else(|| {
-            drafts.push(ChartDraft::default());
+            drafts.push(ChartDraft { opens: round.opens(), ..ChartDraft::default() });
             (drafts.len() - 1, Time(0))
         });
         let phases = (0..round.key.map_or(0, |key| key.route.phases.len())).map(ColumnKind::Phase);
@@ -285,8 +316,10 @@ pub(super) fn drafts(rounds: &[Round]) -> Vec<ChartDraft> {
     drafts
 }
 
-/// The chart to show at `time`: the oldest one with messages in flight, or else the nearest.
+/// The chart to show at `time`: the oldest one with messages in flight, or else the nearest one that has begun. Only
+/// before the first round is the chart one of the future.
 pub(super) fn current(drafts: &[ChartDraft], time: Time) -> Option<usize> {
-    let nearest = || (0..drafts.len()).min_by_key(|number| drafts[*number].distance(time));
+    let rank = |number: &usize| (drafts[*number].opens > time, drafts[*number].distance(time));
+    let nearest = || (0..drafts.len()).min_by_key(rank);
     drafts.iter().position(|draft| draft.is_busy(time)).or_else(nearest)
 }

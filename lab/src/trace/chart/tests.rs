@@ -1,6 +1,6 @@
 //! Tests that a chart holds the run's own messages, in the phases of its protocol.
 
-use quorumscope_core::types::{NodeId, Time};
+use quorumscope_core::types::{NodeId, Term, Time};
 
 use super::{Chart, Charts};
 use crate::scenario::{Run, Scenario};
@@ -37,7 +37,7 @@ fn pbft_normal_case_matches_paper_figure() {
     let first = chart(&timeline, 500);
     assert_eq!(counts(&first), [("request", 1), ("pre-prepare", 3), ("prepare", 9), ("commit", 12), ("reply", 4)]);
     assert_eq!(first.columns[0].title, "View 0, sequence number 2: set x = 1");
-    assert!((490..600).step_by(7).all(|ms| chart(&timeline, ms) == first));
+    assert!((500..600).step_by(7).all(|ms| chart(&timeline, ms) == first));
 }
 
 #[test]
@@ -50,6 +50,16 @@ fn view_change_shows_crashed_primary_and_losses() {
     assert_eq!(chart(&timeline, 2_050).columns[0].title, "View 1, sequence number 3: set x = 2");
 }
 
+/// The primary crashes at 1 s, and a request waits from 1.1 s until the view change.
+#[test]
+fn chart_shows_no_view_before_it_begins() {
+    let timeline = timeline(PBFT, 2_100);
+    assert_eq!(chart(&timeline, 991).columns[0].title, "View 0, sequence number 2: set x = 1");
+    for ms in (1_100..1_900).step_by(100) {
+        assert_eq!(chart(&timeline, ms).columns[0].title, "Request, not ordered yet: set x = 2", "at {ms} ms");
+    }
+}
+
 #[test]
 fn duelling_proposers_show_rejected_accept() {
     let duel = chart(&timeline(DUEL, 200), 112);
@@ -58,14 +68,13 @@ fn duelling_proposers_show_rejected_accept() {
     assert!(index("prepare", "2.n2") < index("prepare", "3.n3") && index("prepare", "3.n3") < index("accept", "2.n2"));
     let rejected = &duel.columns[index("accepted", "2.n2")];
     assert!(rejected.flights.iter().all(|flight| flight.display.glyph == Some(Glyph::Minus)));
-    assert_eq!(rejected.hue, duel.columns[index("prepare", "4.n2")].hue, "a proposer keeps its colour");
-    assert_ne!(rejected.hue, duel.columns[index("prepare", "3.n3")].hue);
+    assert_eq!((rejected.term, duel.columns[index("prepare", "3.n3")].term), (Some(Term(2)), Some(Term(3))));
 }
 
 #[test]
 fn chart_messages_match_space_time_diagram() {
     for (toml, ms, phases) in [
-        (RAFT, 1_020, &["request", "append", "acknowledge", "reply"][..]),
+        (RAFT, 1_020, &["request", "AppendEntries", "response", "reply"][..]),
         (HYBRID, 30, &["request", "append", "ack", "prepared", "name", "committed", "reply"]),
         (HOTSTUFF, 20, &["proposal", "vote", "QC", "proposal"]),
         (PBFT, 20, &["request", "pre-prepare"]),

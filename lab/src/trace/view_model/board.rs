@@ -84,6 +84,32 @@ pub struct Grid {
     pub rows: Vec<NodeId>,
     /// The items being voted on, oldest first.
     pub groups: Vec<VoteGroup>,
+    /// The replica's oldest prepared certificate for a batch that it has not executed. It outlasts a view change.
+    pub certificate: Option<PreparedCertificate>,
+    /// The new-view message that began the replica's view, during the first few batches of that view.
+    pub new_view: Option<NewViewDisplay>,
+}
+
+/// A quorum's signed prepares for one batch (PBFT paper, §4.2).
+#[derive(Clone, Debug, PartialEq)]
+pub struct PreparedCertificate {
+    /// The sequence number, as in [`VoteGroup::label`].
+    pub label: String,
+    /// The batch's requests, as in [`VoteGroup::value`].
+    pub value: String,
+    /// The view in which the batch was prepared.
+    pub term: Term,
+    /// The signers.
+    pub signers: Vec<NodeId>,
+}
+
+/// The view-change messages inside a new-view message (PBFT paper, §4.4).
+#[derive(Clone, Debug, PartialEq)]
+pub struct NewViewDisplay {
+    /// The new view.
+    pub term: Term,
+    /// The sender of each view-change message, and its certificate with the highest sequence number.
+    pub view_changes: Vec<(NodeId, Option<PreparedCertificate>)>,
 }
 
 /// One item being voted on, such as a sequence number, with its voting phases.
@@ -93,6 +119,8 @@ pub struct VoteGroup {
     pub label: String,
     /// A description of the item and its progress.
     pub description: String,
+    /// The batch's requests in short form, such as `x=1` or `x=1 +2`. Empty if they are unknown.
+    pub value: String,
     /// The digest of the item's batch, if known. Votes count per digest.
     pub hash: Option<Hash256>,
     /// The batch's letter (`A`, `B`), if running replicas hold conflicting batches at this position.

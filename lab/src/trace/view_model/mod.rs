@@ -14,6 +14,7 @@ pub(crate) mod kinds;
 mod messages;
 mod nodes;
 mod outcomes;
+mod replication;
 #[cfg(test)]
 mod tests;
 mod threat;
@@ -22,8 +23,8 @@ mod vote_tag;
 
 pub use super::present::peer;
 pub use board::{
-    Block, Board, Cell, CommitChain, Grid, Heading, Row, Table, Tree, VoteColumn, VoteGroup, VoteMark, VoteProgress,
-    board, board_kind,
+    Block, Board, Cell, CommitChain, Grid, Heading, NewViewDisplay, PreparedCertificate, Row, Table, Tree, VoteColumn,
+    VoteGroup, VoteMark, VoteProgress, board, board_kind,
 };
 pub(crate) use board::{is_running, received_from};
 pub use conflict::{Conflict, ConflictSide, conflict};
@@ -35,6 +36,7 @@ pub use nodes::{
     short_role, status_label, targeted, term, timer_label, victims,
 };
 pub use outcomes::{OutcomeDisplay, is_rejection, operation, outcome};
+pub use replication::carried_entries;
 pub use threat::{STEPS, ThreatDisplay, threat};
 pub use verdict::{VerdictDisplay, verdict};
 pub use vote_tag::{VoteTag, VoteTags};

@@ -43,7 +43,7 @@ fn first_visit_shows_question_and_few_controls() {
         page.open(&server.page).await;
         on_page(page, "why-agree", 1, "asked").await;
         page.click("all-lessons").await;
-        assert!(text(page, "[data-testid=lesson-why-agree]").await.ends_with("1 of 3 pages"));
+        assert!(text(page, "[data-testid=lesson-why-agree]").await.ends_with("1 of 3 pages seen, 0 correct"));
         page.click("lesson-split-vote").await;
         on_page(page, "split-vote", 0, "asked").await;
         page.click("to-laboratory").await;

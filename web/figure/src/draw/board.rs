@@ -1,16 +1,17 @@
 //! Draws the board: a vote grid for each replica, a table of accepted values, or a `chain` of blocks.
 //!
 //! A grid has one row per voter, one column per phase, a mark for each received vote, and the count below. The lab
-//! crate chooses the kind of board and its contents; this module is protocol-independent.
+//! crate chooses the kind of board and its contents; this module is protocol-independent. Where the size is fixed, as
+//! in a figure or a lesson, `vote_rows` replaces the grids.
 
-use quorumscope_core::types::{NodeId, Term};
+use quorumscope_core::types::NodeId;
 use quorumscope_lab::trace::view_model::{
     self, Board, Cell, Grid, Table, VoteColumn, VoteGroup, VoteMark, VoteProgress,
 };
 use quorumscope_lab::view::View;
 
 use super::text_fit::{LEADING, MARGIN, SMALL, label, legend, lines, scaled, small, wrap};
-use super::{chain, lanes, logs, wording};
+use super::{chain, lanes, logs, vote_rows, wording};
 use crate::scene::board::{CELL, GROUP_GAP, ROW_NAMES, grids_that_fit};
 use crate::scene::geometry::Point;
 use crate::scene::layout::{Anchor, Size};
@@ -19,31 +20,45 @@ use crate::shape::{Colour, Font, Paint, Selection, Shape, fill, font, stroke, ti
 
 /// The row height of a vote grid.
 const ROW: f64 = 16.0;
-/// The height of a grid's header: the replica name, two lines of status, the group title and the phase letters.
-const GRID_HEAD: f64 = 60.0;
+/// The height of a grid's header: the replica name, two lines of status, the group's title and value, and the phase
+/// letters.
+const GRID_HEAD: f64 = 72.0;
 /// The column width of the table of accepted values.
 const TABLE_COLUMN: f64 = 112.0;
 
 /// Draws the board at `width` and returns its shapes and height, or `None` if the protocol has no board. If `tall` is
-/// true, the grids use two rows, so that each can show more sequence numbers.
+/// true, the grids use two rows, so that each can show more sequence numbers, and a recent new-view message is shown.
 #[must_use]
 pub fn draw(view: &View, width: f64, tall: bool, selection: Option<Selection>) -> Option<(Vec<Shape>, f64)> {
     let nodes = view.nodes.len();
     let (across, groups) = grids_that_fit(width - 2.0 * MARGIN, if tall { nodes.div_ceil(2) } else { nodes });
     let columns = (((width - 2.0 * MARGIN) / TABLE_COLUMN) as usize).saturating_sub(1).max(1);
     Some(match view_model::board(view, groups.max(columns))? {
-        Board::Grids(all) => grids(&all, width, (across, groups), selection.and_then(Selection::node)),
+        Board::Grids(all) => {
+            let (mut shapes, mut height) =
+                grids(view, &all, width, (across, groups), selection.and_then(Selection::node));
+            if let Some(begun) = vote_rows::new_view(view, &all).filter(|_| tall) {
+                shapes.push(vote_rows::view_changes(begun, Point::new(MARGIN, height), width - 2.0 * MARGIN));
+                height += vote_rows::VIEW_CHANGES;
+            }
+            (shapes, height)
+        }
         Board::Table(table) => self::table(&table, width, columns),
         Board::Tree(_) => chain::draw(view, width),
     })
 }
 
-/// Draws the board, scaled down to fit `size` if necessary. Draws the logs instead if the protocol has no board.
+/// Draws the board, scaled to fit `size`. Draws the logs instead if the protocol has no board.
 #[must_use]
 pub fn within(view: &View, size: Size) -> Vec<Shape> {
+    let is_table = match view_model::board(view, vote_rows::POSITIONS) {
+        Some(Board::Grids(grids)) => return vote_rows::draw(view, &grids, size),
+        Some(Board::Table(_)) => true,
+        Some(Board::Tree(_)) | None => false,
+    };
     let mut drawn = (Vec::new(), 1.0);
     // On a phone, shrink the board slightly so that two Paxos instances fit.
-    let is_narrow = size.width < 2.0 * MARGIN + 3.0 * TABLE_COLUMN;
+    let is_narrow = is_table && size.width < 2.0 * MARGIN + 3.0 * TABLE_COLUMN;
     for scale in [1.0, 0.85, 0.7, 0.55, 0.4].into_iter().skip(is_narrow.into()) {
         let Some((shapes, height)) = draw(view, size.width / scale, false, None) else {
             return logs::draw(view, size, None);
@@ -56,14 +71,21 @@ pub fn within(view: &View, size: Size) -> Vec<Shape> {
     scaled(drawn.0, Point::default(), drawn.1)
 }
 
-fn grids(grids: &[Grid], width: f64, (across, groups): (usize, usize), selected: Option<NodeId>) -> (Vec<Shape>, f64) {
+fn grids(
+    view: &View,
+    grids: &[Grid],
+    width: f64,
+    (across, groups): (usize, usize),
+    selected: Option<NodeId>,
+) -> (Vec<Shape>, f64) {
     let voters = grids.first().map_or(0, |grid| grid.rows.len());
     let (wide, high) = ((width - 2.0 * MARGIN) / across as f64, GRID_HEAD + voters as f64 * ROW + 18.0);
     // Non-voters do not take part in voting, so list them last.
     let ordered = grids.iter().filter(|grid| grid.votes).chain(grids.iter().filter(|grid| !grid.votes));
     let place = |(number, of): (usize, &Grid)| {
         let at = Point::new(MARGIN + (number % across) as f64 * wide, 4.0 + (number / across) as f64 * high);
-        let shapes = grid(of, wide - 8.0, groups, selected == Some(of.node));
+        let shapes =
+            grid(of, wide - 8.0, groups, selected == Some(of.node), &|group| is_conflict(view, grids, of, group));
         let shape = Shape::placed(at, 1.0, shapes).class("grid").test(format!("grid-{}", of.node));
         shape.with("role", "group").with("aria-label", wording::grid(of.node))
     };
@@ -79,7 +101,17 @@ fn grids(grids: &[Grid], width: f64, (across, groups): (usize, usize), selected:
     (shapes, top + most as f64 * LEADING + 4.0)
 }
 
-fn grid(grid: &Grid, width: f64, most: usize, selected: bool) -> Vec<Shape> {
+/// Whether `grid` and another honest replica have committed different batches for `group`.
+pub(super) fn is_conflict(view: &View, grids: &[Grid], grid: &Grid, group: &VoteGroup) -> bool {
+    let is_honest = |grid: &Grid| view.nodes.get(&grid.node).is_some_and(|node| !node.is_byzantine);
+    let is_decided = |group: &VoteGroup| group.reached == VoteProgress::Done && group.batch.is_some();
+    let mut others = grids.iter().filter(|other| is_honest(other)).flat_map(|other| &other.groups);
+    is_decided(group)
+        && is_honest(grid)
+        && others.any(|other| is_decided(other) && other.label == group.label && other.batch != group.batch)
+}
+
+fn grid(grid: &Grid, width: f64, most: usize, selected: bool, is_conflict: &dyn Fn(&VoteGroup) -> bool) -> Vec<Shape> {
     let (name, title) = (grid.node.to_string(), font(if grid.up { FOREGROUND } else { MUTED }, 12.5).bold());
     let button = title.width(&name) + 8.0;
     let paint = if selected { fill(SURFACE).stroke(ACCENT, 1.5) } else { Paint::default() };
@@ -106,34 +138,35 @@ fn grid(grid: &Grid, width: f64, most: usize, selected: bool) -> Vec<Shape> {
     shapes.push(Shape::group(grid.rows.iter().enumerate().map(voter).collect()).aria_hidden());
     for (number, of) in groups.iter().enumerate() {
         let left = ROW_NAMES + number as f64 * (3.0 * CELL + GROUP_GAP);
-        shapes.push(Shape::placed(Point::new(left, 0.0), 1.0, group(of, &grid.rows)));
+        shapes.push(Shape::placed(Point::new(left, 0.0), 1.0, group(of, grid, is_conflict(of))));
     }
     shapes
 }
 
 /// Draws the votes on one subject, such as a sequence number, as a group three cells wide.
-fn group(group: &VoteGroup, voters: &[NodeId]) -> Vec<Shape> {
+fn group(group: &VoteGroup, grid: &Grid, is_conflict: bool) -> Vec<Shape> {
     let (colour, sign) = match group.reached {
+        _ if is_conflict => (BAD, " ≠"),
         VoteProgress::Open => (SOFT, ""),
-        VoteProgress::Half => (Colour::of(Term(2)), ""),
+        VoteProgress::Half => (FOREGROUND, ""),
         VoteProgress::Done => (GOOD, " ✓"),
     };
     let (title, width) = (font(colour, SMALL).bold(), 3.0 * CELL);
     let told =
         group.batch.map_or_else(|| group.description.clone(), |letter| wording::batch(&group.description, letter));
-    let at = Point::new(width / 2.0, GRID_HEAD - 26.0);
+    let at = Point::new(width / 2.0, GRID_HEAD - 38.0);
+    let value = font(if is_conflict { BAD } else { FOREGROUND }, SMALL).mono();
     let mut head = vec![
         label(at, format!("{}{sign}", group.label), title),
-        Shape::line(Point::new(0.0, at.y + 8.0), Point::new(width, at.y + 8.0), stroke(colour, 1.0)),
+        label(at.moved(0.0, 12.0), value.fit(&group.value, width + GROUP_GAP - 4.0), value).class("value"),
+        Shape::line(Point::new(0.0, at.y + 20.0), Point::new(width, at.y + 20.0), stroke(colour, 1.0)),
     ];
-    let letter = font(BAD, SMALL).bold().anchor(Anchor::End);
+    let letter = font(if is_conflict { BAD } else { FOREGROUND }, SMALL).bold().anchor(Anchor::End);
     head.extend(group.batch.map(|of| label(Point::new(width, at.y), of, letter).class("batch")));
     let mut shapes = vec![described(Shape::group(head).class("subject"), told)];
     let indent = (3.0 - group.columns.len() as f64) / 2.0;
     for (place, of) in group.columns.iter().enumerate() {
-        // Use the same phase colours as the round panel.
-        let colour = Colour::of(Term(place as u64 + 1));
-        shapes.push(column(of, voters, (indent + place as f64) * CELL, colour));
+        shapes.push(column(of, &grid.rows, (indent + place as f64) * CELL, lanes::colour(grid.term)));
     }
     shapes
 }
@@ -145,7 +178,7 @@ pub(super) fn described(shape: Shape, text: String) -> Shape {
 
 fn column(column: &VoteColumn, voters: &[NodeId], left: f64, colour: Colour) -> Shape {
     let middle = left + CELL / 2.0;
-    let mut shapes = vec![label(Point::new(middle, GRID_HEAD - 10.0), column.letter, font(colour, SMALL))];
+    let mut shapes = vec![label(Point::new(middle, GRID_HEAD - 10.0), column.letter, font(SOFT, SMALL))];
     for (row, of) in column.marks.iter().enumerate() {
         let corner = Point::new(middle - 8.0, GRID_HEAD + row as f64 * ROW);
         shapes.extend(mark(*of, column.full, corner, (16.0, ROW - 3.5), colour));
@@ -192,7 +225,7 @@ fn table(table: &Table, width: f64, fit: usize) -> (Vec<Shape>, f64) {
     for (number, heading) in table.columns.iter().skip(hidden).enumerate() {
         let (colour, sign) = match heading.reached {
             VoteProgress::Open => (MUTED, ""),
-            VoteProgress::Half => (ACCENT, ""),
+            VoteProgress::Half => (FOREGROUND, ""),
             VoteProgress::Done => (GOOD, " ✓"),
         };
         let at = Point::new(left(number) + wide / 2.0, 11.0);

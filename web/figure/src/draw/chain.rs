@@ -1,17 +1,17 @@
 //! Draws a block tree.
 //!
-//! Each block shows its commands and its status. An arrow points to its parent, whose quorum certificate (QC) it
-//! carries. A bracket spans the chain of blocks that caused the latest commit.
+//! Each block has the colour of its view, and fills as it advances from proposed to committed. An arrow points to its
+//! parent, whose quorum certificate (QC) it carries. A bracket spans the chain of blocks that caused the latest commit.
 
 use quorumscope_lab::trace::view_model::{self, Block, Board, Tree};
 use quorumscope_lab::view::View;
 
 use super::text_fit::{LEADING, MARGIN, SMALL, first_fit, label, legend, small};
-use super::wording;
+use super::{lanes, wording};
 use crate::scene::board::{TreeLayout, place};
 use crate::scene::geometry::{FixedDecimal, Point};
 use crate::scene::glyph;
-use crate::shape::colour::{BACKGROUND, BAD, FOREGROUND, GOOD, MUTED, SOFT, TERMS, WARN};
+use crate::shape::colour::{BACKGROUND, BAD, FOREGROUND, MUTED, SOFT};
 use crate::shape::{Shape, fill, font, stroke, tint};
 
 /// The height above the blocks, which holds the bracket.
@@ -86,21 +86,20 @@ fn arrow(from: Point, to: Point) -> Vec<Shape> {
 fn bracket(tree: &Tree, grid: &Grid, width: f64) -> Option<Shape> {
     let proof = tree.proof.as_ref()?;
     let (from, to) = (grid.corner(proof.first).x, grid.corner(proof.last).x + grid.width);
-    let (middle, font) = (f64::midpoint(from, to), font(GOOD, SMALL).bold());
+    let (middle, font) = (f64::midpoint(from, to), font(FOREGROUND, SMALL).bold());
     let text = first_fit(proof.description.iter().cloned(), font, 2.0 * middle.min(width - middle) - 4.0);
     let path = format!("M{}v-5H{}v5", Point::new(from, HEAD - 4.0), FixedDecimal(to, 1));
-    let shapes = vec![Shape::path(path, stroke(GOOD, 1.5)), label(Point::new(middle, HEAD - 18.0), text, font)];
+    let shapes = vec![Shape::path(path, stroke(FOREGROUND, 1.5)), label(Point::new(middle, HEAD - 18.0), text, font)];
     Some(Shape::group(shapes).test("chain-of-three"))
 }
 
 fn block(block: &Block, is_locked: bool, corner: Point, width: f64, voters: usize) -> Shape {
+    let hue = lanes::colour(block.term);
     let (state, colour, paint, by) = match (block.committed.is_empty(), !is_locked, block.certified) {
-        (false, ..) => (wording::COMMITTED, GOOD, fill(GOOD).stroke(GOOD, 1.6), &block.committed[..]),
-        (true, false, _) => (wording::LOCKED, WARN, tint(WARN, 0.22).stroke(WARN, 2.6), &block.locked[..]),
-        (true, true, true) => {
-            (wording::PREPARED, TERMS[1], tint(TERMS[1], 0.12).stroke(TERMS[1], 1.6), &block.high[..])
-        }
-        (true, true, false) => (wording::PROPOSED, MUTED, stroke(MUTED, 1.4).dashed(4.0, 4.0), &[][..]),
+        (false, ..) => (wording::COMMITTED, FOREGROUND, fill(hue).stroke(hue, 1.6), &block.committed[..]),
+        (true, false, _) => (wording::LOCKED, FOREGROUND, tint(hue, 0.3).stroke(hue, 3.2), &block.locked[..]),
+        (true, true, true) => (wording::PREPARED, SOFT, tint(hue, 0.12).stroke(hue, 1.6), &block.high[..]),
+        (true, true, false) => (wording::PROPOSED, MUTED, stroke(hue, 1.4).dashed(4.0, 4.0), &[][..]),
     };
     let on = |plain| if block.committed.is_empty() { plain } else { BACKGROUND };
     let (middle, view) = (corner.moved(width / 2.0, 0.0), block.term.within_instance().0);

@@ -86,7 +86,7 @@ pub fn static_layer(lanes: &Lanes, frame: &LanesLayout, selection: Option<Select
     }
     if lanes.omitted > 0 {
         let at = Point::new(frame.size.width - 12.0, frame.ends.1 - 3.0);
-        symbols.push(Shape::text(at, wording::left_out(lanes.omitted), font(BAD, 11.0).anchor(Anchor::End).halo()));
+        symbols.push(Shape::text(at, wording::left_out(lanes.omitted), font(SOFT, 11.0).anchor(Anchor::End).halo()));
     }
     [ground, arrows, symbols].map(|shapes| Shape::group(shapes).on(Layer::Background)).into()
 }

@@ -23,6 +23,7 @@ mod tally;
 mod text_fit;
 mod theme;
 pub mod traffic;
+mod vote_rows;
 pub mod wording;
 
 use quorumscope_core::types::{NodeId, Time};
@@ -219,7 +220,7 @@ impl FrameData<'_> {
         let Self { view, time, .. } = *self;
         match panel {
             Panel::Cluster => ring::shapes(self, size, options),
-            Panel::Logs => [logs::draw(view, size, None), logs::chunks(view, size, time, options.pace)].concat(),
+            Panel::Logs => [logs::draw(view, size, None), logs::moving(view, size, time, options.pace)].concat(),
             Panel::Lanes => {
                 let frame = LanesLayout::compact(size, view, self.window);
                 lanes::draw(view, self.lanes, &frame, options.window.is_none().then_some(time))

@@ -11,7 +11,7 @@ use quorumscope_lab::trace::lanes::{Flight, FlightEnd};
 use quorumscope_lab::trace::view_model::{Glyph, VoteTags};
 use quorumscope_lab::view::View;
 
-use super::lanes::selectable;
+use super::lanes::{colour as term_colour, selectable};
 use super::text_fit::{MARGIN, SMALL, first_fit, label, lines, shrunk};
 use super::{names, tally, wording};
 use crate::scene::geometry::Point;
@@ -77,7 +77,7 @@ pub fn static_layer(chart: &Chart, steps: &RoundLayout, selection: Option<Select
 }
 
 fn colour(column: &PhaseColumn) -> Colour {
-    Colour::of(column.hue)
+    column.term.map_or(SOFT, term_colour)
 }
 
 fn rejects(flight: &Flight) -> bool {
@@ -219,7 +219,7 @@ pub fn filled(chart: &Chart, steps: &RoundLayout, time: Micros, pace: Pace) -> V
             else {
                 continue;
             };
-            let (colour, to) = (if arrow.rejects { BAD } else { colour(column) }, arrow.from.towards(arrow.to, share));
+            let (colour, to) = (colour(column), arrow.from.towards(arrow.to, share));
             let is_lost = arrow.lost && share >= 1.0;
             let line = match (is_lost, arrow.rival) {
                 (true, _) => stroke(colour, width).dashed(1.0, 4.5),

@@ -9,12 +9,12 @@ use quorumscope_lab::trace::view_model::{self, Board, Grid, Row, VoteColumn, Vot
 use quorumscope_lab::view::View;
 
 use super::text_fit::{MARGIN, SMALL, first_fit, label, lines, scaled, small};
-use super::{board, chain, wording};
+use super::{board, chain, lanes, wording};
 use crate::scene::geometry::Point;
 use crate::scene::layout::Anchor;
 use crate::scene::steps::{RoundLayout, TALLY_ROW, TallyPosition, cell};
 use crate::shape::colour::{FOREGROUND, GOOD, MUTED, SOFT};
-use crate::shape::{Colour, Shape, font};
+use crate::shape::{Shape, font};
 
 /// The number of a replica's sequence numbers that are searched for the round's votes.
 const POSITIONS: usize = 16;
@@ -38,7 +38,10 @@ pub(super) fn draw(view: &View, chart: &Chart, steps: &RoundLayout) -> Vec<Shape
         Some(Board::Grids(grids)) => {
             key = chart.votes.as_ref().and_then(|votes| half_cell(&grids, votes, width));
             let tallies = grids.iter().map(|grid| (grid.node, votes(view, chart, grid, (width, line))));
-            (chart.votes.as_ref().map(|_| voters(&view.voters)).unwrap_or_default(), tallies.collect())
+            (
+                chart.votes.as_ref().map(|_| voters(&view.voters, cell(view.voters.len()))).unwrap_or_default(),
+                tallies.collect(),
+            )
         }
         Some(Board::Table(table)) => {
             let name = table.columns.last().map(|last| wording::instance(&last.label));
@@ -107,9 +110,9 @@ fn half_cell(grids: &[Grid], votes: &VoteLocation, width: f64) -> Option<Vec<Sha
     })
 }
 
-/// Draws the voter numbers above the tally cells.
-fn voters(voters: &[NodeId]) -> Vec<Shape> {
-    let (side, font) = (cell(voters.len()), font(SOFT, SMALL));
+/// Draws the voter numbers above tally cells that are `side` pixels apart.
+pub(super) fn voters(voters: &[NodeId], side: f64) -> Vec<Shape> {
+    let font = font(SOFT, SMALL);
     let number = |(place, voter): (usize, &NodeId)| {
         let text = voter.0.to_string();
         (font.width(&text) < side).then(|| label(Point::new((place as f64 + 0.5) * side - 1.0, 0.0), text, font))
@@ -135,10 +138,10 @@ fn votes(view: &View, chart: &Chart, grid: &Grid, (width, line): (f64, f64)) -> 
     }
     let (side, count) = (cell(grid.rows.len()), votes.phases.len());
     let mut shapes = Vec::new();
-    for (row, (phase, hue, reached)) in votes.phases.iter().enumerate() {
+    for (row, (phase, reached)) in votes.phases.iter().enumerate() {
         let column: Option<&VoteColumn> =
             group.and_then(|group| group.columns.get((group.columns.len() + row).checked_sub(count)?));
-        let (y, colour) = ((row as f64 - (count - 1) as f64 / 2.0) * line, Colour::of(*hue));
+        let (y, colour) = ((row as f64 - (count - 1) as f64 / 2.0) * line, lanes::colour(votes.term));
         for place in 0..grid.rows.len() {
             let mark = column.and_then(|column| column.marks.get(place).copied()).unwrap_or(VoteMark::Awaited);
             let mark = if mark == VoteMark::Never { VoteMark::Awaited } else { mark };

@@ -1,7 +1,7 @@
 //! The user-facing strings of lanes, logs and boards. The names of phases, roles and entries come from the lab crate.
 
 use quorumscope_core::record::Endpoint;
-use quorumscope_core::types::{LogIndex, NodeId, Time};
+use quorumscope_core::types::{LogIndex, NodeId, Term, Time};
 use quorumscope_lab::trace::lanes::{Flight, FlightEnd};
 use quorumscope_lab::trace::members::MemberStatus;
 use quorumscope_lab::trace::view_model::{self, Glyph, MessageKind, VoteColumn};
@@ -10,30 +10,39 @@ use quorumscope_lab::view::View;
 use crate::scene::geometry::FixedDecimal;
 
 pub(super) const NO_ROUND: &str = "No round near this time";
-pub(super) const REJECTED: &str = "refused";
+pub(super) const REJECTED: &str = "rejected";
 pub(super) const VOTES_FROM: &str = "← voter";
-pub(super) const COUNTS_SHORT: &str = "from the step before";
+pub(super) const COUNTS_SHORT: &str = "from the previous phase";
 pub(super) const TWO_BATCHES: &str = "solid: batch A, dashed: batch B";
 
 pub(super) const INDEX: &str = "index";
-pub(super) const LEADS: &str = "leads";
-pub(super) const COMMIT_INDEX: &str = "its commit index";
+pub(super) const LEADS: &str = "leader";
+pub(super) const COMMIT_INDEX: &str = "commitIndex";
 pub(super) const SNAPSHOT: &str = "snapshot";
-pub(super) const COMPACTED: &str = "a snapshot has replaced these entries";
-pub(super) const ARRIVING: &str = "the leader is sending its snapshot in chunks";
+pub(super) const RETAINED: &str = "also in the snapshot";
+pub(super) const SESSION: &str = "session";
+pub(super) const BYZANTINE: &str = "Byzantine";
+pub(super) const NOT_ON_DISK: &str = "not on disk";
+pub(super) const ARRIVING: &str = "the leader is sending its snapshot";
 pub(super) const DIFFERS: &str = ", conflicts with other nodes";
 pub(super) const COMMITTED: &str = "committed";
-pub(super) const NOT_KNOWN: &str = "not known to be committed";
-pub(super) const NEXT: &str = "leader sends next";
-pub(super) const MATCHED: &str = "matches leader";
+pub(super) const NOT_KNOWN: &str = "on disk, not known to be committed";
+pub(super) const NEXT: &str = "nextIndex";
+pub(super) const MATCHED: &str = "matchIndex";
 
 pub(super) const DOWN: &str = "not running";
 pub(super) const NOTHING: &str = "nothing has been proposed yet";
 pub(super) const RECEIVED: &str = "vote received";
-pub(super) const COUNTS: &str = "counts from the step before";
-pub(super) const AWAITED: &str = "awaited";
-pub(super) const SHORT_OF: &str = "2/3: two of a quorum of three";
-pub(super) const BATCHES: &str = "A, B: different batches for one number";
+pub(super) const COUNTS: &str = "vote from the previous phase";
+pub(super) const AWAITED: &str = "not received";
+pub(super) const SHORT_OF: &str = "2/3: two of three required votes";
+pub(super) const BATCHES: &str = "A, B: different batches for one sequence number";
+
+pub(super) const NO_VOTES: &str = "no votes yet";
+pub(super) const NO_CERTIFICATE: &str = "no certificate";
+pub(super) const CERTIFICATE: [&str; 2] = ["prepared certificate", "certificate"];
+pub(super) const DECIDED: [&str; 2] = ["✓ committed", "✓"];
+pub(super) const CONFLICT: [&str; 3] = ["≠ committed: conflict", "≠ conflict", "≠"];
 
 pub(super) const TREE: &str = "Block tree";
 pub(super) const EMPTY: &str = "empty";
@@ -98,7 +107,11 @@ pub(super) fn tally(phase: &str, reached: &str, column: &VoteColumn) -> String {
 
 /// Describes how many matching replies a client has received.
 pub(super) fn replies(equal: u32, needed: u32) -> String {
-    if equal < needed { format!("{equal} of {needed} equal replies") } else { format!("✓ {equal} equal replies") }
+    if equal < needed {
+        format!("{equal} of {needed} matching replies")
+    } else {
+        format!("✓ {equal} matching replies")
+    }
 }
 
 pub(super) fn instance(label: &str) -> String {
@@ -156,12 +169,53 @@ pub(super) fn part(part: MemberStatus) -> Option<&'static str> {
     }
 }
 
-pub(super) fn folded(through: LogIndex) -> String {
-    format!("entries up to {}, compacted into a snapshot", through.0)
+/// A term, view or ballot with its number. `era` is the protocol's word for it.
+pub(super) fn term(era: &str, term: Term) -> String {
+    format!("{era} {}", term.within_instance().0)
 }
 
-pub(super) fn arriving(offset: u64, total: u64) -> [String; 2] {
-    [format!("snapshot: {offset} of {total} bytes"), format!("{}%", offset.saturating_mul(100) / total.max(1))]
+/// The legend of a small log cell.
+pub(super) fn cell_key(era: &str) -> String {
+    format!("cell: {era} | command")
+}
+
+pub(super) fn voted(candidate: NodeId) -> String {
+    format!("voted {candidate}")
+}
+
+/// The entries from the start of the log to `last`.
+fn entries(last: LogIndex) -> String {
+    if last.0 == 1 { "entry 1".into() } else { format!("entries 1–{}", last.0) }
+}
+
+/// The entries that a snapshot covers, from the longest form to the shortest.
+pub(super) fn covers(through: LogIndex) -> [String; 3] {
+    [format!("snapshot of {}", entries(through)), entries(through), format!("1–{}", through.0)]
+}
+
+pub(super) fn discarded(base: LogIndex) -> String {
+    format!("{} discarded", entries(base))
+}
+
+/// Describes a snapshot that ends at `through`, in a log that has discarded the entries up to `base`.
+pub(super) fn snapshot(through: LogIndex, base: LogIndex) -> String {
+    let log = if base == LogIndex::ZERO { "no entry".into() } else { entries(base) };
+    format!("snapshot of {}; the log has discarded {log}", entries(through))
+}
+
+/// The heading of the view-change messages inside a new-view message.
+pub(super) fn new_view(view: Term) -> [String; 2] {
+    let view = view.within_instance().0;
+    [format!("View {view} began with these view-change messages:"), format!("View-change messages for view {view}:")]
+}
+
+pub(super) fn signed(by: &[NodeId]) -> String {
+    format!("signed by {}", names(by))
+}
+
+pub(super) fn arriving(offset: u64, total: u64) -> [String; 3] {
+    let bytes = format!("{offset} of {total} bytes");
+    [format!("snapshot: {bytes}"), bytes, format!("{}%", offset.saturating_mul(100) / total.max(1))]
 }
 
 pub(super) fn earlier(through: LogIndex) -> String {
@@ -171,8 +225,8 @@ pub(super) fn earlier(through: LogIndex) -> String {
 /// The notice for entries that are committed without any running node knowing it yet.
 pub(super) fn unknown(first: LogIndex, last: LogIndex) -> String {
     match first == last {
-        true => format!("entry {} is committed: no node knows yet", first.0),
-        false => format!("entries {}–{} are committed: no node knows yet", first.0, last.0),
+        true => format!("entry {} is committed, but no node knows it yet", first.0),
+        false => format!("entries {}–{} are committed, but no node knows it yet", first.0, last.0),
     }
 }
 

@@ -28,7 +28,11 @@ pub const WORDS: &[GlossaryEntry] = &[
     ("entry", "One item in the log: a request, its index, and the term in which a leader appended it."),
     ("state machine", "The application. It applies the log entries in order, so it has the same state on every node."),
     ("snapshot", "A copy of the whole state as of one entry. It replaces the log up to that entry."),
-    ("durable", "Stored on disk, so that it survives a crash. A node sends a promise only after it is durable."),
+    ("log compaction", "A node discards the entries that its snapshot covers, so that its log does not grow forever."),
+    (
+        "durable",
+        "Stored on disk, so that it survives a crash. A node sends a vote or an acknowledgement only after it is durable.",
+    ),
     ("partition", "The network is split into groups that cannot reach each other."),
     ("crash", "A node stops and loses its memory. What it stored on disk is still there when it restarts."),
     ("timeout", "How long a node waits before it suspects a failure. It cannot tell a slow node from a crashed one."),
@@ -39,7 +43,7 @@ pub const WORDS: &[GlossaryEntry] = &[
         "linearizable",
         "Each operation appears to take effect at one instant between its request and its response, as if there were one copy.",
     ),
-    ("safety", "Nothing wrong ever happens. For example, two nodes never commit different entries at one index."),
+    ("safety", "Nothing bad ever happens. For example, two nodes never commit different entries at one index."),
     ("liveness", "The cluster eventually makes progress. This needs a quorum of nodes whose messages arrive in time."),
     ("voter", "A node whose vote counts in elections and for commits."),
     ("learner", "A node that receives all entries but cannot vote yet."),
@@ -49,19 +53,37 @@ pub const WORDS: &[GlossaryEntry] = &[
     // Raft
     ("term", "A numbered period that begins with an election. Each term has at most one leader."),
     ("follower", "A node that receives entries from the leader and votes in elections."),
-    ("candidate", "A node that has not heard from a leader for too long and asks the others for votes."),
+    (
+        "candidate",
+        "A node that has not heard from a leader for an election timeout and requests votes from the others.",
+    ),
     ("election", "Nodes vote for one candidate in a term. The candidate with a majority leads that term."),
     (
         "election timeout",
-        "How long a node waits to hear from a leader before it asks for votes. It is randomized, so two nodes rarely ask at once.",
+        "How long a node waits to hear from a leader before it becomes a candidate. It is randomized, so two nodes rarely start an election at once.",
     ),
     (
         "split vote",
         "Two candidates campaign at once and neither gets a majority. The next timeout starts a new election.",
     ),
     ("pre-vote", "A question before an election: would you vote for me? A node that would lose starts no new term."),
-    ("heartbeat", "An empty message that tells the followers that the leader is still alive."),
-    ("commit index", "The last entry that a node knows to be committed. The leader learns it first."),
+    (
+        "RequestVote",
+        "A candidate's request for a vote. A node grants one vote per term, and only to a candidate whose log is at least as up to date as its own.",
+    ),
+    (
+        "AppendEntries",
+        "The leader's message that replicates entries. A follower accepts them only if its log matches the leader's up to the preceding entry.",
+    ),
+    (
+        "InstallSnapshot",
+        "The leader's message that carries its snapshot to a follower which needs entries that the leader has discarded.",
+    ),
+    ("heartbeat", "An AppendEntries message without entries. It tells the followers that the leader is still alive."),
+    (
+        "commit index",
+        "The highest index that a node knows to be committed (commitIndex in the Raft paper). The leader learns it first.",
+    ),
     (
         "no-op",
         "An entry that does nothing. A new leader appends one because it may count replicas only for entries of its own term; committing the no-op also commits all earlier entries.",
@@ -70,15 +92,24 @@ pub const WORDS: &[GlossaryEntry] = &[
         "lease",
         "A period in which no other leader can be elected, because a majority has just acknowledged this one. Until it ends, the leader may serve reads locally.",
     ),
-    ("read index", "The index up to which a node must apply the log before it may serve a read."),
+    (
+        "read index",
+        "The index up to which a node must apply the log before it may serve a linearizable read. In the ReadIndex protocol, the leader first confirms its leadership with a majority.",
+    ),
     (
         "joint consensus",
         "During a membership change, each decision needs a majority of both the old and the new voters.",
     ),
-    ("next index", "The index of the next entry that the leader will send to a follower."),
-    ("match index", "The last entry that the leader knows a follower to have stored."),
+    (
+        "next index",
+        "The index of the next entry that the leader will send to a follower (nextIndex in the Raft paper).",
+    ),
+    (
+        "match index",
+        "The highest index that the leader knows a follower to have stored (matchIndex in the Raft paper).",
+    ),
     // Paxos
-    ("ballot", "One attempt to lead in Paxos: a number and a node, such as 2.n1. A higher ballot wins."),
+    ("ballot", "A proposal number in Paxos: a counter and a node, such as 2.n1. A higher ballot preempts a lower one."),
     ("proposer", "A node that starts a ballot, collects promises, and then proposes a value."),
     ("acceptor", "A voter in Paxos. It accepts a value unless it has promised a higher ballot."),
     ("Paxos prepare", "The first message of a ballot. It asks each acceptor for a promise."),
@@ -101,14 +132,18 @@ pub const WORDS: &[GlossaryEntry] = &[
     ),
     ("primary", "The replica that orders requests in this view. PBFT's word for the leader."),
     ("backup", "A replica that checks what the primary says and votes on it."),
-    ("pre-prepare", "The primary's message that gives a batch of requests its sequence number."),
+    ("pre-prepare", "The primary's message that assigns a sequence number to a batch of requests."),
     (
         "PBFT prepare",
-        "The first round of votes. A backup tells all replicas which batch the primary gave it for a sequence number.",
+        "The first round of votes. A backup tells all replicas which batch the primary proposed for a sequence number.",
     ),
     (
         "prepared",
         "A quorum has accepted the same batch at this sequence number, so no other batch can be committed there in this view.",
+    ),
+    (
+        "prepared certificate",
+        "A pre-prepare and 2f matching prepares, which prove that a batch is prepared. A view-change message carries its sender's certificates.",
     ),
     (
         "PBFT commit",
@@ -119,10 +154,10 @@ pub const WORDS: &[GlossaryEntry] = &[
     ("digest", "A short hash that identifies a batch, a block or a state."),
     ("certificate", "A quorum's signed votes for the same value. Any node can verify it without trusting the sender."),
     ("checkpoint", "A state that a quorum has signed. Replicas can discard the log before it."),
-    ("view change", "Replicas abandon the primary, prove what they have prepared, and continue with the next primary."),
+    ("view change", "Replicas abandon the primary and send their prepared certificates to the next one."),
     (
         "new view",
-        "The next primary's first message. It contains a quorum's view changes and proposes their prepared batches again.",
+        "The next primary's first message. It contains a quorum's view-change messages and proposes their prepared batches again.",
     ),
     ("epoch", "The period between two membership changes in a Byzantine fault-tolerant protocol."),
     (
@@ -135,13 +170,16 @@ pub const WORDS: &[GlossaryEntry] = &[
     ),
     // HotStuff
     ("block", "A batch of requests with a certificate for the previous block, so that blocks form a chain."),
-    ("quorum certificate", "The signed votes of a quorum for one block. The next block carries it."),
+    ("quorum certificate", "The signed votes of a quorum for one block, QC for short. The next block carries it."),
     (
         "highest certificate",
-        "The quorum certificate of the latest view that a replica knows. A leader extends its block.",
+        "The quorum certificate of the latest view that a replica knows (highQC in the HotStuff paper). A leader extends its block.",
     ),
     ("locked", "A replica votes only for blocks that extend its locked block, unless it sees a later certificate."),
-    ("three-chain", "Three consecutive certified blocks. In HotStuff, they commit the first of the three."),
+    (
+        "three-chain",
+        "Three blocks in consecutive views, each with a QC. In HotStuff, they commit the first of the three.",
+    ),
     (
         "pacemaker",
         "The part of a replica that moves it to the next view, after a certificate or after a quorum of timeouts.",

@@ -1,9 +1,9 @@
 //! Checks the text of each lesson page against its run.
 //!
 //! A choice must come true, and not before the page begins. Each event must occur before the page stops, so that the
-//! learner can have seen it. Each name and number in the text must occur in an event or in the answer. An answer
-//! with `by` must still hold after the run has played on, because the learner can play on too. An answer with `at`
-//! describes only that instant.
+//! learner can have seen it. Each name and number in the text must occur in an event or in the answer. The answer
+//! must stay true as the run plays on, because the learner can play on too. A page that asks about a passing state
+//! limits that with `holds_until`.
 
 use std::collections::BTreeMap;
 
@@ -16,9 +16,12 @@ use super::{Error, Lesson, Page, Slide, time};
 use crate::MAX_RECORDS;
 use crate::glossary::plain;
 
-/// How long the check plays on after a page's last deadline or caption. It covers retries and several elections or view
-/// changes at the default timeouts.
+/// How long the check plays on after a page stops. It covers retries and several elections or view changes at the
+/// default timeouts.
 const PLAY_ON: TimeDelta = TimeDelta::from_secs(2);
+
+/// The number of evenly spaced instants at which the answer is evaluated again: every 20 ms of [`PLAY_ON`].
+const SAMPLES: u64 = 100;
 
 /// The result of checking one page.
 #[derive(Debug, Default)]
@@ -49,11 +52,7 @@ impl Lesson {
             ..PageCheck::default()
         };
         let choices = page.choices.len();
-        // Append each choice again after the page's own claims, to evaluate it at a later instant.
-        let later = (slide.deadline.max(slide.until) + PLAY_ON).min(slide.scenario.until);
-        let again = slide.claims.iter().take(choices).map(|choice| Expect { when: When::At(later), ..choice.clone() });
-        let expect = slide.claims.iter().cloned().chain(again).collect();
-        let mut run = match Run::new(&Scenario { expect, ..slide.scenario.clone() }) {
+        let mut run = match Run::new(&Scenario { expect: slide.claims.clone(), ..slide.scenario.clone() }) {
             Ok(run) => run,
             Err(error) => return failed(error.message),
         };
@@ -102,19 +101,35 @@ impl Lesson {
                 report(event.offset, format!("no line since the previous event contains \"{words}\""));
             }
         }
-        if let Some(answer) = answer.filter(|answer| matches!(slide.claims[*answer].when, When::By(_))) {
-            run.set_recording(false);
-            run.run_until(Time(later.0 + 1));
-            let result = &run.expectations()[slide.claims.len() + answer];
-            if result.held == Some(false) {
-                let message = format!(
-                    "this answer does not stay true as the run continues: {}; use \"at\" if it describes one instant",
-                    result.detail
-                );
-                report(page.choices[answer].offset, message);
-            }
+        if let Some(word) = page.holds_until.as_ref().filter(|_| slide.holds_until < Some(end)) {
+            report(word.offset, "the answer must hold until the page stops: choose a later time".into());
+        } else if let Some(answer) = answer
+            && let Some((at, detail)) = slide.first_contradiction(answer, end)
+        {
+            let message = format!(
+                "this answer does not stay true: at {}ms, {detail}; if the question is about a passing state, say so \
+                 and set \"holds_until\"",
+                at.0 / 1_000
+            );
+            report(page.choices[answer].offset, message);
         }
         checked
+    }
+}
+
+impl Slide {
+    /// Plays the run on from `end`. Returns the first sampled instant at which choice `answer` is false, and why.
+    fn first_contradiction(&self, answer: usize, end: Time) -> Option<(Time, String)> {
+        let last = self.holds_until.unwrap_or(end + PLAY_ON).min(self.scenario.until);
+        let choice = self.claims.get(answer)?;
+        let instant = |sample: u64| Time(end.0 + last.0.saturating_sub(end.0) * sample / SAMPLES);
+        let expect = (0..=SAMPLES).map(|sample| Expect { when: When::At(instant(sample)), ..choice.clone() });
+        let mut run = Run::new(&Scenario { expect: expect.collect(), ..self.scenario.clone() }).ok()?;
+        run.set_recording(false);
+        run.run_until(Time(last.0 + 1));
+        let mut samples = (0..=SAMPLES).zip(run.expectations());
+        let (sample, result) = samples.find(|(_, result)| result.held == Some(false))?;
+        Some((instant(sample), result.detail.clone()))
     }
 }
 

@@ -18,7 +18,7 @@ pub use quorumscope_lesson::{Error, Lesson as File, MAX_BYTES, Page, decide};
 use quorumscope_lesson::{Script, SpannedString};
 
 pub use check::PageCheck;
-pub use show::PageDisplay;
+pub use show::{PageDisplay, Panels};
 
 use crate::scenarios;
 
@@ -113,6 +113,8 @@ pub struct Slide {
     pub until: Time,
     /// No choice comes true after this time.
     pub deadline: Time,
+    /// The time until which the answer must stay true, if the question is about a passing state.
+    pub holds_until: Option<Time>,
     /// The captions, in chronological order.
     pub captions: Vec<(Time, String)>,
     /// The panels and details.
@@ -191,8 +193,9 @@ fn slide(file: &File, page: &Page) -> Result<Slide, Error> {
             return Err(file.error(word.offset, format!("the glossary has no term \"{name}\"; remove its brackets")));
         }
     }
-    let show = PageDisplay::read(file, &page.show)?;
-    Ok(Slide { scenario, choices: choices.text, start, until, deadline, captions, show, claims })
+    let holds_until = page.holds_until.as_ref().map(|word| time(file, word)).transpose()?;
+    let show = PageDisplay::read(file, &page.show, scenario.protocol)?;
+    Ok(Slide { scenario, choices: choices.text, start, until, deadline, holds_until, captions, show, claims })
 }
 
 impl Slide {

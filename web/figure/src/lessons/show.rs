@@ -1,6 +1,6 @@
 //! The selection of panels and details on a lesson page.
 
-use quorumscope_lab::scenario::unknown;
+use quorumscope_lab::scenario::{ProtocolName, unknown};
 use quorumscope_lesson::SpannedString;
 
 use super::{Error, File};
@@ -14,6 +14,17 @@ const PLACES: [&[&str]; 2] = [&["cluster", "lanes", "round"], &["log", "board"]]
 const DETAILS: [&str; 10] =
     ["timeline", "terms", "roles", "timers", "disks", "clients", "heartbeats", "values", "commits", "legend"];
 
+/// The panels on the stage.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Panels {
+    /// The picture alone.
+    Picture,
+    /// The logs or the board alone.
+    Table,
+    /// The picture, with the logs or the board below it.
+    Both,
+}
+
 /// The panels and details that a page shows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PageDisplay {
@@ -21,6 +32,10 @@ pub struct PageDisplay {
     pub picture: Panel,
     /// The logs or the board, below the picture.
     pub below: Option<Panel>,
+    /// The panels on a large screen.
+    pub large: Panels,
+    /// The panels on a phone or a projector, where two would squeeze each other: the one that the page names first.
+    pub small: Panels,
     /// Whether the transport bar appears once the question is answered.
     pub timeline: bool,
     /// The details of the cluster.
@@ -30,7 +45,7 @@ pub struct PageDisplay {
 }
 
 impl PageDisplay {
-    pub(super) fn read(file: &File, words: &[SpannedString]) -> Result<Self, Error> {
+    pub(super) fn read(file: &File, words: &[SpannedString], protocol: ProtocolName) -> Result<Self, Error> {
         let (known, mut panels) = ([PLACES[0], PLACES[1], &DETAILS].concat(), [None; 2]);
         for SpannedString { text, offset: place } in words {
             if !known.contains(&text.as_str()) {
@@ -46,9 +61,22 @@ impl PageDisplay {
         }
         let shows = |name: &str| words.iter().any(|word| word.text == name);
         let [picture, below] = panels.map(|name| Panel::named(name?).ok());
+        let position = |names: &[&str]| words.iter().position(|word| names.contains(&word.text.as_str()));
+        // A chain of blocks is flat enough to fit below any picture.
+        let is_flat = below == Some(Panel::Board) && protocol == ProtocolName::HotStuff;
+        let (large, small) = match PLACES.map(position) {
+            [_, None] => (Panels::Picture, Panels::Picture),
+            [None, Some(_)] => (Panels::Table, Panels::Table),
+            [Some(_), Some(_)] if is_flat => (Panels::Both, Panels::Both),
+            [Some(picture), Some(table)] => {
+                (Panels::Both, if picture < table { Panels::Picture } else { Panels::Table })
+            }
+        };
         Ok(Self {
             picture: picture.unwrap_or(Panel::Cluster),
             below,
+            large,
+            small,
             timeline: shows("timeline"),
             // A lesson that selects nothing uses the laboratory's defaults.
             details: Details::of_lesson(|name| shows(name) || (words.is_empty() && name != "values")),

@@ -15,19 +15,19 @@ fn problems(text: &str) -> Vec<String> {
 
 /// The answer that each page's reason is written for.
 const EXPLAINED: [&[usize]; 13] = [
-    &[1, 1, 1],
-    &[3, 0, 1, 1],
-    &[1, 0, 1, 1],
-    &[1, 1, 1],
-    &[0, 1, 1, 1],
-    &[1, 1, 1, 1],
     &[1, 2, 0],
-    &[2, 1],
-    &[1, 1, 0, 1],
-    &[0, 2, 1, 0],
-    &[0, 1, 1],
-    &[1, 0, 0],
-    &[2, 1, 1],
+    &[3, 0, 1, 0],
+    &[2, 0, 1, 0],
+    &[0, 2, 1],
+    &[0, 1, 0, 1],
+    &[0, 1, 1, 0],
+    &[0, 2, 1],
+    &[0, 2, 1],
+    &[0, 1, 1, 0],
+    &[0, 2, 1, 1],
+    &[0, 0, 1],
+    &[1, 0, 1],
+    &[2, 0, 1],
 ];
 
 /// Each event that a lesson names occurs before its page stops.
@@ -69,13 +69,83 @@ fn check_rejects_claims_that_run_contradicts() {
     }
 }
 
+/// The example, with further steps after n2 has taken over.
+fn followed_by(steps: &str) -> String {
+    example().replace("timeout = \"n2\" }", &format!("timeout = \"n2\" }}, {steps}"))
+}
+
 #[test]
 fn check_rejects_answer_that_stops_being_true() {
-    let crashes_later = example().replace("timeout = \"n2\" }", "timeout = \"n2\" }, { at = \"1s\", crash = \"n2\" }");
-    let found = problems(&crashes_later);
-    assert!(matches!(&found[..], [problem] if problem.starts_with("this answer does not stay true")), "{found:?}");
-    let one_instant = crashes_later.replace("by = \"300ms\", leader", "at = \"300ms\", leader");
-    assert_eq!(problems(&one_instant), [""; 0]);
+    let crashes = followed_by("{ at = '1s', crash = 'n2' }");
+    let at_one_instant = crashes.replace("by = \"300ms\", leader", "at = \"300ms\", leader");
+    let returns = followed_by(
+        "{ at = '1s', crash = 'n2' }, { at = '1050ms', restart = 'n2' }, { at = '1060ms', timeout = 'n2' }",
+    );
+    for lesson in [crashes, at_one_instant, returns] {
+        let found = problems(&lesson);
+        assert!(matches!(&found[..], [problem] if problem.starts_with("this answer does not stay true")), "{found:?}");
+    }
+}
+
+#[test]
+fn holds_until_limits_how_long_answer_must_hold() {
+    let until = |time: &str| {
+        let page = format!("[[page]]\nholds_until = '{time}'");
+        problems(&followed_by("{ at = '1s', crash = 'n2' }").replace("[[page]]", &page)).concat()
+    };
+    assert_eq!(until("900ms"), "");
+    assert!(until("1100ms").starts_with("this answer does not stay true"));
+    assert!(until("100ms").starts_with("the answer must hold until the page stops"));
+}
+
+/// All other answers stay true as their runs play on, which `built_in_lessons_match_their_runs` checks.
+#[test]
+fn questions_about_passing_state_name_their_moment() {
+    for lesson in all() {
+        for page in lesson.file.pages.iter().filter(|page| page.holds_until.is_some()) {
+            let question = &page.question.text;
+            assert!(
+                ["in this term", "right now", "at once"].iter().any(|words| question.contains(words)),
+                "{question}"
+            );
+        }
+    }
+}
+
+/// A learner who always picks the same position, or by length, scores within three pages of random guessing.
+#[test]
+fn position_and_length_do_not_predict_answer() {
+    let mut pages: Vec<(Vec<usize>, usize)> = Vec::new();
+    for (lesson, answers) in all().zip(EXPLAINED) {
+        let lengths = |page: &Page| page.choices.iter().map(|choice| choice.statement.len()).collect();
+        pages.extend(lesson.file.pages.iter().map(lengths).zip(answers.iter().copied()));
+    }
+    let chance: f64 = pages.iter().map(|(lengths, _)| 1.0 / lengths.len() as f64).sum();
+    type Strategy = fn(&[usize]) -> Option<usize>;
+    let strategies: [(&str, Strategy); 5] = [
+        ("first", |_| Some(0)),
+        ("second", |_| Some(1)),
+        ("last", |lengths| Some(lengths.len() - 1)),
+        ("longest", |lengths| (0..lengths.len()).max_by_key(|choice| lengths[*choice])),
+        ("shortest", |lengths| (0..lengths.len()).min_by_key(|choice| lengths[*choice])),
+    ];
+    for (name, pick) in strategies {
+        let score = pages.iter().filter(|(lengths, answer)| pick(lengths) == Some(*answer)).count();
+        assert!((score as f64 - chance).abs() <= 3.0, "{name} is right on {score} pages, and chance on {chance:.1}");
+    }
+}
+
+#[test]
+fn small_screen_shows_panel_that_is_named_first() {
+    for (show, expected) in [
+        ("\"cluster\"", (Panels::Picture, Panels::Picture)),
+        ("\"log\"", (Panels::Table, Panels::Table)),
+        ("\"log\", \"cluster\"", (Panels::Both, Panels::Table)),
+        ("\"cluster\", \"log\"", (Panels::Both, Panels::Picture)),
+    ] {
+        let lesson = Lesson::read(&example().replace("\"cluster\"", show)).expect(show);
+        assert_eq!((lesson.slides[0].show.large, lesson.slides[0].show.small), expected, "{show}");
+    }
 }
 
 #[test]

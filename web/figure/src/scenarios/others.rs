@@ -55,7 +55,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         "A bad network|packet loss|retry|duplicate|reorder",
         600,
         &[
-            "A client is about to write x = 1. Follow a lost append (✕): how does the leader find out?",
+            "A client is about to write x = 1. Follow a lost AppendEntries (✕): how does the leader find out?",
             "Try other seeds: the same settings give a different history.",
         ],
         include_str!("../../scenarios/lossy.toml"),
@@ -77,7 +77,7 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         "Leadership is handed over|hand over|TimeoutNow|maintenance",
         2_000,
         &[
-            "A leadership transfer is about to start. Follow ◆ T: the target asks for votes immediately, without waiting for a timeout.",
+            "A leadership transfer is about to start. Follow TimeoutNow: the target requests votes immediately, without waiting for a timeout.",
             "Select a follower and transfer leadership to it.",
         ],
         include_str!("../../../../tests/scenarios/transfer.toml"),
@@ -242,8 +242,8 @@ pub static OTHERS: [BuiltInScenario; 36] = [
         "PBFT: two of four lie|byzantine|double spend|too many faults",
         1_000,
         &[
-            "One coin is about to be spent twice. Jump to the red triangle: what do n3 and n4 hold at the same index?",
-            "Which replica told the client that the coin is Ann's, and which that it is Bob's?",
+            "One coin is about to be spent twice. Jump to the red triangle: what have n3 and n4 committed at the same sequence number?",
+            "Ann and Bob each need two matching replies. Which replicas send them?",
         ],
         include_str!("../../../../tests/scenarios/pbft-two-liars.toml"),
     ),
@@ -279,8 +279,8 @@ pub static OTHERS: [BuiltInScenario; 36] = [
     ),
     shown(
         "hotstuff-chain",
-        "HotStuff's chain of three",
-        "|three-chain|blocks|quorum certificate|pipeline",
+        "HotStuff three-chain",
+        "HotStuff's chain of three|blocks|quorum certificate|pipeline",
         100,
         &[
             "A client is about to send x = 1. How many blocks follow its block before it is committed?",
@@ -366,8 +366,8 @@ pub static OTHERS: [BuiltInScenario; 36] = [
     ),
     shown(
         "paxos-chosen-unknown",
-        "Chosen, and nobody knows",
-        "|recovery",
+        "Chosen but not learned",
+        "Chosen, and nobody knows|recovery",
         100,
         &[
             "Watch instance 2: it is chosen just before n1 crashes. How does n5 find the value?",
@@ -377,8 +377,8 @@ pub static OTHERS: [BuiltInScenario; 36] = [
     ),
     shown(
         "paxos-members",
-        "Paxos changes its members",
-        "|reconfiguration|alpha window",
+        "Paxos reconfiguration",
+        "Paxos changes its members|alpha window",
         700,
         &[
             "n4 and n5 are about to replace n1 and n2. Which instance do they decide first?",

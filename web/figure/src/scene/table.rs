@@ -36,7 +36,7 @@ pub struct Table {
 pub struct Row {
     /// The node.
     pub node: NodeId,
-    /// Whether the node is running. If not, its durable log is drawn faded.
+    /// Whether the node is running. If not, the row shows its durable log.
     pub up: bool,
     /// Whether the node is a leader.
     pub leads: bool,
@@ -44,8 +44,12 @@ pub struct Row {
     pub part: MemberStatus,
     /// The node's commit index.
     pub commit: LogIndex,
-    /// The number of columns that a snapshot has replaced, and the snapshot's last index. Those columns have no cells.
+    /// The number of columns that a snapshot has replaced, and the last replaced index. Those columns have no cells.
     pub compacted: (u64, LogIndex),
+    /// The last index that the node's snapshot covers; 0 if the node has none.
+    pub snapshot: LogIndex,
+    /// The number of columns that the snapshot covers although the log retains their entries.
+    pub retained: u64,
     /// A snapshot that is being transferred to the node.
     pub arriving: Option<IncomingSnapshot>,
     /// One cell per column.
@@ -99,6 +103,7 @@ pub fn table(view: &View, fit: u64) -> Table {
             next: progress.is_some_and(|progress| progress.next == *index),
             matched: progress.is_some_and(|progress| progress.matched == *index),
         });
+        let snapshot = node.snapshot.as_ref().map_or(node.base.index, |meta| meta.index.max(node.base.index));
         Row {
             node: *id,
             up: up(node),
@@ -108,6 +113,8 @@ pub fn table(view: &View, fit: u64) -> Table {
             part: view.member_status_in(*id, &members),
             commit: node.status.commit,
             compacted: (compacted as u64, node.base.index),
+            snapshot,
+            retained: columns.iter().skip(compacted).filter(|index| **index <= snapshot).count() as u64,
             arriving: progress.and_then(|progress| arriving(progress.snapshot?, node, columns.get(compacted..)?)),
             cells: cells.collect(),
         }

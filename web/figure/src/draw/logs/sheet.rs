@@ -1,0 +1,123 @@
+//! The geometry of the log table.
+
+use quorumscope_lab::view::View;
+
+use crate::draw::text_fit::{LEADING, SMALL};
+use crate::scene::geometry::Point;
+use crate::scene::layout::Size;
+use crate::scene::table::{self, Table};
+
+/// The height of the header row of log indices, for small and for large cells.
+const HEAD: (f64, f64) = (22.0, 30.0);
+/// The row height of a table below the cluster.
+const PITCH: f64 = 25.0;
+/// From this row height on, a cell shows its term above its command.
+const LARGE_PITCH: f64 = 44.0;
+/// The maximum row height.
+const MAX_PITCH: f64 = 112.0;
+/// The minimum column width, and that of large cells in a narrow panel.
+const MIN_COLUMN: (f64, f64) = (68.0, 42.0);
+/// Below this width a panel is narrow.
+const NARROW: f64 = 520.0;
+/// The column counts that a growing log passes through, so that the cells do not shrink with every new entry.
+const COLUMN_STEPS: [u64; 6] = [4, 5, 7, 10, 14, 20];
+/// The maximum number of columns.
+const MAX_COLUMNS: u64 = 60;
+
+/// The preferred height of the log table at the given width, in pixels.
+#[must_use]
+pub fn height(view: &View, width: f64) -> f64 {
+    height_with_pitch(view, width, PITCH)
+}
+
+/// The height of a table of one-line cells whose rows are `pitch` pixels apart.
+#[must_use]
+pub fn height_with_pitch(view: &View, width: f64, pitch: f64) -> f64 {
+    HEAD.0 + view.nodes.len() as f64 * pitch + footer_height(if width < NARROW { 2 } else { 1 })
+}
+
+fn footer_height(lines: usize) -> f64 {
+    lines as f64 * LEADING + 6.0
+}
+
+fn large_pitch(view: &View, size: Size) -> f64 {
+    let rows = view.nodes.len().max(1) as f64;
+    ((size.height - HEAD.1 - footer_height(2)) / rows).min(size.width / 6.0).min(MAX_PITCH)
+}
+
+/// Whether a panel of this size has room for cells with two lines.
+pub(super) fn is_large(view: &View, size: Size) -> bool {
+    large_pitch(view, size) >= LARGE_PITCH
+}
+
+/// A log table and its dimensions in pixels.
+pub(super) struct Sheet {
+    pub table: Table,
+    /// The protocol's word for a term.
+    pub era: &'static str,
+    /// Whether the cells have two lines.
+    pub is_large: bool,
+    /// The upper edge of the header row.
+    pub top: f64,
+    /// The height of the header row.
+    pub head: f64,
+    /// The width of the row headers.
+    pub gutter: f64,
+    /// The distance between two columns.
+    pub column: f64,
+    /// The distance between two rows.
+    pub pitch: f64,
+    pub legend_lines: usize,
+}
+
+impl Sheet {
+    pub fn new(view: &View, size: Size) -> Self {
+        let rows = view.nodes.len().max(1) as f64;
+        let is_narrow = size.width < NARROW;
+        let is_large = is_large(view, size);
+        let head = if is_large { HEAD.1 } else { HEAD.0 };
+        let legend_lines = if is_large || is_narrow { 2 } else { 1 };
+        let spare = size.height - head - footer_height(legend_lines);
+        let pitch = if is_large { large_pitch(view, size) } else { (spare / rows).clamp(2.0, LARGE_PITCH) };
+        let gutter = match (is_large, size.width < 420.0) {
+            (true, _) => (pitch * 1.05).max(84.0),
+            (false, true) => 52.0,
+            (false, false) => 92.0,
+        };
+        let width = size.width - gutter - 6.0;
+        let most = (width / if is_large && is_narrow { MIN_COLUMN.1 } else { MIN_COLUMN.0 }) as u64;
+        let least = (width / (pitch * if is_large { 2.0 } else { 5.0 })).ceil() as u64;
+        // One column after the longest log stays empty for the next entry.
+        let needed = view.nodes.values().map(|node| node.last_index().0.saturating_add(1)).fold(least, u64::max);
+        let columns = COLUMN_STEPS.into_iter().find(|step| *step >= needed).unwrap_or(MAX_COLUMNS);
+        let table = table::table(view, columns.min(most).max(3));
+        let column = width / table.columns.len() as f64;
+        let top = ((spare - pitch * rows) / 2.0).max(0.0);
+        Self { table, era: view.era(), is_large, top, head, gutter, column, pitch, legend_lines }
+    }
+
+    /// The upper left corner of a cell.
+    pub fn corner(&self, row: usize, column: usize) -> Point {
+        Point::new(self.gutter + self.column * column as f64, self.top + self.head + self.pitch * row as f64)
+    }
+
+    /// The horizontal gap between two cells.
+    pub fn gap(&self) -> f64 {
+        (self.column * 0.07).clamp(5.0, 9.0)
+    }
+
+    /// The width and height of `count` adjacent cells.
+    pub fn cells(&self, count: usize) -> (f64, f64) {
+        (self.column * count as f64 - self.gap(), self.pitch * 0.82)
+    }
+
+    /// The font size of a single line in a cell.
+    pub fn font_size(&self) -> f64 {
+        (self.pitch * 0.68).min((self.pitch * 0.42).min(self.column / 7.0).clamp(SMALL, 16.0))
+    }
+
+    /// The factor by which outlines are thicker than those of a small cell.
+    pub fn weight(&self) -> f64 {
+        (self.pitch / 50.0).clamp(1.0, 1.7)
+    }
+}
