@@ -68,6 +68,7 @@ pub struct App {
     ring_size: Size,
     strip_width: f64,
     stage_width: f64,
+    stage_height: f64,
     watches: Vec<SizeWatch>,
     ring_watch: Option<(Element, SizeWatch)>,
     /// The stage element that `watches` observes.
@@ -162,6 +163,7 @@ impl Component for App {
             ring_size: Size::default(),
             strip_width: 800.0,
             stage_width: 860.0,
+            stage_height: 0.0,
             watches: Vec::new(),
             ring_watch: None,
             watched_stage: None,
@@ -205,7 +207,7 @@ impl Component for App {
             Message::Read(turn, trace) => self.open_file(context, turn, trace),
             Message::RingSize(size) => self.ring_size = size,
             Message::StripSize(size) => self.strip_width = size.width,
-            Message::StageSize(size) => self.stage_width = size.width,
+            Message::StageSize(size) => (self.stage_width, self.stage_height) = (size.width, size.height),
             Message::WindowSize(size) => self.window = size,
             Message::ReducedMotion(still) => self.model.pace = pace(still),
             Message::Reseed(seed) => {

@@ -77,7 +77,7 @@ impl App {
     }
 
     fn game(&self, game: &Game) -> Html {
-        let model = &self.model;
+        let (model, show) = (&self.model, &game.challenge.show);
         let (finished, inert) = (model.finished_turns(), model.blank);
         let props = PanelProps { game: game.clone(), finished, selected: model.selected_nodes(), on: self.on.clone() };
         html! {
@@ -89,7 +89,7 @@ impl App {
                         <div class="picture" ref={self.ring.clone()}>{ self.picture_of(model, &self.on) }</div>
                         <div class="caption">{ self.turn_caption(game, finished) }{ self.notice() }</div>
                     </div>
-                    if game.challenge.show.below.is_some() { { self.table_of(model, &self.on) } }
+                    if show.below.is_some() { { self.lesson_table(show, self.viewport().table_size(show, &model.cursor.view, self.stage_width)) } }
                 </main>
             </>
         }
