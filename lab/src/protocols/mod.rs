@@ -12,4 +12,4 @@ pub(crate) mod replica;
 mod spec;
 
 pub(crate) use spec::{Configure, ProtocolSpec, SettingField};
-pub use spec::{Feature, ProtocolName, Settings, is_kind};
+pub use spec::{Feature, ProtocolName, Settings, Timers, is_kind};

@@ -76,6 +76,39 @@ pub(crate) enum SettingField<'a> {
     Zones(&'a mut Vec<Vec<NodeId>>),
 }
 
+/// The timers with which a protocol detects a failed leader.
+#[derive(Debug)]
+pub struct Timers<'a> {
+    /// The timeout's key in `[protocol-config]`, such as `election_timeout`.
+    pub key: &'static str,
+    /// The timeout's range. A crash-tolerant protocol draws each timeout from it. A Byzantine one starts at the lower
+    /// bound and backs off up to the upper bound.
+    pub timeout: (&'a mut TimeDelta, &'a mut TimeDelta),
+    /// The interval between heartbeats, if the protocol sends them.
+    pub heartbeat: Option<&'a mut TimeDelta>,
+}
+
+impl Settings {
+    /// The timers of a protocol, for reading or changing them. [`Self::is_valid`] checks the result.
+    pub fn timers(&mut self, protocol: ProtocolName) -> Option<Timers<'_>> {
+        let (mut timeout, mut heartbeat) = (None, None);
+        for (key, field) in self.of_mut(protocol).fields() {
+            match field {
+                SettingField::Range(low, high) if key.ends_with("_timeout") => timeout = Some((key, (low, high))),
+                SettingField::Duration(span) if key == "heartbeat" => heartbeat = Some(span),
+                _ => {}
+            }
+        }
+        timeout.map(|(key, timeout)| Timers { key, timeout, heartbeat })
+    }
+
+    /// Whether a node of this protocol would start with these settings.
+    #[must_use]
+    pub fn is_valid(&self, protocol: ProtocolName) -> bool {
+        self.of(protocol).check().is_ok()
+    }
+}
+
 /// The settings of one protocol.
 pub(crate) trait Configure {
     /// The keys of `[protocol-config]`, in the order in which they are written.

@@ -14,6 +14,7 @@ use quorumscope_core::small_sort;
 use quorumscope_core::types::{NodeId, Time};
 
 use super::act::{self, Filter};
+use super::describe::ExecutedStep;
 use super::document::{Scenario, Step};
 use super::error::ScenarioError;
 use super::evaluate::{Evaluator, ExpectationResult};
@@ -42,6 +43,8 @@ pub struct Run {
     /// Whether a failed step is skipped. `skipped` lists those steps.
     lenient: bool,
     skipped: Vec<(Time, RunError)>,
+    /// The steps that have run. Only a lenient run logs them, so that searches do not pay for it.
+    executed: Vec<ExecutedStep>,
     ended: bool,
 }
 
@@ -94,6 +97,7 @@ impl Run {
             error: None,
             lenient: false,
             skipped: Vec::new(),
+            executed: Vec::new(),
             ended: false,
             scenario: Arc::new(scenario.clone()),
         })
@@ -293,6 +297,10 @@ impl Run {
         self.next
     }
 
+    pub(super) fn executed(&self) -> &[ExecutedStep] {
+        &self.executed
+    }
+
     fn fact_context(&self) -> FactContext<'_> {
         FactContext { simulation: &self.simulation, bindings: &self.bindings, fault_free: self.fault_free }
     }
@@ -348,6 +356,9 @@ impl Run {
         for (name, selector) in &step.bind {
             let meant = select::resolve(&self.simulation, &self.bindings, core::slice::from_ref(selector), &[])?;
             self.bindings.insert(name.clone(), meant);
+        }
+        if self.lenient {
+            self.executed.push(ExecutedStep::new(index, &self.simulation, &self.bindings));
         }
         if !step.expect.is_empty() {
             let scene =

@@ -52,10 +52,12 @@ fn fact(fact: &Fact) -> String {
         Fact::Leaders(count) => format!("{count} nodes lead"),
         Fact::Leader(node) => format!("{} leads", one(node)),
         Fact::NotLeader(node) => format!("a node other than {} leads", one(node)),
-        Fact::Role { node: nodes, is: role } => format!("{}: {}", all_of(nodes, "all nodes"), role.name()),
+        Fact::Role { node: nodes, is: role } => {
+            format!("the role of {} is {}", all_of(nodes, "all nodes"), role.name())
+        }
         Fact::Term(Comparison { node, is }) => {
             let whose = if node.is_empty() { String::new() } else { format!(" of {}", all_of(node, "")) };
-            format!("term{whose}: {}", bound(is))
+            format!("the term{whose} is {}", bound(is))
         }
         Fact::Vote { node, is: candidate } => {
             let candidate = candidate.as_ref().map_or_else(|| "nobody".into(), one);

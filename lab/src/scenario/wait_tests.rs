@@ -64,7 +64,7 @@ fn waiting_steps_run_in_sequence() {
     let run = ended(&scenario);
     assert!(run.error().is_none() && run.succeeded(), "{:?} {:?}", run.error(), run.expectations());
     let texts: Vec<&str> = run.expectations().iter().map(|result| result.sentence.as_str()).collect();
-    assert_eq!(texts[1], "After request-vote from n2 to n3, old was sent: there is no leader; n2: candidate.");
+    assert_eq!(texts[1], "After request-vote from n2 to n3, old was sent: there is no leader; the role of n2 is candidate.");
     let settled: Vec<_> = run.expectations().iter().map(|result| result.settled.expect("at the end")).collect();
     assert!(settled[1] < settled[2] && settled[2] < Time(2_000_000), "{settled:?}");
     assert_eq!(Scenario::from_toml(&scenario.to_toml()).as_ref(), Ok(&scenario), "{}", scenario.to_toml());
@@ -113,8 +113,8 @@ fn unmet_wait_reports_missing_trigger() {
     let late = "[[step]]\nwhen = \"n2 is in term 9\"\nwithin = \"2s\"\ncrash = \"n2\"\n";
     assert_eq!(
         error(late),
-        "step 1 (when term of n2: 9: crash = \"n2\"): within 2s this condition was not met: term of n2: 9 (n2 is in \
-         term 1)"
+        "step 1 (when the term of n2 is 9: crash = \"n2\"): within 2s this condition was not met: \
+         the term of n2 is 9 (n2 is in term 1)"
     );
     let lost = "[[step]]\nafter = { arrived = \"install-snapshot\", to = \"n2\" }\ncrash = \"n2\"\n[[step]]\ndelay = \"1s\"\nheal = true\n";
     assert_eq!(
