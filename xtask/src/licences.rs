@@ -1,11 +1,11 @@
 //! Checks that all dependencies can be distributed under the project's licence.
 //!
-//! The declared licences of all dependencies for the host and wasm targets are compared with an allowlist. Any other
-//! package needs an exception with a reason.
+//! The declared licences of all dependencies for the host and wasm targets are compared with an allowlist, and so
+//! are those of the npm packages that are bundled into the page. Any other package needs an exception with a reason.
 
 use crate::paths;
 use anyhow::{Context as _, Result, bail};
-use serde_json::Value;
+use serde_json::{Value, json};
 use spdx::{Expression, ParseMode};
 
 /// Permissive licences, which require at most that their text is included.
@@ -39,13 +39,21 @@ pub fn check() -> Result<()> {
     let mut command = paths::cargo(&arguments);
     command.args([host, "--filter-platform", "wasm32-unknown-unknown"]);
     let metadata: Value = serde_json::from_slice(&paths::output(&mut command)?)?;
-    let packages = metadata["packages"].as_array().context("cargo metadata lists no packages")?;
+    let mut packages = metadata["packages"].as_array().context("cargo metadata lists no packages")?.clone();
+    packages.extend(bundled(&serde_json::from_slice(&std::fs::read(paths::root().join("xtask/package-lock.json"))?)?)?);
     let rejected: Vec<String> = packages.iter().filter_map(violation).collect();
     if !rejected.is_empty() {
         bail!("{}", rejected.join("\n"));
     }
     eprintln!("{} packages, each with an allowed licence", packages.len());
     Ok(())
+}
+
+/// The name and the licence of each package in an npm lock file that is not only a development tool.
+fn bundled(lock: &Value) -> Result<Vec<Value>> {
+    let packages = lock["packages"].as_object().context("xtask/package-lock.json lists no packages")?;
+    let shipped = packages.iter().filter(|(path, package)| !path.is_empty() && package["dev"] != true);
+    Ok(shipped.map(|(path, package)| json!({ "name": path, "license": package["license"] })).collect())
 }
 
 fn violation(package: &Value) -> Option<String> {
@@ -61,7 +69,6 @@ fn violation(package: &Value) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
 
     #[test]
     fn licence_check_evaluates_spdx_expressions() {
@@ -70,5 +77,13 @@ mod tests {
         assert!(!rejected("GPL-3.0-only OR MIT"));
         assert!(rejected("MIT AND GPL-3.0-only"));
         assert!(rejected("words that are no licence"));
+    }
+
+    #[test]
+    fn licence_check_covers_bundled_npm_packages() {
+        let (tool, shipped) = (json!({ "dev": true, "license": "MPL-2.0" }), json!({ "license": "GPL-3.0-only" }));
+        let packages = bundled(&json!({ "packages": { "": {}, "tool": tool, "shipped": shipped } })).unwrap();
+        let rejected: Vec<String> = packages.iter().filter_map(violation).collect();
+        assert!(matches!(&rejected[..], [only] if only.starts_with("shipped: ")), "{rejected:?}");
     }
 }

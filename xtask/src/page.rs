@@ -28,6 +28,9 @@ pub const TAB: &str = "quorumscope_tab";
 /// The module of `map.html`.
 const MAP: &str = "map_engine";
 
+/// The bundle of the scenario editor, which is loaded on first use. Without it, the page edits in a plain text field.
+pub const EDITOR: &str = "laboratory/codemirror.js";
+
 /// The samples that `analysis.html` offers as its example.
 const EXAMPLE: [&str; 3] = ["hashicorp-raft-1.log", "hashicorp-raft-2.log", "hashicorp-raft-3.log"];
 
@@ -78,9 +81,13 @@ pub fn build_into(build: Build, out: &Path) -> Result<()> {
         fs::copy(paths::root().join("tests/samples").join(name), staging.join("example").join(name))?;
     }
     match (has_node(), build) {
-        (false, _) => eprintln!("note: without Node 20 and npm, the page is not compressed and has no figures"),
-        (true, Build::Dev) => element::build_unsplit(&modules, &staging)?,
+        (false, _) => eprintln!("note: without Node 20 and npm, the page has no compression, figures or CodeMirror"),
+        (true, Build::Dev) => {
+            bundle_editor(&staging)?;
+            element::build_unsplit(&modules, &staging)?;
+        }
         (true, Build::Release) => {
+            bundle_editor(&staging)?;
             element::build(&staging)?;
             size::compress(&staging)?;
         }
@@ -124,6 +131,11 @@ fn stage_laboratory(modules: &Path, build: Build, out: &Path) -> Result<PathBuf>
     paths::copy_files(&paths::root().join("tests/scenarios/witness"), &staging.join("laboratory/witness"), |_| true)?;
     bind(&modules.join("quorumscope-web.wasm"), PAGE, build, &staging.join("laboratory"))?;
     Ok(staging)
+}
+
+fn bundle_editor(out: &Path) -> Result<()> {
+    tools::npm()?;
+    paths::run(Command::new("node").arg(paths::root().join("web/editor/build.mjs")).arg(out.join(EDITOR)))
 }
 
 fn is_page(file: &Path) -> bool {

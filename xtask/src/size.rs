@@ -12,9 +12,10 @@ use std::process::Command;
 type Files = fn(&str) -> bool;
 
 /// The size budget of each download, in brotli-compressed bytes.
-const BUDGETS: [(&str, u64, Files); 8] = [
+const BUDGETS: [(&str, u64, Files); 9] = [
     ("the page", 1_060_000, opens_the_page),
     ("trace files", 236_000, |name| name.contains(crate::page::TRACES)),
+    ("the scenario editor", 85_000, |name| name == crate::page::EDITOR),
     ("the log analyzer", 700_000, shows_an_analysis),
     ("the map", 500_000, |name| name.starts_with("map")),
     ("a tab as a node", 300_000, |name| {
@@ -30,6 +31,7 @@ fn opens_the_page(name: &str) -> bool {
     let others = ["quorum-scope.", "embed", "snippets.html", "map", "tab", "docs/", "example/", "laboratory/witness/"];
     !others.iter().any(|other| name.starts_with(other))
         && !name.contains(crate::page::TRACES)
+        && name != crate::page::EDITOR
         && !shows_an_analysis(name)
 }
 
