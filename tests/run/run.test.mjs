@@ -144,7 +144,7 @@ test("an open tab keeps its run and its build through both handovers", async (co
   assert.equal(await until("the browser", () => run.read("opened")), url);
   const tab = await open(context, `${url}#laboratory`);
   await tab.getByTestId("node-n1").locator(".name").click();
-  await tab.getByTestId("crash").first().click();
+  await tab.getByTestId("menu-crash").click();
   await tab.locator("[data-status=crashed]").first().waitFor();
   await tab.evaluate(() => (window.neverReloaded = true));
 

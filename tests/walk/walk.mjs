@@ -46,7 +46,7 @@ const STEPS = {
     await tab.press(END_KEY);
     const old = await tab.until("a leader", leader);
     await tab.click(`${id(`node-${old}`)} .name`);
-    await tab.click(id("crash"));
+    await tab.click(id("menu-crash"));
     await tab.until("the crash", text, `[data-node="${old}"][data-status="crashed"]`);
     await tab.click(id("play"));
     await tab.until("another leader", leader, old);

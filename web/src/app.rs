@@ -32,6 +32,7 @@ mod caption;
 mod files;
 mod learn;
 mod pair;
+mod panels;
 mod picture;
 mod shell;
 
@@ -237,11 +238,14 @@ impl Component for App {
         let viewport = self.viewport();
         let focus = self.focus.clone();
         html! {
-            <div class={classes!("app", viewport.names(), model.lecture.then_some("lecture"), model.playing.then_some("playing"), model.pair.as_ref().map(|_| "paired"))} style={model.lecture.then(|| format!("zoom:{0:.3};--scale:{0:.3}", viewport.scale))} onclick={Callback::from(|event: MouseEvent| js::release(&event))} onchange={Callback::from(move |_: Event| focus.leave_list())}>
+            <div class={classes!("app", viewport.names(), model.lecture.then_some("lecture"), model.playing.then_some("playing"), model.pair.as_ref().map(|_| "paired"), model.is_editing().then_some("editing"), model.debugger.list.as_ref().map(|_| "debugging"))} style={model.lecture.then(|| format!("zoom:{0:.3};--scale:{0:.3}", viewport.scale))} onclick={Callback::from(|event: MouseEvent| js::release(&event))} onchange={Callback::from(move |_: Event| focus.leave_list())}>
                 { self.top(true) }
                 <aside class={classes!("panel", "lesson", sheet(Sheet::Lesson))} {inert} aria-label={regions::LESSON}>
                     { self.sheet_close() }
-                    { part(lesson::Props { name, live, file: model.file.clone(), files: self.files.clone(), computing: model.computing(), scenario: model.scenario.clone(), reseed: self.reseed.clone(), on: self.on.clone() }, lesson::lesson) }
+                    { self.scenario_tabs() }
+                    if model.is_editing() { { self.editor() } } else {
+                        { part(lesson::Props { name, live, file: model.file.clone(), files: self.files.clone(), computing: model.computing(), scenario: model.scenario.clone(), steps: model.steps.clone(), reseed: self.reseed.clone(), on: self.on.clone() }, lesson::lesson) }
+                    }
                 </aside>
                 <main ref={self.stage.clone()} class={classes!("stage", views, model.computing().map(|_| "computing"))} {inert} aria-label={regions::STAGE}>
                     if let Some(pair) = &model.pair { { self.pair_stage(pair) } } else {
@@ -258,11 +262,15 @@ impl Component for App {
                 </main>
                 <aside class={classes!("panel", "inspect", sheet(Sheet::Inspector))} {inert} aria-label={regions::INSPECTOR}>
                     { self.sheet_close() }
-                    <div class="upper" key={model.run}>{ self.about_pair() }{ self.inspector() }</div>
-                    <div class="lower" key={model.run}>{ self.clients() }{ self.checks() }</div>
+                    { self.inspector_tabs() }
+                    if let Some(list) = &model.debugger.list { { self.debugger(list) } } else {
+                        <div class="upper" key={format!("upper-{}", model.run)}>{ self.about_pair() }{ self.inspector() }</div>
+                        <div class="lower" key={format!("lower-{}", model.run)}>{ self.clients() }{ self.checks() }</div>
+                    }
                 </aside>
                 <footer class="time" {inert} aria-label={regions::TIMELINE}>
                     { self.timeline() }
+                    if model.is_editing() { { self.step_lane() } }
                 </footer>
                 <p class="aloud" aria-live="polite" data-testid="narration">{ &model.narration }</p>
                 if model.blank { { self.blank() } }

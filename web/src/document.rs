@@ -47,6 +47,11 @@ impl Document {
         &self.text
     }
 
+    /// Returns the TOML text without copying it.
+    pub fn shared_text(&self) -> Rc<str> {
+        Rc::clone(&self.text)
+    }
+
     /// Whether there is no scenario.
     pub fn is_empty(&self) -> bool {
         self.text.is_empty()

@@ -8,6 +8,7 @@ use quorumscope_core::record::Command as World;
 use quorumscope_core::types::NodeId;
 use quorumscope_lab::view::Liveness;
 
+use crate::model::editor::EditAction;
 use crate::model::lesson::{LessonAction, LessonState, Phase};
 use crate::model::selection::{Selection, Sheet, Tool, Views};
 use crate::model::speed::Speed;
@@ -93,6 +94,8 @@ fn resolve(name: &str, value: &str, model: &Model) -> Option<Command> {
         "redo" if model.can_redo() => Action::Redo,
         "copy-link" => return Some(Command::Link { lecture: false }),
         "copy-lecture-link" => return Some(Command::Link { lecture: true }),
+        "scenario-typed" => Action::Edit(EditAction::Type(value.into())),
+        "scenario-idle" => Action::Edit(EditAction::Idle),
         "save-trace" => Action::SaveTrace,
         "embed" => return Some(Command::Embed),
         "partition" => match model.tool {

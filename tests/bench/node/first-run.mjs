@@ -21,7 +21,7 @@ process.on("exit", () => run.kill());
 async function crashNode(url) {
   await tab.goto(`${url}#laboratory`);
   await tab.getByTestId("node-n1").locator(".name").click();
-  await tab.getByTestId("crash").first().click();
+  await tab.getByTestId("menu-crash").click();
   await tab.locator("[data-status=crashed]").first().waitFor();
   await tab.evaluate(() => (window.neverReloaded = true));
   report("=> an interactive cluster");

@@ -7,6 +7,7 @@
 
 use quorumscope_core::record::Command;
 use quorumscope_core::types::{NodeId, Time};
+use quorumscope_lab::scenario::StepSummary;
 
 use crate::document::Document;
 use crate::scene::lanes;
@@ -18,6 +19,8 @@ use crate::words;
 
 pub mod breaking;
 pub mod cursor;
+pub mod debugger;
+pub mod editor;
 mod edits;
 pub mod hint;
 pub mod insight;
@@ -58,6 +61,12 @@ pub struct Model {
     pub file: Option<String>,
     /// The names that edges subscribe to in the scenario.
     pub subscribed: Shared<Vec<String>>,
+    /// The time and the sentence of each of the scenario's steps.
+    pub steps: Shared<Vec<StepSummary>>,
+    /// The scenario editor.
+    pub editor: editor::Editor,
+    /// The node table and the event list.
+    pub debugger: debugger::Debugger,
     /// The results of the scenario's expectations.
     pub expectations: Shared<Vec<Expectation>>,
     /// Whether playback is running.
@@ -217,6 +226,10 @@ pub enum Action {
     Act(Command),
     /// Toggle a rule, or control the counterexample search.
     Break(breaking::SearchAction),
+    /// Edit the scenario.
+    Edit(editor::EditAction),
+    /// Use the node table or the event list.
+    Debug(debugger::DebugAction),
     /// Undo the last edit.
     Undo,
     /// Redo the last undone edit.
@@ -297,6 +310,9 @@ impl Model {
             scenario: Document::default(),
             file: None,
             subscribed: Shared::default(),
+            steps: Shared::default(),
+            editor: editor::Editor::default(),
+            debugger: debugger::Debugger::default(),
             expectations: Shared::default(),
             playing: live,
             speed: if live { Speed::REAL } else { Speed::NORMAL },
@@ -347,11 +363,15 @@ impl Model {
     /// Applies one action and returns its effects.
     pub fn update(&mut self, action: Action) -> Vec<Effect> {
         let before = self.cursor.time;
-        let mut effects = self.reduce_both(action);
+        let mut effects = self.before_action(&action);
+        self.reveal_inspector(&action);
+        effects.extend(self.reduce_both(action));
+        effects.extend(self.after_action());
         effects.extend(self.reveal());
         if let Some(search) = &mut self.search {
             search.follow(&self.cursor.timeline);
         }
+        self.follow_events();
         self.notify_skipped(before);
         self.update_narration();
         if self.shown_views() == Views::Lanes {
@@ -439,6 +459,8 @@ impl Model {
             Action::Sheet(sheet) => self.sheet = sheet,
             Action::Act(command) => return self.act(command),
             Action::Break(action) => return self.on_search_action(action),
+            Action::Edit(action) => self.edit(action),
+            Action::Debug(action) => return self.debug(action),
             Action::Undo => return self.undo_or_redo(true),
             Action::Redo => return self.undo_or_redo(false),
             Action::Open { scenario, at } => {

@@ -112,7 +112,7 @@ impl Model {
     #[must_use]
     pub fn shown(&self) -> (Micros, Micros) {
         let began = self.cursor.began;
-        let end = self.cursor.known.max(self.cursor.time).max(began + 1_000.0);
+        let end = self.cursor.known.max(self.cursor.time).max(self.editor_horizon()).max(began + 1_000.0);
         match self.window {
             Some(window) if window < end - began => {
                 let from = (self.cursor.time - window * 0.6).clamp(began, end - window);

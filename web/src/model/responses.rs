@@ -2,6 +2,7 @@
 
 use quorumscope_core::record::Command;
 use quorumscope_core::types::Time;
+use quorumscope_lab::scenario::Scenario;
 
 use super::cursor::{CursorPosition, instant};
 use super::playing::{AHEAD, SeekTarget};
@@ -49,6 +50,9 @@ impl Model {
                 self.notice = Some(Notice { text: reason, bad: true, undo: false });
             }
             Response::Expectations(expectations) => self.expectations = Shared::new(expectations),
+            // These are the steps of an older scenario.
+            Response::Steps(_) if self.editor.is_ahead() => {}
+            Response::Steps(steps) => self.steps = Shared::new(steps),
             Response::Choices(choices) => self.judged(&choices),
             Response::Finished { problem } => {
                 self.finished = true;
@@ -89,8 +93,9 @@ impl Model {
         self.cursor.clear();
     }
 
-    /// Stores the source's current scenario, and caches the subscriptions that the panels often read.
-    fn store_scenario(&mut self, scenario: Document) {
+    /// Stores the source's current scenario, and caches the steps and subscriptions that the panels often read.
+    pub(super) fn store_scenario(&mut self, scenario: Document) {
+        self.steps = Shared::new(scenario.parsed().map(Scenario::step_summaries).unwrap_or_default());
         self.subscribed = Shared::new(scenario.subscribed());
         self.scenario = scenario;
     }

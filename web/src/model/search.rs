@@ -34,7 +34,7 @@ pub struct Search {
 }
 
 /// The search covers at most this many of the newest records. More would make typing slow.
-const SEARCHED: u64 = 60_000;
+pub(super) const SEARCHED: u64 = 60_000;
 
 /// The maximum number of hits, far more than a user would step through.
 const HITS: usize = 2_000;
@@ -98,7 +98,7 @@ impl Search {
 }
 
 /// The hit for a record. A message is visible once it leaves, and an event once it has happened.
-fn hit(timeline: &Timeline, record: &Record, after: u64) -> Hit {
+pub(super) fn hit(timeline: &Timeline, record: &Record, after: u64) -> Hit {
     let message = matches!(record.body, Body::Sent { .. });
     let left = message.then(|| timeline.departure(record.id, 0)).flatten();
     let position = left.unwrap_or(after);

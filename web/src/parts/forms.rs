@@ -9,7 +9,7 @@ use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::record::{Command, EarlyAckOutcome, Verdict};
 use quorumscope_core::small_sort;
 use quorumscope_core::types::{ClientId, NodeId, TimeDelta};
-use quorumscope_lab::check::property::EDGE_STATE;
+use quorumscope_lab::check::property::{self, EDGE_STATE};
 use quorumscope_lab::scenario::ProtocolName;
 use quorumscope_lab::trace::view_model::{self, Glyph};
 use quorumscope_lab::view::{OperationView, View, Violation};
@@ -41,6 +41,21 @@ pub struct ClientsProps {
 /// At most this many operations are listed.
 const OPERATIONS: usize = 5;
 
+/// The operation with which a client opens its session. Sessions are folded away.
+const OPENS_SESSION: &str = "open a session";
+
+/// The properties that the papers state. The other checks are folded away while they hold.
+const MAIN_PROPERTIES: [&str; 8] = [
+    property::ELECTION_SAFETY,
+    property::LEADER_APPEND_ONLY,
+    property::LOG_MATCHING,
+    property::LEADER_COMPLETENESS,
+    property::STATE_MACHINE_SAFETY,
+    property::AGREEMENT,
+    property::VALIDITY,
+    property::INTEGRITY,
+];
+
 /// The clients' operations, latest first, and the form for the next.
 pub fn clients(props: &ClientsProps) -> Html {
     let mut operations: Vec<(ClientId, &OperationView)> = props
@@ -50,6 +65,8 @@ pub fn clients(props: &ClientsProps) -> Html {
         .flat_map(|(id, client)| client.operations.iter().rev().take(OPERATIONS).map(|operation| (*id, operation)))
         .collect();
     small_sort::sort(&mut operations, |a, b| a.1.invoked_at > b.1.invoked_at);
+    let (sessions, mut operations): (Vec<_>, Vec<_>) =
+        operations.into_iter().partition(|(_, it)| it.operation == OPENS_SESSION);
     operations.truncate(OPERATIONS);
     let protocol = props.view.protocol_name();
     html! {
@@ -62,6 +79,11 @@ pub fn clients(props: &ClientsProps) -> Html {
             if props.offers.propose {
                 if props.machine == MachineKind::Kv { <Propose to={props.to} {protocol} reads={props.offers.reads} on={props.on.clone()} /> }
                 else { <Order key={props.machine.name()} to={props.to} {protocol} machine={props.machine} reads={props.offers.reads} on={props.on.clone()} /> }
+            }
+            if !sessions.is_empty() {
+                <details><summary data-testid="sessions">{ words::SESSIONS }</summary>
+                    <ul>{ for sessions.into_iter().take(OPERATIONS).map(|(id, operation)| line(id, operation, props.machine)) }</ul>
+                </details>
             }
         </section>
     }
@@ -156,13 +178,12 @@ fn Propose(props: &ProposeProps) -> Html {
             <button class="primary" data-testid="propose-set" type="submit" disabled={empty}>{ act::SET }</button>
             <button data-testid="propose-get" type="button" disabled={empty} onclick={Callback::from(move |_: MouseEvent| get())}>{ act::GET }</button>
             <button data-testid="propose-delete" type="button" disabled={empty} onclick={Callback::from(move |_: MouseEvent| delete())}>{ act::DELETE }</button>
-            if props.reads {
-                <p class="reads" role="group" aria-label={act::READS}>
-                    <span>{ act::READS }</span>
-                    { for ways(props.protocol, query.as_ref(), props.to, &props.on) }
-                </p>
-            }
             <p class="quiet">{ if empty { act::NO_KEY.to_owned() } else { props.to.map_or_else(|| props.protocol.presentation().request_routing.to_owned(), act::to) } }</p>
+            if props.reads {
+                <details><summary data-testid="read-modes">{ act::READS }</summary>
+                    <p class="reads">{ for ways(props.protocol, query.as_ref(), props.to, &props.on) }</p>
+                </details>
+            }
         </form>
     }
 }
@@ -235,14 +256,13 @@ fn Order(props: &OrderProps) -> Html {
                 <p class="quiet">{ match read { Err(why) => why, Ok(_) => props.to.map_or_else(|| props.protocol.presentation().request_routing.to_owned(), act::to) } }</p>
             </form>
             if props.reads {
-                <form class="propose order" onsubmit={look} aria-label={act::READS}>
+                <details><summary data-testid="read-modes">{ act::READS }</summary><form class="propose order" onsubmit={look} aria-label={act::READS}>
                     <p class="reads">
-                        <span>{ act::READS }</span>
                         <input data-testid="read-name" aria-label={act::NAME} value={(*name).clone()} oninput={write(&name)} maxlength="48" autocomplete="off" spellcheck="false" />
                         { for ways(props.protocol, query.as_ref().ok(), props.to, &props.on) }
                     </p>
                     if let Err(why) = query { <p class="quiet">{ why }</p> }
-                </form>
+                </form></details>
             }
         </>
     }
@@ -284,18 +304,24 @@ pub fn checks(props: &ChecksProps) -> Html {
             others.push(violation);
         }
     }
+    let is_main = |name: &&&str| MAIN_PROPERTIES.contains(name) || broken(name).is_some();
+    let minor: Vec<&str> = properties.iter().filter(|name| checked(name) && !is_main(name)).copied().collect();
+    let holds = |name: &'static str| html! { <li class="ok" key={name}><i>{ "✓" }</i><b>{ name }</b></li> };
     html! {
         <section class="checks" data-testid="checks">
             <h2>{ inspect::CHECKS }</h2>
             <ul>
-                { for properties.iter().filter(checked).map(|name| match broken(name) {
-                    None => html! { <li class="ok" key={*name}><i>{ "✓" }</i><b>{ *name }</b></li> },
+                { for properties.iter().filter(is_main).map(|name| match broken(name) {
+                    None => holds(name),
                     Some(violation) => html! { <li class="bad" key={*name}><i>{ "✕" }</i><b>{ *name }</b><span>{ &violation.detail }</span></li> },
                 }) }
                 { for others.into_iter().map(|violation| html! {
                     <li class="bad"><i>{ "✕" }</i><b>{ &violation.property }</b><span>{ &violation.detail }</span></li>
                 }) }
             </ul>
+            if !minor.is_empty() {
+                <details><summary data-testid="minor-checks">{ words::minor(minor.len()) }</summary><ul>{ for minor.into_iter().map(holds) }</ul></details>
+            }
             if !props.expectations.is_empty() {
                 <h2>{ inspect::EXPECTED }</h2>
                 <ul>{ for props.expectations.iter().zip(&props.verdicts).map(|(expected, verdict)| {

@@ -15,11 +15,13 @@ use quorumscope_lab::trace::view_model;
 use quorumscope_lab::view::{Liveness, NodeView, View};
 use yew::prelude::*;
 
+use super::debugger;
 use super::glossary::explained;
 use super::icons::{Icon, glyph};
 use super::members::actions_of_member;
 use super::operations::{actions_of_disk, actions_of_link, actions_of_message, actions_of_node, byzantine_actions};
 use crate::model::Action;
+use crate::model::debugger::Column;
 use crate::model::insight::{AttackState, EventRow, Explained, Insight, UnsentReason};
 use crate::model::selection::Selection;
 use crate::parts::emits;
@@ -90,7 +92,7 @@ pub fn inspector(props: &Props) -> Html {
     }
 }
 
-/// The answers to "why?". They are above the data, because users want them most.
+/// The answers to "why?". They come right after a node's state, and before all other data.
 fn why(props: &Props) -> Html {
     let answer = |why: &Explained| {
         html! {
@@ -128,8 +130,6 @@ fn of_node(id: NodeId, props: &Props) -> Html {
     let Some(node) = props.view.nodes.get(&id) else { return Html::default() };
     let status = &node.status;
     let up = matches!(node.liveness, Liveness::Up | Liveness::Paused);
-    let look = props.view.role_display(node);
-    let nobody = |node: Option<NodeId>| node.map_or_else(|| inspect::NOBODY.to_owned(), |node| node.to_string());
     let durable_log = node.durable.0.min(node.last_index().0);
     let (members, cluster) = (props.view.members_at(node), props.view.members());
     let rounds = props.insight.rounds.as_ref();
@@ -137,17 +137,15 @@ fn of_node(id: NodeId, props: &Props) -> Html {
     html! {
         <>
             <h2>{ words::inspector::node(id) }{ close(props) }</h2>
-            { actions_of_node(id, node, cluster.is_voter(id), props.offers, &props.on) }{ why(props) }
             if let Some(at) = props.insight.silent_since.filter(|_| up && !props.offers.past) {
                 <p class="note" data-testid="silent">{ words::inspector::silent(id, at) }</p>
             }
+            <dl class="node-state" data-testid="node-state">{ for Column::of_node(&props.view).iter().map(|column| html! {
+                <div>{ row(&words::debugger::column(*column, props.view.era()), debugger::value(*column, &props.view, id, None)) }</div>
+            }) }</dl>
+            if !status.progress.is_empty() { { progress(id, node, props) } }
+            { actions_of_node(id, node, cluster.is_voter(id), props.offers, &props.on) }{ why(props) }
             <dl class="values">
-                { row(inspect::ROLE, view_model::marked(look.text, node.is_byzantine, verdict.is_some())) }
-                if up {
-                    { row(&words::inspector::era(props.view.era()), html! { <b class="hued" data-hue={hue_in(&props.view, status.term).to_string()}>{ status.term.within_instance().0 }</b> }) }
-                    if props.view.protocol_name().supports(Feature::Votes) { { row(inspect::VOTED_FOR, nobody(status.voted_for)) } }
-                    { row(inspect::LEADER, status.leader.map_or_else(|| inspect::UNKNOWN.to_owned(), |leader| leader.to_string())) }
-                }
                 if let Some(lies) = &props.insight.lies { { row(inspect::LIES, attack_rows(lies, props)) } }
                 if let Some(verdict) = verdict { { row(inspect::CONVICTED, html! { <span data-testid="verdict"><b>{ words::inspector::at(verdict.at) }</b>{ ": " }{ verdict.text }</span> }) } }
                 if let Some(threat) = view_model::threat(&props.view, node) { { row(inspect::THREAT, html! { <span data-testid="threat"><b>{ threat.level }</b>{ ": " }{ threat.reasons }</span> }) } }
@@ -166,9 +164,8 @@ fn of_node(id: NodeId, props: &Props) -> Html {
                 }
                 if let Some(timer) = status.timer { { row(view_model::timer_label(timer.kind), words::inspector::timer(&timer)) } }
                 { row(inspect::DISK, disk(node, durable_log)) }
-                { row(inspect::STARTS, node.incarnation.0.to_string()) }
+                if node.incarnation.0 > 1 { { row(inspect::RESTARTS, (node.incarnation.0 - 1).to_string()) } }
             </dl>
-            if !status.progress.is_empty() { { progress(id, node, props) } }
             if let Some((through, rows)) = &props.insight.state { { state(*through, rows) } }
             if props.offers.past && props.offers.crash { { byzantine_actions(id, props.insight.lies.as_ref(), &props.view, &props.on) } }
             if props.offers.members { { actions_of_member(id, &props.view, subscribing(props), &props.on) } }
@@ -227,15 +224,15 @@ fn progress(id: NodeId, node: &NodeView, props: &Props) -> Html {
         if members.is_observer(known.node) { 0 } else { entries }
     };
     html! {
-        <details data-testid="progress"><summary>{ inspect::PROGRESS }</summary><table class="progress" aria-label={inspect::PROGRESS}>
-            <thead><tr><th></th><th>{ words::inspector::MATCH }</th><th>{ words::inspector::NEXT }</th><th>{ words::inspector::HEARD }</th></tr></thead>
+        <table class="progress" aria-label={inspect::PROGRESS} data-testid="progress">
+            <thead><tr><th>{ words::inspector::PEER }</th><th>{ words::inspector::NEXT }</th><th>{ words::inspector::MATCH }</th><th>{ words::inspector::HEARD }</th></tr></thead>
             <tbody>{ for node.status.progress.iter().filter(|known| known.node != id).map(|known| html! {
                 <tr key={known.node.0} data-testid={format!("progress-{}", known.node)}>
                     <th scope="row">{ known.node.to_string() }<span>{ words::inspector::feeds(known, held_back(known)) }</span></th>
-                    <td>{ known.matched.0 }</td><td>{ known.next.0 }</td><td>{ heard(known) }</td>
+                    <td>{ known.next.0 }</td><td>{ known.matched.0 }</td><td>{ heard(known) }</td>
                 </tr>
             }) }</tbody>
-        </table></details>
+        </table>
     }
 }
 

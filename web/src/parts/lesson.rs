@@ -1,5 +1,6 @@
 //! The panel at the left, which describes the run and suggests what to try.
 
+use quorumscope_lab::scenario::StepSummary;
 use yew::prelude::*;
 
 use super::bar as bar_part;
@@ -11,6 +12,7 @@ use crate::js;
 use crate::model::{Action, Computing};
 use crate::parts::emits;
 use crate::scenarios;
+use crate::shared::Shared;
 use crate::words::{self as all_words, bar, lesson as words};
 
 /// The props of the panel.
@@ -28,6 +30,8 @@ pub struct Props {
     pub computing: Option<Computing>,
     /// The scenario as TOML; empty for a live cluster.
     pub scenario: Document,
+    /// The time and the sentence of each of the scenario's steps.
+    pub steps: Shared<Vec<StepSummary>>,
     /// Callback that reruns the scenario with the given seed, or with the next seed if `None`.
     pub reseed: Callback<Option<u64>>,
     /// Callback that dispatches actions to the model.
@@ -89,7 +93,7 @@ fn about(props: &Props) -> Html {
                 <h2>{ words::scenario(built.protocol()) }</h2><h3>{ built.title }</h3>{ seed }
                 // A scenario from an older link has no description, so use the built-in one.
                 <p>{ with_moments(&Some(props.scenario.about().to_owned()).filter(|about| !about.is_empty()).unwrap_or_else(|| Document::from(built.toml).about().to_owned()), &props.on) }</p>
-                { tries(built.tries, &props.on) }{ steps(&props.scenario, &props.on) }
+                { tries(built.tries, &props.on) }{ steps(&props.steps, &props.on) }
             </>
         },
         None => html! {
@@ -97,7 +101,7 @@ fn about(props: &Props) -> Html {
                 <h2>{ words::SCENARIO }</h2><h3>{ &props.name }</h3>{ seed }
                 <p>{ explained(props.scenario.about()) }</p>
                 if props.file.is_none() && props.scenario.about().is_empty() { <p>{ words::OWN }</p> }
-                { tries(&words::OWN_TRIES, &props.on) }{ steps(&props.scenario, &props.on) }
+                { tries(&words::OWN_TRIES, &props.on) }{ steps(&props.steps, &props.on) }
             </>
         },
     }

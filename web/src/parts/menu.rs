@@ -1,6 +1,6 @@
 //! The context menu of the selected node.
 //!
-//! It has the most common actions; the inspector has all of them. If the labels do not fit, it becomes a row of icons.
+//! It has the most common actions; the inspector has the others. If the labels do not fit, it becomes a row of icons.
 
 use quorumscope_core::record::Command;
 use quorumscope_core::types::NodeId;
@@ -50,14 +50,15 @@ pub fn menu(Props { view, cluster, node, offers, on }: &Props) -> Html {
     let (at, (width, height)) = (bounds.from, sizes[form]);
     let style =
         format!("left:{:.0}px;top:{:.0}px;width:{width:.0}px;height:{height:.0}px;font-size:{letters}px", at.x, at.y);
-    let button = |(icon, text, test, command): Item| {
+    // The key keeps the focus on a button that turns from Crash into Restart.
+    let button = |(index, (icon, text, test, command)): (usize, Item)| {
         html! {
-            <button title={text} aria-label={text} data-testid={test} onclick={emits(on, Action::Act(command))}>{ glyph(icon) }<span>{ text }</span></button>
+            <button key={index} title={text} aria-label={text} data-testid={test} onclick={emits(on, Action::Act(command))}>{ glyph(icon) }<span>{ text }</span></button>
         }
     };
     html! {
         <div class={classes!("node-menu", (form > 0).then_some("icons"))} {style} role="group" aria-label={words::actions(*node)} data-testid="node-menu">
-            { for items.into_iter().map(button) }
+            { for items.into_iter().enumerate().map(button) }
         </div>
     }
 }

@@ -30,15 +30,17 @@ fn button(
 }
 
 /// Renders the crash, restart, pause, resume, snapshot and timeout buttons, and leadership transfer for a voter.
+///
+/// The style sheet hides the buttons of class `in-menu` while the menu at the node, which has them too, is visible.
 pub fn actions_of_node(id: NodeId, node: &NodeView, votes: bool, offers: Capabilities, on: &Callback<Action>) -> Html {
     let (crashing, pausing) = (offers.crash, offers.pause);
     let buttons = match node.liveness {
         Liveness::Up => html! {
             <>
-                if crashing { { button("danger", act::CRASH, "crash", Some("K"), Command::Crash(id), on) } }
-                if pausing { { button("", act::PAUSE, "pause-node", Some("Z"), Command::Pause(id), on) } }
+                if crashing { { button("danger in-menu", act::CRASH, "crash", Some("K"), Command::Crash(id), on) } }
+                if pausing { { button("in-menu", act::PAUSE, "pause-node", Some("Z"), Command::Pause(id), on) } }
                 if offers.snapshot { { button("", act::SNAPSHOT, "snapshot", None, Command::Snapshot(id), on) } }
-                if pausing { { button("", act::TIMEOUT, "timeout", Some("T"), Command::Timeout(id), on) } }
+                if pausing { { button("in-menu", act::TIMEOUT, "timeout", Some("T"), Command::Timeout(id), on) } }
                 if let Some(from) = node.status.leader.filter(|from| *from != id && votes && offers.transfer) {
                     { button("", act::TRANSFER, "transfer", None, Command::Transfer { from, to: id }, on) }
                 }
@@ -46,12 +48,12 @@ pub fn actions_of_node(id: NodeId, node: &NodeView, votes: bool, offers: Capabil
         },
         Liveness::Paused => html! {
             <>
-                { button("primary", act::RESUME, "resume-node", Some("Z"), Command::Resume(id), on) }
-                if crashing { { button("danger", act::CRASH, "crash", Some("K"), Command::Crash(id), on) } }
+                { button("primary in-menu", act::RESUME, "resume-node", Some("Z"), Command::Resume(id), on) }
+                if crashing { { button("danger in-menu", act::CRASH, "crash", Some("K"), Command::Crash(id), on) } }
             </>
         },
         Liveness::Down | Liveness::Crashed | Liveness::Broken => html! {
-            if crashing { { button("primary", act::RESTART, "restart", Some("K"), Command::Restart(id), on) } }
+            if crashing { { button("primary in-menu", act::RESTART, "restart", Some("K"), Command::Restart(id), on) } }
         },
     };
     html! { <div class="actions">{ buttons }</div> }

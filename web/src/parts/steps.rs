@@ -3,10 +3,9 @@
 //! The time of each step, and each time in the scenario's text, is clickable and moves the cursor there.
 
 use quorumscope_core::types::Time;
-use quorumscope_lab::scenario::{Step, parse_duration};
+use quorumscope_lab::scenario::{StepSummary, parse_duration};
 use yew::prelude::*;
 
-use crate::document::Document;
 use crate::model::Action;
 use crate::parts::emits;
 use crate::parts::glossary::explained;
@@ -14,14 +13,13 @@ use crate::scene::motion::Micros;
 use crate::words::lesson as words;
 
 /// The steps of a scenario, if it has any.
-pub fn steps(scenario: &Document, on: &Callback<Action>) -> Html {
-    let steps = scenario.steps();
+pub fn steps(steps: &[StepSummary], on: &Callback<Action>) -> Html {
     if steps.is_empty() {
         return Html::default();
     }
     html! {
         <details class="steps"><summary data-testid="steps">{ words::steps(steps.len()) }</summary>
-            <ol>{ for steps.iter().map(|step| html! { <li>{ when(step, on) }<span>{ step_text(step) }</span></li> }) }</ol>
+            <ol>{ for steps.iter().map(|step| html! { <li>{ when(step, on) }<span>{ &step.sentence }</span></li> }) }</ol>
         </details>
     }
 }
@@ -39,22 +37,16 @@ fn moment(text: &str, time: Micros, on: &Callback<Action>) -> Html {
     html! { <button class="moment" data-testid="moment" title={words::GO_THERE} onclick={go}>{ text.to_owned() }</button> }
 }
 
-/// Renders a step's time as a link. A step with a wait condition has no fixed time.
-fn when(step: &Step, on: &Callback<Action>) -> Html {
-    match step.wait {
-        None => moment(&time_text(step.at), step.at.0 as f64, on),
-        Some(_) => html! { <span>{ words::THEN }</span> },
+/// Renders a step's time as a link. A step that still waits for its condition has no time.
+fn when(step: &StepSummary, on: &Callback<Action>) -> Html {
+    match step.at {
+        Some(at) => moment(&time_text(at), at.0 as f64, on),
+        None => html! { <span>{ words::THEN }</span> },
     }
 }
 
 fn time_text(time: Time) -> String {
-    format!("{} s", time.0 as f64 / 1_000_000.0)
-}
-
-/// A step's condition and action, as in scenario files but without their punctuation.
-fn step_text(step: &Step) -> String {
-    let told = step.action_text().filter(|_| step.wait.is_none()).unwrap_or_else(|| step.text());
-    told.replace(['"', '{', '}', '='], "").split_whitespace().collect::<Vec<_>>().join(" ")
+    format!("{} s", (time.0 / 1_000) as f64 / 1_000.0)
 }
 
 /// Splits a text at its links. A time in brackets, such as `[1.7 s]`, links to that moment of the run.
@@ -113,9 +105,9 @@ mod tests {
         let scenario =
             "protocol = \"raft\"\nnodes = 3\n[[step]]\nat = \"1s\"\npropose = { set = { key = \"x\", value = \"1\" } }";
         let scenario = Scenario::from_toml(scenario).expect("it can be read");
-        assert_eq!(step_text(&scenario.steps[0]), "propose set key x, value 1");
+        assert_eq!(scenario.step_summaries()[0].sentence, "Send “set x = 1”.");
         let waits = "protocol = \"raft\"\nnodes = 3\n[[step]]\nwhen = \"a node leads\"\ncrash = \"leader\"";
         let scenario = Scenario::from_toml(waits).expect("it can be read");
-        assert_eq!(step_text(&scenario.steps[0]), "when one node leads: crash leader");
+        assert_eq!(scenario.step_summaries()[0].sentence, "When one node leads: crash the leader.");
     }
 }

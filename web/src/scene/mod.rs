@@ -5,6 +5,7 @@
 #[cfg(test)]
 mod geometry_tests;
 pub mod glide;
+pub mod step_lane;
 pub mod viewport;
 
 pub use quorumscope_figure::scene::{geometry, glyph, lanes, layout, motion, ring, ruler, sides, steps, table};

@@ -7,6 +7,7 @@
 use quorumscope_core::record::{Command, Record};
 use quorumscope_core::types::Time;
 use quorumscope_lab::protocols::Feature;
+use quorumscope_lab::scenario::StepSummary;
 use quorumscope_lab::view::View;
 use serde::{Deserialize, Serialize};
 
@@ -102,6 +103,8 @@ pub enum Response {
     },
     /// The results of the scenario's expectations at the end of the known records.
     Expectations(Vec<Expectation>),
+    /// The scenario's steps. Those that have run name their nodes.
+    Steps(Vec<StepSummary>),
     /// The state of a question's choices at that point.
     Choices(Vec<Expectation>),
     /// The run is over: there will be no more records.
@@ -124,7 +127,7 @@ impl Response {
     pub fn is_of_a_run(&self) -> bool {
         use Response::{Acted, Choices, Expectations, Failed, Finished, Opened, Records, Rejected, Skipped};
         matches!(self, Opened { .. } | Records { .. } | Acted { .. } | Rejected { .. } | Failed { .. } | Skipped { .. })
-            || matches!(self, Expectations(_) | Choices(_) | Finished { .. })
+            || matches!(self, Expectations(_) | Self::Steps(_) | Choices(_) | Finished { .. })
     }
 }
 

@@ -100,6 +100,7 @@ impl Engine {
         // The expectations of steps follow the scenario's own.
         let end = run.scenario().expect.len();
         let choices = own.drain(end - self.choices..end).collect();
+        out(Response::Steps(run.step_summaries()));
         out(Response::Expectations(own));
         out(Response::Choices(choices));
         if run.finished() {
@@ -144,8 +145,8 @@ impl Engine {
 }
 
 fn expectations(run: &Run) -> Vec<Expectation> {
-    let expected = run.expectations().iter().map(|expectation| Expectation {
-        text: expectation.sentence.clone(),
+    let expected = run.expectations().iter().zip(run.expectation_sentences()).map(|(expectation, text)| Expectation {
+        text,
         held: expectation.held,
         detail: expectation.detail.clone(),
         settled: expectation.settled,

@@ -84,14 +84,14 @@ pub mod act {
     pub const NOBODY_TO_ASK: &str = "No honest voter is running to receive the request.";
     /// Shown if there is no leader to receive a membership change.
     pub const NO_LEADER: &str = "A membership change needs a leader.";
-    /// The label of reads that bypass the log.
-    pub const READS: &str = "Read";
+    /// Heading of the reads that bypass the log.
+    pub const READS: &str = "Read modes";
     /// Button for a ReadIndex read, which a round of heartbeats confirms.
-    pub const READ_INDEX: &str = "ask a majority";
+    pub const READ_INDEX: &str = "Linearizable (ReadIndex)";
     /// Button for a lease read.
-    pub const READ_LEASE: &str = "trust the leader's lease";
+    pub const READ_LEASE: &str = "Lease";
     /// Button for a stale read of the node's local state.
-    pub const READ_STALE: &str = "may be stale";
+    pub const READ_STALE: &str = "Stale";
     /// Button that starts a network partition.
     pub const PARTITION: &str = "Partition";
     /// The hint while the user chooses a side.

@@ -2,12 +2,8 @@
 
 /// The inspector.
 pub mod inspect {
-    /// Row label for `votedFor`.
-    pub const VOTED_FOR: &str = "voted for";
     /// Shown while nothing is selected.
     pub const NOTHING: &str = "Click a node, a link, a message or a log entry to see what it knows and why.";
-    /// Row label for the node's role.
-    pub const ROLE: &str = "role";
     /// Row label for the node's threat level.
     pub const THREAT: &str = "[[threat]]";
     /// Row label for a conviction of Byzantine behaviour.
@@ -18,8 +14,6 @@ pub mod inspect {
     pub const DIFFERS: &str = "conflict";
     /// Row label for the node's epoch.
     pub const EPOCH: &str = "[[epoch]]";
-    /// Row label for the leader that the node knows of.
-    pub const LEADER: &str = "[[leader]]";
     /// Row label for the node's membership role, such as voter or learner.
     pub const PART: &str = "membership";
     /// Row label for the configuration in effect at the node.
@@ -36,12 +30,10 @@ pub mod inspect {
     pub const SNAPSHOT: &str = "[[snapshot]]";
     /// Row label for the disk state.
     pub const DISK: &str = "[[disk|durable]]";
-    /// Row label for the node's incarnation number.
-    pub const STARTS: &str = "starts";
-    /// Value shown for an absent vote or an empty list of nodes.
+    /// Row label for the number of times that the node has restarted.
+    pub const RESTARTS: &str = "restarts";
+    /// Value shown for an empty list of nodes.
     pub const NOBODY: &str = "nobody";
-    /// Value shown if the node knows no leader.
-    pub const UNKNOWN: &str = "unknown";
     /// Heading of a node's network links.
     pub const LINKS: &str = "Links";
     /// The heading of a node's state machine.
@@ -83,7 +75,7 @@ pub mod inspect {
         format!("Not sent yet: it will be sent at {}.", super::inspector::at(at))
     }
     /// Row label for the nodes that have an entry.
-    pub const ON: &str = "on";
+    pub const ON: &str = "stored on";
     /// Row label for the nodes that have persisted an entry.
     pub const DURABLE_ON: &str = "[[durable]] on";
     /// Row label for the nodes that know an entry to be committed.
@@ -102,12 +94,14 @@ pub mod inspector {
     pub const MESSAGE: &str = "Message";
     /// Title for a selected event.
     pub const EVENT: &str = "Event";
+    /// Column heading for the nodes that a leader replicates to.
+    pub const PEER: &str = "peer";
     /// Column heading for matchIndex.
-    pub const MATCH: &str = "match";
+    pub const MATCH: &str = "matchIndex";
     /// Column heading for nextIndex.
-    pub const NEXT: &str = "next";
+    pub const NEXT: &str = "nextIndex";
     /// Column heading for the time since a follower's last response.
-    pub const HEARD: &str = "heard";
+    pub const HEARD: &str = "last reply";
     /// Description of a working link.
     pub const LINK_OPEN: &str = "Messages pass in this direction.";
     /// Description of a cut link.
@@ -213,14 +207,14 @@ pub mod inspector {
         format!("through entry {}", index.0)
     }
 
-    /// Describes a follower's replication mode: snapshot, probing, window full or replicating.
+    /// Describes a follower's replication mode: snapshot, probing or window full. Empty for normal replication.
     #[must_use]
     pub fn feeds(known: &Progress, held_back: u64) -> String {
         match known.snapshot {
             Some(sent) => format!("snapshot {}, {}/{} B", sent.index.0, sent.offset, sent.total),
             None if known.probing => "probing".into(),
             None if held_back > 0 => format!("window full, {held_back} held back"),
-            None => "replicating".into(),
+            None => String::new(),
         }
     }
 
@@ -380,6 +374,15 @@ pub mod checks {
     /// A live cluster is not checked.
     pub const LIVE: &str =
         "Live clusters are not checked: the checks need to see every disk, which only a simulation can.";
+
+    /// Heading of the folded checks, which all hold.
+    #[must_use]
+    pub fn minor(count: usize) -> String {
+        format!("{count} more checks hold")
+    }
+
+    /// Heading of the folded requests that open client sessions.
+    pub const SESSIONS: &str = "Client sessions";
     /// Status of a pending operation.
     pub const WAITS: &str = "pending";
 

@@ -6,6 +6,8 @@
 
 mod actions;
 mod bar_and_help;
+pub mod debugger;
+pub mod editor;
 mod inspectors;
 pub mod lanes;
 pub mod learn;

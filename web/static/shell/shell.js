@@ -155,11 +155,12 @@ function onClick(event) {
   send(button.dataset.command);
 }
 
-const FIELDS = "textarea, select, input:not([type=range], [type=checkbox], [type=file])";
+const FIELDS = "textarea, [contenteditable=true], select, input:not([type=range], [type=checkbox], [type=file])";
 
 /** Whether the focused element handles this key itself. */
 function isHandledByTarget({ target, key }) {
   if (target.matches(FIELDS)) return true;
+  if (target.matches("[data-arrows]") && /^(Arrow|Home$|End$)/.test(key)) return true;
   if (key === "Enter") return target.matches("button, a, summary, input, [data-keys]");
   if (key === " ") return target.matches("button, summary, input:not([type=range]), [data-keys][role=button]");
   return ["Home", "End", "PageUp", "PageDown"].includes(key) && target.matches(".scrolls");

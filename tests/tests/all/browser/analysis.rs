@@ -76,7 +76,7 @@ async fn walk_through(page: &Page, server: &Server) {
     picture("4-committed").await;
 
     page.click_node(&old.id).await;
-    on_panel(page, async || page.click("crash").await).await;
+    on_panel(page, async || page.click_node_action("crash").await).await;
     page.until("the crash", |seen| seen.node(&old.id).status == "crashed").await;
     picture("5-crashed").await;
     page.click("play").await;

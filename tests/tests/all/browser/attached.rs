@@ -29,7 +29,7 @@ async fn attach(page: &Page, server: &Server) {
     picture("1-committed").await;
 
     page.click_node(&old.id).await;
-    on_panel(page, async || page.click("crash").await).await;
+    on_panel(page, async || page.click_node_action("crash").await).await;
     page.until("the kill", |seen| seen.node(&old.id).status == "crashed").await;
     picture("2-killed").await;
     let replaced = other_leader(page, &old.id).await;
@@ -42,7 +42,7 @@ async fn attach(page: &Page, server: &Server) {
     page.until("the entry is committed on both", |seen| seen.committed("city = Gent") >= 2).await;
     picture("3-another-leader").await;
 
-    on_panel(page, async || page.click("restart").await).await;
+    on_panel(page, async || page.click_node_action("restart").await).await;
     let back = page.until("the old leader is back with the same log", |seen| {
         let node = seen.node(&old.id);
         node.status == "up" && node.role == "follower" && seen.committed("city = Gent") == 3 && logs_agree(seen)

@@ -225,7 +225,7 @@ fn help_lists_fault_marks_and_message_kinds() {
     browse(Screen::WIDE.light(), async |page, server| {
         open_at(page, server, "hybrid-under-attack", 1.2).await;
         page.click_node("n3").await;
-        page.click("pause-node").await;
+        page.click("menu-pause").await;
         page.wait_for("return document.querySelector('[data-testid=mark-fault]') !== null").await;
         go_to(page, 1.6).await;
         page.wait_for("return document.querySelector('[data-testid=mark-lie]') !== null").await;

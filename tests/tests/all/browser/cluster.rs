@@ -179,7 +179,6 @@ fn snapshot_is_shown_in_flight_and_installed() {
         .await;
         let leader = page.seen().await.leader().expect("somebody leads").id.clone();
         page.click_node(&leader).await;
-        open_details(page, "progress").await;
         assert!(text(page, "[data-testid=progress-n3]").await.contains("snapshot"), "the leader tells of it");
         page.screenshot("wide-dark-snapshot").await;
         page.click_on("[data-testid=message] .glyph path + text").await;
@@ -198,7 +197,6 @@ fn leader_inspector_shows_heartbeat_and_flow_control() {
         open_at(page, server, "check-quorum", 1.2).await;
         let old = page.seen().await.leader().expect("somebody leads").id.clone();
         page.click_node(&old).await;
-        open_details(page, "progress").await;
         assert!(
             text(page, ".upper .values").await.contains("A majority acknowledged the heartbeat sent"),
             "it tells of rounds"
@@ -208,7 +206,6 @@ fn leader_inspector_shows_heartbeat_and_flow_control() {
         open_at(page, server, "window", 2.5).await;
         let leader = page.seen().await.leader().expect("somebody leads").id.clone();
         page.click_node(&leader).await;
-        open_details(page, "progress").await;
         assert!(text(page, "[data-testid=progress-n3]").await.contains("window full"), "it holds back");
         page.screenshot("wide-dark-window").await;
     });
@@ -237,6 +234,7 @@ fn manual_reads_and_transfers_show_distinct_messages() {
             .await;
 
         page.click("snapshot").await;
+        open_details(page, "read-modes").await;
         page.click("read-lease").await;
         step_until(
             page,
@@ -268,6 +266,7 @@ fn other_state_machine_accepts_text_commands() {
         .await;
         go_to(page, 4.2).await;
         assert!(text(page, "[data-testid=state]").await.contains("done v6"));
+        open_details(page, "read-modes").await;
         page.write("read-name", "c1 and c2").await;
         page.wait_for("return document.querySelector('[data-testid=read-stale]').disabled").await;
         assert!(text(page, ".clients").await.contains("a case such as \"c1\""), "it says which names there are");

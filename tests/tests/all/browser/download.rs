@@ -16,7 +16,7 @@ fn loaded_page_works_without_server() {
         page.open(&server.laboratory()).await;
         drop(server);
         page.click_node("n1").await;
-        page.click("crash").await;
+        page.click("menu-crash").await;
         page.until("the crash", |seen| seen.node("n1").status == "crashed").await;
         page.press(Key::End.into()).await;
         other_leader(page, "n1").await;

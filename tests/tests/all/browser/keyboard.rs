@@ -118,11 +118,11 @@ fn focus_survives_list_and_button_updates() {
         page.press(Key::Escape.into()).await;
 
         page.press('1').await;
-        tab_to(page, "crash").await;
+        tab_to(page, "menu-crash").await;
         page.press(Key::Enter.into()).await;
-        page.until("the way back has the focus", |seen| seen.focus == "restart").await;
+        page.until("the way back has the focus", |seen| seen.focus == "menu-restart").await;
         page.press(Key::Enter.into()).await;
-        page.until("it goes back and forth", |seen| seen.node("n1").status == "up" && seen.focus == "crash").await;
+        page.until("it goes back and forth", |seen| seen.node("n1").status == "up" && seen.focus == "menu-crash").await;
     });
 }
 

@@ -79,6 +79,7 @@ async fn walk_through(page: &Page, server: &Server) {
 
     open_at(page, server, "cluster-state", 3.4).await;
     inspect(page, "n2").await;
+    open_details(page, "read-modes").await;
     page.wait_for("document.querySelector('[data-testid=read-stale]').scrollIntoView(false); return true").await;
     picture("cluster-state-form").await;
 }

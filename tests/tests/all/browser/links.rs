@@ -17,7 +17,7 @@ async fn do_something(page: &Page) {
     propose(page, "city", "Delft").await;
     page.until("the entry is committed", |seen| seen.committed("city = Delft") >= 3).await;
     page.click_node(&leader).await;
-    page.click("crash").await;
+    page.click_node_action("crash").await;
     page.until("the crash", |seen| seen.node(&leader).status == "crashed").await;
     let crashed_at = page.seen().await.seconds;
     page.until("some time", |seen| seen.seconds > crashed_at + 0.01).await;

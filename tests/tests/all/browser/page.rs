@@ -259,6 +259,12 @@ impl Page {
         self.click_on(&selector).await;
     }
 
+    /// Clicks "crash" or "restart" for the selected node: in the inspector on a phone, and else in the node's menu.
+    pub async fn click_node_action(&self, name: &str) {
+        let prefix = if self.screen.is_phone() { "" } else { "menu-" };
+        self.click(&format!("{prefix}{name}")).await;
+    }
+
     /// Copies a link to the current view through the share dialog.
     pub async fn share(&self) {
         self.click("share").await;

@@ -15,7 +15,7 @@ fn comparison_survives_reload_and_back_navigation() {
     browse(Screen::WIDE, async |page, server| {
         page.open(&server.laboratory()).await;
         page.click_node("n1").await;
-        page.click("crash").await;
+        page.click("menu-crash").await;
         page.until("the crash", |seen| seen.node("n1").status == "crashed").await;
         page.click("compare").await;
         page.click("compare-before").await;

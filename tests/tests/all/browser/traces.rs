@@ -75,7 +75,7 @@ fn saved_trace_reopens_and_reruns() {
         page.click("run-again").await;
         page.wait_for("return document.querySelector('[data-testid=recorded]') === null").await;
         page.click_node("n2").await;
-        page.click("crash").await;
+        page.click("menu-crash").await;
         page.until("the crash", |seen| seen.node("n2").status == "crashed").await;
     });
 }

@@ -85,7 +85,7 @@ fn page_is_usable_at_150_percent_zoom() {
         }
         page.click_node(&leader).await;
         page.screenshot("zoom-150-inspector").await;
-        page.click("crash").await;
+        page.click("menu-crash").await;
         page.until("the crash", |seen| seen.node(&leader).status == "crashed").await;
         page.click_on(".panel.open .sheet-close").await;
         page.click("views-log").await;

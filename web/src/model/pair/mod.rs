@@ -287,7 +287,7 @@ impl Model {
             ($($field:ident),+) => { $(swap(&mut self.$field, &mut pair.other.$field);)+ };
         }
         trade!(cursor, scenario, subscribed, expectations, insight, narrated, pending, skipped, crashed, last_command);
-        trade!(requested_until, awaited, goal, finished);
+        trade!(requested_until, awaited, goal, finished, steps);
         (pair.inspected, pair.followed) = (side, Some((self.cursor.time, self.cursor.shown)));
         (self.selection, self.search, self.leg) = (None, None, None);
         if let super::selection::Tool::Partition(chosen) = &mut self.tool {

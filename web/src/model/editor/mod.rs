@@ -1,0 +1,320 @@
+//! The scenario editor: its text, its sliders, and the steps on the timeline.
+//!
+//! Every edit yields a new scenario, which replaces the open one like any other edit: it can be undone, it is part of
+//! the share link, and the run is computed again with the cursor at the same time. Text that does not parse changes
+//! nothing and is kept as a draft. `merge` keeps the draft in step with changes that come from elsewhere.
+
+use std::rc::Rc;
+
+use quorumscope_core::types::Time;
+use quorumscope_lab::scenario::{Scenario, ScenarioError};
+
+use super::cursor::{CursorPosition, instant};
+use super::playing::SeekTarget;
+use super::selection::Selection;
+use super::{Action, Effect, Model, Notice};
+use crate::document::Document;
+use crate::scene::motion::Micros;
+use crate::source::Request;
+use crate::words::editor as words;
+
+mod merge;
+pub mod sliders;
+mod steps;
+#[cfg(test)]
+mod tests;
+
+use merge::{Prefer, merge};
+use sliders::Setting;
+
+/// While the editor is open, the run is computed this far beyond its last step, so that the timeline shows all steps.
+const BEYOND_LAST_STEP: Micros = 500_000.0;
+/// The limit of that computation, which every edit repeats. Playing or seeking reaches later steps.
+const MAX_HORIZON: Micros = 20_000_000.0;
+
+/// An input from the editor.
+#[derive(Clone, Debug, PartialEq)]
+pub enum EditAction {
+    /// Open or close the editor.
+    Show(bool),
+    /// The text has changed. The next action other than `Type` applies it.
+    Type(Rc<str>),
+    /// The user has stopped typing.
+    Idle,
+    /// Run a text that is [`TextStatus::Unapplied`].
+    Apply,
+    /// Replace the text by that of the running scenario.
+    Discard,
+    /// Bring back the text that was set aside when another scenario opened.
+    Restore,
+    /// A slider has moved to this value. All moves up to the next `Release` are one step of the undo history.
+    Slide(Setting, u64),
+    /// The slider was released.
+    Release,
+    /// Select the step with this index on the timeline.
+    SelectStep(usize),
+    /// Move the step with this index to a time.
+    MoveStep(usize, Time),
+    /// Delete the step with this index.
+    DeleteStep(usize),
+}
+
+/// The relation between the editor's text and the run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TextStatus {
+    /// The run follows the text.
+    Applied,
+    /// The text is valid, but describes another run. This happens if a slider or an undo removes the text's error.
+    Unapplied,
+    /// The text is invalid, and the run follows the last valid scenario.
+    Invalid(ScenarioError),
+}
+
+/// The state of the editor.
+#[derive(Default)]
+pub struct Editor {
+    /// The index of the step that is selected on the timeline.
+    pub step: Option<usize>,
+    is_open: bool,
+    /// The user's own text. Without one, the editor shows the scenario's canonical text.
+    draft: Option<Draft>,
+    /// The name and the unapplied text of a scenario that another one has replaced.
+    set_aside: Option<(String, Rc<str>)>,
+    /// The slider that is being dragged, and the scenario from before the drag.
+    drag: Option<(Setting, Document)>,
+    /// An edit that waits until the source has computed the previous one. A dragged slider would otherwise queue a run
+    /// for every stop.
+    unsent: Option<Document>,
+}
+
+struct Draft {
+    text: Rc<str>,
+    /// The scenario whose changes the text includes.
+    base: Document,
+    /// The result of the last parse.
+    status: TextStatus,
+    /// Whether the text has changed since the last parse.
+    is_dirty: bool,
+}
+
+impl Editor {
+    /// The relation between the text and the run.
+    #[must_use]
+    pub fn status(&self) -> TextStatus {
+        self.draft.as_ref().map_or(TextStatus::Applied, |draft| draft.status.clone())
+    }
+
+    /// The name of the scenario whose unapplied text [`EditAction::Restore`] brings back.
+    #[must_use]
+    pub fn set_aside(&self) -> Option<&str> {
+        self.set_aside.as_ref().map(|(name, _)| name.as_str())
+    }
+
+    /// Whether the source still runs an older scenario than the model has.
+    pub(super) fn is_ahead(&self) -> bool {
+        self.unsent.is_some()
+    }
+}
+
+impl Model {
+    /// Whether the run has a scenario that the user may edit.
+    #[must_use]
+    pub fn is_editable(&self) -> bool {
+        self.has_switches() && self.pair.is_none() && self.learning.is_none()
+    }
+
+    /// Whether the editor is shown.
+    #[must_use]
+    pub fn is_editing(&self) -> bool {
+        self.editor.is_open && self.is_editable()
+    }
+
+    /// The text in the editor.
+    #[must_use]
+    pub fn editor_text(&self) -> Rc<str> {
+        self.editor.draft.as_ref().map_or_else(|| self.scenario.shared_text(), |draft| Rc::clone(&draft.text))
+    }
+
+    /// The time up to which the timeline extends while the run is being computed again, so that its scale stays put.
+    pub(super) fn editor_horizon(&self) -> Micros {
+        let until = self.scenario.parsed().filter(|_| self.is_editing() && !self.finished).map(|it| it.until);
+        until.map_or(0.0, |until| self.requested_until.min(until.0 as f64))
+    }
+
+    pub(super) fn edit(&mut self, action: EditAction) {
+        match action {
+            EditAction::Show(is_open) => self.editor.is_open = is_open,
+            _ if !self.is_editable() => {}
+            EditAction::Type(text) => self.set_text(text),
+            // `before_action` has applied the text.
+            EditAction::Idle => {}
+            EditAction::Apply => self.apply_text(),
+            EditAction::Discard => self.editor.draft = None,
+            EditAction::Restore => {
+                if let Some((_, text)) = self.editor.set_aside.take() {
+                    self.set_draft_aside();
+                    self.set_text(text);
+                    self.apply_text();
+                }
+            }
+            EditAction::Slide(setting, value) => self.slide(setting, value),
+            EditAction::Release => self.editor.drag = None,
+            EditAction::SelectStep(index) => self.editor.step = Some(index),
+            EditAction::MoveStep(index, to) => {
+                self.editor.step = Some(index);
+                if let Some((changed, place)) = self.scenario.parsed().and_then(|it| steps::moved(it, index, to))
+                    && self.try_change(&changed, words::NOT_MOVED, true)
+                {
+                    self.editor.step = Some(place);
+                }
+            }
+            EditAction::DeleteStep(index) => {
+                if let Some(changed) = self.scenario.parsed().and_then(|it| steps::deleted(it, index))
+                    && self.try_change(&changed, words::NOT_DELETED, true)
+                {
+                    self.notice = Some(Notice { text: words::DELETED.into(), bad: false, undo: true });
+                }
+            }
+        }
+    }
+
+    /// Completes the pending edits before another input from the user builds on the scenario.
+    pub(super) fn before_action(&mut self, action: &Action) -> Vec<Effect> {
+        if matches!(action, Action::Frame(_) | Action::Response(_) | Action::Edit(EditAction::Type(_))) {
+            return Vec::new();
+        }
+        if !matches!(action, Action::Edit(EditAction::Idle)) {
+            self.editor.step = None;
+        }
+        if self.editor.draft.as_ref().is_some_and(|draft| draft.is_dirty) && self.is_editable() {
+            self.apply_text();
+            self.editor.drag = None;
+        }
+        if matches!(action, Action::Edit(_)) {
+            return Vec::new();
+        }
+        self.editor.drag = None;
+        self.send_edit()
+    }
+
+    /// Keeps the source and the text in step with the scenario.
+    pub(super) fn after_action(&mut self) -> Vec<Effect> {
+        // The source has just confirmed an older edit.
+        if let Some(newer) = self.editor.unsent.clone().filter(|newer| *newer != self.scenario) {
+            self.store_scenario(newer);
+        }
+        self.follow_scenario();
+        if self.awaited > 0 || matches!(self.goal, Some(SeekTarget::Place(_))) {
+            return Vec::new();
+        }
+        if self.editor.is_ahead() {
+            return self.send_edit();
+        }
+        if !self.is_editing() || self.finished || self.last_step_horizon() <= self.requested_until {
+            return Vec::new();
+        }
+        self.requested_until = self.last_step_horizon();
+        vec![Effect::Send(Request::Until(instant(self.requested_until)))]
+    }
+
+    fn last_step_horizon(&self) -> Micros {
+        self.scenario.steps().last().map_or(0.0, |step| step.at.0 as f64 + BEYOND_LAST_STEP).min(MAX_HORIZON)
+    }
+
+    fn set_text(&mut self, text: Rc<str>) {
+        self.editor.draft =
+            Some(Draft { text, base: self.scenario.clone(), status: self.editor.status(), is_dirty: true });
+    }
+
+    fn apply_text(&mut self) {
+        let Some(mut draft) = self.editor.draft.take() else { return };
+        draft.status = match Scenario::from_toml(&draft.text) {
+            Ok(scenario) => {
+                if self.change(scenario.into(), true) {
+                    TextStatus::Applied
+                } else {
+                    TextStatus::Unapplied
+                }
+            }
+            Err(error) => TextStatus::Invalid(error),
+        };
+        self.editor.draft = Some(Draft { base: self.scenario.clone(), is_dirty: false, ..draft });
+    }
+
+    fn slide(&mut self, setting: Setting, value: u64) {
+        let drag = self.editor.drag.take().filter(|(dragged, _)| *dragged == setting);
+        // Starting from the same scenario for a whole drag keeps rounding errors from adding up.
+        let origin = drag.as_ref().map_or(&self.scenario, |(_, origin)| origin).clone();
+        if let Some(changed) = origin.parsed().map(|scenario| setting.applied(scenario, value)) {
+            self.try_change(&changed, words::NOT_SET, drag.is_none());
+        }
+        if drag.is_some() || origin != self.scenario {
+            self.editor.drag = Some((setting, origin));
+        }
+    }
+
+    /// Runs a changed scenario if a file or a link with it would be valid. Otherwise a notice gives the reason.
+    fn try_change(&mut self, changed: &Scenario, failure: &str, is_undo_step: bool) -> bool {
+        match Scenario::from_toml(&changed.to_toml()) {
+            Ok(scenario) => self.change(scenario.into(), is_undo_step),
+            Err(error) => {
+                self.notice = Some(Notice { text: words::rejected(failure, &error), bad: true, undo: false });
+                false
+            }
+        }
+    }
+
+    /// Replaces the scenario. Returns false, and changes nothing, while another scenario is being opened.
+    fn change(&mut self, scenario: Document, is_undo_step: bool) -> bool {
+        if self.computing().is_some() {
+            return false;
+        }
+        if scenario != self.scenario {
+            if is_undo_step {
+                self.push_undo(self.now());
+            }
+            (self.playing, self.notice, self.key) = (false, None, None);
+            // Messages and records have other ids in the new run.
+            self.selection.take_if(|selected| matches!(selected, Selection::Message(..) | Selection::Record(_)));
+            self.store_scenario(scenario.clone());
+            self.editor.unsent = Some(scenario);
+        }
+        true
+    }
+
+    /// Asks the source to compute the edited scenario, with the cursor at the same time.
+    fn send_edit(&mut self) -> Vec<Effect> {
+        let Some(scenario) = self.editor.unsent.take() else { return Vec::new() };
+        let place = CursorPosition { time: self.cursor.time, position: None };
+        let until = self.requested_until.max(self.last_step_horizon()).max(place.time.ceil());
+        self.load(scenario, until, SeekTarget::Place(place))
+    }
+
+    /// Carries a change of the scenario that did not come from the text over into the text.
+    fn follow_scenario(&mut self) {
+        let Some(draft) = self.editor.draft.as_mut().filter(|draft| draft.base != self.scenario) else { return };
+        if draft.base.name() != self.scenario.name() {
+            return self.set_draft_aside();
+        }
+        let was_applied = draft.status == TextStatus::Applied && !draft.is_dirty;
+        let prefer = if was_applied { Prefer::Change } else { Prefer::Text };
+        draft.text = merge(&draft.text, draft.base.text(), self.scenario.text(), prefer).into();
+        draft.base = self.scenario.clone();
+        draft.status = match Scenario::from_toml(&draft.text) {
+            Ok(merged) if merged.to_toml() == self.scenario.text() => TextStatus::Applied,
+            Ok(_) => TextStatus::Unapplied,
+            Err(error) => TextStatus::Invalid(error),
+        };
+        // The merge could not follow the text's layout. The canonical text has everything but that layout and comments.
+        if was_applied && draft.status != TextStatus::Applied {
+            self.editor.draft = None;
+        }
+    }
+
+    /// Removes the draft, and keeps its text if the undo history does not have its content.
+    fn set_draft_aside(&mut self) {
+        if let Some(draft) = self.editor.draft.take().filter(|it| it.is_dirty || it.status != TextStatus::Applied) {
+            self.editor.set_aside = Some((draft.base.name().into(), draft.text));
+        }
+    }
+}

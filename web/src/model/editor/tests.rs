@@ -1,0 +1,219 @@
+//! Tests of the editor with the real engine.
+
+use quorumscope_core::record::Command;
+use quorumscope_core::types::NodeId;
+use quorumscope_lab::protocols::ProtocolName;
+use quorumscope_lab::view::Liveness;
+
+use super::sliders::sliders;
+use super::*;
+use crate::link;
+use crate::model::tests::Page;
+use crate::scenarios;
+
+const SCENARIO: &str = r#"name = "Edited"
+protocol = "raft"
+nodes = 3
+until = "1500ms"
+[[step]]
+at = "500ms"
+bind = { old = "leader" }
+partition = [["old"], ["rest"]]
+[[step]]
+at = "600ms"
+crash = "old"
+[[step]]
+when = "a node leads"
+heal = true
+[[expect]]
+at = "550ms"
+role = { node = "old", is = "leader" }
+"#;
+
+const CURSOR: Micros = 700_000.0;
+
+impl Page {
+    fn editing() -> Self {
+        let mut page = Self::open();
+        page.run(Action::Open { scenario: SCENARIO.into(), at: Some(CURSOR) });
+        page.edit(EditAction::Show(true));
+        page
+    }
+
+    fn edit(&mut self, action: EditAction) {
+        self.run(Action::Edit(action));
+    }
+
+    fn replace_text(&mut self, from: &str, to: &str) {
+        let text = self.model.editor_text();
+        assert!(text.contains(from), "{text}");
+        self.edit(EditAction::Type(text.replacen(from, to, 1).into()));
+    }
+
+    fn crashed_nodes(&self) -> Vec<NodeId> {
+        let nodes = self.model.cursor.view.nodes.iter();
+        nodes.filter(|(_, node)| node.liveness == Liveness::Crashed).map(|(id, _)| *id).collect()
+    }
+
+    fn edited(&self) -> &Scenario {
+        self.model.scenario.parsed().expect("the open scenario is valid")
+    }
+}
+
+#[test]
+fn valid_text_reruns_at_cursor_and_is_undoable() {
+    let mut page = Page::editing();
+    page.replace_text("nodes = 3", "nodes = 4 # one more");
+    page.edit(EditAction::Idle);
+    assert_eq!((page.model.cursor.view.nodes.len(), page.model.cursor.time), (4, CURSOR));
+    page.run(Action::Undo);
+    assert_eq!(page.model.cursor.view.nodes.len(), 3);
+    assert!(page.model.editor_text().contains("nodes = 3 # one more"));
+}
+
+/// The text has an error while a slider moves, a node is paused and the editor closes. Fixing it keeps all edits.
+#[test]
+fn invalid_text_keeps_run_and_all_edits() {
+    let mut page = Page::editing();
+    let (before, records) = (page.model.scenario.clone(), page.model.cursor.marks.clone());
+    page.replace_text("nodes = 3", "nodes = four");
+    page.edit(EditAction::Show(false));
+    assert!(matches!(page.model.editor.status(), TextStatus::Invalid(ScenarioError { line: Some(3), .. })));
+    assert!(page.model.scenario == before && page.model.cursor.marks == records);
+
+    page.edit(EditAction::Slide(Setting::Loss, 10_000));
+    let running = (1..=3).map(NodeId).find(|node| !page.crashed_nodes().contains(node)).expect("only one has crashed");
+    page.run(Action::Act(Command::Pause(running)));
+    page.edit(EditAction::Show(true));
+    page.replace_text("four", "4");
+    page.edit(EditAction::Idle);
+    assert_eq!(page.model.editor.status(), TextStatus::Applied);
+    let Scenario { nodes, network, steps, .. } = page.edited();
+    assert_eq!((nodes.len(), network.drop_ppm, steps.len()), (4, 10_000, 4));
+}
+
+#[test]
+fn opening_other_scenario_sets_invalid_text_aside() {
+    let mut page = Page::editing();
+    page.replace_text("nodes = 3", "nodes = four");
+    let typed = page.model.editor_text();
+    page.run(Action::Open { scenario: scenarios::first().toml.into(), at: None });
+    assert_eq!(
+        (&*page.model.editor_text(), page.model.editor.set_aside()),
+        (page.model.scenario.text(), Some("Edited"))
+    );
+    page.edit(EditAction::Restore);
+    assert_eq!((page.model.editor_text(), page.model.editor.set_aside()), (typed, None));
+}
+
+#[test]
+fn slider_drag_is_one_undo_step_and_reaches_link() {
+    let mut page = Page::editing();
+    let before = page.model.scenario.clone();
+    for latency in [8_000, 10_000] {
+        page.edit(EditAction::Slide(Setting::Latency, latency));
+    }
+    page.edit(EditAction::Release);
+    assert!(page.model.scenario.text().contains(r#"latency = ["10ms", "30ms"]"#));
+    assert_eq!(page.model.cursor.time, CURSOR);
+    let link = link::make(&page.model, false).expect("the run has a scenario");
+    assert_eq!(link::open(&link).expect("it is a link").expect("it is valid").scenario, page.model.scenario);
+    page.run(Action::Undo);
+    assert_eq!(page.model.scenario, before);
+}
+
+/// While the source computes one stop of a drag, only the newest of the later stops waits for it.
+#[test]
+fn fast_drag_skips_intermediate_runs() {
+    let mut page = Page::editing();
+    let slide = |ppm| page.model.update(Action::Edit(EditAction::Slide(Setting::Loss, ppm)));
+    let [first, second, third] = [10_000, 20_000, 30_000].map(slide);
+    assert_eq!((first.len(), second.len(), third.len()), (1, 0, 0));
+    let Some(Effect::Send(request)) = first.into_iter().next() else { panic!("the first stop starts a run") };
+    let (mut responses, mut opened) = (Vec::new(), Vec::new());
+    page.engine.handle(request, &mut |response| responses.push(response));
+    for response in responses {
+        opened.extend(page.model.update(Action::Response(response)));
+        assert_eq!(page.edited().network.drop_ppm, 30_000, "the slider does not jump back");
+    }
+    assert!(matches!(&opened[..], [Effect::Send(Request::Open { scenario, .. })] if scenario.contains("drop = 0.03")));
+}
+
+#[test]
+fn every_slider_stop_gives_valid_scenario() {
+    for protocol in ProtocolName::ALL {
+        let scenario = Scenario::new(protocol, 4, 1);
+        let all = sliders(&scenario);
+        assert_eq!(all.len(), if protocol.signs() { 3 } else { 5 }, "{protocol:?}");
+        for (index, slider) in all.iter().enumerate() {
+            for stop in &slider.stops {
+                let changed = Scenario::from_toml(&slider.setting.applied(&scenario, *stop).to_toml());
+                assert_eq!(sliders(&changed.expect("the stop is valid"))[index].value, *stop, "{slider:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn timeout_slider_respects_node_overrides() {
+    let nodes = "[node.n1]\nelection_timeout = [\"90ms\", \"95ms\"]\n[node.n2]\npre_vote = false\n";
+    let scenario = Scenario::from_toml(&format!("protocol = \"raft\"\nnodes = 3\n{nodes}")).expect("it is valid");
+    let text = Setting::Timeout.applied(&scenario, 400_000).to_toml();
+    let timeouts: Vec<&str> = text.lines().filter_map(|line| line.strip_prefix("election_timeout = ")).collect();
+    assert_eq!(timeouts, [r#"["400ms", "550ms"]"#, r#"["90ms", "95ms"]"#]);
+}
+
+#[test]
+fn moved_step_takes_waiting_step_along() {
+    let mut page = Page::editing();
+    assert_eq!(page.crashed_nodes().len(), 1);
+    page.edit(EditAction::MoveStep(1, Time(800_000)));
+    let times: Vec<u64> = page.edited().steps.iter().map(|step| step.at.0).collect();
+    assert_eq!((times, page.model.editor.step), (vec![500_000, 800_000, 800_000], Some(1)));
+    assert_eq!((page.crashed_nodes(), page.model.cursor.time), (vec![], CURSOR));
+}
+
+#[test]
+fn step_cannot_move_before_its_binding() {
+    let mut page = Page::editing();
+    let before = page.model.scenario.clone();
+    page.edit(EditAction::MoveStep(1, Time(100_000)));
+    assert_eq!(page.model.scenario, before);
+    assert!(page.model.notice.as_ref().is_some_and(|notice| notice.bad && notice.text.contains("not bound yet")));
+}
+
+#[test]
+fn deleting_step_keeps_binding_that_is_in_use() {
+    let mut page = Page::editing();
+    page.edit(EditAction::DeleteStep(0));
+    assert!(page.model.cursor.view.cut.is_empty() && page.crashed_nodes().len() == 1);
+    page.edit(EditAction::DeleteStep(1));
+    assert_eq!((page.edited().steps.len(), page.crashed_nodes()), (2, vec![]));
+}
+
+#[test]
+fn steps_and_expectations_name_nodes() {
+    let page = Page::editing();
+    let [old] = page.crashed_nodes()[..] else { panic!("the old leader has crashed") };
+    let rest: Vec<String> = (1..=3).map(NodeId).filter(|node| *node != old).map(|node| node.to_string()).collect();
+    let sentences: Vec<&str> = page.model.steps.iter().map(|step| step.sentence.as_str()).collect();
+    let partition = format!("Partition {old} from {}.", rest.join(", "));
+    assert_eq!(sentences, [partition.as_str(), &format!("Crash {old}."), "When one node leads: heal the network."]);
+    assert!(page.model.steps[2].at.is_some_and(|at| at > Time(600_000)), "{:?}", page.model.steps);
+    assert_eq!(page.model.expectations[0].text, format!("At 550 ms: the role of {old} is leader."));
+}
+
+#[test]
+fn steps_that_have_not_run_describe_selectors() {
+    let steps = Scenario::from_toml(SCENARIO).expect("it is valid").step_summaries();
+    assert_eq!((steps[1].sentence.as_str(), steps[2].at), ("Crash the leader (as of 500 ms).", None));
+}
+
+#[test]
+fn step_sentences_have_no_toml_syntax() {
+    for built in scenarios::all() {
+        for step in Scenario::from_toml(built.toml).expect("it is valid").step_summaries() {
+            assert!(!step.sentence.contains(['[', '{', '"']), "{}: {}", built.title, step.sentence);
+        }
+    }
+}

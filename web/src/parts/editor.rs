@@ -1,0 +1,82 @@
+//! The scenario editor in the left panel: sliders, the text, and the text's status.
+//!
+//! `static/laboratory/editor.js` implements the text field, and reports what the user types as shell commands.
+
+use std::rc::Rc;
+
+use yew::prelude::*;
+
+use super::part::part;
+use crate::document::Document;
+use crate::js;
+use crate::model::Action;
+use crate::model::editor::sliders::{Slider, sliders};
+use crate::model::editor::{EditAction, TextStatus};
+use crate::parts::emits;
+use crate::words::editor as words;
+
+/// The props of the editor.
+#[derive(PartialEq)]
+pub struct Props {
+    /// The scenario of the run.
+    pub scenario: Document,
+    /// The text in the editor.
+    pub text: Rc<str>,
+    /// The relation between the text and the run.
+    pub status: TextStatus,
+    /// The name of another scenario whose unapplied text is kept.
+    pub set_aside: Option<String>,
+    /// Callback that dispatches actions to the model.
+    pub on: Callback<Action>,
+}
+
+/// Renders the editor.
+pub fn editor(props: &Props) -> Html {
+    let button = |text: &'static str, test: &'static str, action: EditAction| {
+        html! { <button data-testid={test} onclick={emits(&props.on, Action::Edit(action))}>{ text }</button> }
+    };
+    let error = if let TextStatus::Invalid(error) = &props.status { Some(error) } else { None };
+    let line = error.and_then(|error| error.line);
+    let message = error.map(|error| words::sentence(&error.message));
+    html! {
+        <>
+            { part((props.scenario.clone(), props.on.clone()), slider_list) }
+            <scenario-editor label={words::TEXT} text={AttrValue::from(Rc::clone(&props.text))} line={line.map(|line| line.to_string())} error={message.clone()} />
+            <div class={classes!("text-status", error.map(|_| "invalid"))}>
+                <p role="status" data-testid="text-status">
+                    if let Some(line) = line { <button class="moment" data-command="show-error" data-testid="show-error">{ words::line(line) }</button>{ ". " } }
+                    if let Some(message) = message { <span class={classes!(line.map(|_| "at-line"))}>{ message }{ " " }</span> }
+                    { match props.status { TextStatus::Applied => words::APPLIED, TextStatus::Unapplied => words::UNAPPLIED, TextStatus::Invalid(_) => words::RUN_KEPT } }
+                </p>
+                if props.status == TextStatus::Unapplied { { button(words::APPLY, "apply-text", EditAction::Apply) } }
+                if props.status != TextStatus::Applied { { button(words::DISCARD, "discard-text", EditAction::Discard) } }
+                <a href="docs/reference/scenarios.html" target="_blank">{ words::REFERENCE }</a>
+            </div>
+            if let Some(name) = &props.set_aside {
+                <div class="text-status"><p>{ words::set_aside(name) }</p>{ button(words::RESTORE, "restore-text", EditAction::Restore) }</div>
+            }
+        </>
+    }
+}
+
+fn slider_list((scenario, on): &(Document, Callback<Action>)) -> Html {
+    let all = scenario.parsed().map(sliders).unwrap_or_default();
+    html! { <div class="sliders">{ for all.into_iter().map(|each| slider(each, on)) }</div> }
+}
+
+fn slider(slider: Slider, on: &Callback<Action>) -> Html {
+    let (label, value) = (words::slider(&slider), words::value(&slider));
+    let (position, last) = (slider.position(), slider.stops.len() - 1);
+    let moved = on.reform(move |event: InputEvent| {
+        let stop = js::field_text(&event).parse().ok().and_then(|index: usize| slider.stops.get(index));
+        Action::Edit(EditAction::Slide(slider.setting, stop.copied().unwrap_or(slider.value)))
+    });
+    html! {
+        <label key={label}>
+            <span>{ label }</span>
+            <input type="range" min="0" max={last.to_string()} value={position.to_string()} aria-label={label} aria-valuetext={value.clone()} data-arrows=""
+                oninput={moved} onchange={on.reform(|_: Event| Action::Edit(EditAction::Release))} />
+            <b>{ value }</b>
+        </label>
+    }
+}

@@ -1,0 +1,161 @@
+//! The scenario's steps above the timeline, while the editor is open.
+//!
+//! A step is a slider: a pointer or the arrow keys move it, and Delete removes it. The selected step has a card with
+//! its whole sentence and a button that deletes it. `scene::step_lane` has the geometry.
+
+use quorumscope_core::types::Time;
+use quorumscope_lab::scenario::StepSummary;
+use yew::prelude::*;
+
+use crate::document::Document;
+use crate::js;
+use crate::model::Action;
+use crate::model::editor::EditAction;
+use crate::parts::emits;
+use crate::scene::ruler::Ruler;
+use crate::scene::step_lane::{Handle, dragged, handles};
+use crate::shared::Shared;
+use crate::words::editor as words;
+use crate::words::inspector::at as clock;
+
+/// The props of the lane.
+#[derive(Properties, PartialEq)]
+pub struct Props {
+    /// The scenario.
+    pub scenario: Document,
+    /// The time and the sentence of each step.
+    pub steps: Shared<Vec<StepSummary>>,
+    /// The index of the selected step.
+    pub selected: Option<usize>,
+    /// The scale of the timeline.
+    pub ruler: Ruler,
+    /// Callback that dispatches actions to the model.
+    pub on: Callback<Action>,
+}
+
+/// A drag in progress.
+#[derive(Clone, Copy, PartialEq)]
+struct Drag {
+    handle: Handle,
+    /// The pointer's position at the start, in pixels.
+    from: f64,
+    /// The step's new time. `None` until the pointer has moved far enough to tell a drag from a tap.
+    to: Option<Time>,
+}
+
+const LANE: &str = ".step-lane";
+const HANDLE: &str = ".step-handle";
+/// A pointer that moves fewer pixels than this is a tap.
+const DRAG_THRESHOLD: f64 = 4.0;
+/// An arrow key moves a step by this many microseconds, and ten times as far with Shift.
+const KEY_STEP: u64 = 10_000;
+
+/// The lane of steps.
+#[component]
+pub fn StepLane(props: &Props) -> Html {
+    // Pointer events can arrive faster than renders, so the handlers share the drag instead of capturing its value.
+    let (drag, redraw) = (use_mut_ref(|| None::<Drag>), use_force_update());
+    // A step that passes another one changes its index, and with it its element.
+    use_effect_with(props.selected, |_| {
+        if js::exists(".step-handle:focus") {
+            js::focus(".step-handle.selected");
+        }
+    });
+    let ruler = props.ruler;
+    let moved = {
+        let (drag, redraw) = (drag.clone(), redraw.clone());
+        Callback::from(move |event: PointerEvent| {
+            let Some(now) = *drag.borrow() else { return };
+            let Some(point) = js::pointer_in(&event, LANE) else { return };
+            if now.to.is_some() || (point.x - now.from).abs() >= DRAG_THRESHOLD {
+                drag.replace(Some(Drag { to: Some(dragged(now.handle.at, point.x - now.from, &ruler)), ..now }));
+                redraw.force_update();
+            }
+        })
+    };
+    let ended = {
+        let (drag, on) = (drag.clone(), props.on.clone());
+        Callback::from(move |event: PointerEvent| {
+            if let Some(Drag { handle, to: Some(to), .. }) = drag.take() {
+                if event.type_() == "pointerup" {
+                    on.emit(Action::Edit(EditAction::MoveStep(handle.index, to)));
+                }
+                redraw.force_update();
+            }
+        })
+    };
+    let start = {
+        let drag = drag.clone();
+        Callback::from(move |started: Drag| *drag.borrow_mut() = Some(started))
+    };
+    let mut placed = handles(props.steps.iter().map(|step| step.at), &ruler);
+    let current = *drag.borrow();
+    if let Some(Drag { handle, to: Some(at), .. }) = current
+        && let Some(shown) = placed.iter_mut().find(|shown| shown.index == handle.index)
+    {
+        *shown = Handle { at, x: ruler.x(at.0 as f64), ..*shown };
+    }
+    let hidden = props.steps.len() - placed.len();
+    html! {
+        <div class="step-lane" role="group" aria-label={words::STEPS} onpointermove={moved} onpointerup={ended.clone()} onpointercancel={ended}>
+            <div>{ for placed.iter().map(|placed| handle(*placed, &start, props)) }</div>
+            if let Some(selected) = placed.iter().find(|placed| Some(placed.index) == props.selected) { { card(*selected, props) } }
+            if props.steps.is_empty() { <p class="quiet">{ words::NO_STEPS }</p> }
+            if hidden > 0 { <span class="more" title={words::HIDDEN_STEPS}>{ words::hidden_steps(hidden) }</span> }
+        </div>
+    }
+}
+
+/// Whether a step has a fixed time. A step that waits for a condition cannot be moved.
+fn is_timed(index: usize, props: &Props) -> bool {
+    props.scenario.steps().get(index).is_some_and(|step| step.wait.is_none())
+}
+
+fn handle(handle: Handle, start: &Callback<Drag>, props: &Props) -> Html {
+    let Handle { index, at, x, width } = handle;
+    let (is_timed, sentence) = (is_timed(index, props), props.steps[index].sentence.clone());
+    let down = {
+        let (start, on) = (start.clone(), props.on.clone());
+        Callback::from(move |event: PointerEvent| {
+            if let Some(point) = js::pointer_in(&event, LANE).filter(|_| is_timed) {
+                js::capture(&event, HANDLE);
+                start.emit(Drag { handle, from: point.x, to: None });
+            }
+            on.emit(Action::Edit(EditAction::SelectStep(index)));
+        })
+    };
+    let key = {
+        let on = props.on.clone();
+        Callback::from(move |event: KeyboardEvent| {
+            let by = if event.shift_key() { 10 * KEY_STEP } else { KEY_STEP };
+            let action = match event.key().as_str() {
+                "ArrowLeft" | "ArrowDown" => EditAction::MoveStep(index, Time(at.0.saturating_sub(by))),
+                "ArrowRight" | "ArrowUp" => EditAction::MoveStep(index, Time(at.0 + by)),
+                "Delete" | "Backspace" => EditAction::DeleteStep(index),
+                _ => return,
+            };
+            event.prevent_default();
+            on.emit(Action::Edit(action));
+        })
+    };
+    let focused = props.on.reform(move |_: FocusEvent| Action::Edit(EditAction::SelectStep(index)));
+    let class = classes!("step-handle", (props.selected == Some(index)).then_some("selected"));
+    let until = props.scenario.parsed().map_or(at, |scenario| scenario.until);
+    html! {
+        <div key={index} {class} style={format!("left:{x:.0}px;max-width:{width:.0}px")} title={sentence.clone()} data-testid="step"
+            role="slider" tabindex="0" aria-label={sentence.clone()} aria-readonly={(!is_timed).to_string()} aria-valuemin="0"
+            aria-valuemax={(until.0 / 1_000).to_string()} aria-valuenow={(at.0 / 1_000).to_string()} aria-valuetext={clock(at)}
+            onpointerdown={down} onkeydown={key} onfocus={focused}>{ sentence.trim_end_matches('.') }</div>
+    }
+}
+
+fn card(Handle { index, at, x, .. }: Handle, props: &Props) -> Html {
+    let hint = if is_timed(index, props) { words::MOVE_HINT } else { words::WAITS };
+    // Tab goes from step to step, each of which has the Delete key.
+    html! {
+        <div class="step-card" style={format!("--x:{x:.0}px")} data-testid="step-card">
+            <p><time>{ clock(at) }</time>{ &props.steps[index].sentence }<span class="quiet">{ hint }</span></p>
+            <button class="danger" tabindex="-1" data-testid="delete-step" onclick={emits(&props.on, Action::Edit(EditAction::DeleteStep(index)))}>{ words::DELETE }<kbd aria-hidden="true">{ "Del" }</kbd></button>
+        </div>
+    }
+}

@@ -1,0 +1,92 @@
+// The text field of the scenario editor. The page owns the text, and sets it as an attribute:
+//
+//   <scenario-editor label text line error>
+//     line, error   the line of the text's error, counted from 1, and its message; absent if the text is valid
+//
+// The element sends the shell commands "scenario-typed", with the new text, and "scenario-idle". It starts as a
+// textarea, which CodeMirror replaces once it has loaded. A build without Node has no CodeMirror and keeps the textarea.
+
+/** The pause in typing after which the page checks the text, in milliseconds. */
+const IDLE_MS = 400;
+
+const send = (name, value = "") => document.dispatchEvent(new CustomEvent("shell-command", { detail: { name, value } }));
+
+let codeMirror;
+let attempts = 0;
+
+/** Resolves to the module of `web/editor`, or to undefined. A retry needs a new URL, because browsers cache a failure. */
+async function loadCodeMirror() {
+  codeMirror ??= import(`./codemirror.js?${attempts++}`);
+  return codeMirror.catch(() => (codeMirror = undefined));
+}
+
+/** Creates a textarea with the interface of the field in `web/editor/codemirror.js`. */
+function plainField(parent, { label, onType }) {
+  const area = Object.assign(document.createElement("textarea"), { spellcheck: false, wrap: "off" });
+  area.setAttribute("aria-label", label);
+  area.setAttribute("autocapitalize", "off");
+  area.oninput = () => onType(area.value);
+  parent.append(area);
+  return {
+    caret: () => (document.activeElement === area ? area.selectionStart : undefined),
+    setText(text) {
+      if (area.value !== text) area.value = text;
+    },
+    setError: (_line, message) => area.setAttribute("aria-invalid", String(Boolean(message))),
+    goToLine(line) {
+      const lines = area.value.split("\n");
+      const end = lines.slice(0, line).join("\n").length;
+      area.focus();
+      area.setSelectionRange(end - (lines[line - 1] ?? "").length, end);
+      area.scrollTop = (area.scrollHeight * (line - 1)) / lines.length - area.clientHeight / 2;
+    },
+    destroy: () => area.remove(),
+  };
+}
+
+class ScenarioEditor extends HTMLElement {
+  static observedAttributes = ["text", "line", "error"];
+  #field;
+  #idle;
+
+  async connectedCallback() {
+    const options = { label: this.getAttribute("label"), onType: (text) => this.#typed(text) };
+    const plain = plainField(this, options);
+    this.#use(plain);
+    const module = await loadCodeMirror();
+    if (!module || this.#field !== plain) return;
+    const caret = plain.caret();
+    plain.destroy();
+    this.#use(module.createField(this, { ...options, text: this.getAttribute("text"), caret }));
+  }
+
+  disconnectedCallback() {
+    this.#field.destroy();
+    this.#field = undefined;
+  }
+
+  attributeChangedCallback(name) {
+    if (name === "text") this.#field?.setText(this.getAttribute("text"));
+    this.#field?.setError(Number(this.getAttribute("line")), this.getAttribute("error"));
+  }
+
+  showError() {
+    this.#field.goToLine(Number(this.getAttribute("line")));
+  }
+
+  #use(field) {
+    this.#field = field;
+    this.attributeChangedCallback("text");
+  }
+
+  #typed(text) {
+    send("scenario-typed", text);
+    clearTimeout(this.#idle);
+    this.#idle = setTimeout(() => send("scenario-idle"), IDLE_MS);
+  }
+}
+
+customElements.define("scenario-editor", ScenarioEditor);
+document.addEventListener("shell-command", ({ detail }) => {
+  if (detail.name === "show-error") /** @type {ScenarioEditor} */ (document.querySelector("scenario-editor"))?.showError();
+});
