@@ -32,6 +32,7 @@ const sections = {
   "How-to guides": inDirectory("how-to", [
     "installing",
     "teaching",
+    "editing",
     "comparing",
     "logs",
     "watching",
