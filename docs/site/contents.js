@@ -33,6 +33,7 @@ const sections = {
     "installing",
     "teaching",
     "challenges",
+    "editing",
     "comparing",
     "logs",
     "watching",

@@ -157,21 +157,6 @@ macro_rules! dispatch {
 }
 quorumscope_core::with_protocols!(dispatch);
 
-/// The colour of a message's phase, encoded as a term with that hue. `None` if the phase cannot be determined from the
-/// message alone.
-#[must_use]
-pub fn phase_hue(protocol: protocols::ProtocolName, message: &AnyMessage, from: NodeId) -> Option<Term> {
-    let phase = match leg(message, from)? {
-        MessageRole::Of(_, phase, _) => phase,
-        MessageRole::Response => {
-            let kind = view_model::peer(message).kind.label();
-            protocol.presentation().phases.iter().position(|phase| *phase == kind)?
-        }
-        MessageRole::Forward(_) => return None,
-    };
-    Some(ColumnKind::Phase(phase).hue())
-}
-
 /// Tracks the chart to show as the cursor moves. Create a new one after replacing records in the timeline.
 #[derive(Debug, Default)]
 pub struct Charts {

@@ -69,8 +69,6 @@ pub struct Presentation {
     pub(crate) decided_line: &'static str,
     /// A protocol-specific caption for a commit in the animation. `None` falls back to `decided_line`.
     pub(crate) flash: fn(&View, LogIndex) -> Option<String>,
-    /// The names of a round's phases, used to find a response's phase by the name of its message kind.
-    pub(crate) phases: &'static [&'static str],
     /// The name of the vote board, and the function that builds it.
     pub(crate) board: Option<(&'static str, DrawBoard)>,
     /// The configuration that a node uses.
@@ -135,7 +133,6 @@ impl Presentation {
         decided: "Entry {index} is committed.",
         decided_line: "entry {index} is committed",
         flash: |_, _| None,
-        phases: &[],
         board: None,
         members_at: View::members_in_log,
         rejects_log: |_, _| false,

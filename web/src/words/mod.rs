@@ -7,6 +7,8 @@
 mod actions;
 mod bar_and_help;
 pub mod challenge;
+pub mod debugger;
+pub mod editor;
 pub mod home;
 mod inspectors;
 pub mod lanes;

@@ -37,7 +37,6 @@ pub(crate) static PRESENTATION: Presentation = Presentation {
     members_at: |view, node| replica(node).map_or_else(|| view.members_in_log(node), |replica| replica.members.clone()),
     support: |_, view, instance, _| board::support(view, instance),
     flash: board::chosen,
-    phases: super::phases::PHASES,
     explain_committed: |_, _, _, _, out| _ = out.set_sentence(PRESENTATION.decided).because(CHOSEN),
     message_label: picture::message_label,
     accepted: picture::accepted,

@@ -30,15 +30,6 @@ impl ColumnKind {
             Self::Reply => "reply",
         }
     }
-
-    /// The column's colour. Adjacent phases differ in hue, and red is reserved for lost messages.
-    pub fn hue(self) -> Term {
-        match self {
-            Self::Request | Self::Reply => Term(4),
-            Self::Forward => Term(6),
-            Self::Phase(phase) => Term([1, 2, 3, 6][phase % 4]),
-        }
-    }
 }
 
 /// A message, without its display data.

@@ -22,7 +22,7 @@ use quorumscope_lesson::{Error, Script, SourceFile as _, SpannedString};
 pub use attempt::{Attempt, MoveError, Status, Turn};
 
 use crate::Panel;
-use crate::lessons::PageDisplay;
+use crate::lessons::{PageDisplay, Panels};
 
 /// The end of a challenge's scenario. The latest start and the longest attempt fit into it.
 const END: &str = "600s";
@@ -163,7 +163,10 @@ impl Challenge {
                 return Err(file.error(text.offset, message));
             }
         }
-        let show = PageDisplay::read(&file, &file.show)?;
+        let mut show = PageDisplay::read(&file, &file.show, scenario.protocol)?;
+        // Moves are made in the cluster, so no screen leaves it out.
+        show.large = if show.below.is_some() { Panels::Both } else { Panels::Picture };
+        show.small = show.large;
         if show.picture != Panel::Cluster || show.timeline {
             let offset = file.show.first().map_or(0, |word| word.offset);
             return Err(file.error(offset, "a challenge shows the cluster; remove lanes, round and timeline"));
