@@ -70,16 +70,16 @@ mod tests {
     #[test]
     fn entry_outside_subscription_is_elided() {
         let whole = set("x/1", "a");
-        assert!(Arc::ptr_eq(&entry_for(&[range_of("x")], &whole), &whole), "keys of one range share it");
+        assert!(Arc::ptr_eq(&entry_for(&[range_of("x")], &whole), &whole), "an entry within the range is shared");
         let elided = entry_for(&[range_of("y")], &whole);
         assert_eq!((elided.index, elided.term, elided.kind), (whole.index, whole.term, EntryKind::Elided));
         assert_eq!((elided.log_time, elided.client, elided.number), (whole.log_time, whole.client, whole.number));
-        let left_out = ElidedPayload::decode(&elided.payload).expect("what was left out");
+        let left_out = ElidedPayload::decode(&elided.payload).expect("the elided payload decodes");
         assert_eq!((left_out.session, left_out.acknowledged), (LogIndex(2), RequestNumber(4)));
         assert_ne!(
             entry_for(&[range_of("y")], &set("x/1", "b")).payload,
             elided.payload,
-            "another body, another digest"
+            "a different payload has a different digest"
         );
     }
 

@@ -365,9 +365,9 @@ mod tests {
         assert_eq!((log.get(LogIndex(2)), log.last_index(), log.last_term()), (None, LogIndex(4), Term(3)));
         let sliced = [2, 3, 5].map(|from| log.slice(LogIndex(from), 9, 0, 0).0.len());
         assert_eq!(sliced, [0, 2, 0]);
-        assert_eq!(log.first_of_term_at(LogIndex(3)), LogIndex(3), "as far as the log reaches back");
+        assert_eq!(log.first_of_term_at(LogIndex(3)), LogIndex(3), "the search stops at the start of the log");
         assert_eq!(log.last_of_term(Term(2), LogIndex(4)), Some(LogIndex(3)));
-        assert_eq!(log.last_of_term(Term(2), LogIndex(2)), Some(LogIndex(2)), "the base counts");
+        assert_eq!(log.last_of_term(Term(2), LogIndex(2)), Some(LogIndex(2)), "the log's base is included");
         assert_eq!(log.last_of_term(Term(1), LogIndex(4)), None);
         assert_eq!(log.compact(base(4, 3)), 2);
         assert_eq!((log.last_index(), log.last_term(), log.last()), (LogIndex(4), Term(3), None));
@@ -385,8 +385,8 @@ mod tests {
             (entries.len(), sum)
         };
         assert_eq!(slice(1, 9, u64::MAX, 70), (4, 70));
-        assert_eq!(slice(1, 9, u64::MAX, 10), (1, 40), "the first one goes by itself");
-        assert_eq!(slice(1, 9, 39, 70), (0, 0), "where it may");
+        assert_eq!(slice(1, 9, u64::MAX, 10), (1, 40), "an oversized first entry is sent alone");
+        assert_eq!(slice(1, 9, 39, 70), (0, 0), "the first entry has a limit too");
         assert_eq!(slice(2, 2, 0, 70), (2, 30));
         assert_eq!([0, 1, 4, 5, 9].map(|index| log.bytes_after(LogIndex(index))), [120, 80, 50, 0, 0]);
     }

@@ -239,7 +239,7 @@ mod tests {
         assert!(joint.contains(c) && joint.contains(d) && !joint.contains(NodeId(5)));
         assert!(joint.is_observer(d) && !joint.is_voter(d) && !joint.is_observer(c));
         assert_eq!(joint.members().collect::<Vec<_>>(), [a, b, c, d]);
-        assert_eq!(joint.leave_joint().observers, [d], "observers are no matter of the halves");
+        assert_eq!(joint.leave_joint().observers, [d], "observers survive a joint configuration");
         assert!(!Membership::of(vec![b, a, b]).is_joint());
         assert_eq!(Membership::of(vec![b, a, b]).voters, [a, b]);
     }
@@ -272,9 +272,9 @@ mod tests {
         };
         let after = |voters, learners| Ok(Membership { voters, learners, ..Membership::default() });
         assert_eq!(demote(&[b], &[], &[]), after(vec![a], vec![b, c]));
-        assert_eq!(demote(&[b], &[c], &[]), after(vec![a, c], vec![b]), "they change places in one step");
+        assert_eq!(demote(&[b], &[c], &[]), after(vec![a, c], vec![b]), "the roles are swapped in one change");
         assert_eq!(demote(&[c], &[], &[]), Err(InvalidMembershipChange::IsNoVoter(c)));
-        assert_eq!(demote(&[b], &[], &[b]), Err(InvalidMembershipChange::IsNoVoter(b)), "it could mean either");
+        assert_eq!(demote(&[b], &[], &[b]), Err(InvalidMembershipChange::IsNoVoter(b)), "the change is ambiguous");
         assert_eq!(demote(&[a, b], &[], &[]), Err(InvalidMembershipChange::NobodyVotes));
     }
 
@@ -287,7 +287,7 @@ mod tests {
             before.after(&MembershipChange { add, promote, remove, observe, ..MembershipChange::default() })
         };
         assert_eq!(observe(&[d], &[], &[], &[]).map(|next| next.observers), Ok(vec![c, d]));
-        assert_eq!(observe(&[], &[], &[b], &[]).map(|next| next.observers), Ok(vec![c]), "a promotion keeps them");
+        assert_eq!(observe(&[], &[], &[b], &[]).map(|next| next.observers), Ok(vec![c]), "promotion keeps observers");
         assert_eq!(observe(&[], &[], &[], &[c]).map(|next| next.observers), Ok(vec![]));
         assert_eq!(observe(&[], &[], &[c], &[]), Err(InvalidMembershipChange::IsObserver(c)));
         assert_eq!(observe(&[c], &[], &[], &[]), Err(InvalidMembershipChange::IsMember(c)));
@@ -312,7 +312,7 @@ mod tests {
         assert_eq!(
             join(&[c], &[Edge::new(c, [8])]),
             Err(InvalidMembershipChange::IsMember(c)),
-            "its removal comes first"
+            "a member must be removed first"
         );
         assert_eq!(join(&[], &[Edge::new(b, [8])]), Err(InvalidMembershipChange::IsMember(b)));
         assert_eq!(join(&[], &[edges[1].clone(), edges[1].clone()]), Err(InvalidMembershipChange::IsMember(NodeId(4))));

@@ -227,9 +227,9 @@ mod tests {
     fn byzantine_quorums_intersect_and_are_available() {
         for n in 1..=300 {
             let (f, q) = (max_faulty(n), byzantine_quorum(n));
-            assert!(2 * q > n + f, "two quorums of {n} share more than the liars");
-            assert!(n - f >= q, "the honest of {n} make a quorum");
-            assert!(2 * (q - 1) <= n + f, "no fewer are enough with {n}");
+            assert!(2 * q > n + f, "two quorums of {n} share an honest node");
+            assert!(n - f >= q, "the honest nodes of {n} form a quorum");
+            assert!(2 * (q - 1) <= n + f, "the quorum of {n} is minimal");
         }
     }
 
@@ -272,7 +272,7 @@ mod tests {
             .rev()
             .map(LogIndex)
             .find(|index| system.is_quorum(|node| holds[node.0 as usize - 1] >= index.0))
-            .expect("index 0 is held by all");
+            .expect("every node has index 0");
         assert_eq!(held, brute);
     }
 

@@ -182,7 +182,7 @@ mod tests {
                 let chunk = &data[at..(at + size).min(data.len())];
                 let before = assembly.offset();
                 assembly.add(at as u64, chunk);
-                assert!(assembly.offset() >= before, "seed {seed}: nothing that is here is given up");
+                assert!(assembly.offset() >= before, "seed {seed}: received bytes are kept");
             }
             let complete = assembly.is_complete();
             match assembly.finish() {

@@ -272,9 +272,9 @@ mod tests {
         let store = DiskImage::<u64>::formatted(7, NodeId(1), Membership::of(vec![NodeId(1)]));
         assert_eq!(store.belongs_to(7, NodeId(1)), Ok(()));
         assert!(store.belongs_to(8, NodeId(1)).is_err());
-        let error = store.belongs_to(7, NodeId(2)).expect_err("another node's");
+        let error = store.belongs_to(7, NodeId(2)).expect_err("the store belongs to another node");
         assert_eq!(error.to_string(), "the store belongs to n1 of cluster 7, but was opened by n2 of cluster 7");
-        assert_eq!(DiskImage::<u64>::empty().belongs_to(7, NodeId(1)), Ok(()), "it was lost");
+        assert_eq!(DiskImage::<u64>::empty().belongs_to(7, NodeId(1)), Ok(()), "an empty store fits any node");
     }
 
     #[test]
@@ -305,6 +305,6 @@ mod tests {
         let follows = write(|write| (write.compact, write.append) = (Some(base(5, 2)), next(6)));
         assert_eq!(image.apply(&follows), Ok(()));
         assert_eq!(image.entries(LogIndex(6), LogIndex(6)).len(), 1);
-        assert_eq!(image.entries(LogIndex(5), LogIndex(6)).len(), 0, "what was compacted away is not there");
+        assert_eq!(image.entries(LogIndex(5), LogIndex(6)).len(), 0, "compacted entries are gone");
     }
 }

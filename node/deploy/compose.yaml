@@ -1,4 +1,4 @@
-# An example of three nodes in containers. It has not been run. In this folder:
+# An example of three nodes in containers. It has not been run. In this directory:
 #
 #   export OWNER="$(id -u):$(id -g)"
 #   mkdir cluster
@@ -7,7 +7,7 @@
 #   docker compose up --detach
 #   docker compose run --rm tools kv set x 1
 #
-# Each node sees only its own folder, which holds its key and its data.
+# Each node sees only its own directory, which holds its key and its data.
 
 x-common: &common
   build:

@@ -1,8 +1,8 @@
 //! Benchmarks the durable store: commits per second compared with a bare append loop, and the time to open a long log.
 //!
-//! `cargo run --release -p quorumscope-node --example store -- [FOLDER] [MEGABYTES]`
+//! `cargo run --release -p quorumscope-node --example store -- [DIR] [MEGABYTES]`
 //!
-//! Runs in a temporary directory inside `FOLDER` (default `.`). The long log has `MEGABYTES` of frames (default 1000).
+//! Runs in a temporary directory inside `DIR` (default `.`). The long log has `MEGABYTES` of frames (default 1000).
 
 use std::error::Error;
 use std::fs::File;

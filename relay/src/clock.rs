@@ -54,7 +54,7 @@ mod tests {
         let seconds = |seconds: u64| Time(seconds * 1_000_000);
         let time_of = |claimed| record_time(seconds(claimed), seconds(97), seconds(100));
         assert_eq!(time_of(98), seconds(98), "a plausible time is kept");
-        assert_eq!(time_of(95), seconds(97), "time does not go back");
+        assert_eq!(time_of(95), seconds(97), "time never decreases");
         assert_eq!([0, 101, 1_798_466_808].map(time_of), [seconds(100); 3]);
     }
 }

@@ -1,4 +1,4 @@
-//! Serves the built page, from one folder or from files inside the program.
+//! Serves the built page, from one directory or from files inside the program.
 //!
 //! `ServeDir` serves both, and refuses paths that leave them. The page may load from and connect to this relay alone.
 //! A browser revalidates every file, so a reload gets the current build.
@@ -20,7 +20,7 @@ use tower_http::set_header::SetResponseHeaderLayer;
 
 use crate::built_in::BuiltIn;
 
-/// `./run` keeps this file in the folder until it has built all parts of the page.
+/// `./run` keeps this file in the directory until it has built all parts of the page.
 const UNFINISHED: &str = "unfinished.html";
 
 /// A client may ask for an unfinished part again after this many seconds.
@@ -29,7 +29,7 @@ const RETRY_SECONDS: &str = "3";
 /// The source of the page's files.
 #[derive(Clone, Debug)]
 pub enum Page {
-    /// A folder on disk.
+    /// A directory on disk.
     Directory(PathBuf),
     /// Files inside the program.
     BuiltIn(BuiltIn),
@@ -69,7 +69,7 @@ fn inline_scripts(index: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// Answers a request for a file that the folder does not have.
+/// Answers a request for a file that the directory does not have.
 async fn missing(unfinished: PathBuf) -> Response {
     let Ok(html) = tokio::fs::read(unfinished).await else { return StatusCode::NOT_FOUND.into_response() };
     (StatusCode::SERVICE_UNAVAILABLE, [(RETRY_AFTER, RETRY_SECONDS)], Html(html)).into_response()

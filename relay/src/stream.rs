@@ -312,16 +312,16 @@ mod tests {
         let (mut stream, now) = (Stream::new(), Instant::now());
         push(&mut stream, MAX_RECORDS as u64 / 2 + 1);
         assert!(stream.is_round_due());
-        let number = stream.begin_round(members(), now).expect("none is under way");
+        let number = stream.begin_round(members(), now).expect("no round is in progress");
         assert!(!stream.is_round_due());
         stream.on_response(Role::Host, number, now);
         stream.on_response(Role::Node(NodeId(1)), number, now);
         push(&mut stream, MAX_RECORDS as u64 - 1);
         assert_eq!(stream.records.len(), MAX_RECORDS);
         let mut late = Cursor::New;
-        let Next::Archived(part) = stream.next(&mut late, now) else { panic!("a point is left") };
+        let Next::Archived(part) = stream.next(&mut late, now) else { panic!("an archived segment remains") };
         assert_eq!(part.missing, MAX_RECORDS as u64 / 2 + 1);
-        assert_eq!(sequences(stream.next(&mut late, now)).len(), MAX_RECORDS - 1, "it lags, and loses nothing");
+        assert_eq!(sequences(stream.next(&mut late, now)).len(), MAX_RECORDS - 1, "a lagging viewer loses nothing");
     }
 
     /// The fault keeps its timestamp, and every other record is either delivered or counted as missing.
@@ -354,7 +354,7 @@ mod tests {
         let turns: Vec<Time> =
             past.iter().filter(|entry| entry.kind == Retention::KeyEvent).map(|turn| turn.at).collect();
         assert_eq!(turns, [Time(fault * 1_000)]);
-        assert_eq!(past.len(), 1_501, "a second before it, and half a second after");
+        assert_eq!(past.len(), 1_501, "1 s before and 0.5 s after");
     }
 
     #[test]
@@ -363,9 +363,9 @@ mod tests {
         let mut slow = Cursor::At(0);
         push(&mut stream, MAX_LAG + 5);
         assert!(matches!(stream.next(&mut slow, now), Next::NeedsRound));
-        let number = stream.begin_round(members(), now).expect("none is under way");
+        let number = stream.begin_round(members(), now).expect("no round is in progress");
         stream.on_response(Role::Host, number, now);
-        assert!(matches!(stream.next(&mut slow, now), Next::NeedsRound), "one has not answered");
+        assert!(matches!(stream.next(&mut slow, now), Next::NeedsRound), "one node has not responded");
         push(&mut stream, 1);
         stream.on_left(Role::Node(NodeId(1)), now);
         assert!(matches!(stream.next(&mut slow, now), Next::Start { missing, .. } if missing == MAX_LAG + 5));

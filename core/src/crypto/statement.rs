@@ -163,7 +163,7 @@ mod tests {
 
         #[test]
         fn statement_parses_unambiguously(domain in domain(), kind in any::<u8>(), fields in fields()) {
-            let (head, found) = read(statement(&domain, kind, &fields).bytes()).expect("what was written");
+            let (head, found) = read(statement(&domain, kind, &fields).bytes()).expect("the statement decodes");
             prop_assert_eq!(head, statement(&domain, kind, &[]).bytes().to_vec());
             prop_assert_eq!(found, fields);
         }

@@ -229,9 +229,9 @@ mod tests {
         assert_eq!(memory.stats(), stats(36, 12));
         assert_eq!(memory.check(&ring, &list(24)), Ok(()));
         assert_eq!((memory.known.len(), memory.order.len()), (24, 24));
-        assert_eq!(memory.check(&ring, &list(12)), Ok(()), "the second list is still there");
+        assert_eq!(memory.check(&ring, &list(12)), Ok(()), "the second list is still cached");
         assert_eq!(memory.stats(), stats(48, 24));
-        assert_eq!(memory.check(&ring, &list(0)), Ok(()), "the first is not");
+        assert_eq!(memory.check(&ring, &list(0)), Ok(()), "the first list was evicted");
         assert_eq!(memory.stats(), stats(60, 24));
     }
 

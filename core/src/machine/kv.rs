@@ -470,7 +470,7 @@ mod tests {
         for keys in [["y", "x"], ["x", "x"]] {
             let entries = keys.map(|key| (key, stored())).to_vec();
             let bytes = postcard::to_allocvec(&(entries, 0_u64, None::<SavedHistory>)).unwrap();
-            assert_eq!(store.restore(&bytes), Err(InvalidSnapshot), "a state has one form: its keys rise");
+            assert_eq!(store.restore(&bytes), Err(InvalidSnapshot), "keys must be in ascending order");
         }
         assert_eq!(store, before);
     }

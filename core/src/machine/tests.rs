@@ -143,13 +143,13 @@ proptest! {
         for length in 0..whole.len() {
             prop_assert_eq!(machine.restore(&whole[..length]), Err(InvalidSnapshot));
         }
-        prop_assert_eq!(&machine, &before, "what is refused changes nothing");
+        prop_assert_eq!(&machine, &before, "a rejected command changes nothing");
         let mut damaged = whole.to_vec();
         let position = at.index(damaged.len());
         damaged[position] ^= with;
         match machine.restore(&damaged) {
             Ok(()) => machine.advance(WallTime(u64::MAX)),
-            Err(InvalidSnapshot) => prop_assert_eq!(&machine, &before, "what is refused changes nothing"),
+            Err(InvalidSnapshot) => prop_assert_eq!(&machine, &before, "a rejected command changes nothing"),
         }
     }
 
@@ -179,7 +179,7 @@ proptest! {
             let then = now.time + step.0;
             let before = model(then, &writes);
             let response = apply(&mut machine, &mut now, step);
-            let AnyCommand::Kv(operation) = &step.1 else { unreachable!("only the store's commands are drawn") };
+            let AnyCommand::Kv(operation) = &step.1 else { unreachable!("only key-value commands are generated") };
             prop_assert_eq!(response, CommandResult::Value(before.get(operation.key()).cloned()));
             match operation.clone() {
                 Operation::Set { key, value } => drop(writes.insert(key, (value, None))),
@@ -187,7 +187,7 @@ proptest! {
                 Operation::Delete { key } => drop(writes.remove(&key)),
                 Operation::Get { .. } | Operation::Read { .. } | Operation::Update(_) => {}
             }
-            let AnyMachine::Kv(store) = &machine else { unreachable!("a store stays one") };
+            let AnyMachine::Kv(store) = &machine else { unreachable!("the machine remains a key-value store") };
             let held: BTreeMap<String, String> = store.iter().map(|(key, value)| (key.into(), value.into())).collect();
             prop_assert_eq!(held, model(now.time, &writes));
             let next = writes.values().filter_map(|(_, expires)| *expires).filter(|at| *at > now.time).min();

@@ -214,9 +214,9 @@ mod tests {
         let mut take = |voter, checkpoint| counted.add(NodeId(voter), checkpoint, signature, &quorum);
         assert_eq!(take(1, checkpoint(8, b"a")), None);
         assert_eq!(take(2, checkpoint(8, b"b")), None, "another state");
-        assert_eq!(take(2, checkpoint(8, b"a")), None, "the first word counts");
-        assert_eq!(take(9, checkpoint(8, b"a")), None, "a stranger");
-        assert_eq!(take(1, checkpoint(8, b"a")), None, "twice the same voter");
+        assert_eq!(take(2, checkpoint(8, b"a")), None, "only the first checkpoint counts");
+        assert_eq!(take(9, checkpoint(8, b"a")), None, "a non-member");
+        assert_eq!(take(1, checkpoint(8, b"a")), None, "a duplicate voter");
         assert_eq!(take(4, checkpoint(16, b"a")), None, "another sequence");
         assert_eq!(take(3, checkpoint(8, b"a")), None);
         let proof = take(4, checkpoint(8, b"a")).expect("three of four");

@@ -37,7 +37,7 @@ fn bundle(proposals: impl IntoIterator<Item = Proposal>) -> Bundle {
 fn ring(identities: impl IntoIterator<Item = Ed25519Signer>) -> Ed25519Ring {
     let mut ring = Ed25519Ring::default();
     for signer in identities {
-        ring.register(signer.identity(), signer.public_key()).expect("a key of a secret");
+        ring.register(signer.identity(), signer.public_key()).expect("a derived key is valid");
     }
     ring
 }
@@ -49,15 +49,15 @@ fn bundle_signature_binds_client_and_cluster() {
     assert!(ring.verify(&[bundle.claim(CLUSTER)]).is_ok());
     assert!(ring.verify(&[bundle.claim(CLUSTER + 1)]).is_err(), "another cluster");
     let framed = Bundle::signed(CLUSTER, [proposal(2, 1, b"a")].into_iter().collect(), &client(1));
-    assert!(ring.verify(&[framed.claim(CLUSTER)]).is_err(), "one client in the name of another");
+    assert!(ring.verify(&[framed.claim(CLUSTER)]).is_err(), "one client impersonates another");
 }
 
 /// The receiver computes the hash, so a sender cannot attach the hash of other requests.
 #[test]
 fn bundle_round_trips_and_hash_covers_content() {
     let sent = bundle([proposal(1, 1, b"a"), proposal(1, 2, b"b")]);
-    let bytes = postcard::to_allocvec(&sent).expect("a bundle is written");
-    let arrived: Bundle = postcard::from_bytes(&bytes).expect("and read");
+    let bytes = postcard::to_allocvec(&sent).expect("a bundle encodes");
+    let arrived: Bundle = postcard::from_bytes(&bytes).expect("a bundle decodes");
     assert_eq!(arrived, sent);
     let others = [
         bundle([proposal(1, 1, b"a"), proposal(1, 2, b"c")]),
@@ -111,7 +111,7 @@ fn batch_hash_covers_requests_order_and_time() {
     hashes.sort();
     hashes.dedup();
     assert_eq!(hashes.len(), batches.len());
-    assert!(!Batch::new(None, vec![one()]).is_well_formed(), "requests without a time");
+    assert!(!Batch::new(None, vec![one()]).is_well_formed(), "a batch without a timestamp");
 }
 
 const TOLERANCE: Tolerance = Tolerance { clocks: TimeDelta(100), jump: TimeDelta(1_000) };
@@ -187,7 +187,7 @@ fn client_requires_matching_replies_from_distinct_replicas() {
     assert_eq!(replies.add(reply(1, 4, b"x"), 2), None);
     assert_eq!(replies.add(reply(1, 4, b"x"), 2), None, "the same replica again");
     assert_eq!(replies.add(reply(2, 4, b"y"), 2), None, "another result");
-    assert_eq!(replies.add(reply(3, 5, b"x"), 2), None, "another place");
+    assert_eq!(replies.add(reply(3, 5, b"x"), 2), None, "another sequence number");
     assert_eq!(replies.add(reply(4, 4, b"x"), 2).map(|told| told.result.clone()), Some(Bytes::from_static(b"x")));
 }
 
@@ -220,10 +220,10 @@ fn certificate_ignores_duplicates_and_non_members() {
     let quorum = ByzantineQuorum::of(&[1, 2, 3, 4].map(NodeId), false);
     assert!(Certificate::of(signatures(&[4, 2, 2, 1]), 3).is_quorum(&quorum));
     assert!(!Certificate::of(signatures(&[2, 2, 1]), 3).is_quorum(&quorum), "two voters");
-    assert!(!Certificate::of(signatures(&[1, 2, 9]), 3).is_quorum(&quorum), "a stranger");
+    assert!(!Certificate::of(signatures(&[1, 2, 9]), 3).is_quorum(&quorum), "a non-member");
     let parts: Vec<(NodeId, Signature)> = signatures(&[1, 2, 2]).collect();
     let doubled: Certificate = postcard::from_bytes(&postcard::to_allocvec(&parts).expect("written")).expect("read");
-    assert!(!doubled.is_quorum(&quorum), "one that was put together by a liar");
+    assert!(!doubled.is_quorum(&quorum), "a certificate with a duplicate signer");
 }
 
 #[test]

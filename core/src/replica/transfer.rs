@@ -197,12 +197,12 @@ mod tests {
         let meta = SnapshotMeta { index, term, log_time, membership: members.clone(), digest, subscription: None };
         let checkpoint = Checkpoint::of(Sequence(2), &Snapshot { meta, data: STATE.to_vec().into() });
         let proof = StableCheckpoint { checkpoint, certificate: Certificate::default() };
-        SnapshotTransfer::new(proof, members, NodeId(2), 100).expect("short enough")
+        SnapshotTransfer::new(proof, members, NodeId(2), 100).expect("the size is within the limit")
     }
 
     fn chunk(transfer: &SnapshotTransfer, bytes: &'static [u8]) -> Chunk {
         let FetchChunk { snapshot, .. } = transfer.request();
-        transfer.request().respond(snapshot, &bytes.to_vec().into(), 6).expect("the one asked for")
+        transfer.request().respond(snapshot, &bytes.to_vec().into(), 6).expect("the requested snapshot")
     }
 
     #[test]
@@ -212,7 +212,7 @@ mod tests {
         assert!(matches!(transfer.on_chunk(NodeId(2), &first), ChunkOutcome::More(FetchChunk { offset: 6, .. })));
         assert_eq!(transfer.on_chunk(NodeId(2), &first), ChunkOutcome::Ignored, "twice");
         let second = chunk(&transfer, STATE);
-        assert_eq!(transfer.on_chunk(NodeId(3), &second), ChunkOutcome::Ignored, "not asked");
+        assert_eq!(transfer.on_chunk(NodeId(3), &second), ChunkOutcome::Ignored, "an unsolicited chunk");
         transfer.switch_source(NodeId(3));
         assert!(matches!(transfer.on_chunk(NodeId(3), &second), ChunkOutcome::More(FetchChunk { offset: 12, .. })));
         let third = chunk(&transfer, STATE);
@@ -229,14 +229,14 @@ mod tests {
         for _ in 0..2 {
             let honest = chunk(&transfer, STATE);
             if let ChunkOutcome::Forged { by } = transfer.on_chunk(NodeId(3), &honest) {
-                assert_eq!(by, None, "who lied is not known");
+                assert_eq!(by, None, "the culprit is unknown");
             }
         }
         assert_eq!(transfer.received(), 0);
         let corrupt = chunk(&transfer, b"none of the state");
         assert!(matches!(transfer.on_chunk(NodeId(3), &corrupt), ChunkOutcome::More(_)));
         transfer.switch_source(NodeId(4));
-        assert_eq!(transfer.received(), 0, "from one source alone");
+        assert_eq!(transfer.received(), 0, "a transfer has a single source");
         let mut last = ChunkOutcome::Ignored;
         for _ in 0..3 {
             let honest = chunk(&transfer, STATE);

@@ -208,12 +208,12 @@ mod tests {
     #[test]
     fn stalled_sync_completes_after_disk_recovers() {
         let (mut disk, mut rng) = (disk(), Rng::new(1, 1));
-        assert_eq!(disk.set_latency(Time(0), (HUNG_LATENCY, HUNG_LATENCY)), None, "nothing is under way");
+        assert_eq!(disk.set_latency(Time(0), (HUNG_LATENCY, HUNG_LATENCY)), None, "no write is in flight");
         disk.write(write(1), RecordId::default());
         assert_eq!(disk.begin_sync(Time(0), &mut rng), Some(Time(HUNG_LATENCY.0)));
         assert_eq!(disk.set_latency(Time(70), (TimeDelta(5), TimeDelta(9))), Some(Time(79)));
         assert!(disk.complete(Time(79)).is_some());
-        assert!(disk.complete(Time(HUNG_LATENCY.0)).is_none(), "its old end means nothing");
+        assert!(disk.complete(Time(HUNG_LATENCY.0)).is_none(), "the old completion time is void");
     }
 
     #[test]

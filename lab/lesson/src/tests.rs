@@ -32,24 +32,24 @@ fn five(name: &str) -> Result<String, String> {
 }
 
 fn lesson() -> Lesson {
-    Lesson::read(FILE).expect("it is a lesson")
+    Lesson::read(FILE).expect("the lesson is valid")
 }
 
 #[test]
 fn page_overrides_values_merges_tables_appends_steps() {
     let lesson = lesson();
-    let script = |page: usize| lesson.script(&lesson.pages[page], &five).expect("it exists").text;
+    let script = |page: usize| lesson.script(&lesson.pages[page], &five).expect("the item exists").text;
     let first = "name = \"Votes\"\nseed = 2\nnodes = 3\n[network]\nlatency = '5ms'\ndrop = 0.1\n[[step]]\nheal = true\n\
                  [rules]\n\"raft.vote\" = false\n[[step]]\nat = \"2ms\"\ncrash = [\"n1\"]\n";
     assert_eq!(script(0), first);
-    assert!(script(1).contains("nodes = 5") && !script(1).contains("crash"), "a change holds for one page");
+    assert!(script(1).contains("nodes = 5") && !script(1).contains("crash"), "a change applies to one page");
     assert_eq!(lesson.pages[1].show, lesson.pages[0].show);
 }
 
 #[test]
 fn script_lines_map_to_lesson_lines() {
     let lesson = lesson();
-    let mut script = lesson.script(&lesson.pages[0], &five).expect("it exists");
+    let mut script = lesson.script(&lesson.pages[0], &five).expect("the item exists");
     script.expect(&lesson.pages[0].choices[0]);
     for (words, line) in [("latency", 2), ("drop", 5), ("crash", 11), ("leader", 14)] {
         let found = script.text.lines().position(|text| text.starts_with(words)).expect(words);

@@ -29,7 +29,7 @@ fn f_byzantine_nodes_break_nothing_with_any_attack() {
     for protocol in PROTOCOLS {
         let mut coverage = Coverage::default();
         for seed in sweep::seeds(0..60) {
-            let outcome = explore(&drawn(protocol, ByzantineCount::UpToFaulty, seed)).expect("it can run");
+            let outcome = explore(&drawn(protocol, ByzantineCount::UpToFaulty, seed)).expect("valid scenario");
             assert!(!outcome.failed(), "{} seed {seed}: {:?}", protocol.name(), outcome.violations);
             coverage.add(&outcome.coverage);
         }
@@ -41,7 +41,7 @@ fn f_byzantine_nodes_break_nothing_with_any_attack() {
         for attack in Attack::of(protocol).filter(|attack| sweep::is_whole() && !is_done(*attack, &coverage)) {
             let plan = Faults { attacks: vec![attack], ..Profile::Byzantine.plan() };
             let done = (0..60).any(|seed| {
-                let outcome = explore(&generate(protocol, 4, seed, &plan, SHORTEST_RUN, &[])).expect("it can run");
+                let outcome = explore(&generate(protocol, 4, seed, &plan, SHORTEST_RUN, &[])).expect("valid scenario");
                 assert!(!outcome.failed(), "{} {} seed {seed}", protocol.name(), attack.name());
                 is_done(attack, &outcome.coverage)
             });
@@ -66,8 +66,8 @@ fn byzantine_run_is_deterministic_and_matches_records() {
     for protocol in PROTOCOLS {
         for seed in sweep::seeds(0..4) {
             let scenario = drawn(protocol, ByzantineCount::UpToFaulty, seed);
-            let unrecorded = explore(&scenario).expect("it can run").digest;
-            let mut run = Run::new(&scenario).expect("it can run");
+            let unrecorded = explore(&scenario).expect("valid scenario").digest;
+            let mut run = Run::new(&scenario).expect("valid scenario");
             let mut view = View::default();
             let mut said = false;
             loop {
@@ -83,7 +83,7 @@ fn byzantine_run_is_deterministic_and_matches_records() {
                 }
             }
             assert_eq!(run.simulation().digest(), unrecorded);
-            assert!(said, "whoever begins to lie is told of");
+            assert!(said, "the start of an attack is recorded");
         }
     }
 }
@@ -111,7 +111,7 @@ fn victims_are_deterministic_subset_plus_one_client() {
         let drawn = AttackPlan::victims(&others, &clients, &mut Rng::new(seed, 1));
         assert_eq!(drawn, AttackPlan::victims(&others, &clients, &mut Rng::new(seed, 1)));
         let nodes = drawn.iter().filter(|victim| matches!(victim, Endpoint::Node(_))).count();
-        assert!((1..others.len()).contains(&nodes), "some, and not all: {drawn:?}");
+        assert!((1..others.len()).contains(&nodes), "expected a proper subset: {drawn:?}");
         assert_eq!(drawn.len() - nodes, 1);
     }
 }
@@ -136,7 +136,7 @@ fn read(protocol: &str, step: &str) -> Result<Scenario, String> {
 #[test]
 fn byzantine_step_round_trips_through_toml() {
     let step = "byzantine = { node = \"n1\", as = [\"twins\", \"withhold\"], against = [\"n3\", \"n4\"] }";
-    let scenario = read("pbft", step).expect("it can be read");
+    let scenario = read("pbft", step).expect("the input is readable");
     assert!(scenario.to_toml().contains(step), "{}", scenario.to_toml());
     assert_eq!(Scenario::from_toml(&scenario.to_toml()).as_ref(), Ok(&scenario));
 }
@@ -149,7 +149,7 @@ fn unknown_or_unsupported_attack_gives_helpful_error() {
         ("pbft", "vote-twice", "pbft has no attack \"vote-twice\"; expected one of: twins, "),
         ("raft", "twins", "raft has no Byzantine nodes"),
     ] {
-        let error = read(protocol, &step(attack)).expect_err("nobody can do that");
+        let error = read(protocol, &step(attack)).expect_err("the attack is unsupported");
         assert!(error.contains(expected), "{error}");
     }
 }
@@ -175,9 +175,9 @@ byzantine = { node = "n3", as = ["twins"], against = ["n1"] }
 at = "1s"
 byzantine = { node = "n3", as = ["twins"], against = ["n2", "n4"] }
 "#;
-    let mut run = Run::new(&Scenario::from_toml(text).expect("a scenario")).expect("it can run");
+    let mut run = Run::new(&Scenario::from_toml(text).expect("a scenario")).expect("valid scenario");
     run.run_to_end();
     assert_eq!((run.error(), run.simulation().violations()), (None, &[][..]));
-    assert_eq!(run.simulation().coverage().liars, 1, "it is one liar, and not two");
+    assert_eq!(run.simulation().coverage().liars, 1, "the node is counted once");
     assert!(run.simulation().coverage().lies[Attack::Twins as usize] > 0);
 }

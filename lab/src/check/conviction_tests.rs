@@ -41,19 +41,19 @@ fn framing(protocol: &str) -> Scenario {
          [[client]]\nid = \"c1\"\noperations = 100\nkeys = 2\nthink = \"50ms\"\n\
          [[step]]\nat = \"500ms\"\nbyzantine = {{ node = \"n2\", as = [\"forge\"] }}\n"
     );
-    Scenario::from_toml(&text).expect("it is a scenario")
+    Scenario::from_toml(&text).expect("valid scenario")
 }
 
 #[test]
 fn checker_detects_framing_without_signature_checks() {
     for protocol in ["pbft", "hotstuff", "hybrid"] {
         let scenario = framing(protocol);
-        let mut honest = Run::new(&scenario).expect("it can run");
+        let mut honest = Run::new(&scenario).expect("valid scenario");
         honest.run_to_end();
         let coverage = honest.simulation().coverage();
         assert!(
             coverage.lies[crate::adversary::Attack::Forge as usize] > 0 && coverage.forged > 0,
-            "{protocol}: it forges, and in vain"
+            "{protocol}: forgeries are sent and detected"
         );
         assert_eq!((honest.simulation().violations(), coverage.convictions), (&[][..], 0), "{protocol}");
 
@@ -62,13 +62,13 @@ fn checker_detects_framing_without_signature_checks() {
             simulation.set_verifier(Arc::new(AcceptAll));
             Ok(simulation)
         };
-        let mut run = Run::by(deceived, &scenario).expect("it can run");
+        let mut run = Run::by(deceived, &scenario).expect("valid scenario");
         run.run_to_end();
         let mut found = run.simulation().violations().iter();
         let found = found.find(|violation| violation.property == NO_HONEST_CONVICTED);
         let found = found.unwrap_or_else(|| panic!("{protocol}: {:?}", run.simulation().violations()));
         assert!(found.detail.contains("records the honest node"), "{protocol}: {}", found.detail);
-        assert!(!found.detail.contains("honest node n2"), "{protocol}: n2 lies: {}", found.detail);
+        assert!(!found.detail.contains("honest node n2"), "{protocol}: n2 is Byzantine: {}", found.detail);
     }
 }
 
@@ -80,7 +80,7 @@ fn folded_convictions_match_simulator_state() {
         include_str!("../../../tests/scenarios/hybrid-convicted.toml"),
     ];
     for text in scenarios {
-        let mut run = Run::new(&Scenario::from_toml(text).expect("it is a scenario")).expect("it can run");
+        let mut run = Run::new(&Scenario::from_toml(text).expect("valid scenario")).expect("valid scenario");
         let mut view = View::default();
         loop {
             run.take_records().iter().for_each(|record| view.fold(record));

@@ -97,7 +97,7 @@ fn judged((client, number): RequestKey, (index, term): (LogIndex, Term), fate: E
 mod tests {
     use super::*;
 
-    const NOBODY: RequestKey = (ClientId(0), RequestNumber(0));
+    const NO_REQUEST: RequestKey = (ClientId(0), RequestNumber(0));
 
     impl CommittedLog for Vec<RequestKey> {
         fn request_at(&self, index: LogIndex) -> Option<RequestKey> {
@@ -120,7 +120,7 @@ mod tests {
     /// Commits `entries` in order. Returns the outcomes of requests acknowledged early at indexes 2 and 3 of term 1.
     fn run(entries: &[RequestKey]) -> Vec<(u64, EarlyAckOutcome)> {
         let mut early = EarlyAcks::default();
-        let mut committed = vec![NOBODY];
+        let mut committed = vec![NO_REQUEST];
         assert_eq!(early.record_ack(request(7), LogIndex(2), Term(1), &committed), None);
         assert_eq!(early.record_ack(request(8), LogIndex(3), Term(1), &committed), None);
         let mut found = Vec::new();
@@ -138,14 +138,14 @@ mod tests {
 
     #[test]
     fn request_replaced_by_other_entry_is_lost() {
-        assert_eq!(run(&[NOBODY, request(9)]), [(7, EarlyAckOutcome::Lost), (8, EarlyAckOutcome::Lost)]);
+        assert_eq!(run(&[NO_REQUEST, request(9)]), [(7, EarlyAckOutcome::Lost), (8, EarlyAckOutcome::Lost)]);
     }
 
     #[test]
     fn duplicate_committed_at_other_index_is_safe() {
         assert_eq!(run(&[request(8), request(9)]), [(7, EarlyAckOutcome::Lost), (8, EarlyAckOutcome::Safe)]);
         assert_eq!(
-            run(&[NOBODY, NOBODY, request(7)]),
+            run(&[NO_REQUEST, NO_REQUEST, request(7)]),
             [(7, EarlyAckOutcome::Lost), (8, EarlyAckOutcome::Lost), (7, EarlyAckOutcome::Safe)]
         );
     }
@@ -153,7 +153,7 @@ mod tests {
     #[test]
     fn acknowledgement_after_commit_resolves_immediately() {
         let mut early = EarlyAcks::default();
-        let committed = vec![NOBODY, request(7), NOBODY];
+        let committed = vec![NO_REQUEST, request(7), NO_REQUEST];
         assert_eq!(fates(early.record_ack(request(7), LogIndex(2), Term(1), &committed)), [(7, EarlyAckOutcome::Safe)]);
         assert_eq!(fates(early.record_ack(request(8), LogIndex(3), Term(1), &committed)), [(8, EarlyAckOutcome::Lost)]);
         assert_eq!(fates(early.record_ack(request(7), LogIndex(3), Term(1), &committed)), [(7, EarlyAckOutcome::Safe)]);

@@ -112,15 +112,15 @@ mod tests {
     fn edge_state_must_equal_its_projection() {
         let committed = committed();
         let mut shadow = ReferenceState::new(Sessions::default());
-        assert!(!shadow.advance(&committed, LogIndex(5)), "what the oracle does not know is not compared");
+        assert!(!shadow.advance(&committed, LogIndex(5)), "entries unknown to the oracle are not compared");
         assert!(shadow.advance(&committed, LogIndex(4)));
         let whole = shadow.machine.clone();
         let found = |ranges: &[u64]| shadow.compare(EDGE, &whole.project(ranges)).map(|(property, _)| property);
         assert_eq!(found(&[range_of("x")]), None);
         assert_eq!(found(&[range_of("y")]), Some(EDGE_STATE));
-        assert_eq!(found(&[range_of("x"), range_of("y")]), Some(EDGE_STATE), "more than its part");
+        assert_eq!(found(&[range_of("x"), range_of("y")]), Some(EDGE_STATE), "the edge holds keys outside its range");
         assert_eq!(found(&[]), Some(EDGE_STATE));
-        assert_eq!(shadow.compare(NodeId(5), &whole).map(|(property, _)| property), None, "n5 is no edge");
+        assert_eq!(shadow.compare(NodeId(5), &whole).map(|(property, _)| property), None, "n5 is not an edge");
         assert!(shadow.is_before(LogIndex(4)) && !shadow.is_before(LogIndex(3)));
     }
 }

@@ -204,8 +204,8 @@ fn dated_verdict(operations: &[(u64, Operation, Option<&str>)]) -> Verdict {
 #[test]
 fn value_expires_exactly_at_known_log_time() {
     let good = |at, found| dated_verdict(&[(10, set_for("1"), None), (at, get(), found)]) == Verdict::Linearizable;
-    assert!(good(14, Some("1")) && !good(14, None), "it lives for 5 µs");
-    assert!(good(15, None) && !good(15, Some("1")), "and not longer");
+    assert!(good(14, Some("1")) && !good(14, None), "the key lives for 5 µs");
+    assert!(good(15, None) && !good(15, Some("1")), "the key then expires");
     let set_again = |at, before| {
         let operations = [(10, set_for("1"), None), (at, set("2"), before), (99, get(), Some("2"))];
         dated_verdict(&operations) == Verdict::Linearizable
@@ -278,7 +278,7 @@ fn fully_concurrent_history_fits_small_budget() {
         for number in (0..400).map(|number| number * 7 % 400) {
             let is_set = number % 4 == 0;
             let before = if is_set { value.replace(number.to_string()) } else { value.clone() };
-            script.end(names[usize::try_from(number).expect("it is small")], before.as_deref());
+            script.end(names[usize::try_from(number).expect("the number is small")], before.as_deref());
         }
         script.whole(1, &get(), if is_stale { Some("0") } else { value.as_deref() });
         assert_eq!(matches!(check(&script.history, 2_000), Verdict::Linearizable), !is_stale);
@@ -306,7 +306,7 @@ fn valid_history_with_repeated_values_is_linearizable() {
             }
             open.push((name, before));
             if open.len() > 10 {
-                let at = usize::try_from(rng.below(10)).expect("it is small");
+                let at = usize::try_from(rng.below(10)).expect("the number is small");
                 let (name, before) = open.swap_remove(at);
                 if rng.below(20) > 0 {
                     script.end(name, before.as_deref());

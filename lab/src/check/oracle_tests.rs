@@ -57,7 +57,7 @@ fn replicating_old_term_entry_does_not_commit() {
     assert_eq!(oracle.take_fresh(), []);
     take_and_sync(&mut oracle, 1, 4, 2, &[2, 4]);
     take_and_sync(&mut oracle, 2, 4, 2, &[2, 4]);
-    assert_eq!(oracle.take_fresh(), run(&[2, 4]), "an entry of its own term takes it along");
+    assert_eq!(oracle.take_fresh(), run(&[2, 4]), "a current-term entry commits its predecessors");
 }
 
 #[test]

@@ -12,7 +12,7 @@ struct Chatty;
 impl NodeUnderTest for Chatty {
     fn step(&mut self, _: Time, input: Input<'_>) -> Output {
         let Input::Line(line) = input else { return Output::default() };
-        let Ok(Value::Object(line)) = serde_json::from_str(line) else { panic!("no message: {line}") };
+        let Ok(Value::Object(line)) = serde_json::from_str(line) else { panic!("not a message: {line}") };
         let (me, body) = (&line["dest"], &line["body"]);
         let Some(kind) = body["type"].as_str() else { return Output::default() };
         let response = json!({ "type": format!("{kind}_ok"), "in_reply_to": body["msg_id"] });
@@ -23,7 +23,7 @@ impl NodeUnderTest for Chatty {
 }
 
 fn play(scenario: &Scenario, faults: FaultLevel) -> FinishedRun {
-    run(Header::default(), scenario, faults, vec![Chatty, Chatty, Chatty]).expect("it can be judged")
+    run(Header::default(), scenario, faults, vec![Chatty, Chatty, Chatty]).expect("the run can be checked")
 }
 
 #[test]
@@ -58,7 +58,7 @@ fn invalid_step_is_rejected_with_line_number() {
         ("lose = { link = [\"n1\", \"n1\"] }", "two different nodes"),
         ("lose = { link = [\"n1\", \"n2\"], by = \"1s\" }", "unknown key"),
     ] {
-        let rejection = Scenario::from_toml(&format!("{head}{step}")).expect_err("it is bad");
+        let rejection = Scenario::from_toml(&format!("{head}{step}")).expect_err("the step is invalid");
         assert!(rejection.line == Some(8) && rejection.message.contains(error), "{rejection}");
     }
 }

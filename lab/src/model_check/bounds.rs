@@ -140,7 +140,7 @@ mod tests {
         let error = Bounds { terms: 9, ..Bounds::default() }.validate().expect_err("nine terms");
         assert_eq!(error.to_string(), "terms must be between 1 and 7, got 9");
         let lost = Bounds { lost_stores: 1, ..Bounds::default() };
-        assert!(lost.validate().is_err(), "a store is lost in a crash");
+        assert!(lost.validate().is_err(), "losing a store requires a crash");
     }
 
     #[test]

@@ -147,7 +147,7 @@ mod tests {
         let elected = Outcome { elected: Some(2), ..Outcome::default() };
         assert_eq!(property(&mut past(&[1, 2]), &log(&[1, 2]), elected), None);
         let old = Outcome { elected: Some(2), ..Outcome::default() };
-        assert_eq!(property(&mut past(&[1, 2]), &log(&[1]), old), None, "what its own term commits is not there yet");
+        assert_eq!(property(&mut past(&[1, 2]), &log(&[1]), old), None, "an entry may commit later in the same term");
     }
 
     #[test]

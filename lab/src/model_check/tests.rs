@@ -69,7 +69,7 @@ fn disabled_rule_yields_shortest_counterexample() {
     for (bounds, property, steps) in broken_worlds() {
         let mut search = Search::new(bounds.clone()).expect("valid bounds");
         assert_eq!(finish(&mut search), SearchStatus::Violated, "{bounds:?}");
-        let found = search.counterexample().expect("a violation has a way to it");
+        let found = search.counterexample().expect("a violation has a counterexample");
         assert_eq!((found.property, found.steps.len()), (property, steps), "{bounds:?}: {found:#?}");
     }
 }
@@ -80,7 +80,7 @@ fn figure_8_is_found_within_four_terms() {
     let rules_off = vec![Rule::CommitOwnTermOnly];
     let mut search = Search::new(Bounds { terms: 4, commands: 0, rules_off, ..Bounds::default() }).expect("valid");
     assert_eq!(finish(&mut search), SearchStatus::Violated);
-    let found = search.counterexample().expect("a violation has a way to it");
+    let found = search.counterexample().expect("a violation has a counterexample");
     assert_eq!((found.property, found.steps.len()), (LEADER_COMPLETENESS, 18), "{found:#?}");
 }
 
@@ -91,7 +91,7 @@ fn idle_message_reduction_preserves_results() {
         let mut search = Search::new(bounds.clone()).expect("valid bounds");
         search.keep_idle_messages();
         assert_eq!(finish(&mut search), SearchStatus::Violated, "{bounds:?}");
-        let found = search.counterexample().expect("a violation has a way to it");
+        let found = search.counterexample().expect("a violation has a counterexample");
         assert_eq!((found.property, found.steps.len()), (property, steps), "{bounds:?}: {found:#?}");
     }
     let mut search = Search::new(Bounds { terms: 1, crashes: 1, ..Bounds::default() }).expect("valid bounds");

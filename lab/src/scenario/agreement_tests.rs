@@ -4,7 +4,7 @@ use crate::scenario::{Run, Scenario};
 
 /// Runs a scenario and returns, for each expectation, whether it held and the failure detail.
 fn judged(text: &str) -> Vec<(bool, String)> {
-    let mut run = Run::new(&Scenario::from_toml(text).expect("a scenario")).expect("it can run");
+    let mut run = Run::new(&Scenario::from_toml(text).expect("a scenario")).expect("valid scenario");
     run.run_to_end();
     run.expectations().iter().map(|result| (result.held == Some(true), result.detail.clone())).collect()
 }
@@ -68,7 +68,7 @@ fn raft_agreement_includes_learners_but_not_spares() {
     };
     assert!(of("").iter().all(|(held, _)| *held));
     let learns = "[[step]]\nat = \"2s\"\nmembers = { add = \"n4\" }\n";
-    assert!(of(learns).iter().all(|(held, _)| *held), "it has caught up");
+    assert!(of(learns).iter().all(|(held, _)| *held), "the node has caught up");
     let behind = format!("[[step]]\nat = \"1s\"\npartition = [[\"n4\"], [\"rest\"]]\n{learns}");
     let results = of(&behind);
     assert!(results.iter().all(|(held, detail)| !held && detail.contains("n4")), "{results:?}");

@@ -63,7 +63,7 @@ think = ["20ms", "60ms"]
 
 fn played(text: &str) -> Run {
     let scenario = Scenario::from_toml(text).expect("a scenario");
-    let mut run = Run::new(&scenario).expect("it can run");
+    let mut run = Run::new(&scenario).expect("valid scenario");
     run.run_to_end();
     assert_eq!(run.error(), None);
     run
@@ -160,7 +160,7 @@ fn parser_rejects_options_of_other_protocols() {
 #[test]
 fn bft_clients_must_read_through_log() {
     let text = PBFT.replace("operations = 20", "operations = 20\nreads = \"index\"");
-    let line = text.lines().position(|line| line.starts_with("reads")).expect("it was just put there") + 1;
+    let line = text.lines().position(|line| line.starts_with("reads")).expect("the text has this line") + 1;
     let error = refused(&text);
     assert!(error.starts_with(&format!("line {line}: c1 bypasses the log for reads")), "{error}");
     assert_eq!(ProtocolName::named("pbft").map(ProtocolName::signs), Some(true));
@@ -171,7 +171,7 @@ fn bft_clients_must_read_through_log() {
 #[test]
 fn hybrid_commits_survive_switch_to_pbft() {
     let text = include_str!("../../../tests/scenarios/hybrid-under-attack.toml");
-    let mut run = Run::new(&Scenario::from_toml(text).expect("a scenario")).expect("it can run");
+    let mut run = Run::new(&Scenario::from_toml(text).expect("a scenario")).expect("valid scenario");
     let decided = |run: &Run| {
         let entries = (1..).map_while(|index| run.simulation().decided_entry(LogIndex(index)).cloned());
         entries.collect::<Vec<_>>()

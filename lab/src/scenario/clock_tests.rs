@@ -9,8 +9,8 @@ const WRONG_CLOCK: &str = include_str!("../../../tests/scenarios/wrong-clock.tom
 fn run(text: &str, protocol: ProtocolName, rules_off: &[Rule]) -> Run {
     let nodes = if protocol.signs() { "nodes = 4" } else { "nodes = 3" };
     let text = text.replace("\"raft\"", &format!("\"{}\"", protocol.name())).replace("nodes = 3", nodes);
-    let scenario = Scenario { rules_off: rules_off.to_vec(), ..Scenario::from_toml(&text).expect("it is a scenario") };
-    let mut run = Run::new(&scenario).expect("it can run");
+    let scenario = Scenario { rules_off: rules_off.to_vec(), ..Scenario::from_toml(&text).expect("valid scenario") };
+    let mut run = Run::new(&scenario).expect("valid scenario");
     run.set_recording(false);
     run.run_to_end();
     run

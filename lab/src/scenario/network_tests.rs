@@ -14,7 +14,7 @@ fn between(pairs: &str) -> Result<Scenario, String> {
 #[test]
 fn zone_latencies_round_trip() {
     let pairs = "[{ zones = [2, 1], latency = [\"40ms\", \"60ms\"] }, { zones = [1, 3], latency = \"9ms\" }]";
-    let scenario = between(pairs).expect("it is right");
+    let scenario = between(pairs).expect("the input is valid");
     let millis = TimeDelta::from_millis;
     let wanted = [
         ZoneLatency { zones: (0, 1), latency: (millis(40), millis(60)) },
@@ -27,7 +27,7 @@ fn zone_latencies_round_trip() {
 #[test]
 fn invalid_zone_pairs_are_rejected() {
     let pair = |zones: &str| format!("{{ zones = {zones}, latency = \"9ms\" }}");
-    let rejected = |pairs: String| between(&pairs).expect_err("it is wrong");
+    let rejected = |pairs: String| between(&pairs).expect_err("the input is invalid");
     let counted = "line 5: expected zone numbers from 1 to 3, as defined by \"zones\"";
     assert_eq!(rejected(format!("[{}]", pair("[0, 1]"))), counted);
     assert_eq!(rejected(format!("[{}]", pair("[1, 4]"))), counted);

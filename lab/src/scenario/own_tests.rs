@@ -46,10 +46,10 @@ invariant = "any"
 fn run_starts_with_given_logs() {
     let scenario = read(EXAM);
     assert_eq!(Scenario::from_toml(&scenario.to_toml()).as_ref(), Ok(&scenario), "{}", scenario.to_toml());
-    let mut run = Run::new(&scenario).expect("it can run");
+    let mut run = Run::new(&scenario).expect("valid scenario");
     let mut view = View::default();
     run.take_records().iter().for_each(|record| view.fold(record));
-    assert_eq!(view, run.simulation().view(), "what people see is there from the beginning");
+    assert_eq!(view, run.simulation().view(), "the view is complete from the start");
     let terms = |node: u32| view.nodes[&NodeId(node)].log.iter().map(|entry| entry.term.0).collect::<Vec<_>>();
     assert_eq!((terms(1), terms(3), terms(5)), (vec![1, 1, 2, 2], vec![1, 1, 3], vec![1, 1]));
     let status = |node: u32| (view.nodes[&NodeId(node)].status.term, view.nodes[&NodeId(node)].status.voted_for);
@@ -65,7 +65,8 @@ fn initial_logs_determine_election_winner() {
     let logs = "[protocol-config]\nelection_timeout = [\"10s\", \"20s\"]\n[logs]\nn1 = \"1 1 2 2\"\nn2 = \"1 1 2\"\n\
                 n3 = \"1 1 3\"\nn4 = \"1 1\"\nn5 = \"1 1\"\n";
     for (candidate, wins) in [(1, true), (2, true), (3, true), (4, false), (5, false)] {
-        let mut run = Run::new(&read(&format!("{logs}[[step]]\ntimeout = \"n{candidate}\"\n"))).expect("it can run");
+        let mut run =
+            Run::new(&read(&format!("{logs}[[step]]\ntimeout = \"n{candidate}\"\n"))).expect("valid scenario");
         run.run_until(Time(500_000));
         assert_eq!(run.leader(), wins.then_some(NodeId(candidate)), "n{candidate}");
         assert_eq!(run.simulation().violations(), []);
@@ -119,7 +120,7 @@ fn impossible_initial_states_are_rejected() {
 fn node_settings_override_cluster_settings() {
     for seed in 1..6 {
         let own = "[node.n4]\nelection_timeout = [\"60ms\", \"70ms\"]\ndisk = [\"1us\", \"1us\"]\n";
-        let mut run = Run::new(&read(&format!("seed = {seed}\n{own}"))).expect("it can run");
+        let mut run = Run::new(&read(&format!("seed = {seed}\n{own}"))).expect("valid scenario");
         run.run_until(Time(140_000));
         assert_eq!(run.leader(), Some(NodeId(4)));
     }
@@ -130,7 +131,7 @@ fn node_settings_override_cluster_settings() {
 fn liveness_bound_uses_longest_timeout_and_slowest_clock() {
     let own = "[node.n1]\nelection_timeout = [\"1s\", \"2s\"]\n[node.n2]\ndrift = 0.5\n\
                [[step]]\nat = \"1s\"\nheal = true\n[[expect]]\nat = \"1900ms\"\nlive = true\n";
-    let mut run = Run::new(&read(own)).expect("it can run");
+    let mut run = Run::new(&read(own)).expect("valid scenario");
     run.run_to_end();
     // The expectation is evaluated at its own time, not at the time of the last event.
     assert_eq!(

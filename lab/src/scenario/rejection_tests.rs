@@ -102,9 +102,9 @@ fn protocol_role_names_match_honest_run() {
              role = {{ node = \"n1\", is = \"{leads}\" }}\n[[expect]]\nby = \"1s\"\nrole = {{ node = \"n3\", is = \"{follows}\" }}\n",
             head(protocol, "4")
         );
-        let scenario = Scenario::from_toml(&text).expect("words of this protocol");
+        let scenario = Scenario::from_toml(&text).expect("the protocol supports these keys");
         assert_eq!(Scenario::from_toml(&scenario.to_toml()).as_ref(), Ok(&scenario), "{}", scenario.to_toml());
-        let mut run = Run::new(&scenario).expect("it can run");
+        let mut run = Run::new(&scenario).expect("valid scenario");
         run.run_to_end();
         assert!(run.succeeded(), "{protocol}: {:?}", run.expectations());
     }
@@ -116,9 +116,10 @@ fn convicted_nobody_fails_after_conviction() {
     let scenario = Scenario::from_toml(text).expect("a scenario");
     let end = scenario.until.0;
     let expect = format!("\n[[expect]]\nat = \"{end}us\"\nconvicted = \"nobody\"\n");
-    let mut run = Run::new(&Scenario::from_toml(&format!("{text}{expect}")).expect("a scenario")).expect("it can run");
+    let mut run =
+        Run::new(&Scenario::from_toml(&format!("{text}{expect}")).expect("a scenario")).expect("valid scenario");
     run.run_to_end();
-    let result = run.expectations().last().expect("the one that was added");
+    let result = run.expectations().last().expect("the added expectation");
     assert!(result.held == Some(false) && result.detail.contains("has convicted n"), "{result:?}");
 }
 
@@ -213,7 +214,7 @@ fn byzantine_selectors_are_validated_at_run_time() {
         "{}[[step]]\nat = \"1s\"\nbyzantine = {{ node = \"leader\", as = [\"twins\"], against = \"followers\" }}\n",
         head("pbft", "4")
     );
-    let mut run = Run::new(&Scenario::from_toml(&text).expect("a scenario")).expect("it can run");
+    let mut run = Run::new(&Scenario::from_toml(&text).expect("a scenario")).expect("valid scenario");
     run.run_to_end();
     let error = run.error().map(|error| error.message.clone()).unwrap_or_default();
     assert_eq!(

@@ -188,7 +188,7 @@ mod tests {
     use crate::scenario::{Run, Scenario};
 
     fn sentences(scenario: &str) -> Vec<String> {
-        let run = Run::new(&Scenario::from_toml(scenario).expect("it is a scenario")).expect("it can run");
+        let run = Run::new(&Scenario::from_toml(scenario).expect("valid scenario")).expect("valid scenario");
         run.expectations().iter().map(|expectation| expectation.sentence.clone()).collect()
     }
 
@@ -202,7 +202,7 @@ mod tests {
             "{}",
             told[2]
         );
-        assert_eq!(told.last().expect("there are some"), "At all times: no invariant is violated.");
+        assert_eq!(told.last().expect("the list is not empty"), "At all times: no invariant is violated.");
         let broken = sentences(include_str!("../../../tests/scenarios/pbft-two-liars.toml"));
         assert!(broken.iter().any(|text| text == "At 6 s: “agreement” is violated."), "{broken:?}");
     }

@@ -239,11 +239,11 @@ mod tests {
     fn empty_extension_is_omitted_from_link() {
         let text = encode(&link());
         let content = miniz_oxide::inflate::decompress_to_vec(
-            &URL_SAFE_NO_PAD.decode(text.trim_start_matches(PREFIX)).expect("it is one"),
+            &URL_SAFE_NO_PAD.decode(text.trim_start_matches(PREFIX)).expect("well formed"),
         );
-        let content = content.expect("it unpacks");
-        let (_, rest): (Packed, &[u8]) = postcard::take_from_bytes(&content).expect("it is one");
-        assert!(rest.is_empty(), "what says no more is what the first builds wrote");
+        let content = content.expect("the link decompresses");
+        let (_, rest): (Packed, &[u8]) = postcard::take_from_bytes(&content).expect("well formed");
+        assert!(rest.is_empty(), "a link without extras has no trailing bytes");
     }
 
     #[test]

@@ -157,7 +157,7 @@ counted = { what = "elections", at_most = 3 }
 "#;
 
 fn refusal(text: &str) -> String {
-    Scenario::from_toml(text).expect_err("it is wrong").to_string()
+    Scenario::from_toml(text).expect_err("the input is invalid").to_string()
 }
 
 /// A small document with one more line.
@@ -167,13 +167,13 @@ fn with(line: &str) -> String {
 
 #[test]
 fn full_document_round_trips() {
-    let scenario = Scenario::from_toml(FULL).expect("it is right");
+    let scenario = Scenario::from_toml(FULL).expect("the input is valid");
     let printed = scenario.to_toml();
-    let again = Scenario::from_toml(&printed).expect("what is printed can be read");
+    let again = Scenario::from_toml(&printed).expect("the printed scenario parses");
     assert_eq!(scenario, again);
     assert_eq!(printed, again.to_toml(), "the printed form is canonical");
     assert_eq!(scenario.steps.len(), 23);
-    assert_eq!(scenario.steps[0].bind, [("old".to_owned(), Selector::Leader)], "steps are in the order of time");
+    assert_eq!(scenario.steps[0].bind, [("old".to_owned(), Selector::Leader)], "steps are in chronological order");
     assert_eq!(scenario.rules_off, [raft::Rule::CommitOwnTermOnly]);
 }
 
@@ -272,7 +272,7 @@ fn invalid_documents_give_single_line_errors() {
 #[test]
 fn protocol_config_keys_override_profile() {
     let text = with("[protocol-config]\nprofile = \"wan\"\nheartbeat = \"100ms\"");
-    let scenario = Scenario::from_toml(&text).expect("it is right");
+    let scenario = Scenario::from_toml(&text).expect("the input is valid");
     let mut wan = crate::protocols::raft::setup::Settings::of(raft::Profile::Wan);
     wan.config.heartbeat = TimeDelta::from_millis(100);
     assert_eq!(scenario.settings.raft, wan);
@@ -307,7 +307,7 @@ fn truncated_document_never_panics() {
 
 /// Runs a document to its end.
 fn run(text: &str) -> Run {
-    let mut run = Run::new(&Scenario::from_toml(text).expect("it is right")).expect("it can run");
+    let mut run = Run::new(&Scenario::from_toml(text).expect("the input is valid")).expect("valid scenario");
     run.run_to_end();
     run
 }
@@ -382,7 +382,7 @@ fn unmatched_selector_ends_run_with_error() {
 #[test]
 fn forgiving_run_skips_failed_step() {
     let scenario = Scenario::from_toml("protocol = \"raft\"\nnodes = 3\n[[step]]\nat = \"1us\"\ncrash = \"leader\"\n");
-    let mut run = Run::new(&scenario.expect("it is right")).expect("it can run");
+    let mut run = Run::new(&scenario.expect("the input is valid")).expect("valid scenario");
     run.set_lenient(true);
     run.run_to_end();
     assert!(run.succeeded() && run.error().is_none());
@@ -393,28 +393,28 @@ fn forgiving_run_skips_failed_step() {
 #[test]
 fn step_after_end_of_run_is_rejected() {
     let text = "protocol = \"raft\"\nnodes = 3\nuntil = \"1s\"\n[[step]]\nat = \"2s\"\nheal = true\n";
-    let error = Scenario::from_toml(text).expect_err("it would never run").to_string();
+    let error = Scenario::from_toml(text).expect_err("the step is after the end").to_string();
     assert!(error.contains("line ") && error.contains("after the end of the run"), "{error}");
 }
 
 #[test]
 fn interactive_commands_replay_as_steps() {
-    let scenario = Scenario::from_toml(CUT_OFF).expect("it is right");
-    let mut by_hand = Run::new(&scenario).expect("it can run");
+    let scenario = Scenario::from_toml(CUT_OFF).expect("the input is valid");
+    let mut by_hand = Run::new(&scenario).expect("valid scenario");
     by_hand.run_until(Time(1_500_000));
     while by_hand.simulation().messages().next().is_none() {
         by_hand.step();
     }
-    let message = by_hand.simulation().messages().next().expect("a message is on its way");
-    by_hand.command(quorumscope_core::record::Command::Drop(message)).expect("it can be lost");
-    by_hand.command(quorumscope_core::record::Command::Crash(NodeId(1))).expect("it can crash");
+    let message = by_hand.simulation().messages().next().expect("a message is in flight");
+    by_hand.command(quorumscope_core::record::Command::Drop(message)).expect("the message can be dropped");
+    by_hand.command(quorumscope_core::record::Command::Crash(NodeId(1))).expect("the node can crash");
     let rejected = by_hand.command(quorumscope_core::record::Command::Crash(NodeId(1)));
     assert!(rejected.is_err() && by_hand.scenario().steps.len() == scenario.steps.len() + 2);
     by_hand.run_to_end();
 
-    let written = Scenario::from_toml(&by_hand.scenario().to_toml()).expect("it can be read");
+    let written = Scenario::from_toml(&by_hand.scenario().to_toml()).expect("the input is readable");
     assert_eq!(&written, by_hand.scenario());
-    let mut replayed = Run::new(&written).expect("it can run");
+    let mut replayed = Run::new(&written).expect("valid scenario");
     replayed.run_to_end();
     assert_eq!(replayed.simulation().digest(), by_hand.simulation().digest());
     assert_ne!(replayed.simulation().digest(), run(CUT_OFF).simulation().digest());
@@ -422,10 +422,10 @@ fn interactive_commands_replay_as_steps() {
 
 #[test]
 fn forked_run_is_independent() {
-    let mut one = Run::new(&Scenario::from_toml(CUT_OFF).expect("it is right")).expect("it can run");
+    let mut one = Run::new(&Scenario::from_toml(CUT_OFF).expect("the input is valid")).expect("valid scenario");
     one.run_until(Time(2_000_000));
     let mut other = one.clone();
-    other.command(quorumscope_core::record::Command::Heal).expect("it can heal");
+    other.command(quorumscope_core::record::Command::Heal).expect("healing succeeds");
     one.run_to_end();
     other.run_to_end();
     assert_eq!(one.simulation().digest(), run(CUT_OFF).simulation().digest());
@@ -443,8 +443,8 @@ fn lasting_pattern_applies_to_future_messages() {
 
 #[test]
 fn step_size_does_not_affect_digest() {
-    let scenario = Scenario::from_toml(CUT_OFF).expect("it is right");
-    let mut slowly = Run::new(&scenario).expect("it can run");
+    let scenario = Scenario::from_toml(CUT_OFF).expect("the input is valid");
+    let mut slowly = Run::new(&scenario).expect("valid scenario");
     slowly.set_recording(false);
     for at in (0..5_000).map(|step| Time(step * 1_000)) {
         slowly.run_until(at);

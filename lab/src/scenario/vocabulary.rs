@@ -148,7 +148,7 @@ mod tests {
             let mut raised = Coverage::default();
             for seed in crate::sweep::seeds(0..6) {
                 let scenario = generate(protocol, 5, seed, &profile.plan(), SHORTEST_RUN, &[]);
-                raised.add(&explore(&scenario).expect("it can run").coverage);
+                raised.add(&explore(&scenario).expect("valid scenario").coverage);
             }
             let foreign = raised.iter().filter(|(counter, count)| *count > 0 && !has_counter(protocol, counter));
             assert_eq!(foreign.collect::<Vec<_>>(), [], "{}", protocol.name());
@@ -160,7 +160,8 @@ mod tests {
     fn every_message_matches_a_declared_kind() {
         for protocol in ProtocolName::ALL {
             let profile = if protocol.signs() { Profile::Byzantine } else { Profile::Heavy };
-            let mut run = Run::new(&generate(protocol, 4, 1, &profile.plan(), SHORTEST_RUN, &[])).expect("it can run");
+            let mut run =
+                Run::new(&generate(protocol, 4, 1, &profile.plan(), SHORTEST_RUN, &[])).expect("valid scenario");
             run.run_until(Time(10_000_000));
             for record in run.take_records() {
                 let Body::Sent { message, .. } = record.body else { continue };

@@ -13,7 +13,7 @@ fn read(steps: &str) -> Scenario {
 }
 
 fn ended(scenario: &Scenario) -> Run {
-    let mut run = Run::new(scenario).expect("it can run");
+    let mut run = Run::new(scenario).expect("valid scenario");
     run.run_to_end();
     run
 }
@@ -75,7 +75,7 @@ fn waiting_steps_run_in_sequence() {
 fn step_size_and_forks_preserve_wait_timing() {
     let scenario = read(CHAIN);
     let whole = ended(&scenario).simulation().digest();
-    let mut slowly = Run::new(&scenario).expect("it can run");
+    let mut slowly = Run::new(&scenario).expect("valid scenario");
     slowly.set_recording(false);
     for at in (0..3_000).map(|milli| Time(milli * 1_000)) {
         slowly.run_until(at);
@@ -91,15 +91,15 @@ fn interactive_command_between_waiting_steps_replays() {
     let scenario = read(CHAIN);
     for at in [1, 20_000, 60_000, 110_000, 400_000, 2_000_000] {
         for thing in 0..12 {
-            let mut run = Run::new(&scenario).expect("it can run");
+            let mut run = Run::new(&scenario).expect("valid scenario");
             run.set_lenient(true);
             run.run_until(Time(at));
             (0..thing).for_each(|_| assert!(run.step()));
             run.command(Command::Skew { node: NodeId(3), by: quorumscope_core::types::TimeDelta(7) }).expect("a clock");
-            let written = Scenario::from_toml(&run.scenario().to_toml()).expect("it can be read");
+            let written = Scenario::from_toml(&run.scenario().to_toml()).expect("the input is readable");
             assert_eq!(&written, run.scenario());
             run.run_to_end();
-            let mut again = Run::new(&written).expect("it can run");
+            let mut again = Run::new(&written).expect("valid scenario");
             again.set_lenient(true);
             again.run_to_end();
             assert_eq!(again.simulation().digest(), run.simulation().digest(), "{at} {thing}");

@@ -8,7 +8,7 @@ use crate::scenario::{ProtocolName, Run};
 fn compare(protocol: ProtocolName, nodes: u32, seed: u64, plan: &FaultPlan) -> String {
     let scenario = generate(protocol, nodes, seed, plan, SHORTEST_RUN, &[]);
     let mut own = Run::new(&scenario).expect("generated scenarios can run");
-    let mut any = Run::by(Simulation::in_one_world, &scenario).expect("they can run here too");
+    let mut any = Run::by(Simulation::in_one_world, &scenario).expect("the same scenarios run in one world");
     loop {
         let name = format!("{} seed {seed} after {} events", protocol.name(), own.simulation().events());
         assert!(own.take_records() == any.take_records(), "{name}: other records");
@@ -34,6 +34,6 @@ fn dispatched_raft_matches_monomorphized_and_golden_digests() {
     let kept = include_str!("../../../tests/golden/digests-raft.txt");
     for seed in crate::sweep::seeds(0..6) {
         let line = compare(ProtocolName::Raft, 5, seed, &Profile::Heavy.plan());
-        assert!(kept.lines().any(|kept| kept == line), "{line} is not kept");
+        assert!(kept.lines().any(|kept| kept == line), "{line} is missing");
     }
 }

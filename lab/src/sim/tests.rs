@@ -268,7 +268,7 @@ fn client_reports_failure_only_if_all_attempts_rejected() {
             // Followers without a leader reject the request.
             let leader =
                 nodes.into_iter().find(|id| simulation.node(*id).is_some_and(|n| n.status.role == Role::Leader));
-            simulation.command(&Command::Crash(leader.expect("a leader"))).expect("it runs");
+            simulation.command(&Command::Crash(leader.expect("a leader"))).expect("the node is up");
             simulation.command(&Command::Partition(nodes.map(|node| vec![node]).to_vec())).expect("known");
             simulation.run_until(Time(3_000_000));
         }
@@ -277,7 +277,7 @@ fn client_reports_failure_only_if_all_attempts_rejected() {
         simulation.command(&Command::Propose { to, operation }).expect("a client");
         simulation.run_until(Time(6_000_000));
         let told = simulation.view().clients[&ClientId(1)].operations.last().and_then(|seen| seen.completion.clone());
-        told.expect("it gave up").1
+        told.expect("the client gave up").1
     };
     assert_eq!(isolated(true), Verdict::Unknown);
     assert_eq!(isolated(false), Verdict::Failed);
@@ -296,7 +296,7 @@ fn client_reopens_expired_session() {
             simulation.command(&Command::Cut(Direction { from, to })).expect("known");
         }
         simulation.run_until(Time(3_500_000));
-        simulation.command(&Command::Heal).expect("it mends all links");
+        simulation.command(&Command::Heal).expect("healing succeeds");
         simulation.run_until(Time(40_000_000));
         let view = simulation.view();
         let seen = &view.clients[&ClientId(2)].operations;
@@ -304,7 +304,7 @@ fn client_reopens_expired_session() {
         let ok = |seen: &&OperationView| matches!(seen.completion, Some((_, Verdict::Ok, _)));
         assert_eq!((opened, seen.len(), seen.iter().filter(ok).count()), (2, 202, 201), "seed {seed}");
         let told = |seen: &OperationView| seen.completion.as_ref().map(|told| told.0);
-        let lost = seen.iter().position(|seen| !ok(&seen)).expect("one is unknown");
+        let lost = seen.iter().position(|seen| !ok(&seen)).expect("one outcome is unknown");
         let in_turn = |pair: &[OperationView]| told(&pair[0]) <= Some(pair[1].invoked_at);
         assert!(seen[lost].completion.as_ref().is_some_and(|told| told.2 == "no session"), "seed {seed}");
         assert!(seen.windows(2).all(in_turn), "seed {seed}");

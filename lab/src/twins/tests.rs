@@ -8,7 +8,7 @@ use crate::sweep;
 
 fn of(protocol: ProtocolName, off: &[Rule], views: u32, scenarios: u32) -> Report {
     enumerate(protocol, off, Bounds { views, scenarios: scenarios.into(), seed: 1 })
-        .expect("a protocol that has twins here")
+        .expect("the protocol supports twins")
 }
 
 #[test]

@@ -94,7 +94,7 @@ impl Fixture {
             }
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
-        panic!("the condition does not come true");
+        panic!("timed out waiting for the condition");
     }
 
     fn group(&self, node: usize, id: GroupId) -> &Group<Tape> {

@@ -97,7 +97,7 @@ async fn proposal_returns_position_and_calls_hooks() {
     let node = start(1, &store, &hook_log);
     let placed = opened(&node).await;
     assert_eq!((placed.index, placed.term), (LogIndex(2), Term(1)));
-    let placed = node.propose(set(2, "1"), LONG).await.expect("it leads");
+    let placed = node.propose(set(2, "1"), LONG).await.expect("the node is the leader");
     assert_eq!((placed.index, placed.term), (LogIndex(3), Term(1)));
     let response = placed.result.as_deref().and_then(SessionResponse::decode);
     assert!(matches!(response, Some(SessionResponse::Result(_))), "{response:?}");
@@ -111,13 +111,13 @@ async fn proposal_returns_position_and_calls_hooks() {
 async fn leaderless_node_rejects_and_paused_node_times_out() {
     let (store, hook_log) = (MemoryStore::formatted(9, N1, &[N1, NodeId(2)]), HookLog::default());
     let node = start(2, &store, &hook_log);
-    let rejected = node.propose(set(1, "1"), LONG).await.expect_err("nobody leads");
+    let rejected = node.propose(set(1, "1"), LONG).await.expect_err("there is no leader");
     assert_eq!(rejected, ProposeError::NotLeader { leader: None });
     assert!(rejected.is_rejection());
     assert!(node.set_paused(true).await);
-    let late = node.propose(set(2, "1"), Duration::from_millis(20)).await.expect_err("it is paused");
+    let late = node.propose(set(2, "1"), Duration::from_millis(20)).await.expect_err("the node is paused");
     assert_eq!(late, ProposeError::TimedOut);
-    assert!(!late.is_rejection(), "it may still happen, for all that is known");
+    assert!(!late.is_rejection(), "the command may still commit");
 }
 
 #[tokio::test]
@@ -125,14 +125,14 @@ async fn graceful_stop_persists_all_writes() {
     let (store, hook_log) = (MemoryStore::formatted(9, N1, &[N1]), HookLog::default());
     let node = start(1, &store, &hook_log);
     opened(&node).await;
-    node.propose(set(2, "1"), LONG).await.expect("it leads");
-    tokio::time::timeout(LONG, node.stop()).await.expect("a lone leader waits for nobody");
+    node.propose(set(2, "1"), LONG).await.expect("the node is the leader");
+    tokio::time::timeout(LONG, node.stop()).await.expect("a lone leader stops at once");
     assert_eq!(store.image().last_index(), LogIndex(3));
     let again = start(1, &store, &HookLog::default());
     let placed = loop {
         match again.propose(set(2, "1"), LONG).await {
             Err(ProposeError::NotLeader { .. }) => tokio::time::sleep(Duration::from_millis(10)).await,
-            placed => break placed.expect("it leads"),
+            placed => break placed.expect("the node is the leader"),
         }
     };
     assert_eq!((placed.index, placed.term), (LogIndex(5), Term(2)));
@@ -206,7 +206,7 @@ async fn store_failure_fails_pending_requests_immediately() {
     });
     let failed = ProposeError::Storage(FULL.into());
     assert_eq!((first, second), (Err(failed.clone()), Err(failed.clone())));
-    assert_eq!(node.propose(set(4, "3"), LONG).await, Err(failed.clone()), "and later requests");
+    assert_eq!(node.propose(set(4, "3"), LONG).await, Err(failed.clone()), "later requests fail too");
     assert!(!failed.is_rejection());
     assert!(node.failure().await.starts_with("the store failed"));
     assert!(failed.to_string().contains("(the write starts at index 9"), "{failed}");

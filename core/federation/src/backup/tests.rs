@@ -151,7 +151,7 @@ fn restore_keeps_each_agent_with_state_and_messages() {
                 assert!(memory.apply_chunk(new.data.load(memory.next_load(id))));
                 assert_eq!(memory.state.get(&[]).and_then(|bytes| decode(bytes)).unwrap_or(Seq(0)), seq);
                 new.write(id);
-                assert!(new.effects().last() > last.effects().last(), "a device would skip this effect");
+                assert!(new.effects().last() > last.effects().last(), "a device would skip this message");
             }
             new.decide(spawn("further"));
             assert!(new.cluster.state().named("further") > Some(later.cluster.state().born));
@@ -162,8 +162,8 @@ fn restore_keeps_each_agent_with_state_and_messages() {
 #[test]
 fn restore_rejects_data_newer_than_cluster_state() {
     let history = history();
-    assert!(restore(&history[3], &history[0]).is_err(), "it holds an unknown agent");
-    assert!(restore(&history[15], &history[3]).is_err(), "it has dropped a living agent");
+    assert!(restore(&history[3], &history[0]).is_err(), "the backup contains an unknown agent");
+    assert!(restore(&history[15], &history[3]).is_err(), "the backup lacks a running agent");
 }
 
 #[test]

@@ -188,12 +188,12 @@ fn rebalancing_waits_for_stability_cooldown_and_previous_move() {
     moving(minutes(0), up(1));
     assert_eq!(moving(minutes(11), None), [0; 0], "the first scheduler moves nothing");
     moving(minutes(11), up(2));
-    assert_eq!(moving(minutes(15), Some(Command::Knows(home, Version::BALANCING))), [0; 0], "n3 is not steady");
+    assert_eq!(moving(minutes(15), Some(Command::Knows(home, Version::BALANCING))), [0; 0], "n3 is not stable yet");
     assert_eq!(moving(minutes(16), None), [2], "a1 stays where the operator put it, and a3 waits for a2");
     assert_eq!(moving(minutes(17), None), [3], "the move of a2 is aborted");
     moving(minutes(18), None);
     moving(minutes(18), up(3));
-    assert_eq!(moving(minutes(26), None), [0; 0], "both rest");
+    assert_eq!(moving(minutes(26), None), [0; 0], "both agents are cooling down");
     assert_eq!(moving(minutes(27), None), [2]);
 }
 

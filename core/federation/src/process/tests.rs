@@ -199,7 +199,7 @@ impl Site {
     fn open_read(&mut self) -> RequestNumber {
         match &self.step(Input::Packet(VOTER, Packet::Node(Message::Hint)))[..] {
             [Output::Submit(_, protocol::Input::Read(reads))] => reads[0].number,
-            other => panic!("a hint leads to {other:?}"),
+            other => panic!("a hint caused {other:?}"),
         }
     }
 
@@ -308,7 +308,7 @@ fn program_transfer_requires_member_voter_and_request() {
     assert_eq!(SENDERS.map(|from| site.reacts(from, Packet::Fetch(program_name(b"stored")))), MEMBERS);
 
     let program = Packet::Program(Bytes::from_static(b"(module)"));
-    assert!(!site.reacts(VOTER, program.clone()), "it took a program before it asked for it");
+    assert!(!site.reacts(VOTER, program.clone()), "the host accepted a program that it did not request");
     let spec = Spec { name: "new".into(), program: program_name(b"(module)"), replicas: 1, ..Spec::default() };
     site.commit(Group::Cluster, encode(&Command::Spawn(vec![spec])));
     site.run_for_a_second();

@@ -188,7 +188,7 @@ fn expiry_and_cached_rejection_move_with_range() {
     node.reload(1);
     assert_eq!([1, 3].map(|place| node.groups[place].next_expiry()), [Some(WallTime(50)), None]);
     node.time = 50;
-    assert_eq!(node.update(take(), request), rejected, "a retry gets the first answer");
+    assert_eq!(node.update(take(), request), rejected, "a retry gets the first response");
     assert!(revision(node.update(take(), None)) > token);
 }
 

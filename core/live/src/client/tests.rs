@@ -36,7 +36,7 @@ fn with_session() -> Client {
     let mut client = client();
     assert_eq!(sent(&client.submit(MonoTime(0), None, set("1"), 7)), [(N1, 1, 1)]);
     let acts = client.on_response(MonoTime(1), RequestNumber(1), applied(&SessionResponse::Opened(LogIndex(2))));
-    assert_eq!(sent(&acts), [(N1, 2, 1)], "what waited for the session is asked now");
+    assert_eq!(sent(&acts), [(N1, 2, 1)], "the queued request is sent once the session opens");
     client
 }
 
@@ -48,7 +48,7 @@ fn retry_reuses_request_number_and_payload() {
     let (ClientAction::Send { request: first, .. }, ClientAction::Send { request: second, .. }) =
         (&again[0], &client.on_wake(MonoTime(1) + TIMEOUT + TIMEOUT)[0])
     else {
-        panic!("both ask")
+        panic!("both clients send a request")
     };
     assert_eq!(first, second);
 }
@@ -125,7 +125,7 @@ fn stale_read_needs_no_session_and_is_marked() {
     let (number, verdict, result) = (RequestNumber(1), Verdict::Ok, "1 (stale)".to_owned());
     let response = Some(CommandResult::Value(Some("1".into())));
     assert_eq!(told, [ClientAction::Complete { number, tag: Some(7), answer: response, verdict, result }]);
-    assert_eq!(client.leader_hint, N1, "any node answers a stale read");
+    assert_eq!(client.leader_hint, N1, "any node serves a stale read");
 }
 
 /// An early acknowledgement is not yet safe to rely on, so the client waits for the final response.

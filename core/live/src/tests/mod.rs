@@ -204,7 +204,7 @@ impl World {
     fn until(&mut self, what: &str, holds: impl Fn(&Self) -> bool) {
         let end = self.now + TimeDelta::from_secs(90);
         while !holds(self) {
-            assert!(self.now < end, "{what} does not come: {:?}", self.host.overview());
+            assert!(self.now < end, "timed out waiting for {what}: {:?}", self.host.overview());
             self.step();
         }
     }

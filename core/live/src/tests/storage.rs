@@ -47,7 +47,7 @@ fn rolled_back_store_gets_new_id() {
     world.set(phone, "1").unwrap();
     world.disks[0] = copy;
     let phone = world.reload(phone);
-    assert_eq!(world.id(phone), id, "the store alone cannot tell");
+    assert_eq!(world.id(phone), id, "the store alone does not reveal this");
     world.until("a new id", |world| world.screen(phone).node.is_some_and(|new| new != id));
     assert!(world.screen(phone).was_rolled_back);
 }

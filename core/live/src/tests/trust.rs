@@ -41,7 +41,7 @@ fn malicious_relay_cannot_corrupt_logs() {
         assert_eq!(world.set(phones[round % 2], &round.to_string()), Ok(last.replace(round.to_string())));
     }
     world.pass(3);
-    assert_eq!(phones.map(|phone| world.id(phone)), ids, "no tab was made to retire");
+    assert_eq!(phones.map(|phone| world.id(phone)), ids, "no tab was retired");
     assert_eq!(world.natives[0].node.report().log, world.natives[1].node.report().log);
     assert_eq!(world.screen(phones[0]).log, world.screen(phones[1]).log);
 }
@@ -84,7 +84,7 @@ fn learner_cannot_append_campaign_or_raise_term() {
     for message in [append(), raft::Message::RequestVote(vote), raft::Message::AppendEntriesReply(reply)] {
         assert!(!deposes(&mut world, &learner, message));
     }
-    assert!(deposes(&mut world, &voter, append()), "Raft itself believes the append");
+    assert!(deposes(&mut world, &voter, append()), "Raft alone accepts the append");
 }
 
 #[test]

@@ -103,7 +103,7 @@ fn register_rejects_malformed_keys() {
     let no_point = (0..=255).map(|low| [low; 32]).find(|bytes| Key::new(PublicKey(*bytes)).is_none());
     let mut another_zero = [0xff; 32];
     (another_zero[0], another_zero[31]) = (0xed, 0x7f); // y = p
-    for key in [no_point.expect("half of all numbers are none"), another_zero] {
+    for key in [no_point.expect("half of all encodings are not curve points"), another_zero] {
         let found = Ed25519Ring::default().register(node(1), PublicKey(key));
         assert_eq!(found, Err(KeyError::Malformed(node(1))));
     }

@@ -44,9 +44,9 @@ fn message_is_held_until_write_is_durable() {
         .for_each(|(to, after)| send(&mut node, to, after));
     assert_eq!(receivers(&mut node), [3]);
     node.release(write_id(2));
-    assert_eq!(receivers(&mut node), [2, 4], "one report stands for both writes");
+    assert_eq!(receivers(&mut node), [2, 4], "one completion covers both writes");
     send(&mut node, 6, Some(2));
-    assert_eq!(receivers(&mut node), [6], "its write is durable already");
+    assert_eq!(receivers(&mut node), [6], "the write is already durable");
 }
 
 #[test]

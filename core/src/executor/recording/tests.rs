@@ -84,9 +84,9 @@ fn single_node_elects_itself_commits_and_responds() {
     assert_eq!(node.report().status.role, Role::Leader);
     node.on_request(request_id(1), open_session());
     let (records, responses) = sync(&mut node, &mut image);
-    let [response] = responses.as_slice() else { panic!("one answer, not {responses:?}") };
+    let [response] = responses.as_slice() else { panic!("expected one response, got {responses:?}") };
     assert!(matches!(response.outcome, Outcome::Applied { .. }));
-    let answered = records.iter().find(|record| record.id == response.id).expect("the answer's record");
+    let answered = records.iter().find(|record| record.id == response.id).expect("the response's record");
     assert!(matches!(answered.body, Body::Answered { .. }));
     assert_eq!(image.log.len(), 2, "the leader's own entry, and the session");
 }
@@ -102,7 +102,7 @@ fn vote_reply_is_sent_after_write_is_durable() {
     };
     node.on_message(N2, RecordId { origin: N2, sequence: 1 }, Message::RequestVote(request));
     let (output, records) = take(&mut node);
-    assert!(output.messages.is_empty(), "a vote is a promise: {:?}", output.messages);
+    assert!(output.messages.is_empty(), "a vote waits for its write: {:?}", output.messages);
     assert!(records.iter().any(|record| matches!(record.body, Body::Sent { after: Some(_), .. })));
     node.on_written(output.writes.last().expect("the vote is written").ticket);
     let (output, records) = take(&mut node);
@@ -247,7 +247,7 @@ fn successor_is_voter_not_observer() {
     let vote = || RequestVoteReply { term: Term(1), vote_granted: true };
     hear(&mut node, N2, Message::PreVoteReply(vote()));
     hear(&mut node, N2, Message::RequestVoteReply(vote()));
-    assert_eq!((node.report().status.role, node.successor()), (Role::Leader, None), "nobody has answered yet");
+    assert_eq!((node.report().status.role, node.successor()), (Role::Leader, None), "no follower has responded yet");
     let has = |index| AppendOutcome::Matched(LogIndex(index));
     let matched =
         |index| Message::AppendEntriesReply(AppendEntriesReply { term: Term(1), outcome: has(index), round: 0 });

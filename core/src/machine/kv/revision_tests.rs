@@ -23,12 +23,12 @@ impl Replica {
     }
 
     fn write(&mut self, update: Update) -> WriteResult {
-        let CommandResult::Written { written, .. } = self.apply(update) else { panic!("an update answers its result") };
+        let CommandResult::Written { written, .. } = self.apply(update) else { panic!("expected a write result") };
         written
     }
 
     fn done(&mut self, update: Update) -> u64 {
-        let WriteResult::Done { revision, .. } = self.write(update) else { panic!("the update happens") };
+        let WriteResult::Done { revision, .. } = self.write(update) else { panic!("the update succeeds") };
         revision
     }
 

@@ -47,7 +47,7 @@ fn pipelined_commands_execute_out_of_order() {
         let mut sessions = if rule_on { opened() } else { opened().dropping_late_requests() };
         assert_eq!(before(sessions.apply(LogIndex(2), WallTime(0), CLIENT, RequestNumber(3), &set("3", 0))), None);
         let late = before(sessions.apply(LogIndex(3), WallTime(0), CLIENT, RequestNumber(2), &set("2", 0)));
-        assert_eq!(late == Some("3".into()), rule_on, "the rule is what executes it");
+        assert_eq!(late == Some("3".into()), rule_on, "only with the rule is the late command executed");
         assert_eq!(sessions.machine().get("x"), Some(if rule_on { "2" } else { "3" }));
     }
 }
@@ -72,7 +72,7 @@ fn snapshot_preserves_session_deduplication() {
         assert_eq!(restored.restore(&sessions.snapshot()), Ok(()));
         assert_eq!(restored.digest() == sessions.digest(), carried);
         let retry = restored.apply(LogIndex(3), WallTime(0), CLIENT, RequestNumber(2), &set("1", 0));
-        assert_eq!(retry == first, carried, "the rule is what carries the sessions");
+        assert_eq!(retry == first, carried, "the snapshot carries the sessions only with the rule");
     }
 }
 
@@ -154,12 +154,12 @@ fn duplicate_open_does_not_revive_old_commands() {
             if rule_on { opened() } else { opened().accepting_any_session() }.with_idle_limit(TimeDelta(100));
         sessions.apply(LogIndex(2), WallTime(0), CLIENT, RequestNumber(2), &set("1", 0));
         let again = sessions.apply(LogIndex(3), WallTime(50), CLIENT, RequestNumber(1), &Payload::Open.encode());
-        assert_eq!(again, SessionResponse::Opened(LogIndex(1)), "the session goes on");
+        assert_eq!(again, SessionResponse::Opened(LogIndex(1)), "the session continues");
         let copy = sessions.apply(LogIndex(4), WallTime(200), CLIENT, RequestNumber(1), &Payload::Open.encode());
         assert_eq!(copy, SessionResponse::Opened(LogIndex(4)));
         sessions.apply(LogIndex(5), WallTime(200), CLIENT, RequestNumber(9), &set_in(LogIndex(4), "2", 0));
         let late = sessions.apply(LogIndex(6), WallTime(200), CLIENT, RequestNumber(2), &set("1", 0));
-        assert_eq!(late == SessionResponse::NoSession, rule_on, "the rule is what refuses it: {late:?}");
+        assert_eq!(late == SessionResponse::NoSession, rule_on, "only with the rule is it rejected: {late:?}");
         assert_eq!(sessions.machine().get("x"), Some(if rule_on { "2" } else { "1" }));
     }
 }

@@ -46,8 +46,8 @@ fn first_evidence_convicts_and_second_is_ignored() {
     decide(&mut sessions, 1, of_a_node(3), &submission::payload(&two_commits(1, [3, 4])));
     assert_eq!((sessions.convicted().len(), sessions.digest()), (1, before));
     decide(&mut sessions, 1, of_a_node(3), &submission::payload(&two_commits(2, [3, 4])));
-    assert_eq!(sessions.convicted().len(), 2, "another one is news");
-    assert_ne!(sessions.digest(), before, "a state with another list is another state");
+    assert_eq!(sessions.convicted().len(), 2, "new evidence takes effect");
+    assert_ne!(sessions.digest(), before, "convictions are part of the digest");
 }
 
 #[test]
@@ -115,5 +115,5 @@ fn conviction_quarantines_and_slashes_node() {
     assert_eq!(node, Some(format!("zone-a 0/8 slashed {SLASHED} quarantined two-values")));
     let name = evidence.verified().expect("a verdict").name();
     assert_eq!(sessions.machine().lookup(&format!("evidence/{name}")), Some(format!("n1 {SLASHED}")));
-    assert_eq!((sessions.machine().lookup("node/n2"), sessions.convicted().len()), (None, 2), "nobody knows that one");
+    assert_eq!((sessions.machine().lookup("node/n2"), sessions.convicted().len()), (None, 2), "n2 is not registered");
 }

@@ -75,7 +75,7 @@ mod tests {
         let begun = HardState { epoch, ..new };
         hard.merge(HardState { opening: Some(Box::default()), ..HardState { era: 1, ..HardState::default() } });
         hard.merge(begun.clone());
-        assert_eq!(hard, begun, "nor does one of a later epoch");
+        assert_eq!(hard, begun, "a later epoch changes nothing either");
         hard.merge(HardState { era: 2, ..HardState::default() });
         assert_eq!(hard, HardState { era: 2, epoch: begun.epoch, ..HardState::default() }, "eras do not end an epoch");
         let mut same = old;

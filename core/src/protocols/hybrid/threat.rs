@@ -230,7 +230,7 @@ mod tests {
         assert_eq!(after(1_000_000).level(MonoTime(1_000)), None);
         let mut slow = ThreatMonitor::new(WINDOW);
         (0..1_000).for_each(|at| slow.suspect(NodeId(2), MonoTime(at * 100)));
-        assert_eq!(slow.level(MonoTime(99_900)), Low, "one in a tenth of the window is forgotten as fast as it comes");
+        assert_eq!(slow.level(MonoTime(99_900)), Low, "rare suspicions decay as fast as they arrive");
     }
 
     #[test]
@@ -241,7 +241,7 @@ mod tests {
         let of = [2, 3, 4].map(|peer| monitor.level_of(NodeId(peer), MonoTime(0)));
         assert_eq!(of, [Level::Low, Level::Low, Level::None]);
         assert_eq!(monitor.suspicions(MonoTime(0)).collect::<Vec<_>>(), [(NodeId(2), 2), (NodeId(3), 2)]);
-        assert_eq!(monitor.suspicions(MonoTime(1_000)).next(), None, "what is forgotten is not shown");
+        assert_eq!(monitor.suspicions(MonoTime(1_000)).next(), None, "expired suspicions are not listed");
     }
 
     /// docs/reference/hybrid.md, section 2: two consecutive terms without progress make the threat level *high*.
@@ -259,7 +259,7 @@ mod tests {
         let mut monitor = ThreatMonitor::new(WINDOW);
         assert_eq!(monitor.calm_from(), None);
         (0..8).for_each(|_| monitor.suspect(NodeId(2), MonoTime(50)));
-        let calm = monitor.calm_from().expect("it was high");
+        let calm = monitor.calm_from().expect("the level was high");
         assert_eq!((monitor.level(MonoTime(calm.0 - 1)), monitor.level(calm)), (Level::High, Level::Medium));
         monitor.convict(MonoTime(70));
         assert_eq!(monitor.calm_from(), Some(MonoTime(1_070)));
@@ -270,6 +270,6 @@ mod tests {
     fn dwell_time_doubles_up_to_cap() {
         let of = |grows| [0, 1, 2, 60].map(|returns| WINDOW.dwell_after(returns, grows).0);
         assert_eq!(of(true), [300, 600, 1_000, 1_000]);
-        assert_eq!(of(false), [300; 4], "without the rule a liar gets a switch each time as soon as the first");
+        assert_eq!(of(false), [300; 4], "without the rule, the dwell time does not grow");
     }
 }

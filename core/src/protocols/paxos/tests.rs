@@ -75,7 +75,7 @@ impl Cluster {
 
     fn timeout(&mut self, id: u32) -> &mut Self {
         self.now.mono =
-            self.node(id).next_deadline().expect("its timer runs").max(self.now.mono + TimeDelta::from_millis(50));
+            self.node(id).next_deadline().expect("a pending timer").max(self.now.mono + TimeDelta::from_millis(50));
         self.step(id, Input::DeadlineReached)
     }
 

@@ -159,7 +159,7 @@ mod tests {
         hard.merge(HardState { slots: vec![(Sequence(1), proof)], ..HardState::default() });
         hard.merge(accepts(3, 1, &second));
         assert_eq!(hard.slots.iter().map(|(sequence, _)| sequence.0).collect::<Vec<_>>(), [1, 2]);
-        assert_eq!(hard.slots[0].1.values.as_slice(), [Arc::clone(&first), Arc::clone(&second)], "one is prepared");
+        assert_eq!(hard.slots[0].1.values.as_slice(), [Arc::clone(&first), Arc::clone(&second)], "one prepared value");
         hard.merge(accepts(4, 2, &second));
         assert_eq!((hard.slots[1].1.values.as_slice(), hard.view), ([second].as_slice(), Term(4)));
     }

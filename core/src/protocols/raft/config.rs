@@ -283,7 +283,7 @@ mod tests {
     fn validate_rejects_heartbeat_equal_to_election_timeout() {
         let config = Config { heartbeat: TimeDelta::from_millis(150), ..config() };
         assert!(matches!(config.validate(), Err(ConfigError::Heartbeat { .. })));
-        let said = config.validate().expect_err("as long as the timeout").to_string();
+        let said = config.validate().expect_err("the interval equals the timeout").to_string();
         assert_eq!(said, "heartbeat (150 ms) must be positive and below the minimum election timeout (150 ms)");
         assert_eq!([TimeDelta(250), TimeDelta(1_500), TimeDelta(0)].map(ms), ["0.25 ms", "1.5 ms", "0 ms"]);
     }

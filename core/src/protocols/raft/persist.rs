@@ -236,7 +236,7 @@ mod tests {
         persist.flush(MonoTime(0), hard, log, &mut out);
         match out.drain().next() {
             Some(Effect::Write(write)) => write.ticket,
-            other => panic!("a write was open: {other:?}"),
+            other => panic!("expected a pending write, got {other:?}"),
         }
     }
 
@@ -257,7 +257,7 @@ mod tests {
             persist.truncated(LogIndex(1));
             let new = append(&mut persist, &mut log, 1, 2);
             persist.complete(MonoTime(0), old, Term(2), &log, names_entry);
-            assert_eq!(persist.durable() == LogIndex::ZERO, names_entry, "the rule is what holds it back");
+            assert_eq!(persist.durable() == LogIndex::ZERO, names_entry, "only the rule holds it back");
             persist.complete(MonoTime(0), new, Term(2), &log, names_entry);
             assert_eq!(persist.durable(), LogIndex(1));
         }
@@ -289,8 +289,8 @@ mod tests {
         let last = append(&mut persist, &mut log, 2, 1);
         assert_eq!(persist.stall_time(MonoTime(70)), TimeDelta(70));
         persist.complete(MonoTime(80), first, Term(1), &log, true);
-        assert_eq!(persist.stall_time(MonoTime(100)), TimeDelta(20), "it works, if slowly");
+        assert_eq!(persist.stall_time(MonoTime(100)), TimeDelta(20), "a slow disk still makes progress");
         persist.complete(MonoTime(110), last, Term(1), &log, true);
-        assert_eq!(persist.stall_time(MonoTime(900)), TimeDelta(0), "nothing waits");
+        assert_eq!(persist.stall_time(MonoTime(900)), TimeDelta(0), "no write is pending");
     }
 }

@@ -111,6 +111,6 @@ mod tests {
         let (shortest, longest) = config.election_timeout;
         let delay = TimeDelta::from_millis(150);
         assert!(config.heartbeat.0 + delay.0 < shortest.0 && 4 * delay.0 < shortest.0);
-        assert!(longest.0 - shortest.0 > delay.0, "timeouts are spread wider than a message takes");
+        assert!(longest.0 - shortest.0 > delay.0, "the timeout range exceeds the message delay");
     }
 }

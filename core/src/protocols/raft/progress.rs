@@ -215,7 +215,7 @@ mod tests {
     #[test]
     fn window_counts_bytes_in_flight() {
         let mut progress = replicating(4, 5);
-        assert_eq!(progress.available_bytes(100, 60), (u64::MAX, 60), "a first entry goes however large it is");
+        assert_eq!(progress.available_bytes(100, 60), (u64::MAX, 60), "the first entry may exceed the window");
         progress.sent(2, 70);
         assert_eq!(progress.available_bytes(100, 60), (30, 30));
         progress.sent(1, 30);
@@ -251,7 +251,7 @@ mod tests {
         assert!(progress.is_newly_full(true) && !progress.is_newly_full(true));
         assert!(!progress.is_newly_full(false));
         assert!(progress.is_newly_full(true));
-        assert!(!Progress::new(NodeId(2), LogIndex(5)).is_newly_full(true), "who probes waits for an answer");
+        assert!(!Progress::new(NodeId(2), LogIndex(5)).is_newly_full(true), "a probe waits for its response");
     }
 
     #[test]

@@ -224,7 +224,7 @@ mod tests {
         assert_eq!(after(&[5, 5], &[1]), Ok(voters(&[2, 3, 4, 5])));
         assert_eq!(after(&[5, 6, 7, 8], &[1, 2, 3, 4]), Ok(voters(&[5, 6, 7, 8])));
         assert_eq!(after(&[4], &[]), Err(InvalidChange::IsVoter(NodeId(4))));
-        assert_eq!(after(&[4], &[4]), Err(InvalidChange::IsVoter(NodeId(4))), "it could mean either");
+        assert_eq!(after(&[4], &[4]), Err(InvalidChange::IsVoter(NodeId(4))), "the change is ambiguous");
         assert_eq!(after(&[], &[5]), Err(InvalidChange::IsNoVoter(NodeId(5))));
         assert_eq!(after(&[5], &[5]), Err(InvalidChange::IsNoVoter(NodeId(5))));
         assert_eq!(after(&[], &[1, 2, 3, 4]), Err(InvalidChange::NobodyVotes));
@@ -262,7 +262,7 @@ mod tests {
         assert_eq!(next, Some(voters(&[2, 3, 4, 5])));
         let late = InvalidChange::OtherEpoch { meant: 3, now: 4 };
         assert_eq!(void, [InvalidChange::OtherEpoch { meant: 2, now: 3 }, InvalidChange::IsNoVoter(NodeId(9)), late]);
-        assert_eq!(first(&asked, 3, &four, true, |_| ()), Some(voters(&[2, 3, 4, 9])), "by anybody");
+        assert_eq!(first(&asked, 3, &four, true, |_| ()), Some(voters(&[2, 3, 4, 9])), "any signer");
         assert!(is_unauthorized(&asked[0]) && !is_unauthorized(&asked[1]) && has_change(&asked[1]));
     }
 
@@ -272,7 +272,7 @@ mod tests {
             |change| postcard::to_allocvec(&ChangeRequest { epoch: 3, change }).expect("numbers always encode");
         assert_eq!(request(swap(&[5], &[1])), [3, 0, 1, 5, 1, 1, 0, 0]);
         let demoted = bundle(OPERATOR, 3, MembershipChange { demote: vec![NodeId(1)], ..swap(&[5], &[]) });
-        let read = ChangeRequest::in_bundle(&demoted).expect("it is a change");
+        let read = ChangeRequest::in_bundle(&demoted).expect("the bundle holds a change");
         assert_eq!(validate(&read, 3, &voters(&[1, 2, 3, 4])), Err(InvalidChange::VotersOnly));
     }
 

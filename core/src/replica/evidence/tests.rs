@@ -73,7 +73,7 @@ impl Gathered {
                 if convicted.entry(*by).or_default().insert(offence) {
                     let evidence = Evidence::of(*by, domain, one.clone(), other.cloned()).expect("a contradiction");
                     let again = Evidence::decode(&evidence.encode()).expect("its own encoding");
-                    let verdict = again.judge(domain.cluster, &TestRing).expect("signed words");
+                    let verdict = again.judge(domain.cluster, &TestRing).expect("valid signatures");
                     assert_eq!((verdict.culprit, verdict.offence), (*by, offence));
                 }
             };
@@ -198,9 +198,9 @@ fn rounds_convict_equivocation_and_hidden_certificate() {
     }
     assert_eq!(verdict(named.clone(), stopped(Some(mark(2, 6, 1)))), None);
     assert_eq!(verdict(named.clone(), acknowledged(mark(3, 7, 2), None)), None, "another term");
-    assert_eq!(verdict(named.clone(), acknowledged(mark(2, 8, 2), None)), None, "another place");
+    assert_eq!(verdict(named.clone(), acknowledged(mark(2, 8, 2), None)), None, "another sequence number");
     let voted_again = verdict(voted_in(3, None), voted_in(3, Some(mark(2, 6, 1))));
-    assert_eq!(voted_again, None, "it may have learned of one in between");
+    assert_eq!(voted_again, None, "it may have learned of a certificate since");
     assert_eq!(verdict(named.clone(), voted_in(3, None)), Some(Offence::HidHistory));
     assert_eq!(verdict(named, stopped(Some(mark(2, 5, 1)))), Some(Offence::HidHistory));
 }
@@ -243,9 +243,9 @@ fn view_change_hiding_committed_value_convicts() {
     assert_eq!(
         verdict(Attestation::Prepare(at(3, 7, 1)), left(4, 0, &[])),
         None,
-        "what is not prepared need not be told"
+        "an unprepared batch need not be reported"
     );
-    assert_eq!(verdict(left(4, 0, &[]), left(4, 8, &[])), None, "it may have been restarted in between");
+    assert_eq!(verdict(left(4, 0, &[]), left(4, 8, &[])), None, "it may have restarted in between");
 }
 
 #[test]
@@ -271,7 +271,7 @@ fn unfounded_or_conflicting_new_view_convicts_primary() {
     let unfounded: [&[(u64, Hash256)]; 4] =
         [&[], &founded[..2], &[(3, null), (4, hash(1)), (5, hash(5))], &[(3, hash(1)), (4, hash(2)), (5, hash(5))]];
     for assigned in unfounded {
-        let found = evidence(begun(assigned), None).expect("it does not follow");
+        let found = evidence(begun(assigned), None).expect("the new view is unjustified");
         assert_eq!(found.judge(CLUSTER, &TestRing).map(|verdict| verdict.offence), Ok(Offence::UnfoundedNewView));
         assert_eq!(found.claims(CLUSTER).len(), 1);
     }
@@ -309,8 +309,8 @@ fn timeout_hiding_known_qc_convicts() {
     for honest in [timeout(5, 4), timeout(6, 5), timeout(4, 3)] {
         assert_eq!(verdict(vote_for(5, 4), honest), None);
     }
-    assert_eq!(verdict(timeout(5, 3), timeout(5, 4)), None, "it may have learned of one in between");
-    assert_eq!(verdict(Attestation::Vote(block(5, 1)), timeout(5, 4)), None, "it has voted and given up then");
+    assert_eq!(verdict(timeout(5, 3), timeout(5, 4)), None, "it may have learned of a certificate since");
+    assert_eq!(verdict(Attestation::Vote(block(5, 1)), timeout(5, 4)), None, "a timeout may follow a vote");
 }
 
 /// Altering a signed attestation, or attributing it to another node or domain, never leads to a conviction.
@@ -318,7 +318,7 @@ fn timeout_hiding_known_qc_convicts() {
 fn tampered_evidence_is_rejected_as_forged() {
     let (one, other) = (signed(Attestation::Prepare(at(3, 7, 1))), signed(Attestation::Prepare(at(3, 7, 2))));
     let pbft = domain(Family::Pbft);
-    let judge = |evidence: Option<Evidence>| evidence.expect("words that contradict").judge(CLUSTER, &TestRing);
+    let judge = |evidence: Option<Evidence>| evidence.expect("a contradiction").judge(CLUSTER, &TestRing);
     let forged = |node| Err(InvalidEvidence::Forged(InvalidSignature { by: Identity::Node(NodeId(node)) }));
     assert!(judge(Evidence::of(NodeId(1), &pbft, one.clone(), Some(other.clone()))).is_ok());
     for changed in
@@ -327,7 +327,7 @@ fn tampered_evidence_is_rejected_as_forged() {
         let changed = SignedAttestation { attestation: changed, ..other.clone() };
         assert_eq!(judge(Evidence::of(NodeId(1), &pbft, one.clone(), Some(changed))), forged(1));
     }
-    assert_eq!(judge(Evidence::of(NodeId(2), &pbft, one.clone(), Some(other.clone()))), forged(2), "another's words");
+    assert_eq!(judge(Evidence::of(NodeId(2), &pbft, one.clone(), Some(other.clone()))), forged(2), "wrong signer");
     for moved in [Domain { configuration: 0, ..pbft }, Domain { instance: 4, ..pbft }] {
         assert_eq!(judge(Evidence::of(NodeId(1), &moved, one.clone(), Some(other.clone()))), forged(1));
     }
@@ -350,14 +350,14 @@ fn evidence_encoding_is_canonical() {
     assert_eq!(Evidence::decode(&bytes), Ok(found.clone()));
     assert_eq!(found.hash(), Hash256::of(&bytes));
     let swapped = Evidence {
-        first: found.second.clone().expect("two words"),
+        first: found.second.clone().expect("two statements"),
         second: Some(found.first.clone()),
         ..found.clone()
     };
     assert_eq!(swapped.judge(CLUSTER, &TestRing), Err(InvalidEvidence::Malformed));
-    assert_eq!(Evidence::decode(&[&bytes[..], &[0]].concat()), Err(InvalidEvidence::Malformed), "more than it");
+    assert_eq!(Evidence::decode(&[&bytes[..], &[0]].concat()), Err(InvalidEvidence::Malformed), "trailing bytes");
     // Encode the first number, 1, as a non-canonical two-byte varint.
-    assert_eq!(Evidence::decode(&[&[0x81, 0], &bytes[1..]].concat()), Err(InvalidEvidence::Malformed), "a longer form");
+    assert_eq!(Evidence::decode(&[&[0x81, 0], &bytes[1..]].concat()), Err(InvalidEvidence::Malformed), "not canonical");
     assert_eq!(Evidence::decode(&vec![0; super::MAX_BYTES + 1]), Err(InvalidEvidence::Malformed));
 }
 
@@ -370,7 +370,7 @@ fn flood_evicts_only_senders_own_statements() {
         assert!(watch.len() <= 9);
     }
     assert!(watch.record(NodeId(2), signed(Attestation::Commit(at(1, 1, 2)))).is_some());
-    assert_eq!(watch.record(NodeId(1), signed(Attestation::Commit(at(1, 1, 2)))), None, "it is forgotten");
+    assert_eq!(watch.record(NodeId(1), signed(Attestation::Commit(at(1, 1, 2)))), None, "the statement was evicted");
     assert!(watch.record(NodeId(1), signed(Attestation::Commit(at(1, 999, 2)))).is_some());
     assert_eq!(watch.record(NodeId(1), signed(Attestation::Commit(at(1, 999, 2)))), None, "once");
 }
@@ -402,7 +402,7 @@ fn watch_detects_every_offence_in_either_order() {
             watch.record_header((*header).clone());
             let evidence =
                 attestations.into_iter().find_map(|attestation| watch.record(NodeId(1), signed(attestation.clone())));
-            let verdict = evidence.expect("found out").judge(CLUSTER, &TestRing).expect("signed");
+            let verdict = evidence.expect("the offence is detected").judge(CLUSTER, &TestRing).expect("signed");
             assert_eq!(verdict.offence, offence);
             found.insert(offence);
         }
@@ -454,7 +454,7 @@ proptest! {
     fn evidence_is_symmetric_round_trips_and_detects_tampering(
         one in some_word(), other in some_word(), corrupt in any::<proptest::sample::Index>(),
     ) {
-        prop_assert_eq!(offence::proven_by_pair(&one, &one), None, "nobody contradicts itself by saying it again");
+        prop_assert_eq!(offence::proven_by_pair(&one, &one), None, "a repeated statement is not an offence");
         let Some(found) = evidence(one.clone(), Some(other.clone())) else { return Ok(()) };
         let swapped = evidence(other, Some(one));
         prop_assert_eq!(Some(&found), swapped.as_ref());

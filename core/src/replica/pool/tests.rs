@@ -82,7 +82,7 @@ fn executed_request_gets_cached_reply() {
     pool.cache_reply(reply(1, 1));
     pool.executed(&asked.hash());
     assert!(pool.is_empty() && pool.oldest().is_none());
-    assert_eq!(pool.admit(MonoTime(1), Arc::clone(&asked)), Admission::Pooled, "one of two answers is not enough");
+    assert_eq!(pool.admit(MonoTime(1), Arc::clone(&asked)), Admission::Pooled, "one of two replies is not enough");
     pool.cache_reply(reply(1, 2));
     pool.executed(&asked.hash());
     assert_eq!(pool.admit(MonoTime(2), bundle(1, &[2], 1)), Admission::Executed(vec![reply(1, 2)]));
@@ -107,7 +107,7 @@ fn reply_cache_evicts_oldest_client_and_request() {
     pool.cache_reply(reply(2, 1));
     pool.cache_reply(reply(1, 5));
     pool.cache_reply(reply(3, 1));
-    assert!(known(&pool, 1, 5) && !known(&pool, 2, 1) && known(&pool, 3, 1), "client 2 was answered longest ago");
+    assert!(known(&pool, 1, 5) && !known(&pool, 2, 1) && known(&pool, 3, 1), "client 2 is the least recently served");
 }
 
 #[test]
@@ -119,7 +119,7 @@ fn greedy_clients_leave_capacity_for_others() {
             rejected += u32::from(pool.admit(MonoTime(0), bundle(greedy, &[number], 1)) == Admission::Overloaded);
         }
     }
-    assert_eq!((pool.requests(), rejected), (48, 144), "three shares as large as what is free");
+    assert_eq!((pool.requests(), rejected), (48, 144), "each share is limited by the free space");
     assert_eq!(pool.admit(MonoTime(1), bundle(4, &[1, 2, 3, 4], 1)), Admission::Pooled);
     let mut out: Effects<(), (), ()> = Effects::new();
     pool.admit_requests(MonoTime(1), vec![bundle(1, &[99], 1)], &mut out);
@@ -134,7 +134,7 @@ fn admit_enforces_total_and_per_request_byte_limits() {
     let rejection = Admission::TooLarge { number: RequestNumber(1), bytes: 41 };
     assert_eq!(pool.admit(MonoTime(0), bundle(1, &[1], 41)), rejection);
     assert_eq!(pool.admit(MonoTime(0), bundle(1, &[1], 40)), Admission::Pooled);
-    assert_eq!(pool.admit(MonoTime(0), bundle(1, &[2], 11)), Admission::Overloaded, "more than what would stay free");
+    assert_eq!(pool.admit(MonoTime(0), bundle(1, &[2], 11)), Admission::Overloaded, "exceeds the client's share");
     assert_eq!(pool.admit(MonoTime(0), bundle(1, &[2], 10)), Admission::Pooled);
 }
 
@@ -144,7 +144,7 @@ fn admit_rejects_malformed_bundles() {
     for numbers in [&[][..], &[2, 1], &[1, 1]] {
         assert_eq!(pool.admit(MonoTime(0), bundle(1, numbers, 1)), Admission::Malformed);
     }
-    assert_eq!(pool.admit(MonoTime(0), bundle(0, &[1], 1)), Admission::Malformed, "nobody");
+    assert_eq!(pool.admit(MonoTime(0), bundle(0, &[1], 1)), Admission::Malformed, "client 0 is reserved");
 }
 
 #[derive(Clone, Debug)]
@@ -283,7 +283,7 @@ proptest! {
             prop_assert_eq!(pool.has_unproposed(), plain.list.iter().any(|(.., proposed)| !proposed));
             let names: Vec<u64> = pool.clients.iter().map(|(name, _)| name.0).collect();
             let waits = |name: &u64| plain.list.iter().any(|(bundle, ..)| bundle.client().0 == *name);
-            prop_assert!(names.iter().all(|name| waits(name) || plain.replies.contains_key(name)), "nobody lingers");
+            prop_assert!(names.iter().all(|name| waits(name) || plain.replies.contains_key(name)), "no stale client remains");
         }
     }
 }

@@ -39,7 +39,7 @@ fn answers(lesson: &str) -> Vec<String> {
     let answers = questions.iter().zip(next).enumerate().map(|(number, (question, next))| {
         let (choice, time) =
             map.player.answer(number).unwrap_or_else(|| panic!("no answer to: {}", question.page.question.text));
-        assert!(time <= next, "the run gives away the next question");
+        assert!(time <= next, "the run reveals the next answer");
         // The numbers in these lessons are the federation's constants, which no fact states.
         let is_name = |word: &SpannedString| word.text.starts_with(char::is_alphabetic);
         assert_eq!(question.page.unverified(choice).into_iter().find(is_name), None, "no event names it");

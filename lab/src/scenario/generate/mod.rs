@@ -331,7 +331,7 @@ impl FaultGenerator<'_> {
     fn cuts(&mut self) {
         let count = self.plan.partitions + self.plan.one_way_cuts;
         for number in 0..count {
-            let (cut, mend) = self.window(number, count, self.plan.cut_time);
+            let (cut, heal) = self.window(number, count, self.plan.cut_time);
             // The two kinds alternate, so that both overlap with early and late crashes.
             let one_way = number % 2 == 1 && number / 2 < self.plan.one_way_cuts
                 || number >= 2 * self.plan.partitions.min(self.plan.one_way_cuts)
@@ -352,7 +352,7 @@ impl FaultGenerator<'_> {
                 let group = self.group();
                 self.push(cut, StepCommand::Partition(Groups::Listed(vec![group, vec![Selector::Rest]])));
             }
-            self.push(mend, StepCommand::Heal);
+            self.push(heal, StepCommand::Heal);
         }
     }
 

@@ -102,7 +102,7 @@ fn generated_steps_resolve_in_small_clusters() {
         for nodes in [1, 2, 3] {
             for seed in crate::sweep::seeds(0..60) {
                 let scenario = generate(ProtocolName::Raft, nodes, seed, &profile.plan(), SHORTEST_RUN, &[]);
-                let mut run = Run::new(&scenario).expect("a drawn scenario can run");
+                let mut run = Run::new(&scenario).expect("a generated scenario can run");
                 run.set_recording(false);
                 run.run_to_end();
                 assert_eq!(run.error(), None, "{} faults, {nodes} nodes, seed {seed}", profile.name());

@@ -76,7 +76,7 @@ impl Fixture {
                 pause().await;
             }
         };
-        tokio::time::timeout(Duration::from_secs(60), exchange).await.expect("the node answers a member");
+        tokio::time::timeout(Duration::from_secs(60), exchange).await.expect("the node responds to a member");
     }
 
     async fn with<T: Send + 'static>(&self, work: impl FnOnce(&mut EventLoop) -> T + Send + 'static) -> T {
@@ -90,7 +90,7 @@ impl Fixture {
                 None => pause().await,
             }
         }
-        panic!("the condition does not come true");
+        panic!("timed out waiting for the condition");
     }
 
     async fn commit(&self, group: GroupId, command: Bytes) {

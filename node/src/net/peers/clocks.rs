@@ -245,7 +245,7 @@ mod tests {
     #[test]
     fn persistent_skew_is_reported_until_corrected() {
         let mut watch = watch();
-        assert!((0..2).all(|at| second(&mut watch, at, [0, 0, 3]).is_empty()), "one late ping is no finding");
+        assert!((0..2).all(|at| second(&mut watch, at, [0, 0, 3]).is_empty()), "one late ping is not reported");
         let named = "the wall clock of n3 is 3.0 s ahead of the majority's; synchronize it";
         assert_eq!(second(&mut watch, 2, [0, 0, 3]), [named]);
         assert_eq!((second(&mut watch, 3, [0; 3]).len(), watch.open.len(), watch.report.jumps), (0, 0, 0));

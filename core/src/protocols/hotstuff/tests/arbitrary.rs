@@ -161,13 +161,13 @@ fn arbitrary_messages_never_panic_or_exhaust_memory() {
             }
             let replica = cluster.instance(1);
             let kept = [replica.votes.len(), replica.pacemaker.len()];
-            assert!(kept.into_iter().all(|kept| kept <= 4), "one of each voter: {kept:?}");
-            assert!(replica.sync.len() <= 24 + 64, "a chain that is fetched: {}", replica.sync.len());
+            assert!(kept.into_iter().all(|kept| kept <= 4), "at most one per voter: {kept:?}");
+            assert!(replica.sync.len() <= 24 + 64, "the fetched chain is bounded: {}", replica.sync.len());
             assert!(replica.own.len() <= 16 && replica.snapshots.votes.len() <= 4 * 4);
         }
         whole += u32::from(cluster.node(1).fatal_error().is_none());
     }
-    assert!(whole > 100 || !sweep::is_whole(), "unverified messages may stop a replica, and {whole} ran on");
+    assert!(whole > 100 || !sweep::is_whole(), "only {whole} runs ended without a halt");
 }
 
 #[test]

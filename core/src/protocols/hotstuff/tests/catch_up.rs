@@ -60,9 +60,9 @@ fn installed_snapshot_cancels_fetch_of_older_blocks() {
     cluster.sent.clear();
     cluster.run(1_000);
     let asked = cluster.messages().filter(|message| matches!(message, Message::Fetch(_))).count();
-    assert_eq!(asked, 0, "it asks for nothing any more");
+    assert_eq!(asked, 0, "the replica stops fetching");
     let replica = cluster.instance(ALONE);
-    assert!(replica.blocks().iter().any(|known| known.view() == Term(20)), "the newest block is here");
+    assert!(replica.blocks().iter().any(|known| known.view() == Term(20)), "the newest block has arrived");
     assert_eq!(replica.view(), Term(21));
     cluster.check();
 }

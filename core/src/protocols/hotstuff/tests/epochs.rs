@@ -59,7 +59,7 @@ fn replaced_voter_set_tolerates_one_silent_replica() {
         cluster.change(1, 0, &[5], &[1]);
         cluster.run(300);
         cluster.assert_are_in(1, &[2, 3, 4, 5]);
-        assert_eq!((cluster.incomplete(), cluster.epoch(1)), (0, 1), "the one that has left knows it");
+        assert_eq!((cluster.incomplete(), cluster.epoch(1)), (0, 1), "the removed replica knows the new epoch");
         let end = cluster.node(1).applied();
         cluster.crash(silent);
         cluster.request_from_each(21..=40, 20);
@@ -71,8 +71,8 @@ fn replaced_voter_set_tolerates_one_silent_replica() {
         }
         cluster.check_order();
         assert_eq!(cluster.ends()[&0], end);
-        assert_eq!(cluster.node(1).applied(), end, "the one that has left applies nothing more");
-        assert_eq!(cluster.applied.len(), 41 + sweep::seeds(41..201).count(), "each once");
+        assert_eq!(cluster.node(1).applied(), end, "the removed replica applies nothing more");
+        assert_eq!(cluster.applied.len(), 41 + sweep::seeds(41..201).count(), "each request is applied once");
     }
 }
 
@@ -98,7 +98,7 @@ fn cluster_grows_and_shrinks() {
     cluster.restart(1);
     cluster.restart(7);
     cluster.run(4_000);
-    assert_eq!((cluster.epoch(1), cluster.epoch(7)), (2, 2), "those that slept through it hear of it");
+    assert_eq!((cluster.epoch(1), cluster.epoch(7)), (2, 2), "lagging replicas learn of the new epoch");
     cluster.check_order();
 }
 
@@ -135,7 +135,7 @@ fn one_of_two_concurrent_changes_wins() {
         assert!(voters == first || voters == second, "seed {seed}: {voters:?}");
         cluster.request_from_each(21..=25, 20);
         cluster.run(3_000);
-        assert_eq!((cluster.incomplete(), cluster.epoch(3)), (0, 1), "seed {seed}: a late copy changes nothing");
+        assert_eq!((cluster.incomplete(), cluster.epoch(3)), (0, 1), "seed {seed}: a late duplicate changes nothing");
         cluster.check_order();
     }
 }
@@ -197,15 +197,15 @@ fn requests_after_epoch_end_execute_once_in_next() {
     for seed in sweep::seeds(0..60) {
         let cluster = run(seed, true);
         cluster.check_order();
-        assert_eq!((cluster.incomplete(), cluster.applied.len()), (0, 31), "seed {seed}: each once");
+        assert_eq!((cluster.incomplete(), cluster.applied.len()), (0, 31), "seed {seed}: each request is applied once");
         cluster.assert_are_in(1, &[2, 3, 4, 5]);
         let end = cluster.ends()[&0];
-        let change = cluster.applied.values().find(|entry| entry.client == OPERATOR).expect("it was executed");
+        let change = cluster.applied.values().find(|entry| entry.client == OPERATOR).expect("the change was executed");
         let last = cluster.applied[&end].term;
-        assert_eq!(change.term, last, "seed {seed}: nothing of a later block");
+        assert_eq!(change.term, last, "seed {seed}: no later block is applied");
         behind += cluster.applied.len() as u64 - end.0;
     }
-    assert!(behind > 660 || !sweep::is_whole(), "{behind} in the next epoch, 600 of them asked there");
+    assert!(behind > 660 || !sweep::is_whole(), "only {behind} requests in the next epoch");
     assert!((0..60).any(|seed| !run(seed, false).agrees()), "without the rule replicas execute different entries");
 }
 
@@ -232,7 +232,7 @@ fn epoch_link_requires_quorum_signatures() {
         assert_eq!(cluster.incomplete(), 0, "seed {seed}");
         assert!([1, 3, 4, 5].iter().all(|node| cluster.epoch(*node) == 1) && !led(&cluster), "seed {seed}");
     }
-    assert!((0..30).any(|seed| led(&run(seed, false))), "with the rule off somebody follows");
+    assert!((0..30).any(|seed| led(&run(seed, false))), "without the rule, a replica follows");
 }
 
 #[test]
@@ -263,7 +263,7 @@ fn new_voter_votes_but_waits_for_state_to_execute() {
     cluster.cut = [1, 2, 3].map(|node| (n(node), n(5))).into();
     cluster.change(1, 0, &[5], &[1]);
     cluster.run(500);
-    assert_eq!((cluster.epoch(2), cluster.epoch(5)), (1, 0), "two of four new voters cannot go on");
+    assert_eq!((cluster.epoch(2), cluster.epoch(5)), (1, 0), "two of four new voters are not a quorum");
     cluster.submit_to_all(1, 21);
     cluster.run(2_000);
     assert_eq!(cluster.incomplete(), 1);

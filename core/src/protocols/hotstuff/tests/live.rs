@@ -29,7 +29,7 @@ fn commits_with_any_f_silent_leaders() {
             assert_eq!(cluster.incomplete(), 0, "{silent:?} of {nodes} silent: request {number}");
         }
         cluster.check();
-        assert_eq!(cluster.applied.len(), sweep::seeds(1..101).count(), "{silent:?} of {nodes}: each once");
+        assert_eq!(cluster.applied.len(), sweep::seeds(1..101).count(), "{silent:?} of {nodes}: applied once");
     }
 }
 
@@ -53,7 +53,7 @@ fn idle_cluster_sends_no_messages() {
     cluster.sent.clear();
     cluster.run(60_000);
     assert_eq!(cluster.sent.len(), 0);
-    assert!((1..=4).all(|node| cluster.instance(node).log().last_index().0 == 1), "all have executed it");
+    assert!((1..=4).all(|node| cluster.instance(node).log().last_index().0 == 1), "all replicas executed the request");
 }
 
 /// A replica responds to a retransmitted timeout with its own. Without rate limiting, two replicas would respond to
@@ -173,5 +173,5 @@ fn immediate_executor_replies_to_all_requests() {
         other => panic!("{other:?}"),
     };
     let responses: BTreeSet<_> = config.voters.iter().flat_map(ask).map(response).collect();
-    assert_eq!(responses.len(), 8, "two answers of each of four");
+    assert_eq!(responses.len(), 8, "two replies from each of four replicas");
 }

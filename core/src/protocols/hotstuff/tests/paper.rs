@@ -165,7 +165,7 @@ fn vote_is_sent_after_state_is_durable() {
         cluster.network.sync = (5_000, 5_000);
         let two = [1, 2].map(|number| block(1, &genesis(), batch(&cluster, number)));
         propose(&mut cluster, &two[0], None);
-        assert_eq!(votes(&cluster).len(), usize::from(off), "the write is on its way");
+        assert_eq!(votes(&cluster).len(), usize::from(off), "the write is in flight");
         cluster.crash_and_lose(ALONE);
         cluster.restart(ALONE);
         cluster.network.sync = (1, 1);
@@ -364,5 +364,5 @@ fn replica_missing_certified_block_still_times_out() {
     assert_eq!(cluster.messages().find_map(told), Some((Term(3), Term(2))));
     let asked = cluster.sent.iter().filter(|(.., message)| matches!(message, Message::Fetch(_)));
     let asked: std::collections::BTreeSet<_> = asked.map(|(_, to, _)| *to).collect();
-    assert_eq!(asked.len(), 3, "all are asked for the block, one after the other");
+    assert_eq!(asked.len(), 3, "each peer is asked for the block in turn");
 }

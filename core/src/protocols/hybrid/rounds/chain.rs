@@ -166,7 +166,7 @@ mod tests {
         assert!(second.iter().all(|link| chain.push(Arc::clone(link))));
         let path = chain.path(first[2].hash(), Sequence(0)).expect("all three are held");
         assert_eq!(path, first[..3]);
-        assert_eq!(chain.path(first[2].hash(), Sequence(3)), None, "it lies before");
+        assert_eq!(chain.path(first[2].hash(), Sequence(3)), None, "the sequence number is out of range");
         assert_eq!(chain.path(first[3].hash(), Sequence(0)), None);
         chain.settle(Sequence(2));
         assert_eq!((chain.held(), chain.path(first[2].hash(), Sequence(0))), (4, None));

@@ -96,6 +96,6 @@ mod tests {
         let held: Vec<_> = hard.links.iter().map(|link| (link.origin().0, link.sequence().0)).collect();
         assert_eq!((held, hard.kept.len(), hard.term), (vec![(1, 1), (1, 2), (2, 3)], 1, Term(2)));
         hard.merge(HardState { committed: Sequence(3), ..HardState::default() });
-        assert_eq!((hard.links.len(), hard.kept.len()), (3, 0), "its place is settled");
+        assert_eq!((hard.links.len(), hard.kept.len()), (3, 0), "the sequence number is decided");
     }
 }

@@ -56,7 +56,7 @@ fn status_shows_phase_threat_and_single_leader() {
     for (cluster, phase, threat) in
         [(&calm, Phase::Rounds, threat::Level::None), (&cluster, Phase::Bft, threat::Level::Critical)]
     {
-        let Some(shown) = cluster.replica(2).status().detail.map(|detail| *detail) else { panic!("a part of its own") };
+        let Some(shown) = cluster.replica(2).status().detail.map(|detail| *detail) else { panic!("no detail") };
         assert_eq!(
             (shown.phase, shown.threat, shown.rounds.is_some(), shown.bft.is_some()),
             (phase, threat, phase == Phase::Rounds, phase == Phase::Bft)
@@ -94,7 +94,7 @@ fn return_emits_event_and_increases_term() {
     assert!(cluster.replica(2).status().term > before);
     super::returning::switch(&mut cluster, 1);
     let switches = events(&cluster, 2).iter().filter(|event| matches!(event, Event::Switched { .. })).count();
-    assert_eq!(switches, 2, "each era tells its own switch");
+    assert_eq!(switches, 2, "each era reports its own switch");
 }
 
 /// No message from an honest replica counts as suspicious, however the messages of a switch are reordered.
@@ -115,7 +115,7 @@ fn honest_switch_raises_no_suspicion() {
                 .map(n)
                 .filter(|peer| member.protocol().monitor.level_of(*peer, now) > threat::Level::None)
                 .collect();
-            assert_eq!(suspects, [], "seed {seed}: {node} suspects them");
+            assert_eq!(suspects, [], "seed {seed}: {node} suspects a replica");
         }
     }
 }
@@ -130,7 +130,7 @@ fn status_shows_acks_and_link_progress() {
         cluster.submit_one(1, &[number]);
         cluster.wait_for(200, Cluster::all_done);
         for node in 1..=4 {
-            let Some(rounds) = cluster.replica(node).replica().rounds else { panic!("it is in two rounds") };
+            let Some(rounds) = cluster.replica(node).replica().rounds else { panic!("not in two-round mode") };
             for link in &rounds.links {
                 assert!(!link.prepared || link.acknowledged.len() >= 3, "{link:?}");
                 assert!(!link.committed || link.named.len() >= 3, "{link:?}");

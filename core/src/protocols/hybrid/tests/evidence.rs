@@ -92,7 +92,7 @@ fn evidence_triggers_switch_conviction_and_return() {
     cluster.wait_for(60_000, |cluster| all_in(cluster, 3));
     cluster.submit_one(1, &[100]);
     cluster.wait_for(20_000, Cluster::all_done);
-    assert!((1..=4).all(|node| cluster.replica(node).status().leader != Some(n(1))), "it never leads");
+    assert!((1..=4).all(|node| cluster.replica(node).status().leader != Some(n(1))), "n1 never leads");
     // More evidence against the same replica changes nothing, whatever its era.
     for instance in [0, 3] {
         let evidence = two_histories(n(1), n(1), instance);
@@ -100,7 +100,7 @@ fn evidence_triggers_switch_conviction_and_return() {
         cluster.step(n(3), Input::Receive { from: n(1), message });
     }
     cluster.run(3_000);
-    assert!(all_in(&cluster, 3), "nobody switches for what is decided");
+    assert!(all_in(&cluster, 3), "a decided conviction causes no switch");
     cluster.assert_agreement();
     // A restarted replica recovers the conviction from storage.
     cluster.restart(4);
@@ -121,7 +121,7 @@ fn older_era_evidence_convicts_without_switch() {
     cluster.step(n(2), Input::Receive { from: n(4), message: Message::Later { era: 1, message: Box::new(late) } });
     let both = |cluster: &Cluster| (1..=4).all(|node| convicted(cluster, node) == [n(1), n(4)]);
     assert!(cluster.run_until(20_000, both), "{:?}", convicted(&cluster, 2));
-    assert!(all_in(&cluster, 3), "without a switch");
+    assert!(all_in(&cluster, 3), "no switch occurs");
     cluster.assert_agreement();
 }
 

@@ -73,7 +73,7 @@ fn rounds_resume_from_pbft_state_after_dwell_time() {
     assert_eq!(
         (instances(&cluster), cluster.accepted_replies().len()),
         (vec![3; 4], 30),
-        "old signs end nothing again"
+        "old evidence causes no second switch"
     );
     let term = cluster.applied.values().last().expect("entries").term;
     assert_eq!(term.0 >> 32, 3, "the entries' terms name the instance");
@@ -221,9 +221,9 @@ fn old_evidence_does_not_trigger_another_switch() {
     [2, 3].iter().for_each(|node| convict_one(&mut cluster, *node, n(4)));
     [2, 3].iter().for_each(|node| alarm(&mut cluster, *node));
     cluster.run(3_000);
-    assert_eq!(instances(&cluster), [3; 4], "nor does what else the convicted one does");
+    assert_eq!(instances(&cluster), [3; 4], "further misbehaviour causes no switch");
     [2, 3].iter().for_each(|node| convict_one(&mut cluster, *node, n(1)));
-    assert!(cluster.run_until(2_000, |cluster| all_in(cluster, 5)), "another one is news");
+    assert!(cluster.run_until(2_000, |cluster| all_in(cluster, 5)), "new evidence takes effect");
     assert_whole(&mut cluster);
 }
 

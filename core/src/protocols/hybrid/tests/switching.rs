@@ -55,7 +55,7 @@ fn switch_requires_f_plus_one_alarms() {
     assert_eq!(before.len(), 10);
     convict(&mut cluster, 2);
     cluster.run(2_000);
-    assert_eq!(phases(&cluster), vec![Phase::Rounds; 4], "one replica may lie about what it feels");
+    assert_eq!(phases(&cluster), vec![Phase::Rounds; 4], "one false alarm causes no switch");
     convict(&mut cluster, 3);
     cluster.wait_for(1_000, all_in_bft);
     for number in 11..=20 {
@@ -85,7 +85,7 @@ fn two_consecutive_silent_leaders_trigger_switch() {
     cluster.submit_at(&[3, 4, 5, 6, 7].map(n), 1, &[1]);
     cluster.wait_for(6_000, all_done_in_bft);
     [1, 2].iter().for_each(|node| cluster.restart(*node));
-    assert!(cluster.run_until(3_000, all_in_bft), "whoever was away joins: {:?}", phases(&cluster));
+    assert!(cluster.run_until(3_000, all_in_bft), "a returning replica joins PBFT: {:?}", phases(&cluster));
     cluster.settle(2_000);
 }
 
@@ -232,5 +232,5 @@ fn primary_proposing_wrong_opening_is_replaced() {
     let with = a_primary_wants_something_else(Cluster::new(4, 1));
     assert!(all_in_bft(&with), "{:?}", phases(&with));
     let without = a_primary_wants_something_else(Cluster::without(4, 1, Rule::HybridOpeningHoldsStatements));
-    assert!(!all_in_bft(&without), "nobody knows what to begin with");
+    assert!(!all_in_bft(&without), "PBFT has no initial state");
 }

@@ -80,7 +80,7 @@ fn replica_losing_unpersisted_votes_is_convicted() {
             }
             gather(&cluster).convicted(&settings(4).domain()).values().any(|offences| offences.contains(&of))
         };
-        assert!((0..200).any(forgets), "without {rule:?} no run is {of:?}");
+        assert!((0..200).any(forgets), "without {rule:?}, no run is {of:?}");
     }
 }
 

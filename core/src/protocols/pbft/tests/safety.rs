@@ -209,7 +209,7 @@ fn prepared_certificate_survives_restart_after_commit() {
         cluster.slow_after_first_write = true;
         cluster.run_until(40, |cluster| (1..=4).all(|node| accepted(cluster, node)));
         cluster.run(20);
-        assert_eq!(cluster.executed(1) > 0, !on, "with the rule on the commits have not left");
+        assert_eq!(cluster.executed(1) > 0, !on, "with the rule, no commit message is sent yet");
         for node in [2, 3, 4] {
             cluster.crash_and_lose(node);
         }
@@ -239,7 +239,7 @@ fn own_commit_counts_only_when_durable() {
         assert_eq!(cluster.executed(2) > 0, !on);
         cluster.slow.clear();
         cluster.run(20_000);
-        assert!(cluster.executed(2) > 0, "once it is durable it counts");
+        assert!(cluster.executed(2) > 0, "a durable vote counts");
     }
 }
 
@@ -258,7 +258,7 @@ fn view_change_is_sent_after_it_is_durable() {
         assert_eq!(cluster.run_until(2_000, left), !on);
         cluster.crash_and_lose(3);
         cluster.restart(3);
-        assert_eq!(cluster.view(3), 0, "it has forgotten it, and nobody knows");
+        assert_eq!(cluster.view(3), 0, "the replica has forgotten its view change");
     }
 }
 

@@ -63,7 +63,7 @@ fn new_view_starts_at_highest_checkpoint_and_fills_gaps() {
     let leads_to = follows(&changes, null, true);
     assert_eq!(leads_to.stable.expect("proven").checkpoint.sequence, Sequence(8));
     let values: Vec<_> = leads_to.values.iter().map(|(sequence, hash, _)| (sequence.0, *hash)).collect();
-    assert_eq!(values, [(9, hash(4)), (10, null), (11, hash(2))], "the highest view counts, a gap is null");
+    assert_eq!(values, [(9, hash(4)), (10, null), (11, hash(2))], "the highest view wins, and a gap is null");
     assert_eq!(follows(&changes[1..2], null, true).values.len(), 3, "9 and 10 are null");
     assert_eq!(follows(&[change(1, 8, &[])], null, true).values, []);
 }
@@ -84,8 +84,8 @@ fn view_change_with_invalid_proof_is_rejected() {
     ] {
         assert!(!is_well_formed(&change(2, 4, &[Arc::clone(&good), Arc::clone(&bad)])), "{bad:?}");
     }
-    assert!(!is_well_formed(&change(2, 5, &[good])), "it is not after the checkpoint");
-    assert!(!is_well_formed(&change(9, 0, &[])), "a stranger");
+    assert!(!is_well_formed(&change(2, 5, &[good])), "the entry is not above the checkpoint");
+    assert!(!is_well_formed(&change(9, 0, &[])), "a non-member");
     let weak = Arc::new(StableCheckpoint { certificate: certificate(&[1, 2]), ..(*stable(4)).clone() });
     assert!(!is_well_formed(&ViewChange { stable: Some(weak), ..(*change(2, 4, &[])).clone() }));
 }
@@ -132,7 +132,7 @@ fn ordered_at(view: u64, sequence: u64) -> PrePrepare {
     let (view, sequence) = (Term(view), Sequence(sequence));
     let value = Arc::new(Value::new(view, Batch::new(Some(WallTime(1_000_000)), Vec::new())));
     let subject = VoteTarget { view, sequence, hash: value.hash() };
-    let primary = n(1 + u32::try_from(view.0 % 4).expect("below four"));
+    let primary = n(1 + u32::try_from(view.0 % 4).expect("the remainder is below four"));
     let signature = sign(primary, &subject.pre_prepare(&settings(4).domain()));
     PrePrepare { view, sequence, value, signature }
 }
@@ -189,10 +189,10 @@ fn primary_prepare_is_not_counted_twice() {
     let (mut replica, signed) = (LoneReplica::new(2), ordered());
     let subject = signed.target();
     assert!(!is_prepared(&replica.receive(1, Message::PrePrepare(signed))));
-    assert!(!is_prepared(&replica.receive(1, Message::Prepare(vote(subject)))), "one and the same");
+    assert!(!is_prepared(&replica.receive(1, Message::Prepare(vote(subject)))), "a duplicate prepare");
     let elsewhere = VoteTarget { hash: hash(9), ..subject };
     assert!(!is_prepared(&replica.receive(3, Message::Prepare(vote(elsewhere)))), "another digest");
-    assert!(!is_prepared(&replica.receive(3, Message::Prepare(vote(subject)))), "a voter's first word counts");
+    assert!(!is_prepared(&replica.receive(3, Message::Prepare(vote(subject)))), "only a voter's first prepare counts");
     assert!(is_prepared(&replica.receive(4, Message::Prepare(vote(subject)))));
 }
 

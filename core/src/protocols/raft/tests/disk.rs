@@ -32,12 +32,12 @@ fn leader_with_stalled_disk_transfers_leadership() {
         assert_eq!(
             (cluster.commit(1), cluster.node(1).machine().applied.len()),
             (2, 1),
-            "committed, and not applied here"
+            "committed, but not applied on this node"
         );
         beat(&mut cluster, |_| true);
-        assert_eq!(cluster.role(1) == Role::Leader, !rule_on, "the rule is what ends it");
+        assert_eq!(cluster.role(1) == Role::Leader, !rule_on, "only the rule ends it");
         assert_eq!(cluster.role(2) == Role::Leader, rule_on);
-        assert_eq!(cluster.node(1).outbox.operator, [], "nobody asked for it");
+        assert_eq!(cluster.node(1).outbox.operator, [], "the operator made no request");
     }
 }
 
@@ -109,17 +109,17 @@ fn stalled_leader_steps_down_if_transfer_fails() {
     beat(&mut cluster, |message| !matches!(message, Message::TimeoutNow(_)));
     let left = |event: &Event| matches!(event, Event::BecameFollower { reason: FollowerReason::DiskHangs, .. });
     assert!(cluster.noted(1, left));
-    assert!(!cluster.responses(1).is_empty(), "its clients look elsewhere");
+    assert!(!cluster.responses(1).is_empty(), "its clients are redirected");
     for _ in 0..5 {
         cluster.time_out(1);
         cluster.deliver();
     }
-    assert_eq!((cluster.role(1), cluster.term(1)), (Role::Follower, 1), "it does not campaign");
+    assert_eq!((cluster.role(1), cluster.term(1)), (Role::Follower, 1), "the node does not campaign");
     cluster.slow_disks.clear();
     cluster.sync(n(1));
     cluster.time_out(1);
     cluster.deliver();
-    assert_eq!((cluster.role(1), cluster.term(1)), (Role::Leader, 2), "its disk works again");
+    assert_eq!((cluster.role(1), cluster.term(1)), (Role::Leader, 2), "the disk has recovered");
 }
 
 #[test]
@@ -134,5 +134,5 @@ fn follower_with_stalled_disk_rejects_pre_vote() {
     cluster.deliver_among(&[2, 3]);
     let rejected = |event: &Event| matches!(event, Event::VoteDecided { refusal: Some(VoteRejection::DiskHangs), .. });
     assert!(cluster.noted(3, rejected));
-    assert_eq!(cluster.term(2), 1, "nobody raises its term in vain");
+    assert_eq!(cluster.term(2), 1, "no node increases its term");
 }

@@ -27,7 +27,7 @@ fn relaxed_command_gets_early_ack_then_result() {
     let mut cluster = led();
     let number = cluster.propose_as(1, DurabilityClass::Relaxed);
     assert_eq!(told(&cluster, number), [accepted(2, 1)]);
-    assert_eq!(cluster.commit(1), 1, "nobody else has it");
+    assert_eq!(cluster.commit(1), 1, "no other node has the entry");
     let why = Event::AnsweredEarly { index: LogIndex(2), term: Term(1), commit: LogIndex(1) };
     assert!(cluster.noted(1, |event| *event == why));
     cluster.deliver();
@@ -50,7 +50,7 @@ fn early_ack_waits_for_leader_disk() {
         cluster.slow_disks.push(n(1));
         let first = cluster.propose_as(1, DurabilityClass::Relaxed);
         let second = cluster.propose_as(1, DurabilityClass::Relaxed);
-        assert_eq!(told(&cluster, first).is_empty(), rule_on, "the rule is what holds it back");
+        assert_eq!(told(&cluster, first).is_empty(), rule_on, "only the rule holds it back");
         cluster.sync_one(n(1));
         assert_eq!((told(&cluster, first), told(&cluster, second).is_empty()), (vec![accepted(2, 1)], rule_on));
         cluster.sync_one(n(1));
@@ -77,7 +77,7 @@ fn lost_early_acked_command_is_reported_unknown() {
     cluster.network.clear();
     cluster.elect(2);
     cluster.deliver();
-    assert_eq!((cluster.role(2), cluster.terms(1)), (Role::Leader, vec![1, 2]), "another entry stands at its index");
+    assert_eq!((cluster.role(2), cluster.terms(1)), (Role::Leader, vec![1, 2]), "the entry was overwritten");
     assert_eq!(told(&cluster, number), [accepted(2, 1), Outcome::Unknown]);
 }
 

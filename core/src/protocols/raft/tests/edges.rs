@@ -86,7 +86,7 @@ fn edge_rejoining_with_same_ranges_needs_no_snapshot() {
     let mut cluster = with_edge(|_| {});
     cluster.reconfigure(1, &[], &[], &[4]);
     cluster.deliver();
-    assert_eq!(cluster.role(4), Role::Learner, "it heard that it left");
+    assert_eq!(cluster.role(4), Role::Learner, "the node learned of its removal");
     cluster.propose_in(1, 7);
     cluster.deliver();
     subscribe(&mut cluster, 4, 7);
@@ -110,7 +110,7 @@ fn new_subscription_requires_new_snapshot() {
         subscribe(&mut cluster, 4, 8);
         let last = cluster.node(4).hook.restored.last().copied();
         let expected = if rule_on { LogIndex(6) } else { LogIndex(3) };
-        assert_eq!(last, Some(expected), "the rule is what brings the new part");
+        assert_eq!(last, Some(expected), "only with the rule does the new range arrive");
         assert_eq!(cluster.commit(4), cluster.commit(1));
     }
 }
@@ -167,7 +167,7 @@ fn restarted_edge_follows_new_leader_without_snapshot() {
     cluster.deliver();
     assert_eq!((cluster.commit(4), cluster.role(4)), (cluster.commit(2), Role::Edge));
     assert_eq!(kinds(&cluster, 4), [EntryKind::Elided, EntryKind::NoOp, EntryKind::Elided]);
-    assert_eq!(cluster.node(4).hook.restored, [], "its own snapshot is all that it needs");
+    assert_eq!(cluster.node(4).hook.restored, [], "the edge needs no snapshot transfer");
 }
 
 /// A projection is only sent for a committed configuration, so an uncommitted change leaves the node's store untouched.
@@ -180,7 +180,7 @@ fn uncommitted_edge_join_sends_no_snapshot() {
     cluster.time_out(1);
     cluster.deliver_among(&[1, 4]);
     assert_eq!((snapshots_sent(&cluster), cluster.node(4).hook.restored.len()), (0, 0));
-    assert_eq!(cluster.node(4).protocol().leader(), Some(n(1)), "it hears the leader all the same");
+    assert_eq!(cluster.node(4).protocol().leader(), Some(n(1)), "the edge still knows the leader");
 }
 
 #[test]

@@ -61,7 +61,7 @@ fn vote_rejects_second_candidate_in_term() {
     let mut broken = Cluster::without(3, Rule::OneVotePerTerm);
     broken.hand(1, 3, request(1, 0, 0));
     broken.hand(2, 3, request(1, 0, 0));
-    assert!(!broken.noted(3, rejected), "the rule is what refuses");
+    assert!(!broken.noted(3, rejected), "only the rule rejects it");
 }
 
 /// §5.4.1: the later last term wins.
@@ -126,7 +126,7 @@ fn election_timeouts_are_randomized_within_range() {
         deadlines.len()
     };
     assert!(drawn(&Cluster::new(7)) > 4);
-    assert_eq!(drawn(&Cluster::without(7, Rule::RandomizedTimeout)), 1, "the rule is what makes them differ");
+    assert_eq!(drawn(&Cluster::without(7, Rule::RandomizedTimeout)), 1, "without the rule, all timeouts are equal");
 }
 
 /// Figure 2: `votedFor` is persisted before the server replies.
@@ -136,7 +136,7 @@ fn vote_is_sent_after_it_is_durable() {
         let mut cluster = if rule_on { Cluster::new(3) } else { Cluster::without(3, Rule::PersistVoteBeforeReply) };
         cluster.slow_disks = vec![n(2)];
         cluster.hand(1, 2, request(1, 0, 0));
-        assert_eq!(cluster.network.is_empty(), rule_on, "the rule is what holds the answer back");
+        assert_eq!(cluster.network.is_empty(), rule_on, "only the rule delays the response");
         cluster.sync(n(2));
         assert_eq!(cluster.network.len(), 1);
         assert_eq!(cluster.node(2).disk().hard.voted_for, Some(n(1)));
@@ -165,7 +165,7 @@ fn candidate_counts_own_vote_only_when_durable() {
         });
         cluster.slow_disks = vec![n(1)];
         cluster.time_out(1);
-        assert_eq!(cluster.role(1) == Role::Candidate, rule_on, "the rule is what makes it wait");
+        assert_eq!(cluster.role(1) == Role::Candidate, rule_on, "only the rule makes it wait");
         cluster.sync(n(1));
         assert_eq!(cluster.role(1), Role::Leader);
     }

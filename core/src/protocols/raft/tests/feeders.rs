@@ -127,7 +127,7 @@ fn leader_takes_over_from_silent_feeder() {
     heartbeat(&mut cluster);
     cluster.propose(1);
     cluster.deliver_among(&[1, 2, 4]);
-    assert!(cluster.commit(4) < cluster.commit(1), "the order reached nobody");
+    assert!(cluster.commit(4) < cluster.commit(1), "the instruction reached no feeder");
     for _ in 0..8 {
         cluster.time_out(1);
         cluster.deliver_among(&[1, 2, 4]);
@@ -173,9 +173,9 @@ fn feeder_sends_only_entries_matching_leader() {
         let order = Relay { to: n(2), subscription: None, append, last };
         cluster.hand(1, 3, Message::Relay(Box::new(order)));
         let sends = cluster.network.iter().any(|envelope| matches!(envelope.message, Message::Relayed(_)));
-        assert_eq!(sends, !rule_on, "the rule is what keeps it back");
+        assert_eq!(sends, !rule_on, "only the rule withholds the entry");
         let rejected = |e: &Event| matches!(e, Event::MessageIgnored { reason: IgnoreReason::Outdated, .. });
         assert_eq!(cluster.noted(3, rejected), rule_on);
-        assert_eq!(cluster.commit(3), 0, "and it commits nothing by it");
+        assert_eq!(cluster.commit(3), 0, "the node commits nothing");
     }
 }

@@ -38,7 +38,7 @@ fn append_respects_byte_limit_except_single_entry() {
         let mut cluster = Cluster::with(3, |config| config.max_bytes_per_append = bound);
         cluster.elect(1);
         cluster.propose_batch(1, &[40, 40, 40, 500, 40, 40, 0]);
-        assert_eq!(in_flight(&cluster, 2), expected, "the bound is what cuts");
+        assert_eq!(in_flight(&cluster, 2), expected, "the limit truncates the batch");
     }
 }
 
@@ -50,7 +50,7 @@ fn byte_window_blocks_until_ack() {
         });
         cluster.elect(1);
         cluster.propose_batch(1, &[40; 5]);
-        assert_eq!(in_flight(&cluster, 2), expected, "the bound is what holds back");
+        assert_eq!(in_flight(&cluster, 2), expected, "the limit delays the entries");
         cluster.deliver();
         assert_eq!((cluster.terms(2).len(), cluster.commit(1)), (6, 6));
     }
@@ -111,7 +111,7 @@ fn uncommitted_byte_limit_rejects_until_commit() {
             cluster.propose_batch(1, &[40]);
         }
         cluster.propose_batch(1, &[40]);
-        assert_eq!(rejected(&cluster, 1), expected, "the bound is what refuses");
+        assert_eq!(rejected(&cluster, 1), expected, "the limit rejects the proposal");
         let limit = Some(Limit::Bytes(100));
         let noted = |event: &Event| matches!(event, Event::ProposalRefused { limit: found, .. } if *found == limit);
         assert_eq!(cluster.noted(1, noted), bound == 100);
@@ -119,7 +119,7 @@ fn uncommitted_byte_limit_rejects_until_commit() {
             cluster.deliver();
             cluster.propose_batch(1, &[100]);
         }
-        assert_eq!(rejected(&cluster, 1), expected, "what is committed counts no more");
+        assert_eq!(rejected(&cluster, 1), expected, "committed entries no longer count");
     }
 }
 
@@ -165,7 +165,7 @@ fn oversized_command_is_rejected_individually() {
         cluster.propose_batch(1, &[100, 101, 7]);
         let told = [(RequestNumber(2), Outcome::TooLarge { bytes: 101, limit: 100 })];
         assert_eq!(cluster.responses(1), told[..usize::from(bound == 100)]);
-        assert_eq!(cluster.terms(1).len(), expected, "the bound is what refuses");
+        assert_eq!(cluster.terms(1).len(), expected, "the limit rejects the proposal");
     }
 }
 
@@ -233,7 +233,7 @@ fn holds_bounds(cluster: &Cluster) -> Result<(), TestCaseError> {
             let bytes: usize = sizes.map(|entry| entry.payload.len()).sum();
             let entries = out.end - out.start;
             let within = entries <= WINDOW.0 && (bytes <= WINDOW.1 || alone(leader, out));
-            prop_assert!(within, "{entries} entries with {bytes} bytes on their way to {}", progress.node);
+            prop_assert!(within, "{entries} entries with {bytes} bytes in flight to {}", progress.node);
         }
     }
     for envelope in &cluster.network {

@@ -27,14 +27,14 @@ fn is_joint(cluster: &Cluster, node: u32) -> bool {
 }
 
 /// Paper §6: while joint, "agreement (for elections and entry commitment) requires separate majorities from both the
-/// old and new configurations". The candidate recovered the joint entry from its own disk, and nobody has committed it.
+/// old and new configurations". The candidate recovered the joint entry from its own disk, and it is not committed.
 #[test]
 fn joint_election_requires_both_majorities() {
     for (group, wins) in [(&[1, 4, 5][..], false), (&[1, 2, 3], false), (&[1, 2, 4], true)] {
         let mut cluster = swapping(&[]);
         cluster.deliver_where(|envelope| envelope.from == n(1)); // Drop all replies.
         cluster.restart(n(1));
-        assert!(is_joint(&cluster, 1), "a restart finds it in the log, committed or not");
+        assert!(is_joint(&cluster, 1), "a restart recovers the joint configuration");
         cluster.advance(TimeDelta::from_millis(400));
         cluster.time_out(1);
         cluster.deliver_among(group);
@@ -103,7 +103,7 @@ fn voter_demoted_by_snapshot_never_campaigns() {
     assert_eq!(
         (cluster.role(3), cluster.members(3)[0].clone()),
         (Role::Follower, vec![1, 2, 3, 4]),
-        "it knows nothing"
+        "the node has the old configuration"
     );
     for _ in 0..4 {
         cluster.time_out(1);
@@ -119,7 +119,7 @@ fn voter_demoted_by_snapshot_never_campaigns() {
         if cluster.node(3).protocol().next_deadline().is_some() {
             cluster.time_out(3); // The timeout only clears the known leader.
         }
-        assert!(cluster.network.is_empty(), "it asks nobody for a vote");
+        assert!(cluster.network.is_empty(), "the node requests no votes");
         assert_eq!(
             (cluster.role(3), cluster.term(3), cluster.node(3).protocol().next_deadline()),
             (Role::Learner, 1, None)

@@ -31,10 +31,10 @@ fn leader_steps_down_without_quorum() {
             }
         });
         cluster.isolate(1);
-        assert_eq!(cluster.role(1) == Role::Follower, rule_on, "the rule is what ends it");
+        assert_eq!(cluster.role(1) == Role::Follower, rule_on, "only the rule ends it");
         let lost = |event: &Event| matches!(event, Event::BecameFollower { reason: FollowerReason::QuorumLost, .. });
         assert_eq!(cluster.noted(1, lost), rule_on);
-        assert_eq!(cluster.term(1), 1, "it stays in its term and keeps its vote");
+        assert_eq!(cluster.term(1), 1, "the node keeps its term and vote");
         assert_eq!(cluster.node(1).disk().hard.voted_for, Some(n(1)));
     }
 }
@@ -70,7 +70,7 @@ fn follower_with_live_leader_ignores_request_vote() {
             }
         });
         cluster.hand(3, 2, request(7, false));
-        assert_eq!(cluster.term(2) == 1, rule_on, "the rule is what keeps the term");
+        assert_eq!(cluster.term(2) == 1, rule_on, "only the rule preserves the term");
         let rejected = |event: &Event| matches!(event, Event::VoteDecided { pre_vote: false, refusal: Some(VoteRejection::LeaderAlive(leader)), .. } if *leader == n(1));
         assert_eq!(cluster.noted(2, rejected), rule_on);
     }
@@ -158,7 +158,7 @@ fn lease_read_is_local_until_lease_expires() {
     assert_eq!(cluster.read_at(1, by_lease), Some(1));
     millis(&mut cluster, 145);
     let by_round = cluster.read(1, ReadConsistency::Lease);
-    assert_eq!((cluster.read_at(1, by_round), cluster.network.len()), (None, 2), "it falls back to a round");
+    assert_eq!((cluster.read_at(1, by_round), cluster.network.len()), (None, 2), "the read falls back to ReadIndex");
     cluster.deliver();
     assert_eq!(cluster.read_at(1, by_round), Some(1));
 }
@@ -178,7 +178,7 @@ fn delayed_acks_shorten_lease() {
         cluster.deliver();
         millis(&mut cluster, 30);
         let number = cluster.read(1, ReadConsistency::Lease);
-        assert_eq!(cluster.read_at(1, number).is_none(), rule_on, "150 ms after the sending it is over");
+        assert_eq!(cluster.read_at(1, number).is_none(), rule_on, "the lease ends 150 ms after the send");
     }
 }
 
@@ -196,7 +196,7 @@ fn drift_bound_shortens_lease() {
         cluster.deliver();
         millis(&mut cluster, 100); // 150 ms · 0.7 / 1.3 is 80 ms.
         let number = cluster.read(1, ReadConsistency::Lease);
-        assert_eq!(cluster.read_at(1, number).is_none(), rule_on, "the rule is what ends it early");
+        assert_eq!(cluster.read_at(1, number).is_none(), rule_on, "only the rule ends the lease early");
     }
 }
 

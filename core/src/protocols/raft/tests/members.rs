@@ -69,7 +69,7 @@ fn spare_node_never_campaigns() {
 fn promotion_enters_and_leaves_joint_config() {
     let mut cluster = with_learner(|_| {});
     cluster.reconfigure(1, &NONE, &[4], &NONE);
-    assert_eq!(cluster.members(1), [vec![1, 2, 3, 4], vec![1, 2, 3], vec![]], "it acts at append");
+    assert_eq!(cluster.members(1), [vec![1, 2, 3, 4], vec![1, 2, 3], vec![]], "a configuration takes effect on append");
     cluster.deliver();
     for node in 1..=4 {
         assert_eq!(cluster.members(node), [vec![1, 2, 3, 4], vec![], vec![]], "n{node}");
@@ -89,7 +89,7 @@ fn joint_commit_requires_both_majorities() {
         cluster.reconfigure(1, &NONE, &[4, 5], &[2, 3]);
         // Only the new voters receive the joint entry.
         cluster.deliver_among(&[1, 4, 5]);
-        assert_eq!(cluster.commit(1) == before, rule_on, "the rule is what asks the old half");
+        assert_eq!(cluster.commit(1) == before, rule_on, "only the rule requires the old majority");
     }
 }
 
@@ -102,7 +102,7 @@ fn change_is_rejected_while_another_is_pending() {
         cluster.reconfigure(1, &[4], &NONE, &NONE);
         cluster.reconfigure(1, &[5], &NONE, &NONE);
         let pending = Some(ChangeRejection::Pending { index: LogIndex(2) });
-        assert_eq!(rejected(&cluster, 1) == pending, rule_on, "the rule is what refuses");
+        assert_eq!(rejected(&cluster, 1) == pending, rule_on, "only the rule rejects it");
     }
 }
 
@@ -117,7 +117,7 @@ fn change_requires_commit_in_current_term() {
         assert_eq!(cluster.role(1), Role::Leader);
         cluster.reconfigure(1, &[4], &NONE, &NONE);
         let early = rejected(&cluster, 1) == Some(ChangeRejection::NothingCommittedInTerm);
-        assert_eq!(early, rule_on, "the rule is what refuses");
+        assert_eq!(early, rule_on, "only the rule rejects it");
     }
 }
 
@@ -133,7 +133,7 @@ fn promotion_requires_caught_up_learner() {
         cluster.reconfigure(1, &[4], &NONE, &NONE);
         cluster.deliver_among(&[1, 2, 3]);
         cluster.reconfigure(1, &NONE, &[4], &NONE);
-        assert_eq!(rejected(&cluster, 1) == Some(ChangeRejection::NotCaughtUp(n(4))), rule_on, "the rule refuses");
+        assert_eq!(rejected(&cluster, 1) == Some(ChangeRejection::NotCaughtUp(n(4))), rule_on, "only the rule rejects");
     }
 }
 
@@ -154,13 +154,13 @@ fn leader_steps_down_after_own_removal_commits() {
     let mut cluster = Cluster::new(3);
     cluster.elect(1);
     cluster.reconfigure(1, &NONE, &NONE, &[1]);
-    assert_eq!(cluster.role(1), Role::Leader, "it manages the cluster until then");
+    assert_eq!(cluster.role(1), Role::Leader, "the leader stays until the change commits");
     cluster.deliver();
     let removed = |event: &Event| matches!(event, Event::BecameFollower { reason: FollowerReason::Removed, .. });
     assert!(cluster.noted(1, removed));
     assert_eq!((cluster.role(1), cluster.node(1).protocol().next_deadline()), (Role::Learner, None));
     assert_eq!(cluster.members(2), [vec![2, 3], vec![], vec![]]);
-    assert_eq!(cluster.commit(2), cluster.commit(1), "those who stay know of the commit");
+    assert_eq!(cluster.commit(2), cluster.commit(1), "the remaining voters learn of the commit");
     cluster.elect(2);
 }
 
@@ -178,7 +178,7 @@ fn two_node_cluster_shrinks_to_one() {
         let before = cluster.commit(2);
         cluster.propose(2);
         assert_eq!(cluster.commit(2), before + 1, "leader n{leader}");
-        assert_eq!(cluster.members(1), [vec![2], vec![], vec![]], "who leaves learns of it");
+        assert_eq!(cluster.members(1), [vec![2], vec![], vec![]], "the removed node learns of its removal");
     }
 }
 
@@ -204,7 +204,7 @@ fn node_campaigns_while_its_removal_is_uncommitted() {
                 cluster.deliver();
             }
         }
-        assert_eq!(cluster.commit(1) == cluster.terms(2).len() as u64, rule_on, "the rule is what saves n1");
+        assert_eq!(cluster.commit(1) == cluster.terms(2).len() as u64, rule_on, "only the rule lets n1 catch up");
     }
 }
 
@@ -217,7 +217,7 @@ fn new_leader_leaves_inherited_joint_config() {
         // All nodes receive the joint entry, but the replies are dropped.
         cluster.deliver_where(|envelope| envelope.from == n(1));
         cluster.elect(2);
-        assert_eq!(cluster.members(2)[1].is_empty(), rule_on, "the rule is what leaves it");
+        assert_eq!(cluster.members(2)[1].is_empty(), rule_on, "only the rule ends the joint phase");
     }
 }
 
@@ -238,7 +238,7 @@ fn truncated_config_entry_is_reverted() {
         cluster.time_out(2);
         cluster.deliver();
         assert_eq!(cluster.terms(1), cluster.terms(2));
-        assert_eq!(cluster.members(1)[2].is_empty(), rule_on, "the rule is what takes it back");
+        assert_eq!(cluster.members(1)[2].is_empty(), rule_on, "only the rule rolls the change back");
     }
 }
 
@@ -266,7 +266,7 @@ fn stored_membership_overrides_settings_on_restart() {
     cluster.restart_with_voters(n(1), &[1]);
     cluster.advance(crate::types::TimeDelta::from_millis(400));
     cluster.time_out(1);
-    assert_eq!(cluster.role(1), Role::PreCandidate, "it is not enough by itself");
+    assert_eq!(cluster.role(1), Role::PreCandidate, "its own vote is not a quorum");
     cluster.deliver();
     assert_eq!(cluster.role(1), Role::Leader);
     // A later configuration in the log takes precedence over both.

@@ -58,8 +58,8 @@ fn observer_acks_do_not_confirm_leadership() {
                 cluster.deliver_among(&[1, 4, 5]);
             }
         }
-        assert_eq!(cluster.read_at(1, number).is_none(), rule_on, "the rule is what keeps the read back");
-        assert_eq!(cluster.role(1) == Role::Follower, rule_on, "and what makes a lonely leader step down");
+        assert_eq!(cluster.read_at(1, number).is_none(), rule_on, "only the rule delays the read");
+        assert_eq!(cluster.role(1) == Role::Follower, rule_on, "only the rule deposes an isolated leader");
     }
 }
 
@@ -146,7 +146,7 @@ fn observer_reads_at_leader_read_index() {
     let stale = cluster.read(4, ReadConsistency::Stale);
     assert_eq!(cluster.read_at(4, stale), Some(2));
     cluster.deliver();
-    assert_eq!(cluster.read_at(4, number), None, "it waits for what is committed");
+    assert_eq!(cluster.read_at(4, number), None, "the read waits for the commit");
     cluster.time_out(1);
     cluster.deliver();
     assert_eq!(cluster.read_at(4, number), Some(3));

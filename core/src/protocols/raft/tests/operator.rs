@@ -51,7 +51,7 @@ fn truncated_change_reports_rolled_back() {
     cluster.reconfigure(1, &[4], &NONE, &NONE);
     cluster.network.clear();
     cluster.isolate(1);
-    assert_eq!(cluster.node(1).outbox.operator, [accepted(2)], "it may still be committed");
+    assert_eq!(cluster.node(1).outbox.operator, [accepted(2)], "the change may still commit");
     cluster.elect(2);
     assert_eq!(cluster.node(1).outbox.operator[1..], [over(2, ChangeOutcome::RolledBack)]);
     assert_eq!(cluster.members(1), [vec![1, 2, 3], vec![], vec![]]);
@@ -105,7 +105,7 @@ fn transfer_reports_start_rejection_and_final_leader() {
         cluster.deliver_among(&[1, 2]);
         cluster.time_out(1);
     }
-    assert_eq!(cluster.node(1).outbox.operator, [began, over(1)], "n3 hears nothing, and n1 leads on");
+    assert_eq!(cluster.node(1).outbox.operator, [began, over(1)], "n3 is unreachable, and n1 remains leader");
     cluster.deliver();
     cluster.transfer(1, 3);
     cluster.deliver();
@@ -139,7 +139,7 @@ fn learner_catch_up_is_reported_once() {
     cluster.deliver();
     cluster.time_out(1);
     cluster.deliver();
-    assert_eq!(told(&cluster), [(4, 5)], "a voter that becomes a learner has the log");
+    assert_eq!(told(&cluster), [(4, 5)], "a demoted voter keeps its log");
 }
 
 /// Every change to the voter set uses joint consensus (Raft paper §6), including a demotion.
@@ -155,7 +155,7 @@ fn demoted_voter_becomes_learner() {
     assert_eq!((cluster.role(3), cluster.commit(3)), (Role::Learner, cluster.commit(1)));
     cluster.propose(1);
     cluster.deliver_among(&[1, 3]);
-    assert!(cluster.commit(1) < cluster.extent(1).1, "a learner's copy counts for nothing");
+    assert!(cluster.commit(1) < cluster.extent(1).1, "a learner does not count towards a quorum");
 }
 
 /// Thesis §4.2.2: a demoted leader keeps leading until its demotion commits, then steps down.

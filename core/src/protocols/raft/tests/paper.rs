@@ -44,7 +44,7 @@ fn append_rejects_stale_term() {
     let outcome = AppendOutcome::StaleTerm;
     let rejected = AppendEntriesReply { term: Term(5), outcome, round: 0 };
     assert_eq!(answer(&mut cluster), Message::AppendEntriesReply(rejected));
-    assert_eq!((cluster.terms(2), cluster.node(2).protocol().status()), (vec![1], before), "its timer runs on as well");
+    assert_eq!((cluster.terms(2), cluster.node(2).protocol().status()), (vec![1], before), "the timer is not reset");
 }
 
 /// Figure 13, step 1: "Reply immediately if term < currentTerm".
@@ -56,7 +56,7 @@ fn install_snapshot_rejects_stale_term() {
     let (index, outcome) = (LogIndex(3), InstallOutcome::StaleTerm);
     let rejected = InstallSnapshotReply { term: Term(5), index, outcome, round: 0 };
     assert_eq!(answer(&mut cluster), Message::InstallSnapshotReply(rejected));
-    assert_eq!((cluster.extent(2), cluster.node(2).protocol().status()), ((0, 1), before), "its timer runs on as well");
+    assert_eq!((cluster.extent(2), cluster.node(2).protocol().status()), ((0, 1), before), "the timer is not reset");
 }
 
 /// §5.2: "a server remains in follower state as long as it receives valid RPCs from a leader or candidate"; Figure 2,
@@ -73,8 +73,8 @@ fn election_timer_resets_on_leader_or_granted_vote() {
     };
     assert!(late(append(1, (1, 1), &[])), "a heartbeat");
     assert!(late(super::snapshot::install(1, (3, 1), b"state")), "a snapshot");
-    assert!(late(request(2, (1, 1))), "a vote that is granted");
-    assert!(!late(request(2, (0, 0))), "a vote that is refused");
+    assert!(late(request(2, (1, 1))), "a granted vote");
+    assert!(!late(request(2, (0, 0))), "a rejected vote");
 }
 
 /// §5.1: "if a candidate or leader discovers that its term is out of date, it immediately reverts to follower state".

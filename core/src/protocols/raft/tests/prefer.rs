@@ -43,7 +43,7 @@ fn tries(cluster: &Cluster, node: u32) -> usize {
 fn stable_leader_transfers_to_preferred_node() {
     let mut cluster = led(&[&[3]], true);
     beat(&mut cluster, 1, CALM - 2, |_| true);
-    assert_eq!((cluster.role(1), tries(&cluster, 1)), (Role::Leader, 0), "not before the calm has lasted");
+    assert_eq!((cluster.role(1), tries(&cluster, 1)), (Role::Leader, 0), "no transfer before the leader is idle");
     beat(&mut cluster, 1, 2, |_| true);
     assert_eq!((cluster.role(3), cluster.term(3)), (Role::Leader, 2));
     let why = Event::LeadershipPreferred { to: n(3), zone: 0, own: None, calm: TimeDelta::from_millis(1_200) };
@@ -67,7 +67,7 @@ fn transfer_picks_best_zone_with_responsive_node() {
     beat(&mut cluster, 1, CALM, |envelope| ![envelope.from, envelope.to].contains(&n(3)));
     assert_eq!(cluster.role(2), Role::Leader);
     beat(&mut cluster, 2, CALM + 1, |_| true);
-    assert_eq!((cluster.role(3), cluster.term(3)), (Role::Leader, 3), "from the second zone to the first");
+    assert_eq!((cluster.role(3), cluster.term(3)), (Role::Leader, 3), "leadership moves to the preferred zone");
 }
 
 /// Each attempt to transfer to a node that is down would block proposals for an election timeout.
@@ -76,7 +76,7 @@ fn silent_preferred_node_is_skipped() {
     for rule_on in [true, false] {
         let mut cluster = led(&[&[3]], rule_on);
         beat(&mut cluster, 1, 4 * CALM, |envelope| ![envelope.from, envelope.to].contains(&n(3)));
-        assert_eq!(tries(&cluster, 1) == 0, rule_on, "the rule is what keeps the leader from it");
+        assert_eq!(tries(&cluster, 1) == 0, rule_on, "only the rule prevents the attempt");
         let number = cluster.propose(1);
         let rejected = (number, Outcome::NotLeader { leader: Some(n(3)) });
         assert_eq!(cluster.responses(1).contains(&rejected), !rule_on);
@@ -126,6 +126,6 @@ fn membership_change_defers_preferred_transfer() {
         cluster.elect(1);
         cluster.reconfigure(1, &[], &[], &[2]);
         beat(&mut cluster, 1, 2 * CALM, |_| true);
-        assert_eq!(tries(&cluster, 1) > 0, leaves, "a joint configuration that stays is a change that is not over");
+        assert_eq!(tries(&cluster, 1) > 0, leaves, "a joint configuration is an unfinished change");
     }
 }

@@ -223,7 +223,7 @@ proptest! {
             more_than_half(&voters, has) && (outgoing.is_empty() || more_than_half(&outgoing, has))
         };
         prop_assert_eq!(system.is_quorum(|node| holds[node.0 as usize] >= least), enough(least));
-        let held = (0..6).rev().find(|index| enough(*index)).expect("everybody holds index 0");
+        let held = (0..6).rev().find(|index| enough(*index)).expect("every node has index 0");
         prop_assert_eq!(system.quorum_index(|node| LogIndex(holds[node.0 as usize])), LogIndex(held));
     }
 
@@ -260,7 +260,7 @@ proptest! {
         for set in 0..1_u32 << 9 {
             let (has, lacks) = (|node: NodeId| set >> (node.0 - 1) & 1 != 0, |node: NodeId| set >> (node.0 - 1) & 1 == 0);
             for other in [&systems[0], &systems[1], &systems[2]] {
-                prop_assert!(!(systems[1].is_quorum(has) && other.is_quorum(lacks)), "two quorums share nobody");
+                prop_assert!(!(systems[1].is_quorum(has) && other.is_quorum(lacks)), "two quorums are disjoint");
             }
         }
     }

@@ -29,7 +29,7 @@ fn read_index_requires_leadership_confirmation() {
         cluster.elect(1);
         let number = cluster.read(1, ReadConsistency::Index);
         cluster.network.clear();
-        assert_eq!(cluster.read_at(1, number).is_none(), rule_on, "the rule is what makes it wait");
+        assert_eq!(cluster.read_at(1, number).is_none(), rule_on, "only the rule makes it wait");
     }
 }
 
@@ -49,10 +49,10 @@ fn read_index_waits_for_commit_in_current_term() {
         let number = cluster.read(1, ReadConsistency::Index);
         assert_eq!(cluster.noted(1, |event| matches!(event, Event::ReadsHeld { .. })), rule_on);
         if rule_on {
-            assert_eq!(cluster.read_at(1, number), None, "the rule is what makes it wait");
+            assert_eq!(cluster.read_at(1, number), None, "only the rule makes it wait");
             cluster.time_out(1);
             cluster.deliver();
-            assert!(cluster.read_at(1, number) >= Some(3), "what was committed before is seen");
+            assert!(cluster.read_at(1, number) >= Some(3), "the read sees earlier commits");
         } else {
             let Message::AppendEntries(append) = cluster.network.pop_front().expect("a round").message else {
                 panic!("a round is sent as appends")
@@ -60,7 +60,7 @@ fn read_index_waits_for_commit_in_current_term() {
             let outcome = crate::protocols::raft::AppendOutcome::StaleTerm;
             let reply = crate::protocols::raft::AppendEntriesReply { term: append.term, outcome, round: append.round };
             cluster.hand(2, 1, Message::AppendEntriesReply(reply));
-            assert_eq!(cluster.read_at(1, number), Some(0), "an older state than was committed");
+            assert_eq!(cluster.read_at(1, number), Some(0), "the read returns stale state");
         }
     }
 }
@@ -72,7 +72,7 @@ fn read_during_round_waits_for_next_round() {
     let first = cluster.read(1, ReadConsistency::Index);
     let second = cluster.read(1, ReadConsistency::Index);
     let third = cluster.read(1, ReadConsistency::Index);
-    assert_eq!(cluster.network.len(), 2, "one round is on its way");
+    assert_eq!(cluster.network.len(), 2, "one round is in flight");
     let envelopes: Vec<_> = cluster.network.drain(..).collect();
     for envelope in envelopes {
         cluster.step(envelope.to, Input::Receive { from: envelope.from, message: envelope.message });

@@ -104,7 +104,7 @@ fn append_rejects_prev_term_mismatch() {
             }
         });
         cluster.hand(1, 2, append(3, (3, 3), &[(4, 3)], 0));
-        assert_eq!(cluster.terms(2) == [1, 2, 2], rule_on, "the rule is what refuses");
+        assert_eq!(cluster.terms(2) == [1, 2, 2], rule_on, "only the rule rejects it");
     }
 }
 
@@ -169,7 +169,7 @@ fn delayed_shorter_append_does_not_truncate() {
             }
         });
         cluster.hand(1, 2, append(1, (0, 0), &[(1, 1)], 0));
-        assert_eq!(cluster.terms(2).len() == 3, rule_on, "the rule is what keeps the suffix");
+        assert_eq!(cluster.terms(2).len() == 3, rule_on, "only the rule keeps the suffix");
     }
 }
 
@@ -193,7 +193,7 @@ fn older_term_entry_is_not_committed_by_counting() {
         let matched = AppendEntriesReply { term: Term(4), outcome: AppendOutcome::Matched(LogIndex(2)), round: 0 };
         cluster.hand(2, 1, Message::AppendEntriesReply(matched.clone()));
         cluster.hand(3, 1, Message::AppendEntriesReply(matched));
-        assert_eq!(cluster.commit(1) == 0, rule_on, "the rule is what holds the commit back");
+        assert_eq!(cluster.commit(1) == 0, rule_on, "only the rule delays the commit");
         assert_eq!(cluster.noted(1, |event| matches!(event, Event::CommitHeld { .. })), rule_on);
     }
 }
@@ -209,7 +209,7 @@ fn leader_counts_own_copy_only_when_durable() {
         cluster.propose(1);
         assert!(!cluster.network.is_empty(), "sending does not wait for the disk");
         cluster.deliver_among(&[1, 2]);
-        assert_eq!(cluster.commit(1) == 1, rule_on, "the rule is what does not count it");
+        assert_eq!(cluster.commit(1) == 1, rule_on, "only the rule ignores the copy");
         cluster.sync(n(1));
         assert_eq!(cluster.commit(1), 2);
     }
@@ -226,7 +226,7 @@ fn single_leader_commits_only_durable_entries() {
         cluster.time_out(1);
         assert_eq!((cluster.commit(1), cluster.responses(1).len()), (1, 0));
         cluster.sync_one(n(1));
-        assert_eq!(cluster.commit(1) == 2, rule_on, "the rule is what does not count the second one");
+        assert_eq!(cluster.commit(1) == 2, rule_on, "only the rule ignores the second copy");
         let answered = |cluster: &Cluster| cluster.responses(1).iter().map(|(number, _)| *number).collect::<Vec<_>>();
         assert_eq!(answered(&cluster), [first]);
         cluster.sync(n(1));
@@ -243,7 +243,7 @@ fn append_is_acked_after_it_is_durable() {
         cluster.slow_disks = vec![n(2), n(3)];
         cluster.propose(1);
         cluster.deliver();
-        assert_eq!(cluster.commit(1) == 1, rule_on, "the rule is what holds the answers back");
+        assert_eq!(cluster.commit(1) == 1, rule_on, "only the rule delays the responses");
         cluster.sync(n(2));
         cluster.deliver();
         assert_eq!(cluster.commit(1), 2);

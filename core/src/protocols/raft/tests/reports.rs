@@ -31,8 +31,8 @@ fn snapshot_of_the_learner(asked: RequestPoint) -> DiskImage<HardState> {
     let mut image = DiskImage::formatted(1, n(1), Membership::of(vec![n(1)]));
     image.incarnation.0 = 1;
     let mut now = Now::default();
-    let mut raft = Raft::recover(&config, n(1), &image, 7, now).expect("settings that can work");
-    now.mono = raft.next_deadline().expect("a voter waits");
+    let mut raft = Raft::recover(&config, n(1), &image, 7, now).expect("valid settings");
+    now.mono = raft.next_deadline().expect("a voter has a timer");
     let mut inputs = VecDeque::from([Input::DeadlineReached]);
     let (mut applied, mut reconfigured) = (LogIndex::ZERO, false);
     let mut out = Effects::new();
@@ -88,10 +88,10 @@ fn snapshot_of_the_learner(asked: RequestPoint) -> DiskImage<HardState> {
 fn snapshot_membership_is_independent_of_report_order() {
     for asked in [RequestPoint::Afterwards, RequestPoint::Between, RequestPoint::SnapshotFirst] {
         let image = snapshot_of_the_learner(asked);
-        let meta = &image.snapshot.as_ref().expect("it was asked for").meta;
+        let meta = &image.snapshot.as_ref().expect("a snapshot was requested").meta;
         assert_eq!((meta.index, &meta.membership.learners), (LogIndex(2), &vec![n(2)]), "{asked:?}");
         let config = Config::new(vec![n(1)], AllOn);
-        let again = Raft::recover(&config, n(1), &image, 8, Now::default()).expect("settings that can work");
+        let again = Raft::recover(&config, n(1), &image, 8, Now::default()).expect("valid settings");
         assert_eq!(again.membership().learners, [n(2)], "{asked:?}: after a restart");
     }
 }

@@ -133,11 +133,7 @@ fn follower_behind_compaction_gets_chunked_snapshot() {
     heartbeats(&mut cluster, 2);
     assert_eq!((cluster.stored_snapshot(3), cluster.extent(3)), (5, (5, 6)));
     assert_eq!(cluster.node(3).hook.restored, [LogIndex(5)]);
-    assert_eq!(
-        cluster.node(3).machine().applied,
-        [(LogIndex(6), Term(1))],
-        "what the snapshot holds is not applied again"
-    );
+    assert_eq!(cluster.node(3).machine().applied, [(LogIndex(6), Term(1))], "the snapshot's entries are not reapplied");
     assert_eq!(cluster.node(3).disk().snapshot, cluster.node(1).disk().snapshot);
     assert!(cluster.noted(1, |e| matches!(e, Event::SnapshotTransferEnded { follower: NodeId(3), .. })));
 }
@@ -209,7 +205,7 @@ fn install_snapshot_keeps_matching_suffix() {
             }
         });
         cluster.hand(1, 2, install(1, (2, 1), b"state"));
-        assert_eq!(cluster.extent(2).1 == 4, rule_on, "the rule is what keeps them");
+        assert_eq!(cluster.extent(2).1 == 4, rule_on, "only the rule keeps the entries");
         let reply = cluster.network.pop_back().expect("an answer").message;
         let outcome = InstallOutcome::Installed;
         let installed = InstallSnapshotReply { term: Term(1), index: LogIndex(2), outcome, round: 0 };
@@ -223,7 +219,7 @@ fn install_snapshot_discards_conflicting_log() {
     let mut cluster = Cluster::with_logs(3, &[&[], &[1, 2, 2, 2]], |_| {});
     cluster.hand(1, 2, install(3, (3, 3), b"state"));
     assert_eq!((cluster.extent(2), cluster.commit(2), cluster.stored_snapshot(2)), ((3, 3), 3, 3));
-    assert_eq!(cluster.node(2).machine().applied, [], "entries that conflict are not applied on the way");
+    assert_eq!(cluster.node(2).machine().applied, [], "conflicting entries are never applied");
 }
 
 /// Thesis §5.1: a snapshot at or below the commit index covers only a prefix of the log and is ignored.
@@ -236,7 +232,7 @@ fn stale_snapshot_is_ignored() {
         heartbeats(&mut cluster, 2);
         cluster.snapshot(2);
         cluster.hand(1, 2, install(1, (2, 1), b"state"));
-        assert_eq!(cluster.extent(2) == (5, 5), rule_on, "the rule is what keeps the newer state");
+        assert_eq!(cluster.extent(2) == (5, 5), rule_on, "only the rule keeps the newer state");
     }
 }
 
@@ -251,7 +247,7 @@ fn snapshot_is_acked_after_it_is_durable() {
         cluster.sync(n(2)); // Persist the term first, because replies also wait for it.
         cluster.network.clear();
         cluster.hand(1, 2, install(1, (7, 1), b"state"));
-        assert_eq!(cluster.network.is_empty(), rule_on, "the rule is what holds the answer back");
+        assert_eq!(cluster.network.is_empty(), rule_on, "only the rule delays the response");
         cluster.sync(n(2));
         assert_eq!(cluster.node(2).hook.restored.last(), Some(&LogIndex(7)));
     }
@@ -266,7 +262,7 @@ fn transfer_resumes_after_lost_chunk_or_ack() {
         heartbeats_losing_one(&mut cluster, is_chunk);
         heartbeats_losing_one(&mut cluster, |message| matches!(message, Message::InstallSnapshotReply(_)));
         heartbeats(&mut cluster, 6);
-        assert_eq!(cluster.stored_snapshot(3) == 5, rule_on, "the rule is what mends the loss");
+        assert_eq!(cluster.stored_snapshot(3) == 5, rule_on, "only the rule recovers from the loss");
         let resumed = |e: &Event| matches!(e, Event::SnapshotTransferResumed { .. });
         assert_eq!(cluster.noted(1, resumed), rule_on);
     }
@@ -448,7 +444,7 @@ fn node_learns_membership_from_snapshot() {
 
 /// Builds a chunk of a five-byte snapshot.
 fn chunk(term: u64, last: (u64, u64), offset: u64, data: &'static [u8]) -> Message {
-    let Message::InstallSnapshot(mut install) = install(term, last, data) else { unreachable!("it is one") };
+    let Message::InstallSnapshot(mut install) = install(term, last, data) else { unreachable!("well formed") };
     (install.offset, install.total) = (offset, 5);
     Message::InstallSnapshot(install)
 }
@@ -476,7 +472,7 @@ fn older_snapshot_chunk_does_not_replace_newer_transfer() {
     assert_eq!(dropped(&cluster), []);
     cluster.hand(1, 2, chunk(1, (7, 1), 3, b"te"));
     cluster.sync(n(2));
-    assert_eq!(cluster.stored_snapshot(2), 7, "what had arrived of the newer one is still there");
+    assert_eq!(cluster.stored_snapshot(2), 7, "the newer snapshot's chunks were kept");
 }
 
 #[test]

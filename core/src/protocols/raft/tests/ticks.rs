@@ -31,7 +31,7 @@ fn leader_appends_one_tick_when_expiry_is_due() {
     cluster.advance(TimeDelta::from_millis(499));
     cluster.time_out(1);
     cluster.deliver();
-    assert_eq!(ticks(&cluster, 1), 0, "it is not due yet");
+    assert_eq!(ticks(&cluster, 1), 0, "the tick is not due yet");
     cluster.advance(TimeDelta::from_millis(1));
     cluster.time_out(1);
     cluster.deliver();

@@ -62,7 +62,7 @@ fn transfer_aborts_after_election_timeout() {
         assert_eq!(cluster.noted(1, |event| matches!(event, Event::TransferAborted { .. })), rule_on);
         cluster.deliver_among(&[1, 2]);
         cluster.propose(1);
-        assert_eq!(cluster.terms(1).len() == 2, rule_on, "the rule is what lets the leader go on");
+        assert_eq!(cluster.terms(1).len() == 2, rule_on, "only the rule lets the leader resume");
     }
 }
 
@@ -92,7 +92,7 @@ fn timeout_now_ends_lease_for_term() {
         cluster.transfer(1, 3);
         cluster.network.clear();
         let number = cluster.read(1, ReadConsistency::Lease);
-        assert_eq!(cluster.read_at(1, number).is_none(), rule_on, "the rule is what ends it");
+        assert_eq!(cluster.read_at(1, number).is_none(), rule_on, "only the rule ends it");
         // The lease stays revoked after the transfer is aborted and a quorum responds again.
         for _ in 0..8 {
             cluster.deliver_among(&[1, 2]);
@@ -112,7 +112,7 @@ fn late_heartbeat_does_not_stop_target_campaign() {
     let heartbeat = cluster.network.iter().find(|envelope| envelope.to == n(3)).expect("a heartbeat").clone();
     cluster.deliver();
     cluster.transfer(1, 3);
-    let order = cluster.network.pop_back().expect("the order").message;
+    let order = cluster.network.pop_back().expect("the TimeoutNow message").message;
     cluster.hand(1, 3, order);
     cluster.hand(1, 3, heartbeat.message);
     assert_eq!((cluster.role(3), cluster.term(3)), (Role::Candidate, 2));

@@ -59,7 +59,7 @@ fn vote_is_kept_when_following_same_term_leader() {
     for rule_on in [true, false] {
         let mut cluster = if rule_on { Cluster::new(3) } else { Cluster::without(3, Rule::VoteKeptWithinTerm) };
         cluster.elect(1);
-        assert_eq!(cluster.node(2).protocol().status().voted_for == Some(n(1)), rule_on, "the rule is what keeps it");
+        assert_eq!(cluster.node(2).protocol().status().voted_for == Some(n(1)), rule_on, "only the rule keeps it");
     }
 }
 
@@ -79,7 +79,7 @@ fn heartbeat_commits_only_verified_prefix() {
         cluster.time_out(1);
         cluster.deliver_where(|envelope| envelope.to == n(3));
         assert_eq!(cluster.terms(3), [1], "a heartbeat carries no entry that would replace this one");
-        assert_eq!(cluster.commit(3) == 0, rule_on, "the rule is what holds the commit back");
+        assert_eq!(cluster.commit(3) == 0, rule_on, "only the rule delays the commit");
     }
 }
 
@@ -100,7 +100,7 @@ fn in_flight_entries_become_durable_with_new_term_write() {
         let durable = |cluster: &Cluster| cluster.node(2).protocol().status().durable.0;
         assert_eq!((cluster.terms(2), cluster.term(2), durable(&cluster)), (vec![1, 1], 2, 1));
         assert!(cluster.sync_one(n(2)), "the entry");
-        assert_eq!(durable(&cluster) == 1, rule_on, "the rule is what waits for the new term's write");
+        assert_eq!(durable(&cluster) == 1, rule_on, "only the rule waits for the term's write");
         assert!(cluster.sync_one(n(2)), "the term");
         assert_eq!((durable(&cluster), cluster.sync_one(n(2))), (2, false));
     }
@@ -124,7 +124,7 @@ fn node_with_lost_store_stays_silent() {
                 transfer: false,
             }),
         );
-        assert_eq!(cluster.network.is_empty(), rule_on, "the rule is what keeps it silent");
+        assert_eq!(cluster.network.is_empty(), rule_on, "only the rule keeps the node silent");
     }
 }
 

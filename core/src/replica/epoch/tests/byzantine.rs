@@ -68,7 +68,7 @@ fn invalid_epoch_proofs_are_rejected<P: EpochProtocol>() {
     }
     assert!(cluster.epoch_events(1, |event| matches!(event, Event::ProofRefused { .. })) > 0);
     let quorum = ByzantineQuorum::of(&old.voters, false);
-    assert!(sound.follows(0, &quorum, true) && !sound.follows(1, &quorum, true), "the true one would lead on");
+    assert!(sound.follows(0, &quorum, true) && !sound.follows(1, &quorum, true), "the genuine proof is valid");
     cluster.serves(1, 2);
 }
 

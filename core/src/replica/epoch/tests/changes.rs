@@ -9,7 +9,7 @@ fn replacement_voter_counts_toward_quorum<P: EpochProtocol>() {
         cluster.serves(1, number);
     }
     cluster.change_to(0, swap(&[5], &[2]));
-    assert_eq!(cluster.epoch(2), 1, "the removed one knows");
+    assert_eq!(cluster.epoch(2), 1, "the removed replica knows the new epoch");
     assert!(!cluster.replica(2).members().is_voter(n(2)));
     cluster.assert_one_state();
     cluster.crash(1);
@@ -156,7 +156,7 @@ fn only_operator_can_change_membership<P: EpochProtocol>() {
     let forged = forged.signed(CLUSTER, RequestNumber(1), &TestSigner(Identity::Node(n(3))));
     cluster.deliver_to_all(&Arc::new(forged));
     cluster.run(2_000);
-    assert!((1..=5).all(|node| cluster.epoch(node) == 0), "not the operator's signature");
+    assert!((1..=5).all(|node| cluster.epoch(node) == 0), "the operator did not sign it");
 }
 
 impl<P: EpochProtocol> Cluster<P> {
@@ -165,7 +165,7 @@ impl<P: EpochProtocol> Cluster<P> {
         let times =
             |of: (u64, u64)| self.applied.values().filter(|entry| (entry.client.0, entry.number.0) == of).count();
         for of in clients.flat_map(|client| [(client, 1), (client, 2)]) {
-            assert!((1..=P::ORDERED_AT_MOST).contains(&times(of)), "{of:?} stands {} times", times(of));
+            assert!((1..=P::ORDERED_AT_MOST).contains(&times(of)), "{of:?} is ordered {} times", times(of));
         }
     }
 }

@@ -66,12 +66,12 @@ fn change_is_deferred_at_medium_threat() {
     cluster.reconfigure(0, swap(&[5], &[4]));
     cluster.run(2_500);
     cluster.serves(1, 2);
-    assert!((1..=4).all(|node| cluster.epoch(node) == 0), "three seconds of ten have to go by");
+    assert!((1..=4).all(|node| cluster.epoch(node) == 0), "the waiting period is not over");
     let led = cluster.replica(2).instance().term();
     assert_eq!((led, phases(&cluster)), (Term(0), vec![Phase::Rounds; 4]));
     let waits = hybrid::Event::ChangeWaits { until: WaitCondition::Calm };
     let by_all = |cluster: &Cluster<Replica>| (1..=4).flat_map(|node| told(cluster, node)).collect::<Vec<_>>();
-    assert_eq!(by_all(&cluster), std::slice::from_ref(&waits), "the leader says so, once");
+    assert_eq!(by_all(&cluster), std::slice::from_ref(&waits), "the leader reports it once");
     cluster.wait_for(3_000, has_replaced_4_by_5);
     assert_eq!(by_all(&cluster), [waits, hybrid::Event::ChangeFree]);
     cluster.serves(1, 3);
@@ -123,7 +123,7 @@ fn deferred_change_completes_after_return_to_rounds() {
         assert!(all_in(&cluster, Phase::Bft));
         cluster.wait_for(10_000, has_replaced_4_by_5);
         let in_turn = [hybrid::Event::ChangeWaits { until: WaitCondition::Rounds }, hybrid::Event::ChangeFree];
-        assert!((1..=4).any(|node| told(&cluster, node).ends_with(&in_turn)), "seed {seed}: somebody says so");
+        assert!((1..=4).any(|node| told(&cluster, node).ends_with(&in_turn)), "seed {seed}: a replica reports it");
         cluster.serves(1, 3);
         cluster.assert_one_state();
         cluster.assert_terms_rise();
@@ -143,7 +143,7 @@ fn change_ordered_by_pbft_is_void() {
     cluster.run(300);
     cluster.serves(1, 2);
     let ordered = cluster.applied.values().filter(|entry| entry.client == OPERATOR).count();
-    assert_eq!((ordered, all_in(&cluster, Phase::Bft)), (1, true), "it was ordered");
+    assert_eq!((ordered, all_in(&cluster, Phase::Bft)), (1, true), "the change was ordered");
     cluster.wait_for(8_000, |cluster| all_in(cluster, Phase::Rounds));
     cluster.serves(1, 3);
     assert!((1..=4).all(|node| cluster.epoch(node) == 0));

@@ -165,7 +165,7 @@ async fn idle_connections_cannot_lock_out_peers() {
     }
     assert_eq!(site.verdict(&config, &hello(&config, 1)).await, None);
     tokio::task::yield_now().await;
-    assert!(silent[0].read_u8().now_or_never().is_some(), "the oldest made room");
+    assert!(silent[0].read_u8().now_or_never().is_some(), "the oldest connection was closed");
     for stream in &mut silent {
         closed(stream).await;
     }

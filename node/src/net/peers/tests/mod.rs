@@ -128,7 +128,7 @@ async fn until(holds: impl Fn() -> bool) {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    tokio::time::timeout(TIMEOUT, wait).await.expect("the condition comes true");
+    tokio::time::timeout(TIMEOUT, wait).await.expect("the condition holds in time");
 }
 
 /// Waits until both links are open at both ends, after which payloads stay in order.
@@ -138,5 +138,5 @@ async fn linked(one: &TestNode, other: &TestNode) {
 }
 
 async fn closed(stream: &mut TcpStream) {
-    let _ = tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut Vec::new())).await.expect("the node closes it");
+    let _ = tokio::time::timeout(TIMEOUT, stream.read_to_end(&mut Vec::new())).await.expect("the connection closes");
 }

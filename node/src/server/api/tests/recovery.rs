@@ -35,7 +35,7 @@ async fn corrupt_log_is_repaired_from_peer() {
     }
     assert_eq!(flipped, 1);
     let started = tokio::time::timeout(TIMEOUT, Daemon::start(cluster.configs[victim].clone())).await;
-    cluster.daemons[victim] = Some(started.expect("a peer repairs it").unwrap());
+    cluster.daemons[victim] = Some(started.expect("a peer repairs the store").unwrap());
     assert_eq!(has(&cluster, "marked").await.json["value"], MARKED);
 }
 
@@ -113,6 +113,6 @@ async fn restarted_follower_catches_up_before_ready() {
     let load = tokio::spawn(async move { while client.set("load", "", None).await.is_ok() {} });
     until(async || (cluster.request(follower, "GET /kv/load?consistency=stale", "").await.status == 200).then_some(()))
         .await;
-    tokio::time::timeout(TIMEOUT, cluster.stop(follower)).await.expect("it stops although appends go on");
+    tokio::time::timeout(TIMEOUT, cluster.stop(follower)).await.expect("the node stops despite ongoing appends");
     load.abort();
 }

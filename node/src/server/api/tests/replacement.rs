@@ -242,7 +242,7 @@ async fn backup_excludes_invalid_byzantine_signature() {
         }
     };
     tokio::select! {
-        () = lies => panic!("the liar's links ended"),
+        () = lies => panic!("the Byzantine node's links ended"),
         (_, voters) = cluster.verified_backup(0) => assert_eq!(voters, ids(&[1, 2, 3, 4])),
     }
 }

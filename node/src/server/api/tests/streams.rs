@@ -45,11 +45,11 @@ impl Reader {
                 }
             }
         };
-        timeout(TIMEOUT, read).await.expect("an event comes")
+        timeout(TIMEOUT, read).await.expect("an event arrives")
     }
 
     async fn line(&mut self) -> String {
-        timeout(TIMEOUT, self.0.next_line()).await.unwrap().unwrap().expect("the stream goes on")
+        timeout(TIMEOUT, self.0.next_line()).await.unwrap().unwrap().expect("the stream continues")
     }
 }
 

@@ -109,12 +109,12 @@ async fn streams_omit_rejected_and_retried_writes() {
         };
         let first = put(5, "*", "old").await;
         nodes.request(0, "PUT /kv/k", "new").await;
-        assert_eq!(tag(&put(5, "*", "old").await), tag(&first), "a retry gets the first answer");
+        assert_eq!(tag(&put(5, "*", "old").await), tag(&first), "a retry gets the first response");
         assert_eq!([put(6, "*", "unmet").await.status, put(3, r#""x""#, "forgotten").await.status], [412, 409]);
         nodes.request(0, "PATCH /kv/k?ttl_ms=900000", "").await;
         nodes.request(0, "DELETE /kv/absent", "").await;
         nodes.request(0, "DELETE /kv/k", "").await;
-        assert_eq!(put(6, "*", "unmet").await.status, 412, "a retry gets the first refusal");
+        assert_eq!(put(6, "*", "unmet").await.status, 412, "a retry gets the first rejection");
         nodes.request(0, "PUT /kv/k?ttl_ms=1", "brief").await;
         let effects = [("set", json!("old")), ("set", json!("new")), ("delete", Value::Null), ("set", json!("brief"))];
         let effects = [&effects[..], &[("expire", Value::Null)]].concat();

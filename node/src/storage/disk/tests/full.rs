@@ -59,7 +59,7 @@ fn grow<H: Generate>(world: &mut World<H>, mut state: usize) -> usize {
         if state == before {
             return state;
         }
-        snapshot(world, state).expect("the next snapshot has its room");
+        snapshot(world, state).expect("the next snapshot has space");
         world.maintain().unwrap();
     }
 }
@@ -75,7 +75,7 @@ fn fills_and_recovers<H: Generate>(blocks: u64) {
         (0..5).for_each(|_| write(&mut world, 10));
         snapshot(&mut world, 0).unwrap();
         world.maintain().unwrap();
-        assert!(world.store.disk().has_free_space(), "{blocks} blocks have room after the deletes");
+        assert!(world.store.disk().has_free_space(), "{blocks} blocks have space after the deletes");
         assert_eq!(world.dir.get().pauses, 0, "no delete waits on {blocks} blocks");
     }
 }

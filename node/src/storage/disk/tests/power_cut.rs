@@ -77,7 +77,7 @@ fn restart_after_failed_sync_survives_power_loss() {
         world.dir.get().sync_fails_after = 0;
         let batch = [Write { hard: Some(IncrementalState(vec![1])), ..append(world.image(), vec![2; 5000]) }];
         let failure = world.write(&batch).unwrap_err();
-        assert_eq!(world.store.write(&[]), Err(failure), "a failed sync is never tried again");
+        assert_eq!(world.store.write(&[]), Err(failure), "a failed sync is never retried");
         checked += world.crash_everywhere(true);
     }
     println!("{checked} restarts");

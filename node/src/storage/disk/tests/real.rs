@@ -88,7 +88,7 @@ fn open_store_retains_no_entries_or_snapshot() {
     assert!(opened.log.iter().all(|entry| std::sync::Arc::strong_count(entry) == 1));
     assert!(
         write.append.shared().all(|entry| std::sync::Arc::strong_count(&entry) == 2),
-        "the write's count and this one"
+        "the entries are shared, not copied"
     );
     let bytes = opened.snapshot.unwrap().data.load().unwrap();
     assert!(bytes.is_unique());

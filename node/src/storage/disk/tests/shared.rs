@@ -210,7 +210,7 @@ fn idle_group_does_not_pin_old_segments() {
         node.append(&mut process, &[1, 2]);
         process.stores[SHARED].store.opened().unwrap().log.files.maintain().unwrap();
     }
-    assert!(process.syncs()[SHARED] >= 200, "the other groups go on sharing");
+    assert!(process.syncs()[SHARED] >= 200, "the other groups still share the log");
     assert!(process.stores[SHARED].store.disk().usage().log_bytes <= 16 * BLOCK as u64);
     node.crash(|machine, _| machine.power_loss(|| WriteOutcome::Lost));
     node.start().unwrap();

@@ -124,7 +124,7 @@ impl<H: Generate> World<H> {
         assert!(image.incarnation.0 > *incarnation, "each start has a higher incarnation");
         assert!(!retired, "a retired store never starts");
         let level = self.store.disk().usage().format;
-        assert!(level >= *format, "the format only rises");
+        assert!(level >= *format, "the format version never decreases");
         self.reported(|allowed| {
             (allowed.images, allowed.errors) = (vec![found], Vec::new());
             (allowed.incarnation, allowed.format) = (image.incarnation.0, level);
