@@ -6,7 +6,7 @@ use litemap::LiteMap;
 use quorumscope_core::protocol::Outcome;
 use quorumscope_core::record::{Body, DropReason, Endpoint, Record};
 use quorumscope_core::small_sort;
-use quorumscope_core::types::{RecordId, Term, Time};
+use quorumscope_core::types::{RecordId, Time};
 
 use super::{MessageRole, RequestKey, RoundKey, leg};
 use crate::trace::lanes::FlightEnd;

@@ -120,7 +120,7 @@ impl Model {
     /// Whether the run has a scenario that the user may edit.
     #[must_use]
     pub fn is_editable(&self) -> bool {
-        self.has_switches() && self.pair.is_none() && self.learning.is_none()
+        self.has_switches() && self.pair.is_none() && self.display().is_none()
     }
 
     /// Whether the editor is shown.
