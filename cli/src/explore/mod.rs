@@ -183,9 +183,10 @@ fn describe(
         Some(property) => outcome.violations.iter().find(|found| found.property == property).cloned(),
         None => outcome.violations.first().cloned(),
     };
+    let spares = scenario.nodes.len().saturating_sub(search_plan.search.nodes as usize);
     if let Some(finding) = found(&outcome).filter(|_| shrinks) {
         let mut short = shrink(&scenario, &finding.property).scenario;
-        short.name = format!("{} (seed {seed})", finding.property);
+        short.name = format!("{} (shrunk from seed {seed})", finding.property);
         outcome = explore(&short).map_err(|error| Failure::input(error.to_string()))?;
         shrunk = Some(short.to_toml());
         scenario = short;
@@ -198,7 +199,7 @@ fn describe(
     }
     Ok(FailureReport {
         seed,
-        spares: scenario.nodes.len().saturating_sub(search_plan.search.nodes as usize),
+        spares,
         violations: violations.into_iter().map(Into::into).collect(),
         undecided: outcome.undecided,
         command: command(search_plan, seed, shrinks),

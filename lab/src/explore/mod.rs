@@ -5,6 +5,7 @@
 
 mod halves;
 mod one_seed;
+mod reduce;
 mod shrink;
 pub mod targeted_search;
 

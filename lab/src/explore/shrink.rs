@@ -1,21 +1,36 @@
 //! Shrinks a scenario while it still violates the same property.
 //!
-//! The shrinker removes steps in halves, quarters and so on down to single steps, and then in pairs, such as a crash
-//! and its restart. It also reduces clients and operations, and truncates the run after the violation. A candidate is
-//! accepted only if all its steps can be executed and it violates the same property. For a liveness failure, a
-//! candidate must not leave any additional fault active, so a heal step can only be removed together with its
-//! partition.
+//! Each round ends the run at the violation, and then tries to remove nodes, periods of time, steps, clients, requests
+//! and complications of the setup (see `reduce`). Time and steps go in halves, quarters and so on. Once a round removes
+//! nothing, steps are tried in pairs, such as a crash and its restart. A candidate is accepted only if all its steps
+//! can be executed and it violates the same property.
+//!
+//! Almost any edit changes the timing of later messages, and may hide a violation by chance. The last rounds therefore
+//! try each edit with several seeds, so the result may have a different seed than the original.
+//!
+//! A liveness failure keeps its nodes, times and seed, because a smaller cluster or a shorter run can fail to make
+//! progress for other reasons. Its candidates must not leave any additional fault active, so a heal step can only be
+//! removed together with its partition.
 
-use quorumscope_core::types::Time;
+use quorumscope_core::types::{Time, TimeDelta};
 
-use super::Bisection;
-use super::one_seed::{explore, violation_of};
+use super::one_seed::{UNPLAYABLE, explore, violation_of};
+use super::{Bisection, reduce};
 use crate::check::property;
 use crate::scenario::Scenario;
 use crate::sim::ActiveFaults;
 
 /// The maximum number of candidate runs per shrink.
 const MAX_RUNS: u32 = 1_000;
+/// The number of seeds with which the last rounds try each edit.
+const SEEDS: u32 = 6;
+/// A round divides the run into this many periods, and removes whole periods.
+const PERIODS: u64 = 8;
+/// The shortest period worth removing: about one round trip.
+const MIN_PERIOD: TimeDelta = TimeDelta::from_millis(20);
+/// How much later a candidate may violate the property: a few round trips. Without this allowance, only a candidate
+/// whose last messages happen to be as fast as those of the best run would be accepted.
+const GRACE: TimeDelta = TimeDelta::from_millis(100);
 
 /// The result of shrinking a scenario.
 #[derive(Clone, Debug)]
@@ -41,30 +56,37 @@ pub struct Shrinker {
     property: String,
     /// For a liveness failure: the faults that may remain active.
     remaining_faults: Option<ActiveFaults>,
+    /// Whether the property is a safety property, so that nodes, times and the seed may change.
+    is_safety: bool,
     next: Attempt,
     /// Whether the current round has shortened the scenario.
     improved: bool,
+    /// The number of seeds with which each edit is tried.
+    seeds: u32,
     runs: u32,
     events: u64,
 }
 
-/// The candidates of one round, in their order.
+/// The candidates of one round, in their order. Nodes come first, because a run without spare time rarely survives the
+/// loss of a node. Time comes next, because a shorter run makes every later candidate cheaper.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Attempt {
     /// End the run at the violation.
     Tail,
+    /// Keep only this many nodes.
+    Nodes(usize),
+    /// Remove adjacent periods of this length.
+    Periods(Bisection, TimeDelta),
     /// Drop adjacent steps.
     Steps(Bisection),
-    /// Drop two steps.
-    Pair(usize, usize),
     /// Drop this client.
     Client(usize),
-    /// Halve the operations of this client.
-    Operations(usize),
-    /// Disable message loss.
-    Loss,
-    /// Disable message duplication.
-    Duplicates,
+    /// Give this client at most this many operations fewer.
+    Operations(usize, u32),
+    /// Apply this entry of [`reduce::SIMPLIFICATIONS`].
+    Simplify(usize),
+    /// Drop two steps.
+    Pair(usize, usize),
     /// Nothing is left to try.
     Done,
 }
@@ -73,11 +95,18 @@ impl Shrinker {
     /// Starts shrinking a scenario that violates `property`.
     #[must_use]
     pub fn new(scenario: &Scenario, property: &str) -> Self {
-        let of_progress = [property::LIVENESS, property::CLIENT_REQUEST].contains(&property);
-        let remaining_faults =
-            if of_progress { explore(scenario).ok().and_then(|outcome| outcome.remaining_faults) } else { None };
-        let (best, property) = (scenario.clone(), property.into());
-        Self { best, property, remaining_faults, next: Attempt::Tail, improved: false, runs: 0, events: 0 }
+        let is_liveness = is_liveness(property);
+        Self {
+            best: scenario.clone(),
+            property: property.into(),
+            remaining_faults: is_liveness.then(|| explore(scenario).ok()?.remaining_faults).flatten(),
+            is_safety: !is_liveness && property != UNPLAYABLE,
+            next: Attempt::Tail,
+            improved: false,
+            seeds: 1,
+            runs: 0,
+            events: 0,
+        }
     }
 
     /// The smallest scenario so far that violates the property.
@@ -98,88 +127,162 @@ impl Shrinker {
         self.events
     }
 
-    /// Tries at most one candidate. Returns false once nothing is left to try.
+    /// Tries at most one edit, which takes up to seven runs. Returns false once nothing is left to try.
     pub fn step(&mut self) -> bool {
         let (steps, clients) = (self.best.steps.len(), self.best.clients.len());
         self.next = match self.next {
-            _ if self.runs >= MAX_RUNS => Attempt::Done,
-            Attempt::Tail => {
+            Attempt::Done => Attempt::Done,
+            _ if self.runs >= MAX_RUNS => {
                 self.cut_tail();
-                Attempt::Steps(Bisection::of(self.best.steps.len()))
+                Attempt::Done
+            }
+            Attempt::Tail => self.begin_round(),
+            Attempt::Periods(halves, period) => self.remove_periods(halves, period),
+            Attempt::Nodes(count) if count >= self.best.nodes.len() => {
+                let period = TimeDelta(self.best.until.0 / PERIODS).max(MIN_PERIOD);
+                Attempt::Periods(Bisection::of(self.periods(period)), period)
+            }
+            Attempt::Nodes(count) => {
+                let mut candidate = self.best.clone();
+                self.events += reduce::keep_nodes(&mut candidate, count);
+                // A smaller cluster has entirely different timing, so one seed is rarely enough.
+                self.try_candidate(candidate, SEEDS);
+                Attempt::Nodes(count + 1)
             }
             Attempt::Steps(mut halves) => match halves.next(steps) {
                 Some(part) => {
-                    if !self.try_candidate(&|candidate| _ = candidate.steps.drain(part.clone())) {
+                    if !self.try_edit(&|candidate| _ = candidate.steps.drain(part.clone())) {
                         halves.keep();
                     }
                     Attempt::Steps(halves)
                 }
+                None => Attempt::Client(0),
+            },
+            Attempt::Client(index) if index >= clients => Attempt::Simplify(0),
+            Attempt::Client(index) => {
+                let dropped = clients > 1 && self.try_edit(&|candidate| _ = candidate.clients.remove(index));
+                if dropped { Attempt::Client(index) } else { Attempt::Operations(index, u32::MAX) }
+            }
+            Attempt::Operations(index, fewer) => self.remove_operations(index, fewer),
+            Attempt::Simplify(index) => match reduce::SIMPLIFICATIONS.get(index) {
+                Some(simplify) => {
+                    self.try_edit(simplify);
+                    Attempt::Simplify(index + 1)
+                }
+                None if self.improved => Attempt::Tail,
                 None => Attempt::Pair(0, 1),
             },
-            Attempt::Pair(first, _) if first >= steps => Attempt::Client(0),
+            Attempt::Pair(first, _) if first >= steps => self.end_round(),
             Attempt::Pair(first, second) if second >= steps => Attempt::Pair(first + 1, first + 2),
             Attempt::Pair(first, second) => {
-                let dropped = self.try_candidate(&|candidate| {
+                let dropped = self.try_edit(&|candidate| {
                     candidate.steps.remove(second);
                     candidate.steps.remove(first);
                 });
                 Attempt::Pair(first, if dropped { second } else { second + 1 })
             }
-            Attempt::Client(index) if index >= clients => Attempt::Loss,
-            Attempt::Client(index) => {
-                let dropped = clients > 1 && self.try_candidate(&|candidate| _ = candidate.clients.remove(index));
-                if dropped { Attempt::Client(index) } else { Attempt::Operations(index) }
-            }
-            Attempt::Operations(index) => {
-                let halved = self.try_candidate(&|candidate| {
-                    if let Some(workload) = candidate.clients.get_mut(index).and_then(|it| it.workload.as_mut()) {
-                        workload.operations /= 2;
-                    }
-                });
-                if halved { Attempt::Operations(index) } else { Attempt::Client(index + 1) }
-            }
-            Attempt::Loss => {
-                self.try_candidate(&|candidate| candidate.network.drop_ppm = 0);
-                Attempt::Duplicates
-            }
-            Attempt::Duplicates => {
-                self.try_candidate(&|candidate| candidate.network.duplicate_ppm = 0);
-                if core::mem::take(&mut self.improved) { Attempt::Tail } else { Attempt::Done }
-            }
-            Attempt::Done => Attempt::Done,
         };
         self.next != Attempt::Done
     }
 
-    /// Applies `change` and keeps it if the scenario still violates the same property.
-    fn try_candidate(&mut self, change: &dyn Fn(&mut Scenario)) -> bool {
+    fn begin_round(&mut self) -> Attempt {
+        self.improved = false;
+        self.cut_tail();
+        if !self.is_safety {
+            return Attempt::Steps(Bisection::of(self.best.steps.len()));
+        }
+        Attempt::Nodes(reduce::min_nodes(&self.best))
+    }
+
+    fn end_round(&mut self) -> Attempt {
+        if self.improved {
+            return Attempt::Tail;
+        }
+        if self.is_safety && self.seeds < SEEDS {
+            self.seeds = SEEDS;
+            return Attempt::Tail;
+        }
+        Attempt::Done
+    }
+
+    /// The number of whole periods in the best run.
+    fn periods(&self, period: TimeDelta) -> usize {
+        (self.best.until.0 / period.0) as usize
+    }
+
+    fn remove_periods(&mut self, mut halves: Bisection, period: TimeDelta) -> Attempt {
+        let Some(part) = halves.next(self.periods(period)) else {
+            return Attempt::Steps(Bisection::of(self.best.steps.len()));
+        };
+        let from = Time(part.start as u64 * period.0);
+        let length = TimeDelta(part.len() as u64 * period.0);
+        if !self.try_edit(&|candidate| reduce::remove_period(candidate, from, length)) {
+            halves.keep();
+        }
+        Attempt::Periods(halves, period)
+    }
+
+    /// One step of a binary search for the fewest operations of the client at `index`.
+    fn remove_operations(&mut self, index: usize, fewer: u32) -> Attempt {
+        let operations = reduce::operations(&self.best, index);
+        let fewer = fewer.min(operations);
+        if fewer == 0 {
+            return Attempt::Client(index + 1);
+        }
+        let removed = self.try_edit(&|candidate| reduce::set_operations(candidate, index, operations - fewer));
+        Attempt::Operations(index, if removed { fewer } else { fewer / 2 })
+    }
+
+    /// Applies `edit` and keeps it if the scenario still violates the same property.
+    fn try_edit(&mut self, edit: &dyn Fn(&mut Scenario)) -> bool {
         let mut candidate = self.best.clone();
-        change(&mut candidate);
-        if candidate == self.best {
-            return false;
+        edit(&mut candidate);
+        candidate != self.best && self.try_candidate(candidate, self.seeds)
+    }
+
+    /// Makes `candidate` the best scenario if it violates the property with one of `seeds` seeds, its own first.
+    fn try_candidate(&mut self, mut candidate: Scenario, seeds: u32) -> bool {
+        if self.is_safety {
+            // An edit that removes time must keep half of its gain, so that shrinking ends.
+            let removed = self.best.until.0.saturating_sub(candidate.until.0);
+            candidate.until = candidate.until + if removed == 0 { GRACE } else { GRACE.min(TimeDelta(removed / 2)) };
         }
-        self.runs += 1;
-        let Ok(outcome) = explore(&candidate) else { return false };
-        self.events += outcome.events;
-        let stands = outcome.remaining_faults.zip(self.remaining_faults);
-        let counts = outcome.violates(&self.property) && stands.is_none_or(|(found, may)| found.is_within(&may));
-        if counts {
-            (self.best, self.improved) = (candidate, true);
+        // The result is used as a file, so run exactly what the file says. Parsing also rejects most invalid edits.
+        let Ok(mut candidate) = Scenario::from_toml(&candidate.to_toml()) else { return false };
+        for _ in 0..seeds {
+            self.runs += 1;
+            let Ok(outcome) = explore(&candidate) else { return false };
+            self.events += outcome.events;
+            let faults = outcome.remaining_faults.zip(self.remaining_faults);
+            let found = outcome.violations.iter().find(|found| found.property == self.property);
+            if let Some(found) = found.filter(|_| faults.is_none_or(|(active, allowed)| active.is_within(&allowed))) {
+                if self.is_safety {
+                    candidate.end_at(Time(found.at.0 + 1).min(candidate.until));
+                }
+                self.best = candidate;
+                self.improved = true;
+                return true;
+            }
+            candidate.seed = self.runs.into();
         }
-        counts
+        false
     }
 
     /// Ends the run right after the violation. Liveness failures are skipped, because they have no single instant.
     fn cut_tail(&mut self) {
-        if [property::LIVENESS, property::CLIENT_REQUEST].contains(&self.property.as_str()) {
+        if is_liveness(&self.property) {
             return;
         }
         let Some(found) = violation_of(&self.best, &self.property) else { return };
         let until = Time(found.at.0.saturating_add(1));
         if until < self.best.until {
-            self.try_candidate(&|candidate| candidate.end_at(until));
+            self.best.end_at(until);
         }
     }
+}
+
+fn is_liveness(property: &str) -> bool {
+    [property::LIVENESS, property::CLIENT_REQUEST].contains(&property)
 }
 
 #[cfg(test)]
@@ -200,6 +303,32 @@ mod tests {
         assert!(explore(&shrunk).expect("it can run").violates(&finding.property));
         assert!(shrunk.steps.len() < scenario.steps.len() / 2, "{}", shrunk.to_toml());
         assert!(shrunk.until < scenario.until);
+    }
+
+    /// The violation needs only three nodes and two elections. The scenario has five nodes, twelve requests and
+    /// long idle periods.
+    #[test]
+    fn shrinker_removes_nodes_time_and_requests() {
+        let text = r#"
+            protocol = "raft"
+            nodes = 5
+            until = "4s"
+            protocol-config = { pre_vote = false, check_quorum = false }
+            rules = { "raft.up-to-date-check" = false }
+            client = [{ operations = 6 }, { operations = 6 }]
+            step = [
+                { at = "0s", partition = [["n1"], ["rest"]] },
+                { at = "3s", heal = true },
+                { at = "3s", timeout = "n1" },
+            ]"#;
+        let scenario = Scenario::from_toml(text).expect("a scenario");
+        let found = violation_of(&scenario, property::LEADER_COMPLETENESS).expect("n1 wins with an empty log");
+        assert!(found.at > Time(3_000_000));
+        let shrunk = shrink(&scenario, property::LEADER_COMPLETENESS).scenario;
+        assert!(explore(&shrunk).expect("it can run").violates(property::LEADER_COMPLETENESS));
+        let requests: u32 = (0..shrunk.clients.len()).map(|index| reduce::operations(&shrunk, index)).sum();
+        assert_eq!((shrunk.nodes.len(), requests), (3, 0), "{}", shrunk.to_toml());
+        assert!(shrunk.until < Time(500_000), "{}", shrunk.to_toml());
     }
 
     #[test]
