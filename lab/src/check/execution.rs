@@ -7,6 +7,8 @@ use std::sync::Arc;
 
 use litemap::LiteMap;
 use quorumscope_core::entry::{Entry, EntryKind};
+use quorumscope_core::machine::any::AnyCommand;
+use quorumscope_core::machine::session::Payload;
 use quorumscope_core::types::{Digest, LogIndex, NodeId, Time};
 
 use super::oracle::{Finding, position};
@@ -15,6 +17,9 @@ use crate::view::Violation;
 
 /// The maximum number of violations reported per property and run. Once violated, a property can fail on every event.
 pub(crate) const MAX_FINDINGS_PER_PROPERTY: u32 = 16;
+
+/// The maximum length of a command in a violation's description. A value may be as large as an entry.
+const MAX_COMMAND_CHARS: usize = 60;
 
 /// An entry, and the first node to apply it.
 #[derive(Clone, Debug)]
@@ -89,15 +94,34 @@ impl Execution {
     }
 }
 
-/// Describes an entry by its kind or request, and its term.
-pub(crate) fn describe(entry: &Entry) -> String {
-    let what = match entry.kind {
-        EntryKind::Command => format!("{} {}", entry.client, entry.number),
+/// Describes the content of an entry: `c1's “set x = 1”`. A payload that is not a command goes by its request number.
+pub(crate) fn describe_content(entry: &Entry) -> String {
+    let Entry { client, number, .. } = entry;
+    match entry.kind {
+        EntryKind::Command => match command(entry) {
+            Some(command) => format!("{client}'s “{command}”"),
+            None => format!("{client} {number}"),
+        },
         EntryKind::Configuration => "a configuration".into(),
         EntryKind::NoOp => "a no-op".into(),
         EntryKind::Tick => "a tick".into(),
-        EntryKind::Elided => format!("{} {} without its payload", entry.client, entry.number),
-    };
+        EntryKind::Elided => format!("{client} {number} without its payload"),
+    }
+}
+
+/// The command in an entry's payload, cut to `MAX_COMMAND_CHARS`.
+fn command(entry: &Entry) -> Option<String> {
+    let Payload::Command { command, .. } = Payload::decode(&entry.payload)? else { return None };
+    let text = AnyCommand::decode(&command)?.to_string();
+    Some(match text.char_indices().nth(MAX_COMMAND_CHARS) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text,
+    })
+}
+
+/// Describes an entry by its content and its term.
+pub(crate) fn describe(entry: &Entry) -> String {
+    let what = describe_content(entry);
     let (own, instance) = (entry.term.within_instance(), entry.term.instance());
     if instance == 0 { format!("{what} ({own})") } else { format!("{what} ({own} of instance {instance})") }
 }
@@ -112,5 +136,5 @@ pub(crate) fn describe_both(one: &Entry, other: &Entry) -> (String, String) {
     if one.log_time != other.log_time {
         return (dated(first, one), dated(second, other));
     }
-    (first, format!("another {second}"))
+    (first, format!("a different entry for {second}"))
 }

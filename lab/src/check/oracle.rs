@@ -25,6 +25,7 @@ use smallvec::SmallVec;
 use quorumscope_core::types::{LogIndex, NodeId, Term};
 
 use super::StoredLog;
+use super::execution::describe_content;
 use super::property::{COMMIT_IS_DECIDED, DECIDED_IS_FINAL, DURABILITY};
 
 /// An entry that the oracle considers committed.
@@ -241,9 +242,12 @@ impl Oracle {
             let mut pairs = known.map_while(|known| Some((known, held(known.entry.index)?)));
             let (known, held) = pairs.find(|(known, held)| known.entry.term != held.term)?;
             let detail = format!(
-                "index {} was committed with an entry of {} in {}, but a quorum now holds one of {}, committed with \
-                 index {} in {}",
-                held.index, known.entry.term, known.in_term, held.term, entry.index, entry.term
+                "{} was committed at index {} in {}, but {} is committed there in {}",
+                describe_content(&known.entry),
+                held.index,
+                known.in_term,
+                describe_content(&held),
+                entry.term
             );
             return Some((DECIDED_IS_FINAL, detail));
         }

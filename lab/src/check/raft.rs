@@ -23,7 +23,7 @@ use quorumscope_core::types::{Digest, LogIndex, NodeId, Term, Time};
 
 use super::early::{CommittedLog, RequestKey};
 use super::edge::ReferenceState;
-use super::execution::{Execution, describe, describe_both};
+use super::execution::{Execution, describe_both, describe_content};
 use super::oracle::{Finding, Oracle, position};
 use super::property::{
     COMMIT_IS_DECIDED, ELECTION_SAFETY, LEADER_APPEND_ONLY, LEADER_COMPLETENESS, LOG_MATCHING, LOG_TIME,
@@ -133,8 +133,7 @@ impl Checks for RaftChecks {
                 format!("{node} considers index {commit} committed with {believed}, but the committed entry has {term}")
             }
             None => format!(
-                "{node} considers index {commit} ({believed}) committed, but a quorum has durably stored entries in \
-                 their term only up to index {}",
+                "{node} considers index {commit} ({believed}) committed, but only entries up to {} are committed",
                 decided.len()
             ),
         };
@@ -257,10 +256,9 @@ impl RaftChecks {
         let mut earlier = decided.take_while(|decided| decided.in_term < term);
         let missing = earlier.find(|decided| log.term_at(decided.entry.index) != Some(decided.entry.term))?;
         let index = missing.entry.index;
-        let found = log.term_at(index).map_or_else(|| "nothing".to_owned(), |term| term.to_string());
         let detail = format!(
-            "{node} leads {term} with {found} at index {index}, but {} was committed there in {}",
-            describe(&missing.entry),
+            "{node} leads {term} without {}, which was committed at index {index} in {}",
+            describe_content(&missing.entry),
             missing.in_term
         );
         Some((LEADER_COMPLETENESS, detail))

@@ -165,10 +165,7 @@ fn logs_with_different_terms_satisfy_log_matching() {
 fn missing_committed_entry_violates_leader_completeness() {
     let mut analysis = Fixture::new();
     analysis.stores(1, 1, 1, &[1]).stores(2, 1, 1, &[1]).leads(3, 2, &[]);
-    analysis.breaks_only(
-        LEADER_COMPLETENESS,
-        "n3 leads t2 with nothing at index 1, but c1 #1 (t1) was committed there in t1",
-    );
+    analysis.breaks_only(LEADER_COMPLETENESS, "n3 leads t2 without c1 #1, which was committed at index 1 in t1");
 }
 
 #[test]

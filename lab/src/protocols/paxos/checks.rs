@@ -14,7 +14,7 @@ use quorumscope_core::record::{AnyHard, Role};
 use quorumscope_core::types::{Digest, LogIndex, NodeId, Term, Time};
 
 use crate::check::early::{CommittedLog, RequestKey};
-use crate::check::execution::{Execution, describe, describe_both};
+use crate::check::execution::{Execution, describe, describe_both, describe_content};
 use crate::check::property::{COMMIT_IS_DECIDED, DECIDED_IS_FINAL};
 use crate::check::{AfterStep, ByzantineChecks, Checks, StoredLog};
 use crate::view::Violation;
@@ -82,7 +82,9 @@ impl PaxosChecks {
         });
         let first = winners.next()?;
         if let Some(second) = winners.find(|vote| vote.value != first.value) {
-            let ((x, y), a, b) = (describe_both(&first.value, &second.value), first.ballot, second.ballot);
+            let (x, y) = (describe_content(&first.value), describe_content(&second.value));
+            let (x, y) = if x == y { describe_both(&first.value, &second.value) } else { (x, y) };
+            let (a, b) = (first.ballot, second.ballot);
             let detail = format!("instance {instance} chose {x} in ballot {a}, but {y} in ballot {b}");
             self.execution.report(at, None, (DECIDED_IS_FINAL, detail));
         }
