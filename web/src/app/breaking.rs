@@ -1,14 +1,11 @@
 //! Connects the rule switches and the counterexample search to the page.
 
-use core::cmp::Ordering;
-
 use yew::prelude::*;
 
 use super::App;
 use crate::js;
 use crate::model::Action;
 use crate::model::breaking::{SearchAction, SearchTask};
-use crate::model::cursor::instant;
 use crate::parts::bar;
 use crate::parts::icons::Icon;
 use crate::parts::part::part;
@@ -37,8 +34,8 @@ impl App {
     /// Renders the status bar below the stage and the rule list dialog.
     pub(super) fn rules_strip(&self) -> Html {
         let (search, pin) = (self.model.active_search().cloned(), self.model.pin().cloned());
-        let cursor = pin.as_ref().map_or(Ordering::Less, |pin| instant(self.model.cursor.time).cmp(&pin.found.at));
-        let props = StripProps { switches: self.switches(), search, pin, cursor };
+        let reached = pin.as_ref().map_or(0, |pin| pin.captions_by(self.model.cursor.time));
+        let props = StripProps { switches: self.switches(), search, pin, reached };
         // In a comparison, the titles already show the differing rules and the violated properties.
         let has_strip = self.model.pair.is_none() || props.search.is_some();
         html! { <>if has_strip { { part(props, rules::strip) } }{ part(self.switches(), rules::list) }</> }

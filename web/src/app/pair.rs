@@ -9,6 +9,7 @@ use super::{App, Message};
 use crate::model::pair::{Pair, PairAction, Side};
 use crate::model::selection::{Sheet, Views};
 use crate::model::{Action, Model};
+use crate::parts::metrics;
 use crate::parts::pair::{self, AboutProps, DivergenceProps, MenuProps, TitleProps};
 use crate::parts::part::part;
 use crate::parts::timeline::SecondRun;
@@ -64,7 +65,7 @@ impl App {
                 <div class="sides">{ for Side::BOTH.map(|side| self.side(pair, side, runs[side.index()])) }</div>
                 <div class="beside">
                     { part(DivergenceProps { difference, by_answers, on: self.on.clone() }, pair::divergence) }
-                    { part(pair.tallies, pair::metrics) }
+                    { part(metrics::Props { tallies: pair.tallies, protocols: runs.map(|run| run.cursor.view.protocol_name()) }, metrics::metrics) }
                     <div class="caption">
                         { self.note() }
                         if let Some(computing) = self.model.computing() { <p class="rules-of-pair">{ all_words::computing(&computing) }</p> }

@@ -2,7 +2,8 @@
 //!
 //! Toggling a rule edits the scenario. The search runs in the source (`source::targeted_search`); the model requests
 //! one slice of work after another until the search ends or times out. If it finds nothing, the model fetches the
-//! rule's witness. In both cases the run opens shortly before its violation, plays, and pauses at the violation.
+//! rule's witness. A main safety rule goes straight to its short witness. In all cases the run opens shortly before its
+//! first caption and plays; `captions` paces it.
 
 use quorumscope_core::rules::{Rule, RuleKind};
 use quorumscope_lab::check::property;
@@ -10,35 +11,37 @@ use quorumscope_lab::scenario::{Fact, When};
 
 use super::cursor::CursorPosition;
 use super::playing::SeekTarget;
-use super::selection::Selection;
 use super::{Effect, Model};
 use crate::document::Document;
 use crate::scene::motion::Micros;
 use crate::source::Request;
-use crate::source::targeted_search::{Counterexample, SearchProgress, SearchReply, SearchRequest, witness_address};
+use crate::source::captions::Caption;
+use crate::source::targeted_search::{
+    Counterexample, SearchProgress, SearchReply, SearchRequest, WITH_SHORT_WITNESS, witness_address,
+};
 
 /// The search stops trying new seeds after this many milliseconds.
 const TRYING_MS: i32 = 2_500;
 /// Shrinking stops this many milliseconds after the search starts. The rest of the ten-second budget is for opening the
 /// run.
 const SHRINKING_MS: i32 = 5_000;
-/// A run opens this long before its decisive events, in milliseconds of playback: about eight message delays.
-const LEAD_MS: f64 = 8_000.0;
 
 /// An action on the rule switches or the search, from the user, a timer or a download.
 #[derive(Clone, Debug, PartialEq)]
 pub enum SearchAction {
     /// Switch a rule on or off.
     Switch(Rule, bool),
-    /// Search for a counterexample.
+    /// Show a counterexample: the short witness if the disabled rule has one, or else the result of a search.
     Find,
+    /// Search random runs for a counterexample.
+    Search,
     /// Play a rule's witness without a search.
     Witness(Rule),
     /// End the search, or close its report.
     Cancel,
-    /// Go to the violation.
-    Jump,
-    /// Play the events before the violation.
+    /// Go to the caption with this index.
+    Caption(usize),
+    /// Play the counterexample again from its opening.
     Replay,
     /// The search with this number has run for this many milliseconds.
     Elapsed(u32, i32),
@@ -63,7 +66,9 @@ pub struct State {
     search: Option<Search>,
     pin: Option<PinnedViolation>,
     /// Whether the pinned run plays once it has opened.
-    autoplay: bool,
+    pub(super) autoplay: bool,
+    /// How much longer playback holds still at the current caption, in milliseconds.
+    pub(super) hold_ms: f64,
 }
 
 /// A search that is in progress or has ended without a counterexample.
@@ -140,16 +145,6 @@ pub enum PinOrigin {
     Expected,
 }
 
-impl PinnedViolation {
-    /// Returns the cursor position shortly before the decisive events.
-    fn opening(&self) -> CursorPosition {
-        CursorPosition {
-            time: (self.found.decisive.0 as f64 - self.scenario.speed().span(LEAD_MS)).max(0.0),
-            position: None,
-        }
-    }
-}
-
 /// Picks the rule in `off` whose witness is the fallback for a failed search. Safety rules take precedence.
 #[must_use]
 pub fn witnessed(off: &[Rule]) -> Option<Rule> {
@@ -183,6 +178,12 @@ impl Model {
         match action {
             SearchAction::Switch(rule, on) => return self.switch(rule, on),
             SearchAction::Find => {
+                return self.on_search_action(match *self.scenario.off() {
+                    [rule] if WITH_SHORT_WITNESS.contains(&rule) => SearchAction::Witness(rule),
+                    _ => SearchAction::Search,
+                });
+            }
+            SearchAction::Search => {
                 let number = self.begin_search();
                 let ask = Request::Hunt(number, SearchRequest::Begin(self.scenario.text().into()));
                 let wake = |after_ms| Effect::Break(number, SearchTask::Wake(after_ms));
@@ -193,7 +194,7 @@ impl Model {
                 return self.fetch_witness(Some(rule));
             }
             SearchAction::Cancel => self.breaking.search = None,
-            SearchAction::Jump => return self.go_to_violation(),
+            SearchAction::Caption(index) => return self.go_to_caption(index),
             SearchAction::Replay => {
                 let Some(place) = self.pin().map(PinnedViolation::opening) else { return Vec::new() };
                 self.halt();
@@ -254,6 +255,12 @@ impl Model {
         number: u32,
         SearchReply { runs, from, progress }: SearchReply,
     ) -> Vec<Effect> {
+        if let SearchProgress::Explained(found) = progress {
+            if let Some(pin) = self.breaking.pin.as_mut().filter(|pin| pin.found.scenario == found.scenario) {
+                pin.found = found;
+            }
+            return Vec::new();
+        }
         let Some(search) = self.search_by_number(number) else { return Vec::new() };
         search.runs = search.runs.max(runs);
         let limit_ms = match (progress, search.phase) {
@@ -275,7 +282,7 @@ impl Model {
                 search.phase = Phase::FetchFailed;
                 return Vec::new();
             }
-            (SearchProgress::Nothing, _) => {
+            (SearchProgress::Nothing | SearchProgress::Explained(_), _) => {
                 let rule = witnessed(&search.off);
                 return self.fetch_witness(rule);
             }
@@ -298,16 +305,9 @@ impl Model {
         let pin =
             PinnedViolation { scenario: Document::from(found.scenario.as_str()).prolonged(), found, blamed, origin };
         let effects = self.open(pin.scenario.clone(), Some(pin.opening()));
+        self.window = Some(pin.window());
         (self.breaking.search, self.breaking.pin, self.breaking.autoplay) = (None, Some(pin), true);
         effects
-    }
-
-    fn go_to_violation(&mut self) -> Vec<Effect> {
-        let Some((at, node)) = self.pin().map(|pin| (pin.found.at, pin.found.node)) else { return Vec::new() };
-        self.halt();
-        self.breaking.autoplay = false;
-        self.selection = node.map(Selection::Node).or(self.selection);
-        self.seek(at.0 as f64)
     }
 
     /// Reconstructs the pin of a counterexample from a link or a file, once the cursor has reached the violation.
@@ -323,7 +323,8 @@ impl Model {
             None => return None,
         };
         let (scenario, property) = (self.scenario.text().into(), property.clone());
-        let found = Counterexample { scenario, property, detail, node, at: *at, decisive: *at };
+        let mut found = Counterexample { scenario, property, detail, node, at: *at, captions: Vec::new() };
+        found.captions.push(Caption::of_violation(&found, self.scenario.parsed()?.protocol));
         Some(PinnedViolation {
             scenario: self.scenario.clone(),
             found,
@@ -333,26 +334,31 @@ impl Model {
     }
 
     /// Runs after an action moved the cursor from `before`. Cancels a search whose run is no longer open, starts a
-    /// pinned run once it has opened, and pauses it at its violation.
+    /// pinned run once it has opened, and follows its captions.
     pub(super) fn follow_breaking(&mut self, before: Micros, is_frame: bool) -> Vec<Effect> {
         let (run, off) = (self.run, self.scenario.off());
         self.breaking.search.take_if(|search| search.run_number != run || search.off != off);
+        let mut effects = Vec::new();
         if self.goal.is_none()
             && self.has_switches()
             && self.pair.is_none()
             && self.pin().is_none()
             && let Some(pin) = self.expected_pin()
         {
+            effects.push(Effect::Send(Request::Hunt(self.breaking.number, SearchRequest::Explain(pin.found.clone()))));
             self.breaking.pin = Some(pin);
         }
-        let at = self.pin().map(|pin| pin.found.at.0 as f64);
         if self.goal.is_none() && core::mem::take(&mut self.breaking.autoplay) {
-            self.playing |= at.is_some();
+            self.playing |= self.pin().is_some();
+            self.breaking.hold_ms = 0.0;
         }
-        match at {
-            Some(at) if is_frame && before < at && at <= self.cursor.time => self.go_to_violation(),
-            Some(_) | None => Vec::new(),
+        if is_frame {
+            effects.extend(self.follow_captions(before));
         }
+        if !self.playing {
+            self.breaking.hold_ms = 0.0;
+        }
+        effects
     }
 }
 

@@ -3,13 +3,15 @@
 use std::collections::VecDeque;
 use std::path::Path;
 
-use quorumscope_lab::scenario::ProtocolName;
+use quorumscope_lab::scenario::{ProtocolName, Run};
+use quorumscope_lab::trace::view_model;
 
 use super::*;
 use crate::link;
 use crate::model::Action;
 use crate::model::pair::{CompareWith, PairAction};
 use crate::model::tests::Page;
+use crate::source::captions::{CaptionKind, MAX_CAPTIONS};
 use crate::source::{Capabilities, Response};
 use crate::{sweep, words};
 
@@ -63,6 +65,27 @@ fn run(page: &mut Page, action: SearchAction, world: World) -> Vec<String> {
     told
 }
 
+fn go_to_violation(page: &mut Page) {
+    let captions = &page.model.pin().expect("a pin").found.captions;
+    let index = captions.iter().position(|caption| caption.kind == CaptionKind::Violation).expect("a violation");
+    page.run(Action::Break(SearchAction::Caption(index)));
+}
+
+/// Plays until the page pauses, for at most a minute. Returns the cursor's time after each frame of 100 ms.
+fn play_out(page: &mut Page) -> Vec<Micros> {
+    let mut times = Vec::new();
+    while page.model.playing {
+        assert!(times.len() < 600, "it still plays after a minute");
+        page.run(Action::Frame(100.0));
+        times.push(page.model.cursor.time);
+    }
+    times
+}
+
+fn caption_times(pin: &PinnedViolation) -> Vec<Micros> {
+    pin.found.captions.iter().map(|caption| caption.at.0 as f64).collect()
+}
+
 /// Checks that the page plays a pinned run and that the violation occurs at the pinned time.
 fn plays_its_pin(page: &mut Page, rule: Rule) -> PinnedViolation {
     let name = rule.name();
@@ -72,10 +95,58 @@ fn plays_its_pin(page: &mut Page, rule: Rule) -> PinnedViolation {
     assert!(page.model.scenario.off().contains(&rule), "{name}");
     assert!(rule.kind() == RuleKind::Liveness || pin.found.property != property::LIVENESS, "{name}");
     assert!(!words::rules::happens(&pin.found).contains("a simulator check"), "{name}: {pin:?}");
-    page.run(Action::Break(SearchAction::Jump));
+    assert!(pin.found.captions.len() <= MAX_CAPTIONS && caption_times(&pin).is_sorted(), "{name}: {pin:?}");
+    go_to_violation(page);
     assert_eq!(page.model.cursor.time, at, "{name}");
     assert_eq!(page.model.verdicts(), [Some(true)], "{name}: {:?}", *page.model.expectations);
     pin
+}
+
+/// The counterexample that "Find a counterexample" shows for each of the ten main safety rules has at most five nodes
+/// and three client requests, and ends with two different values at one index.
+#[test]
+fn main_rules_show_small_counterexamples() {
+    for rule in WITH_SHORT_WITNESS {
+        let name = rule.name();
+        assert_eq!(rule.kind(), RuleKind::Safety, "{name}");
+        let mut page = without(rule);
+        run(&mut page, SearchAction::Find, HURRIED);
+        let pin = plays_its_pin(&mut page, rule);
+        assert!(words::rules::origin(&pin).contains("hand-written"), "{name}");
+        for kind in [CaptionKind::Rule, CaptionKind::Violation, CaptionKind::Client] {
+            assert_eq!(pin.found.captions.iter().filter(|caption| caption.kind == kind).count(), 1, "{name}: {kind:?}");
+        }
+        page.run(Action::Break(SearchAction::Caption(pin.found.captions.len() - 1)));
+        let conflict = view_model::conflict(&page.model.cursor.view).expect(name);
+        assert!(conflict.sides.len() > 1 && conflict.sides[0].label != conflict.sides[1].label, "{name}: {conflict:?}");
+        let texts = String::from_iter(pin.found.captions.iter().map(|caption| caption.text.as_str()));
+        assert!(texts.contains("x=1") && texts.contains("x=2"), "{name}: {texts}");
+
+        // Count well past the last caption, because the user can play on.
+        let mut whole = Run::new(pin.scenario.parsed().expect("a scenario")).expect("it can run");
+        whole.run_until(quorumscope_core::types::Time(3_000_000));
+        let view = whole.simulation().view();
+        let requests: usize = view.clients.values().map(|client| client.operations.len()).sum();
+        assert!(view.nodes.len() <= 5 && requests <= 3, "{name}: {} nodes, {requests} requests", view.nodes.len());
+    }
+}
+
+/// The stale read's captions are seconds apart, which would take many minutes at the scenario's speed.
+#[test]
+fn playback_holds_at_each_caption_and_pauses_at_last() {
+    for rule in [Rule::OneVotePerTerm, Rule::ReadIndexConfirmsLeadership] {
+        let mut page = without(rule);
+        run(&mut page, SearchAction::Witness(rule), PATIENT);
+        let captions = caption_times(page.model.pin().expect("a run"));
+        assert!(page.model.cursor.time < captions[0]);
+        let frames = play_out(&mut page);
+        assert!(frames.is_sorted() && frames.last() == captions.last(), "{frames:?}");
+        for at in captions.iter().filter(|at| Some(*at) != captions.last()) {
+            assert!(frames.iter().filter(|time| *time == at).count() >= 20, "it holds at {at}");
+        }
+        page.run(Action::Break(SearchAction::Replay));
+        assert!(page.model.playing && page.model.cursor.time < captions[0]);
+    }
 }
 
 #[test]
@@ -96,7 +167,7 @@ fn every_witness_plays_with_its_violation_pinned() {
 fn search_finds_counterexample_or_reports_no_witness() {
     for rule in Rule::ALL.into_iter().step_by(if sweep::is_whole() { 1 } else { 59 }) {
         let mut page = without(rule);
-        let told = run(&mut page, SearchAction::Find, HURRIED);
+        let told = run(&mut page, SearchAction::Search, HURRIED);
         if page.model.pin().is_none() && witness_address(rule).is_none() {
             assert!(told.last().is_some_and(|told| told.contains("No witness exists")), "{told:?}");
             continue;
@@ -108,19 +179,17 @@ fn search_finds_counterexample_or_reports_no_witness() {
 }
 
 #[test]
-fn search_reports_progress_and_pauses_at_violation() {
+fn search_reports_progress_and_pauses_at_last_caption() {
     let mut page = without(Rule::UpToDateCheck);
     let before = page.model.scenario.clone();
-    let told = run(&mut page, SearchAction::Find, World { slices: 2, ..PATIENT });
+    let told = run(&mut page, SearchAction::Search, World { slices: 2, ..PATIENT });
     assert!(told[0].starts_with("Trying") && told.last().is_some_and(|last| last.contains("Shrinking")), "{told:?}");
     let pin = page.model.pin().expect("a run").clone();
     assert!(matches!(pin.origin, PinOrigin::Search { from, .. } if pin.scenario.steps().len() < from), "{pin:?}");
     let detail = words::rules::detail(&pin.found, ProtocolName::Raft);
-    assert!(detail.contains(" leads term ") && detail.contains("(term "), "{detail}");
-    for _ in 0..200 {
-        page.run(Action::Frame(100.0));
-    }
-    assert_eq!((page.model.playing, page.model.cursor.time), (false, pin.found.at.0 as f64));
+    assert!(detail.contains(" leads term ") && detail.contains(" in term "), "{detail}");
+    assert!(pin.found.captions.iter().any(|caption| caption.text.contains(", although ")), "{pin:?}");
+    assert_eq!(play_out(&mut page).last(), caption_times(&pin).last());
     assert!(page.model.cursor.view.violations.iter().any(|found| found.property == property::LEADER_COMPLETENESS));
 
     page.run(Action::Break(SearchAction::Switch(Rule::UpToDateCheck, true)));
@@ -155,7 +224,7 @@ fn rule_toggle_is_undoable_and_shareable() {
 fn rule_toggle_ends_witness_comparison() {
     let mut page = without(Rule::UpToDateCheck);
     run(&mut page, SearchAction::Witness(Rule::UpToDateCheck), PATIENT);
-    page.run(Action::Break(SearchAction::Jump));
+    go_to_violation(&mut page);
     page.run(Action::Pair(PairAction::Open(CompareWith::Rule(Rule::UpToDateCheck))));
     let broken = page.model.both().expect("a pair").map(|run| !run.cursor.view.violations.is_empty());
     assert_eq!(broken, [false, true]);
@@ -239,6 +308,7 @@ fn shared_counterexample_pauses_at_violation() {
     let pin = page.model.pin().expect("a pin");
     assert_eq!((pin.origin, &pin.found.detail, pin.found.node), (PinOrigin::Expected, &found.detail, found.node));
     assert_eq!((page.model.playing, page.model.cursor.time), (false, found.at.0 as f64));
+    assert_eq!(pin.found.captions, found.captions);
 }
 
 #[test]

@@ -17,6 +17,7 @@ use crate::source::{Capabilities, Expectation, Request, Response};
 use crate::words;
 
 pub mod breaking;
+mod captions;
 pub mod cursor;
 mod edits;
 pub mod hint;

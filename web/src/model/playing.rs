@@ -55,6 +55,7 @@ impl Model {
             let quick = self.speed.fast_span(elapsed);
             self.paced(silence.map_or(self.cursor.time + step, |end| (self.cursor.time + quick).min(end)), elapsed)
         };
+        let time = self.paced_by_captions(time, elapsed);
         self.cursor.advance(self.within_pair(time), self.linger());
         self.end_leg();
         if self.finished && self.cursor.time >= self.cursor.known {

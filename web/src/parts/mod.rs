@@ -7,6 +7,7 @@
 pub mod bar;
 pub mod board;
 pub mod canvas;
+pub mod captions;
 pub mod connect;
 pub mod custom_run;
 pub mod forms;
@@ -19,6 +20,7 @@ pub mod learn;
 pub mod lesson;
 pub mod members;
 pub mod menu;
+pub mod metrics;
 pub mod operations;
 pub mod pages;
 pub mod pair;

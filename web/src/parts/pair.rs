@@ -1,5 +1,5 @@
-//! Components of a side-by-side comparison: the menu that opens it, each side's title, the first divergence, the
-//! metrics, and the list of differences between the scenarios.
+//! Components of a side-by-side comparison: the menu that opens it, each side's title, the first divergence, and
+//! the list of differences between the scenarios. `metrics` has the table below the runs.
 
 use quorumscope_core::rules::{Rule, RuleKind};
 use quorumscope_core::small_sort;
@@ -10,7 +10,7 @@ use yew::prelude::*;
 use super::emits;
 use super::icons::{Icon, glyph};
 use crate::model::Action;
-use crate::model::pair::{CompareWith, Difference, PairAction, ScenarioChange, ScenarioDiff, Side, Tally};
+use crate::model::pair::{CompareWith, Difference, PairAction, ScenarioChange, ScenarioDiff, Side};
 use crate::shared::Shared;
 use crate::words::marks::clock;
 use crate::words::{notice, pair as words, rules};
@@ -126,35 +126,6 @@ pub fn divergence(props: &DivergenceProps) -> Html {
             { said(Side::B) }
         </div>
     }
-}
-
-/// A metric's value, formatted text and note.
-type Metric = (u64, String, String);
-
-/// Renders the metrics of both runs. The bars of a row share one scale and grow outward from the metric's name.
-pub fn metrics(tallies: &[Tally; 2]) -> Html {
-    let rows = [
-        tallies.map(|tally| (tally.messages, words::count(tally.messages), String::new())),
-        tallies.map(|tally| (tally.bytes, words::count(tally.bytes), String::new())),
-        tallies.map(|tally| {
-            let (median, behind) = words::latency(tally.latency, tally.committed);
-            (tally.latency.unwrap_or_default().0, median, behind)
-        }),
-    ];
-    let row = |(cells, (name, meaning)): (&[Metric; 2], (&'static str, &'static str))| {
-        let most = cells[0].0.max(cells[1].0).max(1);
-        // Draw bars only if both runs have a value to compare.
-        let is_pair = cells.iter().all(|cell| cell.0 > 0);
-        let cell = |side: Side| {
-            let (value, text, note) = &cells[side.index()];
-            let bar = format!("transform:scaleX({:.3})", if is_pair { *value as f64 / most as f64 } else { 0.0 });
-            html! { <td data-side={words::letter(side)}><div><i style={bar}></i><span><b>{ text }</b><small>{ note }</small></span></div></td> }
-        };
-        html! { <tr>{ cell(Side::A) }<th scope="row" title={meaning}>{ name }</th>{ cell(Side::B) }</tr> }
-    };
-    html! { <table class="figures" aria-label={words::METRICS} data-testid="figures">
-    <thead><tr><th scope="col">{ badge(Side::A) }</th><td>{ words::UP_TO_CURSOR }</td><th scope="col">{ badge(Side::B) }</th></tr></thead>
-    <tbody>{ for rows.iter().zip(words::MEASURES).map(row) }</tbody></table> }
 }
 
 /// The props of the inspector's comparison section.

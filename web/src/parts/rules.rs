@@ -1,12 +1,11 @@
 //! The rule switches, the rule list, and the status bar below the stage.
 //!
-//! The status bar shows the disabled rules, the progress of the counterexample search, and the pinned violation.
-
-use core::cmp::Ordering;
+//! The status bar shows the disabled rules, the progress of the counterexample search, and the pinned counterexample.
 
 use quorumscope_core::rules::{Rule, RuleKind};
 use yew::prelude::*;
 
+use super::captions::captions;
 use super::emits;
 use super::icons::{Icon, glyph};
 use crate::document::Document;
@@ -14,6 +13,7 @@ use crate::js;
 use crate::model::Action;
 use crate::model::breaking::{PinOrigin, PinnedViolation, Search, SearchAction, witnessed};
 use crate::model::pair::{CompareWith, PairAction};
+use crate::source::captions::CaptionKind;
 use crate::words::{inspect, rules as words};
 
 /// The selector of the list's dialog.
@@ -36,7 +36,7 @@ impl Switches {
     }
 
     fn button(&self, text: &'static str, name: &'static str, action: SearchAction) -> Html {
-        let class = (action == SearchAction::Find).then_some("primary");
+        let class = matches!(action, SearchAction::Find | SearchAction::Caption(_)).then_some("primary");
         html! { <button {class} data-testid={name} onclick={emits(&self.on, Action::Break(action))}>{ text }</button> }
     }
 
@@ -67,7 +67,16 @@ impl Switches {
 /// The list of the protocol's rules. The browser keeps the dialog closed until `js::dialog::open`.
 pub fn list(switches: &Switches) -> Html {
     let Some(scenario) = switches.scenario.parsed().filter(|_| switches.movable) else { return Html::default() };
-    let topics = words::TOPICS.iter().filter(|(_, rules)| rules.iter().any(|said| switches.has(said.0)));
+    let main: Vec<Rule> = words::main(scenario.protocol).collect();
+    let others = |rules: &[words::RuleText]| -> Vec<Rule> {
+        rules.iter().map(|text| text.0).filter(|rule| switches.has(*rule) && !main.contains(rule)).collect()
+    };
+    let topics: Vec<_> = words::TOPICS.iter().map(|(topic, rules)| (*topic, others(rules))).collect();
+    let folded = || topics.iter().flat_map(|(_, rules)| rules);
+    let more = words::more(folded().count(), folded().filter(|rule| scenario.rules_off.contains(rule)).count());
+    let group = |topic: &'static str, rules: &[Rule]| {
+        html! { <div role="group" aria-label={topic}><h3>{ topic }</h3><div>{ for rules.iter().map(|rule| switches.switch(*rule, true)) }</div></div> }
+    };
     let find = switches.on.reform(|_: MouseEvent| {
         js::dialog::close(LIST);
         Action::Break(SearchAction::Find)
@@ -82,9 +91,12 @@ pub fn list(switches: &Switches) -> Html {
                 <button class="square" aria-label={inspect::CLOSE} data-testid="close-rules" onclick={close}>{ glyph(Icon::Close) }</button>
                 <p>{ words::INTRODUCTION }</p>
             </div>
-            <div class="topics">{ for topics.map(|(topic, rules)| html! {
-                <div role="group" aria-label={*topic}><h3>{ *topic }</h3><div>{ for rules.iter().map(|said| switches.switch(said.0, true)) }</div></div>
-            }) }</div>
+            <div class="topics">
+                { group(words::MAIN_HEADING, &main) }
+                <details><summary data-testid="more-rules">{ more }</summary>
+                    { for topics.iter().filter(|(_, rules)| !rules.is_empty()).map(|(topic, rules)| group(topic, rules)) }
+                </details>
+            </div>
             <div class="foot">
                 if !scenario.rules_off.is_empty() { <b>{ words::off(scenario.rules_off.len()) }</b> }
                 <button class="primary" data-testid="find-from-list" onclick={find}>{ words::FIND }</button>
@@ -102,14 +114,13 @@ pub struct StripProps {
     pub search: Option<Search>,
     /// The violation of the open run.
     pub pin: Option<PinnedViolation>,
-    /// Whether the cursor is before the violation, at it, or after it.
-    pub cursor: Ordering,
+    /// The number of the pin's captions that the cursor has reached.
+    pub reached: usize,
 }
 
 /// Renders the status bar below the stage. It is empty while all rules are enabled and there is no search or pin.
 pub fn strip(props: &StripProps) -> Html {
-    let StripProps { switches, search, pin, cursor } = props;
-    let reached = cursor.is_ge();
+    let StripProps { switches, search, pin, reached } = props;
     let off = switches.scenario.off();
     if off.is_empty() && search.is_none() && pin.is_none() {
         return Html::default();
@@ -118,20 +129,26 @@ pub fn strip(props: &StripProps) -> Html {
     let pin = pin.as_ref().filter(|_| search.is_none());
     let witness =
         pin.filter(|pin| matches!(pin.origin, PinOrigin::Search { .. })).and_then(|pin| witnessed(&pin.blamed));
-    // One button changes its function, so that it keeps the keyboard focus from the search to the violation.
+    let is_witness = pin.is_some_and(|pin| matches!(pin.origin, PinOrigin::Witness { runs: 0 }));
+    let is_violated =
+        pin.is_some_and(|pin| pin.found.captions.iter().take(*reached).any(|it| it.kind == CaptionKind::Violation));
+    // One button changes its function, so that it keeps the keyboard focus from the search to the last caption.
     let first = match pin {
         _ if busy => switches.button(words::CANCEL, "cancel-search", SearchAction::Cancel),
-        Some(_) if reached => switches.button(words::REPLAY, "replay", SearchAction::Replay),
-        Some(_) => switches.button(words::JUMP, "to-violation", SearchAction::Jump),
+        Some(pin) if *reached == pin.found.captions.len() => {
+            switches.button(words::REPLAY, "replay", SearchAction::Replay)
+        }
+        Some(_) => switches.button(words::NEXT, "next-caption", SearchAction::Caption(*reached)),
         None => switches.button(words::FIND, "find", SearchAction::Find),
     };
     html! {
-        <section class={classes!("breaking", pin.map(|_| "pinned"), reached.then_some("reached"), cursor.is_eq().then_some("now"))} aria-label={words::REGION} data-testid="breaking">
+        <section class={classes!("breaking", pin.map(|_| "pinned"), is_violated.then_some("reached"))} aria-label={words::REGION} data-testid="breaking">
             <div class="told">
                 <div role="status" aria-busy={busy.to_string()}>
                     if let Some(pin) = pin { { pinned(pin) } }
                     if let Some(search) = search { <p class={classes!("searching", busy.then_some("busy"))} data-testid="search-state">{ words::search(search) }</p> }
                 </div>
+                if let Some(pin) = pin { { captions(&pin.found.captions, *reached, &switches.on) } }
                 <div class="rules-off" data-testid="rule-off">{ for off.iter().map(|rule| switches.switch(*rule, true)) }</div>
             </div>
             if switches.movable {
@@ -142,6 +159,9 @@ pub fn strip(props: &StripProps) -> Html {
                     }
                     if let Some(rule) = witness {
                         <button title={words::WITNESS_TITLE} data-testid="play-witness" onclick={emits(&switches.on, Action::Break(SearchAction::Witness(rule)))}>{ words::WITNESS }</button>
+                    }
+                    if is_witness {
+                        <button title={words::SEARCH_TITLE} data-testid="search-runs" onclick={emits(&switches.on, Action::Break(SearchAction::Search))}>{ words::SEARCH }</button>
                     }
                     if search.is_some() && !busy {
                         <button class="square" aria-label={inspect::CLOSE} onclick={emits(&switches.on, Action::Break(SearchAction::Cancel))}>{ glyph(Icon::Close) }</button>
@@ -160,9 +180,7 @@ fn pinned(pin: &PinnedViolation) -> Html {
     };
     html! {
         <div data-testid="pin" data-origin={origin}>
-            <p><strong>{ words::headline(&pin.found) }</strong>{ " " }{ words::happens(&pin.found) }</p>
-            <p class="detail">{ pin.scenario.parsed().map(|scenario| words::detail(&pin.found, scenario.protocol)) }</p>
-            <p class="origin">{ words::origin(pin) }</p>
+            <p><strong title={words::happens(&pin.found)}>{ words::headline(&pin.found) }</strong>{ " " }<span class="origin">{ words::origin(pin) }</span></p>
         </div>
     }
 }

@@ -10,6 +10,7 @@ use quorumscope_lab::protocols::Feature;
 use quorumscope_lab::view::View;
 use serde::{Deserialize, Serialize};
 
+pub mod captions;
 pub mod file;
 pub mod live;
 pub mod simulation;

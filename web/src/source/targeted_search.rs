@@ -4,14 +4,17 @@
 //! one slice and gets one [`SearchReply`], so the engine can serve the open run between slices, and the page cancels by
 //! sending no further request. The limits here count events; the page adds a time limit (`model::breaking`).
 
+use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::rules::{Rule, RuleKind};
 use quorumscope_core::types::{NodeId, Time};
 use quorumscope_lab::check::property;
 use quorumscope_lab::explore::{Shrinker, UNPLAYABLE, explore, targeted_search, violation_of};
 use quorumscope_lab::scenario::profile::{FaultPlan, SHORTEST_RUN, generate};
-use quorumscope_lab::scenario::{Expect, Fact, ProtocolName, Run, Scenario, When};
+use quorumscope_lab::scenario::{Expect, Fact, ProtocolName, Scenario, When};
+use quorumscope_lab::view::Violation;
 use serde::{Deserialize, Serialize};
 
+use super::captions::{self, Caption};
 use crate::words;
 
 /// A slice ends after the run that brings it to this many events, which takes about 100 ms.
@@ -35,6 +38,21 @@ const WITHOUT_WITNESS: [Rule; 10] = [
     Rule::EpochLinkOfQuorum,
 ];
 
+/// The ten main safety rules. Their witnesses are written by hand for teaching, with at most five nodes and three
+/// client requests, and the page plays them in place of a search.
+pub const WITH_SHORT_WITNESS: [Rule; 10] = [
+    Rule::MajorityQuorum,
+    Rule::OneVotePerTerm,
+    Rule::UpToDateCheck,
+    Rule::ConsistencyCheck,
+    Rule::CommitOwnTermOnly,
+    Rule::PaxosHighestBallotWins,
+    Rule::PbftQuorum,
+    Rule::PbftCommitAfterPrepared,
+    Rule::PbftViewChangeKeepsPrepared,
+    Rule::HotStuffSafeNode,
+];
+
 /// A request to the search.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum SearchRequest {
@@ -51,6 +69,8 @@ pub enum SearchRequest {
         /// The witness as TOML.
         scenario: String,
     },
+    /// Derive the captions of a counterexample that came from a link or a file.
+    Explain(Counterexample),
 }
 
 /// The state of the search after a request.
@@ -75,6 +95,8 @@ pub enum SearchProgress {
     Found(Counterexample),
     /// The search has ended without a counterexample.
     Nothing,
+    /// The counterexample of a [`SearchRequest::Explain`], with its captions.
+    Explained(Counterexample),
 }
 
 /// A run that violates a property, and that passes if the disabled rules are enabled.
@@ -90,8 +112,8 @@ pub struct Counterexample {
     pub node: Option<NodeId>,
     /// The time of the violation.
     pub at: Time,
-    /// The time of the decisive events: the violation itself, or the last fault for a liveness violation.
-    pub decisive: Time,
+    /// The explanation, in time order. It always includes the violation.
+    pub captions: Vec<Caption>,
 }
 
 /// Returns the URL of a rule's witness relative to the wasm module, or `None` if the rule has none.
@@ -109,6 +131,8 @@ struct TargetedSearch {
     protocol: ProtocolName,
     off: Vec<Rule>,
     plan: FaultPlan,
+    /// The next seed to consider.
+    seed: u64,
     runs: usize,
     events: u64,
     from: usize,
@@ -125,6 +149,12 @@ impl Searcher {
             SearchRequest::More | SearchRequest::Finish => {}
             SearchRequest::Witness { rule, scenario } => {
                 return SearchReply { runs: 0, from: 0, progress: ended(witness(&rule, &scenario)) };
+            }
+            SearchRequest::Explain(mut found) => {
+                if let Ok(scenario) = Scenario::from_toml(&found.scenario) {
+                    found.captions = captions::explain(&scenario, &found, &scenario.rules_off);
+                }
+                return SearchReply { runs: 0, from: 0, progress: SearchProgress::Explained(found) };
             }
         }
         let Some(mut hunt) = self.0.take() else {
@@ -144,7 +174,8 @@ impl Searcher {
 
 impl TargetedSearch {
     fn new(Scenario { protocol, rules_off: off, .. }: Scenario) -> Self {
-        Self { protocol, plan: targeted_search::plan_for(&off), off, runs: 0, events: 0, from: 0, shrinking: None }
+        let plan = targeted_search::plan_for(&off);
+        Self { protocol, plan, off, seed: 0, runs: 0, events: 0, from: 0, shrinking: None }
     }
 
     /// Does one slice of work. Returns whether there is more to do.
@@ -162,7 +193,12 @@ impl TargetedSearch {
         let nodes = if self.protocol.signs() { 4 } else { 5 };
         let end = self.events + SLICE_EVENTS;
         while self.events < end {
-            let scenario = generate(self.protocol, nodes, self.runs as u64, &self.plan, SHORTEST_RUN, &self.off);
+            let scenario = generate(self.protocol, nodes, self.seed, &self.plan, SHORTEST_RUN, &self.off);
+            self.seed += 1;
+            // A reader knows keys and values. The commands of the other state machines would need explaining.
+            if scenario.machine.kind != MachineKind::Kv {
+                continue;
+            }
             let Ok(outcome) = explore(&scenario) else { return false };
             self.runs += 1;
             self.events += outcome.events.max(1);
@@ -211,9 +247,9 @@ fn counterexample(mut scenario: Scenario, broken: &str, blamed: &[Rule]) -> Opti
     if !blamed.is_empty() && explore(&sound).ok()?.violates(broken) {
         return None;
     }
-    let decisive =
-        if broken == property::LIVENESS { Run::new(&scenario).ok()?.fault_free_period().begins } else { found.at };
     scenario.expect = vec![Expect { when: When::At(found.at), facts: vec![Fact::Violation(Some(broken.into()))] }];
-    let (property, detail) = (found.property, found.detail);
-    Some(Counterexample { scenario: scenario.to_toml(), property, detail, node: found.node, at: found.at, decisive })
+    let Violation { at, node, property, detail } = found;
+    let mut found = Counterexample { scenario: scenario.to_toml(), property, detail, node, at, captions: Vec::new() };
+    found.captions = captions::explain(&scenario, &found, blamed);
+    Some(found)
 }

@@ -6,6 +6,7 @@
 
 mod actions;
 mod bar_and_help;
+pub mod captions;
 mod inspectors;
 pub mod lanes;
 pub mod learn;

@@ -49,17 +49,27 @@ pub const METRICS: &str = "Both runs up to the cursor";
 /// Heading of the middle column of the metrics table.
 pub const UP_TO_CURSOR: &str = "up to the cursor";
 /// The name and definition of each metric.
-pub const MEASURES: [(&str, &str); 3] = [
+pub const MEASURES: [(&str, &str); 4] = [
     (
-        "Messages",
-        "All messages between nodes up to the cursor, including heartbeats and lost messages. Client requests and responses are not counted.",
+        "Messages per command",
+        "The messages that replicate commands, divided by the commands that clients have sent up to the cursor. Opening a session is a command too. Elections and heartbeats are not counted.",
     ),
-    ("Bytes", "The length of those messages in the wire format, with their signatures and without framing."),
+    (
+        "All messages",
+        "All messages between nodes up to the cursor, including lost ones. Client requests and responses are not counted.",
+    ),
+    ("Bytes", "The length of all messages in the wire format, with their signatures and without framing."),
     (
         "Commit latency",
         "The median time from a client's first attempt until it accepts the result. It covers completed requests that went through the log, except for opening a session.",
     ),
 ];
+/// The parts of the bar of all messages.
+pub const PURPOSES: [&str; 4] = ["replication", "election", "heartbeat", "other"];
+/// Shown in place of a metric that has no value yet.
+pub const NO_VALUE: &str = "–";
+/// Explains why there is no number of messages per command.
+pub const NO_COMMANDS: &str = "no command yet";
 /// Status of a run without property violations.
 pub const SAFE: &str = "No violations";
 /// The runs have more records than the page holds.
@@ -158,6 +168,27 @@ pub fn count(count: u64) -> String {
     if count < 1_000 { count.to_string() } else { format!("{},{:03}", self::count(count / 1_000), count % 1_000) }
 }
 
+/// Formats a number that is given in tenths. A whole number has no decimal.
+#[must_use]
+pub fn tenths(tenths: u64) -> String {
+    match tenths % 10 {
+        0 => count(tenths / 10),
+        rest => format!("{}.{rest}", count(tenths / 10)),
+    }
+}
+
+/// A protocol's names for the messages that propose a command, acknowledge it and commit it.
+#[must_use]
+pub fn phases(protocol: ProtocolName) -> [&'static str; 3] {
+    match protocol {
+        ProtocolName::Raft => ["AppendEntries", "reply", "commit"],
+        ProtocolName::Paxos => ["Accept", "Accepted", "Chosen"],
+        ProtocolName::Pbft => ["pre-prepare", "prepare", "commit"],
+        ProtocolName::HotStuff => ["proposal", "vote", "QC"],
+        ProtocolName::Hybrid => ["proposal", "vote", "commit"],
+    }
+}
+
 /// Formats a median latency and its sample size.
 #[must_use]
 pub fn latency(median: Option<TimeDelta>, requests: u64) -> (String, String) {
@@ -166,7 +197,7 @@ pub fn latency(median: Option<TimeDelta>, requests: u64) -> (String, String) {
         1 => "1 request".into(),
         _ => format!("median of {requests}"),
     };
-    (median.map_or_else(|| "–".into(), |median| clock(median.0 as f64)), behind)
+    (median.map_or_else(|| NO_VALUE.into(), |median| clock(median.0 as f64)), behind)
 }
 
 fn counted(count: u64, what: &str) -> String {

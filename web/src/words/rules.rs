@@ -1,17 +1,17 @@
 //! Text for the rule switches and the counterexample search.
 
 use quorumscope_core::rules::{Rule, RuleKind};
-use quorumscope_core::types::{NodeId, Time};
+use quorumscope_core::types::{ClientId, NodeId, Time};
 use quorumscope_lab::check::property;
 use quorumscope_lab::scenario::ProtocolName;
 
-use super::{joined, marks};
+use super::{captions, joined, marks};
 use crate::model::breaking::{Phase, PinOrigin, PinnedViolation, Search};
-use crate::source::targeted_search::Counterexample;
+use crate::source::targeted_search::{Counterexample, WITH_SHORT_WITNESS};
 
 mod catalogue;
 
-pub use catalogue::TOPICS;
+pub use catalogue::{RuleText, TOPICS, main};
 
 /// The button that opens the list.
 pub const RULES: &str = "Rules";
@@ -24,9 +24,15 @@ pub const INTRODUCTION: &str =
 pub const FIND: &str = "Find a counterexample";
 /// The button that cancels the search.
 pub const CANCEL: &str = "Cancel";
-/// The button that goes to the violation.
-pub const JUMP: &str = "Go to that moment";
-/// The button that plays the events before the violation.
+/// The heading of a protocol's main rules.
+pub const MAIN_HEADING: &str = "The main rules";
+/// The button that goes to the next caption.
+pub const NEXT: &str = "Next step";
+/// The button that searches for another counterexample than the witness.
+pub const SEARCH: &str = "Search random runs";
+/// Tooltip of the `SEARCH` button.
+pub const SEARCH_TITLE: &str = "Look for another counterexample among runs with random faults, and shrink it";
+/// The button that plays the counterexample from its opening.
 pub const REPLAY: &str = "Play it again";
 /// The button that shows both runs.
 pub const COMPARE: &str = "Compare on and off";
@@ -37,7 +43,7 @@ pub const WITNESS_TITLE: &str = "The scenario that the tests use to show that th
 /// Prefix of a disabled rule.
 pub const OFF: &str = "Off:";
 /// The tag of a rule that is needed only for liveness.
-pub const LIVENESS: &str = "liveness only";
+pub const LIVENESS: &str = "liveness";
 
 /// The simulator's name for a check that a node makes of itself. The violation's detail is the fact that should hold.
 const INVARIANT: &str = "broken invariant";
@@ -55,6 +61,12 @@ pub fn description(rule: Rule) -> (&'static str, &'static str) {
 #[must_use]
 pub fn off(count: usize) -> String {
     format!("{} off", counted(count, "rule"))
+}
+
+/// The label of the `count` folded rules, of which `off` are off.
+#[must_use]
+pub fn more(count: usize, off: usize) -> String {
+    if off == 0 { format!("{count} more rules") } else { format!("{count} more rules, {off} off") }
 }
 
 /// The heading of the list.
@@ -135,14 +147,24 @@ pub fn happens(found: &Counterexample) -> String {
     template.replace('#', &node)
 }
 
-/// Returns the checker's message, with abbreviations such as "t2" expanded. Empty if [`happens`] already includes it.
+/// Returns the checker's message, with clients' names and with abbreviations such as "t2" expanded. Empty if
+/// [`happens`] already includes it.
 #[must_use]
 pub fn detail(found: &Counterexample, protocol: ProtocolName) -> String {
-    let written_out = |word: &str| match word.split_once('t') {
-        Some((open @ ("" | "("), number)) if number.starts_with(|letter: char| letter.is_ascii_digit()) => {
-            format!("{open}{} {number}", protocol.presentation().era)
+    let mut is_quoted = false;
+    let written_out = |word: &str| {
+        // A quoted command holds keys and values, which must not be expanded.
+        let was_quoted = is_quoted || word.contains('“');
+        is_quoted = was_quoted && !word.contains('”');
+        let client = word.strip_prefix('c').and_then(|rest| rest.strip_suffix("'s")?.parse().ok());
+        match (client, word.split_once('t')) {
+            _ if was_quoted => word.to_owned(),
+            (Some(number), _) => format!("{}'s", captions::client(ClientId(number))),
+            (None, Some((open @ ("" | "("), number))) if number.starts_with(|letter: char| letter.is_ascii_digit()) => {
+                format!("{open}{} {number}", protocol.presentation().era)
+            }
+            (None, _) => word.to_owned(),
         }
-        _ => word.to_owned(),
     };
     match found.property.as_str() {
         INVARIANT => String::new(),
@@ -160,10 +182,13 @@ pub fn origin(pin: &PinnedViolation) -> String {
         PinOrigin::Search { runs, from } => {
             let left = pin.scenario.steps().len();
             let shrunk =
-                if left < from { format!(", and shrank it from {from} steps to {left}") } else { String::new() };
-            format!("The search found this run on attempt {runs}{shrunk}.")
+                if left < from { format!(", and shrank the run from {from} steps to {left}") } else { String::new() };
+            format!("The search found a violation on attempt {runs}{shrunk}.")
         }
         PinOrigin::Expected => "This run's scenario expects this violation.".into(),
+        PinOrigin::Witness { runs: 0 } if pin.blamed.iter().any(|rule| WITH_SHORT_WITNESS.contains(rule)) => {
+            "This is the rule's witness: a hand-written scenario, simulated just now.".into()
+        }
         PinOrigin::Witness { runs: 0 } => "This is the rule's witness, a scenario from the tests.".into(),
         PinOrigin::Witness { runs } => {
             format!("The search found no violation in {}, so the page plays the rule's witness.", counted(runs, "run"))

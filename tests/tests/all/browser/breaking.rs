@@ -13,14 +13,16 @@ fn disabling_rule_plays_counterexample() {
         page.click_on("#rules [data-rule='raft.majority-quorum']").await;
         page.click_on("#rules [data-rule='raft.up-to-date-check']").await;
         page.click("find-from-list").await;
+        page.wait_for(&format!("{ORIGIN} === 'witness' && !document.querySelector('.computing')")).await;
+
+        page.click("search-runs").await;
         // The first seed fails, so the result does not depend on the machine's speed.
         page.wait_for(&format!("{ORIGIN} === 'search'")).await;
         assert!(text(page, "[data-testid=pin]").await.contains("Leader completeness"));
 
         page.click("play-witness").await;
         page.wait_for(&format!("{ORIGIN} === 'witness' && !document.querySelector('.computing')")).await;
-        page.wait_for("return document.querySelector('.app.playing, .breaking.reached') !== null").await;
-        page.click_on(".breaking .doing button").await;
+        page.click_on(".captions button[data-kind=violation]").await;
         page.wait_for("return document.querySelector('.breaking.reached') !== null").await;
         assert!(text(page, "[data-testid=checks] .bad").await.contains("Leader completeness"));
         page.screenshot("wide-dark-breaking").await;

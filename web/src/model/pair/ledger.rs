@@ -9,6 +9,8 @@ use quorumscope_core::types::{ClientId, RequestNumber, Time, TimeDelta};
 use quorumscope_core::wire::encode_message;
 use quorumscope_lab::trace::timeline::Timeline;
 
+use super::Traffic;
+
 /// A client's first operation. It waits for the first election, so it is excluded from commit latency.
 const OPENS_SESSION: &str = "open a session";
 
@@ -18,14 +20,42 @@ const READ_SUFFIXES: [&str; 3] = [" (read index)", " (lease)", " (stale)"];
 /// The totals of a run at one position.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
-    /// The number of node-to-node messages sent, including lost ones.
-    pub messages: u64,
+    /// The number of node-to-node messages sent, including lost ones, indexed by [`Traffic`].
+    pub messages: [u64; Traffic::COUNT],
+    /// The number of requests for the log that clients have sent, including those that open a session.
+    pub commands: u64,
     /// The total encoded size of those messages, without framing.
     pub bytes: u64,
     /// The number of requests that went through the log and whose client has accepted the result.
     pub committed: u64,
     /// The median time from first attempt to accepted result of those requests (the lower median for an even count).
     pub latency: Option<TimeDelta>,
+}
+
+impl Tally {
+    /// The number of messages with this purpose.
+    #[must_use]
+    pub fn sent(&self, traffic: Traffic) -> u64 {
+        self.messages[traffic as usize]
+    }
+
+    /// The number of messages that replicate commands.
+    #[must_use]
+    pub fn replication(&self) -> u64 {
+        Traffic::REPLICATION.into_iter().map(|traffic| self.sent(traffic)).sum()
+    }
+
+    /// The number of all messages.
+    #[must_use]
+    pub fn total(&self) -> u64 {
+        self.messages.iter().sum()
+    }
+
+    /// `messages` divided by the number of commands, rounded to tenths. `None` if there is no command yet.
+    #[must_use]
+    pub fn tenths_per_command(&self, messages: u64) -> Option<u64> {
+        (messages * 10 + self.commands / 2).checked_div(self.commands)
+    }
 }
 
 /// A client's request. Positions lie right after a record, and include the records that a timeline has dropped.
@@ -55,7 +85,9 @@ pub(super) struct Ledger {
     /// The number of records read.
     read: u64,
     /// For each sent message in the timeline: its position, and the cumulative message and byte counts.
-    sent: VecDeque<(u64, u64, u64)>,
+    sent: VecDeque<(u64, [u64; Traffic::COUNT], u64)>,
+    /// For each request that opens a session: its position, its client and its number.
+    sessions: Vec<(u64, ClientId, RequestNumber)>,
     pub(super) requests: Vec<Request>,
     pub(super) replies: Vec<Reply>,
 }
@@ -73,6 +105,7 @@ impl Ledger {
         let (dropped, end) = (timeline.dropped(), timeline.dropped() + timeline.len());
         if end < self.read {
             self.sent.retain(|(position, ..)| *position <= end);
+            self.sessions.retain(|(position, ..)| *position <= end);
             self.requests.retain(|request| request.position <= end);
             self.replies.retain(|reply| reply.position <= end);
         }
@@ -80,10 +113,17 @@ impl Ledger {
             let Some(record) = timeline.record(position - 1 - dropped) else { continue };
             match &record.body {
                 Body::Sent { message, .. } => {
-                    let (_, messages, bytes) = self.sent.back().copied().unwrap_or_default();
-                    self.sent.push_back((position, messages + 1, bytes + encode_message(message).len() as u64));
+                    let (_, mut messages, bytes) = self.sent.back().copied().unwrap_or_default();
+                    messages[Traffic::of(message, record, timeline) as usize] += 1;
+                    self.sent.push_back((position, messages, bytes + encode_message(message).len() as u64));
                 }
                 // A client may send the same attempt to several nodes.
+                Body::Asked { client, number, operation, attempt: 1, .. }
+                    if operation == OPENS_SESSION
+                        && self.sessions.last().is_none_or(|last| (last.1, last.2) != (*client, *number)) =>
+                {
+                    self.sessions.push((position, *client, *number));
+                }
                 Body::Asked { client, number, operation, attempt: 1, .. }
                     if operation != OPENS_SESSION && self.find(*client, *number).is_none() =>
                 {
@@ -133,6 +173,9 @@ impl Ledger {
             .map(|(reply, request)| (reply.at - request.sent_at).0)
             .collect();
         let latency = times.len().checked_sub(1).map(|last| TimeDelta(*times.select_nth_unstable(last / 2).1));
-        Tally { messages, bytes, committed: times.len() as u64, latency }
+        let requests = self.requests.iter().take_while(|request| request.position <= position);
+        let sessions = self.sessions.partition_point(|(sent, ..)| *sent <= position);
+        let commands = (sessions + requests.filter(|request| request.plain() == request.operation).count()) as u64;
+        Tally { messages, commands, bytes, committed: times.len() as u64, latency }
     }
 }

@@ -32,12 +32,14 @@ mod opening;
 mod setup;
 #[cfg(test)]
 mod tests;
+mod traffic;
 mod translate;
 
 pub use difference::Difference;
 use ledger::Ledger;
 pub use ledger::Tally;
 pub use setup::{ScenarioChange, ScenarioDiff};
+pub use traffic::Traffic;
 
 /// Limits for the divergence search: how far to simulate beyond the last step, and the latest time to simulate to.
 const SEARCHED: (Micros, Micros) = (5_000_000.0, 60_000_000.0);

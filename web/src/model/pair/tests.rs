@@ -214,17 +214,45 @@ fn metrics_match_independent_runs() {
                 })
                 .collect();
             times.sort();
+            let operations = run.cursor.view.clients.values().flat_map(|client| &client.operations);
+            let tally = pair(&page).tallies[side];
             let expected = Tally {
-                messages: sizes.len() as u64,
+                messages: tally.messages,
+                commands: operations.filter(|it| !it.operation.ends_with("(read index)")).count() as u64,
                 bytes: sizes.iter().sum::<usize>() as u64,
                 committed: times.len() as u64,
                 latency: times.get(times.len().saturating_sub(1) / 2).copied(),
             };
-            assert_eq!(pair(&page).tallies[side], expected, "side {side} at {time}");
+            assert_eq!((tally, tally.total()), (expected, sizes.len() as u64), "side {side} at {time}");
         }
     }
     page.run(Action::ToEnd);
     assert_eq!(pair(&page).tallies.map(|tally| tally.committed), [3, 4]);
+}
+
+/// With n = 5, a command takes 2(n − 1) = 8 messages in Raft and 2n(n − 1) = 40 in PBFT. Elections and heartbeats make
+/// Raft's total the larger one.
+#[test]
+fn messages_per_command_match_papers() {
+    let mut page = at(scenarios::by_name("Log replication").expect("a scenario").toml, 0.0);
+    does(&mut page, PairAction::Open(CompareWith::Protocol(ProtocolName::Pbft)));
+    page.run(Action::Seek(590_000.0));
+    let [raft, pbft] = pair(&page).tallies;
+    let per_command = |tally: Tally| Traffic::REPLICATION.map(|traffic| tally.tenths_per_command(tally.sent(traffic)));
+    assert_eq!(per_command(raft), [40, 40, 0].map(Some), "{raft:?}");
+    assert_eq!(per_command(pbft), [40, 160, 200].map(Some), "{pbft:?}");
+    assert!(raft.sent(Traffic::Election) > 0 && raft.sent(Traffic::Heartbeat) > 0, "{raft:?}");
+    assert!(raft.total() > pbft.total(), "{raft:?} {pbft:?}");
+}
+
+#[test]
+fn every_protocol_has_proposals_and_votes() {
+    for protocol in ProtocolName::ALL.into_iter().filter(|protocol| *protocol != ProtocolName::Raft) {
+        let mut page = under(protocol);
+        page.run(Action::Seek(690_000.0));
+        let tally = pair(&page).tallies[1];
+        assert!(tally.sent(Traffic::Proposal) > 0 && tally.sent(Traffic::Vote) > 0, "{}: {tally:?}", protocol.name());
+    }
 }
 
 #[test]

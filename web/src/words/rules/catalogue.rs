@@ -1,9 +1,43 @@
 //! Every rule in plain words, with its source. The sentences are those of `docs/reference/rules.md`.
 
 use quorumscope_core::rules::Rule;
+use quorumscope_lab::scenario::ProtocolName;
 
 /// A rule, its description and its citation. The citation is empty if no paper states the rule.
 pub type RuleText = (Rule, &'static str, &'static str);
+
+/// The rules on which the papers' arguments rest, in the order in which the papers introduce them.
+const MAIN: [Rule; 24] = [
+    Rule::MajorityQuorum,
+    Rule::OneVotePerTerm,
+    Rule::RandomizedTimeout,
+    Rule::ConsistencyCheck,
+    Rule::UpToDateCheck,
+    Rule::CommitOwnTermOnly,
+    Rule::PaxosHighestBallotWins,
+    Rule::PaxosCountOneBallot,
+    Rule::PaxosRandomBackOff,
+    Rule::PaxosPersistPromise,
+    Rule::PaxosPersistAccepted,
+    Rule::PbftQuorum,
+    Rule::PbftOneDigestPerSlot,
+    Rule::PbftCommitAfterPrepared,
+    Rule::PbftViewChangeKeepsPrepared,
+    Rule::PbftTimerGrows,
+    Rule::HotStuffQuorum,
+    Rule::HotStuffVoteOncePerView,
+    Rule::HotStuffSafeNode,
+    Rule::HotStuffConsecutiveViews,
+    Rule::HybridQuorum,
+    Rule::HybridTwoRounds,
+    Rule::HybridVoteShowsCertificate,
+    Rule::HybridStopEndsAcks,
+];
+
+/// The main rules of `protocol`, which the list shows first. The hybrid also has PBFT's rules, but lists only its own.
+pub fn main(protocol: ProtocolName) -> impl Iterator<Item = Rule> {
+    MAIN.into_iter().filter(move |rule| ProtocolName::of_rule(*rule) == protocol)
+}
 
 /// The rules by topic. Within a protocol, the best known come first.
 #[rustfmt::skip]
@@ -132,7 +166,7 @@ pub const TOPICS: &[(&str, &[RuleText])] = &[
         (Rule::PbftQuorum, "Prepared, committed, stable and a new view need ⌊(n+f)/2⌋ + 1 replicas.", "PBFT §4.2–§4.4"),
         (Rule::PbftOneDigestPerSlot, "A backup accepts one batch for a view and sequence number.", "PBFT §4.2"),
         (Rule::PbftVotesMatchDigest, "Only prepares and commits for the accepted batch are counted.", "PBFT §4.2"),
-        (Rule::PbftCommitAfterPrepared, "A replica commits only what is prepared.", "PBFT §4.2"),
+        (Rule::PbftCommitAfterPrepared, "A replica sends its commit only for a batch that it has prepared.", "PBFT §4.2"),
         (Rule::PbftPersistBeforePrepare, "A replica stores a batch before it sends its prepare.", "PBFT §4.2"),
         (Rule::PbftPersistBeforeCommit,
             "The proof that a batch is prepared is durable before the commit is sent.",
@@ -162,7 +196,7 @@ pub const TOPICS: &[(&str, &[RuleText])] = &[
             "A replica votes for a block that follows its locked block or brings a later certificate.",
             "HotStuff, Algorithm 1"),
         (Rule::HotStuffConsecutiveViews,
-            "A block is committed by three certified blocks whose views follow each other.",
+            "A block is committed by three QCs from consecutive views.",
             "HotStuff §5"),
         (Rule::HotStuffVoteOncePerView, "A replica votes at most once per view.", "HotStuff §4, Algorithm 2"),
         (Rule::HotStuffPersistBeforeVote,
@@ -250,6 +284,16 @@ pub const TOPICS: &[(&str, &[RuleText])] = &[
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_protocol_has_a_few_main_rules() {
+        for protocol in ProtocolName::ALL {
+            assert!((4..=6).contains(&main(protocol).count()), "{}", protocol.name());
+        }
+        for rule in crate::source::targeted_search::WITH_SHORT_WITNESS {
+            assert!(MAIN.contains(&rule), "{}", rule.name());
+        }
+    }
 
     #[test]
     fn catalogue_lists_each_rule_once_matching_docs() {

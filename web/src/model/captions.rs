@@ -1,0 +1,91 @@
+//! Plays a counterexample from caption to caption.
+//!
+//! Playback holds still at each caption so that it can be read, and pauses at the last one. It speeds up between
+//! captions that are far apart, so a long run takes about as long to watch as a short one.
+
+use super::breaking::PinnedViolation;
+use super::cursor::CursorPosition;
+use super::{Effect, Model};
+use crate::scene::motion::Micros;
+
+/// A run opens this long before its first caption, in milliseconds of playback: about eight message delays.
+const OPENING_MS: f64 = 8_000.0;
+/// How long playback holds still at a caption, in milliseconds.
+const HOLD_MS: f64 = 2_000.0;
+/// The last this many milliseconds before a caption play at the normal speed.
+const APPROACH_MS: f64 = 4_000.0;
+/// The rest of the way from the previous caption takes at most this many milliseconds.
+const TRANSIT_MS: f64 = 4_000.0;
+
+impl PinnedViolation {
+    /// The times of the captions, in order.
+    fn times(&self) -> impl DoubleEndedIterator<Item = Micros> {
+        self.found.captions.iter().map(|caption| caption.at.0 as f64)
+    }
+
+    /// The number of captions up to and including `time`.
+    #[must_use]
+    pub fn captions_by(&self, time: Micros) -> usize {
+        self.times().take_while(|at| *at <= time).count()
+    }
+
+    /// The cursor position shortly before the first caption.
+    pub(super) fn opening(&self) -> CursorPosition {
+        let first = self.times().next().unwrap_or_default();
+        CursorPosition { time: (first - self.scenario.speed().span(OPENING_MS)).max(0.0), position: None }
+    }
+
+    /// The duration that the timeline shows at first: the captions fill a little more than half of it.
+    pub(super) fn window(&self) -> Micros {
+        let last = self.times().next_back().unwrap_or_default();
+        ((last - self.opening().time) * 1.7).max(self.scenario.speed().span(OPENING_MS))
+    }
+}
+
+impl Model {
+    /// Pauses at the caption with this index.
+    pub(super) fn go_to_caption(&mut self, index: usize) -> Vec<Effect> {
+        let Some(at) = self.pin().and_then(|pin| pin.times().nth(index)) else { return Vec::new() };
+        // Stopping now would abandon the run that is still being computed.
+        if self.computing().is_some() {
+            return Vec::new();
+        }
+        self.halt();
+        self.breaking.autoplay = false;
+        self.seek(at)
+    }
+
+    /// Adjusts a frame of `elapsed_ms` that would move the cursor to `time`.
+    pub(super) fn paced_by_captions(&mut self, time: Micros, elapsed_ms: f64) -> Micros {
+        let now = self.cursor.time;
+        let Some(pin) = self.pin().filter(|_| self.pair.is_none()) else { return time };
+        let Some(next) = pin.times().find(|at| *at > now) else { return time };
+        let previous = pin.times().rfind(|at| *at <= now).unwrap_or(pin.opening().time);
+        if self.breaking.hold_ms > 0.0 {
+            self.breaking.hold_ms -= elapsed_ms;
+            return now;
+        }
+        // A speed that the user has chosen is left alone.
+        if self.speed != self.scenario.speed() {
+            return time.min(next);
+        }
+        let approach = next - self.speed.span(APPROACH_MS);
+        let in_transit = now + (approach - previous) * elapsed_ms / TRANSIT_MS;
+        time.max(in_transit.min(approach)).min(next)
+    }
+
+    /// Runs after a frame moved the cursor from `before`. Holds at a caption that it has reached, or pauses at the
+    /// last.
+    pub(super) fn follow_captions(&mut self, before: Micros) -> Vec<Effect> {
+        let Some(pin) = self.pin() else { return Vec::new() };
+        let reached = pin.captions_by(self.cursor.time);
+        if reached == pin.captions_by(before) {
+            return Vec::new();
+        }
+        if reached == pin.found.captions.len() {
+            return self.go_to_caption(reached - 1);
+        }
+        self.breaking.hold_ms = HOLD_MS;
+        Vec::new()
+    }
+}

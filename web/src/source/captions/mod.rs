@@ -1,0 +1,188 @@
+//! Explains a counterexample in at most five captions.
+//!
+//! Every caption is derived from the records of the run. `rule` finds the moment at which the disabled rule would have
+//! acted, and `values` finds the conflicting commits and the write that a client lost. The remaining captions go to the
+//! last leader change and the last fault before the violation.
+
+use quorumscope_core::record::{Body, Record, Role};
+use quorumscope_core::rules::Rule;
+use quorumscope_core::small_sort;
+use quorumscope_core::types::{RecordId, Time, TimeDelta};
+use quorumscope_lab::check::property;
+use quorumscope_lab::scenario::{ProtocolName, Run, Scenario};
+use quorumscope_lab::trace::explanation;
+use quorumscope_lab::trace::timeline::Timeline;
+use quorumscope_lab::view::View;
+use serde::{Deserialize, Serialize};
+
+use super::targeted_search::Counterexample;
+use crate::words::{captions as words, rules};
+
+mod rule;
+#[cfg(test)]
+mod tests;
+mod values;
+
+/// The maximum number of captions of one counterexample.
+pub const MAX_CAPTIONS: usize = 5;
+/// How long the run is followed after its violation. A client often notices the damage later than the checker.
+const AFTERMATH: TimeDelta = TimeDelta::from_millis(1_000);
+/// The run is recorded in slices of this length, so that `MAX_RECORDS` can end it early.
+const SLICE: TimeDelta = TimeDelta::from_millis(500);
+/// A run with more records gets only the caption of its violation. This bounds the memory.
+const MAX_RECORDS: usize = 200_000;
+
+/// One step in the explanation of a counterexample.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Caption {
+    /// The time at which the text has become true.
+    pub at: Time,
+    /// The caption's role in the explanation.
+    pub kind: CaptionKind,
+    /// One or two sentences.
+    pub text: String,
+}
+
+/// The role of a caption. Captions with the same time appear in this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum CaptionKind {
+    /// A commit, a leader change or a fault that leads to the violation.
+    Context,
+    /// The moment at which the disabled rule would have acted.
+    Rule,
+    /// The violation that the checker reports.
+    Violation,
+    /// The damage as a client sees it.
+    Client,
+}
+
+impl Caption {
+    /// The caption of the violation itself, which needs no records.
+    #[must_use]
+    pub fn of_violation(found: &Counterexample, protocol: ProtocolName) -> Self {
+        let detail = rules::detail(found, protocol);
+        let text = if detail.is_empty() { rules::happens(found) } else { detail };
+        Self { at: found.at, kind: CaptionKind::Violation, text }
+    }
+}
+
+/// Runs `scenario` and explains its violation `found`, which the rules `blamed` would have prevented.
+///
+/// Returns one to [`MAX_CAPTIONS`] captions in time order. One of them is the violation.
+#[must_use]
+pub fn explain(scenario: &Scenario, found: &Counterexample, blamed: &[Rule]) -> Vec<Caption> {
+    let mut captions = vec![Caption::of_violation(found, scenario.protocol)];
+    let Some(mut history) = History::record(scenario, found.at + AFTERMATH) else { return captions };
+    let [first, second, loss] = values::captions(&mut history);
+    let rule = rule::caption(&mut history, scenario, blamed, found.at);
+    // If leaders rotate, the one that matters is the one under which the rule would have acted.
+    let rotates = scenario.protocol.presentation().rotates;
+    let leader = last_leader_change(&history, rule.as_ref().filter(|_| rotates).map_or(found.at, |rule| rule.at));
+    // A leader that goes on to commit the first value before the violation is only part of the setup.
+    let leader = leader.filter(|leader| first.as_ref().is_none_or(|first| !(leader.at..found.at).contains(&first.at)));
+    let fault = last_fault(&history, found.at);
+    captions.extend(rule);
+    captions.extend(client_at_violation(&mut history, found).or(loss));
+    for context in [first, leader, second, fault].into_iter().flatten() {
+        if captions.len() < MAX_CAPTIONS && captions.iter().all(|caption| caption.at != context.at) {
+            captions.push(context);
+        }
+    }
+    small_sort::sort(&mut captions, |a, b| (a.at, a.kind) < (b.at, b.kind));
+    captions
+}
+
+/// The records of a run, from its start. A position is an index into `records`.
+struct History {
+    records: Vec<Record>,
+    /// The same records, for views and lookups.
+    timeline: Timeline,
+}
+
+impl History {
+    /// Runs `scenario` up to `until`. Returns `None` if it cannot run or has too many records.
+    fn record(scenario: &Scenario, until: Time) -> Option<Self> {
+        let mut run = Run::new(&Scenario { until: until + SLICE, ..scenario.clone() }).ok()?;
+        // The page runs scenarios in the same way.
+        run.set_lenient(true);
+        let mut records = Vec::new();
+        let mut now = Time(0);
+        while now < until {
+            now = until.min(now + SLICE);
+            run.run_until(now);
+            records.extend(run.take_records());
+            if records.len() > MAX_RECORDS {
+                return None;
+            }
+        }
+        let mut timeline = Timeline::new();
+        timeline.push(records.clone());
+        (timeline.dropped() == 0).then_some(Self { records, timeline })
+    }
+
+    /// The number of records up to and including `time`.
+    fn end_of(&self, time: Time) -> usize {
+        self.records.partition_point(|record| record.at <= time)
+    }
+
+    /// The cluster's state just before the record at `position`.
+    fn view_before(&mut self, position: usize) -> &View {
+        self.timeline.view_at(position as u64)
+    }
+
+    fn find(&self, id: RecordId) -> Option<&Record> {
+        self.timeline.record(self.timeline.find(id)?)
+    }
+
+    /// The sentence that the inspector shows for `record`.
+    fn sentence(&self, record: &Record) -> String {
+        explanation::explain(record, self.timeline.protocol(), |id| self.find(id)).sentence
+    }
+}
+
+/// For a property that is judged by responses: the response that violates it, or the request that has waited longest.
+fn client_at_violation(history: &mut History, found: &Counterexample) -> Option<Caption> {
+    let view = history.view_before(history.end_of(found.at));
+    let mut operations = view
+        .clients
+        .iter()
+        .flat_map(|(client, view)| view.operations.iter().map(move |operation| (*client, operation)));
+    let text = match found.property.as_str() {
+        property::LINEARIZABILITY => operations.find_map(|(client, operation)| {
+            let (_, _, result) = operation.completion.as_ref().filter(|(at, ..)| *at == found.at)?;
+            Some(words::impossible_response(client, &operation.operation, result))
+        }),
+        property::LIVENESS => operations
+            .filter(|(_, operation)| operation.completion.is_none())
+            .min_by_key(|(_, operation)| operation.invoked_at)
+            .map(|(client, operation)| words::still_waiting(client, &operation.operation, operation.invoked_at)),
+        _ => None,
+    };
+    Some(Caption { at: found.at, kind: CaptionKind::Client, text: text? })
+}
+
+/// The last node to become leader before the time `before`.
+fn last_leader_change(history: &History, before: Time) -> Option<Caption> {
+    let protocol = history.timeline.protocol();
+    let mut leaders = Vec::new();
+    let mut last = None;
+    for record in history.records.iter().take_while(|record| record.at < before) {
+        if let (Body::Status(status), Some(node)) = (&record.body, record.node)
+            && status.role == Role::Leader
+            && !leaders.contains(&(node, status.term))
+        {
+            leaders.push((node, status.term));
+            last = Some((record.at, node, status.term));
+        }
+    }
+    // A leader that the protocol starts with is not a change.
+    let (at, node, term) = last.filter(|(at, ..)| at.0 > 0)?;
+    Some(Caption { at, kind: CaptionKind::Context, text: words::leads(node, term, protocol) })
+}
+
+/// The last crash, link change or Byzantine node before the time `before`.
+fn last_fault(history: &History, before: Time) -> Option<Caption> {
+    let is_fault = |body: &Body| matches!(body, Body::Crashed { .. } | Body::LinksCut { .. } | Body::Lies { .. });
+    let record = history.records.iter().rfind(|record| record.at < before && is_fault(&record.body))?;
+    Some(Caption { at: record.at, kind: CaptionKind::Context, text: history.sentence(record) })
+}

@@ -1,0 +1,151 @@
+//! Finds two different values that honest nodes commit at one index, and the write that is lost by it.
+
+use std::sync::Arc;
+
+use litemap::LiteMap;
+use quorumscope_core::entry::{Entry, EntryKind};
+use quorumscope_core::machine::any::AnyCommand;
+use quorumscope_core::machine::kv::Operation;
+use quorumscope_core::machine::session::Payload;
+use quorumscope_core::record::{Body, Record, Verdict};
+use quorumscope_core::small_sort;
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Time};
+
+use super::{Caption, CaptionKind, History};
+use crate::words::captions as words;
+
+/// An entry that an honest node has committed and applied.
+struct Commit {
+    at: Time,
+    node: NodeId,
+    entry: Arc<Entry>,
+}
+
+/// A client's request.
+type RequestId = (ClientId, RequestNumber);
+
+/// Returns the captions of the first value, the second value and the lost write, as far as the run has them.
+pub(super) fn captions(history: &mut History) -> [Option<Caption>; 3] {
+    let commits = commits(history);
+    let conflicts = conflicts(&commits);
+    // Two writes are easier to tell apart than a write and a no-op.
+    let writes = |pair: &&[&Commit; 2]| pair.iter().filter(|commit| write(&commit.entry).is_some()).count();
+    let Some([first, second]) = conflicts.iter().rev().max_by_key(writes) else { return [None, None, None] };
+    let protocol = history.timeline.protocol();
+    let context = |at, text| Some(Caption { at, kind: CaptionKind::Context, text });
+    let acknowledged = acknowledged(&history.records, &first.entry).filter(|at| (first.at..second.at).contains(at));
+    let loss = lost_write(&history.records, &commits, &conflicts);
+    // The caption of the loss already names a no-op that replaces a write.
+    let adds_nothing = loss.is_some() && write(&second.entry).is_none();
+    [
+        match acknowledged {
+            Some(at) => context(at, words::acknowledged(first.node, &first.entry, protocol)),
+            None => context(first.at, words::commits(first.node, &first.entry, protocol)),
+        },
+        context(second.at, words::commits_other((second.node, &second.entry), (first.node, &first.entry), protocol))
+            .filter(|_| !adds_nothing),
+        loss,
+    ]
+}
+
+/// Lists each honest node's first commit at each index, in time order.
+fn commits(history: &mut History) -> Vec<Commit> {
+    let mut commits = Vec::new();
+    let mut applied = LiteMap::<NodeId, LogIndex>::new();
+    for (position, record) in history.records.iter().enumerate() {
+        let (Body::AppliedThrough { through, .. }, Some(node)) = (&record.body, record.node) else { continue };
+        let before = applied.get(&node).copied().unwrap_or_default();
+        applied.insert(node, before.max(*through));
+        let view = history.timeline.view_at(position as u64);
+        let Some(state) = view.nodes.get(&node).filter(|state| !state.is_byzantine) else { continue };
+        let entries = (before.0 + 1..=through.0).filter_map(|index| state.entry(LogIndex(index)));
+        let whole = entries.filter(|entry| entry.kind != EntryKind::Elided);
+        commits.extend(whole.map(|entry| Commit { at: record.at, node, entry: Arc::clone(entry) }));
+    }
+    commits
+}
+
+/// Pairs the first commit at each index with every later one that has a different content.
+fn conflicts(commits: &[Commit]) -> Vec<[&Commit; 2]> {
+    let mut firsts = LiteMap::<LogIndex, &Commit>::new();
+    let mut conflicts = Vec::new();
+    for commit in commits {
+        match firsts.get(&commit.entry.index) {
+            None => _ = firsts.insert(commit.entry.index, commit),
+            Some(first) if !is_same_request(&first.entry, &commit.entry) => conflicts.push([*first, commit]),
+            Some(_) => {}
+        }
+    }
+    conflicts
+}
+
+/// Whether two entries hold the same request. Their terms and log times may differ.
+fn is_same_request(one: &Entry, other: &Entry) -> bool {
+    one.kind == other.kind && (one.client, one.number) == (other.client, other.number)
+}
+
+/// The command of an entry, if it changes the state machine.
+fn write(entry: &Entry) -> Option<AnyCommand> {
+    let payload = Payload::decode(&entry.payload).filter(|_| entry.kind == EntryKind::Command)?;
+    let Payload::Command { command, .. } = payload else { return None };
+    AnyCommand::decode(&command).filter(|command| command.queried_name().is_none())
+}
+
+/// The time and the result of the successful response to `request`.
+fn response(records: &[Record], request: RequestId) -> Option<(Time, &str)> {
+    records.iter().find_map(|record| match &record.body {
+        Body::Told { client, number, verdict: Verdict::Ok, result } if (*client, *number) == request => {
+            Some((record.at, result.as_str()))
+        }
+        _ => None,
+    })
+}
+
+/// The time at which the client was told that the write in `entry` succeeded.
+fn acknowledged(records: &[Record], entry: &Entry) -> Option<Time> {
+    write(entry)?;
+    Some(response(records, (entry.client, entry.number))?.0)
+}
+
+/// Describes the committed write that the most nodes have replaced with another entry. A write whose client was told
+/// that it succeeded takes precedence.
+fn lost_write(records: &[Record], commits: &[Commit], conflicts: &[[&Commit; 2]]) -> Option<Caption> {
+    /// Later conflicts usually follow from the first ones, and each costs a pass over the records.
+    const MAX_CONFLICTS: usize = 16;
+    let candidates = conflicts.iter().take(MAX_CONFLICTS).flat_map(|[one, other]| [(one, other), (other, one)]);
+    let losses = candidates.filter_map(|(lost, kept)| {
+        write(&lost.entry)?;
+        let told = acknowledged(records, &lost.entry);
+        let has_lost = |node| commits.iter().any(|it| it.node == node && is_same_request(&it.entry, &lost.entry));
+        let replaces = |commit: &&Commit| {
+            commit.entry.index == kept.entry.index
+                && is_same_request(&commit.entry, &kept.entry)
+                && !has_lost(commit.node)
+        };
+        let rivals: Vec<&Commit> = commits.iter().filter(replaces).collect();
+        let at = rivals.last()?.at.max(told.unwrap_or(lost.at));
+        Some((lost, &kept.entry, small_sort::distinct(rivals.iter().map(|rival| rival.node)), told, at))
+    });
+    let (lost, kept, nodes, told, at) =
+        losses.rev().max_by_key(|(_, _, nodes, told, _)| (told.is_some(), nodes.len()))?;
+    let text = words::lost((lost.node, &lost.entry), told.is_some(), (&nodes, kept));
+    let (at, text) = match stale_read(records, &lost.entry, told.unwrap_or(lost.at)) {
+        Some((read_at, read)) => (at.max(read_at), format!("{text} {read}")),
+        None => (at, text),
+    };
+    Some(Caption { at, kind: CaptionKind::Client, text })
+}
+
+/// Describes the next operation on the key of the write `lost` from the time `since` on, if it is a read that misses
+/// the write.
+fn stale_read(records: &[Record], lost: &Entry, since: Time) -> Option<(Time, String)> {
+    let AnyCommand::Kv(Operation::Set { key, value }) = write(lost)? else { return None };
+    // Records spell operations as scenario files do: the verb, then the key.
+    let (request, verb) = records.iter().filter(|record| record.at >= since).find_map(|record| {
+        let Body::Asked { client, number, operation, attempt: 1, .. } = &record.body else { return None };
+        let (verb, rest) = operation.split_once(' ')?;
+        (rest.split(' ').next() == Some(key.as_str())).then_some(((*client, *number), verb))
+    })?;
+    let (at, result) = response(records, request).filter(|(_, result)| verb == "get" && *result != value)?;
+    Some((at, words::reads(request.0, &key, result)))
+}

@@ -1,0 +1,219 @@
+//! Text for the captions that explain a counterexample.
+
+use quorumscope_core::entry::{Entry, EntryKind};
+use quorumscope_core::protocols::paxos::Vote;
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, Sequence, Term, Time};
+use quorumscope_lab::scenario::ProtocolName;
+use quorumscope_lab::trace::view_model::{self, EntryClass};
+
+use super::{joined, marks};
+use crate::source::captions::CaptionKind;
+
+/// Accessible name of the list of captions.
+pub const LIST: &str = "How it goes wrong";
+/// Shown in place of a caption until the cursor reaches the first one.
+pub const NOT_YET: &str = "Nothing has gone wrong yet.";
+
+/// The label in front of a caption; empty if it needs none.
+#[must_use]
+pub fn label(kind: CaptionKind) -> &'static str {
+    match kind {
+        CaptionKind::Context => "",
+        CaptionKind::Rule => "Rule off:",
+        CaptionKind::Violation => "Violation:",
+        CaptionKind::Client => "Client:",
+    }
+}
+
+/// A client's name, as in the picture.
+#[must_use]
+pub fn client(client: ClientId) -> String {
+    match client.0 {
+        1 => "Ann".into(),
+        2 => "Bob".into(),
+        3 => "Cat".into(),
+        _ => client.to_string(),
+    }
+}
+
+/// An entry's content, as in the log panel.
+fn value(entry: &Entry) -> String {
+    let display = view_model::entry(entry.borrowed());
+    match display.class {
+        EntryClass::Command => display.label,
+        EntryClass::Session => format!("“{}”", display.label),
+        EntryClass::Configuration => "a membership change".into(),
+        EntryClass::NoOp => format!("a {}", display.label),
+    }
+}
+
+/// An entry's content, with the client if it has one: `Ann's x=1`.
+fn owned_value(entry: &Entry) -> String {
+    let is_command =
+        entry.kind == EntryKind::Command && view_model::entry(entry.borrowed()).class == EntryClass::Command;
+    if is_command { format!("{}'s {}", client(entry.client), value(entry)) } else { value(entry) }
+}
+
+/// An entry's position in the protocol's words.
+fn slot(entry: &Entry, protocol: ProtocolName) -> String {
+    format!("{} {}", if protocol == ProtocolName::Paxos { "for instance" } else { "at index" }, entry.index)
+}
+
+/// A node commits an entry.
+#[must_use]
+pub fn commits(node: NodeId, entry: &Entry, protocol: ProtocolName) -> String {
+    format!("{node} commits {} {}.", owned_value(entry), slot(entry, protocol))
+}
+
+/// A node has committed a write, and its client gets the response.
+#[must_use]
+pub fn acknowledged(node: NodeId, entry: &Entry, protocol: ProtocolName) -> String {
+    let (value, slot, client) = (value(entry), slot(entry, protocol), client(entry.client));
+    format!("{node} has committed {value} {slot}, and {client} is told that the write succeeded.")
+}
+
+/// A node commits an entry at an index at which another node has committed a different one.
+#[must_use]
+pub fn commits_other(second: (NodeId, &Entry), first: (NodeId, &Entry), protocol: ProtocolName) -> String {
+    let (value, slot, other) = (owned_value(second.1), slot(second.1, protocol), owned_value(first.1));
+    let other = if other == value { "a different one".into() } else { other };
+    format!("{} commits {value} {slot}, where {} has committed {other}.", second.0, first.0)
+}
+
+/// The write `lost`, which `node` has committed, is missing at `nodes`, which have committed `kept` at its index.
+#[must_use]
+pub fn lost((node, lost): (NodeId, &Entry), is_acknowledged: bool, (nodes, kept): (&[NodeId], &Entry)) -> String {
+    let nodes = match nodes {
+        [most @ .., last] if !most.is_empty() => format!("{} and {last} have", joined(most, ", ")),
+        _ => format!("{} has", joined(nodes, "")),
+    };
+    let promise = match is_acknowledged {
+        true => format!("{} was told that {} succeeded", client(lost.client), value(lost)),
+        false => format!("{node} has committed {}", owned_value(lost)),
+    };
+    format!("{promise}, but {nodes} committed {} in its place.", value(kept))
+}
+
+/// A later read misses a lost write. `result` is spelled as in records.
+#[must_use]
+pub fn reads(reader: ClientId, key: &str, result: &str) -> String {
+    match result {
+        "nothing" => format!("{} then finds no value for {key}.", client(reader)),
+        _ => format!("{} then reads {key}={result}.", client(reader)),
+    }
+}
+
+/// The response that makes a history non-linearizable.
+#[must_use]
+pub fn impossible_response(asker: ClientId, operation: &str, result: &str) -> String {
+    format!("{} gets “{result}” for “{operation}”, which contradicts the other responses.", client(asker))
+}
+
+/// A request that has no response.
+#[must_use]
+pub fn still_waiting(asker: ClientId, operation: &str, since: Time) -> String {
+    format!("{} has been waiting for “{operation}” since {}.", client(asker), marks::clock(since.0 as f64))
+}
+
+/// A node becomes leader.
+#[must_use]
+pub fn leads(node: NodeId, term: Term, protocol: ProtocolName) -> String {
+    let role = if protocol == ProtocolName::Pbft { "primary" } else { "leader" };
+    format!("{node} becomes the {role} of {} {}.", protocol.presentation().era, term.within_instance().0)
+}
+
+/// The first difference between the run without a rule and the run with it. Returns `None` if neither has an event.
+#[must_use]
+pub fn difference(without: Option<String>, with: Option<String>) -> Option<String> {
+    match (without, with) {
+        (Some(without), Some(with)) => Some(format!("{without} With the rule on: {with}")),
+        (Some(without), None) => Some(format!("{without} With the rule on, this does not happen now.")),
+        (None, Some(with)) => Some(format!("This happens only with the rule on: {with}")),
+        (None, None) => None,
+    }
+}
+
+/// Raft: a candidate wins without a majority.
+#[must_use]
+pub fn minority_leader(node: NodeId, term: Term, votes: u32, voters: u32) -> String {
+    format!("{node} becomes the leader of term {} with only {votes} of {voters} votes.", term.0)
+}
+
+/// Raft: a node votes twice in one term.
+#[must_use]
+pub fn second_vote(node: NodeId, term: Term, first: NodeId, second: NodeId) -> String {
+    format!("{node} votes for {second} in term {}, although it has already voted for {first}.", term.0)
+}
+
+/// Raft: a node votes for a candidate whose log is behind its own. Each log is given by its last index and term.
+#[must_use]
+pub fn vote_for_stale_log(node: NodeId, own: (LogIndex, Term), candidate: NodeId, other: (LogIndex, Term)) -> String {
+    let (unit, own, other) =
+        if own.1 == other.1 { ("at index", own.0.0, other.0.0) } else { ("in term", own.1.0, other.1.0) };
+    format!("{node} votes for {candidate}, although {candidate}'s log ends {unit} {other} and its own {unit} {own}.")
+}
+
+/// Raft: a follower accepts an AppendEntries whose previous entry has the term `expected`, but its own has `found`.
+#[must_use]
+pub fn append_after_mismatch(node: NodeId, leader: NodeId, index: LogIndex, found: Term, expected: Term) -> String {
+    format!(
+        "{node} accepts {leader}'s AppendEntries, although its own entry {index} is from term {}, not term {}.",
+        found.0, expected.0
+    )
+}
+
+/// Raft: a leader commits an entry of an earlier term by counting its copies.
+#[must_use]
+pub fn commit_of_older_term(node: NodeId, term: Term, entry: &Entry) -> String {
+    format!(
+        "{node} leads term {} and commits {} because a majority stores it, although the entry is from term {}.",
+        term.0,
+        value(entry),
+        entry.term.0
+    )
+}
+
+/// Paxos: a proposer adopts the value of a ballot that is not the highest reported one.
+#[must_use]
+pub fn lower_ballot_adopted(node: NodeId, lower: &Vote, higher: &Vote) -> String {
+    if value(&lower.value) == value(&higher.value) {
+        let (lower, higher) = (lower.ballot, higher.ballot);
+        return format!(
+            "{node} proposes the entry of ballot {lower}, although a promise reports the higher ballot {higher}."
+        );
+    }
+    format!(
+        "{node} proposes {} from ballot {}, although a promise reports {} from the higher ballot {}.",
+        value(&lower.value),
+        lower.ballot,
+        value(&higher.value),
+        higher.ballot
+    )
+}
+
+/// PBFT: a replica prepares a batch with too few votes.
+#[must_use]
+pub fn small_quorum(node: NodeId, sequence: Sequence, votes: u32, voters: u32, needed: u32) -> String {
+    format!("{node} prepares sequence number {} with only {votes} of {voters} votes. A quorum is {needed}.", sequence.0)
+}
+
+/// PBFT: a replica sends a commit for a batch that it has not prepared.
+#[must_use]
+pub fn unprepared_commit(node: NodeId, sequence: Sequence) -> String {
+    format!("{node} sends its commit for sequence number {}, although it has not prepared it.", sequence.0)
+}
+
+/// PBFT: a view change leaves out a prepared batch.
+#[must_use]
+pub fn forgetful_view_change(node: NodeId, view: Term, sequence: Sequence) -> String {
+    format!("{node} asks for view {} without reporting that it has prepared sequence number {}.", view.0, sequence.0)
+}
+
+/// HotStuff: a replica votes for a block whose parent, from view `parent`, is older than its locked block.
+#[must_use]
+pub fn vote_against_lock(node: NodeId, view: Term, parent: Term, lock: Term) -> String {
+    format!(
+        "{node} is locked on the block of view {}, but votes in view {} for a block that branches off at view {}.",
+        lock.0, view.0, parent.0
+    )
+}
