@@ -64,7 +64,10 @@ fn waiting_steps_run_in_sequence() {
     let run = ended(&scenario);
     assert!(run.error().is_none() && run.succeeded(), "{:?} {:?}", run.error(), run.expectations());
     let texts: Vec<&str> = run.expectations().iter().map(|result| result.sentence.as_str()).collect();
-    assert_eq!(texts[1], "After request-vote from n2 to n3, old was sent: there is no leader; the role of n2 is candidate.");
+    assert_eq!(
+        texts[1],
+        "After request-vote from n2 to n3, old was sent: there is no leader; the role of n2 is candidate."
+    );
     let settled: Vec<_> = run.expectations().iter().map(|result| result.settled.expect("at the end")).collect();
     assert!(settled[1] < settled[2] && settled[2] < Time(2_000_000), "{settled:?}");
     assert_eq!(Scenario::from_toml(&scenario.to_toml()).as_ref(), Ok(&scenario), "{}", scenario.to_toml());

@@ -28,6 +28,8 @@ impl App {
             return Details {
                 legend: roomy,
                 disks: roomy,
+                // A counterexample is about the logs, which a small screen has no panel for.
+                entries: self.model.pin().is_some() && self.model.shown_views() != Views::Both,
                 client_names: self.model.offers.past && self.model.file.is_none(),
                 ..Details::default()
             };

@@ -18,6 +18,7 @@ use crate::source::{Capabilities, Expectation, Request, Response};
 use crate::words;
 
 pub mod breaking;
+mod captions;
 pub mod challenge;
 pub mod cursor;
 pub mod debugger;

@@ -6,6 +6,7 @@
 
 mod actions;
 mod bar_and_help;
+pub mod captions;
 pub mod challenge;
 pub mod debugger;
 pub mod editor;

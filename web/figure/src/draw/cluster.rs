@@ -234,7 +234,9 @@ impl ClusterPicture {
             let within = Bounds { from: Point::new(2.0, space.reserved.0), ..within };
             let discs = self.layout.nodes().map(|(_, at)| (at, radius + 2.0)).collect();
             let (floor, size) = (Occupancy { discs, boxes }, *sizes.last()?);
-            Some((sizes.len() - 1, floor.beside(request(-6.0, true), size).or_else(|| floor.near(at, size, within))?))
+            // The search around a node at the edge can miss the gaps that a search around the middle finds.
+            let anywhere = || [at, middle].into_iter().find_map(|start| floor.near(start, size, within));
+            Some((sizes.len() - 1, floor.beside(request(-6.0, true), size).or_else(anywhere)?))
         })
     }
 }
