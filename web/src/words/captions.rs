@@ -28,7 +28,7 @@ pub fn label(kind: CaptionKind) -> &'static str {
 /// A client's name, as in the picture.
 #[must_use]
 pub fn client(client: ClientId) -> String {
-    quorumscope_lab::trace::view_model::client_name(client).map_or_else(|| client.to_string(), String::from)
+    view_model::client_name(client).map_or_else(|| client.to_string(), String::from)
 }
 
 /// An entry's content, as in the log panel.
