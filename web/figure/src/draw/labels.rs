@@ -126,7 +126,7 @@ fn lines(view: &View, shape: &NodeShape, letters: f64, details: Details) -> Vec<
         };
         add(shape.status_label(), role, "role");
     }
-    if let Some(differs) = shape.differs.as_ref().filter(|_| details.commits) {
+    if let Some(differs) = shape.differs.as_ref().filter(|_| details.commits && !details.values) {
         add(differs.clone(), font(BAD, letters).bold(), "role differs");
     }
     for note in &shape.notes {

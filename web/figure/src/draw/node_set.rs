@@ -16,6 +16,10 @@ use crate::shape::{Colour, Shape, fill, font, stroke};
 pub(super) fn draw(view: &View, layout: &Layout, details: Details, floor: &mut Occupancy) -> Layers {
     let (sets, mut layers) = (view_model::node_sets(view), Layers::default());
     let (voters, mut colours) = (view.members().voters.len(), Vec::new());
+    // A single set of all nodes says nothing that the nodes do not.
+    if matches!(&sets[..], [only] if only.nodes.len() == view.nodes.len()) {
+        return layers;
+    }
     for (rank, NodeSet { nodes, predicate, client, term }) in sets.iter().enumerate() {
         // Rival candidates share a term, and rival values may share a client.
         let colour = Some(details.colour(view, *client, *term)).filter(|colour| !colours.contains(colour));
