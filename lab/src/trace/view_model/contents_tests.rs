@@ -30,7 +30,8 @@ fn write_is_visible_from_request_to_commit() {
     let write = ShownValue { client: Some(ClientId(1)), label: "x=1".into() };
     for protocol in ProtocolName::ALL {
         let views = views(&one_write(protocol));
-        let first = |holds: &dyn Fn(&View) -> bool| views.iter().position(holds).expect(protocol.name());
+        let first =
+            |holds: &dyn Fn(&View) -> bool| views.iter().position(holds).unwrap_or_else(|| panic!("{protocol:?}"));
         let carried = |from_client: bool| {
             let is_carrier = |(sent, label): (&MessageView, MessageLabel)| {
                 matches!(sent.from, Endpoint::Client(_)) == from_client && label.values.contains(&write)
