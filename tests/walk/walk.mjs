@@ -1,4 +1,4 @@
-// Cross-browser smoke test of dist/: a lesson, a node crash, a share link, the log viewer and a figure.
+// Cross-browser smoke test of dist/: the first screen, a lesson, a node crash, a share link, the log viewer and a figure.
 //
 //   node tests/walk/walk.mjs [firefox] [webkit] [chromium]
 //
@@ -28,6 +28,15 @@ const nodes = () => [...document.querySelectorAll("[data-node]")].map(({ dataset
 
 /** The test steps, in order. Each step must return the same value in all engines. */
 const STEPS = {
+  async home(tab, url) {
+    await tab.visit(`${url}/`);
+    await tab.until("a committed write", (selector) => document.querySelector(selector)?.textContent.startsWith("3 writes"), id("score"));
+    const old = await tab.until("a leader", leader);
+    await tab.click(id("crash-leader"));
+    await tab.until("another leader", leader, old);
+    return old;
+  },
+
   async lesson(tab, url) {
     await tab.visit(`${url}/#learn=first-election`);
     await tab.click(id("choice-0"));

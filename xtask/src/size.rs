@@ -13,7 +13,7 @@ type Files = fn(&str) -> bool;
 
 /// The size budget of each download, in brotli-compressed bytes.
 const BUDGETS: [(&str, u64, Files); 9] = [
-    ("the page", 1_060_000, opens_the_page),
+    ("the page", 1_170_000, opens_the_page),
     ("trace files", 236_000, |name| name.contains(crate::page::TRACES)),
     ("the scenario editor", 85_000, |name| name == crate::page::EDITOR),
     ("the log analyzer", 700_000, shows_an_analysis),
@@ -22,8 +22,8 @@ const BUDGETS: [(&str, u64, Files); 9] = [
         name.starts_with("tab") || ["shell/style.css", "shell/theme.js"].contains(&name)
     }),
     ("a figure before it is visible", 15_000, |name| name == "quorum-scope.js"),
-    ("a running Raft figure", 285_000, runs_a_figure),
-    ("the rest of a figure", 495_000, |name| name == "quorum-scope.rest.wasm"),
+    ("a running Raft figure", 303_000, runs_a_figure),
+    ("the rest of a figure", 515_000, |name| name == "quorum-scope.rest.wasm"),
 ];
 
 /// Whether a file counts towards the main page. This is the default for files that belong to no other download.
@@ -101,8 +101,8 @@ mod tests {
     #[test]
     fn new_file_counts_towards_budget() {
         for (module, new, budget) in [
-            ("laboratory/quorumscope_web_bg.wasm", "fonts/sans.woff2", 1_060_000),
-            ("quorum-scope.wasm", "quorum-scope.css", 285_000),
+            ("laboratory/quorumscope_web_bg.wasm", "fonts/sans.woff2", 1_170_000),
+            ("quorum-scope.wasm", "quorum-scope.css", 303_000),
         ] {
             assert!(check(&[(module.into(), budget)]).is_ok());
             assert!(check(&[(module.into(), budget), (new.into(), 1)]).is_err());

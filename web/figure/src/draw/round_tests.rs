@@ -124,15 +124,21 @@ fn half_filled_cell_legend_appears_when_needed() {
 }
 
 #[test]
-fn duelling_proposers_legend_shows_promises_and_rejections() {
+fn duelling_proposers_show_promises_and_rejections() {
     let mut figure =
         Figure::new(Script::read("paxos-duelling-proposers", &Overrides::default()).expect("it is built in"))
             .expect("it runs");
     while !figure.prepare(Time(300_000)) {}
     let mut frame = |ms: u64| figure.frame(Time(ms * 1_000), &FrameOptions { width: 900.0, ..FrameOptions::default() });
     assert!(!frame(95).contains("learned"));
-    for (ms, legend) in [(115, ">promise<"), (134, ">+ promise, − rejection<"), (139, ">rejection<")] {
-        assert!(frame(ms).contains(legend), "{legend} at {ms} ms");
+    for (ms, named) in [(115, [true, false]), (134, [true, true]), (139, [false, true])] {
+        assert_eq!(["Promise ", ">✕ Rejected<"].map(|name| frame(ms).contains(name)), named, "at {ms} ms");
+    }
+    // Without space for the names, the legend explains the symbols.
+    for (ms, legend) in [(115, "promise"), (134, "+ promise, − rejection"), (139, "rejection")] {
+        let view = figure.view(Time(ms * 1_000));
+        let mut kinds = quorumscope_lab::trace::view_model::legend(view).into_iter();
+        assert!(kinds.any(|kind| super::wording::kind(view, kind) == legend), "{legend} at {ms} ms");
     }
 }
 

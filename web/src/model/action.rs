@@ -1,0 +1,141 @@
+//! The reducer's inputs and outputs.
+
+use quorumscope_core::record::Command;
+use quorumscope_core::types::NodeId;
+
+use super::cursor::CursorPosition;
+use super::lesson::LessonAction;
+use super::selection::{Selection, Sheet, Tool, Views};
+use super::speed::Speed;
+use super::{Notice, breaking, challenge, debugger, editor, pair};
+use crate::document::Document;
+use crate::scene::motion::Micros;
+use crate::source::file::Trace;
+use crate::source::{Request, Response};
+
+/// An input of the reducer.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Action {
+    /// An animation frame, this many milliseconds after the previous one.
+    Frame(f64),
+    /// Play or pause.
+    TogglePlay,
+    /// Step forward by one event.
+    StepForward,
+    /// Step back by one event.
+    StepBack,
+    /// Jump to the next timeline mark.
+    NextMark,
+    /// Jump to the previous timeline mark.
+    PreviousMark,
+    /// Seek to a time.
+    Seek(Micros),
+    /// Play up to the next mark.
+    PlayToMark,
+    /// Turn lecture mode on or off.
+    Lecture(bool),
+    /// Blank the screen, so that the audience looks at the speaker, or restore it.
+    Blank(bool),
+    /// Set the note attached to a share link.
+    Note(String),
+    /// Seek to the end of the known records, and resume following a live stream.
+    ToEnd,
+    /// Set the speed.
+    Speed(Speed),
+    /// Scale the timeline's visible duration by this factor.
+    Zoom(f64),
+    /// Scale the lanes' visible duration by this factor.
+    Span(f64),
+    /// Set the search text, or close the search.
+    Search(Option<String>),
+    /// Go to the next or previous search hit.
+    Hit {
+        /// Whether to go to the next one.
+        forward: bool,
+    },
+    /// Set or clear the selection that the inspector shows.
+    Select(Option<Selection>),
+    /// Choose the tool for clicks.
+    Tool(Tool),
+    /// Toggle a node's membership in the partition being selected.
+    Choose(NodeId),
+    /// Partition the chosen nodes from the rest.
+    Split,
+    /// Choose the views.
+    Views(Views),
+    /// Open or close a sheet.
+    Sheet(Option<Sheet>),
+    /// Apply a command to the cluster at the cursor's time.
+    Act(Command),
+    /// Toggle a rule, or control the counterexample search.
+    Break(breaking::SearchAction),
+    /// Edit the scenario.
+    Edit(editor::EditAction),
+    /// Use the node table or the event list.
+    Debug(debugger::DebugAction),
+    /// Undo the last edit.
+    Undo,
+    /// Redo the last undone edit.
+    Redo,
+    /// Open a scenario at the time `at`, or else at its key moment.
+    Open {
+        /// The scenario.
+        scenario: Document,
+        /// The cursor's time.
+        at: Option<Micros>,
+    },
+    /// Open a run from a trace file.
+    Trace(Trace),
+    /// Run the file's scenario again, from the current moment.
+    RunAgain,
+    /// Save the records as a file.
+    SaveTrace,
+    /// Open a scenario at the exact moment that was left or shared.
+    Return {
+        /// The scenario.
+        scenario: Document,
+        /// The cursor's time and position.
+        place: CursorPosition,
+    },
+    /// Open or navigate a lesson.
+    Learn(LessonAction),
+    /// Open or play a challenge.
+    Challenge(challenge::ChallengeAction),
+    /// Set the scenario list's filter text and highlighted index. `None` closes the list.
+    List(Option<(String, usize)>),
+    /// Open, inspect or close a side-by-side comparison.
+    Pair(pair::PairAction),
+    /// A response from the source.
+    Response(Response),
+    /// Copy a link to this moment.
+    Share {
+        /// Whether the link opens in lecture mode.
+        lecture: bool,
+    },
+    /// Show a temporary notice, or remove it.
+    Notice(Option<Notice>),
+}
+
+/// An effect that the application performs for the reducer.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Effect {
+    /// Send a request to the source.
+    Send(Request),
+    /// Write a link to this moment to the URL and copy it to the clipboard.
+    Share {
+        /// Whether the link opens in lecture mode.
+        lecture: bool,
+    },
+    /// Start a timer or a download for the search with this number.
+    Break(u32, breaking::SearchTask),
+    /// Save the run as a file.
+    Save,
+    /// Scroll the answer to a prediction into view.
+    ShowAnswer,
+    /// Store the learner's progress in each lesson.
+    SaveProgress(String),
+    /// Store the ids of the solved challenges.
+    SaveSolved(String),
+    /// Focus the element that matches this selector after the next render.
+    Focus(&'static str),
+}
