@@ -113,11 +113,7 @@ pub fn Stage(props: &Props) -> Html {
         on: on.clone(),
     };
     let acted = match selection {
-        Some(Selection::Node(node))
-            if details.actions && details.controls && !choosing && cluster.layout.settled >= 1.0 =>
-        {
-            Some(*node)
-        }
+        Some(Selection::Node(node)) if details.actions && details.controls && !choosing => Some(*node),
         Some(_) | None => None,
     };
     let size = space.size;

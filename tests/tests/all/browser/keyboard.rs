@@ -88,8 +88,8 @@ fn glossary_terms_and_entries_use_roving_focus() {
         page.wait_for("return document.querySelectorAll('.inspect .word').length > 3").await;
         page.press(Key::Tab.into()).await;
         let (all, stops): (usize, usize) = page.read(STOPS).await;
-        // One stop for the terms of each of three regions, and one for each log column.
-        assert!(all > 20 && stops == 5, "{stops} of {all}");
+        // One stop for the terms of each of three regions, and one for the only log column.
+        assert!(all > 15 && stops == 4, "{stops} of {all}");
 
         page.read::<()>("document.querySelector('.inspect .word').focus()").await;
         let place = "const words = [...document.querySelectorAll('.inspect .word')]; return words.indexOf(document.activeElement)";

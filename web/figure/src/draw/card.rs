@@ -93,7 +93,7 @@ fn draw(
         return symbol(kind, dot.class("glyph"), None);
     }
 
-    let (letters, length) = ((layout.space.font_size * 0.86).max(10.0), lane.from.distance(lane.to));
+    let (letters, length) = ((layout.space.font_size * 0.9).max(10.0), lane.from.distance(lane.to));
     let is_all_to_all = matches!(
         display.kind,
         MessageKind::Prepare | MessageKind::Commit | MessageKind::Checkpoint | MessageKind::ViewChange
@@ -107,7 +107,7 @@ fn draw(
         0.6
     });
     let caption = |text: &str, y: f64| {
-        let small = font(SOFT, (letters * 0.9).max(10.0)).halo();
+        let small = font(SOFT, letters).halo();
         Shape::text(Point::new(0.0, y), small.fit(text, letters * MAX_TEXT * 1.5), small).class("caption")
     };
     if display.kind == MessageKind::Snapshot {

@@ -15,7 +15,7 @@ use crate::shape::{Bounds, Colour, Font, Selection, Shape, fill, font, tint};
 const PERSON: &str = "M-10 0a10 9 0 0 1 20 0ZM0-10.5a5.2 5.2 0 1 1 .01 0Z";
 
 /// The width of a bubble's text, in multiples of the font size. The minimum keeps the labels around it in place.
-const TEXT_WIDTH: (f64, f64) = (5.4, 12.0);
+const TEXT_WIDTH: (f64, f64) = (5.6, 12.0);
 
 /// The name below a client, with its baseline. The Laboratory's panels use ids, so its picture shows both.
 fn name(id: ClientId, at: Point, layout: &Layout, details: Details) -> (Point, String, Font) {
@@ -25,7 +25,7 @@ fn name(id: ClientId, at: Point, layout: &Layout, details: Details) -> (Point, S
         Some(name) => name.into(),
         None => id.to_string(),
     };
-    let plain = font(FOREGROUND, (layout.space.font_size * 0.88).max(11.0));
+    let plain = font(FOREGROUND, (layout.space.font_size * 0.9).max(11.0));
     (at.moved(0.0, layout.client - plain.size * 0.25), text, Font { bold: !has_both, ..plain })
 }
 
@@ -93,7 +93,7 @@ fn bubble(
         (status.request.clone(), font(if colour == SOFT { FOREGROUND } else { colour }, letters).bold()),
         (
             format!("{sign}{}{waits}", status.state),
-            Font { bold: status.glyph.is_some(), ..font(state_colour, letters * 0.92) },
+            Font { bold: status.glyph.is_some(), ..font(state_colour, letters) },
         ),
     ]
     .map(|(text, font)| (font.fit(&text, letters * TEXT_WIDTH.1), font));
