@@ -127,7 +127,8 @@ inLaboratory("without CodeMirror, a phone edits the text and moves steps by touc
   assert.ok((await timeOf(heal)) > 1700);
 
   // A phone has no space for the menu above the inspector, which therefore has the node's actions.
-  await page.tap(".lesson .sheet-close");
+  // Chromium may take a tap that follows a swipe for the end of a fling.
+  await page.click(".lesson .sheet-close");
   await page.getByTestId("node-n3").locator(".name").tap();
   await page.getByTestId("crash").waitFor();
   assert.equal(await page.getByRole("button", { name: "Crash", exact: true }).count(), 1);

@@ -62,3 +62,14 @@ onFirstScreen("reduced motion starts paused, and the other pages are one click a
     await page.getByTestId("crash-leader").waitFor();
   }
 });
+
+onFirstScreen("a damaged link opens a run, and the Laboratory keeps its edits across the first screen", WIDE, async (page) => {
+  await page.evaluate(() => (location.hash = "#v1.damaged"));
+  await page.getByTestId("notice").waitFor();
+  await page.getByTestId("node-n2").locator(".name").click();
+  await page.getByTestId("menu-crash").click();
+  await page.locator("[data-status=crashed]").waitFor();
+  await page.evaluate(() => (location.hash = ""));
+  await page.locator(".home").getByRole("link", { name: "Laboratory" }).click();
+  await page.locator(".stage [data-node=n2][data-status=crashed]").waitFor();
+});

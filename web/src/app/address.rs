@@ -29,8 +29,8 @@ pub(super) struct Address {
     written: Option<UrlState>,
     /// The origin of the run that is being opened.
     opening: Option<OpenedFrom>,
-    /// Whether an update is scheduled.
-    is_scheduled: bool,
+    /// If an update is scheduled, the URL's fragment at that time.
+    scheduled_at: Option<String>,
     /// The link to the run that the user left for a lesson.
     left: Option<String>,
     /// The last fragment written for a challenge.
@@ -52,9 +52,11 @@ impl Address {
         }
     }
 
-    /// Returns the link to the previous run if `fragment` navigates from a lesson back to the laboratory.
-    fn way_back(&self, fragment: &str, model: &Model) -> Option<String> {
-        self.left.clone().filter(|_| fragment == link::LABORATORY && model.learning.is_some())
+    /// Returns the link to the previous run if `fragment` navigates back to the laboratory from a lesson, a
+    /// challenge or the first screen.
+    fn way_back(&self, fragment: &str, model: &Model, is_home: bool) -> Option<String> {
+        let is_away = is_home || model.learning.is_some() || model.challenges.screen.is_some();
+        self.left.clone().filter(|_| fragment == link::LABORATORY && is_away)
     }
 }
 
@@ -141,10 +143,11 @@ impl App {
             js::reload();
             return;
         }
+        self.leave_for_lesson();
         if challenge::is_addressed(&fragment) {
             return self.show_challenge(context, &fragment);
         }
-        if let Some(left) = self.address.way_back(&fragment, &self.model) {
+        if let Some(left) = self.address.way_back(&fragment, &self.model, self.is_home) {
             js::set_fragment(&left, false);
             fragment = left;
         }
@@ -154,6 +157,8 @@ impl App {
         }
         match link::open(&fragment).filter(|_| !learn::is_addressed(&fragment)) {
             Some(Ok(opened)) => self.show(context, opened),
+            // The first screen has no run that could stay open.
+            Some(Err(_)) if self.model.scenario.is_empty() => self.open_from_url(context),
             Some(Err(reason)) => self.notify(notice::and(&reason, notice::GOES_ON), true),
             None => self.show_lesson(context, &fragment),
         }
@@ -181,7 +186,7 @@ impl App {
         }
     }
 
-    /// Remembers the open run, so that the header's link returns to it from a lesson.
+    /// Remembers the open run, so that the header's link returns to it from a lesson, a challenge or the first screen.
     pub(super) fn leave_for_lesson(&mut self) {
         if self.is_addressed() {
             self.address.leave(&self.model);
@@ -200,9 +205,10 @@ impl App {
             Some(OpenedFrom::Address) => self.address.written = Some(UrlState::of(&self.model)),
             Some(OpenedFrom::Page) => self.write_url(true),
             None if self.address.lacks_edit(&self.model) => self.write_url(false),
-            None if self.address.is_scheduled || self.address.written.as_ref() == Some(&UrlState::of(&self.model)) => {}
+            None if self.address.scheduled_at.is_some()
+                || self.address.written.as_ref() == Some(&UrlState::of(&self.model)) => {}
             None => {
-                self.address.is_scheduled = true;
+                self.address.scheduled_at = Some(js::fragment());
                 let link = context.link().clone();
                 js::after(WRITE_DELAY_MS, move || link.send_message(Message::WriteAddress));
             }
@@ -211,8 +217,9 @@ impl App {
 
     /// Writes the current state to the URL if it has changed.
     pub(super) fn write_url_now(&mut self) {
-        self.address.is_scheduled = false;
-        if self.is_addressed() && self.address.opening.is_none() {
+        // A followed link changes the fragment before its `hashchange` event arrives, and must not be overwritten.
+        let is_unchanged = self.address.scheduled_at.take() == Some(js::fragment());
+        if is_unchanged && self.is_addressed() && self.address.opening.is_none() {
             self.write_url(false);
         }
     }
@@ -282,12 +289,16 @@ mod tests {
         page.run(CRASH);
         let left = (page.model.scenario.clone(), Some(page.model.cursor.place()));
         address.leave(&page.model);
-        assert_eq!(address.way_back(link::LABORATORY, &page.model), None, "Back to the first scenario opens that");
+        assert_eq!(
+            address.way_back(link::LABORATORY, &page.model, false),
+            None,
+            "Back to the first scenario opens that"
+        );
         page.run(Action::Learn(LessonAction::Resume));
         address.leave(&page.model);
-        assert_eq!(address.way_back("#learn", &page.model), None);
-        assert_eq!(Address::default().way_back(link::LABORATORY, &page.model), None);
-        let link = address.way_back(link::LABORATORY, &page.model).expect("a run was left");
+        assert_eq!(address.way_back("#learn", &page.model, false), None);
+        assert_eq!(Address::default().way_back(link::LABORATORY, &page.model, false), None);
+        let link = address.way_back(link::LABORATORY, &page.model, false).expect("a run was left");
         let opened = link::open(&link).expect("a link").expect("it opens");
         assert_eq!(opened.scenario, left.0);
         assert_eq!(opened.cursor.map(|place| place.position), left.1.map(|place| place.position));

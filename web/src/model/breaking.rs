@@ -343,6 +343,9 @@ impl Model {
             && self.has_switches()
             && self.pair.is_none()
             && self.pin().is_none()
+            // Until an edit has been computed, the cursor shows the previous run.
+            && !self.editor.is_ahead()
+            && self.awaited == 0
             && let Some(pin) = self.expected_pin()
         {
             effects.push(Effect::Send(Request::Hunt(self.breaking.number, SearchRequest::Explain(pin.found.clone()))));

@@ -9,6 +9,8 @@ use quorumscope_lab::trace::view_model;
 use super::*;
 use crate::link;
 use crate::model::Action;
+use crate::model::editor::EditAction;
+use crate::model::editor::sliders::Setting;
 use crate::model::pair::{CompareWith, PairAction};
 use crate::model::tests::Page;
 use crate::source::captions::{CaptionKind, MAX_CAPTIONS};
@@ -202,6 +204,15 @@ fn search_reports_progress_and_pauses_at_last_caption() {
 }
 
 /// Toggling a rule is an edit that keeps the cursor time and appears in share links.
+#[test]
+fn edit_that_prevents_violation_removes_pin() {
+    let mut page = without(Rule::named("raft.one-vote-per-term").expect("a rule"));
+    run(&mut page, SearchAction::Find, HURRIED);
+    go_to_violation(&mut page);
+    page.run(Action::Edit(EditAction::Slide(Setting::Latency, 200_000)));
+    assert!(page.model.cursor.view.violations.is_empty() && page.model.pin().is_none());
+}
+
 #[test]
 fn rule_toggle_is_undoable_and_shareable() {
     let mut page = Page::open();

@@ -174,7 +174,9 @@ impl Model {
         let replayed = link::replay(&challenge, moves);
         let problem = replayed.as_ref().err().cloned();
         let mut effects = Vec::new();
-        let advice = match replayed.or_else(|_| link::replay(&challenge, "")) {
+        let advice = match replayed
+            .or_else(|reason| if moves.is_empty() { Err(reason) } else { link::replay(&challenge, "") })
+        {
             Ok(attempt) => {
                 self.learning = None;
                 effects = self.begin(attempt.scenario.clone().into(), Some(at(end_of(attempt.last()))));

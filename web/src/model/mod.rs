@@ -13,8 +13,7 @@ use crate::document::Document;
 use crate::scene::lanes;
 use crate::scene::motion::{Micros, Pace};
 use crate::shared::Shared;
-use crate::source::file::Trace;
-use crate::source::{Capabilities, Expectation, Request, Response};
+use crate::source::{Capabilities, Expectation, Response};
 use crate::words;
 
 mod action;

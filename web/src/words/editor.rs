@@ -66,7 +66,7 @@ pub fn line(number: u32) -> String {
 /// Says that the unapplied text of another scenario is kept.
 #[must_use]
 pub fn set_aside(name: &str) -> String {
-    format!("Your unfinished text for “{name}” is kept.")
+    format!("Your earlier text for “{name}” is kept.")
 }
 
 /// Says how many steps have no place on the timeline.

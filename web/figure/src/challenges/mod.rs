@@ -66,8 +66,8 @@ pub static BUILT_IN: [BuiltIn; 16] = built_in![
     ("paxos-rescue", "paxos-single-decree"),
     ("paxos-duel", ""),
     ("view-change", "pbft-view-change"),
-    ("sell-twice", "pbft-two-faced-primary"),
-    ("correct-quorum", ""),
+    ("sell-twice", "pbft-normal-case"),
+    ("correct-quorum", "pbft-two-faced-primary"),
     ("one-too-many", ""),
     ("break-the-chain", "hotstuff-chain"),
 ];
@@ -188,12 +188,13 @@ impl Challenge {
         Some(BUILT_IN.get(self.index?)?.id)
     }
 
-    /// Returns whether both files are the same, apart from their answers, blank lines and line endings.
+    /// Returns whether both files are the same, apart from their answers, blank lines, line endings and a byte-order mark.
     #[must_use]
     pub fn is_same_task(&self, other: &Self) -> bool {
         let [own, other] = [self, other].map(|challenge| challenge.file.without_answers());
         let is_filled = |line: &&str| !line.trim().is_empty();
-        own.lines().filter(is_filled).eq(other.lines().filter(is_filled))
+        let [own, other] = [&own, &other].map(|text| text.trim_start_matches('\u{feff}').lines().filter(is_filled));
+        own.eq(other)
     }
 
     /// Returns the nodes that at least one move can select, sorted.

@@ -298,6 +298,7 @@ impl Model {
         }
         let was_applied = draft.status == TextStatus::Applied && !draft.is_dirty;
         let prefer = if was_applied { Prefer::Change } else { Prefer::Text };
+        let typed = Rc::clone(&draft.text);
         draft.text = merge(&draft.text, draft.base.text(), self.scenario.text(), prefer).into();
         draft.base = self.scenario.clone();
         draft.status = match Scenario::from_toml(&draft.text) {
@@ -307,13 +308,16 @@ impl Model {
         };
         // The merge could not follow the text's layout. The canonical text has everything but that layout and comments.
         if was_applied && draft.status != TextStatus::Applied {
+            self.editor.set_aside = Some((draft.base.name().into(), typed));
             self.editor.draft = None;
         }
     }
 
-    /// Removes the draft, and keeps its text if the undo history does not have its content.
+    /// Removes the draft, and keeps its text if the undo history does not have its content or its comments.
     fn set_draft_aside(&mut self) {
-        if let Some(draft) = self.editor.draft.take().filter(|it| it.is_dirty || it.status != TextStatus::Applied) {
+        let is_unique =
+            |draft: &Draft| draft.is_dirty || draft.status != TextStatus::Applied || draft.text.contains('#');
+        if let Some(draft) = self.editor.draft.take().filter(is_unique) {
             self.editor.set_aside = Some((draft.base.name().into(), draft.text));
         }
     }

@@ -107,6 +107,15 @@ fn opening_other_scenario_sets_invalid_text_aside() {
 }
 
 #[test]
+fn text_that_slider_cannot_merge_into_can_be_restored() {
+    let (mut page, typed) = (Page::editing(), "# keep me\nprotocol = 'raft'\nnodes = 3\nnetwork.latency = '10ms'\n");
+    page.edit(EditAction::Type(typed.into()));
+    page.edit(EditAction::Slide(Setting::Loss, 100_000));
+    page.edit(EditAction::Restore);
+    assert_eq!(&*page.model.editor_text(), typed);
+}
+
+#[test]
 fn slider_drag_is_one_undo_step_and_reaches_link() {
     let mut page = Page::editing();
     let before = page.model.scenario.clone();
