@@ -108,7 +108,7 @@ fn draw(
     });
     let caption = |text: &str, y: f64| {
         let small = font(SOFT, letters).halo();
-        Shape::text(Point::new(0.0, y), small.fit(text, letters * MAX_TEXT * 1.5), small).class("caption")
+        Shape::text(Point::new(0.0, y), small.fit(text, letters * MAX_TEXT * 1.5), small).class("message-name")
     };
     if display.kind == MessageKind::Snapshot {
         let mut card = symbol(display.kind, message::symbol(display, colour, Point::default(), scale * 1.3), arrow);
