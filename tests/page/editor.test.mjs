@@ -120,15 +120,16 @@ inLaboratory("without CodeMirror, a phone edits the text and moves steps by touc
   const heal = step(page, "Heal the network");
   const from = await middleOf(heal);
   const devtools = await page.context().newCDPSession(page);
-  for (const [type, touchPoints] of [["touchStart", [from]], ["touchMove", [{ ...from, x: from.x + 30 }]], ["touchEnd", []]]) {
-    await devtools.send("Input.dispatchTouchEvent", { type, touchPoints });
+  // The finger rests before it lifts. Otherwise Chromium starts a fling, and the next tap only ends that.
+  const begun = Date.now() / 1000 - 0.5;
+  for (const [type, touchPoints, seconds] of [["touchStart", [from], 0], ["touchMove", [{ ...from, x: from.x + 30 }], 0.2], ["touchEnd", [], 0.5]]) {
+    await devtools.send("Input.dispatchTouchEvent", { type, touchPoints, timestamp: begun + seconds });
   }
   await page.waitForFunction(() => !document.querySelector("scenario-editor textarea").value.includes("1700ms"));
   assert.ok((await timeOf(heal)) > 1700);
 
   // A phone has no space for the menu above the inspector, which therefore has the node's actions.
-  // Chromium may take a tap that follows a swipe for the end of a fling.
-  await page.click(".lesson .sheet-close");
+  await page.tap(".lesson .sheet-close");
   await page.getByTestId("node-n3").locator(".name").tap();
   await page.getByTestId("crash").waitFor();
   assert.equal(await page.getByRole("button", { name: "Crash", exact: true }).count(), 1);
