@@ -13,7 +13,7 @@ use crate::document::Document;
 use crate::scene::lanes;
 use crate::scene::motion::{Micros, Pace};
 use crate::shared::Shared;
-use crate::source::{Capabilities, Expectation, Response};
+use crate::source::{Capabilities, Expectation};
 use crate::words;
 
 mod action;
@@ -46,7 +46,7 @@ pub use action::{Action, Effect};
 use cursor::{Cursor, CursorPosition};
 use edits::UndoState;
 use insight::Insight;
-use lesson::{LessonAction, LessonState};
+use lesson::LessonState;
 use playing::SeekTarget;
 use search::Search;
 use selection::{Selection, Sheet, Tool, Views};
