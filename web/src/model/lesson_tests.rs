@@ -2,6 +2,7 @@
 
 use quorumscope_lab::trace::timeline::MarkKind;
 
+use super::lesson::LessonAction;
 use super::lesson::Phase;
 use super::tests::Page;
 use super::*;

@@ -13,6 +13,7 @@ use quorumscope_lab::trace::timeline::MarkKind;
 use super::tests::{Page, opened};
 use super::*;
 use crate::scenarios;
+use crate::source::Response;
 
 /// A page whose source responds only on demand.
 struct ManualPage {

@@ -14,6 +14,7 @@ use quorumscope_lab::view::Liveness;
 use super::playing::BEFORE_MS;
 use super::*;
 use crate::scenarios;
+use crate::source::Response;
 use crate::source::simulation::Engine;
 
 /// A model with an engine that responds synchronously.
