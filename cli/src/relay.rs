@@ -62,7 +62,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
 async fn serve(arguments: &Arguments) -> Result<(), Failure> {
     let token = read_token(&arguments.relay_token_file).map_err(Failure::input)?;
     let tls = arguments.tls_cert.as_deref().zip(arguments.tls_key.as_deref());
-    let tls = tls.map(|(chain, key)| quorumscope_node::tls::acceptor(chain, key)).transpose();
+    let tls = tls.map(|(chain, key)| quorumscope_server::tls::acceptor(chain, key)).transpose();
     let tls = tls.map_err(|error| Failure::input(error.to_string()))?;
     let page = Some(page::choose(arguments.web_dir.as_deref())).filter(|page| page.text("tab.html").is_some());
     match (&page, &arguments.web_dir) {

@@ -15,11 +15,11 @@ use std::sync::Arc;
 
 use quorumscope_core::protocols::raft::{AllOn, Config, Profile, SnapshotConfig};
 use quorumscope_core::types::{NodeId, TimeDelta};
-use quorumscope_node::config::{ConfigError, NodeConfig};
-use quorumscope_node::{Daemon, EntropyError, Host, HostError, HostSettings, Presenter, ROOM, Tabs, random_token};
 use quorumscope_relay::{
     PEER_PATH, Page, PresenterChannels, Relay, RelayError, RoomSettings, Settings, Switch, SwitchSettings, Tokens,
 };
+use quorumscope_server::config::{ConfigError, NodeConfig};
+use quorumscope_server::{Daemon, EntropyError, Host, HostError, HostSettings, Presenter, ROOM, Tabs, random_token};
 
 use crate::native::shutdown_signal;
 use crate::number::integer;
@@ -34,6 +34,8 @@ const SNAPSHOTS: SnapshotConfig = SnapshotConfig {
     interval: TimeDelta(0),
     retained_entries: 64,
     chunk_bytes: 64 << 10,
+    chunks_in_flight: 8,
+    catch_up_bytes: 2 << 20,
     max_bytes: 64 << 20,
 };
 

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use crate::digest::DigestChain;
 pub use crate::entry::ElidedPayload;
 use crate::entry::{Entry, EntryKind, Proposal};
-use crate::machine::StateMachine;
+use crate::machine::RawStateMachine;
 use crate::machine::session;
 pub use crate::membership::{Edge, MAX_RANGES};
 use crate::types::Digest;
@@ -47,7 +47,7 @@ pub fn without_body(entry: &Entry) -> Option<Entry> {
 }
 
 /// Sets a proposal's tags to the ranges that its command touches.
-pub fn tagged<S: StateMachine>(proposal: &mut Proposal) {
+pub fn tagged<S: RawStateMachine>(proposal: &mut Proposal) {
     proposal.tags = session::ranges::<S>(&proposal.payload);
 }
 

@@ -47,8 +47,9 @@
 //!
 //! Each layer imports only the layers before it.
 //!
-//! 1. Data: [`types`], [`entry`], [`log`], [`membership`], [`storage`], [`crypto`], [`client`], [`rules`]. [`clocks`]
-//!    computes the time that a majority confirms. [`sim`] has simulated clocks, disks and an event queue.
+//! 1. Data: [`types`], [`entry`], [`log`], [`membership`], [`storage`], [`crypto`], [`tree`], [`client`], [`rules`].
+//!    [`clocks`] computes the time that a majority confirms. [`sim`] has simulated clocks, disks and an event
+//!    queue.
 //! 2. [`protocol`]: the interface between a node and its executor.
 //! 3. [`replica`]: code shared by the Byzantine protocols.
 //! 4. [`machine`]: state machines and client sessions.
@@ -84,6 +85,7 @@ pub mod sim;
 pub mod small_sort;
 pub mod snapshot;
 pub mod storage;
+pub mod tree;
 pub mod types;
 pub mod wire;
 

@@ -14,6 +14,9 @@ use crate::entry::{Entries, Entry, EntryRef, EntryRun};
 use crate::snapshot::LogBase;
 use crate::types::{LogIndex, Term};
 
+/// The size that [`Log::compaction_point`] charges for an entry besides its payload, in bytes.
+const ENTRY_BYTES: u64 = 64;
+
 /// The log entries that have not been compacted.
 #[derive(Clone, Debug, Default)]
 pub struct Log {
@@ -158,6 +161,24 @@ impl Log {
         }
         self.base = through;
         removed
+    }
+
+    /// Returns the new base for a snapshot at `index`. The log keeps `tail` entries before `index`, and the entries
+    /// after each of `positions`, from which peers are catching up.
+    ///
+    /// A position is ignored if the entries from there to `index` exceed `limit` bytes. Callers pass the snapshot's
+    /// size plus a configured allowance: a link that carries the write rate moves a snapshot before the log has grown
+    /// by the snapshot's size.
+    pub(crate) fn compaction_point(&self, index: LogIndex, tail: u32, positions: &[LogIndex], limit: u64) -> LogBase {
+        let mut base = LogIndex(index.0.saturating_sub(tail.into()));
+        for &position in positions {
+            let payloads = || self.parts(position.next(), index).map(|(run, range)| run.bytes(range)).sum::<u64>();
+            if (self.base.index..base).contains(&position) && payloads() + (index.0 - position.0) * ENTRY_BYTES <= limit
+            {
+                base = position;
+            }
+        }
+        self.term_at(base).map_or(self.base, |term| LogBase { index: base, term })
     }
 
     /// Returns up to `limit` entries starting at `from`, and their total payload size in bytes.
@@ -371,6 +392,20 @@ mod tests {
         assert_eq!(log.last_of_term(Term(1), LogIndex(4)), None);
         assert_eq!(log.compact(base(4, 3)), 2);
         assert_eq!((log.last_index(), log.last_term(), log.last()), (LogIndex(4), Term(3), None));
+    }
+
+    #[test]
+    fn compaction_point_serves_positions_within_limit() {
+        let mut log = log_of_terms(&[1; 10]);
+        log.compact(base(2, 1));
+        let entry = ENTRY_BYTES + log.bytes() / 8;
+        let point = |tail, positions: &[u64], limit| {
+            let positions: Vec<_> = positions.iter().copied().map(LogIndex).collect();
+            log.compaction_point(LogIndex(9), tail, &positions, limit).index.0
+        };
+        assert_eq!([point(1, &[], 0), point(20, &[], 0), point(1, &[9], u64::MAX)], [8, 2, 8]);
+        assert_eq!([6 * entry, 6 * entry - 1, 0].map(|limit| point(1, &[3, 5], limit)), [3, 5, 8]);
+        assert_eq!(point(1, &[1], u64::MAX), 8, "a peer behind the base needs a snapshot anyway");
     }
 
     #[test]

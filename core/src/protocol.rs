@@ -29,7 +29,7 @@ use crate::conviction::Conviction;
 use crate::crypto::SignatureCheck;
 use crate::entry::Proposal;
 use crate::membership::{Edge, MembershipChange};
-use crate::snapshot::TakenSnapshot;
+use crate::snapshot::{Snapshot, TakenSnapshot};
 use crate::storage::{DiskImage, Hard, Write};
 use crate::types::{
     ClientId, Digest, LogIndex, MonoTime, NodeId, Now, RequestNumber, Term, TimeDelta, WallTime, WriteId,
@@ -73,7 +73,8 @@ pub type EffectsOf<P> = Effects<<P as Protocol>::Message, <P as Protocol>::Hard,
 ///    snapshot and is reported with `Input::Applied`, without results.
 /// 6. [`Effect::Snapshot`] may complete asynchronously. It is reported with [`Input::SnapshotTaken`], whose index may
 ///    be later than the requested one. The same applies to [`Effect::Project`], which is reported with
-///    [`Input::Projected`], one at a time.
+///    [`Input::Projected`], one at a time. [`Effect::Checkpoint`] is reported like a snapshot, but captures exactly the
+///    state at that point of the effects. [`Effect::Stage`] is reported with [`Input::Staged`].
 /// 7. [`Input::DeadlineReached`] is delivered once the node's clock reaches [`next_deadline`](Self::next_deadline). An
 ///    early or repeated delivery is harmless.
 /// 8. After [`Effect::Fatal`] the node is stopped and not stepped again.
@@ -125,6 +126,12 @@ pub trait Protocol: Clone {
     /// The node's current status, for observers.
     fn status(&self) -> Status<Self::Detail>;
 
+    /// Like [`status`](Self::status), but the detail omits its tables of slots, blocks and links, which only a viewer
+    /// needs. Cheap enough to call after every step.
+    fn status_summary(&self) -> Status<Self::Detail> {
+        self.status()
+    }
+
     /// Lists the signatures that the executor must verify before it delivers a message, including those inside
     /// certificates. Crash-tolerant protocols list none.
     fn claims(&self, from: NodeId, message: &Self::Message, claims: &mut Vec<SignatureCheck>) {
@@ -170,7 +177,7 @@ pub enum Input<M> {
     /// An operator requests a membership change. Raft responds with [`Effect::RespondToOperator`]. Byzantine protocols
     /// ignore this input and use ordered requests ([`epoch`](crate::replica::epoch)).
     Reconfigure(Box<MembershipChange>),
-    /// The snapshot requested by [`Effect::Snapshot`] is complete.
+    /// The snapshot requested by [`Effect::Snapshot`] or [`Effect::Checkpoint`] is complete.
     SnapshotTaken(Box<TakenSnapshot>),
     /// The partial snapshot requested by [`Effect::Project`] is complete.
     Projected {
@@ -182,7 +189,7 @@ pub enum Input<M> {
         #[serde(with = "crate::readable")]
         data: Bytes,
     },
-    /// An operator requests an immediate snapshot.
+    /// An operator requests an immediate snapshot. A Byzantine replica stores its newest or its next stable checkpoint.
     TakeSnapshot,
     /// The state machine's next expiry changed to this log time.
     ExpiryAt(Option<WallTime>),
@@ -196,12 +203,19 @@ pub enum Input<M> {
         /// The next leader.
         to: NodeId,
     },
+    /// The executor has finished an [`Effect::Stage`].
+    Staged {
+        /// The snapshot's index.
+        index: LogIndex,
+        /// Whether the disk had space for the snapshot.
+        fits: bool,
+    },
 }
 
 impl<M> Input<M> {
     /// Reports a snapshot whose bytes are not hashed yet.
     pub fn snapshot_taken(index: LogIndex, digest: Digest, data: Bytes) -> Self {
-        Self::SnapshotTaken(Box::new(TakenSnapshot { index, digest, data: data.into(), hash: None }))
+        Self::SnapshotTaken(Box::new(TakenSnapshot { index, digest, data: data.into() }))
     }
 
     /// Converts the message type with `own`. Returns `None` if the conversion fails.
@@ -218,6 +232,7 @@ impl<M> Input<M> {
             Self::SnapshotTaken(taken) => Input::SnapshotTaken(taken),
             Self::Projected { index, digest, data } => Input::Projected { index, digest, data },
             Self::TakeSnapshot => Input::TakeSnapshot,
+            Self::Staged { index, fits } => Input::Staged { index, fits },
             Self::ExpiryAt(at) => Input::ExpiryAt(at),
             Self::Convicted(convictions) => Input::Convicted(convictions),
             Self::Read(reads) => Input::Read(reads),
@@ -350,6 +365,17 @@ pub enum Effect<M, H, E> {
         /// The last applied index.
         index: LogIndex,
     },
+    /// Capture the current state as a [tree](crate::tree) in memory, and report it with [`Input::SnapshotTaken`].
+    Checkpoint {
+        /// The last applied index.
+        index: LogIndex,
+        /// Whether this is the final state of an instance. A write will store it at once, so stage it before the
+        /// report.
+        is_final: bool,
+    },
+    /// Prepare the snapshot's file in the background, so that a later write of the snapshot does not delay the log.
+    /// Report completion with [`Input::Staged`].
+    Stage(Arc<Snapshot>),
     /// Replace the state with the durable snapshot, and report completion with [`Input::Applied`], without results.
     Restore {
         /// The snapshot's index.

@@ -2,15 +2,25 @@
 //!
 //! A snapshot is the state at one index, with sessions and membership (Raft paper §7; thesis §5.1): a node that has it
 //! needs no entry up to that index. [`SnapshotAssembler`] reassembles the chunks within a memory limit. It tolerates
-//! loss, duplication and reordering. `raft/snapshot` decides when to make, send and install a snapshot.
+//! loss, duplication and reordering. `window` and `receiver` pipeline the chunks for Raft and Multi-Paxos.
+//! `raft/snapshot` decides when to make and install a snapshot.
 
 mod blob;
+mod reader;
+mod receiver;
+mod window;
 
 use serde::{Deserialize, Serialize};
 
 pub use self::blob::{Blob, Sink, Source};
-use crate::crypto::Hash256;
+pub use self::reader::SnapshotReader;
+pub(crate) use self::receiver::SnapshotReceiver;
+#[cfg(test)]
+pub(crate) use self::receiver::testing::TestSpool;
+pub use self::receiver::{Spool, SpoolFile, SpoolStatus};
+pub(crate) use self::window::{SendWindow, catch_up_deadline};
 use crate::membership::Membership;
+use crate::tree::StateTree;
 use crate::types::{Digest, LogIndex, Term, WallTime};
 
 /// The last compacted entry, after which the log starts. Index and term are 0 if nothing has been compacted.
@@ -36,8 +46,14 @@ pub struct TakenSnapshot {
     pub digest: Digest,
     /// The serialized state, including sessions.
     pub data: Blob,
-    /// The SHA-256 of `data`, used in checkpoints. If `None`, a Byzantine protocol computes it during its step.
-    pub hash: Option<Hash256>,
+}
+
+impl TakenSnapshot {
+    /// The checkpoint whose state at `index` is `tree`. Hashes the parts of the tree that have changed.
+    #[must_use]
+    pub fn of_tree(index: LogIndex, tree: StateTree) -> Self {
+        Self { index, digest: tree.digest(), data: tree.into() }
+    }
 }
 
 /// A snapshot's metadata.
@@ -51,7 +67,8 @@ pub struct SnapshotMeta {
     pub log_time: WallTime,
     /// The members at that index (§7: "the latest configuration in the log as of last included index").
     pub membership: Membership,
-    /// The digest of the state, including sessions. A restored state machine has the same digest.
+    /// The digest of the state, including sessions. A restored state machine has the same digest. If the state is a
+    /// tree of items, this is the [tree's digest](StateTree::digest) instead.
     pub digest: Digest,
     /// The edge subscription that a partial snapshot was made for, or `None` for a full snapshot.
     pub subscription: Option<Digest>,

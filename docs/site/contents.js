@@ -26,7 +26,7 @@ function inDirectory(directory, names = []) {
 const sections = {
   Introduction: [page("index")],
   Tutorials: [
-    ...inDirectory("tutorials", ["command-line", "debugging", "own-raft", "library", "agents", "regions"]),
+    ...inDirectory("tutorials", ["command-line", "debugging", "own-raft", "state-machine", "library", "agents", "regions"]),
     ...generated.lessons(),
   ],
   "How-to guides": inDirectory("how-to", [
@@ -39,6 +39,7 @@ const sections = {
     "watching",
     "exploring",
     "exhaustive",
+    "test-a-state-machine",
     "operating",
     "monitoring",
     "shards",

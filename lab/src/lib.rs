@@ -27,8 +27,12 @@
 //! assert!(run.succeeded(), "the other two nodes elect a new leader");
 //! # Ok::<(), quorumscope_lab::scenario::ScenarioError>(())
 //! ```
+//!
+//! To test your own state machine under faults, use [`StateMachineTest`].
 
 pub mod adversary;
+#[cfg(not(target_family = "wasm"))]
+mod application;
 pub mod check;
 pub mod explore;
 pub mod keys;
@@ -42,6 +46,16 @@ mod text;
 pub mod trace;
 pub mod twins;
 pub mod view;
+
+#[cfg(not(target_family = "wasm"))]
+pub use application::{FailureKind, StateMachineTest, TestFailure, TestReport};
+pub use protocols::ProtocolName;
+pub use quorumscope_core::machine::{Context, SnapshotError, Snapshotter, StateMachine};
+pub use quorumscope_core::rng::Rng;
+
+// The guide's example imports this crate by name.
+#[cfg(test)]
+extern crate self as quorumscope_lab;
 
 #[cfg(test)]
 #[path = "../../tests/sweep.rs"]

@@ -20,7 +20,8 @@ use quorumscope_core::storage::{DiskImage, Write};
 use quorumscope_core::types::{
     ClientId, Digest, Incarnation, LogIndex, NodeId, RequestNumber, Term, WallTime, WriteId,
 };
-use quorumscope_node::{DiskSettings, DiskStore, Identity, Store};
+use quorumscope_node::storage::disk::{DiskSettings, DiskStore, Identity};
+use quorumscope_node::storage::store::Store;
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 

@@ -1,88 +1,76 @@
-//! The native node: runs a consensus protocol on a real machine.
+//! Replicates your own state machine under Raft, Multi-Paxos, PBFT, HotStuff or a hybrid of Raft and PBFT.
 //!
-//! The core's [`DurableExecutor`](quorumscope_core::executor::DurableExecutor) executor implements the protocol's
-//! contract without I/O. This crate supplies the clocks, storage and networking.
-//!
-//! - [`Daemon`] is a key-value server. [`GroupDaemon`] serves a [`federation`] or a sharded cluster.
-//! - [`Node`] embeds a node in a program. A [`Handle`] sends it requests, and [`Hooks`] receive its events.
-//! - [`Host`] runs the web app's cluster in one process.
-//!
-//! # Layers
-//!
-//! Each layer is a directory and imports only the layers listed before it.
-//!
-//! 1. `os`: clocks, random bytes and locks.
-//! 2. `storage`: the [`Store`], its files and its writer thread.
-//! 3. `setup`: [`config`], [`keys`], [`token`], [`tls`], [`backup`] and [`advice`].
-//! 4. `net`: connections to [`peers`] and to the relay.
-//! 5. `node`: the event loop of one key-value node.
-//! 6. [`groups`]: multiple Raft groups in one process, and the event loops for federated and sharded clusters.
-//! 7. `server`: the [`api`], [`telemetry`], and the daemons that combine all layers.
-//!
-//! # Time
-//!
-//! A node reads two local clocks: a monotonic clock that includes time spent suspended, for deadlines, and the wall
-//! clock, for log time. The global time in its records is a local estimate: the wall-clock time at startup, relative to
-//! the cluster's epoch, plus the monotonic time elapsed since. Nodes in one process share one estimate. Estimates on
-//! different machines differ as much as their wall clocks do.
+//! Implement [`StateMachine`], start a [`Node`] on each machine, and call [`propose`](Handle::propose) on any of them.
+//! The node supplies the log and the snapshots on disk, mutual TLS between peers, and exactly-once retries. The state
+//! itself lives in memory.
 //!
 //! # Examples
 //!
-//! Start a single-node cluster with an in-memory store, write a key and read it back.
+//! [`testing::TestCluster`] runs real nodes in one process.
 //!
-//! ```no_run
-//! use quorumscope_core::protocols::raft::{AllOn, Config};
-//! use quorumscope_core::{machine::kv::Operation, protocol::ReadConsistency, types::NodeId};
-//! use quorumscope_node::{Clock, MemoryStore, Node, NodeSettings, ProposeError, random_seed};
+//! ```
+//! use quorumscope_node::{Context, ProtocolKind, StateMachine, testing::TestCluster};
 //!
-//! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
-//! let id = NodeId(1);
-//! let config = Config::new(vec![id], AllOn);
-//! let clock = Clock::since_epoch(0);
-//! let settings = NodeSettings { node: id, cluster: 9, config, relay: None, seed: random_seed()?, clock };
-//! let node = Node::start(settings, MemoryStore::formatted(9, id, &[id]))?;
+//! #[derive(Default, serde::Serialize, serde::Deserialize)]
+//! struct Counter(u64);
 //!
-//! // The node rejects writes until it has elected itself.
-//! let set = || Operation::Set { key: "x".into(), value: "1".into() };
-//! while let Err(ProposeError::NotLeader { .. }) = node.execute(set(), None).await {
-//!     tokio::time::sleep(std::time::Duration::from_millis(10)).await;
+//! impl StateMachine for Counter {
+//!     type Command = u64;
+//!     type Output = u64;
+//!
+//!     fn apply(&mut self, step: u64, _: &Context) -> u64 {
+//!         self.0 += step;
+//!         self.0
+//!     }
 //! }
-//! assert_eq!(node.read("x".into(), ReadConsistency::Index).await?.value.as_deref(), Some("1"));
-//! node.stop().await;
+//!
+//! # #[tokio::main]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! let cluster = TestCluster::start(ProtocolKind::Raft, 3, Counter::default).await?;
+//! assert_eq!(cluster.node(0).propose(5).await?.output, 5);
+//! assert_eq!(cluster.node(2).read(|counter| counter.0).await?, 5);
 //! # Ok(())
 //! # }
 //! ```
+//!
+//! In production, create each node's files with `quorumscope config generate` or [`Config::generate`], call
+//! [`Node::init`] once, and then [`Node::start`] on every start.
+//!
+//! `quorumscope-lab` runs the same state machine in a deterministic simulator, under crashes and partitions.
 
-pub mod groups;
-mod net;
+// Each layer imports only the layers listed before it. The hidden ones are public only for `quorumscope-server`, and
+// may change in any release.
+#[doc(hidden)]
+pub mod os;
+
+#[doc(hidden)]
+pub mod storage;
+
+#[doc(hidden)]
+pub mod setup;
+
+#[doc(hidden)]
+pub mod net;
+
+#[doc(hidden)]
+pub mod runtime;
+
 mod node;
-mod os;
-mod server;
-mod setup;
-mod storage;
 
-pub use groups::federation;
-pub use net::link::RelayAddress;
-pub use net::peers;
-pub use node::handle::{Commit, Commits, Compacted, ExecuteResponse, Handle, Session, SessionRequest};
-pub use node::hooks::{Hooks, NoHooks};
-pub use node::keys::{GetResponse, ListResponse, UpdateResponse};
-pub use node::observed::{Counters, LATENCY_BOUNDS_US, Observation, TraceSpan};
-pub use node::propose::{ProposeError, ProposeResponse};
-pub use node::replica::change::VoterChange;
-pub use node::settings::ROOM;
-pub use node::{DaemonError, Node, NodeSettings, StartError};
-pub use os::clock::{Clock, unix_now_us};
-pub use os::entropy::{EntropyError, random_seed, random_token};
-pub use quorumscope_core::executor::NodeReport;
-pub use server::daemon::{Daemon, RetiredState};
-pub use server::group_daemon::GroupDaemon;
-pub use server::host::{Host, HostError, HostSettings, Presenter, TabSettings, Tabs, qr_code};
-pub use server::{api, telemetry};
-pub use setup::kind::ClusterKind;
-pub use setup::{advice, backup, config, keys, tls, token};
-pub use storage::disk::{
-    Damage, Disk, DiskFaults, DiskSettings, DiskStore, DiskUsage, Identity, NEWEST_FORMAT, OLDEST_FORMAT, OpenedStore,
-    RepairRejection, SharedLog, StorableState, repair,
+pub use node::error::{Rejection, RequestError, UnknownOutcome};
+pub use node::handle::{Applied, Handle, MAX_COMMAND_BYTES, Status};
+pub use node::subscription::{Subscription, SubscriptionError, Update};
+pub use node::{Node, testing};
+pub use quorumscope_core::machine::{Context, EncodingError, SnapshotError, Snapshotter, StateMachine};
+pub use quorumscope_core::protocol::Role;
+pub use quorumscope_core::types::{LogIndex, NodeId, Term, WallTime};
+#[doc(inline)]
+pub use {
+    runtime::NodeError,
+    runtime::hooks::Hooks,
+    runtime::observed::{Counters, LATENCY_BOUNDS_US},
+    runtime::watchdog::Stall,
+    setup::config::{self, NodeConfig as Config, ProtocolKind},
+    setup::keys::{ClusterPlan, KeysError, SecretKey},
+    storage::store::StoreError,
 };
-pub use storage::store::{MemoryStore, Store, StoreError};

@@ -10,6 +10,7 @@
 //!   and resumes after a gap (`stream`). The history sent to a late observer is also bounded (`archive`).
 //! - Each role has a maximum frame size and rate (`limits`).
 //! - An invalid frame gets an error code and closes only its own connection (`connection`).
+//! - A connection that sends no request is closed, and evicted first if the relay is full (`listener`).
 //! - Cross-origin requests and unknown host names are rejected (`guard`).
 //!
 //! Browser tabs do not trust the relay, so they use the `switch`, which forwards only end-to-end encrypted packets.
@@ -48,14 +49,15 @@ mod connection;
 mod embedding;
 mod guard;
 mod limits;
+mod listener;
 mod page;
 mod presenter;
 mod reorder;
 mod room;
 mod server;
+mod socket;
 mod stream;
 mod switch;
-mod tls;
 mod tokens;
 
 pub use analysis::Published;

@@ -12,6 +12,13 @@ pub(crate) const QUEUE_FRAMES: usize = 4_096;
 /// Maximum number of connections per relay. Each uses two buffers and a queue.
 pub(crate) const MAX_CONNECTIONS: usize = 512;
 
+/// Maximum number of WebSockets to an endpoint that has one legitimate client or none: the presenter's, and those of a
+/// relay without rooms.
+pub(crate) const MAX_RARE_CONNECTIONS: usize = 16;
+
+/// Number of HTTP connections that the relay keeps even if all its WebSockets are in use.
+pub(crate) const SPARE_HTTP_CONNECTIONS: usize = 64;
+
 /// Maximum number of observers and controllers per room. Every record is sent to each of them.
 pub(crate) const MAX_OBSERVERS: usize = 128;
 
@@ -24,7 +31,7 @@ pub(crate) const MAX_IN_FLIGHT: usize = 4_096;
 /// Maximum size of a hello frame, which holds only two strings and a few numbers.
 pub(crate) const MAX_HELLO_BYTES: usize = 1_024;
 
-/// Time allowed for a new connection to send its hello.
+/// Time allowed for each of: the TLS handshake, the head of an HTTP request, and a WebSocket's hello.
 pub(crate) const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Write timeout. The connection is closed if the peer does not accept a frame within this time.

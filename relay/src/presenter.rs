@@ -3,14 +3,16 @@
 //! The first message is the controller token; all later ones are JSON text. The relay sends each overview update to the
 //! page and forwards each command to the host, without parsing either.
 
+use std::sync::Arc;
+
 use axum::Router;
 use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade};
 use axum::routing::any;
 use quorumscope_core::wire::{MAX_REQUEST_BYTES, Role};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::time::timeout;
 
-use crate::limits::{HELLO_TIMEOUT, WRITE_TIMEOUT};
+use crate::limits::{HELLO_TIMEOUT, MAX_RARE_CONNECTIONS, WRITE_TIMEOUT};
 use crate::tokens::Tokens;
 
 /// Channels that connect the presenter's page to the host.
@@ -31,10 +33,11 @@ impl Default for PresenterChannels {
 }
 
 pub(crate) fn route(presenter: PresenterChannels, tokens: Tokens) -> Router {
+    let unauthenticated = Arc::new(Semaphore::new(MAX_RARE_CONNECTIONS));
     let open = async move |upgrade: WebSocketUpgrade| {
         let upgrade = upgrade.max_message_size(MAX_REQUEST_BYTES).max_frame_size(MAX_REQUEST_BYTES);
         upgrade.on_upgrade(async move |mut socket| {
-            run_session(&mut socket, presenter, &tokens).await;
+            run_session(&mut socket, presenter, &tokens, &unauthenticated).await;
             // The presenter may have disconnected.
             let _ = timeout(WRITE_TIMEOUT, socket.send(Message::Close(None))).await;
         })
@@ -42,11 +45,19 @@ pub(crate) fn route(presenter: PresenterChannels, tokens: Tokens) -> Router {
     Router::new().route("/desk", any(open))
 }
 
-async fn run_session(socket: &mut WebSocket, mut presenter: PresenterChannels, tokens: &Tokens) -> Option<()> {
+/// `unauthenticated` limits the connections that have not sent a token yet.
+async fn run_session(
+    socket: &mut WebSocket,
+    mut presenter: PresenterChannels,
+    tokens: &Tokens,
+    unauthenticated: &Semaphore,
+) -> Option<()> {
+    let permit = unauthenticated.try_acquire().ok()?;
     let token = timeout(HELLO_TIMEOUT, socket.recv()).await.ok()??.ok()?;
     if !tokens.verify(Role::Controller, token.to_text().ok()?) {
         return None;
     }
+    drop(permit);
     presenter.overview.mark_changed();
     loop {
         let text = tokio::select! {

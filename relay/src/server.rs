@@ -17,17 +17,17 @@ use axum::extract::ws::WebSocketUpgrade;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{any, get};
-use axum::serve::{Listener, ListenerExt as _};
 use quorumscope_core::wire::{ClusterInfo, MAX_FRAME_BYTES, MAX_REQUEST_BYTES};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::{Semaphore, watch};
 use tokio_rustls::TlsAcceptor;
 
 use crate::analysis::{self, Published};
-use crate::limits::{MAX_CONNECTIONS, SHUTDOWN_TIMEOUT, WRITE_TIMEOUT};
+use crate::limits::{MAX_CONNECTIONS, MAX_RARE_CONNECTIONS, SHUTDOWN_TIMEOUT, WRITE_TIMEOUT};
+use crate::listener::{HttpLimits, HttpServer};
 use crate::room::{Room, Rooms};
+use crate::socket::SocketCount;
 use crate::switch::{Switch, party};
-use crate::tls::TlsListener;
 use crate::tokens::{RoomSettings, Tokens};
 use crate::{PresenterChannels, connection, guard, page, presenter};
 
@@ -59,6 +59,9 @@ pub struct Relay {
     hosts: guard::AllowedHosts,
     rooms: Rooms,
     stop: watch::Sender<bool>,
+    /// The number of WebSockets that the rooms and the switch accept.
+    websockets: usize,
+    sockets: Arc<SocketCount>,
 }
 
 /// Why a relay cannot run.
@@ -121,17 +124,15 @@ impl Relay {
         let rooms = settings.rooms.into_iter().map(|room| (room.name.clone(), Room::new(room)));
         let rooms = Arc::new(rooms.collect::<BTreeMap<_, _>>());
         let (stop, stopped) = watch::channel(false);
-        let server = ServerState {
-            rooms: Arc::clone(&rooms),
-            permits: Arc::new(Semaphore::new(MAX_CONNECTIONS)),
-            stop: stopped,
-        };
+        let websockets = if rooms.is_empty() { MAX_RARE_CONNECTIONS } else { MAX_CONNECTIONS };
+        let server =
+            ServerState { rooms: Arc::clone(&rooms), permits: Arc::new(Semaphore::new(websockets)), stop: stopped };
         let hosts: guard::AllowedHosts = settings.allowed_hosts.into();
         let router =
             Router::new().route(LIVE_PATH, any(live)).route(PEER_PATH, any(peer)).with_state(server).merge(
                 page::page(settings.page.as_ref()).layer(axum::middleware::map_response(crate::embedding::allow)),
             );
-        Ok(Self { listener, address, router, hosts, rooms, stop })
+        Ok(Self { listener, address, router, hosts, rooms, stop, websockets, sockets: Arc::default() })
     }
 
     /// Also serves the newest value of `analysis` at `/analysis.json`.
@@ -149,10 +150,12 @@ impl Relay {
             true => (StatusCode::OK, "healthy\n"),
             false => (StatusCode::SERVICE_UNAVAILABLE, "NATS is not connected, so other relays are unreachable\n"),
         };
-        let metrics = async |State(switch): State<Arc<Switch>>| switch.metrics();
+        let sockets = Arc::clone(&self.sockets);
+        let metrics = async move |State(switch): State<Arc<Switch>>| switch.metrics(sockets.get());
+        let websockets = self.websockets.saturating_add(switch.max_connections());
         let routes = Router::new().route(quorumscope_live::frame::PATH, any(open));
         let routes = routes.route("/health", get(health)).route("/metrics", get(metrics)).with_state(switch);
-        Self { router: self.router.merge(routes), ..self }
+        Self { router: self.router.merge(routes), websockets, ..self }
     }
 
     /// Also lets a page with the controller's token talk to the host of tabs.
@@ -191,12 +194,24 @@ impl Relay {
         tls: Option<TlsAcceptor>,
         stop: impl Future<Output = ()> + Send + 'static,
     ) -> Result<(), RelayError> {
-        let guarded = self.router.layer(axum::middleware::from_fn_with_state(self.hosts, guard::guard));
-        // Small frames that wait for each other would cost an election its time.
-        let plain = self.listener.tap_io(|stream| _ = stream.set_nodelay(true));
-        match tls {
-            Some(acceptor) => serve(TlsListener::new(plain, acceptor), guarded, self.stop, stop).await,
-            None => serve(plain, guarded, self.stop, stop).await,
+        let router = self.router.layer(axum::middleware::from_fn_with_state(self.hosts, guard::guard));
+        let limits = HttpLimits::new(self.websockets);
+        let server = HttpServer { router, tls, limits, sockets: self.sockets, stop: self.stop.subscribe() };
+        let serving = async {
+            server.run(self.listener).await.map_err(RelayError::Serve)?;
+            // Each WebSocket holds a receiver until it has said goodbye.
+            self.stop.closed().await;
+            Ok(())
+        };
+        let overdue = async {
+            stop.await;
+            self.stop.send_replace(true);
+            tokio::time::sleep(SHUTDOWN_TIMEOUT).await;
+        };
+        tokio::select! {
+            served = serving => served,
+            // A connection that never ends its request must not keep the process alive.
+            () = overdue => Ok(()),
         }
     }
 }
@@ -207,35 +222,6 @@ fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     socket.set_reuseaddr(true)?;
     socket.bind(address)?;
     socket.listen(4_096)
-}
-
-async fn serve(
-    listener: impl Listener<Addr = SocketAddr>,
-    router: Router,
-    tell: watch::Sender<bool>,
-    stop: impl Future<Output = ()> + Send + 'static,
-) -> Result<(), RelayError> {
-    let (told, mut stopped) = (tell.clone(), tell.subscribe());
-    let stopping = async move {
-        stop.await;
-        tell.send_replace(true);
-    };
-    let overdue = async move {
-        drop(stopped.wait_for(|stop| *stop).await);
-        drop(stopped);
-        tokio::time::sleep(SHUTDOWN_TIMEOUT).await;
-    };
-    let serving = async {
-        axum::serve(listener, router).with_graceful_shutdown(stopping).await.map_err(RelayError::Serve)?;
-        // Each WebSocket holds a receiver until it has said goodbye.
-        told.closed().await;
-        Ok(())
-    };
-    tokio::select! {
-        served = serving => served,
-        // A connection that never ends its request must not keep the process alive.
-        () = overdue => Ok(()),
-    }
 }
 
 async fn live(State(server): State<ServerState>, upgrade: WebSocketUpgrade) -> Response {

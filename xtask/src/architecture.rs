@@ -11,7 +11,7 @@ use std::fs;
 use std::path::Path;
 
 /// The workspace crates that each crate may depend on. Unlisted crates are unrestricted.
-const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 16] = [
+const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 17] = [
     ("quorumscope-core", &[]),
     ("quorumscope-lab", &["quorumscope-core"]),
     ("quorumscope-lesson", &[]),
@@ -28,7 +28,8 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 16] = [
     ("quorumscope-live", &["quorumscope-core"]),
     ("quorumscope-tab", &["quorumscope-core", "quorumscope-live"]),
     ("quorumscope-relay", &["quorumscope-core", "quorumscope-live"]),
-    ("quorumscope-node", &["quorumscope-core", "quorumscope-federation", "quorumscope-live"]),
+    ("quorumscope-node", &["quorumscope-core"]),
+    ("quorumscope-server", &["quorumscope-core", "quorumscope-federation", "quorumscope-live", "quorumscope-node"]),
     (
         "quorumscope",
         &[
@@ -36,7 +37,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 16] = [
             "quorumscope-lab",
             "quorumscope-figure",
             "quorumscope-live",
-            "quorumscope-node",
+            "quorumscope-server",
             "quorumscope-relay",
             "quorumscope-analysis",
             "quorumscope-federation",

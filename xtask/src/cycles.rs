@@ -11,7 +11,7 @@ use std::{fs, io};
 const LAB_LAYERS: [&str; 4] = ["check", "scenario", "sim", "trace"];
 
 /// The top-level modules of the node. Each may import only those before it.
-const NODE_LAYERS: [&str; 7] = ["os", "storage", "setup", "net", "node", "groups", "server"];
+const NODE_LAYERS: [&str; 6] = ["os", "storage", "setup", "net", "runtime", "node"];
 
 /// For each pair of importer and imported module, one file that shows the import.
 type Imports = BTreeMap<(String, String), String>;

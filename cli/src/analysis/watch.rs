@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use quorumscope_analysis::watch::{Recording, Status, nats};
 use quorumscope_analysis::{Axis, Timestamp, time};
-use quorumscope_node::config::parse_duration;
-use quorumscope_node::unix_now_us;
 use quorumscope_relay::Published;
+use quorumscope_server::config::parse_duration;
+use quorumscope_server::unix_now_us;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Interval, MissedTickBehavior, interval, sleep};
 

@@ -21,7 +21,7 @@ use std::time::Duration;
 use quorumscope_core::types::Time;
 use quorumscope_lab::explore::{Outcome, explore, shrink};
 use quorumscope_lab::view::Violation;
-use quorumscope_node::config::parse_duration;
+use quorumscope_server::config::parse_duration;
 
 use crate::failure::Failure;
 use crate::number::integer;

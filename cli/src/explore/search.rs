@@ -31,8 +31,8 @@ pub(super) struct SearchOptions {
     /// Seeds to run: a range (end exclusive), or a count that starts at 0
     #[arg(long, allow_hyphen_values = true, value_name = "A..B|N", default_value = "0..100")]
     seeds: String,
-    /// Faults to inject: none, light, heavy or byzantine [default: heavy; with --rule-off, faults that are likely to
-    /// expose the missing rule]
+    /// Faults to inject: none, light, heavy, byzantine, sustained or sustained-byzantine [default: heavy; with
+    /// --rule-off, faults that are likely to expose the missing rule]
     #[arg(long, value_name = "FAULTS")]
     faults: Option<String>,
     /// Number of Byzantine nodes, with --faults byzantine [default: random, at most as many as the protocol tolerates]
@@ -146,6 +146,9 @@ pub(super) fn validate(search: &SearchOptions) -> Result<SearchPlan, String> {
     }
     let property = search.property.as_deref().map(|word| target_property(protocol, word)).transpose()?;
     let plan = match profile {
+        Some(profile) if profile.is_sustained() && settings != raft::Profile::Lan => {
+            return Err(format!("--faults {} chooses its own links and timeouts; remove --profile", profile.name()));
+        }
         Some(profile) => profile.plan().paced(settings),
         None if settings == raft::Profile::Lan => targeted_search::plan_for(&rules_off),
         None => return Err("--profile: a targeted search uses its own settings; also pass --faults".into()),
@@ -179,7 +182,8 @@ fn target_property(protocol: ProtocolName, word: &str) -> Result<&'static str, S
 /// Validates `--liars` and returns the number of Byzantine nodes.
 fn byzantine_count(search: &SearchOptions, protocol: ProtocolName, plan: &FaultPlan) -> Result<ByzantineCount, String> {
     if plan.byzantine != ByzantineCount::None && !protocol.signs() {
-        return Err(format!("--faults byzantine: {} does not tolerate Byzantine nodes", protocol.name()));
+        let faults = search.faults.as_deref().unwrap_or("byzantine");
+        return Err(format!("--faults {faults}: {} does not tolerate Byzantine nodes", protocol.name()));
     }
     match search.liars {
         Some(_) if plan.byzantine == ByzantineCount::None => Err("--liars needs --faults byzantine".into()),

@@ -6,13 +6,15 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
+use futures_util::future::join_all;
 use quorumscope_core::quorum;
 use quorumscope_core::types::NodeId;
-use quorumscope_node::api::client::Client;
-use quorumscope_node::backup::groups::GroupsBackup;
-use quorumscope_node::{ClusterKind, NEWEST_FORMAT, backup};
+use quorumscope_server::api::client::Client;
+use quorumscope_server::backup::groups::GroupsBackup;
+use quorumscope_server::{ClusterKind, NEWEST_FORMAT, backup};
 use serde_json::{Value, json};
 
 use super::kv::Target;
@@ -22,10 +24,15 @@ use super::voters;
 use crate::failure::Failure;
 use crate::report::{Format, Output};
 
+/// For how long, and at which interval, `status` checks a node before it reports it as not ready. A healthy node is not
+/// ready for a moment during an election, or when it receives a burst of entries.
+const READY_GRACE: Duration = Duration::from_secs(2);
+const READY_INTERVAL: Duration = Duration::from_millis(250);
+
 /// Inspect and administer a running cluster
 #[derive(Debug, Args)]
-#[command(after_help = "Exit codes: 0 success, 1 a node or a leader is missing or a node has lost entries (status), \
-     2 request rejected, 3 the cluster is unavailable.")]
+#[command(after_help = "Exit codes: 0 success, 1 a leader is missing or a node is missing, is not ready or has lost \
+     entries (status), 2 request rejected, 3 the cluster is unavailable.")]
 pub struct Arguments {
     #[command(subcommand)]
     command: Command,
@@ -244,10 +251,9 @@ struct StatusRow {
 
 /// Queries the configured endpoints, then any other members that they report, and prints the statuses.
 async fn status(client: &Client, format: Format) -> Result<ExitCode, Failure> {
-    let mut rows = Vec::new();
-    for endpoint in client.endpoints() {
-        rows.push(StatusRow { endpoint: endpoint.clone(), status: client.status_of(endpoint).await });
-    }
+    let query =
+        async |endpoint: &String| StatusRow { endpoint: endpoint.clone(), status: client.status_of(endpoint).await };
+    let mut rows = join_all(client.endpoints().iter().map(query)).await;
     let responses = || rows.iter().filter_map(|row| row.status.as_ref().ok());
     let Some(newest) = responses().max_by_key(|status| status["applied"].as_u64()).cloned() else {
         let reasons = rows.iter().filter_map(|row| Some(format!("{}: {}", row.endpoint, row.status.as_ref().err()?)));
@@ -281,9 +287,27 @@ async fn status(client: &Client, format: Format) -> Result<ExitCode, Failure> {
             (complete, row["error"]) = (false, format!("{witness} reports: {}", text(&loss["detail"])).into());
         }
     }
+    let unchecked =
+        rows.iter_mut().filter(|row| row["error"].is_null() && roles::member(&newest, &row["node"]).is_some());
+    complete &= join_all(unchecked.map(|row| check_ready(client, row))).await.into_iter().all(|is_ready| is_ready);
     rows.sort_by_key(|row| row["node"].as_str().and_then(|node| node.parse().ok()).unwrap_or(NodeId(u32::MAX)));
     format.print(Output::new(json!(rows), status_table(&rows)))?;
     Ok(if complete { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// Returns whether the row's node is ready. If it is not, sets the row's `error` to the reason.
+async fn check_ready(client: &Client, row: &mut Value) -> bool {
+    let endpoint = text(&row["endpoint"]);
+    let mut readiness = client.readiness_of(&endpoint).await;
+    let deadline = Instant::now() + READY_GRACE;
+    while readiness.is_err() && Instant::now() < deadline {
+        tokio::time::sleep(READY_INTERVAL).await;
+        readiness = client.readiness_of(&endpoint).await;
+    }
+    if let Err(reason) = &readiness {
+        row["error"] = format!("not ready: {reason}").into();
+    }
+    readiness.is_ok()
 }
 
 impl StatusRow {

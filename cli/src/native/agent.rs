@@ -13,7 +13,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use quorumscope_core::types::NodeId;
 use quorumscope_federation::agent::MAX_PROGRAM_BYTES;
 use quorumscope_federation::types::Epoch;
-use quorumscope_node::api::client::{Client, ClientError};
+use quorumscope_server::api::client::{Client, ClientError};
 use serde_json::{Value, json};
 
 use super::kv::Target;
@@ -237,7 +237,7 @@ async fn start(client: &mut Client, run: &RunOptions) -> Result<Output, Failure>
 async fn call(client: &mut Client, call: &CallOptions) -> Result<Output, Failure> {
     let mut request = json!({ "text": call.text, "number": call.number, "read": call.read });
     if !call.read {
-        let id = quorumscope_node::random_token().map_err(|error| Failure::environment(error.to_string()))?;
+        let id = quorumscope_server::random_token().map_err(|error| Failure::environment(error.to_string()))?;
         let agent = client.request(Method::GET, &path(&call.agent, ""), "").await?;
         request["session"] = json!({ "id": id, "number": 1, "seen": agent["record"] });
     }

@@ -11,9 +11,9 @@ use std::process::{Child, Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
 use hyper::Request;
-use quorumscope_node::api::client::Connection;
-use quorumscope_node::config::NodeConfig;
-use quorumscope_node::keys;
+use quorumscope_server::api::client::Connection;
+use quorumscope_server::config::NodeConfig;
+use quorumscope_server::keys;
 use rustix::process::{Signal, getpid, kill_process};
 use tokio::net::TcpStream;
 use tokio::time::sleep;

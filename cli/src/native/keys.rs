@@ -5,12 +5,12 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use quorumscope_core::types::NodeId;
-use quorumscope_node::backup::groups::GroupsBackup;
-use quorumscope_node::backup::{self, TrustAnchor, VerifiedBackup};
-use quorumscope_node::config::{Capacity, NodeConfig, ProtocolKind, Regions, parse_duration};
-use quorumscope_node::keys::{self, ClusterPlan, KeysError};
-use quorumscope_node::token::Operation;
-use quorumscope_node::{ClusterKind, advice};
+use quorumscope_server::backup::groups::GroupsBackup;
+use quorumscope_server::backup::{self, TrustAnchor, VerifiedBackup};
+use quorumscope_server::config::{Capacity, NodeConfig, ProtocolKind, Regions, parse_duration};
+use quorumscope_server::keys::{self, ClusterPlan, KeysError};
+use quorumscope_server::token::Operation;
+use quorumscope_server::{ClusterKind, advice};
 use serde_json::json;
 
 use crate::failure::Failure;
@@ -251,6 +251,6 @@ pub fn failure(error: KeysError) -> Failure {
             Failure::input(error.to_string())
         }
         KeysError::File { path, error } => Failure::reading(&path, &error),
-        KeysError::Entropy(_) | KeysError::Crypto(_) => Failure::environment(error.to_string()),
+        _ => Failure::environment(error.to_string()),
     }
 }

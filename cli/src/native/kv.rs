@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
 use quorumscope_core::protocol::ReadConsistency;
-use quorumscope_node::api::client::{Client, ClientError, Condition};
-use quorumscope_node::api::{MAX_PAGE_KEYS, MAX_VALUE_BYTES};
-use quorumscope_node::config::{ClientConfig, parse_duration};
+use quorumscope_server::api::client::{Client, ClientError, Condition};
+use quorumscope_server::api::{MAX_PAGE_KEYS, MAX_VALUE_BYTES};
+use quorumscope_server::config::{ClientConfig, parse_duration};
 use serde_json::json;
 
 use crate::failure::Failure;

@@ -8,9 +8,9 @@ use clap::Subcommand;
 use hyper::Method;
 use quorumscope_core::types::NodeId;
 use quorumscope_federation::join::Permissions;
-use quorumscope_node::config::{Capacity, ClientConfig, NodeConfig, Role, parse_duration};
-use quorumscope_node::federation::Invitation;
-use quorumscope_node::{Daemon, DaemonError, StoreError};
+use quorumscope_server::config::{Capacity, ClientConfig, NodeConfig, Role, parse_duration};
+use quorumscope_server::federation::Invitation;
+use quorumscope_server::{Daemon, NodeError, StoreError};
 use serde_json::{Value, json};
 
 use super::kv::{self, Target};
@@ -199,7 +199,7 @@ fn join(join: &JoinOptions) -> Result<Output, Failure> {
         Ok(client.request(Method::POST, "/federation/join", request.to_string()).await?)
     })?;
     match Daemon::init(&config) {
-        Ok(()) | Err(DaemonError::Store(StoreError::Formatted)) => {
+        Ok(()) | Err(NodeError::Store(StoreError::Formatted)) => {
             let text = format!("{node} has joined. Start it:\n  quorumscope node --config {}", join.config.display());
             Ok(node_state(node, "joined", text))
         }

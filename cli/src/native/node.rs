@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use quorumscope_core::types::NodeId;
-use quorumscope_node::config::NodeConfig;
-use quorumscope_node::{Daemon, DaemonError, GroupDaemon, RetiredState, StoreError, telemetry};
+use quorumscope_server::config::NodeConfig;
+use quorumscope_server::{Daemon, GroupDaemon, NodeError, RetiredState, StoreError, telemetry};
 
 use super::shutdown_signal;
 use crate::failure::Failure;
@@ -47,7 +47,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     } else if let Some(file) = &arguments.restore {
         let backup = std::fs::read(file).map_err(|error| Failure::reading(file, &error))?;
         Daemon::restore(&config, &backup).map_err(|error| match error {
-            DaemonError::Input(problem) => Failure::input(format!("{}: {problem}", file.display())),
+            NodeError::Input(problem) => Failure::input(format!("{}: {problem}", file.display())),
             other => failed(other),
         })?;
         println!("restored {} into {} for {node}", file.display(), data.display());
@@ -62,16 +62,23 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
 
 /// Runs the node until it fails or receives a signal.
 ///
-/// The first signal starts a graceful shutdown. A second one exits immediately, in case the disk hangs. Federated and
-/// sharded nodes exit on the first signal, because they do not transfer leadership first.
+/// The first signal starts a graceful shutdown. A second one exits immediately, in case the disk hangs.
 async fn serve(config: NodeConfig) -> Result<(), Failure> {
     let own = config.clone();
     let stopped = |fact: String| Failure::environment(format!("the node stopped: {fact}"));
     let mut stop = std::pin::pin!(shutdown_signal());
     if config.cluster.agents.is_some() || config.cluster.shards.is_some() {
-        let run = async { Ok(GroupDaemon::start(config).await?.failure().await) };
-        let ended = tokio::select! { biased; () = stop => return Ok(()), ended = run => ended };
-        return Err(ended.map_or_else(|error| failure(&own, &error), stopped));
+        let mut daemon = tokio::select! {
+            biased;
+            () = &mut stop => return Ok(()),
+            started = GroupDaemon::start(config) => started.map_err(|error| failure(&own, &error))?,
+        };
+        tokio::select! {
+            () = stop => {}
+            fact = daemon.failure() => return Err(stopped(fact)),
+        }
+        tokio::select! { () = daemon.stop() => {}, () = shutdown_signal() => {} }
+        return Ok(());
     }
     let mut daemon = tokio::select! {
         biased;
@@ -106,14 +113,14 @@ fn retire(config: &NodeConfig, lost: &[NodeId], path: &Path) -> Result<(), Failu
     Ok(())
 }
 
-fn failure(config: &NodeConfig, error: &DaemonError) -> Failure {
+fn failure(config: &NodeConfig, error: &NodeError) -> Failure {
     let data = &config.node.data;
     match error {
-        DaemonError::Input(problem) => Failure::input(problem),
-        DaemonError::Store(StoreError::Formatted | StoreError::Foreign(_) | StoreError::Retired) => {
+        NodeError::Input(problem) => Failure::input(problem),
+        NodeError::Store(StoreError::Formatted | StoreError::Foreign(_) | StoreError::Retired) => {
             Failure::input(format!("{}: {error}", data.display()))
         }
-        DaemonError::Store(_) => Failure::environment(format!("{}: {}", data.display(), error.with_remedy(config))),
+        NodeError::Store(_) => Failure::environment(format!("{}: {}", data.display(), error.with_remedy(config))),
         _ => Failure::environment(error.to_string()),
     }
 }

@@ -3,8 +3,8 @@
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
-use quorumscope_node::config::{NodeConfig, Role};
-use quorumscope_node::keys::ClusterPlan;
+use quorumscope_server::config::{NodeConfig, Role};
+use quorumscope_server::keys::ClusterPlan;
 
 use super::keys::ClusterOptions;
 use crate::failure::Failure;

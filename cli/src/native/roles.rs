@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use quorumscope_node::api::client::Client;
-use quorumscope_node::config::{ClientConfig, NodeConfig, Role};
+use quorumscope_server::api::client::Client;
+use quorumscope_server::config::{ClientConfig, NodeConfig, Role};
 use serde_json::Value;
 
 const PAUSE: Duration = Duration::from_millis(50);

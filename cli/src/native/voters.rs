@@ -4,9 +4,9 @@ use std::path::Path;
 
 use quorumscope_core::quorum;
 use quorumscope_core::types::NodeId;
-use quorumscope_node::api::client::{Client, ClientError};
-use quorumscope_node::keys::SecretKey;
-use quorumscope_node::{VoterChange, unix_now_us};
+use quorumscope_server::api::client::{Client, ClientError};
+use quorumscope_server::keys::SecretKey;
+use quorumscope_server::{VoterChange, unix_now_us};
 use serde_json::Value;
 
 use crate::failure::Failure;

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use hyper::Uri;
 use quorumscope_core::types::TimeDelta;
 use quorumscope_live::policy::Mode;
-use quorumscope_node::{TabSettings, qr_code};
+use quorumscope_server::{TabSettings, qr_code};
 
 use super::{ServeError, reachable};
 use crate::number::integer;

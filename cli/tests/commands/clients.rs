@@ -1,10 +1,11 @@
 //! `quorumscope kv` and `quorumscope admin`, against a node in this process.
 
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::time::Duration;
 
-use quorumscope_node::Daemon;
-use quorumscope_node::config::NodeConfig;
-use quorumscope_node::keys::{self, ClusterPlan};
+use quorumscope_server::Daemon;
+use quorumscope_server::config::NodeConfig;
+use quorumscope_server::keys::{self, ClusterPlan};
 use serde_json::{Value, json};
 
 use super::{expect_error, quorumscope, test_dir, text};
@@ -45,11 +46,35 @@ fn kv_and_admin_output_and_exit_codes() {
     run(&["admin", "status"], 0);
     run(&["admin", "transfer", "n2"], 2);
     run(&["admin", "backup", &backup], 0);
-    quorumscope_node::backup::decode(&std::fs::read(&backup).unwrap()).unwrap();
+    quorumscope_server::backup::decode(&std::fs::read(&backup).unwrap()).unwrap();
     run(&["admin", "backup", &backup], 2);
 
     runtime.block_on(daemon.stop());
     run(&["admin", "status"], 3);
+}
+
+/// A real node takes 5 s to report a stall, so a small server gives the responses of one.
+#[test]
+fn admin_status_names_node_that_is_not_ready() {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let endpoint = format!("http://{}", listener.local_addr().unwrap());
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().flatten() {
+            let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+            let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
+            let (status, body) = if head.first().is_some_and(|line| line.contains("/ready")) {
+                (503, json!({ "code": "not-ready", "detail": "the disk hangs" }))
+            } else {
+                (200, json!({ "node": "n1", "role": "leader", "leader": "n1", "applied": 1, "voters": ["n1"] }))
+            };
+            let body = body.to_string();
+            drop(write!(stream, "HTTP/1.1 {status} -\r\nContent-Length: {}\r\n\r\n{body}", body.len()));
+        }
+    });
+    let output = quorumscope(&["admin", "status", "--endpoint", &endpoint]);
+    let table = text(&output.stdout);
+    assert_eq!(output.status.code(), Some(1), "{table}{}", text(&output.stderr));
+    assert!(table.lines().any(|row| row.starts_with("n1") && row.contains("not ready: the disk hangs")), "{table}");
 }
 
 fn conditions_lists_and_watches(run: impl Fn(&[&str], i32) -> String) {

@@ -357,6 +357,7 @@ fn invalid_arguments_print_one_line_hint() {
             "expected an IP address and a port, such as 127.0.0.1:8080",
         ),
         (explore(&["--protocol", "raft", "--faults", "byzantine"]), "raft does not tolerate Byzantine nodes"),
+        (explore(&["--protocol", "raft", "--faults", "sustained", "--profile", "wan"]), "remove --profile"),
         (explore(&["--protocol", "pbft", "--liars", "1"]), "--liars needs --faults byzantine"),
         (explore(&["--protocol", "raft", "--faults", "heavvy"]), "did you mean \"heavy\"?"),
         (explore(&["--protocol", "raft", "--until", "5s"]), "30s to 3600s"),

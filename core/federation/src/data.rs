@@ -435,8 +435,7 @@ impl LogApplier for DataGroup {
     }
 
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
-        let bytes = snapshot.data.load()?;
-        (self.histories, self.denylist, self.mail) = decode(&bytes).ok_or(InvalidSnapshot)?;
+        (self.histories, self.denylist, self.mail) = snapshot.data.decode()?;
         Ok(())
     }
 }

@@ -58,6 +58,8 @@ pub mod process;
 pub mod rules;
 pub mod scheduler;
 pub mod shard;
+#[cfg(test)]
+mod testing;
 pub mod topology;
 pub mod types;
 

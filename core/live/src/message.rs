@@ -23,6 +23,8 @@ const SNAPSHOTS: SnapshotConfig = SnapshotConfig {
     interval: TimeDelta(0),
     retained_entries: 64,
     chunk_bytes: 64 << 10,
+    chunks_in_flight: 8,
+    catch_up_bytes: 2 << 20,
     max_bytes: 64 << 20,
 };
 

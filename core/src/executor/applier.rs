@@ -3,15 +3,16 @@
 use bytes::Bytes;
 
 use crate::conviction::Conviction;
-use crate::entry::EntryRef;
+use crate::entry::{EntryRef, Proposal};
 use crate::machine::session::Sessions;
 use crate::machine::stream::Stream;
-use crate::machine::{InvalidSnapshot, StateMachine};
+use crate::machine::{InvalidSnapshot, RawStateMachine};
 use crate::protocol::ApplyResult;
 use crate::snapshot::Snapshot;
+use crate::tree::StateTree;
 use crate::types::{Digest, WallTime};
 
-/// Applies committed log entries. [`Sessions`] implements this trait for every [`StateMachine`] and deduplicates
+/// Applies committed log entries. [`Sessions`] implements this trait for every [`RawStateMachine`] and deduplicates
 /// commands.
 pub trait LogApplier {
     /// Applies the next entry, of any kind. Returns the result if the entry is a client command.
@@ -39,6 +40,13 @@ pub trait LogApplier {
         None
     }
 
+    /// The state as a tree of items, for a Byzantine replica's checkpoint. This must be quick: the node waits for it.
+    /// [`LogApplier::restore`] then receives snapshots whose data [is such a tree](crate::snapshot::Blob::as_tree).
+    /// With `None`, each checkpoint serializes the whole state like a snapshot.
+    fn checkpoint(&mut self) -> Option<StateTree> {
+        None
+    }
+
     /// Whether another thread may rebuild the state on a second instance, from the last snapshot and the log. The node
     /// then does not wait while a large state is serialized.
     ///
@@ -63,9 +71,37 @@ pub trait LogApplier {
     fn convicted(&self) -> &[Conviction] {
         &[]
     }
+
+    /// Why the state machine cannot continue, if it has failed. A [`DurableExecutor`](super::DurableExecutor) then
+    /// stops before it reports a result or uses a snapshot.
+    fn failure(&self) -> Option<&str> {
+        None
+    }
+
+    /// The disk format that the log has requested, or 0 if it has requested none.
+    fn format(&self) -> u8 {
+        0
+    }
+
+    /// The digest to publish in records, or 0 if it would be too expensive to compute after every batch of entries.
+    fn recorded_digest(&self) -> Digest {
+        Digest(0)
+    }
+
+    /// Like [`LogApplier::restore`], for a live node that stops on an error. It may free the old state first, and check
+    /// the new one against the snapshot's digest.
+    ///
+    /// # Errors
+    /// Fails if the snapshot cannot be decoded or fails the check. The state is then unspecified.
+    fn install(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
+        self.restore(snapshot)
+    }
+
+    /// Tags a proposal with the ranges that it touches. An untagged proposal goes to every edge.
+    fn tag(&self, _proposal: &mut Proposal) {}
 }
 
-impl<S: StateMachine> LogApplier for Sessions<S> {
+impl<S: RawStateMachine> LogApplier for Sessions<S> {
     fn apply(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
         self.apply_entry(entry)
     }
@@ -88,11 +124,18 @@ impl<S: StateMachine> LogApplier for Sessions<S> {
         self.freeze()
     }
 
+    fn checkpoint(&mut self) -> Option<StateTree> {
+        self.checkpoint()
+    }
+
     fn allows_replay(&self) -> bool {
         self.machine().allows_replay()
     }
 
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
+        if let Some(tree) = item_tree(snapshot) {
+            return self.restore_tree(&tree, snapshot.meta.digest);
+        }
         self.restore(&snapshot.data.load()?)
     }
 
@@ -103,4 +146,38 @@ impl<S: StateMachine> LogApplier for Sessions<S> {
     fn convicted(&self) -> &[Conviction] {
         self.convicted()
     }
+
+    fn failure(&self) -> Option<&str> {
+        self.machine().failure()
+    }
+
+    fn format(&self) -> u8 {
+        self.format()
+    }
+
+    fn recorded_digest(&self) -> Digest {
+        if self.machine().has_cheap_digest() { self.digest() } else { Digest(0) }
+    }
+
+    fn install(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
+        self.machine_mut().release();
+        if let Some(tree) = item_tree(snapshot) {
+            return self.restore_tree(&tree, snapshot.meta.digest);
+        }
+        match snapshot.data.reader() {
+            Some(reader) => self.restore_from(reader)?,
+            None => self.restore(&snapshot.data.load()?)?,
+        }
+        if self.digest() == snapshot.meta.digest { Ok(()) } else { Err(InvalidSnapshot) }
+    }
+
+    fn tag(&self, proposal: &mut Proposal) {
+        crate::edge::tagged::<S>(proposal);
+    }
+}
+
+/// The tree of a snapshot that [`Sessions::checkpoint`] has made. A Byzantine protocol converts its stored snapshot to
+/// a tree when it recovers.
+fn item_tree(snapshot: &Snapshot) -> Option<StateTree> {
+    snapshot.data.as_tree().filter(|tree| !tree.is_flat())
 }

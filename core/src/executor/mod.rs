@@ -4,7 +4,7 @@
 //!   synchronously. A [`MemoryCluster`] connects several of them in one process.
 //! - [`DurableExecutor`] runs a node on a real disk. It passes each write to the caller, and holds a message until the
 //!   write that it depends on is durable.
-//! - [`RecordingExecutor`] is a durable key-value node that also publishes records.
+//! - [`RecordingExecutor`] is a durable node that also publishes records.
 
 mod applier;
 mod cluster;
@@ -25,6 +25,7 @@ pub use recording::{Clock, NodeReport, Recorder, RecordingExecutor};
 
 use self::store::ImageStore;
 use crate::protocol::{Effect, EffectOf, Effects, EffectsOf, Input, OperatorResponse, Outcome, Protocol};
+use crate::snapshot::TakenSnapshot;
 use crate::storage::DiskImage;
 use crate::types::{ClientId, LogIndex, MonoTime, NodeId, Now, RequestNumber, WallTime};
 
@@ -162,7 +163,11 @@ impl<P: Protocol, M: LogApplier> Executor<P, M> {
                 }
             }
             Effect::Apply { from, through } => self.apply(from, through, report_all)?,
-            Effect::Snapshot { .. } => {
+            Effect::Checkpoint { .. } if let Some(tree) = self.machine.checkpoint() => {
+                self.reports.push_back(Input::SnapshotTaken(Box::new(TakenSnapshot::of_tree(self.applied, tree))));
+            }
+            Effect::Stage(snapshot) => self.reports.push_back(Input::Staged { index: snapshot.meta.index, fits: true }),
+            Effect::Snapshot { .. } | Effect::Checkpoint { .. } => {
                 let (digest, data) = self.machine.snapshot(None);
                 self.reports.push_back(Input::snapshot_taken(self.applied, digest, data));
             }

@@ -1,22 +1,24 @@
 //! A state machine chosen at run time.
 //!
-//! The laboratory selects the state machine from the scenario. A native node knows its state machine statically and
-//! does not use this module. Commands of different state machines differ in their first byte, so a payload can be
-//! decoded without knowing the machine.
+//! The laboratory selects the state machine from the scenario, or runs an application's as a [`SharedMachine`]. A
+//! native node knows its state machine statically and does not use this module. Commands of different state machines
+//! differ in their first byte, so a payload can be decoded without knowing the machine.
 
 use core::fmt;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use strum::IntoStaticStr;
 
 use super::kv::{KeyValue, Operation};
 use super::lookup::{self, LookupQuery};
-use super::{InvalidSnapshot, StateMachine, cluster, workflow};
+use super::{InvalidSnapshot, RawStateMachine, cluster, user, workflow};
 use crate::conviction::Conviction;
 use crate::entry::Tags;
+use crate::tree::StateTree;
 use crate::types::{Digest, LogIndex, WallTime};
 
-/// The kind of state machine.
+/// The kind of built-in state machine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, IntoStaticStr)]
 #[strum(serialize_all = "kebab-case")]
 pub enum MachineKind {
@@ -49,6 +51,47 @@ pub enum AnyMachine {
     Workflow(workflow::Workflow),
     /// Cluster state.
     Cluster(cluster::ClusterMachine),
+    /// An application's state machine.
+    User(SharedMachine),
+}
+
+/// A handle to an application's state machine.
+///
+/// An application's state cannot be cloned, so clones of the handle refer to the same instance. Only
+/// [`RawStateMachine::freeze`] makes a copy. Handles are equal if their digests are.
+#[derive(Clone)]
+pub struct SharedMachine(pub Arc<dyn DynMachine>);
+
+/// The dyn-compatible part of [`RawStateMachine`], with interior mutability.
+///
+/// A program that has no implementation of this trait, such as the page, contains no code for application machines.
+pub trait DynMachine: Send + Sync {
+    /// See [`RawStateMachine::apply`].
+    fn apply(&self, index: LogIndex, log_time: WallTime, command: &[u8]) -> Bytes;
+
+    /// See [`RawStateMachine::digest`].
+    fn digest(&self) -> Digest;
+
+    /// See [`RawStateMachine::snapshot`].
+    fn snapshot(&self) -> Bytes;
+
+    /// See [`RawStateMachine::restore`].
+    ///
+    /// # Errors
+    /// Fails if `bytes` is not a snapshot of this state machine.
+    fn restore(&self, bytes: &[u8]) -> Result<(), InvalidSnapshot>;
+
+    /// See [`RawStateMachine::freeze`].
+    fn freeze(&self) -> SharedMachine;
+
+    /// See [`RawStateMachine::failure`].
+    fn failure(&self) -> Option<&str>;
+
+    /// See [`RawStateMachine::advance`].
+    fn advance(&self, log_time: WallTime);
+
+    /// See [`RawStateMachine::next_expiry`].
+    fn next_expiry(&self) -> Option<WallTime>;
 }
 
 /// A command for any kind of state machine.
@@ -62,6 +105,8 @@ pub enum AnyCommand {
     Cluster(cluster::Command),
     /// A query for the workflow or cluster state machine.
     Lookup(LookupQuery),
+    /// An application's command, as [`user::encode_command`] returns it. Only its label is readable.
+    User(Bytes),
 }
 
 impl From<Operation> for AnyCommand {
@@ -79,6 +124,7 @@ impl AnyCommand {
             Self::Workflow(command) => command.encode(),
             Self::Cluster(command) => command.encode(),
             Self::Lookup(lookup) => lookup.encode(),
+            Self::User(command) => command.clone(),
         }
     }
 
@@ -89,6 +135,7 @@ impl AnyCommand {
             workflow::MARK => workflow::Command::decode(bytes).map(Self::Workflow),
             cluster::MARK => cluster::Command::decode(bytes).map(Self::Cluster),
             lookup::MARK => LookupQuery::decode(bytes).map(Self::Lookup),
+            user::MARK => user::split_command(bytes).map(|_| Self::User(Bytes::copy_from_slice(bytes))),
             _ => Operation::decode(bytes).map(Self::Kv),
         }
     }
@@ -114,14 +161,15 @@ impl AnyCommand {
         }
     }
 
-    /// The kind of state machine that the command is for.
+    /// The kind of state machine that the command is for; `None` for an application's command.
     #[must_use]
-    pub fn kind(&self) -> MachineKind {
+    pub fn kind(&self) -> Option<MachineKind> {
         match self {
-            Self::Kv(_) => MachineKind::Kv,
-            Self::Workflow(_) => MachineKind::Workflow,
-            Self::Cluster(_) => MachineKind::Cluster,
-            Self::Lookup(lookup) => lookup.machine(),
+            Self::Kv(_) => Some(MachineKind::Kv),
+            Self::Workflow(_) => Some(MachineKind::Workflow),
+            Self::Cluster(_) => Some(MachineKind::Cluster),
+            Self::Lookup(lookup) => Some(lookup.machine()),
+            Self::User(_) => None,
         }
     }
 
@@ -148,7 +196,8 @@ impl AnyCommand {
                 Operation::Set { .. } | Operation::SetFor { .. } | Operation::Delete { .. } | Operation::Update(_),
             )
             | Self::Workflow(_)
-            | Self::Cluster(_) => None,
+            | Self::Cluster(_)
+            | Self::User(_) => None,
         }
     }
 
@@ -160,7 +209,16 @@ impl AnyCommand {
             Self::Workflow(command) => command.label(),
             Self::Cluster(command) => command.label(),
             Self::Lookup(lookup) => lookup.label(),
+            Self::User(command) => user_label(command).into(),
         }
+    }
+}
+
+/// The label of an application's command, or a placeholder if it has none.
+fn user_label(command: &[u8]) -> &str {
+    match user::split_command(command) {
+        Some(("", _)) | None => "command",
+        Some((label, _)) => label,
     }
 }
 
@@ -171,6 +229,7 @@ impl fmt::Display for AnyCommand {
             Self::Workflow(command) => command.fmt(f),
             Self::Cluster(command) => command.fmt(f),
             Self::Lookup(lookup) => lookup.fmt(f),
+            Self::User(command) => f.write_str(user_label(command)),
         }
     }
 }
@@ -186,13 +245,14 @@ impl AnyMachine {
         }
     }
 
-    /// Lists all names with their values, as returned by [`StateMachine::lookup`].
+    /// Lists all names with their values, as returned by [`RawStateMachine::lookup`].
     #[must_use]
     pub fn rows(&self) -> Vec<(String, String)> {
         let names: Vec<String> = match self {
             Self::Kv(machine) => machine.iter().map(|(key, _)| key.to_owned()).collect(),
             Self::Workflow(machine) => machine.names(),
             Self::Cluster(machine) => machine.names(),
+            Self::User(_) => Vec::new(),
         };
         names.into_iter().filter_map(|name| self.lookup(&name).map(|value| (name, value))).collect()
     }
@@ -211,11 +271,12 @@ macro_rules! each {
             Self::Kv($machine) => $call,
             Self::Workflow($machine) => $call,
             Self::Cluster($machine) => $call,
+            Self::User($machine) => $call,
         }
     };
 }
 
-impl StateMachine for AnyMachine {
+impl RawStateMachine for AnyMachine {
     fn apply(&mut self, index: LogIndex, log_time: WallTime, command: &[u8]) -> Bytes {
         each!(self, machine => machine.apply(index, log_time, command))
     }
@@ -230,6 +291,27 @@ impl StateMachine for AnyMachine {
 
     fn restore(&mut self, bytes: &[u8]) -> Result<(), InvalidSnapshot> {
         each!(self, machine => machine.restore(bytes))
+    }
+
+    fn tree(&mut self) -> Option<&mut StateTree> {
+        each!(self, machine => machine.tree())
+    }
+
+    fn restore_tree(&mut self, tree: &StateTree) -> Result<(), InvalidSnapshot> {
+        each!(self, machine => machine.restore_tree(tree))
+    }
+
+    /// Returns `None` for the built-in machines, whose clones are independent of the original.
+    fn freeze(&self) -> Option<Self> {
+        match self {
+            Self::Kv(_) | Self::Workflow(_) | Self::Cluster(_) => None,
+            Self::User(machine) => machine.freeze().map(Self::User),
+        }
+    }
+
+    #[inline]
+    fn failure(&self) -> Option<&str> {
+        each!(self, machine => machine.failure())
     }
 
     fn on_convicted(&mut self, log_time: WallTime, conviction: &Conviction) {
@@ -256,6 +338,10 @@ impl StateMachine for AnyMachine {
         each!(self, machine => machine.lookup(name))
     }
 
+    fn is_read_only(command: &[u8]) -> bool {
+        command.first() == Some(&lookup::MARK) || KeyValue::is_read_only(command)
+    }
+
     fn ranges(command: &[u8]) -> Tags {
         match AnyCommand::decode(command) {
             Some(AnyCommand::Kv(_)) => KeyValue::ranges(command),
@@ -263,7 +349,7 @@ impl StateMachine for AnyMachine {
             Some(AnyCommand::Lookup(lookup)) if lookup.machine() == MachineKind::Workflow => {
                 workflow::Workflow::ranges(command)
             }
-            Some(AnyCommand::Cluster(_) | AnyCommand::Lookup(_)) | None => Tags::new(),
+            Some(AnyCommand::Cluster(_) | AnyCommand::Lookup(_) | AnyCommand::User(_)) | None => Tags::new(),
         }
     }
 
@@ -272,6 +358,73 @@ impl StateMachine for AnyMachine {
             Self::Kv(machine) => Self::Kv(machine.project(ranges)),
             Self::Workflow(machine) => Self::Workflow(machine.project(ranges)),
             Self::Cluster(machine) => Self::Cluster(machine.project(ranges)),
+            Self::User(machine) => Self::User(machine.project(ranges)),
         }
     }
 }
+
+impl RawStateMachine for SharedMachine {
+    fn apply(&mut self, index: LogIndex, log_time: WallTime, command: &[u8]) -> Bytes {
+        self.0.apply(index, log_time, command)
+    }
+
+    fn digest(&self) -> Digest {
+        self.0.digest()
+    }
+
+    fn snapshot(&self) -> Bytes {
+        self.0.snapshot()
+    }
+
+    fn restore(&mut self, bytes: &[u8]) -> Result<(), InvalidSnapshot> {
+        self.0.restore(bytes)
+    }
+
+    fn freeze(&self) -> Option<Self> {
+        Some(self.0.freeze())
+    }
+
+    fn failure(&self) -> Option<&str> {
+        self.0.failure()
+    }
+
+    fn advance(&mut self, log_time: WallTime) {
+        self.0.advance(log_time);
+    }
+
+    fn next_expiry(&self) -> Option<WallTime> {
+        self.0.next_expiry()
+    }
+
+    /// Applications read their state directly, so there are no queries.
+    fn query(&self, _command: &[u8]) -> Bytes {
+        Bytes::new()
+    }
+
+    fn lookup(&self, _name: &str) -> Option<String> {
+        None
+    }
+
+    fn ranges(_command: &[u8]) -> Tags {
+        Tags::new()
+    }
+
+    /// Returns a frozen copy of the whole state, because any command may touch all of it.
+    fn project(&self, _ranges: &[u64]) -> Self {
+        self.0.freeze()
+    }
+}
+
+impl fmt::Debug for SharedMachine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("SharedMachine").field(&self.digest()).finish()
+    }
+}
+
+impl PartialEq for SharedMachine {
+    fn eq(&self, other: &Self) -> bool {
+        self.digest() == other.digest()
+    }
+}
+
+impl Eq for SharedMachine {}

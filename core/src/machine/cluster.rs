@@ -18,7 +18,7 @@ use super::expiry::{ExpiryQueue, ExpiryTime};
 use super::kv::CommandResult;
 use super::lookup::LookupQuery;
 use super::table::Table;
-use super::{CommandRejection, InvalidSnapshot, StateMachine, read_state};
+use super::{CommandRejection, InvalidSnapshot, RawStateMachine, read_state};
 use crate::conviction::Conviction;
 use crate::entry::Tags;
 use crate::types::{Digest, LogIndex, TimeDelta, WallTime};
@@ -214,7 +214,7 @@ impl ClusterMachine {
     }
 }
 
-impl StateMachine for ClusterMachine {
+impl RawStateMachine for ClusterMachine {
     fn apply(&mut self, index: LogIndex, log_time: WallTime, command: &[u8]) -> Bytes {
         self.advance(log_time);
         let response = match Command::decode(command) {
@@ -301,6 +301,10 @@ impl StateMachine for ClusterMachine {
             }
             Some(_) => None,
         }
+    }
+
+    fn is_read_only(command: &[u8]) -> bool {
+        command.first() == Some(&super::lookup::MARK)
     }
 
     fn ranges(_command: &[u8]) -> Tags {

@@ -5,6 +5,7 @@
 //! another still serves.
 //!
 //! `update` adds conditions, `revisions` numbers the changes, `page` lists keys, and `watch` reads the `history`.
+//! `tree` maps the store to a Byzantine replica's state tree.
 
 use std::hash::{Hash, Hasher};
 
@@ -14,18 +15,23 @@ use serde::{Deserialize, Serialize};
 use crate::entry::Tags;
 use crate::machine::expiry::{ExpiryQueue, ExpiryTime};
 use crate::machine::stream::{Sink, collect, length_of, put};
-use crate::machine::{CommandRejection, InvalidSnapshot, StateMachine, encode, range_of, read_state};
+use crate::machine::{CommandRejection, InvalidSnapshot, RawStateMachine, encode, range_of, read_state};
 use crate::paged::PagedMap;
+use crate::snapshot::SnapshotReader;
+use crate::tree::StateTree;
 use crate::types::{Digest, LogIndex, TimeDelta, WallTime};
 
 mod history;
+mod hold;
 mod page;
 mod revisions;
 mod text;
+mod tree;
 mod update;
 mod watch;
 
 pub use history::{HISTORY_BYTES, History, HistoryEvent, HistoryEventKind, SAVED_HISTORY_BYTES, SavedHistory};
+pub use hold::{HistoryHold, MAX_HELD_BYTES};
 pub use page::{ListRequest, MAX_PAGE_KEYS, PAGE_BYTES, Page};
 pub use revisions::{RESTORE_REVISION_GAP, restored};
 pub use update::{Action, Condition, Item, MAX_REVISIONS, Revisions, Update, WriteResult};
@@ -69,6 +75,10 @@ pub enum Operation {
     },
 }
 
+/// The positions of [`Operation::Get`] and [`Operation::Read`] in their enum, which start their encoding.
+const GET_VARIANT: u32 = 1;
+const READ_VARIANT: u32 = 5;
+
 /// The result of a command. Shared by all state machines; the key-value store never returns `Refused`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum CommandResult {
@@ -108,6 +118,8 @@ pub struct KeyValue {
     history: Option<History>,
     /// The index of the entry being applied. Not part of the replicated state.
     index: LogIndex,
+    /// A second index of `entries`, which every change must update. `None` until the first checkpoint.
+    tree: Option<StateTree>,
 }
 
 impl Operation {
@@ -203,6 +215,9 @@ impl CommandResult {
     }
 }
 
+/// The largest state whose digest counts as cheap. A digest reads the whole state.
+const MAX_DIGESTED_BYTES: usize = 4 << 20;
+
 impl Default for KeyValue {
     fn default() -> Self {
         Self { history: Some(History::default()), ..Self::without_history() }
@@ -240,6 +255,7 @@ impl KeyValue {
             key: &key,
             value: &new.value,
         });
+        tree::update(&mut self.tree, &key, Some(&new));
         match self.entries.get_mut(&key) {
             Some(stored) => {
                 let before = core::mem::replace(stored, new);
@@ -257,6 +273,7 @@ impl KeyValue {
 
     fn remove(&mut self, key: &str, kind: HistoryEventKind) -> Option<Bytes> {
         let stored = self.entries.remove(key)?;
+        tree::update(&mut self.tree, key, None);
         self.expiry.cancel(stored.expires);
         self.record_event(HistoryEvent { revision: self.revision_at(self.index), kind, key, value: &[] });
         Some(stored.value)
@@ -264,7 +281,7 @@ impl KeyValue {
 
     fn of(entries: PagedMap<String, StoredValue>) -> Self {
         let expiry = ExpiryQueue::of(entries.iter().map(|(key, stored)| (key, stored.expires)));
-        Self { entries, expiry, origin: 0, history: None, index: LogIndex::ZERO }
+        Self { entries, expiry, origin: 0, history: None, index: LogIndex::ZERO, tree: None }
     }
 
     fn read(&self, operation: &Operation) -> CommandResult {
@@ -287,7 +304,7 @@ impl PartialEq for KeyValue {
 
 impl Eq for KeyValue {}
 
-impl StateMachine for KeyValue {
+impl RawStateMachine for KeyValue {
     fn apply(&mut self, index: LogIndex, log_time: WallTime, command: &[u8]) -> Bytes {
         self.begin_entry(index);
         self.advance(log_time);
@@ -325,7 +342,16 @@ impl StateMachine for KeyValue {
 
     fn freeze(&self) -> Option<Self> {
         let history = self.history.as_ref().map(|history| history.save(SAVED_HISTORY_BYTES).into());
-        Some(Self { entries: self.entries.clone(), expiry: ExpiryQueue::default(), history, ..*self })
+        Some(Self { entries: self.entries.clone(), expiry: ExpiryQueue::default(), history, tree: None, ..*self })
+    }
+
+    fn tree(&mut self) -> Option<&mut StateTree> {
+        self.current_tree()
+    }
+
+    fn restore_tree(&mut self, tree: &StateTree) -> Result<(), InvalidSnapshot> {
+        *self = Self::from_tree(tree)?;
+        Ok(())
     }
 
     /// A Byzantine replica rebuilds an earlier state to sign a backup.
@@ -339,13 +365,35 @@ impl StateMachine for KeyValue {
         Ok(())
     }
 
+    fn restore_from(&mut self, reader: &mut SnapshotReader) -> Result<(), InvalidSnapshot> {
+        let (entries, origin, history): (_, _, Option<SavedHistory>) = reader.take_prefixed()?;
+        *self = Self { origin, history: history.map(History::from), ..Self::of(entries) };
+        Ok(())
+    }
+
+    fn has_cheap_digest(&self) -> bool {
+        let mut bytes = 0;
+        self.iter().all(|(key, value)| {
+            bytes += key.len() + value.len() + 64;
+            bytes <= MAX_DIGESTED_BYTES
+        })
+    }
+
+    fn release(&mut self) {
+        *self = Self::without_history();
+    }
+
     fn begin_entry(&mut self, index: LogIndex) {
         self.index = index;
+        if let Some(history) = &mut self.history {
+            history.trim();
+        }
     }
 
     fn advance(&mut self, log_time: WallTime) {
         while let Some(key) = self.expiry.pop_expired(log_time) {
             self.entries.remove(&key);
+            tree::update(&mut self.tree, &key, None);
             let revision = self.revision_at(self.index).saturating_sub(1);
             self.record_event(HistoryEvent { revision, kind: HistoryEventKind::Expired, key: &key, value: &[] });
         }
@@ -357,6 +405,11 @@ impl StateMachine for KeyValue {
 
     fn query(&self, command: &[u8]) -> Bytes {
         Operation::decode(command).map_or(CommandResult::Malformed, |operation| self.read(&operation)).encode()
+    }
+
+    /// Decodes only the variant, so that a write's value is not copied.
+    fn is_read_only(command: &[u8]) -> bool {
+        matches!(postcard::from_bytes(command), Ok(GET_VARIANT | READ_VARIANT))
     }
 
     fn lookup(&self, name: &str) -> Option<String> {
@@ -382,119 +435,4 @@ impl StateMachine for KeyValue {
 mod revision_tests;
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn apply(store: &mut KeyValue, operation: &Operation) -> CommandResult {
-        CommandResult::decode(&store.apply(LogIndex(1), WallTime(0), &operation.encode())).expect("an answer")
-    }
-
-    #[test]
-    fn set_and_delete_return_previous_value() {
-        let mut store = KeyValue::default();
-        let set = |value: &str| Operation::Set { key: "x".into(), value: value.into() };
-        assert_eq!(apply(&mut store, &set("1")), CommandResult::Value(None));
-        assert_eq!(apply(&mut store, &set("2")), CommandResult::Value(Some("1".into())));
-        assert_eq!(apply(&mut store, &Operation::Get { key: "x".into() }), CommandResult::Value(Some("2".into())));
-        assert_eq!(apply(&mut store, &Operation::Delete { key: "x".into() }), CommandResult::Value(Some("2".into())));
-        assert_eq!(store.get("x"), None);
-    }
-
-    fn set_for(value: &str, ttl: u64) -> Bytes {
-        Operation::SetFor { key: "x".into(), value: value.into(), ttl: TimeDelta(ttl) }.encode()
-    }
-
-    #[test]
-    fn key_expires_at_its_log_time() {
-        let mut store = KeyValue::default();
-        store.apply(LogIndex(1), WallTime(100), &set_for("1", 50));
-        assert_eq!(store.next_expiry(), Some(WallTime(150)));
-        store.advance(WallTime(149));
-        assert_eq!(store.get("x"), Some("1"));
-        let before = store.digest();
-        store.advance(WallTime(150));
-        assert_eq!((store.get("x"), store.next_expiry()), (None, None));
-        assert_ne!(store.digest(), before, "expiry is part of the state");
-    }
-
-    #[test]
-    fn expiry_precedes_command() {
-        let mut store = KeyValue::default();
-        store.apply(LogIndex(1), WallTime(100), &set_for("1", 50));
-        let get = Operation::Get { key: "x".into() }.encode();
-        assert_eq!(
-            CommandResult::decode(&store.apply(LogIndex(2), WallTime(150), &get)),
-            Some(CommandResult::Value(None))
-        );
-    }
-
-    #[test]
-    fn set_replaces_previous_ttl() {
-        let mut store = KeyValue::default();
-        store.apply(LogIndex(1), WallTime(100), &set_for("1", 50));
-        store.apply(LogIndex(2), WallTime(120), &Operation::Set { key: "x".into(), value: "2".into() }.encode());
-        store.advance(WallTime(9_999));
-        assert_eq!(store.get("x"), Some("2"));
-        store.apply(LogIndex(3), WallTime(10_000), &set_for("3", 0));
-        assert_eq!(store.get("x"), None);
-    }
-
-    #[test]
-    fn query_serves_get_and_rejects_ttl_write() {
-        let mut store = KeyValue::default();
-        store.apply(LogIndex(1), WallTime(100), &set_for("1", 50));
-        let get = Operation::Get { key: "x".into() }.encode();
-        assert_eq!(CommandResult::decode(&store.query(&get)), Some(CommandResult::Value(Some("1".into()))));
-        assert_eq!(CommandResult::decode(&store.query(&set_for("2", 9))), Some(CommandResult::Malformed));
-    }
-
-    #[test]
-    fn snapshot_round_trips_and_is_canonical() {
-        let (mut forth, mut back) = (KeyValue::without_history(), KeyValue::without_history());
-        let set = |key: u32| Operation::Set { key: format!("k{key}"), value: format!("v{key}") };
-        (0..50).for_each(|key| drop(apply(&mut forth, &set(key))));
-        (0..50).rev().for_each(|key| drop(apply(&mut back, &set(key))));
-        assert_eq!(forth.snapshot(), back.snapshot());
-        let mut restored = KeyValue::default();
-        assert_eq!(restored.restore(&forth.snapshot()), Ok(()));
-        assert_eq!((restored.digest(), &restored), (forth.digest(), &forth));
-    }
-
-    #[test]
-    fn restore_rejects_invalid_snapshot() {
-        let mut store = KeyValue::default();
-        apply(&mut store, &Operation::Set { key: "x".into(), value: "1".into() });
-        let before = store.clone();
-        assert_eq!(store.restore(&[9, 9, 9]), Err(InvalidSnapshot));
-        let stored = || StoredValue { value: "1".into(), expires: None, revision: 2 };
-        for keys in [["y", "x"], ["x", "x"]] {
-            let entries = keys.map(|key| (key, stored())).to_vec();
-            let bytes = postcard::to_allocvec(&(entries, 0_u64, None::<SavedHistory>)).unwrap();
-            assert_eq!(store.restore(&bytes), Err(InvalidSnapshot), "keys must be in ascending order");
-        }
-        assert_eq!(store, before);
-    }
-
-    #[test]
-    fn query_reads_value_without_mutation() {
-        let mut store = KeyValue::default();
-        let set = Operation::Set { key: "x".into(), value: "1".into() };
-        apply(&mut store, &set);
-        let before = store.clone();
-        let read = |query: &Operation| CommandResult::decode(&before.query(&query.encode())).expect("an answer");
-        assert_eq!(read(&Operation::Get { key: "x".into() }), CommandResult::Value(Some("1".into())));
-        assert_eq!(read(&set), CommandResult::Malformed);
-        assert_eq!(before, store);
-    }
-
-    #[test]
-    fn malformed_command_leaves_state_unchanged() {
-        let mut store = KeyValue::default();
-        let before = store.digest();
-        assert_eq!(
-            CommandResult::decode(&store.apply(LogIndex(1), WallTime(0), &[9, 9, 9])),
-            Some(CommandResult::Malformed)
-        );
-        assert_eq!(store.digest(), before);
-    }
-}
+mod tests;

@@ -1,7 +1,7 @@
 //! Queries of the workflow and cluster machines.
 //!
 //! A query is read-only, so it can either bypass the log or go through it like a command. It holds a name in the form
-//! that [`StateMachine::lookup`](super::StateMachine::lookup) accepts, and returns the value as text. The key-value
+//! that [`RawStateMachine::lookup`](super::RawStateMachine::lookup) accepts, and returns the value as text. The key-value
 //! store uses `get` instead.
 
 use core::fmt;

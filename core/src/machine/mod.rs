@@ -4,13 +4,16 @@
 //! results on every replica. A state machine never reads a clock; it uses each entry's log time. Protocols do not
 //! depend on this module.
 //!
-//! Commands over several ranges are not supported. Read `kv` next, the smallest machine. `session` deduplicates
-//! commands for all machines.
+//! An application implements [`StateMachine`]. Executors run the byte-level [`RawStateMachine`], which the built-in
+//! machines implement directly and [`user`] implements for applications. `session` deduplicates commands for all of
+//! them. Commands over several ranges are not supported.
 
 use bytes::Bytes;
 
 use crate::conviction::Conviction;
 use crate::entry::Tags;
+use crate::snapshot::SnapshotReader;
+use crate::tree::StateTree;
 use crate::types::{Digest, LogIndex, WallTime};
 
 pub mod any;
@@ -27,14 +30,17 @@ pub mod stream;
 mod table;
 #[cfg(test)]
 mod tests;
+mod typed;
+pub mod user;
 pub mod workflow;
 
 pub use rejection::CommandRejection;
+pub use typed::{Context, EncodingError, SnapshotError, Snapshotter, StateMachine};
 
 pub use crate::snapshot::InvalidSnapshot;
 
-/// A deterministic state machine.
-pub trait StateMachine: Clone + Default {
+/// A deterministic state machine whose commands and results are bytes.
+pub trait RawStateMachine: Sized {
     /// Applies one command and returns its encoded result. An undecodable command must yield a result that reports it
     /// as malformed.
     fn apply(&mut self, index: LogIndex, log_time: WallTime, command: &[u8]) -> Bytes;
@@ -45,13 +51,23 @@ pub trait StateMachine: Clone + Default {
     /// Serializes the whole state. Equal states produce equal bytes, both natively and in wasm.
     fn snapshot(&self) -> Bytes;
 
-    /// Replaces the state with the output of [`StateMachine::snapshot`].
+    /// Replaces the state with the output of [`RawStateMachine::snapshot`].
     ///
     /// # Errors
     /// Fails if `bytes` is not a snapshot of this state machine. The state is then unchanged.
     fn restore(&mut self, bytes: &[u8]) -> Result<(), InvalidSnapshot>;
 
-    /// Writes the output of [`StateMachine::snapshot`] with a length prefix. A large state machine should write it in
+    /// Replaces the state with the output of [`RawStateMachine::write_snapshot`]. A large state machine should decode
+    /// it straight from `reader`, instead of loading it first.
+    ///
+    /// # Errors
+    /// Fails if a read fails, or as [`RawStateMachine::restore`] does.
+    fn restore_from(&mut self, reader: &mut SnapshotReader) -> Result<(), InvalidSnapshot> {
+        let length = reader.take()?;
+        self.restore(&reader.take_bytes(length)?)
+    }
+
+    /// Writes the output of [`RawStateMachine::snapshot`] with a length prefix. A large state machine should write it in
     /// chunks.
     fn write_snapshot(&self, out: stream::Sink<'_>) {
         stream::put(out, &self.snapshot());
@@ -62,11 +78,41 @@ pub trait StateMachine: Clone + Default {
         None
     }
 
+    /// The state as a tree of items, for a Byzantine replica's checkpoints. Equal states have equal trees. With `None`,
+    /// each checkpoint serializes the whole state.
+    ///
+    /// The machine keeps the tree up to date from the first call on. The session layer adds items whose keys start with
+    /// an ASCII capital, which the machine must leave alone.
+    fn tree(&mut self) -> Option<&mut StateTree> {
+        None
+    }
+
+    /// Replaces the state with a clone of [`RawStateMachine::tree`].
+    ///
+    /// # Errors
+    /// Fails if `tree` is not a state of this state machine. The state is then unchanged.
+    fn restore_tree(&mut self, _tree: &StateTree) -> Result<(), InvalidSnapshot> {
+        Err(InvalidSnapshot)
+    }
+
     /// Whether the log may be replayed on a second instance to make a snapshot. See
     /// [`LogApplier::allows_replay`](crate::executor::LogApplier::allows_replay) for the conditions.
     fn allows_replay(&self) -> bool {
         false
     }
+
+    /// Why the machine cannot continue, if it has failed. The executor then stops the node.
+    fn failure(&self) -> Option<&str> {
+        None
+    }
+
+    /// Whether [`RawStateMachine::digest`] is cheap enough to call after every batch of entries.
+    fn has_cheap_digest(&self) -> bool {
+        true
+    }
+
+    /// Frees the state's memory before a snapshot replaces it, so that the two are never in memory at once.
+    fn release(&mut self) {}
 
     /// The cluster has convicted one of its nodes of a lie. A machine that knows nodes records it; to the others it is
     /// nothing.
@@ -76,7 +122,7 @@ pub trait StateMachine: Clone + Default {
     /// index to number its changes.
     fn begin_entry(&mut self, _index: LogIndex) {}
 
-    /// Advances log time and removes everything that has expired. [`StateMachine::apply`] must call this first, so that
+    /// Advances log time and removes everything that has expired. [`RawStateMachine::apply`] must call this first, so that
     /// a command never observes expired data.
     fn advance(&mut self, log_time: WallTime);
 
@@ -87,6 +133,12 @@ pub trait StateMachine: Clone + Default {
     /// Evaluates a read-only command at the log time of the last applied entry. The caller is responsible for the
     /// freshness of the state. A command that would modify the state is reported as malformed.
     fn query(&self, command: &[u8]) -> Bytes;
+
+    /// Whether `command` never changes the state. A session does not store the result of such a command, and executes
+    /// a retry again.
+    fn is_read_only(_command: &[u8]) -> bool {
+        false
+    }
 
     /// Looks up the value of a name, for display and for scenario expectations.
     fn lookup(&self, name: &str) -> Option<String>;

@@ -3,6 +3,9 @@
 //! Each client has a session (thesis §6.3). It keeps the result of every request above the client's acknowledged
 //! low-water mark. A retry gets the stored result, and pipelined commands may arrive in any order.
 //!
+//! A [read-only](RawStateMachine::is_read_only) command uses up its request number, but its result is not stored: reads
+//! could otherwise multiply the size of the state. A retry reads again, which is still linearizable.
+//!
 //! Log entries open and close sessions. Opening a session in a full table evicts another (see `owner`). An idle session
 //! expires by log time, so all replicas expire it at the same entry. A command without an open session fails and never
 //! executes. Its client opens a new session and continues with higher request numbers.
@@ -14,7 +17,10 @@
 //! layer records it regardless of the state machine. It also records the cluster's disk format
 //! ([`Payload::RaiseFormat`]). A membership change concerns only the protocols ([`change`]).
 //!
-//! See `payload` for the request and response types.
+//! An empty command in a session without an owner is a no-op, which never reaches the state machine. Nodes use it as a
+//! barrier.
+//!
+//! See `payload` for the request and response types, and `tree` for a Byzantine replica's checkpoints.
 
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher as _};
@@ -25,7 +31,7 @@ use serde::{Deserialize, Serialize};
 use crate::conviction::Conviction;
 use crate::entry::{ElidedPayload, EntryKind, EntryRef};
 use crate::machine::stream::{Sink, collect, put};
-use crate::machine::{InvalidSnapshot, StateMachine, read_state};
+use crate::machine::{InvalidSnapshot, RawStateMachine, read_state};
 use crate::protocol::ApplyResult;
 use crate::replica::epoch::change;
 use crate::replica::evidence::{Evidence, submission};
@@ -33,6 +39,9 @@ use crate::types::{ClientId, Digest, LogIndex, RequestNumber, TimeDelta, WallTim
 
 mod owner;
 mod payload;
+mod stream;
+mod switches;
+mod tree;
 
 pub use owner::{Fingerprint, MAX_OWNED_SESSIONS, Owner};
 use payload::PayloadRef;
@@ -93,14 +102,14 @@ pub struct Sessions<S> {
     subscription: Option<Vec<u64>>,
 }
 
-impl<S: StateMachine> Sessions<S> {
+impl<S: RawStateMachine> Sessions<S> {
     /// The wrapped state machine.
     pub fn machine(&self) -> &S {
         &self.machine
     }
 
-    /// The wrapped state machine, for modification when restoring a backup.
-    pub(super) fn machine_mut(&mut self) -> &mut S {
+    /// The wrapped state machine, for modification when restoring a snapshot or a backup.
+    pub(crate) fn machine_mut(&mut self) -> &mut S {
         &mut self.machine
     }
 
@@ -113,6 +122,14 @@ impl<S: StateMachine> Sessions<S> {
     /// Clears all convictions. A cluster restored from a backup reuses the old ids for different nodes.
     pub(crate) fn clear_convictions(&mut self) {
         self.convicted.clear();
+    }
+
+    /// Moves each session's last use back, for a restored cluster whose log time starts before its backup's.
+    pub(crate) fn rewind_sessions(&mut self, by: TimeDelta) {
+        for session in self.sessions.values_mut() {
+            session.last_used_at = WallTime(session.last_used_at.0.saturating_sub(by.0));
+        }
+        self.quiet_until = WallTime(0);
     }
 
     /// The disk format that the cluster was upgraded to, or 0 if it was never upgraded.
@@ -129,11 +146,28 @@ impl<S: StateMachine> Sessions<S> {
 
     /// Wraps `machine`, with no open sessions.
     pub fn of(machine: S) -> Self {
-        Self { machine, ..Self::default() }
+        Self {
+            sessions: BTreeMap::new(),
+            owners: BTreeMap::new(),
+            machine,
+            convicted: Vec::new(),
+            format: 0,
+            idle_limit: None,
+            quiet_until: WallTime(0),
+            deduplication_off: false,
+            swallows_late: false,
+            any_session: false,
+            snapshots_without_sessions: false,
+            subscription: None,
+        }
     }
 
-    /// Evaluates a read that bypasses the log. Reads have no side effects, so they need no session.
+    /// Evaluates a read that bypasses the log. Reads have no side effects, so they need no session. An empty query is
+    /// a barrier and has an empty result.
     pub fn read(&self, query: &[u8]) -> SessionResponse {
+        if query.is_empty() {
+            return SessionResponse::Result(Bytes::new());
+        }
         let held = |ranges: &Vec<u64>| {
             let asked = S::ranges(query);
             !asked.is_empty() && asked.iter().all(|range| ranges.contains(range))
@@ -149,7 +183,7 @@ impl<S: StateMachine> Sessions<S> {
         self.subscription.as_deref()
     }
 
-    /// Returns the state and sessions of an edge that subscribes to `ranges`. See [`StateMachine::project`].
+    /// Returns the state and sessions of an edge that subscribes to `ranges`. See [`RawStateMachine::project`].
     #[must_use]
     pub fn project(&self, ranges: &[u64]) -> Self {
         let numbers = |session: &Session| Session {
@@ -164,30 +198,6 @@ impl<S: StateMachine> Sessions<S> {
             convicted: self.convicted.clone(),
             ..*self
         }
-    }
-
-    /// Disables deduplication of retries (rule `session.exactly-once`).
-    pub fn without_deduplication(mut self) -> Self {
-        self.deduplication_off = true;
-        self
-    }
-
-    /// Treats a request that arrives after a higher number as a retry (rule `session.each-number-by-itself`).
-    pub fn dropping_late_requests(mut self) -> Self {
-        self.swallows_late = true;
-        self
-    }
-
-    /// Accepts commands regardless of their session id (rule `session.named-by-its-opening`).
-    pub fn accepting_any_session(mut self) -> Self {
-        self.any_session = true;
-        self
-    }
-
-    /// Leaves the sessions out of snapshots (rule `raft.snapshot-carries-sessions`).
-    pub fn without_sessions_in_snapshots(mut self) -> Self {
-        self.snapshots_without_sessions = true;
-        self
     }
 
     /// Serializes the state and the sessions. Equal states produce equal bytes, both natively and in wasm. Without the
@@ -207,7 +217,7 @@ impl<S: StateMachine> Sessions<S> {
         put(out, &(&self.subscription, &self.convicted, owners, self.format));
     }
 
-    /// Returns a copy for taking a snapshot. See [`StateMachine::freeze`].
+    /// Returns a copy for taking a snapshot. See [`RawStateMachine::freeze`].
     #[must_use]
     pub fn freeze(&self) -> Option<Self> {
         Some(Self {
@@ -224,8 +234,7 @@ impl<S: StateMachine> Sessions<S> {
     #[must_use]
     pub fn snapshot_digest(&self) -> Digest {
         if self.snapshots_without_sessions {
-            let (machine, convicted) = (self.machine.clone(), self.convicted.clone());
-            return Self { machine, convicted, format: self.format, ..Self::default() }.digest();
+            return self.digest_with(&BTreeMap::new(), &BTreeMap::new());
         }
         self.digest()
     }
@@ -430,8 +439,13 @@ impl<S: StateMachine> Sessions<S> {
             Some((request, result)) => SessionResponse::Bound { request, result },
             None => SessionResponse::Result(stored),
         };
-        if !self.deduplication_off {
-            if let Some((_, result)) = session.results.get(position).filter(|(known, _)| *known == number) {
+        // A read stores what precedes its result: the fingerprint in an owned session, and otherwise nothing.
+        let read = command.filter(|command| self.subscription.is_none() && S::is_read_only(command));
+        let marker = read.map(|read| if is_bound { Fingerprint::of(read).prepend_to(&[]) } else { Bytes::new() });
+        let stored = session.results.get(position).filter(|(known, _)| *known == number).map(|(_, result)| result);
+        let is_new = stored.is_none();
+        if !self.deduplication_off && (is_new || stored != marker.as_ref()) {
+            if let Some(result) = stored {
                 return response(result.clone());
             }
             if self.swallows_late
@@ -451,6 +465,7 @@ impl<S: StateMachine> Sessions<S> {
             touched.is_empty() || touched.iter().any(|range| ranges.contains(range))
         };
         let result = match (command, &self.subscription) {
+            (Some([]), None) if !is_bound => Bytes::new(),
             (Some(command), None) if is_bound => {
                 Fingerprint::of(command).prepend_to(&self.machine.apply(index, log_time, command))
             }
@@ -461,18 +476,22 @@ impl<S: StateMachine> Sessions<S> {
             }
             (Some(_) | None, Some(_) | None) => Bytes::new(),
         };
-        if !self.deduplication_off {
-            session.results.insert(position, (number, result.clone()));
+        if !self.deduplication_off && is_new {
+            session.results.insert(position, (number, marker.unwrap_or_else(|| result.clone())));
         }
         response(result)
     }
 
     /// Returns a digest of the sessions and the state machine.
     pub fn digest(&self) -> Digest {
+        self.digest_with(&self.sessions, &self.owners)
+    }
+
+    fn digest_with(&self, sessions: &BTreeMap<ClientId, Session>, owners: &BTreeMap<ClientId, Owner>) -> Digest {
         let mut chain = crate::digest::DigestChain::new();
-        self.sessions.hash(&mut chain);
+        sessions.hash(&mut chain);
         self.machine.digest().hash(&mut chain);
-        (&self.convicted, &self.owners, self.format).hash(&mut chain);
+        (&self.convicted, owners, self.format).hash(&mut chain);
         Digest(chain.finish())
     }
 }

@@ -50,7 +50,7 @@ impl Flavor for Passing<'_> {
 
 #[cfg(test)]
 mod tests {
-    use crate::machine::StateMachine as _;
+    use crate::machine::RawStateMachine as _;
     use crate::machine::kv::{KeyValue, Operation};
     use crate::types::{LogIndex, TimeDelta, WallTime};
 

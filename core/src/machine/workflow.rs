@@ -18,7 +18,7 @@ use super::any::MachineKind;
 use super::kv::CommandResult;
 use super::lookup::LookupQuery;
 use super::table::Table;
-use super::{CommandRejection, InvalidSnapshot, StateMachine, is_word, range_of, read_state};
+use super::{CommandRejection, InvalidSnapshot, RawStateMachine, is_word, range_of, read_state};
 use crate::entry::Tags;
 use crate::types::{Digest, LogIndex, WallTime};
 
@@ -74,7 +74,7 @@ struct Case {
 }
 
 /// The workflow state machine, which holds all cases.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Workflow {
     cases: Table<Case>,
 }
@@ -186,6 +186,13 @@ impl Case {
 }
 
 impl Workflow {
+    /// Returns the state and version of a case such as `c1`, the list `c1/policies` or `c1/overlays`, or a custom fact
+    /// such as `c1/owner`.
+    #[must_use]
+    pub fn get(&self, name: &str) -> Option<String> {
+        self.lookup(name)
+    }
+
     /// All names that have a value, grouped by case.
     pub(super) fn names(&self) -> Vec<String> {
         let mut names = Vec::new();
@@ -200,37 +207,50 @@ impl Workflow {
         names
     }
 
-    fn execute(&mut self, command: &Command) -> CommandResult {
+    fn execute(&mut self, command: &Command) -> Result<String, CommandRejection> {
         let digest = command.digest();
         let creates = matches!(command.change, CaseChange::Create(_));
         let Some(case) = self.cases.get_mut(&command.case) else {
             if !creates || command.version != 1 {
-                return CommandResult::Refused(CommandRejection::Unknown);
+                return Err(CommandRejection::Unknown);
             }
             let mut case = Case::default();
             case.change(command, digest);
             let text = case.text();
             self.cases.insert(command.case.clone(), case);
-            return CommandResult::Value(Some(text));
+            return Ok(text);
         };
         if case.is_duplicate(command, digest) {
-            return CommandResult::Value(Some(case.text()));
+            return Ok(case.text());
         }
         if creates {
-            return CommandResult::Refused(CommandRejection::Taken);
+            return Err(CommandRejection::Taken);
         }
         if case.version.checked_add(1) != Some(command.version) {
-            return CommandResult::Refused(CommandRejection::Version(case.version));
+            return Err(CommandRejection::Version(case.version));
         }
         case.change(command, digest);
-        CommandResult::Value(Some(case.text()))
+        Ok(case.text())
     }
 }
 
-impl StateMachine for Workflow {
+/// Runs workflow cases on a native node. The output is the case's state and version, such as `open v1`.
+impl super::StateMachine for Workflow {
+    type Command = Command;
+    type Output = Result<String, CommandRejection>;
+
+    fn apply(&mut self, command: Command, _: &super::Context) -> Self::Output {
+        self.execute(&command)
+    }
+}
+
+impl RawStateMachine for Workflow {
     fn apply(&mut self, _index: LogIndex, _log_time: WallTime, command: &[u8]) -> Bytes {
         match Command::decode(command) {
-            Some(command) => self.execute(&command).encode(),
+            Some(command) => self
+                .execute(&command)
+                .map_or_else(CommandResult::Refused, |case| CommandResult::Value(Some(case)))
+                .encode(),
             None => self.query(command),
         }
     }
@@ -267,8 +287,6 @@ impl StateMachine for Workflow {
         lookup.map_or(CommandResult::Malformed, |lookup| CommandResult::Value(self.lookup(lookup.name()))).encode()
     }
 
-    /// `c1` returns the case's state and version, `c1/policies` and `c1/overlays` return lists, and any other suffix,
-    /// such as `c1/owner`, returns a custom fact.
     fn lookup(&self, name: &str) -> Option<String> {
         let (case, part) = name.split_once('/').unwrap_or((name, ""));
         let case = self.cases.get(case)?;
@@ -278,6 +296,10 @@ impl StateMachine for Workflow {
             "overlays" => Some(case.overlays.join(", ")),
             fact => case.facts.get(fact).cloned(),
         }
+    }
+
+    fn is_read_only(command: &[u8]) -> bool {
+        command.first() == Some(&super::lookup::MARK)
     }
 
     fn ranges(command: &[u8]) -> Tags {

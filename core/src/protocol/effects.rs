@@ -7,6 +7,7 @@ use std::sync::Arc;
 use super::{Effect, OperatorResponse, Outcome, ReadConsistency, ReadRequest};
 use crate::client::request;
 use crate::membership::Edge;
+use crate::snapshot::Snapshot;
 use crate::storage::Write;
 use crate::types::{ClientId, LogIndex, NodeId, RequestNumber, WriteId};
 
@@ -89,6 +90,16 @@ impl<M, H, E> Effects<M, H, E> {
     #[inline]
     pub fn snapshot(&mut self, index: LogIndex) {
         self.list.push(Effect::Snapshot { index });
+    }
+
+    /// Requests the current state as a tree. See [`Effect::Checkpoint`].
+    pub fn checkpoint(&mut self, index: LogIndex, is_final: bool) {
+        self.list.push(Effect::Checkpoint { index, is_final });
+    }
+
+    /// Requests that a snapshot's file be prepared in the background.
+    pub fn stage(&mut self, snapshot: Arc<Snapshot>) {
+        self.list.push(Effect::Stage(snapshot));
     }
 
     /// Requests that the state be replaced with the durable snapshot.

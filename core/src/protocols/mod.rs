@@ -9,6 +9,8 @@ pub mod paxos;
 pub mod pbft;
 pub mod raft;
 mod rules;
+#[cfg(test)]
+mod timing_tests;
 
 /// Calls a macro with the list of all protocols, as `Variant module,` pairs.
 ///

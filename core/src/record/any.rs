@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::NodeStatus;
 use crate::event::Event;
-use crate::protocol::Protocol;
+use crate::protocol::{Protocol, TransferProgress};
 use crate::protocols::{self, raft};
 use crate::replica::epoch::{self, EpochStorage as _};
 use crate::replica::evidence::Conviction;
@@ -99,6 +99,7 @@ macro_rules! any_detail {
     (Raft raft, $($variant:ident $module:ident,)+) => {
         /// The protocol-specific part of a node's status.
         #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+        #[allow(clippy::large_enum_variant, reason = "a status keeps its detail in a box")]
         pub enum Detail {
             $(#[doc = concat!("A replica of ", stringify!($variant), ".")] $variant(protocols::$module::ReplicaStatus),)+
         }
@@ -150,6 +151,19 @@ impl Detail {
             Self::HotStuff(replica) => &replica.convictions,
             Self::Hybrid(replica) => &replica.convictions,
             Self::Paxos(_) => &[],
+        }
+    }
+
+    /// The progress of the state transfer that this node is receiving.
+    #[must_use]
+    pub fn transfer(&self) -> Option<TransferProgress> {
+        match self {
+            Self::Pbft(replica) => replica.transfer,
+            Self::HotStuff(replica) => replica.transfer,
+            Self::Hybrid(replica) => {
+                replica.bft.as_ref().map_or_else(|| replica.rounds.as_ref()?.transfer, |bft| bft.transfer)
+            }
+            Self::Paxos(_) => None,
         }
     }
 }

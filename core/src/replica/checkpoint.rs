@@ -1,7 +1,7 @@
 //! Checkpoint certificates.
 //!
-//! Replicas sign a [`Checkpoint`], which consists of a sequence number, a log index and the hash of the snapshot. The
-//! snapshot contains the application state and the client sessions with their cached results (PBFT §4.3). A quorum of
+//! Replicas sign a [`Checkpoint`], which consists of a sequence number, a log index and the root of the
+//! [state tree](crate::tree). The tree holds the application state and the client sessions (PBFT §4.3). A quorum of
 //! signatures makes the checkpoint *stable* ([`StableCheckpoint`]). A replica may then discard the log up to the
 //! checkpoint, and can safely fetch the snapshot from any peer, even a Byzantine one. [`CheckpointVotes`] collects the
 //! signatures in bounded memory.
@@ -33,11 +33,11 @@ pub struct Checkpoint {
     pub log_time: WallTime,
     /// The hash of the membership.
     pub membership: Hash256,
-    /// The state machine's own digest of its state.
+    /// The [digest](SnapshotMeta::digest) in the snapshot's metadata.
     pub digest: Digest,
-    /// The snapshot's length in bytes. It bounds the memory of a transfer in advance.
+    /// The size of the state tree's items in bytes. It bounds the memory of a transfer in advance.
     pub bytes: u64,
-    /// The hash of the snapshot's bytes.
+    /// The root hash of the state tree.
     pub snapshot: Hash256,
 }
 
@@ -48,14 +48,21 @@ impl Checkpoint {
         Hash256::of(&members.encode())
     }
 
-    /// The checkpoint of this snapshot.
+    /// The checkpoint of this snapshot. Converts the data to a [tree](crate::snapshot::Blob::tree) if it is not one.
     #[must_use]
     pub fn of(sequence: Sequence, snapshot: &Snapshot) -> Self {
-        Self::with_hash(sequence, snapshot, snapshot.data.sha256())
+        let tree = snapshot.data.tree().unwrap_or_default();
+        Self::with_hash(sequence, snapshot, tree.bytes(), tree.root())
     }
 
-    /// Like `of`, with a precomputed hash of the snapshot's bytes.
-    pub(crate) fn with_hash(sequence: Sequence, snapshot: &Snapshot, hash: Hash256) -> Self {
+    /// Describes a backup, which is verified as a whole: `bytes` and `snapshot` are the length and the SHA-256 of its
+    /// data.
+    #[must_use]
+    pub fn of_backup(snapshot: &Snapshot) -> Self {
+        Self::with_hash(Sequence(0), snapshot, snapshot.data.len() as u64, snapshot.data.sha256())
+    }
+
+    fn with_hash(sequence: Sequence, snapshot: &Snapshot, bytes: u64, hash: Hash256) -> Self {
         let SnapshotMeta { index, term, log_time, membership, digest, .. } = &snapshot.meta;
         Self {
             sequence,
@@ -64,7 +71,7 @@ impl Checkpoint {
             log_time: *log_time,
             membership: Self::membership_hash(membership),
             digest: *digest,
-            bytes: snapshot.data.len() as u64,
+            bytes,
             snapshot: hash,
         }
     }

@@ -20,6 +20,7 @@ pub mod log_time;
 mod note;
 pub(crate) mod persist;
 pub mod pool;
+pub mod probe;
 pub mod signed;
 #[cfg(test)]
 pub(crate) mod testing;
@@ -36,9 +37,10 @@ pub use checkpoint::{Checkpoint, CheckpointVotes, StableCheckpoint};
 pub use log_time::Tolerance;
 pub use note::ReplicaEvent;
 pub use pool::Pool;
+pub use probe::Probe;
 pub use reply::{Reply, ReplyQuorum};
 pub use request::Bundle;
-pub use transfer::{Chunk, FetchChunk, SnapshotTransfer};
+pub use transfer::{Chunk, FetchChunk};
 
 pub use crate::client::{reply, request, session};
 use crate::crypto::Signer;

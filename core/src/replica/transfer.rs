@@ -1,254 +1,335 @@
-//! Chunked snapshot transfer.
+//! State transfer (PBFT §5.3.2).
 //!
-//! A replica with a checkpoint certificate requests the snapshot chunk by chunk. It retries lost requests and switches
-//! peers after a timeout. It accepts the snapshot only if the complete data matches the certified hash. After a
-//! mismatch, each further attempt uses a single peer, so one Byzantine peer cannot corrupt every attempt. (PBFT §5.3.2
-//! uses a hash tree of pages instead.) The certified length bounds memory use.
+//! A replica with a checkpoint certificate changes its own [state tree](crate::tree) into the certified one. It
+//! requests only the parts whose hashes differ, from all peers in parallel, and verifies each response by itself. A
+//! Byzantine peer can therefore delay a few responses and nothing else. `sources` decides which peer gets a request,
+//! and when the request times out.
 //!
-//! The caller is responsible for retry timers and for installing the snapshot.
+//! A peer keeps a checkpoint while it is being fetched, so a transfer normally ends at the checkpoint that it started
+//! with. If the peers no longer serve that one, the transfer continues with a newer one and keeps all verified items.
+//!
+//! The caller supplies the local tree, sends the requests and installs the result.
+
+mod sources;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::StableCheckpoint;
 use crate::crypto::Hash256;
-use crate::membership::Membership;
-use crate::snapshot::{Blob, Snapshot, SnapshotAssembler};
-use crate::types::NodeId;
+use crate::protocol::TransferProgress;
+use crate::tree::StateTree;
+use crate::tree::sync::{self, Part, TreeSync};
+use crate::types::{MonoTime, NodeId, TimeDelta};
+use sources::Sources;
 
-use super::Checkpoint;
+/// The number of finished jobs, and of attempts per job, that are remembered. A late response still measures its
+/// sender's latency, which is how the timeout adapts to a slow link.
+const MAX_REMEMBERED: usize = 16;
 
-/// A request for a snapshot chunk.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+/// A request for parts of a checkpoint's state tree.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct FetchChunk {
-    /// The snapshot's hash.
+    /// The tree's root hash.
     pub snapshot: Hash256,
-    /// The offset of the first byte.
-    pub offset: u64,
+    /// A number that the response repeats.
+    pub request: u64,
+    /// The encoded positions of the parts in the tree.
+    #[serde(with = "crate::readable")]
+    pub parts: Bytes,
 }
 
-/// A snapshot chunk, sent in response to `FetchChunk`.
+/// The response to `FetchChunk`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Chunk {
-    /// The snapshot's hash.
+    /// The tree's root hash.
     pub snapshot: Hash256,
-    /// The offset of the first byte.
-    pub offset: u64,
-    /// The chunk's data.
+    /// The number of the request.
+    pub request: u64,
+    /// The hashes below each requested subtree, and the content of each requested item. Empty if the sender does not
+    /// have this tree.
     #[serde(with = "crate::readable")]
     pub data: Bytes,
 }
 
 impl FetchChunk {
-    /// Returns the requested chunk of `data`, at most `chunk_bytes` long. `snapshot` is the hash of `data`. Returns
-    /// `None` if the request is for another snapshot or its offset is out of range.
+    /// The number of requested subtrees and items.
     #[must_use]
-    pub fn respond(&self, snapshot: Hash256, data: &Blob, chunk_bytes: u32) -> Option<Chunk> {
-        if self.snapshot != snapshot || self.offset > data.len() as u64 {
-            return None;
-        }
-        Some(Chunk { snapshot, offset: self.offset, data: data.part(self.offset, chunk_bytes)? })
+    pub fn part_count(&self) -> usize {
+        sync::requested_parts(&self.parts)
     }
+
+    /// Returns the response from `tree`. It exceeds `chunk_bytes` by one part at most. It is empty if the request is
+    /// malformed, too large, or for another tree.
+    #[must_use]
+    pub fn respond(&self, tree: Option<&StateTree>, chunk_bytes: u32) -> Chunk {
+        let tree = tree.filter(|tree| tree.root() == self.snapshot);
+        let data = tree.and_then(|tree| tree.describe(&self.parts, chunk_bytes)).unwrap_or_default();
+        Chunk { snapshot: self.snapshot, request: self.request, data: data.into() }
+    }
+}
+
+/// The settings of a transfer.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct TransferSettings {
+    /// The size limit of a response with several parts, in bytes.
+    pub(crate) chunk_bytes: u32,
+    /// The shortest timeout of a request.
+    pub(crate) retry: TimeDelta,
+    /// Whether responses are checked against their hashes. Only the simulator turns this off.
+    pub(crate) verifies: bool,
+}
+
+/// A checkpoint to fetch.
+#[derive(Clone, Debug)]
+pub(crate) struct Target {
+    pub(crate) proof: Arc<StableCheckpoint>,
+    /// The hash of the history up to the checkpoint, for a protocol that chains its batches.
+    pub(crate) chain: Hash256,
+    /// The peers that may have the state.
+    pub(crate) sources: Vec<NodeId>,
 }
 
 /// The result of receiving a chunk.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ChunkOutcome {
-    /// The chunk was unexpected or added nothing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ChunkOutcome {
+    /// The chunk responds to no known request.
     Ignored,
-    /// The snapshot is incomplete. Send this request to the same peer.
-    More(FetchChunk),
-    /// The snapshot is complete and matches the certified hash.
-    Complete(Snapshot),
-    /// The snapshot is complete but does not match the certified hash. The caller should retry with the next peer.
-    Forged {
-        /// The peer that sent all chunks; `None` if several did.
-        by: Option<NodeId>,
-    },
+    Accepted,
+    /// The chunk does not match the certified hashes. Its parts are requested from another peer.
+    Forged,
 }
 
-/// An incoming snapshot transfer.
+/// The parts that fit in one response. The first valid response to any attempt finishes the job.
 #[derive(Clone, Debug)]
-pub struct SnapshotTransfer {
-    proof: StableCheckpoint,
-    members: Membership,
-    assembly: SnapshotAssembler,
-    /// The peer that serves the chunks.
+struct Job {
+    root: Hash256,
+    parts: Vec<Part>,
+    attempts: Vec<Attempt>,
+    is_finished: bool,
+}
+
+/// A request that has no response yet.
+#[derive(Clone, Copy, Debug)]
+struct Attempt {
+    request: u64,
     source: NodeId,
-    /// Whether all bytes so far came from `source`.
-    is_single_source: bool,
-    /// Whether all bytes must come from one peer, because an attempt has failed.
-    needs_single_source: bool,
-    /// Whether the hash check is skipped. Only the simulator sets this.
-    skips_hash_check: bool,
+    sent: MonoTime,
+    /// `None` once the request has timed out.
+    deadline: Option<MonoTime>,
+}
+
+impl Job {
+    fn in_flight(&self) -> impl Iterator<Item = &Attempt> {
+        self.attempts.iter().filter(|attempt| attempt.deadline.is_some())
+    }
+
+    fn needs_source(&self) -> bool {
+        !self.is_finished && self.in_flight().next().is_none()
+    }
+}
+
+/// An incoming state transfer.
+#[derive(Clone, Debug)]
+pub(crate) struct SnapshotTransfer {
+    settings: TransferSettings,
+    target: Target,
+    /// The newest checkpoint after `target`.
+    newer: Option<Target>,
+    /// `None` until the local tree has arrived.
+    sync: Option<TreeSync>,
+    /// Whether the walk to `target` has started.
+    is_walking: bool,
+    jobs: Vec<Job>,
+    sources: Sources,
+    last_request: u64,
+    received: u64,
+    deadline: Option<MonoTime>,
 }
 
 impl SnapshotTransfer {
-    /// Starts fetching the snapshot of a stable checkpoint from `source`. Returns `None` if `members` does not match
-    /// the checkpoint, or if the snapshot is larger than `limit` bytes.
-    #[must_use]
-    pub fn new(proof: StableCheckpoint, members: Membership, source: NodeId, limit: u32) -> Option<Self> {
-        let Checkpoint { membership, bytes, .. } = proof.checkpoint;
-        if Checkpoint::membership_hash(&members) != membership {
-            return None;
+    /// Creates a transfer that waits for [`Self::set_local_tree`].
+    pub(crate) fn new(settings: TransferSettings, target: Target) -> Self {
+        let sources = Sources::new(settings.retry);
+        Self {
+            settings,
+            target,
+            newer: None,
+            sync: None,
+            is_walking: false,
+            jobs: Vec::new(),
+            sources,
+            last_request: 0,
+            received: 0,
+            deadline: None,
         }
-        let assembly = SnapshotAssembler::new(proof.checkpoint.meta(members.clone()), bytes, limit)?;
-        Some(Self {
-            proof,
-            members,
-            assembly,
-            source,
-            is_single_source: true,
-            needs_single_source: false,
-            skips_hash_check: false,
-        })
     }
 
-    /// Disables the hash check, so that any data of the right length is accepted. Lessons use this to show why the
-    /// check is needed.
-    #[must_use]
-    pub fn without_hash_check(self) -> Self {
-        Self { skips_hash_check: true, ..self }
+    /// The checkpoint that is being fetched.
+    pub(crate) fn target(&self) -> &Target {
+        &self.target
     }
 
-    /// The checkpoint whose snapshot is being fetched.
-    #[must_use]
-    pub fn proof(&self) -> &StableCheckpoint {
-        &self.proof
+    /// The newest checkpoint that the transfer knows.
+    pub(crate) fn newest(&self) -> &Target {
+        self.newer.as_ref().unwrap_or(&self.target)
     }
 
-    /// The peer that serves the chunks.
-    #[must_use]
-    pub fn source(&self) -> NodeId {
-        self.source
+    /// Records a checkpoint that is newer than [`Self::newest`].
+    pub(crate) fn set_newer(&mut self, newer: Target) {
+        self.newer = Some(newer);
     }
 
-    /// The number of bytes received.
-    #[must_use]
-    pub fn received(&self) -> u64 {
-        self.assembly.offset()
+    pub(crate) fn lacks_local_tree(&self) -> bool {
+        self.sync.is_none()
     }
 
-    /// The request for the next chunk.
-    #[must_use]
-    pub fn request(&self) -> FetchChunk {
-        FetchChunk { snapshot: self.proof.checkpoint.snapshot, offset: self.assembly.offset() }
+    /// Sets the tree to start from, unless there is one. Any tree is correct, but a similar one saves work.
+    pub(crate) fn set_local_tree(&mut self, tree: StateTree) {
+        self.sync.get_or_insert_with(|| TreeSync::new(tree));
     }
 
-    /// Switches to another peer. If an earlier attempt failed the hash check, this also restarts the transfer.
-    pub fn switch_source(&mut self, source: NodeId) {
-        if self.source == source {
-            return;
+    /// The total size of the responses that were used, in bytes.
+    pub(crate) fn received(&self) -> u64 {
+        self.received
+    }
+
+    /// How much of the target's state the replica is known to have.
+    pub(crate) fn progress(&self) -> TransferProgress {
+        let checkpoint = &self.target.proof.checkpoint;
+        let offset = self.sync.as_ref().map_or(0, |sync| sync.verified_bytes);
+        TransferProgress { index: checkpoint.index, offset, total: checkpoint.bytes }
+    }
+
+    /// When [`Self::poll`] must be called at the latest.
+    pub(crate) fn deadline(&self) -> Option<MonoTime> {
+        self.deadline
+    }
+
+    /// The target's tree, once it is complete.
+    pub(crate) fn finished(&self) -> Option<&StateTree> {
+        let tree = &self.sync.as_ref().filter(|_| self.is_walk_over())?.tree;
+        (!self.settings.verifies || tree.root() == self.target.proof.checkpoint.snapshot).then_some(tree)
+    }
+
+    fn is_walk_over(&self) -> bool {
+        self.is_walking && !self.has_parts() && self.jobs.iter().all(|job| job.is_finished)
+    }
+
+    fn has_parts(&self) -> bool {
+        self.sync.as_ref().is_some_and(TreeSync::has_parts)
+    }
+
+    /// Handles timeouts, and returns the requests to send. Call it after every input.
+    pub(crate) fn poll(&mut self, now: MonoTime) -> Vec<(NodeId, FetchChunk)> {
+        let mut requests = Vec::new();
+        if self.lacks_local_tree() || self.finished().is_some() {
+            return requests;
         }
-        self.source = source;
-        if self.needs_single_source {
-            self.restart();
-        } else {
-            self.is_single_source = self.received() == 0;
+        self.expire(now);
+        if !self.is_walking || self.is_walk_over() || self.newer.is_some() && self.sources.are_exhausted() {
+            self.start_walk(now, &mut requests);
         }
+        while let Some(source) = self.sources.choose(now, &|source| self.in_flight(source))
+            && let Some(job) = self.jobs.iter().position(Job::needs_source).or_else(|| self.add_job())
+        {
+            requests.push(self.send(now, job, source));
+        }
+        let has_work = self.has_parts() || self.jobs.iter().any(Job::needs_source);
+        let timeouts = self.jobs.iter().flat_map(|job| &job.attempts).filter_map(|attempt| attempt.deadline);
+        self.deadline = timeouts.chain(self.sources.next_resume(now).filter(|_| has_work)).min();
+        requests
+    }
+
+    /// Starts from the root of the newest checkpoint. All peers get the first request, which makes them keep the
+    /// checkpoint and measures their latency.
+    fn start_walk(&mut self, now: MonoTime, requests: &mut Vec<(NodeId, FetchChunk)>) {
+        if let Some(newer) = self.newer.take() {
+            self.target = newer;
+        }
+        for job in &mut self.jobs {
+            job.is_finished = true;
+        }
+        self.is_walking = true;
+        self.sources.reset(&self.target.sources);
+        if let Some(sync) = &mut self.sync {
+            sync.start(self.target.proof.checkpoint.snapshot);
+        }
+        if let Some(job) = self.add_job() {
+            for source in self.target.sources.clone() {
+                requests.push(self.send(now, job, source));
+            }
+        }
+    }
+
+    fn expire(&mut self, now: MonoTime) {
+        for attempt in self.jobs.iter_mut().flat_map(|job| &mut job.attempts) {
+            if attempt.deadline.take_if(|deadline| *deadline <= now).is_some() {
+                self.sources.on_timeout(now, attempt.source, now - attempt.sent);
+            }
+        }
+        self.jobs.retain(|job| !job.is_finished || !job.attempts.is_empty());
+        let is_over = |job: &Job| job.is_finished && job.in_flight().next().is_none();
+        let mut excess = self.jobs.iter().filter(|job| is_over(job)).count().saturating_sub(MAX_REMEMBERED);
+        self.jobs.retain(|job| {
+            let is_forgotten = excess > 0 && is_over(job);
+            excess -= usize::from(is_forgotten);
+            !is_forgotten
+        });
+    }
+
+    fn in_flight(&self, source: NodeId) -> usize {
+        self.jobs.iter().flat_map(Job::in_flight).filter(|attempt| attempt.source == source).count()
+    }
+
+    /// Makes a job of the next differing parts, and returns its position.
+    fn add_job(&mut self) -> Option<usize> {
+        let parts = self.sync.as_mut().filter(|sync| sync.has_parts())?.take_parts(self.settings.chunk_bytes);
+        let root = self.target.proof.checkpoint.snapshot;
+        self.jobs.push(Job { root, parts, attempts: Vec::new(), is_finished: false });
+        Some(self.jobs.len() - 1)
+    }
+
+    fn send(&mut self, now: MonoTime, job: usize, source: NodeId) -> (NodeId, FetchChunk) {
+        // The time makes the number differ from those of earlier transfers, whose responses may still arrive.
+        self.last_request = self.last_request.saturating_add(1).max(now.0);
+        let (request, job) = (self.last_request, &mut self.jobs[job]);
+        let timeout = self.sources.timeout(job.parts.iter().map(|part| part.bytes).sum());
+        if job.attempts.len() >= MAX_REMEMBERED && job.needs_source() {
+            job.attempts.remove(0);
+        }
+        job.attempts.push(Attempt { request, source, sent: now, deadline: Some(now + timeout) });
+        (source, FetchChunk { snapshot: job.root, request, parts: sync::request(&job.parts).into() })
     }
 
     /// Handles a chunk received from `from`.
-    pub fn on_chunk(&mut self, from: NodeId, chunk: &Chunk) -> ChunkOutcome {
-        let of_this = chunk.snapshot == self.proof.checkpoint.snapshot && from == self.source;
-        let before = self.received();
-        if !of_this || chunk.offset != before {
-            return ChunkOutcome::Ignored;
-        }
-        self.assembly.add(chunk.offset, &chunk.data);
-        if !self.assembly.is_complete() {
-            let news = self.received() > before;
-            return if news { ChunkOutcome::More(self.request()) } else { ChunkOutcome::Ignored };
-        }
-        let by = self.is_single_source.then_some(self.source);
-        let whole = self.restart();
-        match whole.and_then(SnapshotAssembler::finish) {
-            Some(snapshot) if self.skips_hash_check || snapshot.data.sha256() == self.proof.checkpoint.snapshot => {
-                ChunkOutcome::Complete(snapshot)
+    pub(crate) fn on_chunk(&mut self, now: MonoTime, from: NodeId, chunk: &Chunk) -> ChunkOutcome {
+        let is_answered = |attempt: &Attempt| (attempt.request, attempt.source) == (chunk.request, from);
+        let mut jobs = self.jobs.iter_mut().filter(|job| job.root == chunk.snapshot);
+        let found = jobs.find_map(|job| Some((job.attempts.iter().position(is_answered)?, job)));
+        let (Some((attempt, job)), Some(sync)) = (found, &mut self.sync) else { return ChunkOutcome::Ignored };
+        let latency = now - job.attempts.remove(attempt).sent;
+        if chunk.data.is_empty() {
+            if job.root == self.target.proof.checkpoint.snapshot {
+                self.sources.on_missing(now, from);
             }
-            Some(_) | None => {
-                self.needs_single_source = true;
-                ChunkOutcome::Forged { by }
-            }
+            return ChunkOutcome::Accepted;
         }
-    }
-
-    /// Restarts the transfer and returns the data received so far.
-    fn restart(&mut self) -> Option<SnapshotAssembler> {
-        let bytes = self.proof.checkpoint.bytes;
-        let empty = SnapshotAssembler::new(self.proof.checkpoint.meta(self.members.clone()), bytes, u32::MAX)?;
-        self.is_single_source = true;
-        Some(core::mem::replace(&mut self.assembly, empty))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::replica::Certificate;
-    use crate::snapshot::SnapshotMeta;
-    use crate::types::{Digest, LogIndex, Sequence, Term, WallTime};
-
-    const STATE: &[u8] = b"all of the state";
-
-    fn transfer() -> SnapshotTransfer {
-        let members = Membership::of(vec![NodeId(1)]);
-        let (index, term, log_time, digest) = (LogIndex(4), Term(1), WallTime(5), Digest(7));
-        let meta = SnapshotMeta { index, term, log_time, membership: members.clone(), digest, subscription: None };
-        let checkpoint = Checkpoint::of(Sequence(2), &Snapshot { meta, data: STATE.to_vec().into() });
-        let proof = StableCheckpoint { checkpoint, certificate: Certificate::default() };
-        SnapshotTransfer::new(proof, members, NodeId(2), 100).expect("the size is within the limit")
-    }
-
-    fn chunk(transfer: &SnapshotTransfer, bytes: &'static [u8]) -> Chunk {
-        let FetchChunk { snapshot, .. } = transfer.request();
-        transfer.request().respond(snapshot, &bytes.to_vec().into(), 6).expect("the requested snapshot")
-    }
-
-    #[test]
-    fn chunked_transfer_resumes_from_another_source() {
-        let mut transfer = transfer();
-        let first = chunk(&transfer, STATE);
-        assert!(matches!(transfer.on_chunk(NodeId(2), &first), ChunkOutcome::More(FetchChunk { offset: 6, .. })));
-        assert_eq!(transfer.on_chunk(NodeId(2), &first), ChunkOutcome::Ignored, "twice");
-        let second = chunk(&transfer, STATE);
-        assert_eq!(transfer.on_chunk(NodeId(3), &second), ChunkOutcome::Ignored, "an unsolicited chunk");
-        transfer.switch_source(NodeId(3));
-        assert!(matches!(transfer.on_chunk(NodeId(3), &second), ChunkOutcome::More(FetchChunk { offset: 12, .. })));
-        let third = chunk(&transfer, STATE);
-        let ChunkOutcome::Complete(snapshot) = transfer.on_chunk(NodeId(3), &third) else { panic!("complete") };
-        assert_eq!((snapshot.data, snapshot.meta.index), (STATE.to_vec().into(), LogIndex(4)));
-    }
-
-    #[test]
-    fn forged_chunks_are_discarded_and_retry_succeeds() {
-        let mut transfer = transfer();
-        let corrupt = chunk(&transfer, b"none of the state");
-        transfer.on_chunk(NodeId(2), &corrupt);
-        transfer.switch_source(NodeId(3));
-        for _ in 0..2 {
-            let honest = chunk(&transfer, STATE);
-            if let ChunkOutcome::Forged { by } = transfer.on_chunk(NodeId(3), &honest) {
-                assert_eq!(by, None, "the culprit is unknown");
+        let Some(descriptions) = sync::read_response(&job.parts, &chunk.data, self.settings.verifies) else {
+            self.sources.on_forged(now, from);
+            return ChunkOutcome::Forged;
+        };
+        self.sources.on_response(from, latency);
+        if !core::mem::replace(&mut job.is_finished, true) {
+            self.received += chunk.data.len() as u64;
+            for description in descriptions {
+                sync.apply(description);
             }
         }
-        assert_eq!(transfer.received(), 0);
-        let corrupt = chunk(&transfer, b"none of the state");
-        assert!(matches!(transfer.on_chunk(NodeId(3), &corrupt), ChunkOutcome::More(_)));
-        transfer.switch_source(NodeId(4));
-        assert_eq!(transfer.received(), 0, "a transfer has a single source");
-        let mut last = ChunkOutcome::Ignored;
-        for _ in 0..3 {
-            let honest = chunk(&transfer, STATE);
-            last = transfer.on_chunk(NodeId(4), &honest);
-        }
-        assert!(matches!(last, ChunkOutcome::Complete(_)));
-    }
-
-    #[test]
-    fn transfer_rejects_oversized_snapshot_or_wrong_membership() {
-        let SnapshotTransfer { proof, members, .. } = transfer();
-        assert!(SnapshotTransfer::new(proof.clone(), members, NodeId(2), 15).is_none());
-        assert!(SnapshotTransfer::new(proof, Membership::of(vec![NodeId(9)]), NodeId(2), 100).is_none());
+        ChunkOutcome::Accepted
     }
 }

@@ -2,16 +2,20 @@
 //!
 //! The simulators and the browser keep the data in memory. A native node keeps a large snapshot only in its file and
 //! gives the protocol a [`Source`] that reads it. Protocol steps use [`Blob::part`], which never blocks.
+//!
+//! A Byzantine replica's checkpoint is a [`StateTree`], which is serialized only when it is written.
 
 use core::fmt;
 use core::hash::{Hash, Hasher};
 use std::sync::{Arc, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::InvalidSnapshot;
+use super::{InvalidSnapshot, SnapshotReader};
 use crate::crypto::{Hash256, Hasher256};
+use crate::tree::StateTree;
 
 /// A callback that consumes bytes in chunks.
 pub type Sink<'a> = &'a mut dyn FnMut(&[u8]);
@@ -44,6 +48,7 @@ enum Backing {
         is_released: bool,
     },
     Stored(Arc<dyn Source>),
+    Tree(StateTree),
 }
 
 impl Blob {
@@ -76,6 +81,7 @@ impl Blob {
         let mut part = match self.backing() {
             Backing::Memory { bytes, .. } => bytes.slice(start..),
             Backing::Stored(source) => source.try_read(start)?,
+            Backing::Tree(_) => self.load().ok()?.slice(start..),
         };
         part.truncate(limit as usize);
         Some(part)
@@ -86,14 +92,35 @@ impl Blob {
     pub fn in_memory(&self) -> Option<Bytes> {
         match self.backing() {
             Backing::Memory { bytes, .. } => Some(bytes),
-            Backing::Stored(_) => None,
+            Backing::Stored(_) | Backing::Tree(_) => None,
         }
+    }
+
+    /// The data as a [tree](StateTree::from_bytes). The first call takes time proportional to the size and may block.
+    /// The tree then replaces the bytes in all clones.
+    ///
+    /// # Errors
+    /// Fails if any part cannot be read.
+    pub fn tree(&self) -> Result<StateTree, InvalidSnapshot> {
+        if let Some(tree) = self.as_tree() {
+            return Ok(tree);
+        }
+        let tree = StateTree::from_bytes(&self.load()?);
+        *self.lock() = Backing::Tree(tree.clone());
+        Ok(tree)
+    }
+
+    /// The tree, if the blob was made from one or [converted](Self::tree) to one.
+    #[must_use]
+    pub fn as_tree(&self) -> Option<StateTree> {
+        if let Backing::Tree(tree) = &*self.lock() { Some(tree.clone()) } else { None }
     }
 
     /// Writes all data to `out`, blocking if necessary. Stops at the first failed read.
     pub fn write_to(&self, out: Sink<'_>) {
         match self.backing() {
             Backing::Memory { bytes, .. } => out(&bytes),
+            Backing::Tree(tree) => tree.write_to(out),
             Backing::Stored(source) => {
                 let mut offset = 0;
                 while offset < self.length
@@ -117,6 +144,36 @@ impl Blob {
             (all.len() == self.length).then(|| all.into())
         };
         self.in_memory().or_else(read).ok_or(InvalidSnapshot)
+    }
+
+    /// Returns a reader if the data is not in memory. Always `None` in wasm, which has no files and so needs no second
+    /// decoder for each state machine.
+    #[inline]
+    #[must_use]
+    pub fn reader(&self) -> Option<SnapshotReader> {
+        if cfg!(target_family = "wasm") {
+            return None;
+        }
+        match self.backing() {
+            Backing::Memory { .. } | Backing::Tree(_) => None,
+            Backing::Stored(source) => Some(SnapshotReader::new(source, self.length)),
+        }
+    }
+
+    /// Decodes all data as one postcard value, blocking if necessary. Stored data is not loaded into memory first.
+    ///
+    /// # Errors
+    /// Fails if any part cannot be read, or if the data is not exactly one value.
+    pub fn decode<T: DeserializeOwned>(&self) -> Result<T, InvalidSnapshot> {
+        let (value, remaining) = match self.reader() {
+            Some(mut reader) => (reader.take()?, reader.remaining()),
+            None => {
+                let bytes = self.load()?;
+                let (value, rest) = postcard::take_from_bytes(&bytes).map_err(|_| InvalidSnapshot)?;
+                (value, rest.len())
+            }
+        };
+        if remaining == 0 { Ok(value) } else { Err(InvalidSnapshot) }
     }
 
     /// Returns the SHA-256 of the data, blocking if necessary. If a read fails, the hash covers only the preceding
@@ -164,6 +221,12 @@ impl From<Bytes> for Blob {
             length: bytes.len(),
             backing: Arc::new(Backing::Memory { bytes, source: None, is_released: false }.into()),
         }
+    }
+}
+
+impl From<StateTree> for Blob {
+    fn from(tree: StateTree) -> Self {
+        Self { length: tree.encoded_len(), backing: Arc::new(Backing::Tree(tree).into()) }
     }
 }
 
@@ -242,6 +305,17 @@ mod tests {
             steps[second](&blob.clone());
             assert_eq!((blob.in_memory(), blob.part(2, 3), blob.part(7, 3)), (None, None, Some(Bytes::new())));
             assert_eq!((blob.sha256(), blob), (Hash256::of(b"a state"), b"a state".to_vec().into()));
+        }
+    }
+
+    #[test]
+    fn decode_reads_exactly_one_value() {
+        let stored = |bytes: &'static [u8]| Blob::of(bytes.len(), Arc::new(Slow(bytes)));
+        let blobs: [fn(&'static [u8]) -> Blob; 2] = [stored, |bytes| bytes.to_vec().into()];
+        for blob in blobs {
+            assert_eq!(blob(b"\x07a state\x09").decode(), Ok((String::from("a state"), 9u8)));
+            assert_eq!(blob(b"\x07a state\x09").decode::<String>(), Err(InvalidSnapshot));
+            assert_eq!(blob(b"\xff\xff\xff\x7fa state").decode::<String>(), Err(InvalidSnapshot));
         }
     }
 

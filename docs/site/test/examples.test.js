@@ -19,9 +19,13 @@ after(() => Promise.all([browser.close(), server.close()]));
 
 const MATRIX = read("wasm/package/matrix/generators.mjs") + read("wasm/package/matrix/runtimes.mjs");
 
+/** Rust tests compare the Rust blocks of these pages with code that is compiled. */
+const RUST_GUIDES = ["README.md", "docs/how-to/test-a-state-machine.md", "docs/tutorials/library.md", "docs/tutorials/state-machine.md"];
+
 function isTestedElsewhere(path, { section, language }) {
   const isRecipe = path === "docs/how-to/embedding.md" && (language === "md" || MATRIX.includes(`"${section}"`));
-  return isRecipe || ["docs/reference/scenarios.md toml", "docs/tutorials/library.md rust"].includes(`${path} ${language}`);
+  const isCompiled = language === "rust" && RUST_GUIDES.includes(path);
+  return isRecipe || isCompiled || `${path} ${language}` === "docs/reference/scenarios.md toml";
 }
 
 /** Searches can run for minutes, so they are limited to one seed or one second. */

@@ -2,7 +2,15 @@
 //!
 //! Scenarios select attacks by name, and explorations pick them at random. Each attack has a coverage counter.
 
+use quorumscope_core::types::TimeDelta;
+
 use crate::protocols::ProtocolName;
+
+/// The delay of an attack whose scenario gives none. It is shorter than all default timeouts and retry intervals.
+const DEFAULT_DELAY: TimeDelta = TimeDelta::from_millis(80);
+
+/// The maximum delay of an attack: the length of the longest run.
+const MAX_DELAY: TimeDelta = TimeDelta::from_secs(3_600);
 
 /// Defines `Attack` from a list of variants and their names in scenario files.
 macro_rules! tricks {
@@ -79,6 +87,14 @@ tricks! {
     FalseOpening = "false-opening",
     /// Hybrid: claims that PBFT has ended, with an empty state.
     FalseEnd = "false-end",
+    /// Changes one field of some messages and signs them again, so that they pass signature verification.
+    Mutate = "mutate",
+    /// Delays every message to a peer by a chosen time.
+    FixedDelay = "fixed-delay",
+    /// Delays its responses in a state transfer by a chosen time, and sends all other messages promptly.
+    SlowState = "slow-state",
+    /// HotStuff: as leader, extends the parent of the last certified block, to orphan that block (tail forking).
+    OmitBlock = "omit-block",
 }
 
 impl Attack {
@@ -86,6 +102,25 @@ impl Attack {
     #[must_use]
     pub fn named(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|attack| attack.name() == name)
+    }
+
+    /// Returns whether a scenario can choose the attack's delay, as in `"fixed-delay 200ms"`.
+    pub(crate) fn takes_delay(self) -> bool {
+        matches!(self, Self::FixedDelay | Self::SlowState)
+    }
+
+    /// Splits an attack as a scenario writes it into its name and its delay. The caller reports an unknown name.
+    pub(crate) fn split_delay(word: &str) -> Result<(&str, TimeDelta), String> {
+        let parts = word.split_once(' ').and_then(|(name, delay)| Some((Self::named(name)?, delay)));
+        let Some((attack, delay)) = parts else { return Ok((word, DEFAULT_DELAY)) };
+        let name = attack.name();
+        if !attack.takes_delay() {
+            return Err(format!("\"{name}\" takes no delay; only \"fixed-delay\" and \"slow-state\" do"));
+        }
+        match delay.parse() {
+            Ok(delay) if delay <= MAX_DELAY => Ok((name, delay)),
+            Ok(_) | Err(_) => Err(format!("\"{word}\" needs a delay of at most 1h, such as \"{name} 200ms\"")),
+        }
     }
 
     /// Returns whether the attack applies to `protocol`. Crash-tolerant protocols such as Raft support none: their
@@ -101,7 +136,8 @@ impl Attack {
             | Self::ForgeRival
             | Self::SignThrice
             | Self::Rename
-            | Self::FalseTime => &[ProtocolName::HotStuff],
+            | Self::FalseTime
+            | Self::OmitBlock => &[ProtocolName::HotStuff],
             Self::Twins
             | Self::Withhold
             | Self::Delay
@@ -113,7 +149,10 @@ impl Attack {
             | Self::Censor
             | Self::Inflate
             | Self::Forge
-            | Self::FalseReply => &ProtocolName::ALL,
+            | Self::FalseReply
+            | Self::Mutate
+            | Self::FixedDelay
+            | Self::SlowState => &ProtocolName::ALL,
         };
         protocol.signs() && only.contains(&protocol)
     }

@@ -9,7 +9,8 @@ use quorumscope_core::types::TimeDelta;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{Attack, Attackable, ByzantineNode, Outgoing, random_index};
+use super::mutate::mutate;
+use super::{Attack, Attackable, ByzantineNode, MessageInspector, Outgoing, random_index};
 
 /// The range of the delay that `Attack::Delay` adds.
 const DELAY_RANGE: (TimeDelta, TimeDelta) = (TimeDelta::from_millis(1), TimeDelta::from_millis(800));
@@ -24,8 +25,9 @@ const MAX_CORRUPT_ATTEMPTS: u32 = 8;
 pub(super) fn apply_attack<P: Attackable>(
     liar: &mut ByzantineNode<P>,
     config: &P::Config,
-    attack: Attack,
+    (attack, delay): (Attack, TimeDelta),
     said: Outgoing<P::Message>,
+    inspector: &MessageInspector<'_, P::Message>,
     next: &mut Vec<Outgoing<P::Message>>,
     done: &mut dyn FnMut(Attack),
 ) {
@@ -41,7 +43,7 @@ pub(super) fn apply_attack<P: Attackable>(
         }
         Attack::Replay if liar.rng.below(4) == 0 => {
             let again = liar.memory.get(random_index(&mut liar.rng, liar.memory.len())).cloned();
-            let again = again.map(|message| Outgoing { message, ..said.clone() });
+            let again = again.map(|(_, message)| Outgoing { message, ..said.clone() });
             next.push(said);
             if let Some(again) = again {
                 done(attack);
@@ -60,7 +62,19 @@ pub(super) fn apply_attack<P: Attackable>(
                 next.push(said.clone());
             }
         }
-        Attack::Delay | Attack::Replay | Attack::Corrupt | Attack::Repeat => next.push(said),
+        Attack::Mutate if liar.rng.below(4) == 0 => {
+            let Some(message) = mutate(&said.message, inspector.claims, &liar.plan.signers, &mut liar.rng) else {
+                return next.push(said);
+            };
+            done(attack);
+            next.push(Outgoing { message, ..said });
+        }
+        Attack::SlowState if !(inspector.serves_state)(&said.message) => next.push(said),
+        Attack::FixedDelay | Attack::SlowState => {
+            done(attack);
+            next.push(Outgoing { delay: TimeDelta(said.delay.0 + delay.0), ..said });
+        }
+        Attack::Delay | Attack::Replay | Attack::Corrupt | Attack::Repeat | Attack::Mutate => next.push(said),
         Attack::OtherCluster
         | Attack::Inflate
         | Attack::Forge
@@ -75,7 +89,8 @@ pub(super) fn apply_attack<P: Attackable>(
         | Attack::Rename
         | Attack::FalseTime
         | Attack::FalseOpening
-        | Attack::FalseEnd => {
+        | Attack::FalseEnd
+        | Attack::OmitBlock => {
             let lies = if applies_always(attack) || liar.rng.below(2) == 0 {
                 P::attack(attack, &said.message, &mut liar.attacker(config))
             } else {
@@ -98,6 +113,7 @@ fn applies_always(attack: Attack) -> bool {
             | Attack::FalseTime
             | Attack::FalseOpening
             | Attack::FalseEnd
+            | Attack::OmitBlock
     )
 }
 

@@ -4,15 +4,19 @@
 //! order. It does not wait for disk writes. It holds only its own key and those of colluding nodes, so it cannot sign
 //! for an honest node. The run's seed determines its random choices.
 //!
-//! `generic` has the attacks that work in every protocol, and `protocols/<name>/attacks` has the others. `targets`
-//! validates an attack's targets, `epoch` carries attacks across membership changes, `frame` forges evidence, and
-//! `twin` runs a twin's second copy. `sim::byzantine` delivers the resulting messages. Crash-tolerant protocols have no
-//! Byzantine nodes.
+//! `generic` and `mutate` have the attacks that work in every protocol, and `protocols/<name>/attacks` has the others.
+//! `targets` validates an attack's targets, `epoch` carries attacks across membership changes, `frame` forges evidence,
+//! and `twin` runs a twin's second copy. `client` lists the attacks of clients. `sim::byzantine` delivers the resulting
+//! messages. Crash-tolerant protocols have no Byzantine nodes.
 
 mod attack;
+mod client;
+#[cfg(test)]
+mod effect_tests;
 mod epoch;
 pub(crate) mod frame;
 mod generic;
+mod mutate;
 mod targets;
 #[cfg(test)]
 mod tests;
@@ -21,7 +25,7 @@ mod twin;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use quorumscope_core::crypto::{Signature, Signer, Statement};
+use quorumscope_core::crypto::{Signature, SignatureCheck, Signer, Statement};
 use quorumscope_core::protocol::Protocol;
 use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::record::{Endpoint, Recordable};
@@ -31,6 +35,7 @@ use quorumscope_core::small_sort;
 use quorumscope_core::types::{ClientId, NodeId, TimeDelta};
 
 pub use attack::Attack;
+pub use client::ClientAttack;
 pub(crate) use targets::{check_effective, check_targeted};
 pub(crate) use twin::TwinCopy;
 
@@ -44,6 +49,8 @@ pub(crate) struct AttackPlan {
     pub(crate) byzantine: Vec<NodeId>,
     /// The attacks, in the order in which they apply.
     pub(crate) attacks: Vec<Attack>,
+    /// The delay of each of `attacks`. Attacks that take no delay ignore it.
+    pub(crate) delays: Vec<TimeDelta>,
     /// The victims: nodes that talk to a twin's second copy, nodes from which messages are withheld, and censored
     /// clients.
     pub(crate) against: Vec<Endpoint>,
@@ -92,6 +99,14 @@ pub(crate) struct Outgoing<M> {
     pub(crate) second: bool,
 }
 
+/// Classifies messages for the attacks that do not know the protocol's message types.
+pub(crate) struct MessageInspector<'a, M> {
+    /// Lists the signatures that the recipient would verify in a message.
+    pub(crate) claims: &'a dyn Fn(&M) -> Vec<SignatureCheck>,
+    /// Whether a message is a response in a state transfer.
+    pub(crate) serves_state: fn(&M) -> bool,
+}
+
 /// The context that an attack uses to forge messages: configuration, keys, randomness and message history.
 pub(crate) struct Attacker<'a, P: Protocol> {
     pub(crate) config: &'a P::Config,
@@ -106,11 +121,18 @@ pub(crate) struct Attacker<'a, P: Protocol> {
 pub(crate) trait MessageHistory<M> {
     /// The message at this position, if any.
     fn at(&self, index: usize) -> Option<&M>;
+
+    /// The sender of the message at this position, if any.
+    fn sender(&self, index: usize) -> Option<NodeId>;
 }
 
-impl<M> MessageHistory<M> for VecDeque<M> {
+impl<M> MessageHistory<M> for VecDeque<(NodeId, M)> {
     fn at(&self, index: usize) -> Option<&M> {
-        self.get(index)
+        self.get(index).map(|(_, message)| message)
+    }
+
+    fn sender(&self, index: usize) -> Option<NodeId> {
+        self.get(index).map(|(sender, _)| *sender)
     }
 }
 
@@ -203,7 +225,7 @@ pub(crate) struct ByzantineNode<P: Protocol> {
     pub(crate) plan: Arc<AttackPlan>,
     me: NodeId,
     rng: Rng,
-    memory: VecDeque<P::Message>,
+    memory: VecDeque<(NodeId, P::Message)>,
     /// A twin's second copy; `None` if the node is down or is not a twin.
     pub(crate) copy: Option<TwinCopy<P>>,
     /// Whether the node violated one of its own invariants. It then sends nothing.
@@ -250,6 +272,7 @@ impl<P: Attackable> ByzantineNode<P> {
         &mut self,
         config: &P::Config,
         said: Outgoing<P::Message>,
+        inspector: &MessageInspector<'_, P::Message>,
         done: &mut dyn FnMut(Attack),
     ) -> Vec<Outgoing<P::Message>> {
         if self.copy.is_some() && !self.is_twin_of(said.to) && said.second != self.plan.is_against(said.to) {
@@ -258,13 +281,13 @@ impl<P: Attackable> ByzantineNode<P> {
         if said.second {
             done(Attack::Twins);
         }
-        self.remember(&said.message);
+        self.remember(self.me, &said.message);
         let plan = Arc::clone(&self.plan);
         let mut saying = vec![said];
-        for attack in &plan.attacks {
+        for (attack, delay) in plan.attacks.iter().zip(&plan.delays) {
             let mut next = Vec::new();
             for said in saying {
-                generic::apply_attack(self, config, *attack, said, &mut next, done);
+                generic::apply_attack(self, config, (*attack, *delay), said, inspector, &mut next, done);
             }
             saying = next;
         }
@@ -281,8 +304,9 @@ impl<P: Attackable> ByzantineNode<P> {
         done: &mut dyn FnMut(Attack),
     ) -> Incoming<P::Message> {
         let second = if self.is_twin_of(from) { of_second } else { self.copy.is_some() && self.plan.is_against(from) };
-        if P::should_store(&message) {
-            self.remember(&message);
+        // `OmitBlock` builds a certificate from the timeouts of other nodes.
+        if P::should_store(&message) || self.plan.has(Attack::OmitBlock) {
+            self.remember(from, &message);
         }
         let plan = Arc::clone(&self.plan);
         let mut retorts = Vec::new();
@@ -313,11 +337,11 @@ impl<P: Attackable> ByzantineNode<P> {
         Attacker { config, plan: &self.plan, me: self.me, rng: &mut self.rng, memory: &self.memory }
     }
 
-    fn remember(&mut self, message: &P::Message) {
+    fn remember(&mut self, sender: NodeId, message: &P::Message) {
         if self.memory.len() >= MAX_HISTORY {
             // Evict at random, so that replayed messages can be of any age.
             self.memory.remove(random_index(&mut self.rng, MAX_HISTORY));
         }
-        self.memory.push_back(message.clone());
+        self.memory.push_back((sender, message.clone()));
     }
 }

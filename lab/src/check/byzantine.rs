@@ -36,8 +36,8 @@ pub struct ByzantineChecks {
     decided: Arc<Vec<Decided>>,
     /// Decided entries that are not yet reported.
     fresh: Vec<(LogIndex, Term)>,
-    /// The payload hash of each client request. A client may resend a request number, but never with another payload.
-    requested: Arc<LiteMap<(ClientId, RequestNumber), Hash256>>,
+    /// The client requests, with the hashes of their payloads. A Byzantine client may use a number for several.
+    requested: Arc<LiteMap<(ClientId, RequestNumber, Hash256), ()>>,
     /// The last durable log index of each node.
     durable: LiteMap<NodeId, LogIndex>,
     execution: Execution,
@@ -73,8 +73,7 @@ impl ByzantineChecks {
         if entry.kind != EntryKind::Command || matches!(identity(entry.client), Identity::Node(_)) {
             return None;
         }
-        let asked = self.requested.get(&(entry.client, entry.number));
-        let same = asked.is_some_and(|asked| *asked == Hash256::of(&entry.payload));
+        let same = self.requested.contains_key(&(entry.client, entry.number, Hash256::of(&entry.payload)));
         let detail =
             || format!("{node} decided {} at index {}, which its client never sent", describe(entry), entry.index);
         (!same).then(|| (VALIDITY, detail()))
@@ -109,9 +108,9 @@ impl ByzantineChecks {
 
 impl Checks for ByzantineChecks {
     fn requested(&mut self, proposal: &Proposal) {
-        let key = (proposal.client, proposal.number);
-        if self.requested.get(&key).is_none() {
-            Arc::make_mut(&mut self.requested).insert(key, Hash256::of(&proposal.payload));
+        let key = (proposal.client, proposal.number, Hash256::of(&proposal.payload));
+        if !self.requested.contains_key(&key) {
+            Arc::make_mut(&mut self.requested).insert(key, ());
         }
     }
 

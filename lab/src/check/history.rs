@@ -133,6 +133,15 @@ impl History {
         })
     }
 
+    /// Yields each completed request with the value that its client received.
+    #[cfg(not(target_family = "wasm"))]
+    pub(crate) fn responses(&self) -> impl Iterator<Item = ((ClientId, RequestNumber), Option<&str>)> {
+        self.operations.iter().filter_map(|invoked| match &invoked.outcome {
+            Outcome::Completed { before, .. } => Some(((invoked.client, invoked.number), before.as_deref())),
+            Outcome::Open | Outcome::Rejected => None,
+        })
+    }
+
     fn find(&self, client: ClientId, number: RequestNumber) -> Option<usize> {
         self.operations.iter().rposition(|asked| asked.client == client && asked.number == number)
     }

@@ -86,7 +86,8 @@ fn written(invoked: &Invocation) -> Option<Option<&str>> {
         AnyCommand::Kv(Operation::Get { .. } | Operation::Read { .. } | Operation::Update(_))
         | AnyCommand::Workflow(_)
         | AnyCommand::Cluster(_)
-        | AnyCommand::Lookup(_) => None,
+        | AnyCommand::Lookup(_)
+        | AnyCommand::User(_) => None,
     }
 }
 
@@ -103,7 +104,8 @@ fn expiring_write(invoked: &Invocation) -> Option<(&str, TimeDelta)> {
         )
         | AnyCommand::Workflow(_)
         | AnyCommand::Cluster(_)
-        | AnyCommand::Lookup(_) => None,
+        | AnyCommand::Lookup(_)
+        | AnyCommand::User(_) => None,
     }
 }
 

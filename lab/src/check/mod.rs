@@ -11,7 +11,8 @@
 //! * each edge's state against the full state (`edge`);
 //! * [`linearizable`]: the clients' history against a single store;
 //! * [`early`]: the outcomes of commands that were acknowledged before a quorum had them;
-//! * [`liveness`]: a leader and a commit soon after the faults end.
+//! * [`liveness`]: a leader and a commit soon after the faults end;
+//! * progress under a load that never stops (`progress`).
 
 mod block;
 mod byzantine;
@@ -25,6 +26,7 @@ pub mod liveness;
 pub(crate) mod log_time;
 mod oracle;
 mod order;
+pub(crate) mod progress;
 pub mod property;
 mod raft;
 mod swap;

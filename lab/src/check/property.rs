@@ -40,8 +40,20 @@ pub const LIVENESS: &str = "Liveness after calm";
 /// The liveness check needs a client request after the faults end.
 pub const CLIENT_REQUEST: &str = "Somebody asks after calm";
 
+/// While the load never stops, a connected quorum responds to every request within a bound.
+pub const COMMITS_UNDER_LOAD: &str = "Commits under load";
+/// While the load never stops, every reachable replica catches up, if its links can carry the write rate.
+pub const REPLICAS_CONVERGE: &str = "Replicas converge";
+/// While the conditions stay the same, the number of view changes or elections is bounded.
+pub const VIEWS_STABILIZE: &str = "Views stabilize";
+/// In a Byzantine protocol, a slow or dead leader does not set the pace of an honest cluster for long.
+pub const LATENCY_UNDER_LOAD: &str = "Latency under load";
+
+/// The properties that are checked only if a client's workload is endless.
+pub const UNDER_LOAD: [&str; 4] = [COMMITS_UNDER_LOAD, REPLICAS_CONVERGE, VIEWS_STABILIZE, LATENCY_UNDER_LOAD];
+
 /// All properties, in the order of this file.
-pub const ALL: [&str; 17] = [
+pub const ALL: [&str; 21] = [
     ELECTION_SAFETY,
     LEADER_APPEND_ONLY,
     LOG_MATCHING,
@@ -59,6 +71,10 @@ pub const ALL: [&str; 17] = [
     LINEARIZABILITY,
     LIVENESS,
     CLIENT_REQUEST,
+    COMMITS_UNDER_LOAD,
+    REPLICAS_CONVERGE,
+    VIEWS_STABILIZE,
+    LATENCY_UNDER_LOAD,
 ];
 
 /// The properties that the checkers test after every event of a protocol's run.

@@ -1,6 +1,6 @@
 //! Tests the checker with simulated clients against a correct store and a faulty one.
 
-use quorumscope_core::machine::StateMachine as _;
+use quorumscope_core::machine::RawStateMachine as _;
 use quorumscope_core::machine::any::{AnyCommand, MachineKind};
 use quorumscope_core::machine::kv::{CommandResult, Condition, Item, KeyValue, Operation, WriteResult};
 use quorumscope_core::rng::Rng;

@@ -7,6 +7,8 @@ mod halves;
 mod one_seed;
 mod reduce;
 mod shrink;
+#[cfg(test)]
+mod sustained_tests;
 pub mod targeted_search;
 
 pub(crate) use halves::Bisection;

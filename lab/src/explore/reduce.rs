@@ -71,9 +71,10 @@ pub(super) fn keep_nodes(scenario: &mut Scenario, count: usize) -> u64 {
     run.simulation().events()
 }
 
-/// The number of generated operations of the client at `index`.
+/// The number of generated operations of the client at `index`; 0 if its workload is endless and cannot be shortened.
 pub(super) fn operations(scenario: &Scenario, index: usize) -> u32 {
-    scenario.clients.get(index).and_then(|client| client.workload).map_or(0, |workload| workload.operations)
+    let workload = scenario.clients.get(index).and_then(|client| client.workload);
+    workload.filter(|workload| !workload.endless).map_or(0, |workload| workload.operations)
 }
 
 /// Sets the number of generated operations of the client at `index`. A count of 0 removes its workload.

@@ -250,6 +250,8 @@ impl LocalState {
                 Effect::Respond { .. }
                 | Effect::RespondToOperator(_)
                 | Effect::Snapshot { .. }
+                | Effect::Checkpoint { .. }
+                | Effect::Stage(_)
                 | Effect::Restore { .. }
                 | Effect::Project { .. }
                 | Effect::Read { .. }

@@ -133,6 +133,16 @@ pub(crate) trait Configure {
         usual
     }
 
+    /// The most message delays from a client's request to its response, if the leader does not fail.
+    fn request_hops(&self, _voters: u32) -> u64 {
+        6
+    }
+
+    /// Whether the leader changes in every view, even if nothing fails.
+    fn rotates_leaders(&self) -> bool {
+        false
+    }
+
     /// The profile that supplies the defaults; `None` if the protocol has no profiles.
     fn profile(&self) -> Option<Profile> {
         None

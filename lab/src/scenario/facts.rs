@@ -4,7 +4,7 @@
 //! they must hold.
 
 use quorumscope_core::entry::EntryRef;
-use quorumscope_core::machine::StateMachine as _;
+use quorumscope_core::machine::RawStateMachine as _;
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::session::Payload;
 use quorumscope_core::record::{EarlyAckOutcome, Verdict as Belief};

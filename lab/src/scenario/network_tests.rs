@@ -1,9 +1,13 @@
-//! Tests of reading and writing `[network]`.
+//! Tests of `[network]`.
 
-use quorumscope_core::types::TimeDelta;
+use std::num::NonZeroU32;
 
-use crate::scenario::Scenario;
-use crate::sim::ZoneLatency;
+use quorumscope_core::record::Endpoint;
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::{NodeId, Time, TimeDelta};
+
+use crate::scenario::{Run, Scenario};
+use crate::sim::{Links, Network, ZoneLatency};
 
 const ZONES: &str = "protocol = \"raft\"\nnodes = 3\nzones = [[\"n1\"], [\"n2\"], [\"n3\"]]\n[network]\n";
 
@@ -38,4 +42,33 @@ fn invalid_zone_pairs_are_rejected() {
     for wrong in ["3", "[3]", "[{ zones = [1, 2] }]", "[{ zones = [1, 2, 3], latency = \"9ms\" }]"] {
         assert!(rejected(wrong.into()).starts_with("line 5: "), "{wrong}");
     }
+}
+
+/// The time in milliseconds at which three values of 10 kB are committed.
+fn replication_time(network: &str) -> u64 {
+    let value = "v".repeat(10_000);
+    let step = format!("[[step]]\nat = '1s'\npropose = {{ set = {{ key = 'x', value = '{value}' }} }}\n");
+    let head =
+        "protocol = 'raft'\nnodes = 2\nprotocol-config.election_timeout = ['400ms', '600ms']\nopen_sessions = true";
+    let scenario = Scenario::from_toml(&format!("{head}\n{network}\n{}", step.repeat(3))).expect("a scenario");
+    assert_eq!(Scenario::from_toml(&scenario.to_toml()).as_ref(), Ok(&scenario));
+    let mut run = Run::new(&scenario).expect("valid scenario");
+    while run.simulation().coverage().operations_ok < 3 && run.step() {}
+    run.simulation().now().0 / 1_000
+}
+
+#[test]
+fn messages_queue_for_limited_bandwidth() {
+    let (unlimited, limited) = (replication_time(""), replication_time("network.bandwidth = 200000"));
+    assert!(unlimited < 1_150 && (unlimited + 120..unlimited + 200).contains(&limited), "{unlimited} and {limited}");
+}
+
+#[test]
+fn full_link_queue_drops_messages() {
+    let network = Network { bandwidth: NonZeroU32::new(1_000), ..Network::default() };
+    let mut links = Links::<()>::new(network, Vec::new(), Rng::new(1, 1));
+    let (one, other) = (Endpoint::Node(NodeId(1)), Endpoint::Node(NodeId(2)));
+    let mut enqueue = |at, link| links.enqueue(Time(at), link, 1_500).map(|time| time.0 / 1_000);
+    assert_eq!([(); 3].map(|()| enqueue(0, (one, other))), [Some(1_500), Some(3_000), None]);
+    assert_eq!((enqueue(0, (other, one)), enqueue(2_000_000, (one, other))), (Some(1_500), Some(2_500)));
 }

@@ -32,6 +32,11 @@ pub enum Profile {
     Heavy,
     /// Byzantine nodes, plus all other faults except wall-clock jumps.
     Byzantine,
+    /// A load that never stops, and one condition that lasts: narrow links and a replica that returns, slow links, slow
+    /// disks, a slow leader or a dead node.
+    Sustained,
+    /// A load that never stops, with Byzantine nodes instead of the slow leader and the dead node.
+    SustainedByzantine,
 }
 
 /// The number of Byzantine nodes in a run.
@@ -48,7 +53,20 @@ pub enum ByzantineCount {
 
 impl Profile {
     /// All profiles.
-    pub const ALL: [Self; 4] = [Self::None, Self::Light, Self::Heavy, Self::Byzantine];
+    pub const ALL: [Self; 6] =
+        [Self::None, Self::Light, Self::Heavy, Self::Byzantine, Self::Sustained, Self::SustainedByzantine];
+
+    /// Whether the profile has Byzantine nodes.
+    #[must_use]
+    pub fn is_byzantine(self) -> bool {
+        matches!(self, Self::Byzantine | Self::SustainedByzantine)
+    }
+
+    /// Whether the profile's load never stops.
+    #[must_use]
+    pub fn is_sustained(self) -> bool {
+        matches!(self, Self::Sustained | Self::SustainedByzantine)
+    }
 
     /// The profile's name.
     #[must_use]
@@ -111,6 +129,8 @@ impl Profile {
                 ..fault_free
             },
             Self::Byzantine => FaultPlan { byzantine: ByzantineCount::UpToFaulty, jumps: false, ..Self::Heavy.plan() },
+            Self::Sustained => FaultPlan { sustained: true, ..fault_free },
+            Self::SustainedByzantine => FaultPlan { byzantine: ByzantineCount::UpToFaulty, ..Self::Sustained.plan() },
         }
     }
 }
@@ -225,6 +245,9 @@ pub struct FaultPlan {
     pub attacks: Vec<Attack>,
     /// Additional rules to switch off, because they would mask the violation that the run looks for.
     pub rules_off: Vec<Rule>,
+    /// Whether the load never stops. The seed then decides the clients, the network, the settings and the faults, and
+    /// only `signer`, `byzantine`, `attacks` and `rules_off` apply.
+    pub sustained: bool,
 }
 
 impl FaultPlan {
@@ -327,6 +350,7 @@ impl Default for FaultPlan {
             byzantine: ByzantineCount::None,
             attacks: Vec::new(),
             rules_off: Vec::new(),
+            sustained: false,
         }
     }
 }

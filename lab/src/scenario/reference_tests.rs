@@ -6,7 +6,7 @@
 use super::document::Selector;
 use super::file::{forms, setup, steps};
 use super::{ProtocolName, Run, Scenario, properties};
-use crate::adversary::Attack;
+use crate::adversary::{Attack, ClientAttack};
 
 const REFERENCE: &str = include_str!("../../../docs/reference/scenarios.md");
 
@@ -49,6 +49,7 @@ fn reference_lists_every_keyword() {
         .chain(["committed", steps::ANY])
         .chain(Selector::WORDS.map(|(word, _)| word));
     let words = words.chain(Attack::ALL.into_iter().map(Attack::name));
+    let words = words.chain(ClientAttack::ALL.map(ClientAttack::name));
     let words = words.chain(ProtocolName::all_kinds());
     let roles = ProtocolName::ALL.into_iter().flat_map(|protocol| protocol.spec().roles.iter().map(|(name, _)| *name));
     let words = words.chain(roles).chain([forms::NOBODY]).map(String::from);

@@ -25,7 +25,8 @@ fn expecting(protocol: &str, fact: &str) -> String {
 fn unsupported_expectation_lists_valid_names() {
     let pbft = "line 6: invariant: pbft has no property \"election-safety\"; expected one of: state-machine-safety, \
         commit-is-decided, durability, log-time-passes, agreement, validity, integrity, no-conviction-of-the-honest, \
-        linearizability, liveness-after-calm, somebody-asks-after-calm, writes-continue-the-log, \
+        linearizability, liveness-after-calm, somebody-asks-after-calm, commits-under-load, replicas-converge, \
+        views-stabilize, latency-under-load, writes-continue-the-log, \
         a-promise-waits-for-its-write, broken-invariant";
     assert_eq!(expecting("pbft", "invariant = \"election-safety\""), pbft);
     let roles =

@@ -109,6 +109,12 @@ impl Run {
         &self.simulation
     }
 
+    /// See [`Simulation::report`].
+    #[cfg(not(target_family = "wasm"))]
+    pub(crate) fn report(&mut self, node: Option<NodeId>, property: &str, detail: String) {
+        self.simulation.report(node, property, detail);
+    }
+
     /// The scenario, including interactive commands.
     #[must_use]
     pub fn scenario(&self) -> &Scenario {

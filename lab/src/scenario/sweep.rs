@@ -13,7 +13,8 @@ use crate::adversary::Attack;
 use crate::protocols::{ProtocolName, Settings};
 use crate::sim::Coverage;
 
-/// For each of [`Profile::ALL`], the required coverage counters in addition to those of the previous profiles.
+/// For each profile from `None` to `Byzantine`, the required coverage counters in addition to those of the previous
+/// profiles.
 pub(crate) type RequiredCoverage = [&'static [&'static str]; 4];
 
 /// The coverage counters that every protocol must hit.
@@ -39,8 +40,24 @@ const COMMON: RequiredCoverage = [
         "pauses",
         "client operations unknown",
     ],
-    &[],
+    &["lies of clients"],
 ];
+
+/// The coverage counters that every protocol must hit under sustained load.
+const SUSTAINED: [&str; 4] = ["commits", "progress checks", "snapshots installed", "replicas caught up under load"];
+
+/// The settings of a run with sustained load, in terms that all protocols share.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SustainedSettings {
+    /// The range of the election timeout, or the first and the longest timeout of a view.
+    pub(crate) timeout: (TimeDelta, TimeDelta),
+    /// The interval of heartbeats and retransmissions.
+    pub(crate) retry: TimeDelta,
+    /// The number of entries or batches from one snapshot to the next.
+    pub(crate) snapshot_interval: u32,
+    /// The size of a snapshot chunk, in bytes.
+    pub(crate) chunk_bytes: u32,
+}
 
 /// The settings of one protocol, as a sweep uses them.
 pub(crate) trait Explore {
@@ -49,6 +66,9 @@ pub(crate) trait Explore {
 
     /// Adapts the timeouts to another network.
     fn pace(&mut self, pace: Pace);
+
+    /// Adapts the default settings to a run with sustained load.
+    fn sustain(&mut self, settings: SustainedSettings);
 
     /// Applies the choices of one seed.
     fn vary(&mut self, _plan: &FaultPlan, _drawn: &Variation, _voters: &[NodeId]) {}
@@ -109,6 +129,10 @@ impl Profile {
     /// The coverage counters that a sweep with this profile must hit. A counter at zero indicates an untested path.
     #[must_use]
     pub fn must_cover(self, protocol: ProtocolName) -> Vec<&'static str> {
+        if self.is_sustained() {
+            let attacks = self.is_byzantine().then_some(["lies: slow-state", "lies of clients"]);
+            return SUSTAINED.into_iter().chain(attacks.into_iter().flatten()).collect();
+        }
         let own = Settings::default().sweep(protocol).covers();
         let lies = |name: &str| Attack::of(protocol).any(|attack| name.strip_prefix("lies: ") == Some(attack.name()));
         let mut counters = own[..=self as usize].concat();

@@ -46,7 +46,8 @@ pub(super) fn kind(protocol: ProtocolName, word: &str) -> Result<(), String> {
 }
 
 pub(super) fn attack(protocol: ProtocolName, word: &str) -> Result<(), String> {
-    find(protocol, "attack", word, |protocol| Attack::of(protocol).map(Attack::name).collect()).map(drop)
+    let (name, _) = Attack::split_delay(word)?;
+    find(protocol, "attack", name, |protocol| Attack::of(protocol).map(Attack::name).collect()).map(drop)
 }
 
 /// The protocol with this name. The error suggests valid names.
@@ -95,6 +96,9 @@ fn missing<'a>(protocol: ProtocolName, what: &str, word: &str, its: impl Iterato
 /// Whether a property applies to this protocol. That includes its own properties, those checked at the end of every
 /// run, and the simulator's contracts.
 fn has_property(protocol: ProtocolName, name: &str) -> bool {
+    if name == property::LATENCY_UNDER_LOAD {
+        return protocol.signs();
+    }
     let is_of_one = ProtocolName::ALL.into_iter().any(|protocol| property::of(protocol).contains(&name));
     property::of(protocol).contains(&name) || !is_of_one
 }
@@ -111,6 +115,7 @@ const BYZANTINE_COUNTERS: &[&str] = &[
     "forged signatures refused",
     "results believed by equal replies",
     "liars",
+    "lies of clients",
     "changes of voters",
     "epochs begun without the state",
     "voters retired",
@@ -178,8 +183,7 @@ mod tests {
     #[test]
     fn required_counters_and_properties_belong_to_protocol() {
         for protocol in ProtocolName::ALL {
-            for profile in Profile::ALL.into_iter().filter(|profile| protocol.signs() || *profile != Profile::Byzantine)
-            {
+            for profile in Profile::ALL.into_iter().filter(|profile| protocol.signs() || !profile.is_byzantine()) {
                 let must = profile.must_cover(protocol);
                 assert!(must.iter().all(|counter| counter_is(protocol, counter)), "{}", protocol.name());
             }

@@ -53,6 +53,8 @@ fn step<P: Registered>(protocol: &mut P, now: Now, input: Input<AnyMessage>, out
             Effect::Write(write) => out.write(|| any_write(write)),
             Effect::Apply { from, through } => out.apply(from, through),
             Effect::Snapshot { index } => out.snapshot(index),
+            Effect::Checkpoint { index, is_final } => out.checkpoint(index, is_final),
+            Effect::Stage(snapshot) => out.stage(snapshot),
             Effect::Restore { index } => out.restore(index),
             Effect::Project { index, edge } => out.project(index, edge),
             Effect::Respond { client, number, outcome } => out.respond(client, number, outcome),
@@ -77,6 +79,10 @@ struct TypedHistory<'a, P>(&'a dyn MessageHistory<AnyMessage>, PhantomData<P>);
 impl<P: Registered> MessageHistory<P::Message> for TypedHistory<'_, P> {
     fn at(&self, index: usize) -> Option<&P::Message> {
         self.0.at(index).and_then(P::as_message)
+    }
+
+    fn sender(&self, index: usize) -> Option<NodeId> {
+        self.0.sender(index)
     }
 }
 
@@ -256,6 +262,12 @@ macro_rules! one_of {
                             protocol.count_sent(message, config, coverage);
                         }
                     })+
+                }
+            }
+
+            fn serves_state(message: &AnyMessage) -> bool {
+                match message {
+                    $(AnyMessage::$name(message) => <$protocol>::serves_state(message),)+
                 }
             }
 

@@ -18,7 +18,7 @@ use super::execute::tag;
 use super::network::Packet;
 use super::protocol::SimProtocol;
 use super::world::{SimNode, World, concern, number};
-use crate::adversary::{Attack, ByzantineNode, Outgoing, TwinCopy};
+use crate::adversary::{Attack, ByzantineNode, MessageInspector, Outgoing, TwinCopy};
 
 impl<P: SimProtocol> SimNode<P> {
     /// The node's next deadline; for a twin, the earlier one of its two copies.
@@ -86,8 +86,22 @@ impl<P: SimProtocol> World<P> {
         second: bool,
     ) {
         let said = Outgoing { to, message, delay: TimeDelta(0), second };
-        let saying = self.with_adversary(index, |adversary, config, done| adversary.on_send(config, said, done));
-        self.send_unsynced(index, first, saying.unwrap_or_default());
+        // The adversary leaves its node for a moment, so that it can consult the recipient's protocol.
+        let Some(mut adversary) = self.nodes[index].adversary.take() else { return };
+        let from = self.nodes[index].id;
+        let recipient = self.position(to).and_then(|recipient| self.nodes[recipient].protocol.as_ref());
+        let claims = |message: &P::Message| {
+            let mut claims = Vec::new();
+            if let Some(recipient) = recipient {
+                recipient.claims(from, message, &mut claims);
+            }
+            claims
+        };
+        let inspector = MessageInspector { claims: &claims, serves_state: P::serves_state };
+        let saying =
+            adversary.on_send(&self.config, said, &inspector, &mut |attack| self.coverage.count_attack(attack));
+        self.nodes[index].adversary = Some(adversary);
+        self.send_unsynced(index, first, saying);
     }
 
     /// Sends a Byzantine node's messages without waiting for its disk.

@@ -4,7 +4,7 @@
 
 use quorumscope_core::entry::{Entry, EntryKind};
 use quorumscope_core::event::Event;
-use quorumscope_core::machine::StateMachine as _;
+use quorumscope_core::machine::RawStateMachine as _;
 use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::machine::session::SessionResponse;
 use quorumscope_core::membership::Membership;
@@ -51,7 +51,8 @@ impl<P: SimProtocol> World<P> {
     pub(crate) fn count_expiries(&mut self, index: usize, entry: &Entry) {
         let Some(node) = self.nodes.get(index) else { return };
         let due = |at: Option<_>| at.is_some_and(|at| at <= entry.log_time);
-        if due(node.machine.next_expiry()) {
+        // A clone of an application's machine shares its state, so advancing it would change the node.
+        if due(node.machine.next_expiry()) && self.factory.is_none() {
             self.coverage.values_expired += u64::from(due(node.machine.machine().next_expiry()));
             let mut later = (*node.machine).clone();
             later.advance(entry.log_time);

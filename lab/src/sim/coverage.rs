@@ -242,8 +242,14 @@ counters! {
     forged = "forged signatures refused",
     /// Results that clients accepted after f+1 matching replies.
     replies_believed = "results believed by equal replies",
+    /// Samples that the checks of progress under load judged.
+    progress_checks = "progress checks",
+    /// Times that a lagging replica caught up while those checks applied.
+    converged = "replicas caught up under load",
     /// Nodes that became Byzantine.
     liars = "liars",
+    /// Attempts of requests in which a Byzantine client attacked.
+    client_lies = "lies of clients",
 }
 
 impl Coverage {

@@ -10,11 +10,14 @@ use std::sync::Arc;
 use quorumscope_core::digest::DigestChain;
 use quorumscope_core::edge::Edge;
 use quorumscope_core::entry::EntryKind;
+use quorumscope_core::machine::RawStateMachine as _;
 use quorumscope_core::protocol::{
     ApplyResult, Effect, Effects, EffectsOf, Input, Outcome, ReadConsistency, ReadRequest,
 };
 use quorumscope_core::record::{Body, Endpoint, Role};
+use quorumscope_core::snapshot::TakenSnapshot;
 use quorumscope_core::storage::{Hard as _, Write};
+use quorumscope_core::tree::StateTree;
 use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, RecordId, RequestNumber, Term, TimeDelta, WriteId};
 
 use super::epochs::is_operator;
@@ -25,7 +28,7 @@ use super::world::{HeldMessage, PendingSnapshot, World, number};
 use crate::view::Liveness;
 
 /// The virtual time that a background snapshot takes.
-const SNAPSHOT_TIME: TimeDelta = TimeDelta::from_millis(10);
+pub(super) const SNAPSHOT_TIME: TimeDelta = TimeDelta::from_millis(10);
 
 /// Tags that distinguish the kinds of item hashed into the run's digest.
 pub(crate) mod tag {
@@ -162,7 +165,9 @@ impl<P: SimProtocol> World<P> {
                         *last = through;
                     }
                 }
-                Effect::Snapshot { .. } => self.begin_snapshot(index, first),
+                Effect::Snapshot { .. } => self.begin_snapshot(index, first, None),
+                Effect::Checkpoint { .. } => self.begin_checkpoint(index, first),
+                Effect::Stage(snapshot) => self.begin_staging(index, first, snapshot.meta.index),
                 Effect::Project { edge, .. } => self.begin_projection(index, first, edge),
                 Effect::Restore { index: through } => {
                     if !self.restore(index, first) {
@@ -305,13 +310,13 @@ impl<P: SimProtocol> World<P> {
     fn apply(
         &mut self,
         index: usize,
-        first: RecordId,
+        cause: RecordId,
         (from, through): (LogIndex, LogIndex),
         results: &mut Vec<ApplyResult>,
     ) -> bool {
         let Some(node) = self.nodes.get(index) else { return false };
         if from != node.applied.next() || through > node.disk.image.last_index() || from > through {
-            self.halt(index, first, "only locally durable entries are applied, in order");
+            self.halt(index, cause, "only locally durable entries are applied, in order");
             return false;
         }
         let image = Arc::clone(&node.disk.image);
@@ -340,6 +345,10 @@ impl<P: SimProtocol> World<P> {
                 let (client, number) = (entry.client, entry.number);
                 results.push(ApplyResult { index: entry.index, client, number, result: response });
             }
+            if let Some(failure) = machine.machine().failure().map(str::to_owned) {
+                self.halt(index, cause, &failure);
+                return false;
+            }
             node.applied = entry.index;
             self.coverage.applied += 1;
             self.coverage.observer_entries += u64::from(observes);
@@ -350,7 +359,7 @@ impl<P: SimProtocol> World<P> {
             self.watch_applied(index, entry);
         }
         (tag::APPLIED, number(index), through, digest.finish()).hash(&mut self.chain);
-        let stamp = self.stamp(index, Some(first));
+        let stamp = self.stamp(index, Some(cause));
         let machine = self.nodes.get(index).map(|node| &node.machine);
         self.recorder.emit(stamp, || Body::AppliedThrough {
             through,
@@ -361,35 +370,40 @@ impl<P: SimProtocol> World<P> {
     }
 
     /// Starts a background snapshot of the current state.
-    fn begin_snapshot(&mut self, index: usize, first: RecordId) {
+    pub(super) fn begin_snapshot(&mut self, index: usize, first: RecordId, tree: Option<StateTree>) {
         let Some(node) = self.nodes.get_mut(index) else { return };
         node.pending_snapshot =
-            Some(PendingSnapshot { index: node.applied, machine: Arc::clone(&node.machine), cause: first });
+            Some(PendingSnapshot { index: node.applied, machine: node.frozen(), tree, cause: first });
         let event = Event::SnapshotMade { node: number(index), incarnation: node.incarnation };
         self.queue.push(self.now + SNAPSHOT_TIME, event);
     }
 
     /// Completes a background snapshot and passes it to the protocol.
     pub(crate) fn on_snapshot_made(&mut self, index: usize) {
-        let Some(PendingSnapshot { index: through, machine, cause }) =
+        let Some(PendingSnapshot { index: through, machine, tree, cause }) =
             self.nodes.get_mut(index).and_then(|node| node.pending_snapshot.take())
         else {
             return;
         };
-        let (data, digest) = (machine.snapshot(), machine.snapshot_digest());
-        let bytes = data.len() as u64;
+        let taken = match tree {
+            Some(tree) => TakenSnapshot::of_tree(through, tree),
+            None => {
+                TakenSnapshot { index: through, digest: machine.snapshot_digest(), data: machine.snapshot().into() }
+            }
+        };
+        let (digest, bytes) = (taken.digest, taken.data.len() as u64);
         self.coverage.snapshots_taken += 1;
         (tag::SNAPSHOT, number(index), through, digest, bytes).hash(&mut self.chain);
         let stamp = self.stamp(index, Some(cause));
         let first = self.recorder.emit(stamp, || Body::SnapshotTaken { index: through, bytes });
         self.watch_state(index, through, machine.digest());
-        self.step_node(index, first, Input::snapshot_taken(through, digest, data));
+        self.step_node(index, first, Input::SnapshotTaken(Box::new(taken)));
     }
 
     /// Starts building a partial snapshot (projection) for an edge node in the background.
     fn begin_projection(&mut self, index: usize, first: RecordId, edge: Arc<Edge>) {
         let Some(node) = self.nodes.get_mut(index) else { return };
-        let making = PendingSnapshot { index: node.applied, machine: Arc::clone(&node.machine), cause: first };
+        let making = PendingSnapshot { index: node.applied, machine: node.frozen(), tree: None, cause: first };
         node.pending_projection = Some((making, edge));
         let event = Event::ProjectionMade { node: number(index), incarnation: node.incarnation };
         self.queue.push(self.now + SNAPSHOT_TIME, event);
@@ -398,7 +412,7 @@ impl<P: SimProtocol> World<P> {
     /// Completes a background projection and passes it to the protocol.
     pub(crate) fn on_projection_made(&mut self, index: usize) {
         let made = self.nodes.get_mut(index).and_then(|node| node.pending_projection.take());
-        let Some((PendingSnapshot { index: through, machine, cause }, edge)) = made else { return };
+        let Some((PendingSnapshot { index: through, machine, cause, .. }, edge)) = made else { return };
         let part = machine.project(&edge.ranges);
         let (data, digest) = (part.snapshot(), part.snapshot_digest());
         let bytes = data.len() as u64;
@@ -412,17 +426,17 @@ impl<P: SimProtocol> World<P> {
     /// Replaces the node's state with the snapshot on its disk. Returns false if the node halted.
     #[cold]
     pub(crate) fn restore(&mut self, index: usize, first: RecordId) -> bool {
-        let mut machine = P::machine(&self.config, self.setup.machine);
+        let mut machine = self.initial_machine(index);
         let Some(node) = self.nodes.get_mut(index) else { return false };
         let Some(snapshot) = node.disk.image.snapshot.clone() else {
             self.halt(index, first, "state is restored only from a durable snapshot");
             return false;
         };
-        let (through, state) = (snapshot.meta.index, snapshot.meta.digest);
-        if snapshot.data.load().and_then(|data| machine.restore(&data)).is_err() || machine.digest() != state {
+        if quorumscope_core::executor::LogApplier::install(&mut machine, &snapshot).is_err() {
             self.halt(index, first, "a restored state matches its snapshot's digest");
             return false;
         }
+        let (through, state) = (snapshot.meta.index, machine.digest());
         (node.machine, node.changed) = (Arc::new(machine), true);
         node.applied = through;
         (tag::RESTORED, number(index), through, state).hash(&mut self.chain);

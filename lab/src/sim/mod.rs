@@ -8,6 +8,8 @@
 mod active_faults;
 mod any_protocol;
 mod byzantine;
+mod byzantine_client;
+mod checkpoints;
 pub(crate) mod client;
 mod count;
 mod coverage;
@@ -15,9 +17,11 @@ mod epochs;
 mod execute;
 mod fault;
 mod initial_state;
+mod machine;
 mod network;
 #[cfg(all(test, not(feature = "one-world")))]
 mod one_world_tests;
+mod progress;
 mod protocol;
 mod queue;
 mod recorder;
@@ -51,7 +55,9 @@ pub use coverage::Coverage;
 pub use fault::CommandError;
 pub(crate) use fault::MAX_RATE_PPM;
 pub use initial_state::{InvalidStart, MAX_INITIAL_ENTRIES};
+pub(crate) use machine::MachineFactory;
 pub(crate) use network::{Fate, Links, choose_copy};
+pub(crate) use progress::Conditions;
 pub(crate) use protocol::{Replica, Routing, SimProtocol};
 pub use quorumscope_core::sim::{HUNG_LATENCY, TRUE_RATE_PPM};
 pub use setup::{ClientSetup, MachineSetup, Network, NodeSetup, Setup, SetupError, Workload, ZoneLatency};
@@ -138,19 +144,25 @@ impl Simulation {
     /// # Errors
     /// Returns the first error found by `Setup::validate`.
     pub fn new(setup: Setup) -> Result<Self, SetupError> {
+        Self::with_factory(setup, None)
+    }
+
+    /// Like `new`, but `factory` may replace the built-in state machine. Such a run must not be forked, because the
+    /// forks would share their state machines.
+    pub(crate) fn with_factory(setup: Setup, factory: Option<MachineFactory>) -> Result<Self, SetupError> {
         let (config, trust) = configure(&setup)?;
         #[cfg(not(feature = "one-world"))]
         if let AnyConfig::Raft(config) = config {
-            return Ok(Self(Inner::Raft(Box::new(World::new(config, setup, trust)))));
+            return Ok(Self(Inner::Raft(Box::new(World::new(config, setup, trust, factory)))));
         }
-        Ok(Self(Inner::Any(Box::new(World::new(config, setup, trust)))))
+        Ok(Self(Inner::Any(Box::new(World::new(config, setup, trust, factory)))))
     }
 
     /// Like `new`, but always uses the `Inner::Any` variant, even for Raft.
     #[cfg(all(test, not(feature = "one-world")))]
     pub(crate) fn in_one_world(setup: Setup) -> Result<Self, SetupError> {
         let (config, trust) = configure(&setup)?;
-        Ok(Self(Inner::Any(Box::new(World::new(config, setup, trust)))))
+        Ok(Self(Inner::Any(Box::new(World::new(config, setup, trust, None)))))
     }
 
     /// Replaces the signature verifier of nodes and clients, so that tests can make them accept forgeries.
@@ -255,6 +267,15 @@ impl Simulation {
     #[must_use]
     pub fn violations(&self) -> &[Violation] {
         world!(self, world => &world.violations)
+    }
+
+    /// Records a violation that a checker outside the simulator has found in the last step.
+    #[cfg(not(target_family = "wasm"))]
+    pub(crate) fn report(&mut self, node: Option<NodeId>, property: &str, detail: String) {
+        world!(mut self, world => {
+            let index = node.and_then(|node| world.position(node));
+            world.violate(index, Some(world.recorder.last()), property, detail);
+        });
     }
 
     /// Returns the run's coverage counters.

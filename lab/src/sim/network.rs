@@ -1,11 +1,14 @@
 //! The simulated network.
 //!
 //! Links are directed, including those of clients. The network can drop, duplicate and reorder messages. Each message
-//! in flight has a slot. The slot's stamp lets the simulator ignore events for a message that is gone.
+//! in flight has a slot. The slot's stamp lets the simulator ignore events for a message that is gone. If the bandwidth
+//! is limited, each link between two nodes transmits one message at a time, and the others wait in its queue.
 
 use std::collections::BTreeSet;
+use std::num::NonZeroU32;
 use std::sync::Arc;
 
+use litemap::LiteMap;
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::protocol::{Outcome, ReadRequest};
 use quorumscope_core::record::Endpoint;
@@ -13,7 +16,10 @@ use quorumscope_core::replica::Bundle;
 use quorumscope_core::rng::Rng;
 use quorumscope_core::types::{NodeId, RecordId, RequestNumber, Time, TimeDelta};
 
-/// The network's latency, loss and duplication.
+/// The longest wait in a link's queue. A link drops further messages, as a node with a full send buffer does.
+const MAX_QUEUE_DELAY: TimeDelta = TimeDelta::from_secs(2);
+
+/// The network's latency, bandwidth, loss and duplication.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Network {
     /// The range of the one-way latency, which is uniformly distributed.
@@ -24,6 +30,15 @@ pub struct Network {
     pub drop_ppm: u32,
     /// The probability that a message is duplicated, in parts per million.
     pub duplicate_ppm: u32,
+    /// The bytes per second that each direction of a link between two nodes carries; `None` is unlimited.
+    pub bandwidth: Option<NonZeroU32>,
+}
+
+impl Network {
+    /// The time that a link between two nodes takes to transmit this many bytes.
+    pub(crate) fn transmission_time(&self, bytes: u64) -> TimeDelta {
+        TimeDelta(self.bandwidth.map_or(0, |bandwidth| bytes.saturating_mul(1_000_000) / u64::from(bandwidth.get())))
+    }
 }
 
 /// The latency between two zones, in both directions.
@@ -39,7 +54,7 @@ impl Default for Network {
     /// A latency of 5 to 15 ms on all links, without loss or duplication.
     fn default() -> Self {
         let latency = (TimeDelta::from_millis(5), TimeDelta::from_millis(15));
-        Self { latency, between: Vec::new(), drop_ppm: 0, duplicate_ppm: 0 }
+        Self { latency, between: Vec::new(), drop_ppm: 0, duplicate_ppm: 0, bandwidth: None }
     }
 }
 
@@ -118,6 +133,8 @@ pub(crate) struct Links<M> {
     cut_filter: u64,
     /// The nodes that send every client response twice.
     pub(crate) respond_twice: Vec<Endpoint>,
+    /// When each directed link will have transmitted its queue. Empty if the bandwidth is unlimited.
+    busy_until: LiteMap<(Endpoint, Endpoint), Time>,
     rng: Rng,
     slots: Vec<Option<Box<Flight<M>>>>,
     free: Vec<u32>,
@@ -144,6 +161,7 @@ impl<M: Clone> Links<M> {
             cut_filter: 0,
             rng,
             respond_twice: Vec::new(),
+            busy_until: LiteMap::new(),
             slots: Vec::new(),
             free: Vec::new(),
             numbers: 0,
@@ -172,6 +190,18 @@ impl<M: Clone> Links<M> {
         let doubled = self.conditions.duplicate_ppm > 0 && self.rng.chance_ppm(self.conditions.duplicate_ppm);
         let doubled = doubled || (matches!(to, Endpoint::Client(_)) && self.respond_twice.contains(&from));
         Fate::Arrives(first, doubled.then(|| self.rng.duration(latency)))
+    }
+
+    /// Queues a message of this size. Returns the time until the link has transmitted it, or `None` if the queue is
+    /// full.
+    pub(crate) fn enqueue(&mut self, now: Time, link: (Endpoint, Endpoint), bytes: u64) -> Option<TimeDelta> {
+        let begins = self.busy_until.get(&link).map_or(now, |busy| now.max(*busy));
+        if begins - now > MAX_QUEUE_DELAY {
+            return None;
+        }
+        let ends = begins + self.conditions.transmission_time(bytes);
+        self.busy_until.insert(link, ends);
+        Some(ends - now)
     }
 
     /// Samples the latency of a manually duplicated message.

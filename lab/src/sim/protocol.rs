@@ -53,7 +53,7 @@ pub(crate) trait SimProtocol: Attackable {
 
     /// Creates the initial state machine.
     fn machine(config: &Self::Config, setup: MachineSetup) -> Sessions<AnyMachine> {
-        machine(Self::rules(config), setup)
+        with_rules(Self::rules(config), setup.empty())
     }
 
     /// The initial voters.
@@ -84,6 +84,11 @@ pub(crate) trait SimProtocol: Attackable {
     /// Updates the coverage counters for a sent message.
     fn count_sent(&self, message: &Self::Message, config: &Self::Config, coverage: &mut Coverage);
 
+    /// Whether the message is a response in a state transfer. Only Byzantine protocols classify their messages.
+    fn serves_state(_message: &Self::Message) -> bool {
+        false
+    }
+
     /// Extracts a per-node configuration. Only types that are used directly as a `World` parameter implement this.
     fn own_config(_config: super::AnyConfig) -> Option<Self::Config> {
         None
@@ -96,9 +101,8 @@ pub(crate) trait SimProtocol: Attackable {
     }
 }
 
-/// Creates the initial state machine, without the session safeguards that `rules` disables.
-fn machine(rules: Switches, setup: MachineSetup) -> Sessions<AnyMachine> {
-    let mut machine = setup.empty();
+/// Removes the session safeguards that `rules` disables.
+pub(super) fn with_rules(rules: Switches, mut machine: Sessions<AnyMachine>) -> Sessions<AnyMachine> {
     if !rules.on(Rule::ExactlyOnce) {
         machine = machine.without_deduplication();
     }
@@ -186,8 +190,10 @@ impl<P: Replica> SimProtocol for Epochs<P> {
     }
 
     fn count_sent(&self, message: &Self::Message, _config: &Self::Config, coverage: &mut Coverage) {
-        if let ClassifiedRef::Own(message) | ClassifiedRef::Later(_, message) = P::see(message) {
-            coverage.snapshot_parts += u64::from(P::is_chunk(message));
-        }
+        coverage.snapshot_parts += u64::from(Self::serves_state(message));
+    }
+
+    fn serves_state(message: &Self::Message) -> bool {
+        matches!(P::see(message), ClassifiedRef::Own(inner) | ClassifiedRef::Later(_, inner) if P::is_chunk(inner))
     }
 }

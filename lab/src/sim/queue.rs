@@ -40,6 +40,13 @@ pub(crate) enum Event {
         /// A projection of an earlier incarnation is ignored.
         incarnation: Incarnation,
     },
+    /// A node has prepared the file of a stable checkpoint in the background.
+    SnapshotStaged {
+        /// The node's index.
+        node: u32,
+        /// The work of an earlier incarnation is ignored.
+        incarnation: Incarnation,
+    },
     /// A client request's timeout or retry backoff expires.
     Request {
         /// The client's index.

@@ -57,8 +57,9 @@ impl<P: SimProtocol> World<P> {
         let (id, operation) = (client.setup.id, pending.operation.clone());
         let request =
             client.begin(Some(pending.operation), pending.consistency, pending.class, to, pending.from_workload);
-        // Stale reads need not be linearizable, so they are left out of the history.
-        if pending.consistency != Some(ReadConsistency::Stale) {
+        // Stale reads and a Byzantine client's operations need not be linearizable, so they stay out of the history.
+        let is_attack = pending.from_workload && client.setup.is_byzantine();
+        if pending.consistency != Some(ReadConsistency::Stale) && !is_attack {
             self.watch_invoked(id, request, &operation);
         }
         self.send_request(index, request, cause);
@@ -94,7 +95,10 @@ impl<P: SimProtocol> World<P> {
                 self.request(proposal, &text)
             }
         };
-        for to in self.recipients(to, attempt) {
+        let copies = self.attack_with_request(index, request).unwrap_or_else(|| {
+            self.recipients(to, attempt).into_iter().map(|to| (to, packet.clone(), Arc::clone(&text))).collect()
+        });
+        for (to, packet, text) in copies {
             let stamp = Stamp { at: now, cause, node: None };
             let operation = text.to_string();
             let said = || Body::Asked { client: id, number: request, to, operation: text.to_string(), attempt };
@@ -115,7 +119,7 @@ impl<P: SimProtocol> World<P> {
                 };
                 record_request(&mut client.view, seen);
             }
-            self.depart(asked, Endpoint::Client(id), Endpoint::Node(to), packet.clone(), asked);
+            self.depart(asked, Endpoint::Client(id), Endpoint::Node(to), packet, asked);
         }
     }
 

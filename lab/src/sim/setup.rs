@@ -13,6 +13,7 @@ use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Term, T
 
 use super::initial_state::{self, InvalidStart};
 pub use super::network::{Network, ZoneLatency};
+use crate::adversary::ClientAttack;
 use crate::keys::{Keys, Scheme};
 use crate::protocols::{ProtocolName, Settings};
 
@@ -95,7 +96,12 @@ pub struct MachineSetup {
 impl MachineSetup {
     /// Builds the initial state machine.
     pub(crate) fn empty(self) -> Sessions<AnyMachine> {
-        let mut machine = Sessions::of(AnyMachine::new(self.kind));
+        self.with_sessions(AnyMachine::new(self.kind))
+    }
+
+    /// Wraps `machine` in the initial sessions.
+    pub(crate) fn with_sessions(self, machine: AnyMachine) -> Sessions<AnyMachine> {
+        let mut machine = Sessions::of(machine);
         if let Some(limit) = self.session_timeout {
             machine = machine.with_idle_limit(limit);
         }
@@ -121,9 +127,17 @@ pub struct ClientSetup {
     pub attempts: u32,
     /// Determines whether writes may be acknowledged before a quorum has them. Reads are never acknowledged early.
     pub class: DurabilityClass,
+    /// The attacks with which the client sends its generated operations; empty if it is honest. Crash-tolerant
+    /// protocols have no Byzantine clients.
+    pub attacks: Vec<ClientAttack>,
 }
 
 impl ClientSetup {
+    /// Returns whether the client has any attack.
+    pub(crate) fn is_byzantine(&self) -> bool {
+        !self.attacks.is_empty()
+    }
+
     /// Returns the workload's read consistency level; `None` if reads go through the log.
     pub(crate) fn reads(&self) -> Option<ReadConsistency> {
         self.workload?.reads
@@ -133,7 +147,7 @@ impl ClientSetup {
     #[must_use]
     pub fn manual(id: ClientId) -> Self {
         let (timeout, pause) = (TimeDelta::from_millis(500), TimeDelta::from_millis(50));
-        Self { id, workload: None, timeout, pause, attempts: 0, class: DurabilityClass::Critical }
+        Self { id, workload: None, timeout, pause, attempts: 0, class: DurabilityClass::Critical, attacks: Vec::new() }
     }
 }
 
@@ -154,14 +168,37 @@ pub struct Workload {
     pub mixed: bool,
     /// Whether to issue revision reads and conditional writes instead of plain gets, sets and deletes.
     pub swaps: bool,
+    /// The length to which written values are padded, in bytes.
+    pub value_bytes: u32,
+    /// Whether the load never stops. The simulator then checks that the cluster makes progress under it.
+    pub endless: bool,
 }
 
 impl Workload {
+    /// The maximum of `value_bytes` in a scenario. A run keeps all values in its history.
+    pub const MAX_VALUE_BYTES: u32 = 16 << 10;
+
     /// Creates a workload of `operations` over `keys` keys. It reads through the log, uses the client's class and sets
     /// no TTL.
     #[must_use]
     pub fn of(operations: u32, keys: u32, think: (TimeDelta, TimeDelta)) -> Self {
-        Self { operations, keys, think, reads: None, ttl: None, mixed: false, swaps: false }
+        Self {
+            operations,
+            keys,
+            think,
+            reads: None,
+            ttl: None,
+            mixed: false,
+            swaps: false,
+            value_bytes: 0,
+            endless: false,
+        }
+    }
+
+    /// Like `of`, but the workload lasts as long as the run.
+    #[must_use]
+    pub fn endless(keys: u32, think: (TimeDelta, TimeDelta)) -> Self {
+        Self { endless: true, ..Self::of(u32::MAX, keys, think) }
     }
 }
 
@@ -220,6 +257,9 @@ pub enum SetupError {
          agree on a stale value"
     )]
     ReadsBypassLog(ClientId, &'static str),
+    /// A client has attacks in a crash-tolerant protocol.
+    #[error("{0} is Byzantine, but {1} tolerates only crashes")]
+    ByzantineClient(ClientId, &'static str),
 }
 
 impl SetupError {
@@ -229,6 +269,7 @@ impl SetupError {
             Self::ZeroTimeout(client)
             | Self::Lease(client, _)
             | Self::UnsupportedReads(client, _)
+            | Self::ByzantineClient(client, _)
             | Self::ReadsBypassLog(client, _) => Some(*client),
             _ => None,
         }
@@ -296,6 +337,9 @@ impl Setup {
         {
             let error = if protocol.signs() { SetupError::ReadsBypassLog } else { SetupError::UnsupportedReads };
             return Err(error(client.id, protocol.name()));
+        }
+        if let Some(client) = self.clients.iter().find(|client| client.is_byzantine() && !protocol.signs()) {
+            return Err(SetupError::ByzantineClient(client.id, protocol.name()));
         }
         for settings in [&self.settings].into_iter().chain(self.own.iter().filter_map(|own| own.settings.as_ref())) {
             settings.of(protocol).check().map_err(SetupError::Settings)?;

@@ -88,6 +88,11 @@ impl Signing {
         Arc::new(Bundle::signed(self.cluster, core::iter::once(proposal).collect(), signer.as_ref()))
     }
 
+    /// Like `sign`, but the signature is invalid in this cluster.
+    pub(crate) fn sign_for_other_cluster(&self, proposal: Proposal) -> Arc<Bundle> {
+        Self { cluster: self.cluster.wrapping_add(1), ..self.clone() }.sign(proposal)
+    }
+
     /// Signs the operator's request to change the voters.
     pub(crate) fn sign_change(&self, request: &ChangeRequest, number: RequestNumber) -> Arc<Bundle> {
         let signer = self.keys.signer(Identity::Client(OPERATOR));

@@ -1,12 +1,13 @@
-//! A view computed directly from the simulator's state.
+//! Views computed directly from the simulator's state.
 //!
-//! Tests compare this view with the one folded from the records. The web UI never shows it.
+//! Tests compare the cluster's view with the one folded from the records. The web UI never shows it.
 
 use quorumscope_core::record::AnyMessage;
 use quorumscope_core::sim::lowest_changed;
 use quorumscope_core::small_sort;
-use quorumscope_core::types::{LogIndex, RequestNumber};
+use quorumscope_core::types::{LogIndex, NodeId, RequestNumber};
 
+use super::NodeRef;
 use super::network::{Flight, Packet};
 use super::protocol::SimProtocol;
 use super::world::{SimNode, World};
@@ -32,6 +33,26 @@ impl<P: SimProtocol> World<P> {
             gaps: 0,
             ended: false,
         }
+    }
+
+    /// Returns a read-only view of a node, for scenario expectations.
+    pub(crate) fn node_ref(&self, node: NodeId) -> Option<NodeRef<'_>> {
+        let node = self.nodes.get(self.position(node)?)?;
+        let (protocol, image) = (node.protocol.as_ref(), &node.disk.image);
+        Some(NodeRef {
+            liveness: node.liveness,
+            is_byzantine: node.adversary.is_some(),
+            incarnation: node.incarnation,
+            new_disk: image.format.is_none(),
+            status: protocol.map(|protocol| protocol.node_status()).unwrap_or_default(),
+            log: protocol.map(SimProtocol::log),
+            members: protocol.and_then(SimProtocol::members),
+            commit: protocol.map_or(LogIndex::ZERO, SimProtocol::commit),
+            applied: node.applied,
+            machine: &node.machine,
+            stored: &image.log,
+            snapshot: image.snapshot.as_ref().map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index),
+        })
     }
 }
 

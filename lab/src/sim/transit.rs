@@ -71,7 +71,10 @@ impl<P: SimProtocol> World<P> {
             Fate::Cut => self.lose(id, number, DropReason::Cut, cause),
             Fate::Lost => self.lose(id, number, DropReason::Loss, cause),
             Fate::Arrives(span, second) => {
-                let arrives = self.now + late + span;
+                let Some(queued) = self.transmit_time((from, to), &packet) else {
+                    return self.lose(id, number, DropReason::Loss, cause);
+                };
+                let arrives = self.now + queued + late + span;
                 // Allocating first lets the compiler build the `Flight` in place.
                 let flight = Box::write(
                     Box::new_uninit(),
@@ -94,9 +97,20 @@ impl<P: SimProtocol> World<P> {
                 if let Some(span) = second
                     && let Some(flight) = self.links.get(slot).cloned()
                 {
-                    self.launch_copy(&flight, span, cause);
+                    self.launch_copy(&flight, TimeDelta(queued.0 + span.0), cause);
                 }
             }
+        }
+    }
+
+    /// Returns the time that a packet needs to get onto its link, or `None` if the link's queue is full.
+    fn transmit_time(&mut self, link: (Endpoint, Endpoint), packet: &Packet<P::Message>) -> Option<TimeDelta> {
+        match packet {
+            Packet::Peer(message) | Packet::Twin(message) if self.links.conditions.bandwidth.is_some() => {
+                let bytes = postcard::to_allocvec(message).map_or(0, |bytes| bytes.len() as u64);
+                self.links.enqueue(self.now, link, bytes)
+            }
+            _ => Some(TimeDelta(0)),
         }
     }
 

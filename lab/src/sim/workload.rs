@@ -42,7 +42,7 @@ impl Client {
         match self.rng.below(10) {
             0 => Operation::Delete { key },
             drawn @ 1..=5 => {
-                let value = format!("{}-{}", self.setup.id, self.last.0 + 1);
+                let value = self.generate_value(workload);
                 match workload.ttl.filter(|_| drawn <= 3) {
                     Some(between) => Operation::SetFor { key, value, ttl: self.rng.duration(between) },
                     None => Operation::Set { key, value },
@@ -63,7 +63,7 @@ impl Client {
             5 => Condition { one_of: None, none_of: Some(Revisions::These(heard.into_iter().collect())) },
             _ => heard.map_or_else(Condition::absent, Condition::revision),
         };
-        let value = format!("{}-{}", self.setup.id, self.last.0 + 1).into();
+        let value = self.generate_value(workload).into();
         let action = match (self.rng.below(8), workload.ttl) {
             (0, _) => Action::Delete,
             (1, Some(between)) => Action::Renew { ttl: self.rng.duration(between) },
@@ -127,15 +127,23 @@ impl Client {
         cluster::Command { epoch: self.last.0 / 16, verb, name, word, number, ttl }
     }
 
+    /// Returns a value that is unique to the next request, padded to the workload's length.
+    fn generate_value(&self, workload: &Workload) -> String {
+        let value = format!("{}-{}", self.setup.id, self.last.0 + 1);
+        let padding = (workload.value_bytes as usize).saturating_sub(value.len());
+        value + &".".repeat(padding)
+    }
+
     fn generate_key(&mut self, workload: &Workload) -> String {
-        format!("k{}", self.rng.below(u64::from(workload.keys.max(1))) + 1)
+        let number = self.rng.below(u64::from(workload.keys.max(1))) + 1;
+        if self.setup.is_byzantine() { format!("{}-k{number}", self.setup.id) } else { format!("k{number}") }
     }
 
     /// Updates `versions` from the response to `command`.
     pub(crate) fn learn(&mut self, command: &AnyCommand, response: &CommandResult) {
         let (name, made) = match command {
             AnyCommand::Kv(operation) => return self.learn_revision(operation, response),
-            AnyCommand::Lookup(_) => return,
+            AnyCommand::Lookup(_) | AnyCommand::User(_) => return,
             AnyCommand::Workflow(command) => (&command.case, command.version),
             AnyCommand::Cluster(command) if command.verb == Verb::Configure => (&command.name, command.number),
             AnyCommand::Cluster(_) => return,
@@ -162,7 +170,7 @@ impl Client {
 
 #[cfg(test)]
 mod tests {
-    use quorumscope_core::machine::StateMachine as _;
+    use quorumscope_core::machine::RawStateMachine as _;
     use quorumscope_core::machine::any::AnyMachine;
     use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, WallTime};
 

@@ -21,12 +21,14 @@ use quorumscope_core::protocol::EffectsOf;
 use quorumscope_core::record::{AnyMessage, Body, NodeStatus, Role, StreamStart};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::storage::DiskImage;
+use quorumscope_core::tree::StateTree;
 use quorumscope_core::types::{Digest, Incarnation, LogIndex, NodeId, RecordId, Term, Time, WallTime, WriteId};
 
-use super::NodeRef;
 use super::client::Client;
 use super::coverage::Coverage;
+use super::machine::MachineFactory;
 use super::network::Links;
+use super::progress::ProgressWatch;
 use super::protocol::SimProtocol;
 use super::queue::{Due, Event, Queue};
 use super::recorder::{Recorder, Stamp};
@@ -62,6 +64,8 @@ pub(crate) mod concern {
 pub(crate) struct PendingSnapshot {
     pub(crate) index: LogIndex,
     pub(crate) machine: Arc<Sessions<AnyMachine>>,
+    /// The machine's tree, if this is a checkpoint and the machine has one.
+    pub(crate) tree: Option<StateTree>,
     pub(crate) cause: RecordId,
 }
 
@@ -95,6 +99,8 @@ pub(crate) struct SimNode<P: SimProtocol> {
     pub(crate) applied: LogIndex,
     /// The snapshot in progress.
     pub(crate) pending_snapshot: Option<PendingSnapshot>,
+    /// The index of the snapshot that is being staged, and the record that caused it.
+    pub(crate) staging: Option<(LogIndex, RecordId)>,
     /// The projection in progress, and the edge node that it is for.
     pub(crate) pending_projection: Option<(PendingSnapshot, Arc<Edge>)>,
     /// Whether the machine has changed since the protocol last received its expiry and convictions.
@@ -127,6 +133,8 @@ pub(crate) struct SimNode<P: SimProtocol> {
 pub(crate) struct World<P: SimProtocol> {
     pub(crate) config: Arc<P::Config>,
     pub(crate) setup: Arc<Setup>,
+    /// Creates an application's state machines; `None` runs the built-in one that `setup` names.
+    pub(crate) factory: Option<MachineFactory>,
     pub(crate) now: Time,
     pub(crate) events: u64,
     pub(crate) queue: Queue,
@@ -156,6 +164,7 @@ pub(crate) struct World<P: SimProtocol> {
     pub(crate) checking: bool,
     pub(crate) checks: Box<dyn Checks>,
     pub(crate) time_bound: TimeBound,
+    pub(crate) progress: ProgressWatch,
     pub(crate) disks: Rng,
     pub(crate) faults: Rng,
     pub(crate) seeds: Rng,
@@ -176,7 +185,12 @@ where
     P::Message: Into<AnyMessage>,
 {
     /// Creates a world at time 0, with disks formatted, nodes started and clients about to open their sessions.
-    pub(crate) fn new(config: P::Config, setup: Setup, trust: Option<Signing>) -> Self {
+    pub(crate) fn new(
+        config: P::Config,
+        setup: Setup,
+        trust: Option<Signing>,
+        factory: Option<MachineFactory>,
+    ) -> Self {
         let mut ids = setup.nodes.clone();
         small_sort::sort(&mut ids, |a, b| a < b);
         let first = Membership::of(P::voters(&config).to_vec());
@@ -201,6 +215,7 @@ where
             machine: Arc::new(P::machine(&config, setup.machine)),
             applied: LogIndex::ZERO,
             pending_snapshot: None,
+            staging: None,
             pending_projection: None,
             changed: false,
             expiry: None,
@@ -239,6 +254,7 @@ where
             checking: true,
             checks: P::checks(&config),
             time_bound: TimeBound::new(nodes.len(), P::time_tolerance(&config)),
+            progress: ProgressWatch::new(&setup),
             disks: Rng::new(setup.seed, concern::DISK),
             faults: Rng::new(setup.seed, concern::FAULTS),
             seeds: Rng::new(setup.seed, concern::NODES),
@@ -249,6 +265,7 @@ where
             message_events: None,
             config: Arc::new(config),
             setup: Arc::new(setup),
+            factory,
             nodes,
             clients,
         };
@@ -287,7 +304,7 @@ where
     /// Starts a node from its disk image. The new incarnation is persisted before anything else happens.
     pub(crate) fn start(&mut self, index: usize, cause: Option<RecordId>) {
         let seed = self.seeds.bits();
-        let machine = P::machine(&self.config, self.setup.machine);
+        let machine = self.initial_machine(index);
         self.start_clocks(index);
         let Some(node) = self.nodes.get_mut(index) else { return };
         node.incarnation = Incarnation(node.incarnation.0 + 1);
@@ -301,6 +318,7 @@ where
         (node.machine, node.changed) = (Arc::new(machine), true);
         node.applied = LogIndex::ZERO;
         node.pending_snapshot = None;
+        node.staging = None;
         node.pending_projection = None;
         node.expiry = None;
         node.convicted = 0;
@@ -320,26 +338,6 @@ where
         }
         self.start_adversary(index);
         self.after_step(index, started);
-    }
-
-    /// Returns a read-only view of a node, for scenario expectations.
-    pub(crate) fn node_ref(&self, node: NodeId) -> Option<NodeRef<'_>> {
-        let node = self.nodes.get(self.position(node)?)?;
-        let (protocol, image) = (node.protocol.as_ref(), &node.disk.image);
-        Some(NodeRef {
-            liveness: node.liveness,
-            is_byzantine: node.adversary.is_some(),
-            incarnation: node.incarnation,
-            new_disk: image.format.is_none(),
-            status: protocol.map(|protocol| protocol.node_status()).unwrap_or_default(),
-            log: protocol.map(SimProtocol::log),
-            members: protocol.and_then(SimProtocol::members),
-            commit: protocol.map_or(LogIndex::ZERO, SimProtocol::commit),
-            applied: node.applied,
-            machine: &node.machine,
-            stored: &image.log,
-            snapshot: image.snapshot.as_ref().map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index),
-        })
     }
 
     /// Returns the index of node `id` in `nodes`.
@@ -367,9 +365,13 @@ where
             Event::Arrive { slot } => self.arrive(slot),
             Event::Synced { node, .. } => self.on_synced(node as usize),
             Event::SnapshotMade { node, .. } => self.on_snapshot_made(node as usize),
+            Event::SnapshotStaged { node, .. } => self.on_snapshot_staged(node as usize),
             Event::ProjectionMade { node, .. } => self.on_projection_made(node as usize),
             Event::Request { client, number } => self.on_request_timer(client as usize, number),
             Event::Think { client } => self.on_think(client as usize),
+        }
+        if self.now >= self.progress.next_sample {
+            self.watch_progress();
         }
         self.settle();
         true
@@ -418,6 +420,7 @@ where
                 .is_some_and(|flight| flight.stamp == due.stamp && !flight.held && !self.is_paused(flight.to)),
             Event::Synced { node, incarnation }
             | Event::SnapshotMade { node, incarnation }
+            | Event::SnapshotStaged { node, incarnation }
             | Event::ProjectionMade { node, incarnation } => {
                 up(node).is_some_and(|node| node.incarnation == incarnation)
             }
@@ -460,6 +463,7 @@ where
             }
             Event::Synced { node, incarnation }
             | Event::SnapshotMade { node, incarnation }
+            | Event::SnapshotStaged { node, incarnation }
             | Event::ProjectionMade { node, incarnation } => {
                 if let Some(node) = self.nodes.get_mut(node as usize)
                     && node.incarnation == incarnation

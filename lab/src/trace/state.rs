@@ -17,8 +17,9 @@ use crate::view::View;
 /// The longest log that is replayed for display. A longer replay would take more than one animation frame.
 const MAX_REPLAYED: LogIndex = LogIndex(5_000);
 
-/// A node's applied index and its state at that index, as name-value pairs; `None` if the state cannot be rebuilt.
-/// `earlier` looks up full committed entries that are missing from the node's log.
+/// A node's applied index and its state at that index, as name-value pairs; `None` if the state cannot be rebuilt,
+/// as with an application's state machine. `earlier` looks up full committed entries that are missing from the
+/// node's log.
 pub fn state_of(
     view: &View,
     id: NodeId,
@@ -43,7 +44,7 @@ pub fn state_of(
     })?;
     // A session without an opening entry has been open since the start of the run.
     let open_sessions = view.clients.keys().copied().max().filter(|_| session == LogIndex::ZERO);
-    let mut sessions = MachineSetup { kind: machine.kind(), session_timeout: None, open_sessions }.empty();
+    let mut sessions = MachineSetup { kind: machine.kind()?, session_timeout: None, open_sessions }.empty();
     for entry in entries {
         if entry.kind == EntryKind::Command {
             sessions.apply(entry.index, entry.log_time, entry.client, entry.number, &entry.payload);

@@ -23,7 +23,7 @@ pub struct RelayAddress {
 
 /// An event that the link reports to its owner.
 #[derive(Debug)]
-pub(crate) enum LinkEvent {
+pub enum LinkEvent {
     /// The relay accepted the connection. Frames sent earlier may have been lost.
     Up,
     /// A frame arrived.
@@ -34,33 +34,33 @@ pub(crate) enum LinkEvent {
 
 /// A relay connection that reconnects automatically until it is dropped.
 #[derive(Debug)]
-pub(crate) struct RelayLink {
-    pub(crate) socket: Socket<LinkEvent>,
+pub struct RelayLink {
+    pub socket: Socket<LinkEvent>,
     /// Whether the owner has handled `LinkEvent::Up` for the current connection.
-    pub(crate) up: bool,
+    pub up: bool,
     /// Whether frames were lost since the relay was last in sync.
-    pub(crate) lost: bool,
+    pub lost: bool,
 }
 
 impl RelayLink {
     /// Connects in the background and reconnects after failures.
-    pub(crate) fn spawn(address: RelayAddress, seed: u64) -> Self {
+    pub fn spawn(address: RelayAddress, seed: u64) -> Self {
         let hello = Frame::Hello(address.hello).encode();
         Self { socket: Socket::spawn(address.url, Some(hello), seed, read, || LinkEvent::Down), up: false, lost: false }
     }
 
     /// Handles a disconnect. The most recent frames may have been lost.
-    pub(crate) fn on_down(&mut self) {
+    pub fn on_down(&mut self) {
         self.lost |= std::mem::take(&mut self.up);
     }
 
     /// Queues a frame. Returns `false` if it was dropped.
-    pub(crate) fn send(&mut self, frame: &Frame) -> bool {
+    pub fn send(&mut self, frame: &Frame) -> bool {
         self.up && self.push(frame.encode())
     }
 
     /// Sends the records, or keeps them while disconnected. Returns `false` if too many accumulated and were dropped.
-    pub(crate) fn publish(&mut self, records: &mut Vec<Record>, at: Time) -> bool {
+    pub fn publish(&mut self, records: &mut Vec<Record>, at: Time) -> bool {
         if self.up {
             for frame in RecordBatch::frames(records.drain(..), at) {
                 self.push(frame);

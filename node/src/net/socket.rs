@@ -48,11 +48,11 @@ type Connection = WebSocketStream<Box<dyn Stream>>;
 
 /// A connection that reconnects automatically until it is dropped.
 #[derive(Debug)]
-pub(crate) struct Socket<E> {
+pub struct Socket<E> {
     /// Incoming events.
-    pub(crate) events: mpsc::Receiver<E>,
+    pub events: mpsc::Receiver<E>,
     /// The error from the last connection attempt, or `None` if it succeeded.
-    pub(crate) failure: watch::Receiver<Option<String>>,
+    pub failure: watch::Receiver<Option<String>>,
     out: mpsc::Sender<Bytes>,
     task: JoinHandle<()>,
 }
@@ -66,7 +66,7 @@ impl<E> Drop for Socket<E> {
 impl<E: Send + 'static> Socket<E> {
     /// Connects in the background and reconnects after failures. `greeting` is sent first on each connection. `read`
     /// converts a message into an event, or returns `None` to disconnect. `closed` creates the event for a disconnect.
-    pub(crate) fn spawn(
+    pub fn spawn(
         url: String,
         greeting: Option<Bytes>,
         seed: u64,
@@ -101,7 +101,7 @@ impl<E: Send + 'static> Socket<E> {
     }
 
     /// Queues a frame. Returns `false` if the queue is full because the relay is not reading.
-    pub(crate) fn send(&self, frame: Bytes) -> bool {
+    pub fn send(&self, frame: Bytes) -> bool {
         self.out.try_send(frame).is_ok()
     }
 }
@@ -169,12 +169,4 @@ async fn run_session<E>(
         }
     };
     tokio::select! { () = reading => {}, () = writing => {} }
-}
-
-/// Connects to the switch endpoint of the relay at this URL, ignoring its path. A `None` event signals a disconnect.
-pub(crate) fn to_switch(relay: &str, seed: u64) -> Socket<Option<Bytes>> {
-    let (scheme, rest) = relay.split_once("://").unwrap_or(("ws", relay));
-    let scheme = if matches!(scheme, "https" | "wss") { "wss" } else { "ws" };
-    let url = format!("{scheme}://{}{}", rest.split('/').next().unwrap_or(rest), quorumscope_live::frame::PATH);
-    Socket::spawn(url, None, seed, |frame| Some(Some(frame)), || None)
 }

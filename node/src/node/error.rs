@@ -1,75 +1,79 @@
-//! Startup errors of nodes and daemons.
+//! The errors of an application's requests.
 
-use std::io;
-use std::net::SocketAddr;
+use quorumscope_core::machine::EncodingError;
+use quorumscope_core::types::{LogIndex, NodeId};
 
-use quorumscope_core::protocols::raft::ConfigError;
-
-use crate::net::peers::PeerError;
-use crate::os::entropy::EntropyError;
-use crate::setup::advice;
-use crate::setup::config::NodeConfig;
-use crate::storage::store::StoreError;
-
-/// An error starting a node.
+/// An error from a request that changes the state or the membership.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum StartError {
-    /// The settings are invalid.
-    #[error(transparent)]
-    Config(#[from] ConfigError),
-    /// The store is unreadable or belongs to another node.
-    #[error(transparent)]
-    Store(#[from] StoreError),
-    /// The writer thread could not be spawned.
-    #[error("the node cannot start its writer thread: {0}")]
-    Thread(io::ErrorKind),
+#[non_exhaustive]
+pub enum RequestError {
+    /// The request had no effect and never will. It is safe to send it again.
+    #[error("the request was rejected: {0}")]
+    Rejected(#[from] Rejection),
+    /// The request may have taken effect, or may still do so, at most once. Sending it again could apply it twice,
+    /// unless the state machine recognizes duplicates.
+    #[error("the request may or may not take effect: {0}")]
+    OutcomeUnknown(UnknownOutcome),
+    /// The command was applied, but its output cannot be decoded.
+    #[error("the command was applied at index {index}, but its output cannot be decoded: {error}")]
+    InvalidOutput {
+        /// The index of the command's log entry.
+        index: LogIndex,
+        /// The cause.
+        error: EncodingError,
+    },
 }
 
-/// An error starting a daemon or operating on its data directory.
-#[derive(Debug, thiserror::Error)]
-pub enum DaemonError {
-    /// The configuration or the request is invalid.
+/// Why a request had no effect.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum Rejection {
+    /// The node could not reach a leader with a quorum before the timeout.
+    #[error("no leader was reachable before the timeout; check that a quorum is running, and `Status::rejected_peers`")]
+    Unavailable,
+    /// Too many requests are pending.
+    #[error("too many requests are pending; try again later")]
+    Overloaded,
+    /// The encoded command exceeds [`MAX_COMMAND_BYTES`](crate::MAX_COMMAND_BYTES).
+    #[error("the command is {bytes} bytes, but the limit is {limit}; split it into smaller commands")]
+    TooLarge {
+        /// The size of the encoded command in bytes.
+        bytes: u64,
+        /// The limit in bytes.
+        limit: u64,
+    },
+    /// The command cannot be encoded and decoded again.
+    #[error("the command cannot be encoded: {0}")]
+    Encoding(EncodingError),
+    /// The cluster could not decode the command and [skipped](crate::StateMachine::SKIP_UNKNOWN_COMMANDS) it.
+    #[error("the leader cannot decode the command; run the same version on all nodes")]
+    Skipped,
+    /// This node or too many others are low on disk space, or the last snapshot exceeds 1 GiB. Commands that
+    /// [add no data](crate::StateMachine::adds_data) are still accepted.
+    #[error("a disk is nearly full, or the state is over 1 GiB; free up disk space or remove data")]
+    DiskFull,
+    /// Under a Byzantine protocol, this node has not been added yet, or was removed.
+    #[error("this node is not a voter; use another node")]
+    NotAVoter,
+    /// Under Raft and Paxos, only the leader changes the membership. Holds the leader, if known.
+    #[error("only the leader changes the membership{}", .0.map(|leader| format!("; use {leader}")).unwrap_or_default())]
+    NotLeader(Option<NodeId>),
+    /// The membership change is invalid or unsafe, for this reason.
     #[error("{0}")]
-    Input(String),
-    /// The data directory is unusable.
-    #[error(transparent)]
-    Store(#[from] StoreError),
-    /// The node failed to start.
-    #[error(transparent)]
-    Start(#[from] StartError),
-    /// The peer transport failed to start.
-    #[error(transparent)]
-    Peers(#[from] PeerError),
-    /// The API address could not be bound.
-    #[error("cannot listen on {0}: {1}; choose another `listen_api`, or stop the process that uses it")]
-    Listen(SocketAddr, io::Error),
-    /// The operating system's random number generator is unavailable.
-    #[error(transparent)]
-    Entropy(#[from] EntropyError),
+    Membership(String),
+    /// The node has stopped, for this reason.
+    #[error("the node has stopped: {0}")]
+    Stopped(String),
 }
 
-impl DaemonError {
-    /// Formats the error. If the store is lost, appends the recovery steps for this kind of cluster.
-    #[must_use]
-    pub fn with_remedy(&self, config: &NodeConfig) -> String {
-        let remedy = || advice::remedy(&config.cluster, config.node.id);
-        let first_step = if config.cluster.backup.is_some() && config.cluster.is_initial_member(config.node.id) {
-            "`node --restore`"
-        } else if config.cluster.agents.is_some() && !config.cluster.is_initial_member(config.node.id) {
-            "`federation join`"
-        } else {
-            "`node --init`"
-        };
-        match self {
-            Self::Store(StoreError::NotFormatted) => {
-                format!("{self}. Use {first_step} only if the node has never run. If its disk is lost, {}", remedy())
-            }
-            Self::Store(error) if error.is_loss() => format!("{self}; {}", remedy()),
-            _ => self.to_string(),
-        }
-    }
-
-    pub(crate) fn input(problem: impl ToString) -> Self {
-        Self::Input(problem.to_string())
-    }
+/// Why the outcome of a request is unknown.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum UnknownOutcome {
+    /// The request reached a log, or may have, but no result arrived before the timeout.
+    #[error("no result arrived before the timeout")]
+    TimedOut,
+    /// The node stopped while the request was pending, for this reason.
+    #[error("the node has stopped: {0}")]
+    Stopped(String),
 }

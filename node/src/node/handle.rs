@@ -1,254 +1,300 @@
-//! The client interface of a running node.
-//!
-//! A [`Handle`] sends requests to the node's event loop and awaits the responses. Dropping a future stops waiting but
-//! does not cancel the request. See `observed` for the node's status and metrics.
+//! Proposals, reads and status.
 
-use std::sync::Arc;
+use std::fmt;
+use std::marker::PhantomData;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use quorumscope_core::entry::Proposal;
-use quorumscope_core::executor::NodeReport;
-use quorumscope_core::machine::kv::{CommandResult, KeyChange, Operation};
-use quorumscope_core::machine::session::Owner;
-use quorumscope_core::membership::MembershipChange;
-use quorumscope_core::protocol::{OperatorResponse, ReadConsistency};
-use quorumscope_core::snapshot::Snapshot;
-use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Term, TimeDelta};
-use tokio::sync::{mpsc, oneshot, watch};
+use bytes::Bytes;
+use quorumscope_core::machine::StateMachine;
+use quorumscope_core::machine::session::Sessions;
+use quorumscope_core::machine::user::{UserMachine, decode_output, encode_command};
+use quorumscope_core::protocol::{ReadConsistency, Role};
+use quorumscope_core::types::{LogIndex, NodeId, Term};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use crate::node::keys::{GetResponse, LocalRead};
-use crate::node::observed::Observation;
-use crate::node::propose::{ProposeError, ProposeResponse};
+use super::error::{Rejection, RequestError, UnknownOutcome};
+use super::subscription::{Subscribers, Subscription};
+use crate::runtime::handle::{self as replica, Command, CommandResponse};
+use crate::runtime::observed::{Counters, Observation};
+use crate::runtime::propose::ProposeError;
+use crate::runtime::watchdog::Stall;
+use crate::setup::config::NodeConfig;
 
-/// The key of reads that serve only as a barrier. Clients may not use keys that start with NUL.
-pub(crate) const BARRIER_KEY: &str = "\0barrier";
+/// The maximum size of an encoded command, in bytes.
+pub const MAX_COMMAND_BYTES: usize = 1 << 20;
 
-/// A handle for sending requests to a node. Clones refer to the same node.
-#[derive(Clone, Debug)]
-pub struct Handle {
-    pub(crate) control: mpsc::Sender<Control>,
-    pub(crate) applied: watch::Receiver<LogIndex>,
+/// The delay before a rejected read or a membership change is tried again.
+pub(super) const RETRY_DELAY: Duration = Duration::from_millis(10);
+
+/// How long after its timeout a proposal still waits for the event loop, which knows whether it was rejected.
+const GRACE_PERIOD: Duration = Duration::from_secs(1);
+
+/// Longer timeouts count as this one, so that deadlines do not overflow.
+const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 86_400);
+
+/// Sends requests to a [`Node`](crate::Node). Clones are cheap and refer to the same node.
+pub struct Handle<S> {
+    pub(super) connection: Arc<Connection>,
+    pub(super) timeout: Duration,
+    pub(super) machine: PhantomData<fn(S)>,
 }
 
-/// A client session (Ongaro's thesis §6.3). The cluster applies each of its request numbers at most once.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Session {
-    /// The session's client ID.
-    pub client: ClientId,
-    /// The index of the log entry that opened the session.
-    pub opened: LogIndex,
+/// The part of a handle that does not depend on the state machine's type.
+pub(super) struct Connection {
+    pub(super) replica: replica::Handle,
+    pub(super) config: NodeConfig,
+    pub(super) subscribers: Weak<Subscribers>,
 }
 
-/// Identifies a request within a session.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SessionRequest {
-    /// The session that the request belongs to.
-    pub session: Session,
-    /// The request number, starting at 2. A retry must use the same number.
-    pub number: RequestNumber,
-    /// The client has received all responses up to this number, so the cluster may discard them.
-    pub acknowledged: RequestNumber,
-}
-
-/// The result of an operation.
+/// The result of a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ExecuteResponse {
-    /// The index of the operation's log entry, or the applied index for a read that bypasses the log.
+#[non_exhaustive]
+pub struct Applied<T> {
+    /// The index of the log entry that returned the result. After a retry, the command took effect at an earlier one.
     pub index: LogIndex,
-    /// The term or view at that index.
+    /// The term, or view, of that entry.
     pub term: Term,
-    /// The value read by a get, or the previous value for a set or delete.
-    pub value: Option<String>,
-    /// The result of an [`Operation::Update`] or [`Operation::Read`]. Set instead of `value`.
-    pub result: Option<CommandResult>,
+    /// The value that [`StateMachine::apply`] returned.
+    pub output: T,
 }
 
-/// A key change caused by an applied entry. Rejected writes and retries cause none.
+/// A node's own view of the cluster, which may be out of date.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Commit {
-    /// The entry's index.
-    pub index: LogIndex,
-    /// The entry's term or view.
+#[non_exhaustive]
+pub struct Status {
+    /// This node's ID.
+    pub id: NodeId,
+    /// This node's role.
+    pub role: Role,
+    /// The current term, or view.
     pub term: Term,
-    /// The change to the key.
-    pub change: KeyChange,
-    /// The TTL requested by a set, if any.
-    pub ttl: Option<TimeDelta>,
+    /// The leader, if known.
+    pub leader: Option<NodeId>,
+    /// The index of the last entry known to be committed.
+    pub commit_index: LogIndex,
+    /// The index of the last applied entry.
+    pub applied_index: LogIndex,
+    /// The index of the last snapshot, or 0 if there is none.
+    pub snapshot_index: LogIndex,
+    /// The voting members.
+    pub voters: Vec<NodeId>,
+    /// The members that are catching up before they become voters.
+    pub learners: Vec<NodeId>,
+    /// The peers whose last handshake failed, each with the reason, such as another state machine or cluster.
+    pub rejected_peers: Vec<(NodeId, String)>,
+    /// Why the node is not keeping up with its cluster, or `None` if it is. Use it for a readiness check.
+    pub stall: Option<Stall>,
+    /// Totals since the node started, for metrics.
+    pub counters: Counters,
 }
 
-/// The effects of a contiguous range of applied entries.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Commits {
-    /// The effects in log order. One entry can have many, for example if several keys expire.
-    pub effects: Vec<Commit>,
-    /// The last index of the range. Pass it to the next call to continue.
-    pub through: LogIndex,
-}
-
-/// The requested entries have been compacted out of the log or the change history.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("these entries have been compacted; list the keys, and use /watch from the list's cursor")]
-pub struct Compacted;
-
-/// The channel for an operation's result.
-pub(crate) type Caller<T> = oneshot::Sender<Result<T, ProposeError>>;
-
-/// A request to the event loop.
-#[derive(Debug)]
-pub(crate) enum Control {
-    Execute(Operation, Option<SessionRequest>, Caller<ExecuteResponse>),
-    Read(String, ReadConsistency, Caller<ExecuteResponse>),
-    OpenSession(Option<Owner>, Caller<Session>),
-    CloseSession(Session, Caller<()>),
-    Propose(Proposal, Caller<ProposeResponse>),
-    RaiseFormat(u8, Caller<ProposeResponse>),
-    Commits(LogIndex, oneshot::Sender<Result<Commits, Compacted>>),
-    State(oneshot::Sender<Arc<Snapshot>>),
-    Transfer(NodeId, oneshot::Sender<Option<OperatorResponse>>),
-    Change(MembershipChange, oneshot::Sender<Option<OperatorResponse>>),
-    Observe(oneshot::Sender<Observation>),
-    Report(oneshot::Sender<NodeReport>),
-    LocalRead(LocalRead),
-    SetPaused(bool),
-    Replica(super::replica::Request),
-    Timeout,
-    Snapshot,
-    Stop,
-}
-
-impl Handle {
-    /// Executes an operation through the log. If `session` is `None`, the node uses an internal session.
+impl<S: StateMachine> Handle<S> {
+    /// Replicates a command and returns its output.
+    ///
+    /// It works on any node. The node forwards the command to the leader and, until the [timeout](Self::with_timeout),
+    /// retries it after lost messages and leader changes. A session (Ongaro's thesis §6.3) ensures that the command is
+    /// applied only once. Concurrent proposals are batched, and may be applied in any order.
+    ///
+    /// If you drop the future, the command may or may not be applied.
     ///
     /// # Errors
-    /// Fails if the operation is rejected or its outcome is unknown. [`ProposeError::is_rejection`]
-    /// distinguishes the two.
-    pub async fn execute(
+    /// The [`RequestError`] says whether the command may still be applied.
+    pub fn propose(
         &self,
-        operation: Operation,
-        session: Option<SessionRequest>,
-    ) -> Result<ExecuteResponse, ProposeError> {
-        self.request(|caller| Control::Execute(operation, session, caller)).await
+        command: S::Command,
+    ) -> impl Future<Output = Result<Applied<S::Output>, RequestError>> + Send + use<'_, S> {
+        let (encoded, adds_data) = (encode_command::<S>(&command, ""), S::adds_data(&command));
+        async move {
+            let bytes = encoded.map_err(Rejection::Encoding)?;
+            let CommandResponse { index, term, result } =
+                self.connection.execute(bytes, adds_data, self.timeout).await?;
+            let output = decode_output::<S>(&result).ok_or(Rejection::Skipped)?;
+            Ok(Applied { index, term, output: output.map_err(|error| RequestError::InvalidOutput { index, error })? })
+        }
     }
 
-    /// Reads a key as lossy UTF-8. Use [`Self::get`] for the raw bytes and the revision.
+    /// Reads the state linearizably: `read` sees every command that completed, on any node, before the call.
+    ///
+    /// Raft confirms the commit index with a quorum (thesis §6.4). A Paxos follower and the Byzantine protocols commit
+    /// an empty entry. `read` runs on the node's event loop, so keep it short.
     ///
     /// # Errors
-    /// Fails if the node cannot currently serve a read at this consistency level.
-    pub async fn read(&self, key: String, consistency: ReadConsistency) -> Result<ExecuteResponse, ProposeError> {
-        let GetResponse { index, term, item } = self.get(key, consistency).await?;
-        let value = item.map(|item| String::from_utf8_lossy(&item.value).into_owned());
-        Ok(ExecuteResponse { index, term, value, result: None })
+    /// [`Rejection::Unavailable`] if no quorum responds before the [timeout](Self::with_timeout).
+    ///
+    /// # Panics
+    /// A panic in `read` is passed on to the caller. The node keeps running.
+    pub async fn read<T: Send + 'static>(&self, read: impl FnOnce(&S) -> T + Send + 'static) -> Result<T, Rejection> {
+        self.connection.barrier(self.deadline()).await?;
+        self.read_stale(read).await
     }
 
-    /// Opens a session, which can be used on any node of the cluster.
+    /// Reads this node's copy of the state without contacting other nodes.
+    ///
+    /// The copy may lack recent commands, even those proposed through this node. Just after a start, it may be as old
+    /// as the last snapshot.
     ///
     /// # Errors
-    /// As for [`Self::execute`].
-    pub async fn open_session(&self) -> Result<Session, ProposeError> {
-        self.request(|caller| Control::OpenSession(None, caller)).await
+    /// [`Rejection::Stopped`] if the node has stopped.
+    ///
+    /// # Panics
+    /// As for [`Self::read`].
+    pub async fn read_stale<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&S) -> T + Send + 'static,
+    ) -> Result<T, Rejection> {
+        self.connection.check_running()?;
+        let result = self.connection.replica.local_read(|view| {
+            let state = view.machine.get::<Sessions<UserMachine>>()?.machine().state()?;
+            Some(catch_unwind(AssertUnwindSafe(|| read(state))))
+        });
+        match result.await.flatten() {
+            Some(result) => Ok(result.unwrap_or_else(|panic| resume_unwind(panic))),
+            None => Err(Rejection::Stopped(self.stopped().await)),
+        }
     }
 
-    /// Opens a session owned by `owner`. Resolve the returned ID with [`Session::of`] for each request.
+    /// Subscribes to the commands that this node applies from now on, whichever node proposed them.
+    ///
+    /// `read` sees the state just before the first update, so that a cache can start from it. Pass `|_| ()` otherwise.
     ///
     /// # Errors
-    /// As for [`Self::execute`].
-    pub async fn open_session_for(&self, owner: Owner) -> Result<Session, ProposeError> {
-        self.request(|caller| Control::OpenSession(Some(owner), caller)).await
+    /// [`Rejection::Stopped`] if the node has stopped.
+    pub async fn subscribe<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&S) -> T + Send + 'static,
+    ) -> Result<(T, Subscription<S>), Rejection> {
+        let subscribers = self.connection.subscribers.clone();
+        self.read_stale(move |state| (read(state), Subscription::new(&subscribers))).await
     }
 
-    /// Closes a session and frees its cached results.
+    /// Returns the node's status.
     ///
     /// # Errors
-    /// [`ProposeError::NoSession`] if the session is not open. Otherwise as for [`Self::execute`].
-    pub async fn close_session(&self, session: Session) -> Result<(), ProposeError> {
-        self.request(|caller| Control::CloseSession(session, caller)).await
+    /// [`Rejection::Stopped`] if the node has stopped.
+    pub async fn status(&self) -> Result<Status, Rejection> {
+        let Observation { status, members, snapshot_index, counters, rejected_peers, stall, .. } =
+            self.connection.observe().await?;
+        Ok(Status {
+            id: self.id(),
+            role: status.role,
+            term: status.term,
+            leader: status.leader,
+            commit_index: status.commit,
+            applied_index: status.applied,
+            snapshot_index,
+            voters: members.voters,
+            learners: members.learners,
+            rejected_peers,
+            stall,
+            counters,
+        })
     }
 
-    /// Proposes raw bytes, for a program that manages its own sessions. Raft and Paxos only.
+    /// Waits until the node stops, and returns the reason.
     ///
-    /// # Errors
-    /// As for [`Self::execute`].
-    pub async fn propose(&self, proposal: Proposal, within: Duration) -> Result<ProposeResponse, ProposeError> {
-        let pending = self.request(|caller| Control::Propose(proposal, caller));
-        tokio::time::timeout(within, pending).await.map_err(|_| ProposeError::TimedOut)?
-    }
-
-    /// Waits for entries after `index` to be applied and returns up to about 1 MiB of their effects. Returns `None` if
-    /// the node has stopped.
-    pub async fn commits_after(&self, index: LogIndex) -> Option<Result<Commits, Compacted>> {
-        self.applied.clone().wait_for(|applied| *applied > index).await.ok()?;
-        self.call(|response| Control::Commits(index, response)).await
-    }
-
-    /// Returns a snapshot that contains every write acknowledged before the call. Raft and Paxos only.
-    ///
-    /// # Errors
-    /// Fails if the node cannot currently serve a linearizable read, or if another backup is in progress.
-    pub async fn backup(&self) -> Result<Arc<Snapshot>, ProposeError> {
-        self.read(BARRIER_KEY.into(), ReadConsistency::Index).await?;
-        self.call(Control::State).await.ok_or(ProposeError::Overloaded)
-    }
-
-    /// Upgrades the disk format of all nodes. The caller must check that every member supports `level`.
-    ///
-    /// # Errors
-    /// As for [`Self::execute`].
-    pub async fn upgrade_format(&self, level: u8) -> Result<ProposeResponse, ProposeError> {
-        self.request(|caller| Control::RaiseFormat(level, caller)).await
-    }
-
-    /// Requests a leadership transfer. Returns `None` if the node is not running or its protocol
-    /// does not support transfers.
-    pub async fn transfer(&self, to: NodeId) -> Option<OperatorResponse> {
-        self.call(|response| Control::Transfer(to, response)).await?
-    }
-
-    /// Requests a membership change. [`Observation::members`] reflects the change once it has committed. Returns `None`
-    /// if the node is not running or its protocol does not support this request.
-    pub async fn change_members(&self, change: MembershipChange) -> Option<OperatorResponse> {
-        self.call(|response| Control::Change(change, response)).await?
-    }
-
-    /// Triggers a snapshot. Returns `false` if the node has stopped.
-    pub async fn take_snapshot(&self) -> bool {
-        self.control.send(Control::Snapshot).await.is_ok()
-    }
-
-    /// Pauses or resumes the node. Returns `false` if the node has stopped.
-    pub async fn set_paused(&self, paused: bool) -> bool {
-        self.control.send(Control::SetPaused(paused)).await.is_ok()
-    }
-
-    /// Fires the node's timer immediately. Returns `false` if the node has stopped.
-    pub async fn fire_timer(&self) -> bool {
-        self.control.send(Control::Timeout).await.is_ok()
-    }
-
-    /// Returns the node's status and counters, or `None` if the node has stopped.
-    pub async fn observe(&self) -> Option<Observation> {
-        self.call(Control::Observe).await
-    }
-
-    /// Returns a copy of the node's log and state, or `None` if the node has stopped.
-    pub async fn report(&self) -> Option<NodeReport> {
-        self.call(Control::Report).await
-    }
-
-    pub(super) async fn request<T>(&self, control: impl FnOnce(Caller<T>) -> Control) -> Result<T, ProposeError> {
-        self.call(control).await.ok_or(ProposeError::Stopped)?
-    }
-
-    pub(super) async fn call<T>(&self, control: impl FnOnce(oneshot::Sender<T>) -> Control) -> Option<T> {
-        let (ask, response) = oneshot::channel();
-        self.control.send(control(ask)).await.ok()?;
-        response.await.ok()
+    /// A node stops by itself after a disk error, a panic in the state machine, or a command or snapshot that it cannot
+    /// decode. Its data stays intact. The program should log the reason and exit.
+    pub async fn stopped(&self) -> String {
+        self.connection.replica.failure().await
     }
 }
 
-impl Session {
-    /// Whether [`Handle::open_session`] could have returned this session.
+impl<S> Handle<S> {
+    /// This node's ID.
     #[must_use]
-    pub fn is_valid(&self) -> bool {
-        crate::node::gateway::gateway_of(self.client).is_some()
+    pub fn id(&self) -> NodeId {
+        self.connection.config.node.id
+    }
+
+    /// Returns a handle whose requests have this timeout. A proposal may return up to 100 ms after it.
+    ///
+    /// The default is `consensus.request_timeout` in the configuration, or else 10 seconds.
+    #[must_use]
+    pub fn with_timeout(&self, timeout: Duration) -> Self {
+        Self { timeout, ..self.clone() }
+    }
+
+    pub(super) fn deadline(&self) -> Instant {
+        Instant::now() + self.timeout.min(MAX_TIMEOUT)
+    }
+}
+
+impl<S> Clone for Handle<S> {
+    fn clone(&self) -> Self {
+        Self { connection: Arc::clone(&self.connection), ..*self }
+    }
+}
+
+impl<S> fmt::Debug for Handle<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Handle").field("id", &self.id()).field("timeout", &self.timeout).finish_non_exhaustive()
+    }
+}
+
+impl Connection {
+    fn check_running(&self) -> Result<(), Rejection> {
+        self.replica.stop_reason().map_or(Ok(()), |reason| Err(Rejection::Stopped(reason)))
+    }
+
+    pub(super) async fn observe(&self) -> Result<Observation, Rejection> {
+        self.check_running()?;
+        match self.replica.observe().await {
+            Some(observation) => Ok(observation),
+            None => Err(Rejection::Stopped(self.replica.failure().await)),
+        }
+    }
+
+    async fn execute(&self, bytes: Bytes, adds_data: bool, limit: Duration) -> Result<CommandResponse, RequestError> {
+        self.check_running()?;
+        if bytes.len() > MAX_COMMAND_BYTES {
+            return Err(Rejection::TooLarge { bytes: bytes.len() as u64, limit: MAX_COMMAND_BYTES as u64 }.into());
+        }
+        let executed = self.replica.execute(Command { bytes, adds_data, timeout: limit }, None);
+        match timeout(limit.saturating_add(GRACE_PERIOD), executed).await.unwrap_or(Err(ProposeError::TimedOut)) {
+            Ok(response) => Ok(response),
+            Err(error) => Err(self.explain(error).await),
+        }
+    }
+
+    /// Waits until the local replica has applied everything that was committed before the call.
+    pub(super) async fn barrier(&self, deadline: Instant) -> Result<(), Rejection> {
+        let attempts = async {
+            loop {
+                self.check_running()?;
+                let barrier = Command { timeout: deadline - Instant::now(), ..Command::barrier() };
+                match self.replica.read(barrier, ReadConsistency::Index).await {
+                    Ok(CommandResponse { index, .. }) => {
+                        if self.replica.applied.clone().wait_for(|applied| *applied >= index).await.is_ok() {
+                            return Ok(());
+                        }
+                    }
+                    Err(ProposeError::NoVote) => return Err(Rejection::NotAVoter),
+                    Err(_) => sleep(RETRY_DELAY).await,
+                }
+            }
+        };
+        timeout_at(deadline, attempts).await.unwrap_or_else(|_| self.check_running().and(Err(Rejection::Unavailable)))
+    }
+
+    async fn explain(&self, error: ProposeError) -> RequestError {
+        match error {
+            ProposeError::NotLeader { .. } => Rejection::Unavailable.into(),
+            ProposeError::NoVote => Rejection::NotAVoter.into(),
+            ProposeError::Overloaded | ProposeError::Unacknowledged => Rejection::Overloaded.into(),
+            ProposeError::TooLarge { bytes, limit } => Rejection::TooLarge { bytes, limit: limit.into() }.into(),
+            ProposeError::DiskFull => Rejection::DiskFull.into(),
+            ProposeError::Storage(_) | ProposeError::Stopped => {
+                RequestError::OutcomeUnknown(UnknownOutcome::Stopped(self.replica.failure().await))
+            }
+            // The session errors occur only if the node has given up on an earlier attempt.
+            ProposeError::LeadershipLost
+            | ProposeError::TimedOut
+            | ProposeError::AlreadyPending
+            | ProposeError::NoSession
+            | ProposeError::Forgotten
+            | ProposeError::NumberReused => RequestError::OutcomeUnknown(UnknownOutcome::TimedOut),
+        }
     }
 }

@@ -1,263 +1,174 @@
-//! A running node.
-//!
-//! A node consists of an event loop and a writer thread. Killing it drops the loop and all writes that have not
-//! started, leaving only the store. Start reading at `event_loop`. `gateway` converts requests from a `handle` into
-//! proposals, without I/O.
+//! The typed interface for applications: a thin layer that encodes commands and calls the runtime.
 
+pub(crate) mod error;
+pub(crate) mod handle;
+mod members;
+pub(crate) mod subscription;
+pub mod testing;
+#[cfg(test)]
+mod tests;
+
+use std::fmt;
+use std::marker::PhantomData;
+use std::net::TcpListener;
 use std::ops::Deref;
+use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use quorumscope_core::executor::RecordingExecutor;
-use quorumscope_core::protocols::raft::{AllOn, Config, HardState, Raft};
-use quorumscope_core::record::Body;
-use quorumscope_core::storage::DiskImage;
-use quorumscope_core::types::NodeId;
-use tokio::sync::{mpsc, watch};
-use tokio::task::JoinHandle;
+use futures_util::future::BoxFuture;
+use quorumscope_core::machine::StateMachine;
+use quorumscope_core::machine::session::Sessions;
+use quorumscope_core::machine::user::UserMachine;
 
-use crate::net::link::{RelayAddress, RelayLink};
 use crate::net::peers::Peers;
-use crate::os::clock::Clock;
-use crate::storage::store::{Store, StoreError};
-use crate::storage::writer::{WriteProgress, Writer};
+use crate::runtime::hooks::{Hooks, NoHooks};
+use crate::runtime::{self, Machine, NodeError, Options, RunningNode};
+use crate::setup::config::NodeConfig;
+use crate::storage::store::StoreError;
+use handle::{Connection, Handle};
+use subscription::Subscribers;
 
-mod commits;
-pub(crate) mod disk_pressure;
-mod error;
-mod event_loop;
-pub(crate) mod gateway;
-pub(crate) mod handle;
-pub(crate) mod hooks;
-pub(crate) mod keys;
-mod monitor;
-pub(crate) mod observed;
-pub(crate) mod packet;
-pub(crate) mod propose;
-pub(crate) mod protocols;
-pub(crate) mod reclaim;
-mod relay;
-pub(crate) mod replica;
-mod reports;
-mod requests;
-pub(crate) mod settings;
-pub(crate) mod signatures;
-pub(crate) mod tabs;
-pub(crate) mod tracker;
+/// The timeout of a request, unless `consensus.request_timeout` sets another.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-pub use error::{DaemonError, StartError};
-use event_loop::{EventLoop, Inboxes};
-use handle::{Control, Handle};
-use hooks::{Hooks, NoHooks};
-use monitor::{Monitor, Tracing};
-use protocols::NativeProtocol;
-use requests::STATE_QUOTA_BYTES;
-use signatures::Keys;
-
-/// Capacity of the event loop's request queue. Callers wait while it is full.
-const CONTROL_QUEUE: usize = 4_096;
-
-/// Settings for starting a node.
-#[derive(Clone, Debug)]
-pub struct NodeSettings<C = Config<AllOn>> {
-    /// This node's ID.
-    pub node: NodeId,
-    /// The cluster ID. A store that belongs to another cluster is rejected.
-    pub cluster: u64,
-    /// The protocol configuration, identical on all nodes. Its voters should be those that the store was formatted
-    /// with. If they differ, the store takes precedence and [`Hooks::on_settings_differ`] is called.
-    pub config: C,
-    /// The relay that receives the node's records. It also carries messages, unless the node has
-    /// direct peer connections.
-    pub relay: Option<RelayAddress>,
-    /// The seed of the node's random number generator. Must differ between nodes and between restarts.
-    pub seed: u64,
-    /// The node's monotonic and wall clocks.
-    pub clock: Clock,
+/// A running node that replicates the state machine `S`.
+///
+/// It dereferences to its [`Handle`], which sends the requests. Dropping the node kills it, which is as safe as a
+/// crash, but the data directory is unlocked only a moment later. Prefer [`Node::shutdown`], which waits for that and
+/// spares the cluster an election.
+pub struct Node<S> {
+    running: RunningNode,
+    peers: Peers,
+    handle: Handle<S>,
 }
 
-/// Additional components and settings supplied by a daemon.
-pub(crate) struct Extras {
-    pub(crate) hooks: Box<dyn Hooks>,
-    pub(crate) peers: Option<(Peers, mpsc::Receiver<(NodeId, Bytes)>)>,
-    /// Only set for Byzantine protocols.
-    pub(crate) keys: Option<(Keys, replica::Replica)>,
-    pub(crate) tracing: Option<Tracing>,
-    /// Only set if the node accepts browser tabs as peers.
-    pub(crate) tabs: Option<tabs::Tabs>,
-    /// The initial voters according to the settings.
-    pub(crate) voters: Vec<NodeId>,
-    /// The maximum election timeout.
-    pub(crate) election_timeout: Duration,
-    /// The log size in bytes above which the event loop requests a snapshot.
-    pub(crate) log_limit: Option<u64>,
-}
+impl<S: StateMachine> Node<S> {
+    /// Initializes the data directory of a node that has never run.
+    ///
+    /// [`Node::start`] never does this by itself. A node that had lost its data could otherwise vote twice in one term.
+    /// Replace such a node with a new one, through [`Node::change_voters`].
+    ///
+    /// # Errors
+    /// Fails if the directory already contains a store or is not writable.
+    pub fn init(config: &NodeConfig) -> Result<(), NodeError> {
+        runtime::format(&for_machine(config.clone(), S::name())?, None)
+    }
 
-/// A running node. Dereferences to its [`Handle`]. Dropping it kills the node.
-#[derive(Debug)]
-pub struct Node {
-    handle: Handle,
-    task: JoinHandle<()>,
-    written: watch::Receiver<WriteProgress>,
-    fatal: watch::Receiver<Option<String>>,
-}
+    /// Starts a node on the current Tokio runtime. `initial` creates the state that precedes the first command, and
+    /// must create the same state on every node and at every start.
+    ///
+    /// The function returns before a leader is elected; requests wait for one. If a Raft node's log is corrupt, it
+    /// first waits until a peer has repaired the log.
+    ///
+    /// # Errors
+    /// Fails if the configuration is invalid, the peer address is in use, or the data directory is not initialized, is
+    /// in use, or belongs to another node or state machine.
+    pub async fn start(config: NodeConfig, initial: impl FnOnce() -> S) -> Result<Self, NodeError> {
+        Self::start_with_hooks(config, initial, NoHooks).await
+    }
 
-impl Drop for Node {
-    fn drop(&mut self) {
-        self.task.abort();
+    /// Like [`Node::start`], and calls `hooks` when the role, the leader or the commit index changes.
+    ///
+    /// # Errors
+    /// As for [`Node::start`].
+    pub async fn start_with_hooks(
+        config: NodeConfig,
+        initial: impl FnOnce() -> S,
+        hooks: impl Hooks,
+    ) -> Result<Self, NodeError> {
+        Self::start_on(None, config, initial(), Box::new(hooks)).await
+    }
+
+    async fn start_on(
+        listener: Option<&TcpListener>,
+        config: NodeConfig,
+        state: S,
+        hooks: Box<dyn Hooks>,
+    ) -> Result<Self, NodeError> {
+        let config = for_machine(config, S::name())?;
+        let timeout = config.consensus.request_timeout.unwrap_or(REQUEST_TIMEOUT);
+        let (running, peers, connection) = start(listener, config, UserMachine::new(state), hooks).await?;
+        Ok(Self { running, peers, handle: Handle { connection: Arc::new(connection), timeout, machine: PhantomData } })
+    }
+
+    /// Returns a handle that other tasks can own.
+    #[must_use]
+    pub fn handle(&self) -> Handle<S> {
+        self.handle.clone()
+    }
+
+    /// Shuts the node down. A Raft leader first transfers leadership, waiting at most the maximum election timeout.
+    ///
+    /// On return, all writes are durable and the data directory is unlocked. Pending requests end with
+    /// [`RequestError::OutcomeUnknown`](crate::RequestError::OutcomeUnknown).
+    pub async fn shutdown(self) {
+        self.running.stop().await;
+    }
+
+    /// Stops the node as a crash would, and waits until its data directory is unlocked.
+    pub async fn kill(self) {
+        self.running.kill().await;
     }
 }
 
-impl Deref for Node {
-    type Target = Handle;
+impl<S> Deref for Node<S> {
+    type Target = Handle<S>;
 
-    fn deref(&self) -> &Handle {
+    fn deref(&self) -> &Handle<S> {
         &self.handle
     }
 }
 
-impl Node {
-    /// Starts a Raft node from its store. Use [`Daemon`](crate::Daemon) to start any protocol from a configuration.
-    ///
-    /// # Errors
-    /// Fails if the settings are invalid, or if the store is unreadable or belongs to another node.
-    pub fn start(settings: NodeSettings, store: impl Store<HardState>) -> Result<Self, StartError> {
-        Self::start_with(settings, store, NoHooks)
+impl<S> fmt::Debug for Node<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Node").field("handle", &self.handle).finish_non_exhaustive()
     }
+}
 
-    /// Starts a Raft node with hooks.
-    ///
-    /// # Errors
-    /// As for [`Self::start`].
-    pub fn start_with(
-        settings: NodeSettings,
-        store: impl Store<HardState>,
-        hooks: impl Hooks,
-    ) -> Result<Self, StartError> {
-        Self::start_with_tabs(settings, store, hooks, None)
+/// Binds a configuration to a state machine, and rejects the settings that only the `quorumscope` server implements.
+fn for_machine(mut config: NodeConfig, name: &'static str) -> Result<NodeConfig, NodeError> {
+    let server_only = [
+        ("cluster.shards", config.cluster.shards.is_some()),
+        ("cluster.agents", config.cluster.agents.is_some()),
+        ("cluster.backup", config.cluster.backup.is_some()),
+        ("relay.tabs_host", config.relay.tabs_host.is_some()),
+        ("telemetry.otlp_endpoint", config.telemetry.otlp_endpoint.is_some()),
+    ];
+    if let Some((key, _)) = server_only.into_iter().find(|(_, is_set)| *is_set) {
+        return Err(NodeError::Input(format!("{key} works only with `quorumscope node`, not with {name}; remove it")));
     }
+    config.check().map_err(NodeError::input)?;
+    config.state_machine = Some(name);
+    Ok(config)
+}
 
-    pub(crate) fn start_with_tabs(
-        settings: NodeSettings,
-        mut store: impl Store<HardState>,
-        hooks: impl Hooks,
-        tabs: Option<tabs::Tabs>,
-    ) -> Result<Self, StartError> {
-        settings.config.validate()?;
-        let image = store.open()?;
-        let election_timeout = Duration::from_micros(settings.config.election_timeout.1.0);
-        let voters = settings.config.voters.clone();
-        let extras = Extras {
-            hooks: Box::new(hooks),
-            peers: None,
-            keys: None,
-            tracing: None,
-            tabs,
-            voters,
-            election_timeout,
-            log_limit: None,
+/// The part of starting a node that does not depend on the state machine's type.
+fn start(
+    listener: Option<&TcpListener>,
+    config: NodeConfig,
+    state: UserMachine,
+    hooks: Box<dyn Hooks>,
+) -> BoxFuture<'_, Result<(RunningNode, Peers, Connection), NodeError>> {
+    Box::pin(async move {
+        let opened = runtime::open(&config).await.map_err(|error| match error {
+            NodeError::Store(StoreError::NotFormatted) => NodeError::NotInitialized(config.node.data.clone()),
+            error => error,
+        })?;
+        let (peers, packets) = match listener {
+            Some(listener) => Peers::on(listener, &config, opened.incarnation)?,
+            None => Peers::start(&config, opened.incarnation).await?,
         };
-        Self::launch::<Raft>(settings, store, &image, extras)
-    }
-
-    /// Starts a node from `image`, the result of opening `store`.
-    pub(crate) fn launch<P: NativeProtocol>(
-        settings: NodeSettings<P::Config>,
-        store: impl Store<P::Hard>,
-        image: &DiskImage<P::Hard>,
-        extras: Extras,
-    ) -> Result<Self, StartError> {
-        let NodeSettings { node, cluster, config, relay, seed, clock } = settings;
-        let Extras { mut hooks, peers, keys, tracing, tabs, voters, election_timeout, log_limit } = extras;
-        image.belongs_to(cluster, node).map_err(StoreError::from)?;
-        let (keys, replica) = keys.unzip();
-        let (signer, verifier) = keys.map(|keys| ((cluster, keys.own), keys.members as _)).unzip();
-        let mut executor = RecordingExecutor::<P, _>::start(
-            &config,
-            node,
-            image,
-            seed,
-            clock,
-            verifier,
-            relay.is_some() && peers.is_none(),
-        );
-        if let Some(reason) = voters_mismatch(image, &voters) {
-            tracing::warn!("{reason}");
-            hooks.on_settings_differ(&reason);
-            executor.record(Body::ConditionChanged { text: reason });
+        let (subscribers, observer) = Subscribers::new();
+        let machine =
+            Machine::new(Sessions::of(state.with_observer(observer)), || Sessions::of(UserMachine::placeholder()));
+        let options = Options { hooks, forwards: true, ..Options::new(machine) };
+        let running = opened.start((peers.clone(), packets), options)?;
+        if let Some(reason) = running.observe().await.and_then(|first| first.fatal) {
+            running.kill().await;
+            return Err(NodeError::StateMachine(reason));
         }
-        let disk = store.disk();
-        let (writer, written) = Writer::start(store).map_err(|error| StartError::Thread(error.kind()))?;
-        let (peers, packets) = peers.unzip();
-        let (control, controls) = mpsc::channel(CONTROL_QUEUE);
-        let (made, snapshots) = mpsc::unbounded_channel();
-        let event_loop = EventLoop {
-            node,
-            clock,
-            gateway: gateway::Gateway::new(node, seed),
-            monitor: Monitor::new(hooks, clock, tracing, seed),
-            applied: watch::Sender::new(executor.applied()),
-            fatal: watch::Sender::new(None),
-            executor,
-            signer,
-            replica,
-            relay: relay.map(|address| RelayLink::spawn(address, seed)),
-            peers,
-            tabs,
-            writer,
-            disk,
-            pressure: disk_pressure::DiskPressure::new(node),
-            snapshot_results: made,
-            election_timeout,
-            log_limit,
-            work: event_loop::LoopState::new(image.incarnation, image.last_index()),
-        };
-        let handle = Handle { control, applied: event_loop.applied.subscribe() };
-        let broken = event_loop.fatal.subscribe();
-        let task = tokio::spawn(event_loop.run(Inboxes { controls, packets, written: written.clone(), snapshots }));
-        Ok(Self { handle, task, written, fatal: broken })
-    }
-
-    /// Kills the node. A write in progress still completes. On return, the event loop and the writer have exited and
-    /// the store is released.
-    pub async fn kill(mut self) {
-        self.task.abort();
-        self.ended().await;
-    }
-
-    /// Shuts the node down gracefully. A leader first transfers leadership, waiting at most the maximum election
-    /// timeout. On return, all writes are durable.
-    pub async fn stop(mut self) {
-        // The event loop may have exited already.
-        let _ = self.handle.control.send(Control::Stop).await;
-        self.ended().await;
-    }
-
-    async fn ended(&mut self) {
-        let _ = (&mut self.task).await;
-        while self.written.changed().await.is_ok() {}
-    }
-
-    /// Waits for an invariant violation or a storage failure and returns its description. The node
-    /// rejects requests from then on.
-    pub async fn failure(&self) -> String {
-        let mut broken = self.fatal.clone();
-        let fact = broken.wait_for(Option::is_some).await.ok().and_then(|fact| fact.clone());
-        fact.unwrap_or_else(|| "the event loop ended".into())
-    }
+        tokio::spawn(Subscribers::supervise(subscribers.clone(), running.clone()));
+        let connection = Connection { replica: running.clone(), config, subscribers };
+        Ok((running, peers, connection))
+    })
 }
-
-/// Returns a warning if the configured voters differ from those that the store was formatted with.
-fn voters_mismatch<H>(image: &DiskImage<H>, named: &[NodeId]) -> Option<String> {
-    let first = image.initial_members().filter(|first| first.voters != named)?;
-    let list = |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
-    Some(format!(
-        "the settings list the voters {}, but the store was created with {}: using the stored voters; to change the \
-         membership, send a request to the leader",
-        list(named),
-        list(&first.voters)
-    ))
-}
-
-#[cfg(test)]
-mod tests;

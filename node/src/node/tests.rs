@@ -1,237 +1,264 @@
-//! Tests of the embedding API and its hooks, on one node without peers.
+//! Tests of the typed interface, on real sockets and disks.
 
+mod failures;
+mod tutorial;
+
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
-use quorumscope_core::entry::{DurabilityClass, Proposal, Tags};
-use quorumscope_core::machine::kv::Operation;
-use quorumscope_core::machine::session::{Payload, SessionResponse};
-use quorumscope_core::membership::Membership;
-use quorumscope_core::protocols::raft::ConfigError;
-use quorumscope_core::record::Role;
-use quorumscope_core::storage::{LogGap, Write};
-use quorumscope_core::types::{ClientId, LogIndex, RequestNumber, Term};
+use futures_util::future::join_all;
+use serde::{Deserialize, Serialize};
 
-use super::*;
-use crate::node::propose::{ProposeError, ProposeResponse};
-use crate::storage::disk::{Disk, DiskFaults};
-use crate::storage::store::MemoryStore;
+use crate::testing::TestCluster;
+use crate::{Context, Hooks, LogIndex, Node, NodeId, ProtocolKind, Rejection, RequestError, Role, StateMachine};
+use crate::{SnapshotError, Snapshotter, SubscriptionError, Term, UnknownOutcome, Update};
 
-const N1: NodeId = NodeId(1);
-const LONG: Duration = Duration::from_secs(20);
+/// Balances behind a lock. Applying a command to a second instance that shares the lock would count it twice.
+#[derive(Default)]
+struct Bank(Arc<Mutex<BTreeMap<String, u64>>>);
 
-#[derive(Clone, Default)]
-struct HookLog(Arc<Mutex<Vec<String>>>);
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+struct Deposit(String, u64);
 
-impl HookLog {
-    fn push(&self, what: String) {
-        self.0.lock().unwrap().push(what);
+impl StateMachine for Bank {
+    type Command = Deposit;
+    type Output = u64;
+
+    fn apply(&mut self, Deposit(account, amount): Deposit, _: &Context) -> u64 {
+        *self.0.lock().unwrap().entry(account).and_modify(|balance| *balance += amount).or_insert(amount)
     }
 
-    fn all(&self) -> Vec<String> {
-        self.0.lock().unwrap().clone()
+    fn adds_data(Deposit(_, amount): &Deposit) -> bool {
+        *amount > 0
     }
 }
 
-impl Hooks for HookLog {
-    fn on_settings_differ(&mut self, reason: &str) {
-        self.push(reason.into());
+impl Snapshotter for Bank {
+    fn save(&self) -> Result<Vec<u8>, SnapshotError> {
+        self.0.lock().unwrap().save()
     }
 
-    fn on_state(&mut self, role: Role, term: Term) {
-        self.push(format!("{role:?} in {term}"));
-    }
-
-    fn on_leader(&mut self, leader: Option<NodeId>, _term: Term) {
-        self.push(format!("led by {leader:?}"));
-    }
-
-    fn on_commit(&mut self, from: LogIndex, through: LogIndex) {
-        self.push(format!("committed {from} to {through}"));
-    }
-
-    fn on_apply(&mut self, from: LogIndex, through: LogIndex) {
-        self.push(format!("applied {from} to {through}"));
+    fn restore(&mut self, snapshot: &[u8]) -> Result<(), SnapshotError> {
+        self.0.lock().unwrap().restore(snapshot)
     }
 }
 
-/// Starts n1 of a cluster with `voters` voters, without a relay.
-fn start(voters: u32, store: &MemoryStore<HardState>, hook_log: &HookLog) -> Node {
-    Node::start_with(settings(voters), store.clone(), hook_log.clone()).expect("a formatted store")
+fn deposit(amount: u64) -> Deposit {
+    Deposit("a".into(), amount)
 }
 
-fn settings(voters: u32) -> NodeSettings {
-    NodeSettings {
-        node: N1,
-        cluster: 9,
-        config: Config::new((1..=voters).map(NodeId).collect(), AllOn),
-        relay: None,
-        seed: 1,
-        clock: Clock::since_epoch(0),
+fn total(bank: &Bank) -> u64 {
+    bank.0.lock().unwrap().values().sum()
+}
+
+fn size_of(protocol: ProtocolKind) -> u16 {
+    if protocol.is_byzantine() { 4 } else { 3 }
+}
+
+async fn banks(protocol: ProtocolKind) -> TestCluster<Bank> {
+    TestCluster::start(protocol, size_of(protocol), Bank::default).await.unwrap()
+}
+
+/// The index of a node other than `node`.
+fn other_than(node: usize) -> usize {
+    usize::from(node == 0)
+}
+
+/// Each deposit of 1 returns the new balance, so the outputs are 1, 2, 3, ... exactly if each is applied once.
+async fn counts_exactly(protocol: ProtocolKind) {
+    let (mut cluster, mut balances) = (banks(protocol).await, Vec::new());
+    for _ in 0..2 {
+        let leader = cluster.leader().await.unwrap();
+        let client = cluster.node(other_than(leader)).handle();
+        balances.push(client.propose(deposit(1)).await.unwrap().output);
+        let in_turn = async || [client.propose(deposit(1)).await, client.propose(deposit(1)).await];
+        // The leader dies once it has applied some of the deposits, while others are in flight.
+        let (_, mut applied) = cluster.node(leader).subscribe(|_| ()).await.unwrap();
+        let kill = async {
+            applied.next().await;
+            cluster.kill(leader).await;
+        };
+        let (results, ()) = tokio::join!(join_all((0..40).map(|_| in_turn())), kill);
+        balances.extend(results.into_iter().flatten().map(|result| result.unwrap().output));
+        cluster.restart(leader).await.unwrap();
+    }
+    let leader = cluster.node(cluster.leader().await.unwrap());
+    for node in 0..size_of(protocol).into() {
+        while cluster.node(node).status().await.unwrap().snapshot_index == LogIndex::ZERO {
+            balances.push(leader.propose(deposit(1)).await.unwrap().output);
+        }
+    }
+    let deposits = balances.len() as u64;
+    balances.sort_unstable();
+    assert_eq!(balances, Vec::from_iter(1..=deposits));
+
+    for node in 0..size_of(protocol).into() {
+        cluster.kill(node).await;
+    }
+    for node in 0..size_of(protocol).into() {
+        cluster.restart(node).await.unwrap();
+    }
+    for node in cluster.running() {
+        assert_eq!(node.read(total).await, Ok(deposits), "{}", node.id());
     }
 }
 
-fn proposal(number: u64, payload: Payload) -> Proposal {
-    let (client, number, class) = (ClientId(7), RequestNumber(number), DurabilityClass::Critical);
-    Proposal { client, number, class, tags: Tags::new(), payload: payload.encode() }
+/// Replaces one voter with a new node, which must then serve requests.
+async fn replaces_voter(protocol: ProtocolKind) {
+    let mut cluster = banks(protocol).await;
+    cluster.node(0).propose(deposit(7)).await.unwrap();
+    let (new, old) = (cluster.start_new_node().await.unwrap(), other_than(cluster.leader().await.unwrap()));
+    // On an overloaded machine, the hybrid may switch to PBFT and defer the change.
+    while let Err(error) = cluster.change_voters(&[new], &[old]).await {
+        assert_eq!((protocol, error), (ProtocolKind::Hybrid, RequestError::OutcomeUnknown(UnknownOutcome::TimedOut)));
+    }
+    cluster.kill(old).await;
+    while !cluster.node(new).status().await.unwrap().voters.contains(&cluster.node(new).id()) {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    assert_eq!(cluster.node(new).propose(deposit(1)).await.unwrap().output, 8);
+    let voters = cluster.node(cluster.leader().await.unwrap()).status().await.unwrap().voters;
+    assert!(
+        voters.len() == usize::from(size_of(protocol)) && !voters.contains(&cluster.config(old).node.id),
+        "{voters:?}"
+    );
+    assert_eq!(cluster.change_voters(&[new], &[old]).await, Ok(()), "repeating a change is safe");
 }
 
-fn set(number: u64, value: &str) -> Proposal {
-    let command = Operation::Set { key: "x".into(), value: value.into() }.encode();
-    proposal(number, Payload::Command { session: LogIndex(2), acknowledged: RequestNumber(0), command })
+macro_rules! under_each_protocol {
+    ($($test:ident),*) => {$(
+        mod $test {
+            $crate::node::tests::under_each_protocol!(@ $test: raft Raft, paxos Paxos, pbft Pbft, hotstuff HotStuff, hybrid Hybrid);
+        }
+    )*};
+    (@ $test:ident: $($name:ident $protocol:ident),*) => {$(
+        #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+        async fn $name() {
+            let limit = std::time::Duration::from_secs(300);
+            tokio::time::timeout(limit, super::$test(crate::ProtocolKind::$protocol)).await.expect("the test ends");
+        }
+    )*};
 }
+use under_each_protocol;
 
-/// Opens a session, retrying until the node is the leader.
-async fn opened(node: &Node) -> ProposeResponse {
-    loop {
-        match node.propose(proposal(1, Payload::Open), LONG).await {
-            Ok(placed) => return placed,
-            Err(ProposeError::NotLeader { leader: None }) => tokio::time::sleep(Duration::from_millis(10)).await,
-            Err(other) => panic!("{other}"),
+under_each_protocol!(counts_exactly, replaces_voter);
+
+#[tokio::test]
+async fn read_on_any_node_sees_completed_proposal() {
+    for protocol in [ProtocolKind::Raft, ProtocolKind::Paxos] {
+        let cluster = banks(protocol).await;
+        for round in 0..12 {
+            let applied = cluster.node(round % 3).propose(deposit(1)).await.unwrap();
+            assert!(applied.term > Term(0));
+            assert_eq!(cluster.node((round + 1) % 3).read(total).await, Ok(applied.output), "{protocol}");
         }
     }
 }
 
 #[tokio::test]
-async fn proposal_returns_position_and_calls_hooks() {
-    let (store, hook_log) = (MemoryStore::formatted(9, N1, &[N1]), HookLog::default());
-    let node = start(1, &store, &hook_log);
-    let placed = opened(&node).await;
-    assert_eq!((placed.index, placed.term), (LogIndex(2), Term(1)));
-    let placed = node.propose(set(2, "1"), LONG).await.expect("the node is the leader");
-    assert_eq!((placed.index, placed.term), (LogIndex(3), Term(1)));
-    let response = placed.result.as_deref().and_then(SessionResponse::decode);
-    assert!(matches!(response, Some(SessionResponse::Result(_))), "{response:?}");
-    let hook_log = hook_log.all();
-    for message in ["Leader in t1", "led by Some(NodeId(1))", "committed 2 to 3", "applied 2 to 3"] {
-        assert_eq!(hook_log.iter().filter(|hook_log| *hook_log == message).count(), 1, "{message}: {hook_log:?}");
+async fn request_without_quorum_is_rejected_unless_it_reached_a_log() {
+    let mut cluster = banks(ProtocolKind::Raft).await;
+    cluster.node(0).propose(deposit(1)).await.unwrap();
+    cluster.kill(1).await;
+    cluster.kill(2).await;
+    let lone = cluster.node(0).with_timeout(Duration::from_millis(50));
+    while lone.status().await.unwrap().leader.is_some() {
+        tokio::time::sleep(Duration::from_millis(10)).await;
     }
+    let lone = lone.with_timeout(Duration::from_secs(1));
+    assert_eq!(lone.propose(deposit(100)).await, Err(Rejection::Unavailable.into()));
+    assert_eq!(lone.read(total).await, Err(Rejection::Unavailable));
+    assert!(lone.read_stale(total).await.is_ok());
+    cluster.restart(1).await.unwrap();
+    assert_eq!(cluster.node(0).propose(deposit(1)).await.unwrap().output, 2, "a rejected command is never applied");
+
+    // Any replica may have received a Byzantine node's request.
+    let mut cluster = banks(ProtocolKind::Pbft).await;
+    cluster.node(0).propose(deposit(1)).await.unwrap();
+    cluster.kill(2).await;
+    cluster.kill(3).await;
+    let result = cluster.node(0).with_timeout(Duration::from_millis(200)).propose(deposit(1)).await;
+    assert_eq!(result, Err(RequestError::OutcomeUnknown(UnknownOutcome::TimedOut)));
 }
 
 #[tokio::test]
-async fn leaderless_node_rejects_and_paused_node_times_out() {
-    let (store, hook_log) = (MemoryStore::formatted(9, N1, &[N1, NodeId(2)]), HookLog::default());
-    let node = start(2, &store, &hook_log);
-    let rejected = node.propose(set(1, "1"), LONG).await.expect_err("there is no leader");
-    assert_eq!(rejected, ProposeError::NotLeader { leader: None });
-    assert!(rejected.is_rejection());
-    assert!(node.set_paused(true).await);
-    let late = node.propose(set(2, "1"), Duration::from_millis(20)).await.expect_err("the node is paused");
-    assert_eq!(late, ProposeError::TimedOut);
-    assert!(!late.is_rejection(), "the command may still commit");
+async fn subscription_continues_from_state_and_ends_at_shutdown() {
+    let mut cluster = banks(ProtocolKind::Raft).await;
+    cluster.node(0).propose(deposit(5)).await.unwrap();
+    cluster.node(1).read(total).await.unwrap();
+    let (before, mut updates) = cluster.node(1).subscribe(total).await.unwrap();
+    let applied = cluster.node(2).propose(deposit(2)).await.unwrap();
+    let Some(Ok(Update::Applied { context, command, output })) = updates.next().await else { panic!("no update") };
+    assert_eq!((before, command, output), (5, deposit(2), 7));
+    assert!(context.index <= applied.index && context.unix_time() > Duration::from_secs(1_700_000_000));
+
+    let handle = cluster.node(1).handle();
+    cluster.take(1).unwrap().shutdown().await;
+    assert!(updates.next().await.is_none());
+    assert_eq!(handle.propose(deposit(1)).await, Err(Rejection::Stopped("it was shut down".into()).into()));
+}
+
+/// HotStuff knows a leader in every view, so only the missing reports reveal that the node is alone.
+#[tokio::test]
+async fn subscription_reports_stall_and_continues() {
+    let stalls = async |protocol| {
+        let mut cluster = banks(protocol).await;
+        let others = 1..usize::from(size_of(protocol));
+        for node in others.clone() {
+            cluster.kill(node).await;
+        }
+        let ((), mut updates) = cluster.node(0).subscribe(|_| ()).await.unwrap();
+        let first = tokio::time::timeout(Duration::from_secs(60), updates.next()).await.unwrap();
+        assert!(matches!(first, Some(Err(SubscriptionError::Stalled(crate::Stall::NoQuorum)))), "{first:?}");
+        assert_eq!(cluster.node(0).status().await.unwrap().stall, Some(crate::Stall::NoQuorum));
+        for node in others {
+            cluster.restart(node).await.unwrap();
+        }
+        cluster.node(0).propose(deposit(2)).await.unwrap();
+        while !matches!(updates.next().await.unwrap(), Ok(Update::Applied { output: 2, .. })) {}
+    };
+    tokio::join!(stalls(ProtocolKind::Raft), stalls(ProtocolKind::HotStuff));
 }
 
 #[tokio::test]
-async fn graceful_stop_persists_all_writes() {
-    let (store, hook_log) = (MemoryStore::formatted(9, N1, &[N1]), HookLog::default());
-    let node = start(1, &store, &hook_log);
-    opened(&node).await;
-    node.propose(set(2, "1"), LONG).await.expect("the node is the leader");
-    tokio::time::timeout(LONG, node.stop()).await.expect("a lone leader stops at once");
-    assert_eq!(store.image().last_index(), LogIndex(3));
-    let again = start(1, &store, &HookLog::default());
-    let placed = loop {
-        match again.propose(set(2, "1"), LONG).await {
-            Err(ProposeError::NotLeader { .. }) => tokio::time::sleep(Duration::from_millis(10)).await,
-            placed => break placed.expect("the node is the leader"),
+async fn subscriber_that_falls_behind_gets_an_error() {
+    let (subscribers, mut observer) = super::Subscribers::new();
+    let mut updates = crate::Subscription::<Bank>::new(&subscribers);
+    for _ in 0..1 << 20 {
+        observer(quorumscope_core::machine::user::StateChange::Restored);
+    }
+    let last = loop {
+        match updates.next().await {
+            Some(Ok(Update::Restored)) => {}
+            other => break other,
         }
     };
-    assert_eq!((placed.index, placed.term), (LogIndex(5), Term(2)));
-    again.kill().await;
+    assert!(matches!(last, Some(Err(SubscriptionError::Lagged))) && updates.next().await.is_none(), "{last:?}");
 }
 
-/// A full disk also triggers a snapshot, to compact the log.
 #[tokio::test]
-async fn full_disk_rejects_sets_but_accepts_deletes() {
-    let store = MemoryStore::formatted(9, N1, &[N1]);
-    let node = start(1, &store, &HookLog::default());
-    opened(&node).await;
-    store.disk().set_faults(DiskFaults { full: true, ..DiskFaults::default() });
-    let set = Operation::Set { key: "x".into(), value: "1".into() };
-    assert_eq!(node.execute(set, None).await, Err(ProposeError::DiskFull));
-    node.execute(Operation::Delete { key: "x".into() }, None).await.expect("a delete frees space");
-    let compacted = async {
-        while store.image().snapshot.is_none() {
-            tokio::time::sleep(Duration::from_millis(10)).await;
+async fn node_built_in_code_calls_hooks_and_survives_panic_in_read() {
+    struct Roles(tokio::sync::watch::Sender<Role>);
+
+    impl Hooks for Roles {
+        fn on_state(&mut self, role: Role, _: Term) {
+            self.0.send_replace(role);
         }
-    };
-    tokio::time::timeout(LONG, compacted).await.expect("a snapshot");
-}
-
-/// A store that accepts `writes_left` writes. The next write blocks until `resume` is signalled and then fails.
-struct FailingStore {
-    image: DiskImage<HardState>,
-    writes_left: u32,
-    resume: std::sync::mpsc::Receiver<()>,
-}
-
-impl Store<HardState> for FailingStore {
-    fn open(&mut self) -> Result<DiskImage<HardState>, StoreError> {
-        Ok(self.image.clone())
     }
 
-    fn disk(&self) -> Disk {
-        Disk::default()
-    }
+    let dir = tempfile::tempdir().unwrap();
+    let plan = crate::ClusterPlan { nodes: 1, ..Default::default() };
+    let mut config = crate::Config::generate(dir.path(), &plan).unwrap().remove(0);
+    config.node.listen_peer.set_port(0);
+    config.node.segment_bytes = Some(1 << 20);
+    Node::<Bank>::init(&config).unwrap();
+    let (roles, mut role) = tokio::sync::watch::channel(Role::Follower);
+    let node = Node::start_with_hooks(config, Bank::default, Roles(roles)).await.unwrap();
+    role.wait_for(|role| *role == Role::Leader).await.unwrap();
 
-    fn write(&mut self, batch: &[Write<HardState>]) -> Result<(), StoreError> {
-        for write in batch {
-            if self.writes_left == 0 {
-                let _ = self.resume.recv();
-                return Err(FULL.into());
-            }
-            self.writes_left -= 1;
-            self.image.apply(write)?;
-        }
-        Ok(())
-    }
-}
-
-const FULL: LogGap = LogGap { expected: LogIndex(3), found: LogIndex(9) };
-
-/// A full disk or a failed fsync must not be mistaken for success. Pending requests fail without a timeout.
-#[tokio::test]
-async fn store_failure_fails_pending_requests_immediately() {
-    let (go_on, waits) = std::sync::mpsc::channel();
-    let image = DiskImage::formatted(9, N1, Membership::of(vec![N1]));
-    // Three writes succeed: the term and vote, the leader's first entry, and the session.
-    let store = FailingStore { image, writes_left: 3, resume: waits };
-    let node = Node::start(settings(1), store).expect("a formatted store");
-    opened(&node).await;
-    let (first, second, ()) = tokio::join!(node.propose(set(2, "1"), LONG), node.propose(set(3, "2"), LONG), async {
-        // Wait until both proposals are in flight to the store.
-        while node.report().await.is_none_or(|report| report.log.len() < 4) {
-            tokio::time::sleep(Duration::from_millis(1)).await;
-        }
-        go_on.send(()).unwrap();
-    });
-    let failed = ProposeError::Storage(FULL.into());
-    assert_eq!((first, second), (Err(failed.clone()), Err(failed.clone())));
-    assert_eq!(node.propose(set(4, "3"), LONG).await, Err(failed.clone()), "later requests fail too");
-    assert!(!failed.is_rejection());
-    assert!(node.failure().await.starts_with("the store failed"));
-    assert!(failed.to_string().contains("(the write starts at index 9"), "{failed}");
-}
-
-#[tokio::test]
-async fn start_rejects_invalid_settings() {
-    let mut settings = settings(1);
-    settings.config.heartbeat = settings.config.election_timeout.0;
-    let rejected =
-        Node::start(settings, MemoryStore::formatted(9, N1, &[N1])).expect_err("a heartbeat that is too long");
-    assert!(matches!(rejected, StartError::Config(ConfigError::Heartbeat { .. })), "{rejected}");
-}
-
-/// The store's membership takes precedence, and the hooks report that the settings differ.
-#[tokio::test]
-async fn stored_voters_override_settings_with_warning() {
-    let (store, hook_log) = (MemoryStore::formatted(9, N1, &[N1]), HookLog::default());
-    let node = start(3, &store, &hook_log);
-    opened(&node).await; // Succeeds because the store lists n1 as the only voter.
-    let message = "the settings list the voters n1, n2, n3, but the store was created with n1: using the stored voters; \
-                to change the membership, send a request to the leader";
-    assert_eq!(hook_log.all().first().map(String::as_str), Some(message));
-    node.kill().await;
-    let hook_log = HookLog::default();
-    start(1, &store, &hook_log).kill().await;
-    assert!(hook_log.all().iter().all(|message| !message.contains("settings")));
+    let handle = node.handle();
+    assert!(tokio::spawn(async move { handle.read(|_| panic!("a bug")).await }).await.unwrap_err().is_panic());
+    assert_eq!(node.propose(deposit(3)).await.unwrap().output, 3);
+    assert_eq!(node.status().await.unwrap().leader, Some(NodeId(1)));
 }

@@ -33,11 +33,15 @@ impl Clock {
     }
 
     /// Counts global time from another epoch. The agreed wall time is kept.
-    pub(crate) fn set_epoch(&mut self, epoch_unix_us: u64) {
+    pub fn set_epoch(&mut self, epoch_unix_us: u64) {
         *self = Self { agreed: self.agreed, ..Self::since_epoch(epoch_unix_us) };
     }
 
-    pub(crate) fn follow(&mut self, agreed: AgreedTime) {
+    pub(crate) fn agreed(&self) -> AgreedTime {
+        self.agreed
+    }
+
+    pub fn follow(&mut self, agreed: AgreedTime) {
         self.agreed = agreed;
     }
 
@@ -48,7 +52,7 @@ impl Clock {
     }
 
     /// Converts a monotonic reading to microseconds since the Unix epoch.
-    pub(crate) fn unix_us(&self, mono: MonoTime) -> u64 {
+    pub fn unix_us(&self, mono: MonoTime) -> u64 {
         self.epoch_unix_us.saturating_add(self.global(mono).0)
     }
 
@@ -70,7 +74,7 @@ impl executor::Clock for Clock {
 }
 
 /// Reads the local clocks, without adjusting them to the cluster's time.
-pub(crate) fn local_now() -> Now {
+pub fn local_now() -> Now {
     Now { mono: mono(), wall: WallTime(unix_now_us()) }
 }
 
@@ -82,7 +86,7 @@ pub fn unix_now_us() -> u64 {
 }
 
 /// The CPU time of the calling thread. Zero on systems without such a clock.
-pub(crate) fn thread_time() -> Duration {
+pub fn thread_time() -> Duration {
     #[cfg(unix)]
     return rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime).try_into().unwrap_or_default();
     #[cfg(not(unix))]

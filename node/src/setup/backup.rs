@@ -24,7 +24,7 @@ const MAGIC: &[u8; 8] = b"QSBACKUP";
 const CHECKSUM_BYTES: usize = 32;
 
 /// A restored cluster's log starts this far above the backup's index, so that no index that a client saw is reused.
-pub(crate) const RESTORE_INDEX_GAP: u64 = 1 << 32;
+pub const RESTORE_INDEX_GAP: u64 = 1 << 32;
 
 /// The layout of the body after the cluster kind. Its byte is also the version: a new encoding takes unused values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,7 +5,6 @@
 //! `docs/reference/node-configuration.md` lists every key.
 
 mod check;
-mod genesis;
 mod ignored;
 mod read;
 mod regions;
@@ -19,17 +18,18 @@ use std::time::Duration;
 
 use quorumscope_core::crypto::PublicKey;
 use quorumscope_core::protocols::raft::Profile;
-use quorumscope_core::types::NodeId;
+use quorumscope_core::types::{NodeId, TimeDelta, WallTime};
 use serde::Deserialize;
 use strum::{Display, IntoStaticStr};
 
 use crate::setup::secret::SecretKey;
 use crate::setup::token::{self, Operation};
+pub use check::MAX_SHARDS;
 pub(crate) use check::{MAX_LATENCY, MAX_ZONE_BYTES, check_shards};
-pub(crate) use genesis::{applicant, zone};
 use read::Source;
 pub use regions::Regions;
-pub(crate) use values::url as base_url;
+#[doc(hidden)]
+pub use values::url as base_url;
 pub use values::{parse_duration, split_address};
 
 /// An invalid configuration. The message gives the file and line, or the environment variable, and suggests a fix.
@@ -63,6 +63,9 @@ pub struct NodeConfig {
     pub relay: Relay,
     #[serde(skip, default = "SecretKey::unset")]
     secret: SecretKey,
+    /// The name of the application's state machine. `None` for the built-in servers.
+    #[serde(skip)]
+    pub(crate) state_machine: Option<&'static str>,
 }
 
 /// The `[cluster]` section.
@@ -327,14 +330,25 @@ impl NodeConfig {
         Ok(config)
     }
 
+    /// Checks a configuration that was changed after it was loaded.
+    pub(crate) fn check(&self) -> Result<(), ConfigError> {
+        check::all(self).map_err(|(place, problem)| ConfigError { place, problem })
+    }
+
     /// The node's Ed25519 secret key, used for both TLS and signing.
     #[must_use]
     pub fn secret(&self) -> [u8; 32] {
         self.secret.bytes()
     }
 
+    /// Names the protocol and the application's state machine. A store and all peers must have the same name.
+    pub(crate) fn service_name(&self) -> String {
+        let protocol = self.cluster.protocol;
+        self.state_machine.map_or_else(|| protocol.to_string(), |name| format!("{protocol} `{name}`"))
+    }
+
     /// The highest disk format that both this release and `node.max_format` allow.
-    pub(crate) fn offered_format(&self) -> u8 {
+    pub fn offered_format(&self) -> u8 {
         self.node.max_format.unwrap_or(u8::MAX).min(crate::storage::disk::NEWEST_FORMAT)
     }
 
@@ -349,6 +363,12 @@ impl Cluster {
     pub fn revision_floor(&self) -> u64 {
         // Cap the value, so that a clock far in the future cannot exhaust the integers that JSON represents exactly.
         self.restored_us.unwrap_or(0).min(1 << 52)
+    }
+
+    /// How far a restore moves log time back from `saved`, the backup's log time, to start at the time of the restore.
+    #[must_use]
+    pub fn restore_rewind(&self, saved: WallTime) -> TimeDelta {
+        self.restored_us.map_or(TimeDelta(0), |restored| saved - WallTime(restored))
     }
 
     /// Returns the member with this ID.

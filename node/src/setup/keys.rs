@@ -20,7 +20,8 @@ use tokio_rustls::rustls::pki_types::ServerName;
 
 use crate::os::entropy::EntropyError;
 use crate::setup::config::{
-    Capacity, Cluster, ConfigError, MAX_LATENCY, MAX_ZONE_BYTES, Member, ProtocolKind, Regions, Role, split_address,
+    Capacity, Cluster, ConfigError, MAX_LATENCY, MAX_ZONE_BYTES, Member, NodeConfig, ProtocolKind, Regions, Role,
+    split_address,
 };
 pub use crate::setup::secret::{KeyFileError, SecretKey, verify};
 use crate::setup::token::{Capability, MAX_TOKEN_BYTES, Operation};
@@ -62,6 +63,7 @@ pub struct ClusterPlan {
 
 /// An error generating or reading a cluster's files.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum KeysError {
     /// Invalid input. The message describes what is expected.
     #[error("{0}")]
@@ -275,6 +277,29 @@ pub fn add(dir: &Path, host: Option<&str>, zone: Option<&str>, region: Option<&s
         files::replace(&client, &text.replacen("\"]\n", &format!("\", \"{}\"]\n", member.api), 1))?;
     }
     Ok(path)
+}
+
+impl NodeConfig {
+    /// Creates a new cluster's keys, certificates and configuration files in `dir`, as `quorumscope config generate`
+    /// does, and returns each node's configuration.
+    ///
+    /// The subdirectory `nK` has everything that node K needs. Keep the other files away from the nodes.
+    ///
+    /// # Errors
+    /// Fails if the plan is invalid, or if a file already exists or cannot be written.
+    pub fn generate(dir: impl AsRef<Path>, plan: &ClusterPlan) -> Result<Vec<Self>, KeysError> {
+        generate(dir.as_ref(), plan)?.into_iter().map(|file| Ok(Self::load_with(file, [])?)).collect()
+    }
+
+    /// Creates the files of one more node in a directory from [`Self::generate`], and returns its configuration.
+    ///
+    /// `host` is the name or address that peers connect to. It may be omitted if all nodes share one host.
+    ///
+    /// # Errors
+    /// Fails if `dir` holds no cluster, the host is invalid, or a file cannot be written.
+    pub fn add_node(dir: impl AsRef<Path>, host: Option<&str>) -> Result<Self, KeysError> {
+        Ok(Self::load_with(add(dir.as_ref(), host, None, None)?, [])?)
+    }
 }
 
 /// The client configuration in `dir` for this node's federation: `client.toml`, or `client-REGION.toml` for a region.

@@ -78,7 +78,7 @@ impl fmt::Display for ClusterKind {
 
 impl Cluster {
     /// Whether `node` is in the initial membership.
-    pub(crate) fn is_initial_member(&self, node: NodeId) -> bool {
+    pub fn is_initial_member(&self, node: NodeId) -> bool {
         self.member(node).is_some_and(|member| member.role != Role::Joining)
     }
 

@@ -5,6 +5,6 @@ pub mod backup;
 pub mod config;
 pub mod keys;
 pub mod kind;
-pub(crate) mod secret;
+pub mod secret;
 pub mod tls;
 pub mod token;

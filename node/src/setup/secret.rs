@@ -72,7 +72,7 @@ impl SecretKey {
         Self::from_bytes([0; 32])
     }
 
-    pub(crate) fn bytes(&self) -> [u8; 32] {
+    pub fn bytes(&self) -> [u8; 32] {
         self.0.to_bytes()
     }
 

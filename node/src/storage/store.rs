@@ -3,7 +3,7 @@
 //! A store accepts batches of writes in ticket order. A batch is durable when the call returns. If a write fails, the
 //! node stops instead of retrying, because the disk's contents are unknown after a failed sync.
 //!
-//! [`MemoryStore`] survives a node restart but not a process exit. [`DiskStore`](crate::DiskStore)
+//! [`MemoryStore`] survives a node restart but not a process exit. [`DiskStore`](super::disk::DiskStore)
 //! survives a power loss.
 
 use std::sync::{Arc, Mutex};
@@ -50,8 +50,31 @@ pub trait Store<H>: Send + 'static {
     fn disk(&self) -> Disk;
 }
 
+impl<H: 'static> Store<H> for Box<dyn Store<H>> {
+    fn open(&mut self) -> Result<DiskImage<H>, StoreError> {
+        (**self).open()
+    }
+
+    fn write(&mut self, batch: &[Write<H>]) -> Result<(), StoreError> {
+        (**self).write(batch)
+    }
+
+    fn idle(&mut self) -> Result<(), StoreError> {
+        (**self).idle()
+    }
+
+    fn set_format(&mut self, level: u8) -> Result<(), StoreError> {
+        (**self).set_format(level)
+    }
+
+    fn disk(&self) -> Disk {
+        (**self).disk()
+    }
+}
+
 /// A storage error. How to recover from [data loss](Self::is_loss) depends on the kind of cluster.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum StoreError {
     /// A write would leave a gap in the log.
     #[error(transparent)]
@@ -195,7 +218,7 @@ impl<H: Hard + Send + 'static> Store<H> for MemoryStore<H> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::DiskFaults;
+    use crate::storage::disk::DiskFaults;
     use quorumscope_core::protocols::raft::HardState;
     use quorumscope_core::types::Term;
 

@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 
 use quorumscope_core::executor::{FrozenState, LogApplier};
 use quorumscope_core::machine::stream::Stream;
-use quorumscope_core::snapshot::TakenSnapshot;
+use quorumscope_core::snapshot::{Blob, TakenSnapshot};
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::{Digest, LogIndex, MonoTime, WriteId};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 use super::disk::Disk;
 use super::store::{Store, StoreError};
@@ -25,7 +25,7 @@ const IDLE_AFTER: Duration = Duration::from_millis(100);
 const SLOW_SYNC: Duration = Duration::from_millis(100);
 
 /// The disk counts as slow once a write has waited this long.
-pub(crate) const SLOW_DISK: Duration = Duration::from_micros(quorumscope_federation::process::SLOW_DISK.0);
+pub const SLOW_DISK: Duration = Duration::from_secs(1);
 
 /// The node stops if more writes than this are queued. The protocols' windows keep a healthy disk far below the limit.
 const MAX_QUEUED_WRITES: usize = 65_536;
@@ -66,15 +66,20 @@ struct Queue<H> {
 }
 
 impl<H: Send + 'static> Writer<H> {
-    /// Starts the thread. The channel closes once the thread has released the store.
-    pub(crate) fn start(store: impl Store<H>) -> std::io::Result<(Self, watch::Receiver<WriteProgress>)> {
+    /// Starts the thread, which signals `wakeup` after each report. The channel closes once the thread has released
+    /// the store.
+    pub(crate) fn start(
+        store: impl Store<H>,
+        wakeup: Arc<Notify>,
+    ) -> std::io::Result<(Self, watch::Receiver<WriteProgress>)> {
         let queue = Mutex::new(Queue { writes: Vec::new(), format: None, closed: false });
         let shared = Arc::new(Shared { queue, changed: Condvar::new() });
         let (report, written) = watch::channel(WriteProgress::default());
         let writer = Self { shared: Arc::clone(&shared), disk: store.disk(), unwritten: VecDeque::new() };
         std::thread::Builder::new().name("writer".into()).spawn(move || {
-            if let Err(error) = shared.write_batches(store, &report) {
+            if let Err(error) = shared.write_batches(store, &report, &wakeup) {
                 report.send_modify(|written| written.failed = Some(error));
+                wakeup.notify_one();
             }
         })?;
         Ok((writer, written))
@@ -137,7 +142,12 @@ impl<H> Drop for Writer<H> {
 }
 
 impl<H> Shared<H> {
-    fn write_batches(&self, mut store: impl Store<H>, report: &watch::Sender<WriteProgress>) -> Result<(), StoreError> {
+    fn write_batches(
+        &self,
+        mut store: impl Store<H>,
+        report: &watch::Sender<WriteProgress>,
+        wakeup: &Notify,
+    ) -> Result<(), StoreError> {
         let mut batch = Vec::new();
         loop {
             let is_empty = |queue: &mut Queue<H>| queue.writes.is_empty() && queue.format.is_none() && !queue.closed;
@@ -161,6 +171,7 @@ impl<H> Shared<H> {
                         tracing::warn!(took = ?began.elapsed(), "slow sync");
                     }
                     report.send_modify(|written| written.through = Some(write_id));
+                    wakeup.notify_one();
                     batch.clear();
                 }
                 None => store.idle()?,
@@ -172,15 +183,19 @@ impl<H> Shared<H> {
 /// Builds a snapshot and stages its file. Blocks, so call it on a background thread. An error is fatal to the node.
 ///
 /// Returns `None` if the file does not fit. The caller then retries with a newer state, which deletes may have shrunk.
-/// A Byzantine checkpoint must capture `exactly` this state, so it waits for space instead.
 pub(crate) fn make_snapshot<M: LogApplier>(
     state: FrozenState<M>,
     blank: M,
     disk: &Disk,
-    exactly: bool,
 ) -> Result<Option<TakenSnapshot>, String> {
-    let staged = state.stream(blank, |index, digest, write| stage_snapshot(index, digest, &write, disk, exactly));
+    let staged = state.stream(blank, |index, digest, write| stage_snapshot(index, digest, &write, disk));
     staged.map_err(|_| "the latest snapshot can be decoded")?
+}
+
+/// Like [`make_snapshot`], for a Byzantine replica's checkpoint in memory. Returns whether the file fits.
+pub(crate) fn stage_checkpoint(index: LogIndex, digest: Digest, data: &Blob, disk: &Disk) -> Result<bool, String> {
+    let write: Stream<'_> = Box::new(|out| data.write_to(out));
+    Ok(stage_snapshot(index, digest, &write, disk)?.is_some())
 }
 
 fn stage_snapshot(
@@ -188,22 +203,17 @@ fn stage_snapshot(
     digest: Digest,
     write: &Stream<'_>,
     disk: &Disk,
-    exactly: bool,
 ) -> Result<Option<TakenSnapshot>, String> {
-    loop {
-        match disk.stage_snapshot(index, digest, write) {
-            Ok(data) => return Ok(Some(TakenSnapshot { index, digest, data, hash: None })),
-            Err(StoreError::Full(error)) => tracing::debug!(error, "a snapshot waits for room"),
-            Err(error) => return Err(format!("the store failed: {error}")),
-        }
-        let began = Instant::now();
-        while began.elapsed() < SNAPSHOT_RETRY_DELAY && !disk.is_abandoned() {
-            std::thread::sleep(IDLE_AFTER);
-        }
-        if !exactly || disk.is_abandoned() {
-            return Ok(None);
-        }
+    match disk.stage_snapshot(index, digest, write) {
+        Ok(data) => return Ok(Some(TakenSnapshot { index, digest, data })),
+        Err(StoreError::Full(error)) => tracing::debug!(error, "a snapshot waits for room"),
+        Err(error) => return Err(format!("the store failed: {error}")),
     }
+    let began = Instant::now();
+    while began.elapsed() < SNAPSHOT_RETRY_DELAY && !disk.is_abandoned() {
+        std::thread::sleep(IDLE_AFTER);
+    }
+    Ok(None)
 }
 
 fn batch_length<H>(writes: &[Write<H>]) -> usize {

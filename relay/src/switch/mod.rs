@@ -89,15 +89,24 @@ impl Switch {
         true
     }
 
-    /// Returns the switch's metrics in the Prometheus text format.
-    pub(crate) fn metrics(&self) -> String {
+    pub(crate) fn max_connections(&self) -> usize {
+        self.settings.max_connections
+    }
+
+    /// Returns the switch's metrics in the Prometheus text format. `connections` counts all of the relay's sockets.
+    pub(crate) fn metrics(&self, connections: usize) -> String {
         let Counters { frames, bytes, dropped, rejected: refused } = &self.counters;
-        let connections = self.settings.max_connections - self.permits.available_permits();
+        let websockets = self.settings.max_connections - self.permits.available_permits();
         let gauge = |value: usize| ConstGauge::new(value as u64);
         // The registry appends a full stop to each help text, and `_total` to each counter's name.
         let mut registry = Registry::with_prefix("quorumscope_relay");
-        registry.register("connections", "Open connections", gauge(connections));
-        registry.register("max_connections", "The limit on connections", gauge(self.settings.max_connections));
+        registry.register("connections", "Open connections, including HTTP connections", gauge(connections));
+        registry.register("websockets", "Open WebSockets of participants", gauge(websockets));
+        registry.register(
+            "max_connections",
+            "The limit on WebSockets of participants",
+            gauge(self.settings.max_connections),
+        );
         registry.register("rooms", "Rooms with a participant on this relay", gauge(self.rooms().len()));
         registry.register("healthy", "0 while NATS is not connected", gauge(self.is_linked().into()));
         registry.register("frames", "Frames queued for participants", frames.clone());

@@ -46,6 +46,8 @@ mod median;
 #[cfg(feature = "peers")]
 mod omni;
 mod ours;
+#[cfg(not(target_arch = "wasm32"))]
+pub mod plot;
 #[cfg(feature = "peers")]
 mod raft_io;
 #[cfg(feature = "peers")]

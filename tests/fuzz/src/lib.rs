@@ -362,6 +362,8 @@ impl Node {
                     }
                     Effect::Fatal(_) => self.halted = true,
                     Effect::Send { .. }
+                    | Effect::Checkpoint { .. }
+                    | Effect::Stage(_)
                     | Effect::Respond { .. }
                     | Effect::RespondToOperator(_)
                     | Effect::Read { .. }

@@ -102,6 +102,13 @@ impl fmt::Display for Report {
         } else {
             (format!("{rounds} rounds in {seconds} s, with {moves} moves of ranges"), "in order for each key")
         };
+        // Sharded nodes do not log their snapshots.
+        let snapshots = match moves {
+            0 => {
+                format!("The nodes made {snapshots_made} snapshots and installed {snapshots_installed} from a peer.\n")
+            }
+            _ => String::new(),
+        };
         write!(
             formatter,
             "| all | {all}\n\n\
@@ -112,7 +119,7 @@ impl fmt::Display for Report {
              {rounds}.\n\
              {clients} clients raised the counter {raised} times and got 412 {rejected} times. The count is exact.\n\
              The watcher saw all {changes} changes once and {order}, over {streams} streams.\n\
-             The nodes made {snapshots_made} snapshots and installed {snapshots_installed} from a peer.\n\
+             {snapshots}\
              Every node holds all {unique_keys} acknowledged unique keys. No node exited by itself."
         )
     }

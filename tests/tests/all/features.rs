@@ -6,7 +6,7 @@
 use std::path::PathBuf;
 
 use quorumscope_core::entry::DurabilityClass;
-use quorumscope_core::machine::StateMachine as _;
+use quorumscope_core::machine::RawStateMachine as _;
 use quorumscope_core::machine::any::AnyCommand;
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::protocol::ReadConsistency;

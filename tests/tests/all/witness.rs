@@ -38,12 +38,14 @@ fn masks(rule: Rule) -> &'static [Rule] {
         Rule::HotStuffSafeNode | Rule::HotStuffVoteOncePerView | Rule::HotStuffPersistBeforeVote => {
             &[Rule::HotStuffTimeoutCertificates]
         }
+        // A replica that skips a dead leader does not wait for the timeout.
+        Rule::HotStuffTimerIsCapped => &[Rule::HotStuffSkipFaultyLeader],
         _ => &[],
     }
 }
 
 /// Rules without a witness, each with the test in `core` that covers it. `docs/reference/rules.md` gives the reasons.
-const IN_CORE_ALONE: [(Rule, &str); 10] = [
+const IN_CORE_ALONE: [(Rule, &str); 11] = [
     (Rule::HotStuffVotesInTimeouts, "votes_in_timeouts_complete_silent_leaders_qc"),
     (Rule::PbftNullRequests, "new_view_fills_gaps_with_null_requests"),
     (Rule::HybridCommitOwnTerm, "older_term_certificate_does_not_commit_directly"),
@@ -52,6 +54,7 @@ const IN_CORE_ALONE: [(Rule, &str); 10] = [
     (Rule::HybridDwellDoubles, "second_dwell_time_is_doubled"),
     (Rule::HybridConvictedNeverLeads, "convicted_replica_never_leads"),
     (Rule::HybridWishesOfSeveral, "wishes_of_one_byzantine_replica_are_ignored"),
+    (Rule::HybridKeepTimeout, "hybrid_keeps_timeout_on_slow_links"),
     (Rule::EpochChangeByOperatorOnly, "operator_rule_blocks_client_membership_change"),
     (Rule::EpochLinkOfQuorum, "epoch_proof_requires_quorum_of_old_voters"),
 ];

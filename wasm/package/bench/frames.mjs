@@ -85,7 +85,7 @@ async function measure({ old, rounds, frames, cases }) {
   try {
     for (const [scenario, view] of cases) {
       // Links are backward compatible but not forward compatible, so the old build creates the link.
-      const link = await visit(browser, oldSite ? `${oldSite.url}/` : `${site.url}/#laboratory`, choose(scenario, view));
+      const link = await visit(browser, `${(oldSite || site).url}/#laboratory`, choose(scenario, view));
       const pair = await visit(browser, `${site.url}/${link}`, double);
       const variants = [["one", `${site.url}/${link}`, 1], ["two", `${site.url}/${pair}`, 2]];
       if (oldSite) variants.unshift(["old", `${oldSite.url}/${link}`, 1]);

@@ -180,7 +180,9 @@ fn of_node(id: NodeId, props: &Props) -> Html {
 fn attack_rows(lies: &AttackState, props: &Props) -> Html {
     let known = view_model::attacks(&props.view);
     let words = |name: &String| {
-        known.iter().find(|(known, _)| known == name).map_or_else(String::new, |(_, words)| (*words).into())
+        // A delay may follow the attack's name.
+        let name = name.split(' ').next().unwrap_or_default();
+        known.iter().find(|(known, _)| *known == name).map_or_else(String::new, |(_, words)| (*words).into())
     };
     html! {
         <span data-testid="lies">

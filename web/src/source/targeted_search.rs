@@ -25,7 +25,7 @@ const TRYING_EVENTS: u64 = 1_000_000;
 const SHRINKING_EVENTS: u64 = 1_500_000;
 
 /// The rules that have no witness scenario. `docs/reference/rules.md` explains why.
-const WITHOUT_WITNESS: [Rule; 10] = [
+const WITHOUT_WITNESS: [Rule; 11] = [
     Rule::HotStuffVotesInTimeouts,
     Rule::PbftNullRequests,
     Rule::HybridCommitOwnTerm,
@@ -34,6 +34,7 @@ const WITHOUT_WITNESS: [Rule; 10] = [
     Rule::HybridDwellDoubles,
     Rule::HybridConvictedNeverLeads,
     Rule::HybridWishesOfSeveral,
+    Rule::HybridKeepTimeout,
     Rule::EpochChangeByOperatorOnly,
     Rule::EpochLinkOfQuorum,
 ];

@@ -9,7 +9,7 @@ use anyhow::Result;
 use hyper::StatusCode;
 use hyper::header::{CACHE_CONTROL, HeaderValue};
 use hyper::server::conn::http1;
-use hyper_util::rt::TokioIo;
+use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::oneshot;
@@ -56,8 +56,11 @@ impl StaticServer {
                     continue;
                 };
                 // Without keep-alive, a browser moves on to the native server with its next connection.
-                let connection =
-                    http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), service.clone());
+                // The timer enables hyper's timeout for a connection that sends no request.
+                let connection = http1::Builder::new()
+                    .timer(TokioTimer::new())
+                    .keep_alive(false)
+                    .serve_connection(TokioIo::new(stream), service.clone());
                 tokio::spawn(connection);
             }
         });

@@ -2,8 +2,8 @@
 
 use std::time::Instant;
 
-use quorumscope_node::api::client::Client;
-use quorumscope_node::backup::groups::{GroupsBackup, Level};
+use quorumscope_server::api::client::Client;
+use quorumscope_server::backup::groups::{GroupsBackup, Level};
 use serde_json::Value;
 
 use super::names;

@@ -4,7 +4,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use quorumscope_node::api::client::{Entry, WatchEvent, WatchEventKind};
+use quorumscope_server::api::client::{Entry, WatchEvent, WatchEventKind};
 use serde_json::{Value, json};
 
 use crate::report::Output;

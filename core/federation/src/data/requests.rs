@@ -38,6 +38,7 @@ mod tests {
     use super::*;
     use crate::agent::WriteSet;
     use crate::data::{Command, DataGroup, Operation, Outcome, Record};
+    use crate::testing::stored;
     use crate::types::{AgentId, Epoch, Seq};
 
     fn append(group: &mut DataGroup, request: &'static str) -> Outcome {
@@ -60,7 +61,7 @@ mod tests {
         let (index, term, log_time, digest, subscription) = Default::default();
         let meta =
             SnapshotMeta { index, term, log_time, membership: Membership::of(vec![NodeId(1)]), digest, subscription };
-        group.restore(&Snapshot { meta, data: data.into() }).expect("a state of the data group");
+        group.restore(&Snapshot { meta, data: stored(data) }).expect("a state of the data group");
         group
     }
 

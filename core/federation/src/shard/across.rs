@@ -8,7 +8,8 @@
 //! key's changes exactly once and in order, on any node.
 
 use quorumscope_core::machine::kv::{
-    BATCH_BYTES, ChangeBatch, Cursor, HistoryEventKind, ListRequest, MAX_PAGE_KEYS, PAGE_BYTES, Page, WatchError,
+    BATCH_BYTES, ChangeBatch, Cursor, HistoryEventKind, HistoryHold, ListRequest, MAX_HELD_BYTES, MAX_PAGE_KEYS,
+    PAGE_BYTES, Page, WatchError,
 };
 
 use super::{SLOTS, Slot, Store};
@@ -57,19 +58,37 @@ impl CrossShardView<'_> {
             return Err(WatchError::Gone { oldest });
         }
         let mut run = ChangeBatch { changes: Vec::new(), next: after.clone() };
+        // Only groups with unread changes share the budget, or a watcher could not keep up with a single busy group.
+        let busy = self.0.iter().zip(&after.0).filter(|(store, heard)| store.history().last() > **heard).count();
         for (index, store) in self.0.iter().enumerate() {
-            read(store, index, prefix, &mut run);
+            read(store, index, prefix, BATCH_BYTES / busy.max(1), &mut run);
         }
         Ok(run)
     }
+
+    /// Keeps the changes after `cursor` in the histories of these replicas until the hold is dropped.
+    #[must_use]
+    pub fn hold(&self, cursor: &Cursor) -> HistoryHold {
+        self.0.iter().zip(&cursor.0).map(|(store, heard)| store.history().hold(*heard)).collect()
+    }
+
+    /// Revokes the largest hold if the holds on all these replicas together retain more than [`MAX_HELD_BYTES`].
+    pub fn limit_holds(&self) {
+        let histories = || self.0.iter().map(|store| store.history());
+        if histories().map(|history| history.held_bytes()).sum::<usize>() > MAX_HELD_BYTES
+            && let Some(largest) = histories().max_by_key(|history| history.held_bytes())
+        {
+            largest.revoke_oldest_hold();
+        }
+    }
 }
 
-/// Appends one group's changes to the batch, until the group's byte budget is used or it must wait for another group.
-fn read(store: &Store, index: usize, prefix: &str, ChangeBatch { changes, next }: &mut ChangeBatch) {
+/// Appends one group's changes to the batch, until they cost `budget` bytes or it must wait for another group.
+fn read(store: &Store, index: usize, prefix: &str, budget: usize, ChangeBatch { changes, next }: &mut ChangeBatch) {
     let (heard, mut bytes) = (next.0[index], 0);
     for note in store.history().since(heard) {
         let waits = matches!(note.kind, HistoryEventKind::Arrived { from, through } if !has_heard(next, from, through));
-        if waits || bytes >= BATCH_BYTES / next.0.len() {
+        if waits || bytes >= budget {
             // Advance to just before this note: another group may be waiting for a revision between two notes.
             next.0[index] = note.revision - 1;
             return;

@@ -11,6 +11,7 @@ use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
 use quorumscope_core::types::{LogIndex, MonoTime, RequestNumber, Term, TimeDelta, WallTime};
 
 use super::*;
+use crate::testing::stored;
 use crate::types::{decode, encode};
 
 const IDS: [GroupId; 4] = [GroupId::Global, GroupId::Shard(1), GroupId::Shard(2), GroupId::Shard(3)];
@@ -79,7 +80,7 @@ impl TestNode {
         let (index, term, log_time, membership) = (LogIndex(1), Term(1), WallTime(0), Membership::of(Vec::new()));
         let meta = SnapshotMeta { index, term, log_time, membership, digest, subscription: None };
         self.groups[place] = Group::new(IDS[place], settings());
-        self.groups[place].restore(&Snapshot { meta, data: data.into() }).unwrap();
+        self.groups[place].restore(&Snapshot { meta, data: stored(data) }).unwrap();
         assert_eq!(self.groups[place].digest(), digest);
     }
 
@@ -226,5 +227,40 @@ fn restored_revisions_exceed_all_groups_and_clock() {
         node.groups.iter_mut().for_each(|group| group.store.restart_revisions(highest, floor));
         assert_eq!(revision(node.update(Update::set("abc", "1"), None)), above + 1);
         assert!(matches!(node.across().changes("", &cursor), Err(WatchError::Gone { .. })));
+    }
+}
+
+/// Returns a key that group `number` serves.
+fn key_in(node: &TestNode, number: u16) -> String {
+    let map = node.groups[0].map().unwrap();
+    (0..).map(|key| format!("k{key}")).find(|key| map.group_of(Slot::of(key)) == GroupId::Shard(number)).unwrap()
+}
+
+#[test]
+fn single_busy_group_gets_whole_batch() {
+    let mut node = TestNode::new();
+    let cursor = node.across().cursor().unwrap();
+    for _ in 0..4 {
+        node.update(Update::set("k", vec![0; kv::BATCH_BYTES / 5]), None);
+    }
+    assert_eq!(node.across().changes("k", &cursor).unwrap().changes.len(), 4);
+}
+
+/// Each group stays below the limit on held bytes, but two groups together exceed it.
+#[test]
+fn holds_share_one_limit_across_groups() {
+    let mut node = TestNode::new();
+    let cursor = node.across().cursor().unwrap();
+    let _hold = node.across().hold(&cursor);
+    let keys = [1, 2].map(|number| key_in(&node, number));
+    for (key, is_kept) in keys.iter().zip([true, false]) {
+        for _ in 0..4 {
+            node.update(Update::set(key, vec![0; kv::MAX_HELD_BYTES / 6]), None);
+        }
+        node.across().limit_holds();
+        for key in &keys {
+            node.update(Update::delete(key), None);
+        }
+        assert_eq!(node.across().changes("other", &cursor).is_ok(), is_kept);
     }
 }

@@ -43,12 +43,6 @@ impl Group {
         self.map.as_ref()
     }
 
-    /// Returns the highest level of any applied [`Command::Upgrade`], or 0.
-    #[must_use]
-    pub fn format(&self) -> u8 {
-        self.format
-    }
-
     /// Returns the group's key count and size.
     #[must_use]
     pub fn usage(&self) -> Usage {
@@ -146,6 +140,10 @@ impl LogApplier for Group {
         Some(Self { store: self.store.for_snapshot(&self.settings), map: self.map.clone(), ..*self })
     }
 
+    fn format(&self) -> u8 {
+        self.format
+    }
+
     fn allows_replay(&self) -> bool {
         true
     }
@@ -153,8 +151,7 @@ impl LogApplier for Group {
     /// The old keys go first, so that memory never holds both states. After a failure the store serves no slot.
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
         self.store = Store::default();
-        let bytes = snapshot.data.load()?;
-        let (mut store, trailer, map, format): (Store, _, _, _) = decode(&bytes).ok_or(InvalidSnapshot)?;
+        let (mut store, trailer, map, format): (Store, _, _, _) = snapshot.data.decode()?;
         store.apply_trailer(trailer);
         (self.store, self.map, self.format) = (store, map, format);
         Ok(())

@@ -4,7 +4,7 @@
 //! overwrite a log. The checks here prevent that.
 
 use quorumscope_core::entry::{DurabilityClass, Proposal};
-use quorumscope_core::executor::Clock;
+use quorumscope_core::executor::{Clock, LogApplier};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::machine::session::Payload;
 use quorumscope_core::protocol::{Outcome, ReadConsistency, ReadRequest};
@@ -25,9 +25,9 @@ const MAX_STATE_BYTES: usize = 16 << 20;
 
 impl Member {
     /// Passes a message to the node if its sender is authorized. Returns a response meant for the tab's own client.
-    pub(crate) fn deliver<C: Clock>(
+    pub(crate) fn deliver<C: Clock, M: LogApplier>(
         &mut self,
-        node: &mut RaftNode<C>,
+        node: &mut RaftNode<C, M>,
         from: &Credential,
         message: Message,
     ) -> Option<ClientResponse> {
@@ -53,7 +53,7 @@ impl Member {
             && self.rights().is_some_and(|own| own.cluster == peer.cluster && own.node != peer.node)
     }
 
-    fn on_host<C: Clock>(&mut self, node: &mut RaftNode<C>, message: Message) {
+    fn on_host<C: Clock, M: LogApplier>(&mut self, node: &mut RaftNode<C, M>, message: Message) {
         match message {
             Message::Notice(notice) => (self.notice, self.reported) = (Some(*notice), None),
             Message::Order(HostCommand::Change(order)) if order.0 == *node.protocol().membership() => {
@@ -70,7 +70,12 @@ impl Member {
         }
     }
 
-    fn on_peer<C: Clock>(&self, node: &mut RaftNode<C>, peer: &Rights, message: Message) -> Option<ClientResponse> {
+    fn on_peer<C: Clock, M: LogApplier>(
+        &self,
+        node: &mut RaftNode<C, M>,
+        peer: &Rights,
+        message: Message,
+    ) -> Option<ClientResponse> {
         let is_cut = self.notice.as_ref().is_some_and(|notice| notice.cut_from.contains(&peer.node));
         match message {
             Message::Raft(sequence, message) => {
@@ -112,7 +117,7 @@ pub(super) fn is_admitted(node: NodeId, admission: Option<&Admission>, notice: O
 }
 
 /// Returns whether a tab's proposal is untagged, of the default class, small enough, and an allowed operation.
-fn may_propose<C>(node: &RaftNode<C>, proposal: &Proposal) -> bool {
+fn may_propose<C, M>(node: &RaftNode<C, M>, proposal: &Proposal) -> bool {
     let is_plain = proposal.tags.is_empty() && proposal.class == DurabilityClass::Critical;
     is_plain
         && proposal.payload.len() <= MAX_PAYLOAD_BYTES
@@ -126,13 +131,13 @@ fn may_propose<C>(node: &RaftNode<C>, proposal: &Proposal) -> bool {
 }
 
 /// Returns whether a tab may run `operation`. Keys that start with NUL are reserved for the native nodes.
-pub(crate) fn may_execute<C>(node: &RaftNode<C>, operation: &Operation) -> bool {
+pub(crate) fn may_execute<C, M>(node: &RaftNode<C, M>, operation: &Operation) -> bool {
     let is_full = node.snapshot().is_some_and(|snapshot| snapshot.data.len() > MAX_STATE_BYTES);
     !(operation.key().starts_with('\0') || is_full && operation.adds_data())
 }
 
 /// A learner may only send ReadIndex requests and replies to its leader. A higher term would depose the leader.
-fn may_come_from_learner<C>(node: &RaftNode<C>, message: &raft::Message) -> bool {
+fn may_come_from_learner<C, M>(node: &RaftNode<C, M>, message: &raft::Message) -> bool {
     let is_passive = match message {
         raft::Message::AppendEntriesReply(reply) => {
             !matches!(reply.outcome, AppendOutcome::Matched(index) if index > node.log().last_index())

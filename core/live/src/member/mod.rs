@@ -7,7 +7,9 @@ pub(crate) mod deliver;
 mod records;
 
 use bytes::Bytes;
-use quorumscope_core::executor::{Clock, Outgoing, RecordingExecutor};
+use quorumscope_core::executor::{Clock, LogApplier, Outgoing, RecordingExecutor};
+use quorumscope_core::machine::kv::KeyValue;
+use quorumscope_core::machine::session::Sessions;
 use quorumscope_core::protocol::Role;
 use quorumscope_core::protocols::raft::{self, Raft};
 use quorumscope_core::record::DropReason;
@@ -30,7 +32,7 @@ const REPORT_INTERVAL: TimeDelta = TimeDelta::from_secs(2);
 const CLIENTS_PER_TAB: u64 = 1_000_000;
 
 /// A Raft node that emits records.
-pub type RaftNode<C> = RecordingExecutor<Raft, C>;
+pub type RaftNode<C, M = Sessions<KeyValue>> = RecordingExecutor<Raft, C, M>;
 
 /// A node's connection to a room.
 pub struct Member {
@@ -78,11 +80,11 @@ impl Member {
 
     /// Handles a relay frame for a native node; `None` means that the connection was closed. Returns the relay's
     /// rejection, if the frame is one.
-    pub fn on_frame<C: Clock>(
+    pub fn on_frame<C: Clock, M: LogApplier>(
         &mut self,
         now: MonoTime,
         frame: Option<&[u8]>,
-        node: &mut RaftNode<C>,
+        node: &mut RaftNode<C, M>,
     ) -> Option<RelayRejection> {
         let Some(frame) = frame else {
             self.endpoint.on_closed();
@@ -104,7 +106,7 @@ impl Member {
     }
 
     /// Drains the room's messages and responses from the node's outbox, and returns the frames to send to the relay.
-    pub fn flush<C: Clock>(&mut self, now: MonoTime, node: &mut RaftNode<C>) -> Vec<Bytes> {
+    pub fn flush<C: Clock, M: LogApplier>(&mut self, now: MonoTime, node: &mut RaftNode<C, M>) -> Vec<Bytes> {
         self.on_wake(now);
         self.send_all(now, node);
         core::mem::take(&mut self.endpoint.frames)
@@ -145,7 +147,7 @@ impl Member {
         }
     }
 
-    pub(crate) fn send_all<C: Clock>(&mut self, now: MonoTime, node: &mut RaftNode<C>) {
+    pub(crate) fn send_all<C: Clock, M: LogApplier>(&mut self, now: MonoTime, node: &mut RaftNode<C, M>) {
         let Some(own) = self.rights().map(|rights| rights.node) else { return };
         let is_tab = self.is_tab(own);
         let is_ours = |outgoing: &mut Outgoing<raft::Message>| is_tab || self.is_tab(outgoing.to);
@@ -171,7 +173,7 @@ impl Member {
     }
 
     /// Reports changes of role, term or membership immediately. A new commit index waits for the next regular report.
-    fn report<C: Clock>(&mut self, now: MonoTime, node: &RaftNode<C>) {
+    fn report<C: Clock, M: LogApplier>(&mut self, now: MonoTime, node: &RaftNode<C, M>) {
         let raft = node.protocol();
         let members = raft.membership();
         let report = Report {

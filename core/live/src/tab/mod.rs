@@ -253,8 +253,15 @@ impl Tab {
         // Record IDs start at the first clock reading. No frame has a million records, so IDs increase across restarts.
         let first_record = i64::try_from(self.journal.last().frame << 20).unwrap_or(i64::MAX);
         let clock = Clock { offsets: (self.clock.offsets.0, first_record - signed(self.clock.mono.0)), ..self.clock };
-        let node =
-            RecordingExecutor::start(&config, id, &image, self.member.endpoint.entropy.number(), clock, None, false);
+        let node = RecordingExecutor::start(
+            &config,
+            id,
+            (&image, Default::default()),
+            self.member.endpoint.entropy.number(),
+            clock,
+            None,
+            false,
+        );
         self.running = Some(Running { node, client: Client::new(client_of(id, starts), vec![id]) });
         self.set_clock();
     }

@@ -133,7 +133,15 @@ impl World {
     fn start_native(&mut self, cluster: u64, id: NodeId, voters: &[NodeId]) {
         let image = DiskImage::formatted(cluster, id, Membership::of(voters.to_vec()));
         let config = Config::wan(voters.to_vec(), AllOn);
-        let node = RecordingExecutor::start(&config, id, &image, self.entropy.number(), Clock(self.now), None, false);
+        let node = RecordingExecutor::start(
+            &config,
+            id,
+            (&image, Default::default()),
+            self.entropy.number(),
+            Clock(self.now),
+            None,
+            false,
+        );
         let member = Member::native(self.host.room(), key_of(cluster, id), 1, Entropy::new(self.entropy.bytes()));
         self.down(Party::Native(self.natives.len()), &DownFrame::Challenge(CHALLENGE));
         self.natives.push(Native { node, member, runs: true });

@@ -21,6 +21,7 @@ use crate::machine::InvalidSnapshot;
 use crate::machine::stream::Stream;
 use crate::protocol::Protocol;
 use crate::snapshot::{Snapshot, SnapshotMeta, TakenSnapshot};
+use crate::tree::StateTree;
 use crate::types::{Digest, LogIndex};
 
 /// The applied state at one index, captured so that another thread can snapshot it.
@@ -34,12 +35,13 @@ pub struct FrozenState<M> {
 enum Source<M> {
     Serialized(Digest, Bytes),
     Copy(M),
+    Tree(StateTree),
     /// The last snapshot and the entries after it. Only for a machine that [allows replay](LogApplier::allows_replay).
     Replay(Option<Arc<Snapshot>>, Entries),
 }
 
 impl<M: LogApplier> FrozenState<M> {
-    /// Makes the snapshot in memory, in time proportional to the state.
+    /// Makes the snapshot in memory, in time proportional to the state, or to the changes if the state is a tree.
     ///
     /// `blank` is the state before the first entry. It is used only if the machine allows replay.
     ///
@@ -49,9 +51,10 @@ impl<M: LogApplier> FrozenState<M> {
         let (digest, data) = match self.source {
             Source::Serialized(digest, data) => (digest, data),
             Source::Copy(machine) => machine.snapshot(None),
+            Source::Tree(tree) => return Ok(TakenSnapshot::of_tree(self.index, tree)),
             Source::Replay(snapshot, entries) => replay(blank, snapshot, &entries)?.snapshot(None),
         };
-        Ok(TakenSnapshot { index: self.index, digest, data: data.into(), hash: None })
+        Ok(TakenSnapshot { index: self.index, digest, data: data.into() })
     }
 
     /// Calls `write` with the snapshot's index, digest and [stream](LogApplier::stream). `blank` is as for
@@ -66,6 +69,7 @@ impl<M: LogApplier> FrozenState<M> {
     ) -> Result<T, InvalidSnapshot> {
         let machine = match self.source {
             Source::Serialized(digest, data) => return Ok(write(self.index, digest, Box::new(move |out| out(&data)))),
+            Source::Tree(tree) => return Ok(write(self.index, tree.digest(), Box::new(move |out| tree.write_to(out)))),
             Source::Copy(machine) => machine,
             Source::Replay(snapshot, entries) => replay(blank, snapshot, &entries)?,
         };
@@ -97,6 +101,14 @@ impl<P: Protocol, M: LogApplier, H> DurableExecutor<P, M, H> {
             Source::Serialized(digest, data)
         });
         FrozenState { index: self.applied, source }
+    }
+
+    /// Like [`Self::freeze`], but prefers the machine's [tree](LogApplier::checkpoint).
+    pub(super) fn freeze_tree(&mut self) -> FrozenState<M> {
+        match self.machine.checkpoint() {
+            Some(tree) => FrozenState { index: self.applied, source: Source::Tree(tree) },
+            None => self.freeze(),
+        }
     }
 
     /// The state at an applied index, and its description without the digest.

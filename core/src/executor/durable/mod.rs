@@ -148,6 +148,10 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
     /// Calls `action` in place of [`Protocol::step`], and executes its effects in order.
     #[inline]
     pub fn act(&mut self, action: impl FnOnce(&mut P, &mut EffectsOf<P>)) {
+        // A snapshot may have failed on another thread since the last step.
+        if let Err(fact) = self.check_machine() {
+            self.halt(fact);
+        }
         if self.fatal.is_none() {
             action(&mut self.protocol, &mut self.effects);
             let mut effects = std::mem::take(&mut self.effects);
@@ -178,12 +182,19 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
         self.projected.take()
     }
 
-    /// Stops the node because the invariant `fact` is violated. Later calls have no effect.
+    /// Stops the node because the invariant `fact` is violated. Later calls have no effect. If the state machine has
+    /// [failed](LogApplier::failure), its reason is reported instead.
     pub fn halt(&mut self, fact: &str) {
         if self.fatal.is_none() {
+            let fact = self.machine.failure().unwrap_or(fact);
             self.fatal = Some(fact.into());
             self.hook.on_halted(fact);
         }
+    }
+
+    #[inline]
+    fn check_machine(&self) -> Result<(), &'static str> {
+        self.machine.failure().map_or(Ok(()), |_| Err("the state machine is running"))
     }
 
     /// Executes one effect. On failure, returns the violated invariant.
@@ -203,6 +214,11 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
                 self.unreported.get_or_insert_default().0 = index;
             }
             Effect::Snapshot { .. } => self.outbox.snapshots.push(self.freeze()),
+            Effect::Checkpoint { is_final, .. } => {
+                let state = self.freeze_tree();
+                self.outbox.checkpoints.push((state, is_final));
+            }
+            Effect::Stage(snapshot) => self.outbox.staging.push(snapshot),
             Effect::Project { edge, .. } => {
                 let (digest, data) = self.machine.snapshot(Some(&edge.ranges));
                 self.projected = Some(Input::Projected { index: self.applied, digest, data });
@@ -284,7 +300,9 @@ impl<P: Protocol, M: LogApplier, H: Hook<P, M>> DurableExecutor<P, M, H> {
                 self.members = members;
             }
         }
-        (*last, self.applied, self.changed) = (through, through, true);
+        *last = through;
+        self.check_machine()?;
+        (self.applied, self.changed) = (through, true);
         self.hook.on_applied(through, &self.machine);
         Ok(())
     }

@@ -1,7 +1,10 @@
 //! The I/O that a durable executor hands to its caller.
 
+use std::sync::Arc;
+
 use super::FrozenState;
 use crate::protocol::{OperatorResponse, Protocol};
+use crate::snapshot::Snapshot;
 use crate::storage::Write;
 use crate::types::{NodeId, RecordId};
 use crate::wire::ClientResponse;
@@ -19,11 +22,24 @@ pub struct Outbox<P: Protocol, M> {
     pub operator: Vec<OperatorResponse>,
     /// Snapshots to build. Report each one with [`Input::SnapshotTaken`](crate::protocol::Input::SnapshotTaken).
     pub snapshots: Vec<FrozenState<M>>,
+    /// A Byzantine replica's checkpoints to build in memory, each with whether it
+    /// [is final](crate::protocol::Effect::Checkpoint). Report them like `snapshots`.
+    pub checkpoints: Vec<(FrozenState<M>, bool)>,
+    /// Snapshots whose files to prepare. Report each one with [`Input::Staged`](crate::protocol::Input::Staged).
+    pub staging: Vec<Arc<Snapshot>>,
 }
 
 impl<P: Protocol, M> Default for Outbox<P, M> {
     fn default() -> Self {
-        Self { writes: vec![], messages: vec![], responses: vec![], operator: vec![], snapshots: vec![] }
+        Self {
+            writes: vec![],
+            messages: vec![],
+            responses: vec![],
+            operator: vec![],
+            snapshots: vec![],
+            checkpoints: vec![],
+            staging: vec![],
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 //! An executor for live nodes that publishes the same records as the simulator.
 //!
-//! [`RecordingExecutor`] is a [`DurableExecutor`] key-value node. It records each input, verifies its signatures, and
+//! [`RecordingExecutor`] wraps a [`DurableExecutor`]. It records each input, verifies its signatures, and
 //! steps the node. The caller supplies the [`Clock`] and the keys. This file records inputs, and `recorder` records
 //! effects.
 
@@ -14,10 +14,9 @@ use std::sync::Arc;
 pub use recorder::Recorder;
 use recorder::has_edges;
 
-use super::{DurableExecutor, Outbox};
+use super::{DurableExecutor, LogApplier, Outbox};
 use crate::client::request::Bundle;
 use crate::crypto::{SignatureCache, SignatureCheck, Verifier};
-use crate::edge;
 use crate::entry::{Entries, Entry, Proposal};
 use crate::machine::kv::KeyValue;
 use crate::machine::session::Sessions;
@@ -43,6 +42,10 @@ const TRUE_RATE_PPM: u32 = 1_000_000;
 /// The size of the cache of verified signatures. Proposals and certificates repeat the same signatures.
 const SIGNATURE_CACHE_SIZE: usize = 1_024;
 
+/// After a restart, a Byzantine replica caches the replies to this many of its last entries. Its log may be as large as
+/// its state, and the results of all entries much larger. An earlier request is ordered again if its client retries.
+const REPLAYED_REPLIES: usize = 1_024;
+
 type Values = Sessions<KeyValue>;
 
 /// The clocks of a live node.
@@ -54,10 +57,10 @@ pub trait Clock {
     fn global(&self, mono: MonoTime) -> Time;
 }
 
-/// A key-value node that publishes records. It dereferences to its [`DurableExecutor`] executor for read-only access.
+/// A node that publishes records. It dereferences to its [`DurableExecutor`] for read-only access.
 #[derive(Debug)]
-pub struct RecordingExecutor<P: Recordable, C> {
-    node: DurableExecutor<P, Values, Recorder<C>>,
+pub struct RecordingExecutor<P: Recordable, C, M = Values> {
+    node: DurableExecutor<P, M, Recorder<C>>,
     /// `None` if the protocol does not use signatures.
     keys: Option<Arc<dyn Verifier>>,
     verified: SignatureCache,
@@ -82,8 +85,8 @@ pub struct NodeReport {
     pub machine: KeyValue,
 }
 
-impl<P: Recordable, C> Deref for RecordingExecutor<P, C> {
-    type Target = DurableExecutor<P, Values, Recorder<C>>;
+impl<P: Recordable, C, M> Deref for RecordingExecutor<P, C, M> {
+    type Target = DurableExecutor<P, M, Recorder<C>>;
 
     fn deref(&self) -> &Self::Target {
         &self.node
@@ -91,19 +94,37 @@ impl<P: Recordable, C> Deref for RecordingExecutor<P, C> {
 }
 
 impl<P: Recordable, C: Clock> RecordingExecutor<P, C> {
-    /// Starts a node from its store. Byzantine protocols require `keys`. The node creates records only if `watched` is
-    /// set.
+    /// The key-value store.
+    pub fn values(&self) -> &KeyValue {
+        self.machine().machine()
+    }
+
+    /// Returns a copy of the node's state.
+    pub fn report(&self) -> NodeReport {
+        NodeReport {
+            status: self.status(),
+            log: self.log().shared(),
+            base: self.log().base(),
+            state: (self.applied(), self.machine().digest()),
+            machine: self.values().clone(),
+        }
+    }
+}
+
+impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
+    /// Starts a node from its store and the state machine that precedes the first entry. Byzantine protocols require
+    /// `keys`. The node creates records only if `watched` is set.
     pub fn start(
         config: &P::Config,
         id: NodeId,
-        image: &DiskImage<P::Hard>,
+        (image, machine): (&DiskImage<P::Hard>, M),
         seed: u64,
         clock: C,
         keys: Option<Arc<dyn Verifier>>,
         watched: bool,
     ) -> Self {
-        // A Byzantine replica needs all results.
-        let (now, last) = (clock.now(), image.log.last().filter(|_| keys.is_none()));
+        let needed = if keys.is_some() { REPLAYED_REPLIES } else { 0 };
+        let (now, last) = (clock.now(), image.log.iter().nth_back(needed));
         let mut recorder = Recorder {
             records: Vec::new(),
             applying: (MonoTime(0), MonoTime(0)),
@@ -124,7 +145,7 @@ impl<P: Recordable, C: Clock> RecordingExecutor<P, C> {
         let (incarnation, mono) = (image.incarnation, now.mono);
         let body = Body::Started { incarnation, mono, rate_ppm: TRUE_RATE_PPM, new_disk: image.format.is_none() };
         recorder.cause = Some(recorder.record(None, body));
-        let node = DurableExecutor::recover(config, id, image, Values::default(), recorder, seed, now);
+        let node = DurableExecutor::recover(config, id, image, machine, recorder, seed, now);
         let (verified, status) = (SignatureCache::new(SIGNATURE_CACHE_SIZE), NodeStatus::default());
         let mut node = Self { node, keys, verified, claims: Vec::new(), forged: 0, status };
         node.set_recording(watched);
@@ -133,7 +154,7 @@ impl<P: Recordable, C: Clock> RecordingExecutor<P, C> {
     }
 
     /// The pending work for the caller.
-    pub fn outbox(&mut self) -> &mut Outbox<P, Values> {
+    pub fn outbox(&mut self) -> &mut Outbox<P, M> {
         &mut self.node.outbox
     }
 
@@ -194,8 +215,14 @@ impl<P: Recordable, C: Clock> RecordingExecutor<P, C> {
     pub fn on_request(&mut self, id: RecordId, proposal: Proposal) {
         let (client, number) = (proposal.client, proposal.number);
         let now = self.begin_relayed(id, client, number);
-        let entries = self.log().last_index().0 - self.log().base().index.0 + 1;
-        if self.log().bytes() + entries * ENTRY_BYTES + proposal.payload.len() as u64 > MAX_LOG_BYTES {
+        let log = self.log();
+        let is_full = |after: LogIndex, bytes: u64| {
+            let entries = log.last_index().0.saturating_sub(after.0) + 1;
+            bytes + entries * ENTRY_BYTES + proposal.payload.len() as u64 > MAX_LOG_BYTES
+        };
+        // Entries retained for a lagging peer do not count. Only a snapshot drops them, and that needs new entries.
+        let saved = self.snapshot().map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index);
+        if is_full(log.base().index, log.bytes()) && is_full(saved, log.bytes_after(saved)) {
             return self.node.act(|_, effects| effects.respond(client, number, Outcome::Overloaded));
         }
         self.propose(now, vec![proposal]);
@@ -252,10 +279,22 @@ impl<P: Recordable, C: Clock> RecordingExecutor<P, C> {
         self.step(now, Input::SnapshotTaken(Box::new(taken)));
     }
 
+    /// Reports that the caller has prepared the file of the snapshot at `index`, or that it did not fit.
+    pub fn on_snapshot_staged(&mut self, index: LogIndex, fits: bool) {
+        let now = self.node.hook.read_clock();
+        self.node.hook.cause = None;
+        self.step(now, Input::Staged { index, fits });
+    }
+
     /// Handles a snapshot request.
     pub fn on_snapshot_request(&mut self) {
         let now = self.begin(None, Body::SnapshotAsked);
         self.step(now, Input::TakeSnapshot);
+    }
+
+    /// Changes a setting of the protocol that needs no step.
+    pub fn configure(&mut self, change: impl FnOnce(&mut P)) {
+        self.node.act(|protocol, _| change(protocol));
     }
 
     /// Records an event that is not a protocol input.
@@ -332,9 +371,10 @@ impl<P: Recordable, C: Clock> RecordingExecutor<P, C> {
         self.protocol().node_status()
     }
 
-    /// The key-value store.
-    pub fn values(&self) -> &KeyValue {
-        self.machine().machine()
+    /// The node's current status without the tables that only a viewer needs. See
+    /// [`Protocol::status_summary`](crate::protocol::Protocol::status_summary).
+    pub fn status_summary(&self) -> NodeStatus {
+        self.protocol().status_summary().map(Into::into)
     }
 
     /// The number of messages dropped because of an invalid signature.
@@ -348,17 +388,6 @@ impl<P: Recordable, C: Clock> RecordingExecutor<P, C> {
         let follows = |other: &&Progress| voters.contains(&other.node) && !other.probing && other.snapshot.is_none();
         // Only a leader tracks progress, so this is `None` on other nodes.
         self.status().progress.iter().filter(follows).max_by_key(|other| other.matched).map(|other| other.node)
-    }
-
-    /// Returns a copy of the node's state.
-    pub fn report(&self) -> NodeReport {
-        NodeReport {
-            status: self.status(),
-            log: self.log().shared(),
-            base: self.log().base(),
-            state: (self.applied(), self.machine().digest()),
-            machine: self.values().clone(),
-        }
     }
 
     /// The node's own estimate of the cluster's time at its last step.
@@ -401,7 +430,7 @@ impl<P: Recordable, C: Clock> RecordingExecutor<P, C> {
 
     fn propose(&mut self, now: Now, mut proposals: Vec<Proposal>) {
         if self.hook.tags {
-            proposals.iter_mut().for_each(edge::tagged::<KeyValue>);
+            proposals.iter_mut().for_each(|proposal| self.machine().tag(proposal));
         }
         self.step(now, Input::Propose(proposals));
     }

@@ -1,16 +1,13 @@
 //! The hook that turns effects into records.
 
-use super::{Clock, Values};
+use super::Clock;
 use crate::entry::{EntryKind, EntryRef};
-use crate::executor::Hook;
+use crate::executor::{Hook, LogApplier};
 use crate::membership::Membership;
 use crate::protocol::{Effect, EffectOf};
 use crate::record::{Body, DropReason, Record, Recordable};
 use crate::snapshot::{LogBase, Snapshot};
-use crate::types::{Digest, LogIndex, MonoTime, NodeId, Now, RecordId, TimeDelta};
-
-/// The largest state whose digest is recorded. Larger states record 0, because a digest reads the whole state.
-const MAX_DIGESTED_BYTES: usize = 4 << 20;
+use crate::types::{LogIndex, MonoTime, NodeId, Now, RecordId, TimeDelta};
 
 /// The [`Hook`] of a [`RecordingExecutor`](super::RecordingExecutor) node.
 #[derive(Debug)]
@@ -66,7 +63,7 @@ impl<C: Clock> Recorder<C> {
     }
 }
 
-impl<P: Recordable, C: Clock> Hook<P, Values> for Recorder<C> {
+impl<P: Recordable, C: Clock, M: LogApplier> Hook<P, M> for Recorder<C> {
     fn on_effect(&mut self, effect: &EffectOf<P>) -> RecordId {
         match effect {
             Effect::Send { to, message, after } => {
@@ -82,6 +79,8 @@ impl<P: Recordable, C: Clock> Hook<P, Values> for Recorder<C> {
             Effect::Note(event) => _ = self.record_effect(|| Body::Noted(event.clone().into())),
             Effect::Apply { .. } => self.applying.0 = self.clock.now().mono,
             Effect::Snapshot { .. }
+            | Effect::Checkpoint { .. }
+            | Effect::Stage(_)
             | Effect::Restore { .. }
             | Effect::Project { .. }
             | Effect::Read { .. }
@@ -103,7 +102,7 @@ impl<P: Recordable, C: Clock> Hook<P, Values> for Recorder<C> {
         self.record_effect(|| Body::Dropped { message, reason: DropReason::Loss });
     }
 
-    fn on_applied(&mut self, through: LogIndex, machine: &Values) {
+    fn on_applied(&mut self, through: LogIndex, machine: &M) {
         self.applying.1 = self.clock.now().mono;
         self.record_effect(|| applied(through, machine));
     }
@@ -116,15 +115,9 @@ impl<P: Recordable, C: Clock> Hook<P, Values> for Recorder<C> {
         entry.index > self.replayed.index || entry.term > self.replayed.term
     }
 
-    fn restore(&mut self, machine: &mut Values, snapshot: &Snapshot) -> Result<(), &'static str> {
-        let (began, mut restored) = (self.clock.now().mono, Values::default());
-        // Drop the old state first, so that both are never in memory at once. A failure stops the node.
-        *machine = Values::default();
-        let read = snapshot.data.load().and_then(|data| restored.restore(&data));
-        if read.is_err() || restored.digest() != snapshot.meta.digest {
-            return Err("a restored state matches its snapshot's digest");
-        }
-        *machine = restored;
+    fn restore(&mut self, machine: &mut M, snapshot: &Snapshot) -> Result<(), &'static str> {
+        let began = self.clock.now().mono;
+        machine.install(snapshot).map_err(|_| "a restored state matches its snapshot's digest")?;
         self.restoring = Some((began, self.clock.now().mono));
         self.record_effect(|| applied(snapshot.meta.index, machine));
         Ok(())
@@ -132,13 +125,8 @@ impl<P: Recordable, C: Clock> Hook<P, Values> for Recorder<C> {
 }
 
 /// Builds the `AppliedThrough` record for this state.
-pub(super) fn applied(through: LogIndex, machine: &Values) -> Body {
-    let mut bytes = 0;
-    let is_small = machine.machine().iter().all(|(key, value)| {
-        bytes += key.len() + value.len() + 64;
-        bytes <= MAX_DIGESTED_BYTES
-    });
-    Body::AppliedThrough { through, state: if is_small { machine.digest() } else { Digest(0) } }
+pub(super) fn applied(through: LogIndex, machine: &impl LogApplier) -> Body {
+    Body::AppliedThrough { through, state: machine.recorded_digest() }
 }
 
 /// Whether an entry is a configuration with edges.

@@ -38,7 +38,7 @@ impl Clock for Ticking {
 
 fn start(voters: &[NodeId], image: &DiskImage<HardState>) -> Node {
     let config = Config::new(voters.to_vec(), AllOn);
-    Node::start(&config, N1, image, 7, Ticking::default(), None, true)
+    Node::start(&config, N1, (image, Values::default()), 7, Ticking::default(), None, true)
 }
 
 fn formatted(voters: &[NodeId]) -> DiskImage<HardState> {
@@ -158,7 +158,7 @@ fn snapshots_bound_log_and_survive_restart() {
     let mut image = formatted(&[N1]);
     let snapshots = SnapshotConfig { threshold_bytes: 64 << 10, retained_entries: 4, ..SnapshotConfig::default() };
     let config = Config { snapshots, ..Config::new(vec![N1], AllOn) };
-    let mut node = Node::start(&config, N1, &image, 7, Ticking::default(), None, true);
+    let mut node = Node::start(&config, N1, (&image, Values::default()), 7, Ticking::default(), None, true);
     node.on_timeout_request();
     sync(&mut node, &mut image);
     let mut states = Vec::new();
@@ -181,7 +181,7 @@ fn snapshots_bound_log_and_survive_restart() {
     }
     assert!(image.log.len() < 40 && image.base.index > LogIndex(1_900), "{} entries", image.log.len());
     let before = node.report().state;
-    let node = Node::start(&config, N1, &image, 8, Ticking::default(), None, true);
+    let node = Node::start(&config, N1, (&image, Values::default()), 8, Ticking::default(), None, true);
     assert_eq!(node.report().state.0, image.snapshot.as_ref().expect("a snapshot").meta.index);
     assert!(node.report().state.0 <= before.0 && node.fatal_error().is_none());
 }
@@ -210,7 +210,15 @@ fn restart_continues_sequence_and_replays_log() {
     sync(&mut node, &mut image);
     let before = (node.report().state, node.hook.sequence);
     image.incarnation = Incarnation(image.incarnation.0 + 1);
-    let mut node = Node::start(&Config::new(vec![N1], AllOn), N1, &image, 8, node.node.hook.clock, None, true);
+    let mut node = Node::start(
+        &Config::new(vec![N1], AllOn),
+        N1,
+        (&image, Values::default()),
+        8,
+        node.node.hook.clock,
+        None,
+        true,
+    );
     assert!(node.hook.sequence > before.1);
     node.on_timeout_request();
     sync(&mut node, &mut image);

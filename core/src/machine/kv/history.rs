@@ -5,11 +5,13 @@
 //! snapshot, even though one that has run for longer keeps more in memory.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{ChangeKind, KeyChange};
+use super::hold::Holders;
+use super::{ChangeKind, HistoryHold, KeyChange, MAX_HELD_BYTES};
 
 /// The size of the history that a running store retains, in bytes.
 pub const HISTORY_BYTES: usize = 16 << 20;
@@ -24,9 +26,15 @@ const BLOCK_BYTES: usize = 4 << 10;
 #[derive(Clone, Debug, Default)]
 pub struct History {
     blocks: VecDeque<Block>,
+    /// The number of the first block. Blocks are numbered in order, and a state tree stores them by number.
+    first: u64,
     bytes: usize,
     /// The revision of the last event, or the starting revision if there is none.
     last: u64,
+    /// The bytes above the limit, which only holds retain.
+    excess: usize,
+    /// The holds that were taken while there was no block. The first block inherits them.
+    early_holders: Holders,
 }
 
 #[derive(Clone, Debug)]
@@ -34,6 +42,7 @@ struct Block {
     /// The revision that precedes the block's first event.
     after: u64,
     events: Vec<u8>,
+    holders: Holders,
 }
 
 /// The part of a [`History`] that a snapshot holds.
@@ -78,7 +87,7 @@ impl History {
     /// An empty history that will hold the changes after `revision`.
     #[must_use]
     pub fn after(revision: u64) -> Self {
-        Self { blocks: VecDeque::new(), bytes: 0, last: revision }
+        Self { last: revision, ..Self::default() }
     }
 
     /// The revision after which the history is complete.
@@ -93,10 +102,14 @@ impl History {
         self.last
     }
 
-    /// Appends an event, and discards the oldest blocks while the history exceeds `limit` bytes.
+    /// Appends an event, and discards the oldest blocks while the history exceeds `limit` bytes, unless they are held.
     pub fn push(&mut self, HistoryEvent { revision, kind, key, value }: HistoryEvent<'_>, limit: usize) {
         let open = self.blocks.pop_back_if(|block| block.events.len() < BLOCK_BYTES);
-        let Block { after, events: notes } = open.unwrap_or(Block { after: self.last, events: Vec::new() });
+        let Block { after, events: notes, holders } = open.unwrap_or_else(|| Block {
+            after: self.last,
+            events: Vec::new(),
+            holders: core::mem::take(&mut self.early_holders),
+        });
         let (before, head) = (notes.len(), (revision.saturating_sub(after), kind, key, value.len() as u64));
         let mut notes = postcard::to_extend(&head, notes).expect("numbers and strings always encode");
         notes.extend_from_slice(value);
@@ -104,42 +117,93 @@ impl History {
             notes.shrink_to_fit();
         }
         (self.bytes, self.last) = (self.bytes + notes.len() - before, revision);
-        while self.bytes > limit
+        self.blocks.push_back(Block { after, events: notes, holders });
+        self.excess = self.bytes.saturating_sub(limit);
+        self.trim();
+    }
+
+    /// Discards the blocks above the limit that are no longer held. The newest block always stays.
+    pub fn trim(&mut self) {
+        while self.excess > 0
+            && self.blocks.len() > 1
+            && !(1..=MAX_HELD_BYTES).contains(&self.held_bytes())
             && let Some(oldest) = self.blocks.pop_front()
         {
             self.bytes -= oldest.events.len();
+            self.first += 1;
+            self.excess = self.excess.saturating_sub(oldest.events.len());
         }
-        self.blocks.push_back(Block { after, events: notes });
+    }
+
+    /// Retains the events after `revision` until the hold is dropped, or needs more than [`MAX_HELD_BYTES`].
+    #[must_use]
+    pub fn hold(&self, revision: u64) -> HistoryHold {
+        self.blocks.get(self.block_after(revision)).map_or(&self.early_holders, |block| &block.holders).hold()
+    }
+
+    /// The number of bytes above the limit that the oldest hold retains.
+    #[must_use]
+    pub fn held_bytes(&self) -> usize {
+        if self.blocks.front().is_some_and(|oldest| oldest.holders.is_held()) { self.excess } else { 0 }
+    }
+
+    /// Ends the holds on the oldest block, so that the next [`History::trim`] may discard it.
+    pub fn revoke_oldest_hold(&self) {
+        if let Some(oldest) = self.blocks.front() {
+            oldest.holders.revoke();
+        }
     }
 
     /// Iterates over the retained events after `revision`. Some may be missing if `revision` precedes
     /// [`History::oldest`].
     pub fn since(&self, revision: u64) -> impl Iterator<Item = HistoryEvent<'_>> {
-        let first = self.blocks.partition_point(|block| block.after <= revision).saturating_sub(1);
+        let first = self.block_after(revision);
         self.blocks.range(first..).flat_map(Block::read).skip_while(move |note| note.revision <= revision)
+    }
+
+    /// The position of the first block that may contain events after `revision`.
+    fn block_after(&self, revision: u64) -> usize {
+        self.blocks.partition_point(|block| block.after <= revision).saturating_sub(1)
     }
 
     /// Copies the newest blocks that fit in `limit` bytes. The newest block is always included.
     #[must_use]
     pub fn save(&self, limit: usize) -> SavedHistory {
-        let (mut blocks, mut bytes) = (Vec::new(), 0);
-        for block in self.blocks.iter().rev() {
-            bytes += block.events.len();
-            if bytes > limit && !blocks.is_empty() {
-                break;
-            }
-            blocks.push((block.after, Bytes::copy_from_slice(&block.events)));
-        }
-        blocks.reverse();
+        let blocks = self.newest_blocks(limit).filter_map(|number| self.block(number));
+        let blocks = blocks.map(|(after, events)| (after, Bytes::copy_from_slice(events))).collect();
         SavedHistory { blocks, last: self.last }
+    }
+
+    /// The numbers of the blocks that [`History::save`] copies.
+    pub(super) fn newest_blocks(&self, limit: usize) -> Range<u64> {
+        let mut bytes = 0;
+        let fits = |block: &&Block| {
+            bytes += block.events.len();
+            bytes <= limit
+        };
+        let count = self.blocks.iter().rev().take_while(fits).count().max(1).min(self.blocks.len());
+        let end = self.first + self.blocks.len() as u64;
+        end - count as u64..end
+    }
+
+    /// The revision that precedes a block, and the block's encoded events.
+    pub(super) fn block(&self, number: u64) -> Option<(u64, &[u8])> {
+        let block = self.blocks.get(usize::try_from(number.checked_sub(self.first)?).ok()?)?;
+        Some((block.after, &block.events))
+    }
+
+    /// The history with these blocks, which are numbered from `first`.
+    pub(super) fn of_blocks(first: u64, blocks: Vec<(u64, Bytes)>, last: u64) -> Self {
+        Self { first, ..SavedHistory { blocks, last }.into() }
     }
 }
 
 impl From<SavedHistory> for History {
     fn from(SavedHistory { blocks, last }: SavedHistory) -> Self {
         let bytes = blocks.iter().map(|(_, notes)| notes.len()).sum();
-        let blocks: Vec<_> = blocks.into_iter().map(|(after, notes)| Block { after, events: notes.into() }).collect();
-        Self { blocks: blocks.into(), bytes, last }
+        let block = |(after, notes): (u64, Bytes)| Block { after, events: notes.into(), holders: Holders::default() };
+        let blocks: Vec<_> = blocks.into_iter().map(block).collect();
+        Self { blocks: blocks.into(), bytes, ..Self::after(last) }
     }
 }
 

@@ -58,7 +58,7 @@ impl Replica {
             subscription: None,
         };
         let backup = Snapshot { meta, data: Sessions::of(self.store.clone()).snapshot().into() };
-        let (digest, data) = restored(&backup, LogIndex(index), floor).unwrap();
+        let (digest, data) = restored(&backup, LogIndex(index), floor, TimeDelta(0)).unwrap();
         let mut state = Sessions::<KeyValue>::default();
         state.restore(&data).unwrap();
         assert_eq!(state.digest(), digest);
@@ -240,4 +240,26 @@ fn revisions_increase_across_restores_and_clock_skew() {
         assert!(new.restored(0, 0).done(Update::delete("x")) > revision);
         highest = revision;
     }
+}
+
+#[test]
+fn restore_rewinds_keys_and_sessions() {
+    use crate::machine::session::{Payload, SESSION_IDLE_LIMIT};
+    use crate::types::{ClientId, RequestNumber};
+
+    let index = LogIndex(2);
+    let log_time = WallTime(9_000);
+    let mut state = Sessions::<KeyValue>::default();
+    state.apply(LogIndex(1), log_time, ClientId(1), RequestNumber(1), &Payload::Open.encode());
+    let lease = Operation::SetFor { key: "x".into(), value: "1".into(), ttl: TimeDelta(5) };
+    state.machine_mut().apply(index, log_time, &lease.encode());
+    let membership = Membership::of(Vec::new());
+    let meta = SnapshotMeta { index, term: Term(1), log_time, membership, digest: Digest(0), subscription: None };
+    let backup = Snapshot { meta, data: state.snapshot().into() };
+
+    let (digest, data) = restored(&backup, index, 0, TimeDelta(8_000)).unwrap();
+    state.restore(&data).unwrap();
+    assert_eq!((state.digest(), state.next_expiry()), (digest, Some(WallTime(1_005))));
+    state.advance(WallTime(1_005));
+    assert_eq!(state.next_expiry(), Some(WallTime(1_000) + SESSION_IDLE_LIMIT));
 }

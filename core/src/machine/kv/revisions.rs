@@ -28,13 +28,25 @@ pub const RESTORE_REVISION_GAP: u64 = 1 << 33;
 /// microseconds and must be the same on all nodes. It is high enough because no cluster issues a million revisions per
 /// second. Keys keep their revisions, and the history is dropped.
 ///
+/// The new cluster's log time starts `rewind` before the backup's. Keys and sessions keep their remaining lifetimes.
+///
 /// # Errors
 /// Fails if the backup does not contain a key-value store.
-pub fn restored(backup: &Snapshot, index: LogIndex, floor: u64) -> Result<(Digest, Bytes), InvalidSnapshot> {
+pub fn restored(
+    backup: &Snapshot,
+    index: LogIndex,
+    floor: u64,
+    rewind: TimeDelta,
+) -> Result<(Digest, Bytes), InvalidSnapshot> {
     let mut state = Sessions::<KeyValue>::default();
     state.restore(&backup.data.load()?)?;
     state.clear_convictions();
+    state.rewind_sessions(rewind);
     let store = state.machine_mut();
+    // The expiry queue is not part of a snapshot, so it needs no update.
+    for due in store.entries.values_mut().filter_map(|stored| stored.expires.as_mut()) {
+        due.at = WallTime(due.at.0.saturating_sub(rewind.0));
+    }
     let first = store.revision_at(backup.meta.index).saturating_add(RESTORE_REVISION_GAP).max(floor);
     store.origin = first.saturating_sub(index.0.saturating_mul(2));
     store.history = Some(History::after(store.revision_at(index)));
@@ -79,6 +91,7 @@ impl KeyValue {
                 if let Some(stored) = self.entries.get_mut(&key) {
                     self.expiry.cancel(stored.expires.replace(due(ttl)));
                     self.expiry.schedule(stored.expires, &key);
+                    super::tree::update(&mut self.tree, &key, Some(stored));
                 }
                 revision = current.unwrap_or_default();
                 None

@@ -1,15 +1,15 @@
 //! Watches on key prefixes.
 //!
 //! A watcher sees changes, not requests: rejected writes and retries change nothing and produce no event. A watcher
-//! polls for the changes after its [`Cursor`]. The store keeps no per-watcher state, and a cursor is valid on every
-//! replica.
+//! polls for the changes after its [`Cursor`]. A cursor is valid on every replica. Between two polls, a
+//! [`HistoryHold`] keeps the watcher's unread changes in the local history.
 
 use core::fmt;
 use core::str::FromStr;
 
 use bytes::Bytes;
 
-use super::KeyValue;
+use super::{HistoryHold, KeyValue};
 
 /// The approximate size limit of a batch of changes, in bytes. It also bounds the work of one call.
 pub const BATCH_BYTES: usize = 1 << 20;
@@ -94,6 +94,17 @@ impl FromStr for Cursor {
 }
 
 impl KeyValue {
+    /// Keeps the changes after `cursor` in this replica's history, as [`History::hold`](super::History::hold) does.
+    #[must_use]
+    pub fn hold(&self, cursor: &Cursor) -> HistoryHold {
+        let after = match cursor.0[..] {
+            [revision] => revision,
+            [revision, _] => revision.saturating_sub(1),
+            _ => return HistoryHold::default(),
+        };
+        self.history.as_ref().map(|history| history.hold(after)).unwrap_or_default()
+    }
+
     /// Returns the next batch of changes to keys with this prefix. `now` is the revision of the last applied entry. A
     /// cursor beyond `now` is returned unchanged, because this replica may be lagging.
     ///

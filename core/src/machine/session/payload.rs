@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Fingerprint, Owner};
 use crate::entry::{Proposal, Tags};
-use crate::machine::{StateMachine, encode};
+use crate::machine::{RawStateMachine, encode};
 use crate::types::{ClientId, LogIndex, RequestNumber};
 
 /// The content of a command entry's payload.
@@ -95,7 +95,7 @@ pub fn session_of(payload: &[u8]) -> Option<(LogIndex, RequestNumber)> {
 
 /// The ranges of a machine's state that a payload touches. Empty if every node needs the payload.
 #[must_use]
-pub fn ranges<S: StateMachine>(payload: &[u8]) -> Tags {
+pub fn ranges<S: RawStateMachine>(payload: &[u8]) -> Tags {
     match PayloadRef::read(payload) {
         Some(PayloadRef::Command { command, .. }) => S::ranges(command),
         Some(PayloadRef::Open | PayloadRef::OpenFor { .. } | PayloadRef::Close | PayloadRef::RaiseFormat { .. })

@@ -208,3 +208,40 @@ fn session_bounds_unacknowledged_results() {
         SessionResponse::Result(_)
     ));
 }
+
+fn get(operation: &Operation) -> Bytes {
+    Payload::Command { session: LogIndex(1), acknowledged: RequestNumber(2), command: operation.encode() }.encode()
+}
+
+/// Otherwise a client that may only read could fill every replica's disk with copies of one value.
+#[test]
+fn unacknowledged_reads_store_no_value() {
+    for open in [Payload::Open, Payload::OpenFor { owner: Owner(1) }] {
+        let mut sessions = Sessions::<KeyValue>::default();
+        sessions.apply(LogIndex(1), WallTime(0), CLIENT, RequestNumber(1), &open.encode());
+        sessions.apply(LogIndex(2), WallTime(0), CLIENT, RequestNumber(2), &set(&"v".repeat(10_000), 0));
+        let bytes = sessions.snapshot().len();
+        let reads = [Operation::Get { key: "x".into() }, Operation::Read { key: "x".into() }];
+        for (number, read) in (3..).zip(&reads) {
+            let response = sessions.apply(LogIndex(number), WallTime(0), CLIENT, RequestNumber(number), &get(read));
+            assert!(response.encode().len() > 10_000);
+        }
+        assert!(sessions.snapshot().len() < bytes + 100);
+    }
+}
+
+#[test]
+fn retried_read_executes_again() {
+    let (mut sessions, read) = (opened(), get(&Operation::Get { key: "x".into() }));
+    assert_eq!(before(sessions.apply(LogIndex(2), WallTime(0), CLIENT, RequestNumber(3), &read)), None);
+    sessions.apply(LogIndex(3), WallTime(0), CLIENT, RequestNumber(4), &set("1", 0));
+    assert_eq!(before(sessions.apply(LogIndex(4), WallTime(0), CLIENT, RequestNumber(3), &read)), Some("1".into()));
+}
+
+#[test]
+fn write_cannot_reuse_number_of_read() {
+    let mut sessions = opened();
+    sessions.apply(LogIndex(2), WallTime(0), CLIENT, RequestNumber(3), &get(&Operation::Get { key: "x".into() }));
+    sessions.apply(LogIndex(3), WallTime(0), CLIENT, RequestNumber(3), &set("1", 0));
+    assert_eq!(sessions.machine().get("x"), None);
+}

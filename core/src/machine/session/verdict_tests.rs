@@ -22,7 +22,7 @@ fn two_commits(culprit: u32, bytes: [u8; 2]) -> Evidence {
     Evidence::of(NodeId(culprit), &domain, one, Some(other)).expect("a contradiction")
 }
 
-fn decide<S: StateMachine>(
+fn decide<S: RawStateMachine>(
     sessions: &mut Sessions<S>,
     index: u64,
     client: ClientId,
@@ -60,7 +60,8 @@ fn restored_cluster_drops_convictions() {
     let (term, log_time, digest) = (Term(1), WallTime(1), sessions.snapshot_digest());
     let meta = SnapshotMeta { index, term, log_time, membership, digest, subscription: None };
     let (_, data) =
-        crate::machine::kv::restored(&Snapshot { meta, data: sessions.snapshot().into() }, index, 0).expect("a state");
+        crate::machine::kv::restored(&Snapshot { meta, data: sessions.snapshot().into() }, index, 0, TimeDelta(0))
+            .expect("a state");
     sessions.restore(&data).expect("a state");
     assert_eq!(sessions.convicted(), []);
 }

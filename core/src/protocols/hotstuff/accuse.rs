@@ -42,6 +42,7 @@ impl<R: Rules> HotStuff<R> {
             | Message::FetchChunk(_)
             | Message::Chunk(_)
             | Message::Evidence(_)
+            | Message::Probe(_)
             | Message::Later { .. }
             | Message::Epoch(_) => false,
         };
@@ -95,6 +96,7 @@ pub(crate) fn attestations_in_hotstuff(
         | Message::Stable(_)
         | Message::FetchChunk(_)
         | Message::Chunk(_)
+        | Message::Probe(_)
         | Message::Evidence(_)
         | Message::Later { .. }
         | Message::Epoch(_) => {}

@@ -2,7 +2,7 @@
 //!
 //! After every `checkpoint_interval` non-empty blocks, each replica snapshots its state and broadcasts a signed
 //! checkpoint (PBFT §4.3; the HotStuff paper does not specify checkpoints). A quorum of signatures makes the checkpoint
-//! stable. A single write then replaces the log and the blocks up to the checkpoint with the snapshot.
+//! stable. The replica then drops the blocks up to the checkpoint, and may replace the log with the snapshot.
 //!
 //! Memory bounds: one snapshot in progress, two snapshots that are not yet stable, and peers' votes for the next
 //! [`MAX_CHECKPOINTS_AHEAD`] checkpoints.
@@ -11,10 +11,11 @@ use std::sync::Arc;
 
 use super::message::{Message, SignedCheckpoint};
 use super::{CommitPoint, Effects, Event, HotStuff, Root};
-use crate::replica::kernel::Execution;
+use crate::crypto::Hash256;
+use crate::replica::kernel::{Checkpointed, Execution};
 use crate::replica::{Checkpoint, StableCheckpoint};
 use crate::rules::Rules;
-use crate::snapshot::TakenSnapshot;
+use crate::snapshot::{Snapshot, TakenSnapshot};
 use crate::types::{NodeId, Sequence};
 
 /// A replica keeps votes for this many checkpoints beyond the latest stable one. If it lags further, it catches up from
@@ -25,24 +26,41 @@ const MAX_CHECKPOINTS_AHEAD: u64 = 4;
 const MAX_PENDING_SNAPSHOTS: usize = 2;
 
 impl<R: Rules> HotStuff<R> {
-    /// The sequence number of the stored snapshot.
+    /// The sequence number of the stable checkpoint.
     fn low(&self) -> Sequence {
         self.stable.as_ref().map_or(Sequence(0), |stable| stable.checkpoint.sequence)
+    }
+
+    /// After a restart, serves the stable checkpoint if it is the `stored` snapshot. Otherwise takes it again while the
+    /// log is applied.
+    pub(super) fn recover_stable(&mut self, stored: Option<&Arc<Snapshot>>) {
+        let Some(checkpoint) = self.stable.as_ref().map(|stable| stable.checkpoint) else { return };
+        match stored.filter(|snapshot| snapshot.meta.index == checkpoint.index).cloned() {
+            Some(snapshot) => self.snapshots.serve(Checkpointed { checkpoint, chain: Hash256::ZERO, snapshot }),
+            None => {
+                let Checkpoint { sequence, index, .. } = checkpoint;
+                self.due.push_back(Execution { sequence, last: index, hash: Hash256::ZERO });
+            }
+        }
     }
 
     /// Requests a snapshot at the checkpoint that the state machine has just reached, before further entries are
     /// applied. Skips the checkpoint if another snapshot is still in progress.
     pub(super) fn snapshot_at(&mut self, at: Execution, out: &mut Effects) {
-        if self.snapshots.is_idle() && at.sequence > self.low() {
-            self.snapshots.take(at, out);
+        if self.snapshots.is_idle() && at.sequence >= self.low() {
+            self.snapshots.take(at, self.is_end(at.sequence), out);
         }
     }
 
     /// Signs and broadcasts the checkpoint of a finished snapshot.
     pub(super) fn on_snapshot_taken(&mut self, taken: TakenSnapshot, out: &mut Effects) {
-        let (next, end) = (self.low().next(), self.end.as_ref().map(|end| (end.at.sequence, &end.members)));
-        let Some(taken) = self.snapshots.taken(&self.kernel, next, end, taken) else { return };
+        let (low, end) = (self.low(), self.end.as_ref().map(|end| (end.at.sequence, &end.members)));
+        let Some(taken) = self.snapshots.taken(&self.kernel, low, end, taken) else { return };
         let checkpoint = taken.checkpoint;
+        if checkpoint.sequence == low {
+            let proven = self.stable.as_ref().map(|stable| stable.checkpoint);
+            return self.snapshots.store_own(&mut self.kernel, taken, proven, out);
+        }
         if self.is_end(checkpoint.sequence) {
             self.snapshots.end = Some(taken);
             return;
@@ -109,7 +127,7 @@ impl<R: Rules> HotStuff<R> {
         out.note(|| Event::CheckpointStable { index, signers: proof.certificate.voters().collect() }.into());
         let (view, block) = (self.view_of(term), Some(own.chain));
         self.kernel.persist.invalidate_after(self.kernel.log.last_index());
-        self.snapshots.store(&mut self.kernel, own);
+        self.snapshots.store_own(&mut self.kernel, own, None, out);
         self.kernel.persist.stable(&proof);
         self.stable = Some(proof);
         if view > self.root.view {

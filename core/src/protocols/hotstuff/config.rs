@@ -9,6 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::crypto::{Domain, Family};
 use crate::replica::epoch::Root;
+use crate::replica::kernel::CheckpointSettings;
+use crate::replica::transfer::TransferSettings;
 use crate::replica::{Signers, Tolerance, pool};
 use crate::rules::AllOn;
 use crate::small_sort;
@@ -34,10 +36,13 @@ pub struct Settings {
     pub max_blocks: u32,
     /// The maximum number of blocks in one fetch response.
     pub max_blocks_per_answer: u32,
-    /// The maximum size of a snapshot chunk, in bytes.
+    /// The maximum size of a state transfer's response, in bytes. A single item or list of hashes may exceed it.
     pub chunk_bytes: u32,
     /// The maximum size of a fetched snapshot, in bytes.
     pub max_snapshot_bytes: u32,
+    /// With 0, each stable checkpoint replaces the log on disk, as in PBFT §4.3. Otherwise that happens only once the
+    /// log takes this many bytes and is as large as the state.
+    pub snapshot_log_bytes: u32,
     /// Limits on pending requests and cached replies.
     pub pool: pool::Limits,
     /// Bounds on the timestamps that a replica accepts in proposals.
@@ -59,6 +64,7 @@ impl Default for Settings {
             max_blocks_per_answer: 64,
             chunk_bytes: 64 << 10,
             max_snapshot_bytes: 64 << 20,
+            snapshot_log_bytes: 0,
             pool: pool::Limits::default(),
             tolerance: Tolerance { clocks: TimeDelta::from_secs(10), jump: crate::entry::TICK_INTERVAL },
             evidence: true,
@@ -119,6 +125,16 @@ impl<R> Config<R> {
 }
 
 impl Settings {
+    /// Extracts the settings for checkpoints.
+    pub(super) fn for_checkpoints(&self) -> CheckpointSettings {
+        CheckpointSettings {
+            interval: self.checkpoint_interval,
+            max_bytes: self.max_snapshot_bytes,
+            log_bytes: self.snapshot_log_bytes,
+            transfer: TransferSettings { chunk_bytes: self.chunk_bytes, retry: self.fetch_retry, verifies: true },
+        }
+    }
+
     /// Validates the settings.
     ///
     /// # Errors

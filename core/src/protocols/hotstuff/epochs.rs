@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use super::{Config, HardState, HotStuff, Message};
-use crate::crypto::Hash256;
 use crate::membership::Membership;
 use crate::replica::epoch::{EpochSettings, Instance, Root, in_epochs};
 use crate::replica::{Bundle, Checkpoint, Chunk, FetchChunk};
@@ -43,11 +42,7 @@ impl<R: Rules> Instance for HotStuff<R> {
     fn begin(_config: &Config<R>, _root: &Root, state: Option<&Arc<Snapshot>>, before: &Self) -> DiskImage<HardState> {
         let (log, base, snapshot) = match state {
             Some(state) => (Vec::new(), state.meta.base(), Some(state)),
-            None => (
-                before.kernel.log.shared(),
-                before.kernel.log.base(),
-                before.snapshots.newest().map(|(_, snapshot)| snapshot),
-            ),
+            None => (before.kernel.log.shared(), before.kernel.log.base(), before.snapshots.newest()),
         };
         DiskImage { log, base, snapshot: snapshot.cloned(), ..DiskImage::empty() }
     }
@@ -60,6 +55,7 @@ impl<R: Rules> Instance for HotStuff<R> {
         self.kernel.apply_requested = self.kernel.apply_requested.max(before.kernel.apply_requested);
         self.accuser.succeed(&before.accuser);
         self.kernel.expiry = before.kernel.expiry;
+        self.pacemaker.timeout = before.pacemaker.timeout;
     }
 
     fn issue(&mut self, is_done: bool) -> WriteId {
@@ -82,7 +78,7 @@ impl<R: Rules> Instance for HotStuff<R> {
         self.kernel.log.last_index()
     }
 
-    fn newest_state(&self) -> Option<(Hash256, &Arc<Snapshot>)> {
+    fn newest_state(&self) -> Option<&Arc<Snapshot>> {
         self.snapshots.newest()
     }
 

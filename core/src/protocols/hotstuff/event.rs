@@ -115,6 +115,13 @@ pub enum Event {
         /// The number of other replicas that had already timed out in this view.
         others: u32,
     },
+    /// The replica gave up a view without waiting, because its leader is silent or slow.
+    LeaderSkipped {
+        /// The view.
+        view: Term,
+        /// The view's leader.
+        leader: NodeId,
+    },
     /// The replica counted a timeout message.
     TimeoutCounted {
         /// The view that timed out.
@@ -160,15 +167,15 @@ pub enum Event {
     TransferBegan {
         /// The last log index that the snapshot covers.
         index: LogIndex,
-        /// The peer that serves the snapshot.
+        /// The peer that announced the checkpoint. All peers serve it.
         from: NodeId,
         /// The snapshot's size in bytes.
         bytes: u64,
     },
-    /// The fetched snapshot does not match the checkpoint certificate.
+    /// A part of the fetched state does not match the checkpoint certificate.
     TransferSpoilt {
-        /// The sender of all chunks; `None` if there were several.
-        by: Option<NodeId>,
+        /// The sender.
+        by: NodeId,
     },
     /// The replica replaced its log and state with a verified snapshot.
     StateInstalled {

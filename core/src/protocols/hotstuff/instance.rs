@@ -26,7 +26,6 @@ use crate::replica::StableCheckpoint;
 use crate::replica::epoch;
 use crate::replica::epoch::change::InvalidChange;
 use crate::rules::{Rule, Rules};
-use crate::small_sort;
 use crate::types::{MonoTime, NodeId, Now, Sequence, Term, TimeDelta};
 
 /// The state of an instance that has committed its final block.
@@ -128,7 +127,8 @@ impl<R: Rules> HotStuff<R> {
 
     /// Whether the replica lacks the instance's initial state, and can request it.
     pub(super) fn lacks_root(&self) -> bool {
-        let is_idle = self.sync.incoming.is_none() && self.sync.installing.is_none() && !self.sync.root_unavailable;
+        let is_idle =
+            self.snapshots.fetching().is_none() && self.sync.installing.is_none() && !self.sync.root_unavailable;
         self.held && self.quorum.is_voter(self.kernel.id) && is_idle
     }
 
@@ -142,25 +142,16 @@ impl<R: Rules> HotStuff<R> {
         self.config.root.as_ref().map_or(&[], |root| &root.sources)
     }
 
-    /// Requests the instance's initial state if it is missing, first from its signers.
-    pub(super) fn request_root(&mut self, now: Now, out: &mut Effects) {
+    /// Requests the instance's initial state if it is missing.
+    pub(super) fn request_root(&mut self, out: &mut Effects) {
         if !self.lacks_root() {
             return;
         }
         let from = self.sources().iter().copied().find(|source| *source != self.kernel.id);
         if let Some((root, from)) = self.config.root.clone().zip(from) {
-            self.begin_transfer(now, from, (*root.stable).clone(), out);
+            self.begin_transfer(from, Arc::clone(&root.stable), out);
         }
-        self.sync.root_unavailable = self.sync.incoming.is_none();
-    }
-
-    /// The next peer from which to fetch this checkpoint's snapshot: a voter or, for the initial state, one of its
-    /// signers.
-    pub(super) fn next_source(&self, proof: &StableCheckpoint, after: NodeId) -> Option<NodeId> {
-        let signers = if self.config.is_root(proof) { self.sources() } else { &[] };
-        let sources =
-            small_sort::distinct(self.peers().chain(signers.iter().copied()).filter(|node| *node != self.kernel.id));
-        sources.iter().copied().find(|node| *node > after).or_else(|| sources.first().copied())
+        self.sync.root_unavailable = self.snapshots.fetching().is_none();
     }
 
     /// Commits the blocks that were certified while the replica waited for the state.

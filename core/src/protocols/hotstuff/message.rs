@@ -14,7 +14,7 @@ use crate::crypto::{Hash256, Signature};
 use crate::quorum::ByzantineQuorum;
 use crate::replica::evidence::Evidence;
 pub use crate::replica::signed::hotstuff::{QuorumCertificate, proposal_statement, timeout_statement, vote_statement};
-use crate::replica::{Certificate, Checkpoint, Chunk, FetchChunk, StableCheckpoint, epoch};
+use crate::replica::{Certificate, Checkpoint, Chunk, FetchChunk, Probe, StableCheckpoint, epoch};
 use crate::types::{NodeId, Term};
 
 /// A message between HotStuff replicas.
@@ -44,6 +44,8 @@ pub enum Message {
     Chunk(Chunk),
     /// Evidence that a node is Byzantine.
     Evidence(Arc<Evidence>),
+    /// A request or reply that measures a round trip.
+    Probe(Probe),
     /// Wraps a message from any epoch but the first ([`epoch`]). Unwrapped before it reaches an instance.
     Later {
         /// The epoch number.
@@ -72,6 +74,7 @@ enum InnerMessage {
     FetchChunk(FetchChunk),
     Chunk(Chunk),
     Evidence(Arc<Evidence>),
+    Probe(Probe),
 }
 
 fn flat<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<Message>, D::Error> {
@@ -94,6 +97,7 @@ impl Message {
             | Self::FetchChunk(_)
             | Self::Chunk(_)
             | Self::Evidence(_)
+            | Self::Probe(_)
             | Self::Later { .. }
             | Self::Epoch(_) => false,
         }

@@ -23,6 +23,9 @@
 //!   committed, so an idle cluster sends no messages.
 //! * A replica persists its voting state (`VotingState`) before it sends a vote, proposal or timeout.
 //!
+//! Two rules extend the papers: a replica keeps a timeout that worked (`pacemaker`), and does not wait for a leader that
+//! is silent or slow (`leaders`).
+//!
 //! The voter set changes only between instances ([`epoch`](crate::replica::epoch)). Read `message` and `block` next,
 //! then `safety`, `proposals`, `votes`, `pacemaker` and `commit`; then `sync`, `instance` and `accuse`.
 
@@ -37,6 +40,7 @@ mod event;
 mod hard;
 mod install;
 mod instance;
+mod leaders;
 mod message;
 mod pacemaker;
 mod persist;
@@ -76,7 +80,7 @@ use crate::membership::Membership;
 use crate::protocol::{self, Input, Outcome, Protocol, ReadConsistency};
 use crate::quorum::ByzantineQuorum;
 use crate::replica::evidence::Accuser;
-use crate::replica::kernel::{Checkpointed, Execution, Kernel, Snapshots, reject_unsigned};
+use crate::replica::kernel::{Execution, Kernel, Snapshots, reject_unsigned};
 pub use crate::replica::signed::hotstuff::{BlockId, Header};
 use crate::replica::{Bundle, ReplicaEvent, StableCheckpoint};
 use crate::rules::{AllOn, Rule, Rules};
@@ -110,6 +114,7 @@ pub struct HotStuff<R: Rules = AllOn> {
     /// The latest vote from each voter.
     votes: LiteMap<NodeId, Vote>,
     pacemaker: Pacemaker,
+    leaders: leaders::Leaders,
     sync: SyncState,
     /// Whether the instance's initial state is still missing. Execution is suspended until the state has been fetched.
     held: bool,
@@ -117,7 +122,7 @@ pub struct HotStuff<R: Rules = AllOn> {
     snapshots: Snapshots,
     /// Committed blocks that need a snapshot once they are applied.
     due: VecDeque<Execution>,
-    /// The checkpoint certificate of the stored snapshot.
+    /// The certificate of the latest stable checkpoint whose state this replica has.
     stable: Option<Arc<StableCheckpoint>>,
     /// The latest known checkpoint certificate.
     proven: Option<Arc<StableCheckpoint>>,
@@ -186,11 +191,12 @@ impl<R: Rules> Protocol for HotStuff<R> {
             entered_by,
             tree,
             votes: LiteMap::new(),
-            pacemaker: Pacemaker::default(),
+            pacemaker: Pacemaker::new(&config.settings),
+            leaders: leaders::Leaders::default(),
             sync: SyncState::default(),
             held,
             end: None,
-            snapshots: Snapshots::new(config.settings.checkpoint_interval, image.snapshot.as_deref()),
+            snapshots: Snapshots::new(config.settings.for_checkpoints(), image.snapshot.as_deref()),
             due: VecDeque::new(),
             stable: stable.clone().filter(|_| !held),
             proven: stable,
@@ -203,9 +209,7 @@ impl<R: Rules> Protocol for HotStuff<R> {
         };
         // A snapshot does not include the root block's hash, but a stored child block may supply it.
         replica.set_root_hash();
-        if let (Some(stable), Some(snapshot)) = (&replica.stable, image.snapshot.clone()) {
-            replica.snapshots.serve(Checkpointed { checkpoint: stable.checkpoint, chain: Hash256::ZERO, snapshot });
-        }
+        replica.recover_stable(image.snapshot.as_ref());
         replica.recover_executing();
         replica.recover_announced();
         replica
@@ -224,8 +228,10 @@ impl<R: Rules> Protocol for HotStuff<R> {
             Input::Written(write_id) => self.kernel.persist.complete(write_id),
             Input::Applied { through, results } => self.kernel.on_applied(self.view, through, results, out),
             Input::SnapshotTaken(taken) => self.on_snapshot_taken(*taken, out),
-            // All replicas snapshot at the same checkpoints, and always the whole state.
-            Input::TakeSnapshot | Input::Projected { .. } => {}
+            Input::TakeSnapshot => self.snapshots.request_store(),
+            Input::Staged { index, fits } => self.snapshots.on_staged(&mut self.kernel, index, fits),
+            // There are no edges.
+            Input::Projected { .. } => {}
             Input::ExpiryAt(at) => self.kernel.expiry = at,
             Input::Convicted(convictions) => drop(self.accuser.on_convicted(&convictions, out)),
             Input::Forged { from } => out.note(|| Event::Forged { from }.into()),
@@ -255,11 +261,15 @@ impl<R: Rules> Protocol for HotStuff<R> {
         let owes = self.kernel.apply_requested < in_log && self.sync.installing.is_none() && !self.held;
         let start = (owes || self.lacks_root()).then_some(self.started);
         let own = [start, self.pacemaker.deadline(), self.sync.deadline(), self.end_deadline()];
-        own.into_iter().chain([self.accuser.deadline()]).flatten().min()
+        own.into_iter().chain([self.accuser.deadline(), self.snapshots.deadline()]).flatten().min()
     }
 
     fn status(&self) -> protocol::Status<ReplicaStatus> {
-        self.node_status()
+        self.node_status(ReplicaStatus { blocks: self.block_statuses(), ..self.summary() })
+    }
+
+    fn status_summary(&self) -> protocol::Status<ReplicaStatus> {
+        self.node_status(self.summary())
     }
 
     fn claims(&self, from: NodeId, message: &Message, claims: &mut Vec<SignatureCheck>) {
@@ -335,10 +345,13 @@ impl<R: Rules> HotStuff<R> {
         self.accuse(now, out);
         loop {
             self.broadcast_end(now, out);
+            self.continue_transfer(now, out);
             self.restore_if_durable(now, out);
+            self.snapshots.stage_if_due(&self.kernel, out);
             self.count_own(now, out);
             self.propose_if_due(now, out);
             self.update_timer(now);
+            self.skip_if_due(now, out);
             let written = self.flush(out);
             if !out.is_immediate() {
                 return self.apply_ready(out);

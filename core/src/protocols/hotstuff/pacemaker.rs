@@ -8,8 +8,8 @@
 //! reports. If a leader fails after collecting a quorum of votes, the next leader rebuilds the lost QC. Without this,
 //! one silent leader in a cluster of four can prevent all commits.
 //!
-//! The timeout doubles with each failed view, and a commit resets it. A cap bounds the delay that an attacker can
-//! cause. The timer runs only while work is pending, and only a quorum can restart it.
+//! The timeout doubles with each failed view, and a commit resets it to the timeout that the views needed. A cap bounds
+//! the delay that an attacker can cause. The timer runs only while work is pending, and only a quorum can restart it.
 //!
 //! A leader with a stalled disk is replaced like a crashed one, because it sends a proposal only after persisting it.
 //!
@@ -20,10 +20,11 @@ use std::sync::Arc;
 use litemap::LiteMap;
 
 use super::message::{self, Message, QuorumCertificate, Timeout, TimeoutCertificate, Vote};
-use super::{Effects, Event, HotStuff, IgnoreReason, OwnMessage, ViewReason};
+use super::{Effects, Event, HotStuff, IgnoreReason, OwnMessage, Settings, ViewReason};
 use crate::crypto::Signature;
 use crate::protocol::{Timer, TimerKind};
 use crate::replica::Certificate;
+use crate::replica::kernel::AdaptiveTimeout;
 use crate::rules::{Rule, Rules};
 use crate::types::{MonoTime, NodeId, Now, Term, TimeDelta};
 
@@ -32,6 +33,15 @@ use crate::types::{MonoTime, NodeId, Now, Term, TimeDelta};
 pub(super) struct Pacemaker {
     /// The view timer. Runs only while work is pending.
     pub(super) timer: Option<Timer>,
+    /// The timeout of a view that follows a commit.
+    pub(super) timeout: AdaptiveTimeout,
+    /// When the timer was first started in this view.
+    started: Option<MonoTime>,
+    /// The shortest duration of the views that a QC has ended since the last commit. The longer ones may have waited
+    /// for a faulty leader.
+    shortest: Option<TimeDelta>,
+    /// Whether the timer has expired since the last commit. A view can still end with a QC after that.
+    has_expired: bool,
     /// The number of failed views since the last commit.
     pub(super) failures: u32,
     /// The number of times that the timeout was retransmitted in this view. Each retransmission doubles the timer.
@@ -48,6 +58,10 @@ pub(super) struct Pacemaker {
 }
 
 impl Pacemaker {
+    pub(super) fn new(settings: &Settings) -> Self {
+        Self { timeout: AdaptiveTimeout::new((settings.view_timeout, settings.max_view_timeout)), ..Self::default() }
+    }
+
     pub(super) fn deadline(&self) -> Option<MonoTime> {
         [self.timer.map(|timer| timer.deadline), self.expiry].into_iter().flatten().min()
     }
@@ -71,13 +85,11 @@ impl Pacemaker {
 impl<R: Rules> HotStuff<R> {
     /// The timeout for the current view, including backoff.
     pub(super) fn view_timeout(&self) -> TimeDelta {
-        let settings = &self.config.settings;
         let doublings = self.pacemaker.failures.saturating_add(self.pacemaker.repeats).min(40);
-        let doubled = settings.view_timeout.0.saturating_mul(1 << doublings);
         if self.on(Rule::HotStuffTimerIsCapped) {
-            TimeDelta(doubled.min(settings.max_view_timeout.0))
+            self.pacemaker.timeout.after(doublings)
         } else {
-            TimeDelta(doubled)
+            TimeDelta(self.config.settings.view_timeout.0.saturating_mul(1 << doublings))
         }
     }
 
@@ -87,7 +99,9 @@ impl<R: Rules> HotStuff<R> {
         let wanted = self.wants_progress(now) && self.quorum.is_voter(self.kernel.id);
         if !wanted {
             self.pacemaker.timer = None;
+            self.pacemaker.started = None;
         } else if self.pacemaker.timer.is_none() {
+            self.pacemaker.started.get_or_insert(now.mono);
             let deadline = now.mono + self.view_timeout();
             self.pacemaker.timer = Some(Timer { kind: TimerKind::Pacemaker, armed: now.mono, deadline });
         }
@@ -95,18 +109,34 @@ impl<R: Rules> HotStuff<R> {
 
     /// Resets the backoff after a commit.
     pub(super) fn progress_made(&mut self) {
-        if self.on(Rule::HotStuffTimerIsCapped) {
-            self.pacemaker.failures = 0;
+        if !self.on(Rule::HotStuffTimerIsCapped) {
+            return;
+        }
+        let keeps = self.on(Rule::HotStuffKeepTimeout);
+        let pacemaker = &mut self.pacemaker;
+        let failures = std::mem::take(&mut pacemaker.failures);
+        let has_expired = std::mem::take(&mut pacemaker.has_expired);
+        if let Some(needed) = pacemaker.shortest.take().filter(|_| keeps) {
+            pacemaker.timeout.record(failures.max(u32::from(has_expired)), needed);
+        }
+    }
+
+    /// Gives up the current view at once if work is pending and its leader is silent or slow. See `leaders`.
+    pub(super) fn skip_if_due(&mut self, now: Now, out: &mut Effects) {
+        let view = self.view;
+        let is_open = self.pacemaker.timer.is_some() && self.voting.voted < view;
+        if is_open && self.skips(view) {
+            self.broadcast_timeout(now, out);
         }
     }
 
     pub(super) fn on_deadline(&mut self, now: Now, out: &mut Effects) {
         self.retry_fetch(now, out);
-        self.retry_transfer(now, out);
-        self.request_root(now, out);
+        self.request_root(out);
         if self.pacemaker.timer.is_some_and(|timer| now.mono >= timer.deadline) {
             self.pacemaker.timer = None;
             if self.wants_progress(now) {
+                self.pacemaker.has_expired = true;
                 self.broadcast_timeout(now, out);
             }
         }
@@ -123,7 +153,10 @@ impl<R: Rules> HotStuff<R> {
         if first {
             let waited = self.view_timeout();
             let others = self.quorum.distinct(self.pacemaker.voters(view));
-            out.note(|| Event::TimedOut { view, waited, others }.into());
+            out.note(|| match self.leader(view).filter(|_| self.skips(view)) {
+                Some(leader) => Event::LeaderSkipped { view, leader }.into(),
+                None => Event::TimedOut { view, waited, others }.into(),
+            });
         } else {
             self.pacemaker.repeats = self.pacemaker.repeats.saturating_add(1);
         }
@@ -248,6 +281,9 @@ impl<R: Rules> HotStuff<R> {
         if proof.view < self.view || !self.on(Rule::HotStuffTimeoutCertificates) {
             return;
         }
+        if proof.view == self.view {
+            self.note_failed_view();
+        }
         self.entered_by = Some(Arc::clone(proof));
         self.kernel.persist.changed();
         self.pacemaker.failures = self.pacemaker.failures.saturating_add(1);
@@ -259,6 +295,11 @@ impl<R: Rules> HotStuff<R> {
         if view <= self.view {
             return;
         }
+        let duration = self.pacemaker.started.take().map(|started| now.mono - started);
+        if reason == ViewReason::Certificate {
+            self.pacemaker.shortest = self.pacemaker.shortest.into_iter().chain(duration).min();
+        }
+        self.monitor_leaders(now, duration, out);
         self.view = view;
         self.pacemaker.repeats = 0;
         self.pacemaker.timer = None;

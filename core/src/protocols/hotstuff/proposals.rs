@@ -122,6 +122,7 @@ impl<R: Rules> HotStuff<R> {
         if let Some(proof) = &proposal.entered_by {
             self.learn_timeout_certificate(now, proof, out);
         }
+        self.keep_for_catch_up(block);
         if block.view() < self.view && self.sync.is_next_missing(block) {
             // This proposal arrived after its successor, and its block is the one being fetched.
             return self.on_blocks(now, from, core::slice::from_ref(block), out);

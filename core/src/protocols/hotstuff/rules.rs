@@ -27,4 +27,10 @@ crate::rules::rules! {
     56 HotStuffTimeoutCertificates = "hotstuff.timeout-certificates", Liveness;
     /// The view timeout is capped, and is reset after a commit. Required for liveness.
     57 HotStuffTimerIsCapped = "hotstuff.timer-is-capped", Liveness;
+    /// A view timeout that had to grow is kept until many views in a row are quick. Extends the paper. Required for
+    /// liveness.
+    113 HotStuffKeepTimeout = "hotstuff.keep-timeout", Liveness;
+    /// A replica gives up a view at once if the leader has been silent since its last turn, or is much slower than the
+    /// other replicas. Extends the paper. Required for liveness.
+    114 HotStuffSkipFaultyLeader = "hotstuff.skip-faulty-leader", Liveness;
 }

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Block, BlockId, HotStuff};
 use crate::crypto::Hash256;
-use crate::protocol::{Role, Status};
+use crate::protocol::{Role, Status, TransferProgress};
 use crate::replica::evidence::Conviction;
 use crate::rules::Rules;
 use crate::small_sort;
@@ -26,6 +26,8 @@ pub struct ReplicaStatus {
     pub voted: Term,
     /// The blocks from recent views, sorted by view.
     pub blocks: Vec<BlockStatus>,
+    /// The state transfer in progress. Its offset counts the bytes that were fetched or found to be unchanged.
+    pub transfer: Option<TransferProgress>,
     /// The convictions that the replica has applied.
     pub convictions: Vec<Conviction>,
 }
@@ -64,7 +66,7 @@ impl<R: Rules> HotStuff<R> {
         self.term_of(self.view)
     }
 
-    pub(super) fn node_status(&self) -> Status<ReplicaStatus> {
+    pub(super) fn node_status(&self, detail: ReplicaStatus) -> Status<ReplicaStatus> {
         Status {
             role: self.role(),
             term: self.term(),
@@ -76,11 +78,11 @@ impl<R: Rules> HotStuff<R> {
             timer: self.pacemaker.timer,
             votes: self.voters_in(self.view).map(|voter| (voter, true)).collect(),
             progress: Vec::new(),
-            detail: Some(Box::new(self.replica_status())),
+            detail: Some(Box::new(detail)),
         }
     }
 
-    fn replica_status(&self) -> ReplicaStatus {
+    pub(super) fn block_statuses(&self) -> Vec<BlockStatus> {
         let recent = self.tree.iter().filter(|block| block.view().0 + RECENT_VIEWS > self.view.0);
         let mut recent: Vec<&Block> = recent.map(|block| &**block).collect();
         small_sort::sort(&mut recent, |a, b| (a.view(), a.hash()) < (b.view(), b.hash()));
@@ -97,12 +99,18 @@ impl<R: Rules> HotStuff<R> {
             committed: decided.contains(&block.hash()),
             requests: block.requests(),
         };
+        recent.iter().map(|block| status(block)).collect()
+    }
+
+    /// The HotStuff-specific status without `blocks`.
+    pub(super) fn summary(&self) -> ReplicaStatus {
         ReplicaStatus {
             view: self.view,
             lock: self.voting.lock,
             high: BlockId { view: self.high.view, block: self.high.block },
             voted: self.voting.voted,
-            blocks: recent.iter().map(|block| status(block)).collect(),
+            blocks: Vec::new(),
+            transfer: self.snapshots.progress(),
             convictions: self.accuser.convictions().to_vec(),
         }
     }

@@ -5,16 +5,19 @@
 //! peer. If no peer has the block, it waits for the next QC.
 //!
 //! Unbounded fetching is a known pitfall. A replica fetches one chain at a time, of at most `max_blocks` blocks. It has
-//! at most one request in flight, and buffers at most one proposal whose parent is missing.
+//! at most one request in flight, and buffers at most one proposal whose parent is missing. During a state transfer it
+//! also keeps the proposed blocks, and looks there before it sends a request.
 
 use std::sync::Arc;
 
-use super::install::IncomingSnapshot;
 use super::message::{Fetch, Message, Proposal, QuorumCertificate};
 use super::{Block, Effects, Event, HotStuff, IgnoreReason};
 use crate::crypto::Hash256;
 use crate::rules::Rules;
 use crate::types::{LogIndex, MonoTime, NodeId, Now, WriteId};
+
+/// Bounds the size of a response with many small requests, whose signatures outweigh their payloads.
+const MAX_REQUESTS_PER_ANSWER: u64 = 32_768;
 
 /// The state of fetches in progress.
 #[derive(Clone, Debug, Default)]
@@ -24,8 +27,8 @@ pub(super) struct SyncState {
     next: Option<(Arc<QuorumCertificate>, NodeId)>,
     /// A proposal whose parent is missing.
     waiting: Option<(NodeId, Arc<Proposal>)>,
-    /// An incoming snapshot.
-    pub(super) incoming: Option<IncomingSnapshot>,
+    /// The blocks that were proposed since a state transfer began: one per view, sorted, and at most `max_blocks`.
+    pub(super) proposed: Vec<Arc<Block>>,
     /// The write ticket and last log index of a fetched snapshot that is not durable yet.
     pub(super) installing: Option<(WriteId, LogIndex)>,
     /// Whether the instance's initial state cannot be fetched, because it exceeds the size limit.
@@ -48,14 +51,12 @@ struct ChainFetch {
 
 impl SyncState {
     pub(super) fn deadline(&self) -> Option<MonoTime> {
-        let blocks = self.fetching.as_ref().map(|fetching| fetching.deadline);
-        let state = self.incoming.as_ref().map(|incoming| incoming.deadline);
-        [blocks, state].into_iter().flatten().min()
+        self.fetching.as_ref().map(|fetching| fetching.deadline)
     }
 
-    /// Whether a snapshot is being fetched, or a block request to `node` is outstanding.
+    /// Whether a block request to `node` is outstanding.
     pub(super) fn has_requested(&self, node: NodeId) -> bool {
-        self.incoming.is_some() || self.fetching.as_ref().is_some_and(|fetching| fetching.peer == node)
+        self.fetching.as_ref().is_some_and(|fetching| fetching.peer == node)
     }
 
     /// Whether this is the next missing block.
@@ -120,6 +121,18 @@ impl<R: Rules> HotStuff<R> {
         let (above, retry) = (self.committed.view, self.config.settings.fetch_retry);
         let Some(fetching) = &mut self.sync.fetching else { return };
         fetching.deadline = now.mono + retry;
+        let (peer, mut missing) = (fetching.peer, fetching.missing);
+        let is_missing = |block: &&Arc<Block>| {
+            let is_missing = block.hash() == missing;
+            if is_missing {
+                missing = block.parent();
+            }
+            is_missing
+        };
+        let known: Vec<_> = self.sync.proposed.iter().rev().filter(is_missing).cloned().collect();
+        if !known.is_empty() {
+            return self.on_blocks(now, peer, &known, out);
+        }
         out.send(fetching.peer, Message::Fetch(Fetch { block: fetching.missing, above }), None);
     }
 
@@ -147,10 +160,12 @@ impl<R: Rules> HotStuff<R> {
     /// Responds with the requested block and its ancestors in the tree, up to the size limit.
     pub(super) fn on_fetch(&mut self, from: NodeId, fetch: &Fetch, out: &mut Effects) {
         let settings = &self.config.settings;
-        let mut bytes = 0;
+        let (mut bytes, mut requests) = (0, 0);
         let fits = |block: &&Arc<Block>| {
+            let is_first = bytes == 0 && requests == 0;
             bytes += block.batch().bytes();
-            bytes == block.batch().bytes() || bytes <= u64::from(settings.max_batch_bytes)
+            requests += block.requests();
+            is_first || bytes <= u64::from(settings.max_batch_bytes) && requests <= MAX_REQUESTS_PER_ANSWER
         };
         let wanted = self.tree.chain(fetch.block).take_while(|block| block.view() > fetch.above);
         let most = settings.max_blocks_per_answer as usize;
@@ -226,6 +241,8 @@ impl<R: Rules> HotStuff<R> {
         let Some(ChainFetch { target, chain, peer, .. }) = self.sync.fetching.take() else { return };
         let (blocks, view) = (chain.len() as u64, target.view);
         out.note(|| Event::Fetched { blocks, view }.into());
+        // Each kept block is used once. Otherwise a chain that the tree does not accept would be tried without end.
+        self.sync.proposed.retain(|block| block.view() > view);
         for block in chain.iter().rev() {
             self.learn_certificate(now, block.justify(), None, out);
             self.store_block(block);

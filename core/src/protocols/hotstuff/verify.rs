@@ -54,7 +54,7 @@ impl<R: Rules> HotStuff<R> {
             Message::Evidence(evidence) => claims.extend(evidence.claims(self.config.cluster)),
             // These messages are either authenticated by hash or plain requests.
             Message::Fetch(_) | Message::Blocks(_) | Message::FetchChunk(_) | Message::Chunk(_) => {}
-            Message::Later { .. } | Message::Epoch(_) => {}
+            Message::Probe(_) | Message::Later { .. } | Message::Epoch(_) => {}
         }
     }
 
@@ -105,6 +105,7 @@ impl<R: Rules> HotStuff<R> {
             return self.reply_with_end(now, from, &message, out);
         }
         self.scan_for_evidence(from, &message);
+        self.heard_from(from);
         match message {
             Message::Proposal(proposal) => self.on_proposal(now, from, &proposal, out),
             Message::Vote(vote) => self.on_vote(now, from, vote, out),
@@ -116,10 +117,11 @@ impl<R: Rules> HotStuff<R> {
             Message::Fetch(fetch) => self.on_fetch(from, &fetch, out),
             Message::Blocks(blocks) => self.on_blocks(now, from, &blocks, out),
             Message::Checkpoint(signed) => self.on_checkpoint(from, &signed, out),
-            Message::Stable(proof) => self.on_stable(now, from, *proof, out),
+            Message::Stable(proof) => self.on_stable(from, *proof, out),
             Message::FetchChunk(fetch) => self.on_fetch_chunk(from, &fetch, out),
             Message::Chunk(chunk) => self.on_chunk(now, from, &chunk, out),
             Message::Evidence(evidence) => drop(self.accuser.on_evidence(from, evidence, out)),
+            Message::Probe(probe) => self.on_probe(now, from, probe, out),
             // Already rejected by `is_well_formed`.
             Message::Later { .. } | Message::Epoch(_) => {}
         }
@@ -170,6 +172,7 @@ impl<R: Rules> HotStuff<R> {
             | Message::Fetch(_)
             | Message::FetchChunk(_)
             | Message::Chunk(_)
+            | Message::Probe(_)
             | Message::Evidence(_) => true,
             Message::Later { .. } | Message::Epoch(_) => false,
         }

@@ -78,7 +78,10 @@ impl<R: Rules> HotStuff<R> {
             Event::CertificateFormed { view, block, voters }.into()
         });
         self.learn_certificate(now, &formed, Some(voter), out);
-        if self.leads(view)
+        if self.leads(view) && self.skips(view.next()) {
+            // The next leader would not pass the QC on in time.
+            self.broadcast(&Message::Certificate(formed), None, out);
+        } else if self.leads(view)
             && let Some(next) = self.leader(view.next())
             && next != self.kernel.id
         {

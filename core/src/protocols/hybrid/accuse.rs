@@ -162,6 +162,7 @@ pub(crate) fn attestations_in_rounds(
         | rounds::Message::FetchLinks { .. }
         | rounds::Message::Links(_)
         | rounds::Message::FetchChunk(_)
+        | rounds::Message::Probe(_)
         | rounds::Message::Chunk(_) => {}
     }
 }

@@ -30,7 +30,11 @@ impl<R: Rules> Protocol for Hybrid<R> {
     }
 
     fn status(&self) -> protocol::Status<ReplicaStatus> {
-        self.node_status()
+        self.node_status(self.replica())
+    }
+
+    fn status_summary(&self) -> protocol::Status<ReplicaStatus> {
+        self.node_status(self.summary())
     }
 
     fn claims(&self, from: NodeId, message: &Message, claims: &mut Vec<SignatureCheck>) {

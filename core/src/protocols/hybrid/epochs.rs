@@ -74,6 +74,7 @@ impl<R: Rules> Instance for Hybrid<R> {
         self.writes = before.writes.clone();
         self.writes.forget();
         self.rounds.resume();
+        self.rounds.inherit_timeout(before.timeout());
         self.expiry = before.expiry;
         self.rounds.set_expiry(before.expiry);
         self.accuser.succeed(&before.accuser);
@@ -106,7 +107,7 @@ impl<R: Rules> Instance for Hybrid<R> {
         self.log().last_index()
     }
 
-    fn newest_state(&self) -> Option<(Hash256, &Arc<Snapshot>)> {
+    fn newest_state(&self) -> Option<&Arc<Snapshot>> {
         self.rounds.newest_state()
     }
 
@@ -186,6 +187,7 @@ impl<R: Rules> Hybrid<R> {
             | Input::SnapshotTaken(_)
             | Input::Projected { .. }
             | Input::TakeSnapshot
+            | Input::Staged { .. }
             | Input::Read(_)
             | Input::TransferLeadership { .. } => {}
         }

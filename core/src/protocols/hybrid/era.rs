@@ -131,7 +131,9 @@ impl<R: Rules> Hybrid<R> {
             None => DiskImage { hard: hard.clone(), base: log.base(), log: log.shared(), ..self.empty_image() },
         };
         self.era = era;
+        let timeout = self.timeout();
         self.rounds = Rounds::recover(&self.config.rounds(era), self.id, &image, now);
+        self.rounds.inherit_timeout(timeout);
         self.rounds.resume();
         self.rounds.exclude(&self.excluded());
         self.reset_era(now);

@@ -55,7 +55,7 @@ use crate::protocols::pbft::{self, Pbft};
 use crate::quorum::ByzantineQuorum;
 use crate::replica::epoch::change;
 use crate::replica::evidence::Accuser;
-use crate::replica::kernel::RateLimiter;
+use crate::replica::kernel::{AdaptiveTimeout, RateLimiter};
 use crate::replica::{Bundle, ReplicaEvent};
 use crate::rules::{AllOn, Rule, Rules};
 use crate::snapshot::{LogBase, Snapshot};
@@ -342,6 +342,11 @@ impl<R: Rules> Hybrid<R> {
     #[must_use]
     pub fn log(&self) -> &Log {
         self.bft.as_ref().map_or_else(|| self.rounds.log(), Pbft::log)
+    }
+
+    /// The request timeout of the protocol that serves clients. The next instance inherits it.
+    fn timeout(&self) -> AdaptiveTimeout {
+        self.bft.as_ref().map_or_else(|| self.rounds.timeout(), Pbft::timeout)
     }
 
     fn on(&self, rule: Rule) -> bool {

@@ -119,6 +119,8 @@ impl<R: Rules> Hybrid<R> {
                 }
                 Effect::Apply { from, through } if applies => out.apply(from, through),
                 Effect::Snapshot { index } if applies => out.snapshot(index),
+                Effect::Checkpoint { index, is_final } if applies => out.checkpoint(index, is_final),
+                Effect::Stage(snapshot) if applies => out.stage(snapshot),
                 Effect::Restore { index } if applies => out.restore(index),
                 Effect::Project { index, edge } if applies => out.project(index, edge),
                 Effect::Respond { client, number, outcome } if applies => {
@@ -132,6 +134,8 @@ impl<R: Rules> Hybrid<R> {
                 Effect::Note(ReplicaEvent::Epoch(event)) => out.note(|| event.into()),
                 Effect::Apply { .. }
                 | Effect::Snapshot { .. }
+                | Effect::Checkpoint { .. }
+                | Effect::Stage(_)
                 | Effect::Restore { .. }
                 | Effect::Project { .. }
                 | Effect::Respond { .. }

@@ -45,4 +45,9 @@ crate::rules::rules! {
     90 HybridWishesOfSeveral = "hybrid.wishes-of-several", Liveness;
     /// The request timer is reset only when the request that started it is executed. Required for liveness.
     91 HybridTimerOfOneRequest = "hybrid.timer-of-one-request", Liveness;
+    /// A timeout that had to grow is kept until many requests in a row are quick, and a term whose leader was only late
+    /// does not raise the threat level. Required for liveness.
+    111 HybridKeepTimeout = "hybrid.keep-timeout", Liveness;
+    /// A follower wishes for the next term if the leader is much slower than the other replicas. Required for liveness.
+    112 HybridReplaceSlowLeader = "hybrid.replace-slow-leader", Liveness;
 }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::message::Phase;
 use super::threat::Level;
 use super::{Hybrid, rounds};
-use crate::protocol::{Protocol as _, Role, Status};
+use crate::protocol::{Role, Status};
 use crate::protocols::pbft;
 use crate::replica::evidence::Conviction;
 use crate::rules::Rules;
@@ -58,9 +58,9 @@ impl<R: Rules> Hybrid<R> {
         }
     }
 
-    pub(super) fn node_status(&self) -> Status<ReplicaStatus> {
+    pub(super) fn node_status(&self, detail: ReplicaStatus) -> Status<ReplicaStatus> {
         if let Some(bft) = &self.bft {
-            return Status { term: self.term(), ..bft.status().map(|_| self.replica()) };
+            return Status { term: self.term(), ..bft.node_status(detail) };
         }
         Status {
             role: self.role(),
@@ -70,7 +70,7 @@ impl<R: Rules> Hybrid<R> {
             applied: self.rounds.applied(),
             durable: self.rounds.durable(),
             timer: self.rounds.timer(),
-            detail: Some(Box::new(self.replica())),
+            detail: Some(Box::new(detail)),
             ..Status::default()
         }
     }
@@ -79,13 +79,22 @@ impl<R: Rules> Hybrid<R> {
     #[must_use]
     pub fn replica(&self) -> ReplicaStatus {
         ReplicaStatus {
+            rounds: self.bft.is_none().then(|| self.rounds.replica()),
+            bft: self.bft.as_ref().map(|bft| bft.replica()),
+            ..self.summary()
+        }
+    }
+
+    /// The replica's observable status without the tables of links and slots.
+    pub(super) fn summary(&self) -> ReplicaStatus {
+        ReplicaStatus {
             phase: self.phase(),
             threat: self.last_report.level,
             signs: self.last_report.suspicions.clone(),
             alarms: self.alarmed(),
             stops: self.received_stops(),
-            rounds: if self.bft.is_none() { Some(self.rounds.replica()) } else { None },
-            bft: self.bft.as_ref().map(|bft| bft.replica()),
+            rounds: self.bft.is_none().then(|| self.rounds.summary()),
+            bft: self.bft.as_ref().map(|bft| bft.summary()),
             convictions: self.accuser.convictions().to_vec(),
         }
     }

@@ -136,7 +136,9 @@ impl<R: Rules> Hybrid<R> {
         self.broadcast(&Message::Stop(own), self.stop_barrier(), out);
         if self.opened.is_none() && self.opening.is_none() {
             let image = self.empty_image();
-            self.opening = Some(Pbft::recover(&self.config.opening(self.era), self.id, &image, 0, now));
+            let mut opening = Pbft::recover(&self.config.opening(self.era), self.id, &image, 0, now);
+            opening.inherit_timeout(self.timeout());
+            self.opening = Some(opening);
         }
     }
 
@@ -228,6 +230,7 @@ impl<R: Rules> Hybrid<R> {
         };
         let last = log.last_index();
         let mut bft = Pbft::recover(&self.config.bft(self.era), self.id, &image, 0, now);
+        bft.inherit_timeout(self.timeout());
         bft.resume(last, self.held);
         bft.ends_with(self.ending(), None);
         self.bft = Some(bft);

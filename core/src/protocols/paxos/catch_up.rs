@@ -1,24 +1,19 @@
 //! Catch-up for lagging nodes, and snapshots.
 //!
-//! A node fetches missing values from any peer that reports a longer chosen prefix, one request at a time. If the peer
-//! has compacted those values, it sends its snapshot in chunks. Chosen values never change, so catch-up ignores
-//! ballots.
+//! A node fetches missing values from any peer that reports a longer chosen prefix, and stays with that peer while it
+//! makes progress. If the peer has compacted those values, it sends its snapshot in chunks. Chosen values never change,
+//! so catch-up ignores ballots. `serve` has the peer's side.
 
 use std::sync::Arc;
+
+use bytes::Bytes;
 
 use super::members::Members;
 use super::{Body, Effects, Event, Paxos, StepDownReason};
 use crate::entry::Entries;
 use crate::rules::Rules;
-use crate::snapshot::{LogBase, Snapshot, SnapshotAssembler, SnapshotMeta, TakenSnapshot};
+use crate::snapshot::{LogBase, Snapshot, SnapshotMeta, SnapshotReceiver, Spool, TakenSnapshot};
 use crate::types::{LogIndex, MonoTime, NodeId};
-
-/// Maximum number of values in one fetch response, regardless of their size.
-const MAX_VALUES: u32 = 256;
-
-/// Multiplier for the snapshot threshold while a node is serving its snapshot. A new snapshot would restart the
-/// transfer.
-const SERVING_THRESHOLDS: u64 = 4;
 
 /// A node's snapshot and fetch state.
 #[derive(Clone, Debug, Default)]
@@ -27,11 +22,15 @@ pub(super) struct CatchUp {
     /// An operator asked for a snapshot.
     pub snapshot_wanted: bool,
     taking: bool,
-    incoming: Option<SnapshotAssembler>,
+    incoming: Option<SnapshotReceiver>,
+    /// Where received snapshots are assembled, or `None` for memory.
+    spool: Option<Arc<dyn Spool>>,
+    /// Messages with values that arrived before earlier ones. Holds at most one window.
+    early: Vec<Entries>,
     /// The timeout of the outstanding fetch. No new fetch is sent before then.
     fetching_until: MonoTime,
-    /// The time until which a peer is assumed to be still fetching this node's snapshot.
-    serving_until: MonoTime,
+    /// The peer that this node is catching up from, and the time until which it waits for that peer's next response.
+    source: Option<(NodeId, MonoTime)>,
 }
 
 impl CatchUp {
@@ -45,14 +44,42 @@ impl CatchUp {
 }
 
 impl<R: Rules> Paxos<R> {
+    /// Assembles received snapshots in `spool` instead of in memory.
+    pub fn set_spool(&mut self, spool: Arc<dyn Spool>) {
+        self.catch_up.spool = Some(spool);
+    }
+
+    /// The peer that this node is catching up from. Another peer would have a different snapshot, and would not have
+    /// retained the log.
+    fn source(&self) -> Option<NodeId> {
+        self.catch_up.source.filter(|(_, until)| self.now.mono < *until).map(|(node, _)| node)
+    }
+
+    /// The chosen prefix, and the index and the received bytes of the incoming snapshot.
+    pub(super) fn catch_up_progress(&self) -> (LogIndex, (LogIndex, u64)) {
+        let incoming = self.catch_up.incoming.as_ref();
+        (self.chosen(), incoming.map(|parts| (parts.meta().index, parts.offset())).unwrap_or_default())
+    }
+
+    /// Allows the next Fetch after a useful response from a peer whose prefix ends at `chosen`. A duplicate does not
+    /// count, or each one would double the traffic.
+    pub(super) fn on_fetch_progress(&mut self, from: NodeId, chosen: LogIndex) {
+        let is_behind = chosen > self.chosen();
+        self.catch_up.fetching_until = self.now.mono;
+        self.catch_up.source = is_behind.then_some((from, self.now.mono + self.settings.election_timeout.1));
+        // On a slow link the leader's heartbeats queue behind a window of responses.
+        if is_behind && self.leader == Some(from) {
+            self.back_off();
+        }
+    }
+
     pub(super) fn fetch(&mut self, from: NodeId, out: &mut Effects) {
         if self.now.mono < self.catch_up.fetching_until {
             return;
         }
         self.catch_up.fetching_until = self.now.mono + self.settings.heartbeat;
-        let incoming = self.catch_up.incoming.as_ref();
-        let (snapshot, offset) = incoming.map(|parts| (parts.meta().index, parts.offset())).unwrap_or_default();
-        self.send(from, self.hard.promised, Body::Fetch { snapshot, offset }, None, out);
+        let (_, (snapshot, offset)) = self.catch_up_progress();
+        self.send(self.source().unwrap_or(from), self.hard.promised, Body::Fetch { snapshot, offset }, None, out);
     }
 
     /// Fetches from a random voter. A non-voter without a leader does this because it may have missed a membership
@@ -64,34 +91,25 @@ impl<R: Rules> Paxos<R> {
         }
     }
 
-    pub(super) fn on_fetch(&mut self, from: NodeId, chosen: LogIndex, index: LogIndex, offset: u64, out: &mut Effects) {
-        if chosen >= self.chosen() {
-            return;
-        }
-        let limit = u64::from(self.settings.chunk_bytes);
-        let body = match self.catch_up.snapshot.as_ref().filter(|_| chosen < self.log.base().index) {
-            None => Body::Values(self.log.slice(chosen.next(), MAX_VALUES, u64::MAX, limit).0),
-            Some(snapshot) => {
-                self.catch_up.serving_until = self.now.mono + self.settings.election_timeout.1;
-                let total = snapshot.data.len() as u64;
-                let offset = if index == snapshot.meta.index { offset.min(total) } else { 0 };
-                // If the chunk is not available, the peer retries.
-                let Some(data) = snapshot.data.part(offset, self.settings.chunk_bytes) else { return };
-                Body::Chunk { meta: Box::new(snapshot.meta.clone()), total, offset, data }
-            }
-        };
-        self.send(from, self.hard.promised, body, None, out);
-    }
-
-    pub(super) fn on_values(&mut self, from: NodeId, values: &Entries, out: &mut Effects) {
+    pub(super) fn on_values(&mut self, from: NodeId, values: Entries, out: &mut Effects) {
         let before = self.chosen();
-        for value in values.shared() {
-            if value.index == self.chosen().next() {
-                self.learn(&value, out);
+        let mut early = std::mem::take(&mut self.catch_up.early);
+        early.push(values);
+        let follows = |values: &Entries, next| values.iter().next().is_none_or(|first| first.index <= next);
+        while let Some(position) = early.iter().position(|values| follows(values, self.chosen().next())) {
+            let values = early.remove(position);
+            for value in values.shared() {
+                if value.index == self.chosen().next() {
+                    self.learn(&value, out);
+                }
             }
         }
+        if early.len() > self.settings.chunks_in_flight as usize {
+            early.remove(0);
+        }
+        self.catch_up.early = early;
         if self.chosen() > before {
-            (self.catch_up.fetching_until, self.catch_up.incoming) = (self.now.mono, None);
+            self.catch_up.incoming = None;
             out.note(|| Event::Learned(self.chosen(), from));
             self.learn_from_slots(out);
         }
@@ -103,22 +121,24 @@ impl<R: Rules> Paxos<R> {
         meta: SnapshotMeta,
         total: u64,
         offset: u64,
-        data: &[u8],
+        data: &Bytes,
         out: &mut Effects,
     ) {
         if meta.index <= self.chosen() || meta.index >= LogIndex::MAX || !meta.membership.is_well_formed() {
             return;
         }
-        let known = self.catch_up.incoming.take().filter(|parts| parts.is_of(&meta, total));
-        let Some(mut parts) = known.or_else(|| SnapshotAssembler::new(meta, total, self.settings.max_snapshot_bytes))
-        else {
-            return;
-        };
-        // Only a new chunk triggers the next request. Otherwise each duplicate would double the traffic.
-        if offset == parts.offset() {
-            self.catch_up.fetching_until = self.now.mono;
+        let (incoming, settings) = (self.catch_up.incoming.as_ref(), self.settings);
+        if !incoming.is_some_and(|parts| parts.is_of(&meta, total)) {
+            // A delayed chunk, or one from another peer, must not replace a transfer that makes progress.
+            let is_newer = incoming.is_none_or(|parts| parts.meta().index < meta.index);
+            if offset > 0 || self.source().is_some_and(|source| source != from || !is_newer) {
+                return;
+            }
+            let spool = self.catch_up.spool.clone();
+            self.catch_up.incoming = SnapshotReceiver::new(meta, total, settings.max_snapshot_bytes, spool);
         }
-        parts.add(offset, data);
+        let Some(mut parts) = self.catch_up.incoming.take() else { return };
+        parts.add(offset, data, settings.chunks_in_flight, settings.chunk_bytes);
         if !parts.is_complete() {
             self.catch_up.incoming = Some(parts);
         } else if let Some(snapshot) = parts.finish() {
@@ -135,8 +155,7 @@ impl<R: Rules> Paxos<R> {
     }
 
     pub(super) fn snapshot_if_due(&mut self, out: &mut Effects) {
-        let factor = if self.now.mono < self.catch_up.serving_until { SERVING_THRESHOLDS } else { 1 };
-        let threshold = u64::from(self.settings.snapshot_threshold) * factor;
+        let threshold = u64::from(self.settings.snapshot_threshold);
         let grown = threshold > 0 && self.applied.0 >= self.catch_up.snapshot_index().0 + threshold;
         if (grown || self.catch_up.snapshot_wanted) && !self.catch_up.taking && self.can_snapshot(self.applied) {
             (self.catch_up.taking, self.catch_up.snapshot_wanted) = (true, false);
@@ -160,8 +179,8 @@ impl<R: Rules> Paxos<R> {
         let membership = self.members.at(index.next()).clone();
         let meta =
             SnapshotMeta { index, term: last.term, log_time: last.log_time, membership, digest, subscription: None };
-        let dropped = self.log.get(LogIndex(index.0.saturating_sub(self.settings.retained_entries.into())));
-        let base = dropped.map_or(self.log.base(), |entry| LogBase { index: entry.index, term: entry.term });
+        let limit = data.len() as u64 + u64::from(self.settings.catch_up_bytes);
+        let base = self.log.compaction_point(index, self.settings.retained_entries, &self.catch_up_positions(), limit);
         out.note(|| Event::Compacted(index));
         self.members.prune_before(index.next());
         self.store_snapshot(Snapshot { meta, data }, base);

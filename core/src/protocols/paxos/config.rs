@@ -36,6 +36,11 @@ pub struct Settings {
     pub retained_entries: u32,
     /// Maximum bytes of snapshot data or fetched values in one message. A single larger value is still sent.
     pub chunk_bytes: u32,
+    /// Maximum number of unacknowledged messages with snapshot data or fetched values in flight to each peer.
+    pub chunks_in_flight: u32,
+    /// For peers that catch up from a snapshot, a node retains up to this many bytes of log plus the size of its newest
+    /// snapshot. Each entry counts as its payload plus 64 bytes.
+    pub catch_up_bytes: u32,
     /// Maximum size of an incoming snapshot, in bytes.
     pub max_snapshot_bytes: u32,
 }
@@ -51,6 +56,8 @@ impl Default for Settings {
             snapshot_threshold: 0,
             retained_entries: 64,
             chunk_bytes: 64 << 10,
+            chunks_in_flight: 8,
+            catch_up_bytes: 1 << 20,
             max_snapshot_bytes: 64 << 20,
         }
     }
@@ -73,6 +80,7 @@ impl Settings {
             ("max_queued", self.max_queued),
             ("max_entry_bytes", self.max_entry_bytes),
             ("snapshot_chunk_bytes", self.chunk_bytes),
+            ("snapshot_chunks_in_flight", self.chunks_in_flight),
             ("max_snapshot_bytes", self.max_snapshot_bytes),
         ];
         bounds.iter().find(|(_, value)| *value == 0).map_or(Ok(()), |(name, _)| Err(ConfigError::Zero(name)))

@@ -17,7 +17,7 @@
 //!
 //! Not implemented: leases, Pre-Vote, leadership transfer, early acknowledgements, and partial state for edges.
 //!
-//! Read `acceptor` next, then `proposer`, `learner`, `leader`, `members` and `catch_up`.
+//! Read `acceptor` next, then `proposer`, `learner`, `leader`, `members`, `catch_up` and `serve`.
 
 mod acceptor;
 mod catch_up;
@@ -30,6 +30,7 @@ mod members;
 mod message;
 mod proposer;
 pub(crate) mod rules;
+mod serve;
 #[cfg(test)]
 mod tests;
 
@@ -49,6 +50,7 @@ use crate::types::{LogIndex, MonoTime, NodeId, Now, Term, TimeDelta, WallTime, W
 use catch_up::CatchUp;
 use members::Members;
 use proposer::Proposer;
+use serve::Fetcher;
 
 type Effects = protocol::Effects<Message, HardState, Event>;
 
@@ -76,6 +78,8 @@ pub struct Paxos<R: Rules = AllOn> {
     apply_requested: LogIndex,
     applied: LogIndex,
     catch_up: CatchUp,
+    /// The peers that are fetching from this node, ordered by their last Fetch.
+    fetchers: Vec<Fetcher>,
     persist: Persist<HardState>,
     backlog: u32,
     /// Messages to this node itself, each with the write that must complete before delivery.
@@ -118,6 +122,7 @@ impl<R: Rules> Protocol for Paxos<R> {
             apply_requested: applied,
             applied,
             catch_up: CatchUp::new(image.snapshot.clone()),
+            fetchers: Vec::new(),
             persist: Persist::new(image.incarnation, image.last_index()),
             backlog: 0,
             loopback: Vec::new(),
@@ -152,6 +157,7 @@ impl<R: Rules> Protocol for Paxos<R> {
             | Input::Forged { .. }
             | Input::Convicted(_)
             | Input::Projected { .. }
+            | Input::Staged { .. }
             | Input::TransferLeadership { .. } => {}
         }
         self.settle(out);
@@ -244,6 +250,9 @@ impl<R: Rules> Paxos<R> {
         }
         self.backlog += u32::from(self.persist.barrier().is_some());
         self.highest_round = self.highest_round.max(ballot.round);
+        self.update_fetchers(from, chosen);
+        let progress = self.catch_up_progress();
+        let is_response = matches!(body, Body::Values(_) | Body::Chunk { .. });
         match body {
             Body::Prepare => self.on_prepare(from, ballot, chosen, out),
             Body::Promise(votes) => self.on_promise(from, ballot, chosen, votes),
@@ -254,8 +263,11 @@ impl<R: Rules> Paxos<R> {
             Body::Heartbeat(beat) => self.on_heartbeat(from, ballot, chosen, beat, out),
             Body::HeartbeatReply { beat, durable } => self.on_heartbeat_reply(from, ballot, beat, durable),
             Body::Fetch { snapshot, offset } => self.on_fetch(from, chosen, snapshot, offset, out),
-            Body::Values(values) => self.on_values(from, &values, out),
+            Body::Values(values) => self.on_values(from, values, out),
             Body::Chunk { meta, total, offset, data } => self.on_chunk(from, *meta, total, offset, &data, out),
+        }
+        if is_response && self.catch_up_progress() != progress {
+            self.on_fetch_progress(from, chosen);
         }
         if chosen > self.chosen() {
             self.fetch(from, out);

@@ -29,4 +29,6 @@ crate::rules::rules! {
     106 PaxosReadAfterRecovery = "paxos.read-after-recovery", Safety;
     /// A preempted proposer waits for a random time before it tries again (§2.4).
     107 PaxosRandomBackOff = "paxos.random-back-off", Liveness;
+    /// A node retains the log that a peer needs after fetching its snapshot, within a bound.
+    116 PaxosCatchUpRetainsLog = "paxos.catch-up-retains-log", Liveness;
 }

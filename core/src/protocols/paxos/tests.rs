@@ -2,6 +2,8 @@
 //!
 //! The tests deliver messages manually. The laboratory covers random faults and has a witness for each rule.
 
+mod catch_up;
+
 use std::collections::VecDeque;
 
 use bytes::Bytes;

@@ -72,6 +72,8 @@ pub(crate) fn attestations_in_pbft(
             }
         }
         Message::Requests(_)
+        | Message::Probe(_)
+        | Message::Complaint(_)
         | Message::Checkpoint(_)
         | Message::StatusReport(_)
         | Message::Stable(_)

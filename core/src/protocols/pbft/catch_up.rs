@@ -19,7 +19,8 @@ use crate::replica::Bundle;
 use crate::rules::Rules;
 use crate::types::{NodeId, Now, Sequence, TimeDelta};
 
-/// Maximum number of sequence numbers covered by one status report or response.
+/// Maximum number of sequence numbers covered by one status report. A response covers as many, apart from committed
+/// batches: a replica that is behind must be able to execute those faster than the cluster commits more.
 const MAX_SLOTS_PER_RESPONSE: usize = 32;
 
 /// Maximum number of bundles that one poll forwards to the primary again.
@@ -65,8 +66,9 @@ impl<R: Rules> Pbft<R> {
         } else {
             self.request_bodies(out);
         }
+        self.resend_complaint(out);
         self.relay_again(out);
-        self.continue_transfer(out);
+        self.fetch_root(out);
     }
 
     /// Requests the missing bodies of the new view's pre-prepares from all peers.
@@ -170,7 +172,7 @@ impl<R: Rules> Pbft<R> {
         let after = self.kernel.persist.barrier();
         let mut bytes = 0;
         let first = report.executed;
-        let row = self.slots.following(first).take(MAX_SLOTS_PER_RESPONSE);
+        let row = self.slots.following(first).take(MAX_SLOTS_PER_RESPONSE.max(self.window() as usize));
         for (sequence, slot) in row {
             let at = usize::try_from(sequence.0 - first.0 - 1).unwrap_or(usize::MAX);
             let stage = report.stages.get(at).copied().unwrap_or_default();
@@ -184,6 +186,9 @@ impl<R: Rules> Pbft<R> {
                     out.send(to, Message::Committed(Box::new(committed)), None);
                 }
                 continue;
+            }
+            if at >= MAX_SLOTS_PER_RESPONSE {
+                return;
             }
             let accepted = slot.hard.accepted.filter(|(subject, _)| active && subject.view == self.view);
             let Some((subject, signature)) = accepted else { continue };
@@ -220,6 +225,14 @@ impl<R: Rules> Pbft<R> {
         if slot.decided().is_some() {
             return self.ignore(from, IgnoreReason::NotNeeded, out);
         }
+        self.decide(value, decided);
+        out.note(|| Event::CaughtUp { sequence, from }.into());
+    }
+
+    /// Marks `value` as committed by the valid certificate `decided`.
+    pub(super) fn decide(&mut self, value: &Arc<super::Value>, decided: &Arc<super::CommitCertificate>) {
+        let sequence = decided.subject.sequence;
+        let Some(slot) = self.slots.at(sequence) else { return };
         let awaited = slot.hard.accepted.is_some_and(|(subject, _)| subject.hash == value.hash())
             && slot.hard.value(value.hash()).is_none();
         slot.hard.add_body(Arc::clone(value));
@@ -228,7 +241,6 @@ impl<R: Rules> Pbft<R> {
         if awaited && sequence > self.low() {
             self.kernel.persist.slot(sequence).add_body(Arc::clone(value));
         }
-        out.note(|| Event::CaughtUp { sequence, from }.into());
     }
 
     pub(super) fn on_fetch_values(

@@ -1,8 +1,8 @@
 //! Checkpoints and garbage collection (PBFT §4.3).
 //!
 //! Every `checkpoint_interval` sequence numbers, a replica hashes its state and signs the hash. A quorum of matching
-//! signatures makes the checkpoint *stable*. The replica then replaces the log up to the checkpoint with the snapshot,
-//! and advances the window (h, h+L] of usable sequence numbers. The snapshot includes the client sessions and their
+//! signatures makes the checkpoint *stable*. The replica then advances the window (h, h+L] of usable sequence numbers,
+//! and may replace the log up to the checkpoint with the snapshot. The snapshot includes the client sessions and their
 //! cached results.
 //!
 //! Implementation choices that the paper leaves open: the checkpoint state is the executor's snapshot, and only one
@@ -24,7 +24,7 @@ impl<R: Rules> Pbft<R> {
     /// Returns the snapshot of the latest stable checkpoint that this replica holds. It may not be durable yet.
     #[must_use]
     pub fn snapshot(&self) -> Option<&Arc<Snapshot>> {
-        self.snapshots.newest().map(|(_, snapshot)| snapshot)
+        self.snapshots.newest()
     }
 
     pub(super) fn on_snapshot_taken(&mut self, now: Now, taken: TakenSnapshot, out: &mut Effects) {
@@ -99,7 +99,9 @@ impl<R: Rules> Pbft<R> {
         if let Some(made) = made {
             self.snapshots.store_own(&mut self.kernel, made, Some(proof.checkpoint), out);
         }
-        self.slots.drop_through(self.snapshots.retained_after(self.executed.min(sequence)));
+        // A replica that is further behind than any peer retains batches needs a later state, and not these slots.
+        let unneeded = self.snapshots.oldest_retained(self.snapshots.oldest_retained(sequence));
+        self.slots.drop_through(self.snapshots.retained_after(self.executed.min(sequence)).max(unneeded));
         if self.executed < sequence {
             self.timers.poll_soon(now);
         }

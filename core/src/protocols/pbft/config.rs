@@ -6,7 +6,9 @@ use std::sync::Arc;
 
 use crate::crypto::{Domain, Family};
 use crate::replica::epoch::Root;
+use crate::replica::kernel::CheckpointSettings;
 use crate::replica::pool::Limits;
+use crate::replica::transfer::TransferSettings;
 use crate::replica::{Signers, Tolerance};
 use crate::rules::{AllOn, Rules};
 use crate::types::{NodeId, TimeDelta};
@@ -45,10 +47,13 @@ pub struct Settings {
     pub tolerance: Tolerance,
     /// The limits on pending requests and cached replies.
     pub limits: Limits,
-    /// Maximum size of a snapshot chunk, in bytes.
+    /// Maximum size of a state transfer's response, in bytes. A single item or list of hashes may exceed this limit.
     pub chunk_bytes: u32,
     /// Maximum size of a snapshot that a replica fetches, in bytes. The whole snapshot is buffered in memory.
     pub max_snapshot_bytes: u32,
+    /// With 0, each stable checkpoint replaces the log on disk, as in PBFT §4.3. Otherwise that happens only once the
+    /// log takes this many bytes and is as large as the state.
+    pub snapshot_log_bytes: u32,
     /// Whether replicas detect Byzantine behaviour, broadcast the evidence and submit it for ordering.
     pub evidence: bool,
 }
@@ -74,6 +79,7 @@ impl Settings {
             limits: Limits::default(),
             chunk_bytes: 64 << 10,
             max_snapshot_bytes: 64 << 20,
+            snapshot_log_bytes: 0,
             evidence: true,
         }
     }
@@ -83,6 +89,16 @@ impl Settings {
     pub fn domain(&self) -> Domain {
         let Self { cluster, configuration, instance, .. } = *self;
         Domain { cluster, configuration, instance, family: Family::Pbft }
+    }
+
+    /// Extracts the settings for checkpoints. `verifies` is false only if the simulator turns the hash check off.
+    pub(crate) fn for_checkpoints(&self, verifies: bool) -> CheckpointSettings {
+        CheckpointSettings {
+            interval: self.checkpoint_interval,
+            max_bytes: self.max_snapshot_bytes,
+            log_bytes: self.snapshot_log_bytes,
+            transfer: TransferSettings { chunk_bytes: self.chunk_bytes, retry: self.retransmit, verifies },
+        }
     }
 
     /// Validates the settings.

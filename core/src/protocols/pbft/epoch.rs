@@ -10,7 +10,7 @@ use super::config::{Config, Epoch, Settings};
 use super::hard::HardState;
 use super::message::Message;
 use super::{Effects, Pbft, Value};
-use crate::crypto::{Domain, Hash256};
+use crate::crypto::Domain;
 use crate::membership::Membership;
 use crate::protocol::Input;
 use crate::replica::epoch::{EpochSettings, Event, Instance, Root, in_epochs};
@@ -71,6 +71,7 @@ impl<R: Rules> Instance for Pbft<R> {
         (self.kernel.apply_requested, self.kernel.applied) = (before.kernel.apply_requested, before.kernel.applied);
         self.snapshots.installing = before.snapshots.installing;
         self.kernel.expiry = before.kernel.expiry;
+        self.timers.timeout = before.timers.timeout;
         self.accuser.succeed(&before.accuser);
     }
 
@@ -94,7 +95,7 @@ impl<R: Rules> Instance for Pbft<R> {
         self.kernel.log.last_index()
     }
 
-    fn newest_state(&self) -> Option<(Hash256, &Arc<Snapshot>)> {
+    fn newest_state(&self) -> Option<&Arc<Snapshot>> {
         self.snapshots.newest()
     }
 
@@ -139,6 +140,7 @@ impl<R: Rules> Pbft<R> {
             | Input::SnapshotTaken(_)
             | Input::Projected { .. }
             | Input::TakeSnapshot
+            | Input::Staged { .. }
             | Input::Read(_)
             | Input::TransferLeadership { .. } => {}
         }

@@ -123,6 +123,15 @@ pub enum Event {
         /// The number of consecutive view changes so far.
         attempts: u32,
     },
+    /// A backup complained that the primary is persistently much slower than the other replicas.
+    Complained {
+        /// The current view.
+        view: Term,
+        /// The primary.
+        primary: NodeId,
+        /// The primary's most recent delay.
+        delay: TimeDelta,
+    },
     /// The replica started a view change (§4.4).
     ViewChangeBegan {
         /// The previous view.
@@ -176,17 +185,17 @@ pub enum Event {
     TransferBegan {
         /// The checkpoint's sequence number.
         sequence: Sequence,
-        /// The peer that serves the snapshot.
+        /// The peer that announced the checkpoint. All peers serve it.
         from: NodeId,
         /// The size of the snapshot, in bytes.
         bytes: u64,
     },
-    /// A fetched snapshot did not match the certified hash and was discarded.
+    /// A part of the fetched state did not match the certified hash and was discarded.
     TransferSpoilt {
         /// The checkpoint's sequence number.
         sequence: Sequence,
-        /// The sender, if all chunks came from one peer.
-        by: Option<NodeId>,
+        /// The sender.
+        by: NodeId,
     },
     /// A fetched snapshot replaced the replica's state.
     Transferred {
@@ -241,6 +250,11 @@ pub enum ViewChangeReason {
     OthersLeft {
         /// The number of replicas that have moved to higher views.
         others: u32,
+    },
+    /// A quorum has complained about the primary.
+    PrimarySlow {
+        /// The number of replicas that have complained or have left the view.
+        complaints: u32,
     },
 }
 

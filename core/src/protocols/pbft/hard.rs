@@ -2,7 +2,8 @@
 //!
 //! A replica persists its view, its stable checkpoint, and the accepted, prepared and executed values after that
 //! checkpoint (the message log of PBFT §4.2–§4.4). Each item is persisted before any message that depends on it is
-//! sent, so a replica never equivocates after a restart. Writes are incremental, and each value is written once.
+//! sent, so a replica never equivocates after a restart. Writes are incremental, and each value is written once: a
+//! later view that proposes it again stores only its hash.
 
 use std::sync::Arc;
 
@@ -36,6 +37,15 @@ impl HardSlot {
     #[must_use]
     pub fn value(&self, hash: Hash256) -> Option<&Arc<Value>> {
         self.values.iter().find(|value| value.hash() == hash)
+    }
+
+    /// Whether the body with this hash is part of an earlier write. A body that is only committed may still be in
+    /// memory alone, because it is written when it is executed.
+    pub(super) fn has_written(&self, hash: Hash256) -> bool {
+        let accepted = self.accepted.map(|(subject, _)| subject.hash);
+        let prepared = self.prepared.as_ref().map(|prepared| prepared.subject.hash);
+        let executed = self.last.and(self.decided.as_ref()).map(|decided| decided.subject.hash);
+        [accepted, prepared, executed].contains(&Some(hash)) && self.value(hash).is_some()
     }
 
     /// Merges a later write.

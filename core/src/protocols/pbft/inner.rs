@@ -9,6 +9,7 @@ use std::sync::Arc;
 use super::message::Committed;
 use super::{Effects, Pbft, Value};
 use crate::quorum::ByzantineQuorum;
+use crate::replica::kernel::AdaptiveTimeout;
 use crate::replica::{Bundle, Checkpoint, StableCheckpoint};
 use crate::rules::{Rule, Rules};
 use crate::snapshot::Snapshot;
@@ -23,6 +24,16 @@ impl<R: Rules> Pbft<R> {
     pub fn resume(&mut self, applied: LogIndex, held: bool) {
         (self.kernel.apply_requested, self.kernel.applied) = (applied, applied);
         self.suspended = held;
+    }
+
+    /// The request timeout, which the next instance inherits.
+    pub(crate) fn timeout(&self) -> AdaptiveTimeout {
+        self.timers.timeout
+    }
+
+    /// Continues with the request timeout of the previous instance.
+    pub(crate) fn inherit_timeout(&mut self, timeout: AdaptiveTimeout) {
+        self.timers.timeout = timeout;
     }
 
     /// Suspends execution until a snapshot is installed.

@@ -15,7 +15,7 @@ use crate::crypto::{Domain, Hash256, Identity, Signature, SignatureCheck, Statem
 use crate::quorum::ByzantineQuorum;
 use crate::replica::epoch::{self};
 use crate::replica::evidence::Evidence;
-use crate::replica::{Bundle, Certificate, Checkpoint, Chunk, FetchChunk, StableCheckpoint};
+use crate::replica::{Bundle, Certificate, Checkpoint, Chunk, FetchChunk, Probe, StableCheckpoint};
 use crate::types::{NodeId, Sequence, Term};
 
 /// A pre-prepare, with which the primary assigns a sequence number to a value (§4.2).
@@ -148,6 +148,10 @@ pub enum Message {
     Chunk(Box<Chunk>),
     /// Evidence of Byzantine behaviour.
     Evidence(Arc<Evidence>),
+    /// A request or reply that measures a round trip.
+    Probe(Probe),
+    /// The sender wants the primary of this view replaced, but still votes in the view.
+    Complaint(Term),
     /// An envelope for a message from an epoch after the first. Envelopes cannot be nested.
     /// [`epoch`](crate::replica::epoch) handles this variant and `Epoch`.
     Later {
@@ -181,6 +185,8 @@ enum InnerMessage {
     FetchChunk(FetchChunk),
     Chunk(Box<Chunk>),
     Evidence(Arc<Evidence>),
+    Probe(Probe),
+    Complaint(Term),
 }
 
 fn flat<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<Message>, D::Error> {
@@ -206,6 +212,8 @@ impl Message {
             | Self::FetchChunk(_)
             | Self::Chunk(_)
             | Self::Evidence(_)
+            | Self::Probe(_)
+            | Self::Complaint(_)
             | Self::Epoch(_)
             | Self::Later { .. } => None,
         }
@@ -239,6 +247,8 @@ impl Message {
             Self::Evidence(evidence) => claims.extend(evidence.claims(domain.cluster)),
             // `Later` and `Epoch` never reach an instance, because `Epochs` unwraps them.
             Self::StatusReport(_)
+            | Self::Probe(_)
+            | Self::Complaint(_)
             | Self::FetchValues(_)
             | Self::FetchChunk(_)
             | Self::Chunk(_)

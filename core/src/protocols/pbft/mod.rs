@@ -17,8 +17,12 @@
 //! - Replicas accept pre-prepares in sequence order, because they validate each log time against the previous one.
 //! - A replica that missed committed batches receives them with their commit certificates. A replica that is too far
 //!   behind fetches the snapshot of a stable checkpoint.
+//! - A replica that has left a view alone no longer votes, but executes what the others commit (`follow`).
 //! - All reads go through the log, because f+1 lagging replicas and f Byzantine ones can agree on a stale result. The
 //!   read-only optimization of §5.1.3, which needs a quorum of replies, is not implemented.
+//!
+//! Two rules extend the paper: a replica keeps a timeout that worked (`timers`), and the backups replace a primary that
+//! is persistently slow (`complaints`).
 //!
 //! Not implemented: MACs (§5), and membership changes within an instance. To change members,
 //! [`epoch`](crate::replica::epoch) starts a new instance.
@@ -30,10 +34,12 @@
 mod accuse;
 mod catch_up;
 mod checkpoint;
+mod complaints;
 mod config;
 mod epoch;
 pub mod event;
 mod execute;
+mod follow;
 mod hard;
 mod inner;
 mod message;
@@ -71,7 +77,7 @@ use crate::membership::Membership;
 use crate::protocol::{self, Input, Protocol};
 use crate::quorum::ByzantineQuorum;
 use crate::replica::evidence::Accuser;
-use crate::replica::kernel::{Kernel, RateLimiter, Snapshots, Timers, reject_unsigned};
+use crate::replica::kernel::{Kernel, LeaderMonitor, RateLimiter, Snapshots, Timers, reject_unsigned};
 use crate::replica::{Bundle, ReplicaEvent, StableCheckpoint};
 use crate::rules::{AllOn, Rule, Rules};
 use crate::storage::DiskImage;
@@ -106,6 +112,9 @@ pub struct Pbft<R: Rules = AllOn> {
     own_commits: VecDeque<(WriteId, Vote)>,
     timers: Timers,
     progress: timers::Progress,
+    monitor: LeaderMonitor,
+    /// The voters that have complained about the current view's primary, without duplicates.
+    complaints: Vec<NodeId>,
     /// Per-peer rate limits for responses to status reports (`response_limiter`) and to `FetchValues` (`bodies`).
     response_limiter: RateLimiter,
     bodies: RateLimiter,
@@ -136,6 +145,7 @@ impl<R: Rules> Protocol for Pbft<R> {
         let speaks = image.format.is_some() && quorum.is_voter(node);
         let signer = if speaks { config.signers.signer(node) } else { None };
         let polling = (settings.retransmit, settings.idle_status);
+        let checkpoints = settings.for_checkpoints(config.rules.on(Rule::PbftSnapshotMatchesProof));
         let hard = &image.hard;
         let mut replica = Self {
             kernel: Kernel::recover(node, settings.domain(), members, signer, settings.limits, image),
@@ -145,7 +155,7 @@ impl<R: Rules> Protocol for Pbft<R> {
             new_view: hard.new_view.clone(),
             view_changes: ViewChanges::default(),
             stable: hard.stable.clone(),
-            snapshots: Snapshots::new(settings.checkpoint_interval, image.snapshot.as_deref()),
+            snapshots: Snapshots::new(checkpoints, image.snapshot.as_deref()),
             // An instance with a root orders nothing before that root.
             slots: Slots::after(if config.root().is_some() { hard.low() } else { hard.low().min(hard.executed) }),
             order: AcceptedPrefix::default(),
@@ -153,6 +163,8 @@ impl<R: Rules> Protocol for Pbft<R> {
             own_commits: VecDeque::new(),
             timers: Timers::new(now, settings.request_timeout, polling, *hard == HardState::default()),
             progress: Default::default(),
+            monitor: LeaderMonitor::default(),
+            complaints: Vec::new(),
             response_limiter: RateLimiter::default(),
             bodies: RateLimiter::default(),
             accuser: accuse::accuser(config, node),
@@ -187,25 +199,25 @@ impl<R: Rules> Protocol for Pbft<R> {
             Input::Convicted(convictions) => drop(self.accuser.on_convicted(&convictions, out)),
             Input::Forged { from } => out.note(|| Event::Forged { from }.into()),
             Input::Propose(_) | Input::Read(_) => reject_unsigned(&input, out),
-            // PBFT takes snapshots only at checkpoints, has a fixed membership, and replaces its primary only by a view
-            // change.
-            Input::TakeSnapshot
-            | Input::Reconfigure(_)
-            | Input::Projected { .. }
-            | Input::TransferLeadership { .. } => {}
+            Input::TakeSnapshot => self.snapshots.request_store(),
+            Input::Staged { index, fits } => self.snapshots.on_staged(&mut self.kernel, index, fits),
+            // PBFT has no edges and a fixed membership, and replaces its primary only by a view change.
+            Input::Reconfigure(_) | Input::Projected { .. } | Input::TransferLeadership { .. } => {}
         }
         self.follow_up(now, out);
     }
 
     fn next_deadline(&self) -> Option<MonoTime> {
-        self.kernel
-            .signer
-            .is_some()
-            .then(|| self.accuser.deadline().into_iter().fold(self.timers.next(), MonoTime::min))
+        let others = self.accuser.deadline().into_iter().chain(self.snapshots.deadline());
+        self.kernel.signer.is_some().then(|| others.fold(self.timers.next(), MonoTime::min))
     }
 
     fn status(&self) -> protocol::Status<ReplicaStatus> {
-        self.node_status()
+        self.node_status(self.replica())
+    }
+
+    fn status_summary(&self) -> protocol::Status<ReplicaStatus> {
+        self.node_status(self.summary())
     }
 
     fn claims(&self, from: NodeId, message: &Message, claims: &mut Vec<SignatureCheck>) {
@@ -318,14 +330,17 @@ impl<R: Rules> Pbft<R> {
     /// executor, completed work can enable more, so this loops until nothing is left.
     fn follow_up(&mut self, now: Now, out: &mut Effects) {
         self.accuse(now, out);
+        self.monitor_primary(now, out);
         loop {
             self.snapshots.restore_ready(&mut self.kernel, out);
             self.count_own_commits(out);
+            self.follow_commits(out);
             self.execute_ready(out);
             self.order_ready(now, out);
             // In a single-replica cluster, a proposal commits immediately.
             self.execute_ready(out);
-            self.install_ready(out);
+            self.continue_transfer(now, out);
+            self.snapshots.stage_if_due(&self.kernel, out);
             let low = self.low();
             self.snapshots.apply_ready(&mut self.kernel, low, self.ended, out);
             let (view, changing, executed) = (self.view, self.changing, self.executed);

@@ -110,6 +110,7 @@ impl<R: Rules> Pbft<R> {
         let subject = pre_prepare.target();
         let VoteTarget { view, sequence, hash } = subject;
         if view < self.view {
+            self.keep_for_body(pre_prepare);
             return self.ignore(from, IgnoreReason::OldView, out);
         }
         if view > self.view || !self.is_in_window(sequence) {
@@ -160,7 +161,7 @@ impl<R: Rules> Pbft<R> {
 
     /// Checks the batch without regard to the replica's state. Values proposed again by a new view originate in an
     /// older view, and may be null.
-    fn may_be_proposed(&self, pre_prepare: &PrePrepare) -> bool {
+    pub(super) fn may_be_proposed(&self, pre_prepare: &PrePrepare) -> bool {
         let (batch, settings) = (pre_prepare.value.batch(), &self.config.settings);
         let fits = batch.bundles().len() <= 1
             || (batch.len() as u64 <= u64::from(settings.max_batch_requests)
@@ -183,6 +184,7 @@ impl<R: Rules> Pbft<R> {
                 false
             }
             None => {
+                self.monitor.on_proposal(now);
                 self.accept(pre_prepare, out);
                 true
             }
@@ -198,25 +200,45 @@ impl<R: Rules> Pbft<R> {
 
     /// Accepts a pre-prepare (§4.2).
     fn accept(&mut self, pre_prepare: &PrePrepare, out: &mut Effects) {
-        let subject = pre_prepare.target();
-        let Some(slot) = self.slots.at(subject.sequence) else { return };
-        slot.hard.accepted = Some((subject, pre_prepare.signature));
-        self.kernel.persist.slot(subject.sequence).accepted = slot.hard.accepted;
-        self.accept_body(subject, Arc::clone(&pre_prepare.value), out);
+        self.accept_value(pre_prepare.target(), pre_prepare.signature, Arc::clone(&pre_prepare.value), out);
     }
 
-    /// Stores the body of an accepted pre-prepare. A backup broadcasts its prepare once that is durable; otherwise it
-    /// could prepare another value after a restart.
+    /// Accepts the primary's `signature` over `subject`, whose body is `value`.
+    pub(super) fn accept_value(
+        &mut self,
+        subject: VoteTarget,
+        signature: Signature,
+        value: Arc<Value>,
+        out: &mut Effects,
+    ) {
+        let Some(slot) = self.slots.at(subject.sequence) else { return };
+        let is_written = slot.hard.has_written(subject.hash);
+        slot.hard.accepted = Some((subject, signature));
+        self.kernel.persist.slot(subject.sequence).accepted = slot.hard.accepted;
+        if is_written {
+            self.prepare(subject, value, out);
+        } else {
+            self.accept_body(subject, value, out);
+        }
+    }
+
+    /// Stores the body of an accepted pre-prepare, and votes for it.
     pub(super) fn accept_body(&mut self, subject: VoteTarget, value: Arc<Value>, out: &mut Effects) {
+        self.kernel.persist.slot(subject.sequence).add_body(Arc::clone(&value));
+        self.prepare(subject, value, out);
+    }
+
+    /// Votes for an accepted value. A backup broadcasts its prepare once the pre-prepare and the body are durable;
+    /// otherwise it could prepare another value after a restart.
+    fn prepare(&mut self, subject: VoteTarget, value: Arc<Value>, out: &mut Effects) {
         let VoteTarget { view, sequence, hash } = subject;
         let Some(signer) = self.kernel.signer.clone() else { return };
         let Some(slot) = self.slots.at(sequence) else { return };
         for bundle in value.batch().bundles() {
             self.kernel.pool.mark_proposed(&bundle.hash());
         }
-        slot.hard.add_body(Arc::clone(&value));
+        slot.hard.add_body(value);
         slot.hard.drop_unused();
-        self.kernel.persist.slot(sequence).add_body(value);
         if self.primary() != Some(self.kernel.id) {
             out.note(|| Event::PrePrepareAccepted { view, sequence, hash }.into());
             let vote = Vote { subject, signature: signer.sign(&subject.prepare(&self.kernel.domain)) };

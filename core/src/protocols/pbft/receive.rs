@@ -27,7 +27,11 @@ impl<R: Rules> Pbft<R> {
         let new: Vec<Arc<Bundle>> = bundles.iter().filter(is_new).cloned().collect();
         self.kernel.pool.admit_requests(now.mono, bundles, out);
         let waits = |bundle: &Arc<Bundle>| self.kernel.pool.get(&bundle.hash()).is_some();
-        self.relay(new.into_iter().filter(waits).collect(), false, out);
+        let new: Vec<Arc<Bundle>> = new.into_iter().filter(waits).collect();
+        if !new.is_empty() && self.order.through <= self.executed {
+            self.monitor.on_forwarded(now);
+        }
+        self.relay(new, false, out);
     }
 
     /// Handles requests forwarded by a peer.
@@ -64,8 +68,10 @@ impl<R: Rules> Pbft<R> {
             Message::FetchValues(wanted) => self.on_fetch_values(now, from, &wanted, out),
             Message::Body(sequence, value) => self.on_body(from, sequence, &value, out),
             Message::FetchChunk(fetch) => self.on_fetch_chunk(from, &fetch, out),
-            Message::Chunk(chunk) => self.on_chunk(from, &chunk, out),
+            Message::Chunk(chunk) => self.on_chunk(now, from, &chunk, out),
             Message::Evidence(evidence) => drop(self.accuser.on_evidence(from, evidence, out)),
+            Message::Probe(probe) => self.on_probe(now, from, probe, out),
+            Message::Complaint(view) => self.on_complaint(now, from, view, out),
             Message::Later { .. } | Message::Epoch(_) => self.ignore(from, IgnoreReason::NotNeeded, out),
         }
     }
@@ -77,7 +83,7 @@ impl<R: Rules> Pbft<R> {
         let is_over = |sequence: Sequence| !(self.low() < sequence && sequence < Sequence::MAX);
         let left = |view: Term| view < self.view || (view == self.view && !self.changing);
         match message {
-            Message::PrePrepare(signed) => signed.view < self.view || is_over(signed.sequence),
+            Message::PrePrepare(signed) => signed.view < self.entered_view() || is_over(signed.sequence),
             Message::Prepare(Vote { subject, .. }) => {
                 let known = || self.slots.get(subject.sequence).is_some_and(|slot| slot.is_prepared_in(subject.view));
                 subject.view < self.view || is_over(subject.sequence) || known()
@@ -105,6 +111,8 @@ impl<R: Rules> Pbft<R> {
             }
             Message::Evidence(evidence) => self.accuser.is_obsolete(evidence),
             Message::Requests(_)
+            | Message::Probe(_)
+            | Message::Complaint(_)
             | Message::StatusReport(_)
             | Message::FetchValues(_)
             | Message::Body(..)

@@ -30,4 +30,8 @@ crate::rules::rules! {
     70 PbftTimerOfOneRequest = "pbft.timer-of-one-request", Liveness;
     /// A replica joins a view change once f+1 other replicas have moved to higher views (PBFT §4.5.2). Liveness.
     71 PbftJoinViewChange = "pbft.join-view-change", Liveness;
+    /// A timeout that had to grow is kept until many requests in a row are quick. Extends the paper. Liveness.
+    109 PbftKeepTimeout = "pbft.keep-timeout", Liveness;
+    /// Complaints of f+1 replicas replace a primary that is much slower than its backups. Extends the paper. Liveness.
+    110 PbftReplaceSlowPrimary = "pbft.replace-slow-primary", Liveness;
 }

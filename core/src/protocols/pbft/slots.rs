@@ -61,6 +61,7 @@ pub(super) struct Slot {
     /// The part that is durable or being written.
     pub(super) hard: HardSlot,
     /// A pre-prepare that is buffered until its view starts, the window advances, or its predecessor is accepted.
+    /// During a view change it may be from an abandoned view; see `follow`.
     pub(super) early: Option<Box<PrePrepare>>,
     pub(super) prepares: Votes,
     pub(super) commits: Votes,

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Pbft;
 use crate::crypto::Hash256;
-use crate::protocol::{Role, Status};
+use crate::protocol::{Role, Status, TransferProgress};
 use crate::replica::evidence::Conviction;
 use crate::rules::Rules;
 use crate::types::{NodeId, Sequence, Term};
@@ -64,6 +64,8 @@ pub struct ReplicaStatus {
     pub view_changes: Vec<NodeId>,
     /// The slots after the stable checkpoint.
     pub slots: Vec<SlotStatus>,
+    /// The state transfer in progress. Its offset counts the bytes that were fetched or found to be unchanged.
+    pub transfer: Option<TransferProgress>,
     /// The convictions that the replica has applied.
     pub convictions: Vec<Conviction>,
 }
@@ -89,7 +91,7 @@ impl<R: Rules> Pbft<R> {
         }
     }
 
-    pub(super) fn node_status(&self) -> Status<ReplicaStatus> {
+    pub(crate) fn node_status<D>(&self, detail: D) -> Status<D> {
         Status {
             role: self.role(),
             term: self.term(),
@@ -98,7 +100,7 @@ impl<R: Rules> Pbft<R> {
             applied: self.kernel.applied,
             durable: self.kernel.persist.durable(),
             timer: self.timers.request,
-            detail: Some(Box::new(self.replica())),
+            detail: Some(Box::new(detail)),
             ..Status::default()
         }
     }
@@ -106,6 +108,12 @@ impl<R: Rules> Pbft<R> {
     /// Returns the PBFT-specific status, as shown in the UI.
     #[must_use]
     pub fn replica(&self) -> ReplicaStatus {
+        let slots = self.slots.following(self.low()).map(|(at, slot)| self.slot_status(at, slot)).collect();
+        ReplicaStatus { slots, ..self.summary() }
+    }
+
+    /// The PBFT-specific status without `slots`.
+    pub(crate) fn summary(&self) -> ReplicaStatus {
         let changes = self.view_changes.of(self.view).map(|change| change.replica);
         ReplicaStatus {
             view: self.view,
@@ -115,8 +123,9 @@ impl<R: Rules> Pbft<R> {
             executed: self.executed,
             waiting: self.kernel.pool.requests(),
             view_changes: if self.changing { changes.collect() } else { Vec::new() },
+            transfer: self.snapshots.progress(),
             convictions: self.accuser.convictions().to_vec(),
-            slots: self.slots.following(self.low()).map(|(at, slot)| self.slot_status(at, slot)).collect(),
+            slots: Vec::new(),
         }
     }
 

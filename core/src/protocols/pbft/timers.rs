@@ -3,7 +3,8 @@
 //! The request timer tracks the oldest pending request. Its timeout doubles with each consecutive view change that
 //! fails to execute the request, up to a maximum, so that a view eventually lasts long enough. Only executing *that*
 //! request resets the timer, so a primary that starves one client is replaced. During a view change, the
-//! timer starts only once a quorum has requested the view, so that no replica runs far ahead of the others.
+//! timer starts only once a quorum has requested the view, so that no replica runs far ahead of the others. With the
+//! rule `pbft.keep-timeout`, the next request starts from the timeout that worked.
 //!
 //! A primary with a stalled disk is replaced like a crashed one: its pre-prepares wait for the disk, so requests time
 //! out at the backups.
@@ -54,6 +55,9 @@ impl<R: Rules> Pbft<R> {
         let progress = (self.view, self.changing, self.executed, received);
         let has_executed = progress.2 > self.progress.2;
         let awaited = self.awaited();
+        if self.on(Rule::PbftKeepTimeout) && self.on(Rule::PbftTimerGrows) {
+            self.timers.adapt(now, &self.kernel.pool, self.executed, self.order.through);
+        }
         if !self.changing {
             self.update_request_timer(now, has_executed, out);
         }
@@ -69,7 +73,10 @@ impl<R: Rules> Pbft<R> {
     }
 
     fn update_request_timer(&mut self, now: Now, has_executed: bool, out: &mut Effects) {
-        let oldest = self.kernel.pool.waiting().next().filter(|_| !self.is_over()).map(|bundle| bundle.hash());
+        // Behind a stable checkpoint, a pending request may be executed already, so its age says nothing about the
+        // primary. The signers of the checkpoint include f+1 honest replicas whose timers run.
+        let is_timed = !self.is_over() && self.executed >= self.low();
+        let oldest = self.kernel.pool.waiting().next().filter(|_| is_timed).map(|bundle| bundle.hash());
         let running = self.awaited();
         // If any execution reset the timer, a primary could starve one client forever.
         let any_execution = has_executed && !self.config.rules.on(Rule::PbftTimerOfOneRequest);

@@ -42,7 +42,7 @@ impl ViewChanges {
         }
     }
 
-    fn iter(&self) -> impl Iterator<Item = &Arc<ViewChange>> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Arc<ViewChange>> {
         self.0.iter().flatten()
     }
 
@@ -73,11 +73,9 @@ impl<R: Rules> Pbft<R> {
         let from = std::mem::replace(&mut self.view, to);
         self.changing = true;
         self.timers.left_view();
+        self.forget_primary();
         self.kernel.persist.view_changed();
         self.kernel.pool.unmark_all();
-        for (_, slot) in self.slots.after_mut(Sequence(0)) {
-            slot.early.take_if(|early| early.view < to);
-        }
         out.note(|| Event::ViewChangeBegan { from, to, reason }.into());
         let Some(change) = self.own_view_change() else { return };
         let after = if self.on(Rule::PbftPersistBeforeViewChange) { self.kernel.persist.barrier() } else { None };
@@ -235,8 +233,12 @@ impl<R: Rules> Pbft<R> {
         if let Some(stable) = &follows.stable {
             self.adopt_stable(now, stable, out);
         }
-        self.timers.entered_view();
+        self.timers.entered_view(now);
+        self.forget_primary();
         self.order.reset();
+        for (_, slot) in self.slots.after_mut(Sequence(0)) {
+            slot.early.take_if(|early| early.view < new_view.view);
+        }
         let mut missing: Vec<(Sequence, Hash256)> = Vec::new();
         let mut holders: Option<Arc<Prepared>> = None;
         for (assigned, (_, _, proof)) in new_view.pre_prepares.iter().zip(&follows.values) {
@@ -267,14 +269,12 @@ impl<R: Rules> Pbft<R> {
             return true;
         }
         let value = if hash == null.hash() { Some(null) } else { slot.hard.value(hash).cloned() };
+        if let Some(value) = value {
+            self.accept_value(subject, signature, value, out);
+            return true;
+        }
         slot.hard.accepted = Some((subject, signature));
         self.kernel.persist.slot(sequence).accepted = slot.hard.accepted;
-        match value {
-            Some(value) => {
-                self.accept_body(subject, value, out);
-                true
-            }
-            None => false,
-        }
+        false
     }
 }

@@ -70,7 +70,12 @@ pub struct SnapshotConfig {
     pub retained_entries: u32,
     /// Maximum size of a snapshot chunk, in bytes.
     pub chunk_bytes: u32,
-    /// Maximum size of an incoming snapshot, in bytes. Limits memory use, because chunks are buffered in memory.
+    /// Maximum number of unacknowledged chunks in flight to each follower.
+    pub chunks_in_flight: u32,
+    /// For followers that catch up from a snapshot, a leader retains up to this many bytes of log plus the size of its
+    /// newest snapshot. Each entry counts as its payload plus 64 bytes.
+    pub catch_up_bytes: u32,
+    /// Maximum size of an incoming snapshot, in bytes. Limits the memory or disk space that a peer can occupy.
     pub max_bytes: u32,
 }
 
@@ -82,6 +87,8 @@ impl Default for SnapshotConfig {
             interval: TimeDelta(0),
             retained_entries: 64,
             chunk_bytes: 64 << 10,
+            chunks_in_flight: 8,
+            catch_up_bytes: 1 << 20,
             max_bytes: 64 << 20,
         }
     }
@@ -163,6 +170,7 @@ impl<R: Rules> Config<R> {
             ("max_bytes_per_append", self.max_bytes_per_append),
             ("max_entry_bytes", self.max_entry_bytes),
             ("snapshot_chunk_bytes", self.snapshots.chunk_bytes),
+            ("snapshot_chunks_in_flight", self.snapshots.chunks_in_flight),
             ("max_snapshot_bytes", self.snapshots.max_bytes),
         ] {
             if value == 0 {

@@ -20,10 +20,11 @@
 //!   joint consensus (§6).
 //!
 //! Read `election` next, then `propose`, `replication` (the leader's part) and
-//! `append` (the follower's), `members` and `snapshot`; then `lease`, `reads`,
+//! `append` (the follower's), `members`, `snapshot` and `catch_up`; then `lease`, `reads`,
 //! `transfer`, `disk`, `observers`, `edges`, `feeders`, `early` and `prefer`.
 
 mod append;
+mod catch_up;
 mod config;
 mod disk;
 mod early;
@@ -206,7 +207,7 @@ impl<R: Rules, Q: QuorumSystem> Protocol for Raft<R, Q> {
             Input::TakeSnapshot => self.request_snapshot(SnapshotReason::ByHand, out),
             Input::ExpiryAt(at) => self.expiry = *at,
             // Raft does not handle Byzantine nodes.
-            Input::Convicted(_) => {}
+            Input::Convicted(_) | Input::Staged { .. } => {}
             Input::Read(requests) => self.on_read(now, std::mem::take(requests), out),
             Input::TransferLeadership { to } => self.on_transfer(now, *to, out),
             // Raft trusts both peers and clients, so it ignores authentication inputs.

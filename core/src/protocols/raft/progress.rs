@@ -2,15 +2,15 @@
 //!
 //! A leader that does not know where a follower's log matches its own *probes*, with one AppendEntries request at a
 //! time. Once the logs match, it *replicates*: it pipelines requests up to a window of entries and bytes. A follower
-//! that needs compacted entries receives a *snapshot*, one chunk at a time.
+//! that needs compacted entries receives a *snapshot*, in pipelined chunks.
 
 use std::sync::Arc;
 
 use super::observers::Feed;
 use super::pending_bytes::PendingBytes;
 use crate::edge::Edge;
-use crate::snapshot::Snapshot;
-use crate::types::{LogIndex, NodeId};
+use crate::snapshot::{SendWindow, Snapshot};
+use crate::types::{LogIndex, MonoTime, NodeId};
 
 /// The leader's replication state for one follower (Figure 2, `nextIndex` and `matchIndex`).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,6 +27,8 @@ pub(super) struct Progress {
     pub(super) edge: Option<Arc<Edge>>,
     /// The nearby voter that forwards committed entries to this node, if any.
     pub(super) feeder: Option<NodeId>,
+    /// Set from the follower's first reply in a snapshot transfer until it has caught up or is silent.
+    pub(super) retention: Option<Retention>,
     /// Unacknowledged bytes in flight. Only valid in `Mode::Replicate`.
     in_flight: PendingBytes,
     /// Whether `WindowFull` has been emitted. Reset once all entries have been sent to the follower.
@@ -60,10 +62,17 @@ pub(super) enum Mode {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct OutgoingSnapshot {
     pub(super) snapshot: Arc<Snapshot>,
-    /// Number of bytes that the follower has acknowledged.
-    pub(super) offset: u64,
-    /// Whether the follower has been polled since the last chunk was sent. If so, any reply triggers the next chunk.
-    pub(super) polled: bool,
+    /// Positions are byte offsets, and stamps are heartbeat rounds.
+    pub(super) window: SendWindow,
+}
+
+/// The leader's promise to retain the log for a follower that is catching up from a snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Retention {
+    /// The time at which the promise ends, unless the follower acknowledges a chunk or an entry.
+    pub(super) until: MonoTime,
+    /// The follower's `matchIndex` when `until` was set.
+    pub(super) matched: LogIndex,
 }
 
 impl Progress {
@@ -77,6 +86,7 @@ impl Progress {
             feed: Feed::Log,
             edge: None,
             feeder: None,
+            retention: None,
             in_flight,
             full_reported: false,
         }
@@ -279,7 +289,7 @@ mod tests {
             subscription: None,
         };
         let snapshot = Arc::new(Snapshot { meta, data: Default::default() });
-        let sending = OutgoingSnapshot { snapshot, offset: 0, polled: false };
+        let sending = OutgoingSnapshot { snapshot, window: SendWindow::at(0) };
         let mut progress = Progress { mode: Mode::Snapshot(Box::new(sending)), ..replicating(0, 3) };
         assert_eq!((progress.available_window(10), progress.back_up(LogIndex(2), LogIndex(1))), (0, false));
         progress.match_to(LogIndex(4), LogIndex(9));

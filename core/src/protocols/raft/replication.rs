@@ -98,6 +98,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.begin_round(now, out);
         self.heartbeat_observers(out);
         self.choose_feeders(now, out);
+        self.update_retention(now, out);
     }
 
     /// Starts a new heartbeat round. Replies to requests sent from now on confirm leadership as of `now`.
@@ -270,7 +271,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
                 Mode::Probe { .. } | Mode::Replicate => None,
                 Mode::Snapshot(sending) => Some(protocol::TransferProgress {
                     index: sending.snapshot.meta.index,
-                    offset: sending.offset,
+                    offset: sending.window.acknowledged(),
                     total: sending.snapshot.data.len() as u64,
                 }),
             },

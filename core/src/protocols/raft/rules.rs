@@ -88,4 +88,6 @@ crate::rules::rules! {
     42 LeaderCopyIsDurable = "raft.leader-copy-is-durable", Safety;
     /// A node that cannot persist its own writes does not act as leader. Liveness.
     43 LeaderDiskWorks = "raft.leader-disk-works", Liveness;
+    /// A leader retains the log that a follower needs after its snapshot, within a bound. Liveness.
+    115 CatchUpRetainsLog = "raft.catch-up-retains-log", Liveness;
 }

@@ -6,10 +6,8 @@
 //! persists the snapshot before restoring its state machine from it (`Effect::Restore`).
 //!
 //! This implementation refines the paper's Figure 13:
-//! * The receiver reports how many bytes it has, so an interrupted transfer can resume, even under a new leader that
-//!   sends the same snapshot.
-//! * During a transfer, heartbeats are empty chunks that poll the receiver's offset. This recovers from message loss
-//!   without resending chunks unnecessarily.
+//! * The receiver reports how many bytes it has, and buffers chunks that arrive early. `catch_up` has the
+//!   leader's side.
 //! * A snapshot and its log compaction are a single write, so a restart never finds one without the other.
 //! * A node whose log contains the snapshot's last entry skips the snapshot. It commits up to that entry and keeps the
 //!   later entries (Figure 13, step 6).
@@ -20,18 +18,14 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
-
 use super::edges::PendingProjection;
 use super::members::ConfigHistory;
 use super::message::{InstallOutcome, InstallSnapshot, InstallSnapshotReply, Message};
-use super::progress::{Mode, OutgoingSnapshot};
-use super::role::Role;
 use super::{CommitReason, Event, IgnoreReason, SnapshotReason, config};
 use super::{Effects, Raft};
 use crate::quorum::QuorumSystem;
 use crate::rules::{Rule, Rules};
-use crate::snapshot::{Blob, LogBase, Snapshot, SnapshotAssembler, SnapshotMeta};
+use crate::snapshot::{Blob, LogBase, Snapshot, SnapshotMeta, SnapshotReceiver, Spool};
 use crate::types::{Digest, LogIndex, MonoTime, NodeId, Now, Term, WriteId};
 
 /// A node's latest snapshot, and the snapshots being created or received.
@@ -51,6 +45,8 @@ pub(super) struct SnapshotState {
     pub(super) projecting: Option<PendingProjection>,
     /// A partially received snapshot.
     incoming: Option<IncomingSnapshot>,
+    /// Where received snapshots are assembled, or `None` for memory.
+    spool: Option<Arc<dyn Spool>>,
     /// The write ticket and index of a received snapshot that is not yet durable.
     installing: Option<(WriteId, LogIndex)>,
 }
@@ -67,7 +63,7 @@ struct Thresholds {
 #[derive(Clone, Debug)]
 struct IncomingSnapshot {
     term: Term,
-    assembly: SnapshotAssembler,
+    assembly: SnapshotReceiver,
 }
 
 impl SnapshotState {
@@ -81,6 +77,7 @@ impl SnapshotState {
             due,
             projecting: None,
             incoming: None,
+            spool: None,
             installing: None,
         }
     }
@@ -119,6 +116,11 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     #[must_use]
     pub fn snapshot(&self) -> Option<&Arc<Snapshot>> {
         self.snapshots.latest.as_ref()
+    }
+
+    /// Assembles received snapshots in `spool` instead of in memory.
+    pub fn set_spool(&mut self, spool: Arc<dyn Spool>) {
+        self.snapshots.spool = Some(spool);
     }
 
     /// Requests a snapshot if a configured threshold has been reached (thesis §5.1.3).
@@ -185,10 +187,11 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         // The snapshot proves that `index` has been applied, even if the executor has not reported that yet.
         self.last_applied = self.last_applied.max(index);
         let bytes = data.len() as u64;
-        let tail = u64::from(self.config.snapshots.retained_entries);
-        let base = LogIndex(index.0.saturating_sub(tail)).max(self.log.base().index);
-        let Some(term) = self.log.term_at(base) else { return };
-        let base = LogBase { index: base, term };
+        let settings = &self.config.snapshots;
+        let limit = bytes + u64::from(settings.catch_up_bytes);
+        let base = self.log.compaction_point(index, settings.retained_entries, &self.catch_up_positions(), limit);
+        // The log may have overtaken a transfer that an earlier leader left unfinished.
+        self.snapshots.incoming.take_if(|incoming| incoming.assembly.meta().index <= index);
         let known = self.log.last_index();
         let dropped = self.log.compact(base);
         self.store_snapshot(now, Arc::new(Snapshot { meta, data }), base, known);
@@ -216,82 +219,6 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         self.snapshots.reset_thresholds(&self.config.snapshots);
         self.subscription = snapshot.meta.subscription;
         self.persist.compacted(snapshot, base, known)
-    }
-
-    /// Starts a snapshot transfer to a follower whose next entry has been compacted.
-    #[inline(never)]
-    pub(super) fn start_transfer(&mut self, position: usize, out: &mut Effects) {
-        if self.edge_at(position).is_some() {
-            return self.project_for(position, out);
-        }
-        let Some(snapshot) = self.snapshots.latest.clone() else {
-            out.check(false, "compacted entries are covered by a snapshot");
-            return;
-        };
-        self.transfer(position, snapshot, out);
-    }
-
-    /// Switches the follower to `Mode::Snapshot` and sends the first chunk.
-    pub(super) fn transfer(&mut self, position: usize, snapshot: Arc<Snapshot>, out: &mut Effects) {
-        let base = self.log.base().index;
-        let Role::Leader(leader) = &mut self.role else { return };
-        let Some(progress) = leader.progress.get_mut(position) else { return };
-        let (follower, next) = (progress.node, progress.next);
-        let (index, bytes) = (snapshot.meta.index, snapshot.data.len() as u64);
-        progress.mode = Mode::Snapshot(Box::new(OutgoingSnapshot { snapshot, offset: 0, polled: false }));
-        out.note(|| match &progress.edge {
-            None => Event::SnapshotTransferStarted { follower, next, base, index, bytes },
-            Some(edge) => Event::ProjectionSent { edge: edge.node, index, bytes },
-        });
-        self.send_chunk(position, out);
-    }
-
-    /// Sends the next chunk. If the data is not available, the next heartbeat triggers a retry.
-    fn send_chunk(&mut self, position: usize, out: &mut Effects) {
-        let size = self.config.snapshots.chunk_bytes;
-        let Role::Leader(leader) = &self.role else { return };
-        let Some(progress) = leader.progress.get(position) else { return };
-        let Mode::Snapshot(sending) = &progress.mode else { return };
-        if let Some(part) = sending.snapshot.data.part(sending.offset, size).filter(|part| !part.is_empty()) {
-            self.send_install(progress.node, sending, part, out);
-        }
-    }
-
-    /// Sends an empty chunk as a heartbeat during a transfer. The reply reports the follower's offset and triggers the
-    /// next chunk. Without this, message loss could leave the follower stuck in `Mode::Snapshot`.
-    pub(super) fn poll_offset(&mut self, position: usize, out: &mut Effects) {
-        let retries = self.on(Rule::SnapshotRetry);
-        let Role::Leader(leader) = &mut self.role else { return };
-        let Some(progress) = leader.progress.get_mut(position) else { return };
-        let follower = progress.node;
-        let Mode::Snapshot(sending) = &mut progress.mode else { return };
-        if retries {
-            sending.polled = true;
-            let sending = sending.clone();
-            self.send_install(follower, &sending, Bytes::new(), out);
-        } else {
-            let heartbeat = super::AppendEntries {
-                term: self.hard.current_term,
-                prev_log_index: LogIndex::ZERO,
-                prev_log_term: Term(0),
-                entries: crate::entry::Entries::new(),
-                leader_commit: LogIndex::ZERO,
-                round: 0,
-            };
-            out.send(follower, Message::AppendEntries(heartbeat), None);
-        }
-    }
-
-    fn send_install(&self, to: NodeId, sending: &OutgoingSnapshot, data: Bytes, out: &mut Effects) {
-        let install = InstallSnapshot {
-            term: self.hard.current_term,
-            meta: sending.snapshot.meta.clone(),
-            total: sending.snapshot.data.len() as u64,
-            offset: sending.offset,
-            data,
-            round: self.round(),
-        };
-        out.send(to, Message::InstallSnapshot(Box::new(install)), None);
     }
 
     /// Handles an InstallSnapshot RPC (Figure 13). The log and state machine are only replaced once all chunks have
@@ -346,7 +273,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
     /// Adds a chunk to the incoming snapshot and returns the number of bytes received. A different snapshot replaces
     /// the incoming one if it has a higher index or comes from a newer leader.
     fn accept_chunk(&mut self, leader: NodeId, install: &InstallSnapshot, out: &mut Effects) -> Option<u64> {
-        let known = self.snapshots.incoming.as_ref();
+        let (known, settings) = (self.snapshots.incoming.as_ref(), self.config.snapshots);
         let same = known.is_some_and(|incoming| incoming.assembly.is_of(&install.meta, install.total));
         let older = known.is_some_and(|incoming| {
             install.term <= incoming.term && install.meta.index <= incoming.assembly.meta().index
@@ -356,7 +283,8 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             return None;
         }
         if !same {
-            let assembly = SnapshotAssembler::new(install.meta.clone(), install.total, self.config.snapshots.max_bytes);
+            let spool = self.snapshots.spool.clone();
+            let assembly = SnapshotReceiver::new(install.meta.clone(), install.total, settings.max_bytes, spool);
             let Some(assembly) = assembly else {
                 out.note(|| Event::MessageIgnored { from: leader, reason: IgnoreReason::TooLarge });
                 return None;
@@ -366,7 +294,7 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
         }
         let incoming = self.snapshots.incoming.as_mut()?;
         incoming.term = install.term;
-        incoming.assembly.add(install.offset, &install.data);
+        incoming.assembly.add(install.offset, &install.data, settings.chunks_in_flight, settings.chunk_bytes);
         Some(incoming.assembly.offset())
     }
 
@@ -433,60 +361,5 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             out.note(|| Event::SnapshotRestored { index });
             out.restore(index);
         }
-    }
-
-    pub(super) fn on_install_snapshot_reply(
-        &mut self,
-        now: Now,
-        follower: NodeId,
-        reply: &InstallSnapshotReply,
-        out: &mut Effects,
-    ) {
-        if reply.term < self.hard.current_term {
-            out.note(|| Event::MessageIgnored { from: follower, reason: IgnoreReason::StaleTerm });
-            return;
-        }
-        let position = self.on_contact(now, follower, reply.round);
-        match reply.outcome {
-            InstallOutcome::Received { offset } => self.on_received(follower, reply.index, offset, out),
-            InstallOutcome::Installed => {
-                if let Some((_, progress)) = self.progress_of(follower)
-                    && let Mode::Snapshot(sending) = &progress.mode
-                    && sending.snapshot.meta.index == reply.index
-                {
-                    // If the log has been compacted further in the meantime, another transfer starts immediately.
-                    progress.mode = Mode::Probe { sent: false };
-                    out.note(|| Event::SnapshotTransferEnded { follower, index: reply.index });
-                }
-                self.on_matched(follower, position, reply.index, out);
-            }
-            // This reply carries the follower's newer term, which `receive` has already adopted.
-            InstallOutcome::StaleTerm => {}
-        }
-    }
-
-    /// Sends the next chunk if the follower's offset advanced or the follower was polled. Other replies are ignored, so
-    /// that a duplicated chunk does not cause the next one to be sent twice.
-    fn on_received(&mut self, follower: NodeId, index: LogIndex, offset: u64, out: &mut Effects) {
-        let Some((position, progress)) = self.progress_of(follower) else {
-            out.note(|| Event::MessageIgnored { from: follower, reason: IgnoreReason::WrongRole });
-            return;
-        };
-        let Mode::Snapshot(sending) = &mut progress.mode else {
-            out.note(|| Event::MessageIgnored { from: follower, reason: IgnoreReason::Outdated });
-            return;
-        };
-        let news = offset > sending.offset;
-        let fits = sending.snapshot.meta.index == index && offset <= sending.snapshot.data.len() as u64;
-        if !fits || !(news || sending.polled) {
-            out.note(|| Event::MessageIgnored { from: follower, reason: IgnoreReason::Outdated });
-            return;
-        }
-        sending.offset = offset;
-        sending.polled = false;
-        if !news {
-            out.note(|| Event::SnapshotTransferResumed { follower, index, offset });
-        }
-        self.send_chunk(position, out);
     }
 }

@@ -196,9 +196,8 @@ impl<P: Instance> Epochs<P> {
 
     /// Serves a snapshot chunk from a retired replica.
     pub(super) fn serve(&self, to: NodeId, fetch: &FetchChunk, out: &mut EffectsOf<P>) {
-        let Some((hash, state)) = self.instance.newest_state() else { return };
-        if let Some(chunk) = fetch.respond(hash, &state.data, self.settings.chunk_bytes) {
-            out.send(to, P::later(self.epoch(), self.instance.chunk(chunk)), None);
-        }
+        let tree = self.instance.newest_state().and_then(|state| state.data.tree().ok());
+        let chunk = fetch.respond(tree.as_ref(), self.settings.chunk_bytes);
+        out.send(to, P::later(self.epoch(), self.instance.chunk(chunk)), None);
     }
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use super::envelope::{Classified, ClassifiedRef, Envelope, EpochStorage};
 use super::message;
 use super::proof::Root;
-use crate::crypto::{Domain, Hash256};
+use crate::crypto::Domain;
 use crate::membership::Membership;
 use crate::protocol::Protocol;
 use crate::replica::{Bundle, Checkpoint, Chunk, FetchChunk, Signers};
@@ -95,8 +95,8 @@ pub trait Instance: Protocol<Message: Envelope, Hard: EpochStorage, Event: From<
     /// The index of the last log entry.
     fn last_index(&self) -> LogIndex;
 
-    /// The newest stable snapshot of this replica, and the hash of its bytes.
-    fn newest_state(&self) -> Option<(Hash256, &Arc<Snapshot>)>;
+    /// The newest stable snapshot of this replica.
+    fn newest_state(&self) -> Option<&Arc<Snapshot>>;
 
     /// Wraps `message` in an envelope for `epoch`.
     fn later(epoch: u64, message: Self::Message) -> Self::Message {

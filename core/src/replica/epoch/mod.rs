@@ -161,6 +161,10 @@ impl<P: Instance> Protocol for Epochs<P> {
         self.instance.status()
     }
 
+    fn status_summary(&self) -> Status<P::Detail> {
+        self.instance.status_summary()
+    }
+
     fn claims(&self, from: NodeId, message: &P::Message, claims: &mut Vec<SignatureCheck>) {
         match P::see(message) {
             ClassifiedRef::Epoch(message) => self.claims_of(from, message, claims),

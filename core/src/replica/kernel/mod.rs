@@ -4,18 +4,26 @@
 //! log, applies them once they are durable, signs a reply for each request, and caches the replies for retries (PBFT
 //! §4.1, §4.2).
 //!
-//! All protocols keep their checkpoints in [`Snapshots`]. PBFT and the hybrid's two-round protocol also share the state
-//! transfer logic and [`Timers`]. HotStuff uses a pacemaker instead, and skips a checkpoint rather than wait for a
-//! snapshot.
+//! All protocols keep, store and transfer their checkpoints in [`Snapshots`]. PBFT and the hybrid's two-round protocol
+//! also share [`Timers`]. HotStuff uses a pacemaker instead, and skips a checkpoint rather than wait for a snapshot.
 
 mod fetch;
+mod leader_monitor;
+mod prober;
 mod snapshots;
+mod store;
+#[cfg(test)]
+mod tests;
+mod timeout;
 mod timers;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-pub(crate) use snapshots::{Checkpointed, Snapshots};
+pub(crate) use leader_monitor::LeaderMonitor;
+pub(crate) use prober::{Prober, negligible};
+pub(crate) use snapshots::{CheckpointSettings, Checkpointed, Snapshots};
+pub(crate) use timeout::AdaptiveTimeout;
 pub(crate) use timers::{RateLimiter, Timers};
 
 use super::epoch::change::{self, InvalidChange};

@@ -1,22 +1,34 @@
-//! Takes, stores and installs checkpoint snapshots.
+//! Takes and installs checkpoint snapshots.
 //!
 //! The replica stops applying entries at each checkpoint until it has requested a snapshot from the executor (PBFT
-//! §4.3). Once a quorum has signed the checkpoint, the snapshot replaces the log up to it. Signing and counting the
-//! votes is left to the protocol. See `fetch` for state transfer.
+//! §4.3). Signing and counting the votes is left to the protocol. See `store` for how a stable checkpoint replaces the
+//! log, and `fetch` for state transfer.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use super::fetch::Pin;
+use super::store::DeferredStore;
 use super::{Execution, Kernel};
 use crate::crypto::Hash256;
 use crate::membership::Membership;
 use crate::protocol::Effects;
-use crate::replica::{Checkpoint, CheckpointVotes, SnapshotTransfer};
+use crate::replica::transfer::{SnapshotTransfer, TransferSettings};
+use crate::replica::{Checkpoint, CheckpointVotes, StableCheckpoint};
 use crate::snapshot::{Snapshot, SnapshotMeta, TakenSnapshot};
 use crate::types::{LogIndex, Sequence, WallTime, WriteId};
 
-/// The number of stable snapshots that a replica serves. A peer may still be fetching one when the next becomes stable.
-const MAX_SERVED: usize = 2;
+/// The part of a protocol's settings that concerns checkpoints.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct CheckpointSettings {
+    /// The number of batches between checkpoints.
+    pub(crate) interval: u32,
+    /// The size of the largest state that the replica fetches, in bytes.
+    pub(crate) max_bytes: u32,
+    /// The log size below which no stable checkpoint is stored, in bytes. With 0, each is stored at once.
+    pub(crate) log_bytes: u32,
+    pub(crate) transfer: TransferSettings,
+}
 
 /// A snapshot with its checkpoint.
 #[derive(Clone, Debug)]
@@ -38,13 +50,13 @@ pub(crate) struct Installing {
 /// The checkpoints of one replica.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Snapshots {
-    interval: u64,
+    pub(super) settings: CheckpointSettings,
     /// The log time of the last compacted entry.
-    base_time: Option<WallTime>,
+    pub(super) base_time: Option<WallTime>,
     /// Batches that are not applied yet, in order.
     unapplied: VecDeque<Execution>,
     /// The batch whose snapshot the executor is taking.
-    taking: Option<Execution>,
+    pub(super) taking: Option<Execution>,
     pub(crate) votes: CheckpointVotes,
     /// Snapshots whose checkpoints are not stable yet.
     pub(crate) pending: Vec<Checkpointed>,
@@ -52,31 +64,32 @@ pub(crate) struct Snapshots {
     pub(super) served: Vec<Checkpointed>,
     /// The state at the end of the epoch.
     pub(crate) end: Option<Checkpointed>,
-    /// The snapshot that is being fetched, and its chain hash.
-    pub(super) transfer: Option<(SnapshotTransfer, Hash256)>,
-    pub(super) arrived: Option<Checkpointed>,
+    pub(super) pins: Vec<Pin>,
+    pub(super) deferred: DeferredStore,
+    pub(super) transfer: Option<SnapshotTransfer>,
+    /// Whether the executor was asked for the state that `transfer` starts from.
+    pub(super) has_requested_local_tree: bool,
+    /// A fetched snapshot that is not installed yet, and its certificate.
+    pub(crate) arrived: Option<(Checkpointed, Arc<StableCheckpoint>)>,
     pub(crate) installing: Option<Installing>,
 }
 
 impl Snapshots {
-    pub(crate) fn new(interval: u32, stored: Option<&Snapshot>) -> Self {
+    /// Also converts the `stored` snapshot to a tree, whose values the state machine then shares.
+    pub(crate) fn new(settings: CheckpointSettings, stored: Option<&Snapshot>) -> Self {
+        // If the data cannot be read, the executor fails to restore it and stops the node.
+        drop(stored.map(|snapshot| snapshot.data.tree()));
         let base_time = stored.map(|snapshot| snapshot.meta.log_time);
-        Self { interval: u64::from(interval), base_time, ..Self::default() }
+        Self { settings, base_time, ..Self::default() }
     }
 
     pub(crate) fn is_checkpoint(&self, sequence: Sequence) -> bool {
-        sequence.0.is_multiple_of(self.interval)
+        sequence.0.is_multiple_of(self.settings.interval.into())
     }
 
-    /// Returns the sequence number one checkpoint interval before `sequence`. Later batches stay in memory for slightly
-    /// lagging peers.
-    pub(crate) fn retained_after(&self, sequence: Sequence) -> Sequence {
-        Sequence(sequence.0.saturating_sub(self.interval))
-    }
-
-    /// The newest stable snapshot, and the hash of its bytes.
-    pub(crate) fn newest(&self) -> Option<(Hash256, &Arc<Snapshot>)> {
-        self.served.last().map(|state| (state.checkpoint.snapshot, &state.snapshot))
+    /// The newest stable snapshot. It may not be stored.
+    pub(crate) fn newest(&self) -> Option<&Arc<Snapshot>> {
+        self.served.last().map(|state| &state.snapshot)
     }
 
     /// The snapshot at `sequence`, stable or not.
@@ -87,6 +100,11 @@ impl Snapshots {
     /// Whether no snapshot is being taken or installed.
     pub(crate) fn is_idle(&self) -> bool {
         self.taking.is_none() && self.arrived.is_none() && self.installing.is_none()
+    }
+
+    /// Whether the executor is staging a stable snapshot.
+    pub(crate) fn is_staging(&self) -> bool {
+        self.deferred.staging.is_some()
     }
 
     /// Queues an executed batch to be applied. Replies are sent for its entries after `replies_after`.
@@ -119,7 +137,7 @@ impl Snapshots {
                 match self.taking {
                     Some(other) if other.sequence != first.sequence => return,
                     Some(_) => {}
-                    None => self.take(first, out),
+                    None => self.take(first, end == Some(first.sequence), out),
                 }
             }
             self.unapplied.pop_front();
@@ -129,9 +147,9 @@ impl Snapshots {
         kernel.apply_through(checkpoint.map_or(durable, |execution| execution.last.min(durable)), out);
     }
 
-    /// Asks the executor for a snapshot of the state after this batch.
-    pub(crate) fn take<M, H, E>(&mut self, after: Execution, out: &mut Effects<M, H, E>) {
-        out.snapshot(self.taking.insert(after).last);
+    /// Asks the executor for the state after this batch. `is_final` is true if the instance ends with the batch.
+    pub(crate) fn take<M, H, E>(&mut self, after: Execution, is_final: bool, out: &mut Effects<M, H, E>) {
+        out.checkpoint(self.taking.insert(after).last, is_final);
     }
 
     fn wants(&self, sequence: Sequence, low: Sequence, end: Option<Sequence>) -> bool {
@@ -145,8 +163,11 @@ impl Snapshots {
         kernel: &Kernel<H>,
         low: Sequence,
         end: Option<(Sequence, &Membership)>,
-        TakenSnapshot { index, digest, data, hash: known }: TakenSnapshot,
+        TakenSnapshot { index, digest, data }: TakenSnapshot,
     ) -> Option<Checkpointed> {
+        if let Some(transfer) = &mut self.transfer {
+            transfer.set_local_tree(data.tree().unwrap_or_default());
+        }
         let Execution { sequence, hash, .. } = self.taking.take_if(|taking| taking.last == index)?;
         if sequence < low || self.get(sequence).is_some() {
             return None;
@@ -156,7 +177,7 @@ impl Snapshots {
         let membership = end.filter(|(end, _)| *end == sequence).map_or(&kernel.members, |(_, next)| next).clone();
         let meta = SnapshotMeta { index, term, log_time, membership, digest, subscription: None };
         let snapshot = Arc::new(Snapshot { meta, data });
-        let checkpoint = Checkpoint::with_hash(sequence, &snapshot, known.unwrap_or_else(|| snapshot.data.sha256()));
+        let checkpoint = Checkpoint::of(sequence, &snapshot);
         Some(Checkpointed { checkpoint, chain: hash, snapshot })
     }
 
@@ -169,38 +190,6 @@ impl Snapshots {
         own
     }
 
-    /// Stores the replica's own snapshot of the `proven` checkpoint.
-    pub(crate) fn store_own<M, H: Default, E>(
-        &mut self,
-        kernel: &mut Kernel<H>,
-        state: Checkpointed,
-        proven: Option<Checkpoint>,
-        out: &mut Effects<M, H, E>,
-    ) {
-        let matches = proven.is_none_or(|proven| proven == state.checkpoint);
-        if out.check(matches, "the local state matches the checkpoint that a quorum signed") {
-            self.store(kernel, state);
-        }
-    }
-
-    /// Writes a stable snapshot and drops the log before it.
-    pub(crate) fn store<H: Default>(&mut self, kernel: &mut Kernel<H>, state: Checkpointed) -> WriteId {
-        let base = state.snapshot.meta.base();
-        kernel.log.compact(base);
-        let write_id = kernel.persist.snapshot(Arc::clone(&state.snapshot), base);
-        self.base_time = Some(state.checkpoint.log_time);
-        self.serve(state);
-        write_id
-    }
-
-    /// Offers a stable snapshot to peers.
-    pub(crate) fn serve(&mut self, state: Checkpointed) {
-        self.served.push(state);
-        if self.served.len() > MAX_SERVED {
-            self.served.remove(0);
-        }
-    }
-
     /// Replaces the log with a fetched snapshot once no entries are being applied. Discards a snapshot that is not
     /// ahead of `executed`. Returns the installed checkpoint and its chain hash.
     pub(crate) fn install_ready<H: Default>(
@@ -208,9 +197,8 @@ impl Snapshots {
         kernel: &mut Kernel<H>,
         executed: Sequence,
     ) -> Option<(Checkpoint, Hash256)> {
-        self.transfer.take_if(|(transfer, _)| transfer.proof().checkpoint.sequence <= executed);
         let idle = kernel.apply_requested == kernel.applied && self.installing.is_none();
-        let state = self.arrived.take_if(|_| idle).filter(|state| state.checkpoint.sequence > executed)?;
+        let (state, _) = self.arrived.take_if(|_| idle).filter(|(state, _)| state.checkpoint.sequence > executed)?;
         let Checkpointed { checkpoint, chain, .. } = state;
         self.unapplied.clear();
         kernel.awaiting_reply.clear();

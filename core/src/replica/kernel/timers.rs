@@ -1,20 +1,34 @@
 //! The request timer, which detects a faulty leader, and the timer for polling peers.
 //!
-//! The request timeout doubles with each consecutive view that fails to execute the awaited request (PBFT §4.5.2). A
-//! second, shorter timer polls the peers for missing messages, and backs off while there is no progress.
+//! The request timeout doubles with each consecutive view that fails to execute the awaited request (PBFT §4.5.2).
+//! [`AdaptiveTimeout`] decides how much of that to keep. A second, shorter timer polls the peers for missing messages,
+//! and backs off while there is no progress.
 
+use super::AdaptiveTimeout;
 use crate::crypto::Hash256;
 use crate::protocol::{Timer, TimerKind};
-use crate::types::{MonoTime, Now, TimeDelta, WallTime};
+use crate::replica::Pool;
+use crate::types::{MonoTime, Now, Sequence, TimeDelta, WallTime};
 
 /// The polling interval doubles after this many polls without progress.
 const ROUNDS_PER_DOUBLING: u64 = 4;
 
+/// The work whose duration a replica is measuring, with its start.
+#[derive(Clone, Copy, Debug)]
+enum Sample {
+    /// The oldest pending bundle.
+    Request(Hash256, MonoTime),
+    /// An accepted batch. A backup that gets no requests from clients has nothing else to measure.
+    Batch(Sequence, MonoTime),
+}
+
 /// All timers of one replica.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Timers {
-    /// The initial and the maximum request timeout.
-    timeout: (TimeDelta, TimeDelta),
+    pub(crate) timeout: AdaptiveTimeout,
+    sample: Option<Sample>,
+    /// When the replica last entered a view.
+    entered_at: MonoTime,
     /// The polling intervals while waiting for messages and while idle, respectively.
     polling: (TimeDelta, TimeDelta),
     pub(crate) request: Option<Timer>,
@@ -38,13 +52,38 @@ impl Timers {
         polling: (TimeDelta, TimeDelta),
         is_blank: bool,
     ) -> Self {
+        let timeout = AdaptiveTimeout::new(timeout);
         Self { timeout, polling, poll_at: if is_blank { now.mono + polling.1 } else { now.mono }, ..Self::default() }
     }
 
     /// The current request timeout, whether or not the timer runs.
     pub(crate) fn request_timeout(&self, grows: bool) -> TimeDelta {
-        let doublings = if grows { self.attempts.saturating_sub(1).min(32) } else { 0 };
-        backed_off(self.timeout, u64::from(doublings))
+        self.timeout.after(if grows { self.attempts.saturating_sub(1) } else { 0 })
+    }
+
+    /// Measures one request or batch at a time, and adapts the timeout when it is executed. `executed` and `accepted`
+    /// are the replica's last executed and last accepted sequence numbers.
+    ///
+    /// A measurement continues during a view change. Work that then completes in the old view shows that the timeout
+    /// was too short.
+    pub(crate) fn adapt(&mut self, now: Now, pool: &Pool, executed: Sequence, accepted: Sequence) {
+        let needed = match self.sample {
+            Some(Sample::Request(hash, _)) if pool.get(&hash).is_some() => return,
+            Some(Sample::Request(_, since)) => Some(now.mono - since),
+            // Other batches must not end the backoff while a request is pending: the leader may be censoring it.
+            Some(Sample::Batch(..)) if !pool.is_empty() => None,
+            Some(Sample::Batch(sequence, _)) if executed < sequence => return,
+            // A request also travels to the leader and back, which can take as long as the voting.
+            Some(Sample::Batch(_, since)) => Some(TimeDelta((now.mono - since).0.saturating_mul(2))),
+            None => None,
+        };
+        if let Some(needed) = needed {
+            self.timeout.record(std::mem::take(&mut self.attempts), needed);
+        }
+        self.sample = match pool.waiting().next().zip(pool.oldest()) {
+            Some((bundle, arrived)) => Some(Sample::Request(bundle.hash(), arrived.max(self.entered_at))),
+            None => (accepted > executed).then_some(Sample::Batch(accepted, now.mono)),
+        };
     }
 
     /// Starts the request timer and returns its length.
@@ -59,8 +98,10 @@ impl Timers {
         self.attempts = self.attempts.saturating_add(1);
     }
 
-    pub(crate) fn entered_view(&mut self) {
+    pub(crate) fn entered_view(&mut self, now: Now) {
         self.request = None;
+        self.sample = None;
+        self.entered_at = now.mono;
     }
 
     /// Schedules the next poll as early as the minimum interval allows. Called when a peer appears to be ahead.

@@ -97,6 +97,7 @@ impl TestProtocol for HotStuff<Switches> {
         let mut config = hotstuff::Config::new(settings.cluster, settings.voters, Arc::new(TestKeys), rules);
         config.settings.checkpoint_interval = settings.checkpoint_interval;
         config.settings.chunk_bytes = settings.chunk_bytes;
+        config.settings.snapshot_log_bytes = settings.snapshot_log_bytes;
         config.settings.fetch_retry = settings.retransmit;
         // Small blocks keep more of them in flight.
         config.settings.max_batch_requests = 1;

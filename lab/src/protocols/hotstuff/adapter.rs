@@ -39,7 +39,7 @@ pub(crate) fn count(event: &Event, coverage: &mut Coverage) {
     let is = |yes: bool| u64::from(yes);
     coverage.certificates += is(matches!(event, Event::CertificateFormed { .. }));
     coverage.late_votes += is(matches!(event, Event::VoteCounted { in_timeout: true, .. }));
-    coverage.views_given_up += is(matches!(event, Event::TimedOut { .. }));
+    coverage.views_given_up += is(matches!(event, Event::TimedOut { .. } | Event::LeaderSkipped { .. }));
     coverage.timeout_certificates += is(matches!(event, Event::TimeoutCertificateFormed { .. }));
     coverage.commits_held += is(matches!(event, Event::CommitHeld { .. }));
     coverage.stable_checkpoints += is(matches!(event, Event::CheckpointStable { .. }));

@@ -17,7 +17,7 @@ use quorumscope_core::replica::{Checkpoint, StableCheckpoint};
 use quorumscope_core::rules::{Rule, Rules as _, Switches};
 use quorumscope_core::types::{NodeId, Term};
 
-use super::rival;
+use super::{rival, tail_fork};
 use crate::adversary::frame::frame;
 use crate::adversary::{Attack, Attackable, Attacker};
 
@@ -39,11 +39,15 @@ impl Attackable for HotStuff<Switches> {
             Attack::SignThrice => rival::signed_thrice(message, attacker),
             Attack::Rename => rival::renamed(message, attacker),
             Attack::FalseTime => rival::with_zero_log_time(message, attacker),
+            Attack::OmitBlock => tail_fork::skip_parent(message, attacker),
             _ => None,
         }
     }
 
     fn react(attack: Attack, received: &Message, attacker: &mut Attacker<'_, Self>) -> Vec<(NodeId, Message)> {
+        if let (Attack::OmitBlock, Message::Timeout(timeout)) = (attack, received) {
+            return tail_fork::fork_after_timeouts(timeout.view, attacker).unwrap_or_default();
+        }
         let (Attack::VoteAll, Message::Proposal(proposal)) = (attack, received) else { return Vec::new() };
         let vote = vote(proposal.block.view(), proposal.block.hash(), attacker);
         let leader = attacker.plan.quorum.primary_of(vote.view).filter(|leader| *leader != attacker.me);

@@ -169,6 +169,12 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .because(TIMEOUT)
             .by(&[Rule::HotStuffTimeoutCertificates, Rule::HotStuffTimerIsCapped])
             .succession(Succession::GaveUp),
+        Event::LeaderSkipped { view, leader } => with!(out, view, leader)
+            .set_sentence("{node} abandoned view {view} without waiting: its leader {leader} is silent or slow.")
+            .headline("{node} abandoned view {view}")
+            .because(ROTATE)
+            .by(&[Rule::HotStuffSkipFaultyLeader])
+            .succession(Succession::GaveUp),
         Event::TimeoutCounted { view, voter, have, needed } => with!(out, view, voter, have, needed)
             .set_sentence("{node} counted {voter}'s timeout for view {view}: {have} of {needed}.")
             .because(LAST_VOTE)
@@ -192,8 +198,8 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .detail("{node}: the checkpoint at entry {index} is stable")
             .because(CHECKPOINT),
         Event::TransferBegan { index, from, bytes } => with!(out, index, from, bytes = Bytes(*bytes))
-            .set_sentence("{node} fetches the state of the checkpoint at entry {index} from {from}: {bytes}.")
-            .headline("{node} fetches the state after entry {index} from {from}")
+            .set_sentence("{node} learned of the checkpoint at entry {index} from {from}, and fetches what it lacks of its {bytes}.")
+            .headline("{node} fetches the state after entry {index}")
             .mark(MarkKind::SnapshotSent)
             .because(CHECKPOINT),
         Event::TransferSpoilt { by } => bad_state(*by, out).because(CHECKPOINT),

@@ -7,7 +7,7 @@ use super::setup::Settings;
 use crate::adversary::Attack;
 use crate::explore::targeted_search::{cuts, slow_disk_crashes, with_attacks};
 use crate::scenario::profile::{FaultPlan, Profile};
-use crate::scenario::sweep::{Explore, Pace, RequiredCoverage};
+use crate::scenario::sweep::{Explore, Pace, RequiredCoverage, SustainedSettings};
 
 const COVERS: RequiredCoverage = [
     &["results believed by equal replies", "batches proposed", "certificates formed", "checkpoints stable"],
@@ -24,7 +24,7 @@ const COVERS: RequiredCoverage = [
 
 impl Explore for Settings {
     /// Short timeouts give many views per run. Small chunks make a lagging replica's snapshot span several messages.
-    fn tune(&mut self, _profile: Profile) {
+    fn tune(&mut self, profile: Profile) {
         self.view_timeout = TimeDelta::from_millis(200);
         self.max_view_timeout = TimeDelta::from_millis(1_600);
         self.max_batch_requests = 4;
@@ -32,6 +32,10 @@ impl Explore for Settings {
         self.max_blocks = 64;
         self.max_blocks_per_answer = 4;
         self.chunk_bytes = 96;
+        // As on a native node, a restart then often finds a stable checkpoint that is not stored.
+        if matches!(profile, Profile::Heavy | Profile::Byzantine) {
+            self.snapshot_log_bytes = 50_000;
+        }
         // Clock rates differ by at most 4 %, and some clocks jump.
         self.tolerance.clocks = TimeDelta::from_secs(10);
         self.tolerance.jump = TimeDelta::from_secs(600);
@@ -40,6 +44,13 @@ impl Explore for Settings {
     fn pace(&mut self, pace: Pace) {
         self.view_timeout = pace.scale(self.view_timeout);
         self.max_view_timeout = pace.scale(self.max_view_timeout);
+    }
+
+    fn sustain(&mut self, settings: SustainedSettings) {
+        (self.view_timeout, self.max_view_timeout) = settings.timeout;
+        self.fetch_retry = settings.retry;
+        self.checkpoint_interval = settings.snapshot_interval;
+        self.chunk_bytes = settings.chunk_bytes;
     }
 
     fn covers(&self) -> RequiredCoverage {
@@ -60,6 +71,10 @@ impl Explore for Settings {
             Rule::HotStuffVerifyCertificates => with_attacks(&[Attack::ForgeRival]),
             Rule::HotStuffDistinctSigners => with_attacks(&[Attack::SignThrice]),
             Rule::HotStuffLogTime => with_attacks(&[Attack::FalseTime]),
+            // A replica that skips silent leaders would rarely wait for the long timeout.
+            Rule::HotStuffTimerIsCapped => {
+                FaultPlan { rules_off: vec![Rule::HotStuffSkipFaultyLeader], ..Profile::Byzantine.plan() }
+            }
             _ => Profile::Byzantine.plan(),
         }
     }

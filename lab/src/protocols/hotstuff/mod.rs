@@ -11,3 +11,4 @@ mod picture;
 pub(crate) mod present;
 mod rival;
 pub mod setup;
+mod tail_fork;

@@ -35,6 +35,7 @@ fn of(message: &Message) -> Option<MessageRole> {
         | Message::Stable(_)
         | Message::FetchChunk(_)
         | Message::Chunk(_)
+        | Message::Probe(_)
         | Message::Evidence(_)
         | Message::Epoch(_) => return None,
     })

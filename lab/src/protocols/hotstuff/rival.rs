@@ -87,12 +87,16 @@ pub(super) fn with_zero_log_time(message: &Message, attacker: &mut Attacker<'_, 
 }
 
 /// Returns the proposal if the attacker leads its view. Proposals relayed for other leaders are not altered.
-fn own_proposal<'a>(message: &'a Message, attacker: &Attacker<'_, Replica>) -> Option<&'a Proposal> {
+pub(super) fn own_proposal<'a>(message: &'a Message, attacker: &Attacker<'_, Replica>) -> Option<&'a Proposal> {
     let Message::Proposal(honest) = message else { return None };
     (attacker.plan.quorum.primary_of(honest.block.view()) == Some(attacker.me)).then_some(honest.as_ref())
 }
 
-fn propose(block: Block, entered_by: Option<Arc<TimeoutCertificate>>, attacker: &mut Attacker<'_, Replica>) -> Message {
+pub(super) fn propose(
+    block: Block,
+    entered_by: Option<Arc<TimeoutCertificate>>,
+    attacker: &mut Attacker<'_, Replica>,
+) -> Message {
     let signature = attacker.sign(&proposal_statement(&domain(attacker), block.view(), &block.hash()));
     Message::Proposal(Arc::new(Proposal { block: Arc::new(block), signature, entered_by }))
 }

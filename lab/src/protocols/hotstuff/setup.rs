@@ -44,6 +44,7 @@ impl Configure for Settings {
             ("max_blocks_per_answer", SettingField::Count(&mut self.max_blocks_per_answer)),
             ("snapshot_chunk_bytes", SettingField::Count(&mut self.chunk_bytes)),
             ("max_snapshot_bytes", SettingField::Count(&mut self.max_snapshot_bytes)),
+            ("snapshot_log_bytes", SettingField::Count(&mut self.snapshot_log_bytes)),
             ("fetch_retry", SettingField::Duration(&mut self.fetch_retry)),
             ("clock_tolerance", SettingField::Duration(&mut self.tolerance.clocks)),
             ("log_time_jump", SettingField::Duration(&mut self.tolerance.jump)),
@@ -63,6 +64,16 @@ impl Configure for Settings {
     fn longest_timeout(&self) -> TimeDelta {
         self.max_view_timeout
     }
+
+    /// A view has three hops. A request may wait a whole rotation for consecutive leaders that are up, and then needs
+    /// three more views to commit.
+    fn request_hops(&self, voters: u32) -> u64 {
+        3 * (u64::from(voters) + 3) + 4
+    }
+
+    fn rotates_leaders(&self) -> bool {
+        true
+    }
 }
 
 pub(crate) fn is_kind(kind: &str, message: &Message) -> bool {
@@ -80,6 +91,7 @@ pub(crate) fn is_kind(kind: &str, message: &Message) -> bool {
         | Message::Stable(_)
         | Message::FetchChunk(_)
         | Message::Chunk(_)
+        | Message::Probe(_)
         | Message::Evidence(_) => "catch-up",
     }
 }

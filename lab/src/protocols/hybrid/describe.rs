@@ -217,6 +217,12 @@ pub(crate) fn rounds(event: &rounds::Event, out: &mut Description) {
         Event::CaughtUp { sequence, from } => {
             pbft::caught_up(*sequence, *from, out).because(COMMITTED).by(&[Rule::HybridTwoRounds])
         }
+        Event::Wished { term, reason: rounds::event::WishReason::LeaderSlow(delay) } => with!(out, term, delay)
+            .set_sentence("{node} requests term {term}, because the leader is slow: it takes {delay}.")
+            .headline("{node} requests term {term}")
+            .because(pbft::SLOW)
+            .by(&[Rule::HybridReplaceSlowLeader, Rule::HybridWishesOfSeveral])
+            .succession(Succession::GaveUp),
         Event::Wished { term, .. } => with!(out, term)
             .set_sentence("{node} requests term {term}.")
             .headline("{node} requests term {term}")
@@ -252,11 +258,11 @@ pub(crate) fn rounds(event: &rounds::Event, out: &mut Description) {
             .detail("{node}: checkpoint {sequence} is stable")
             .because(CHECKPOINT),
         Event::TransferBegan { sequence, from, .. } => with!(out, sequence, from)
-            .set_sentence("{node} fetches the state after sequence number {sequence} from {from}.")
-            .headline("{node} fetches checkpoint {sequence} from {from}")
+            .set_sentence("{node} learned of checkpoint {sequence} from {from}, and fetches what it lacks of that state.")
+            .headline("{node} fetches checkpoint {sequence}")
             .mark(MarkKind::SnapshotSent)
             .because(CHECKPOINT),
-        Event::TransferSpoilt { sequence, .. } => bad_state(None, out).because(CHECKPOINT).shows("n", sequence),
+        Event::TransferSpoilt { sequence, by } => bad_state(*by, out).because(CHECKPOINT).shows("n", sequence),
         Event::Transferred { sequence, index } => with!(out, sequence, index)
             .set_sentence("{node} installed the state at sequence number {sequence} and continues after index {index}.")
             .headline("{node} installed checkpoint {sequence}")

@@ -7,7 +7,7 @@ use super::setup::Settings;
 use crate::adversary::Attack;
 use crate::explore::targeted_search::{cuts, lossy, slow_disk_crashes, with_attacks};
 use crate::scenario::profile::{FaultPlan, Profile};
-use crate::scenario::sweep::{Explore, Pace, RequiredCoverage};
+use crate::scenario::sweep::{Explore, Pace, RequiredCoverage, SustainedSettings};
 
 const COVERS: RequiredCoverage = [
     &["results believed by equal replies", "batches proposed", "checkpoints stable"],
@@ -36,6 +36,10 @@ impl Explore for Settings {
 
     fn pace(&mut self, pace: Pace) {
         self.bft.pace(pace);
+    }
+
+    fn sustain(&mut self, settings: SustainedSettings) {
+        self.bft.sustain(settings);
     }
 
     fn covers(&self) -> RequiredCoverage {

@@ -105,6 +105,7 @@ fn round(message: &Round) -> MessageDisplay {
                 .display("Term {term} begins", values![term = lead.term, votes, start])
                 .in_term(lead.term)
         }
+        Round::Probe(probe) => shared::probe(*probe),
         Round::Checkpoint(signed) => shared::checkpoint(&signed.0.checkpoint).with(values![chain = signed.0.chain]),
         Round::StatusReport(status) => MessageKind::Question
             .display("Status", values![term = status.term, stable = status.stable])

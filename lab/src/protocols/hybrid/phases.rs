@@ -65,6 +65,7 @@ fn round(message: &Round) -> Option<MessageRole> {
         | Round::FetchLinks { .. }
         | Round::Links(_)
         | Round::FetchChunk(_)
+        | Round::Probe(_)
         | Round::Chunk(_) => return None,
     })
 }

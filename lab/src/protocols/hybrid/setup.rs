@@ -94,6 +94,11 @@ impl Configure for Settings {
     fn liveness_bound(&self, usual: TimeDelta) -> TimeDelta {
         with_switch(usual)
     }
+
+    /// Both rounds go through the leader.
+    fn request_hops(&self, _voters: u32) -> u64 {
+        8
+    }
 }
 
 pub(crate) fn is_kind(kind: &str, message: &Message) -> bool {
@@ -114,6 +119,7 @@ pub(crate) fn is_kind(kind: &str, message: &Message) -> bool {
             rounds::Message::Lead(_) => "new-view",
             rounds::Message::Checkpoint(_) => "checkpoint",
             rounds::Message::StatusReport(_)
+            | rounds::Message::Probe(_)
             | rounds::Message::Decided(_)
             | rounds::Message::Stable(_)
             | rounds::Message::FetchLinks { .. }

@@ -7,7 +7,7 @@ use quorumscope_core::types::NodeId;
 use super::setup::Settings;
 use crate::explore::targeted_search::{SLOW_DISK, busy, slow_disk_crashes};
 use crate::scenario::profile::{FaultPlan, Profile};
-use crate::scenario::sweep::{Explore, Limits, Pace, RequiredCoverage, Variation};
+use crate::scenario::sweep::{Explore, Limits, Pace, RequiredCoverage, SustainedSettings, Variation};
 
 const COVERS: RequiredCoverage = [
     &["elections", "leaders elected"],
@@ -46,6 +46,13 @@ impl Explore for Settings {
                 Limits::Append => (self.window, self.max_queued),
             };
         }
+    }
+
+    fn sustain(&mut self, settings: SustainedSettings) {
+        (self.election_timeout, self.heartbeat) = (settings.timeout, settings.retry);
+        self.snapshot_threshold = settings.snapshot_interval;
+        self.retained_entries = settings.snapshot_interval / 4;
+        self.chunk_bytes = settings.chunk_bytes;
     }
 
     fn covers(&self) -> RequiredCoverage {

@@ -65,6 +65,8 @@ impl Configure for Settings {
             ("snapshot_threshold", SettingField::Count(&mut self.snapshot_threshold)),
             ("retained_entries", SettingField::Count(&mut self.retained_entries)),
             ("snapshot_chunk_bytes", SettingField::Count(&mut self.chunk_bytes)),
+            ("snapshot_chunks_in_flight", SettingField::Count(&mut self.chunks_in_flight)),
+            ("catch_up_bytes", SettingField::Count(&mut self.catch_up_bytes)),
             ("max_snapshot_bytes", SettingField::Count(&mut self.max_snapshot_bytes)),
         ]
     }

@@ -41,6 +41,10 @@ const TIMER: Rationale = Rationale(
 );
 const VIEW_CHANGE: Rationale =
     Rationale("A [[view change]] proves what its sender has [[prepared]], so no committed batch is lost.", "PBFT §4.4");
+pub(crate) const SLOW: Rationale = Rationale(
+    "A leader just below the timeout would slow down every request. Of f+1 complaints, at least one is honest.",
+    "Prime (Amir et al., 2011)",
+);
 const JOIN: Rationale = Rationale("At least one of f+1 replicas is honest, so a timer really expired.", "PBFT §4.5.2");
 const NEW_VIEW: Rationale = Rationale("Every replica can recompute a [[new view]] from its view changes.", "PBFT §4.4");
 const TRANSFER: Rationale = Rationale(
@@ -130,8 +134,8 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             .detail("{node}: checkpoint {sequence} is stable")
             .because(CHECKPOINT),
         Event::TransferBegan { sequence, from, bytes } => with!(out, sequence, from, bytes = Bytes(*bytes))
-            .set_sentence("{node} fetches the state of the checkpoint at sequence number {sequence} from {from}: {bytes}.")
-            .headline("{node} fetches checkpoint {sequence} from {from}")
+            .set_sentence("{node} learned of checkpoint {sequence} from {from}, and fetches what it lacks of that state's {bytes}.")
+            .headline("{node} fetches checkpoint {sequence}")
             .mark(MarkKind::SnapshotSent)
             .because(TRANSFER)
             .by(&[Rule::PbftSnapshotMatchesProof]),
@@ -152,6 +156,11 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
             })
             .because(TIMER)
             .by(&[Rule::PbftTimerGrows]),
+        Event::Complained { view, primary, delay } => with!(out, view, primary, delay)
+            .set_sentence("{node} complains that {primary}, the primary of view {view}, is slow: it takes {delay}.")
+            .headline("{node} complains that {primary} is slow")
+            .because(SLOW)
+            .by(&[Rule::PbftReplaceSlowPrimary]),
         Event::ViewChangeBegan { from, to, reason } => {
             with!(out, from, to)
                 .set_sentence("{node} left view {from} for view {to}: {reason}.")
@@ -168,6 +177,10 @@ pub(crate) fn describe(event: &Event, out: &mut Description) {
                     .reason("the new view did not start within {span}")
                     .because(TIMER)
                     .by(&[Rule::PbftTimerGrows]),
+                ViewChangeReason::PrimarySlow { complaints } => with!(out, complaints)
+                    .reason("{complaints} replicas have complained about the primary")
+                    .because(SLOW)
+                    .by(&[Rule::PbftReplaceSlowPrimary]),
                 ViewChangeReason::OthersLeft { others } => with!(out, others)
                     .reason("{others} others had left it")
                     .because(JOIN)

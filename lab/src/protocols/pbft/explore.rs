@@ -7,7 +7,7 @@ use super::setup::Settings;
 use crate::adversary::Attack;
 use crate::explore::targeted_search::{cuts, lossy, slow_disk_crashes, with_attacks};
 use crate::scenario::profile::{FaultPlan, Profile};
-use crate::scenario::sweep::{Explore, Pace, RequiredCoverage};
+use crate::scenario::sweep::{Explore, Pace, RequiredCoverage, SustainedSettings};
 
 const COVERS: RequiredCoverage = [
     &["results believed by equal replies", "batches proposed", "checkpoints stable"],
@@ -24,19 +24,30 @@ const COVERS: RequiredCoverage = [
 
 impl Explore for Settings {
     /// Short timeouts give several views per run. Small chunks make a lagging replica's snapshot span several messages.
-    fn tune(&mut self, _profile: Profile) {
+    fn tune(&mut self, profile: Profile) {
         self.request_timeout = (TimeDelta::from_millis(400), TimeDelta::from_millis(1_600));
         self.max_batch_requests = 4;
         self.pipeline = 4;
         self.checkpoint_interval = 8;
         self.window = 24;
         self.chunk_bytes = 96;
+        // As on a native node, a restart then often finds a stable checkpoint that is not stored.
+        if matches!(profile, Profile::Heavy | Profile::Byzantine) {
+            self.snapshot_log_bytes = 50_000;
+        }
         // Clock rates differ by at most 4 %, and some clocks jump.
         self.tolerance.clocks = TimeDelta::from_secs(10);
     }
 
     fn pace(&mut self, pace: Pace) {
         self.request_timeout = pace.range(self.request_timeout);
+    }
+
+    fn sustain(&mut self, settings: SustainedSettings) {
+        (self.request_timeout, self.retransmit) = (settings.timeout, settings.retry);
+        self.checkpoint_interval = settings.snapshot_interval;
+        self.window = 4 * settings.snapshot_interval;
+        self.chunk_bytes = settings.chunk_bytes;
     }
 
     fn covers(&self) -> RequiredCoverage {

@@ -46,6 +46,8 @@ pub(crate) fn of(message: &Message) -> Option<MessageRole> {
         | Message::FetchChunk(_)
         | Message::Chunk(_)
         | Message::Evidence(_)
+        | Message::Probe(_)
+        | Message::Complaint(_)
         | Message::Epoch(_) => return None,
     })
 }

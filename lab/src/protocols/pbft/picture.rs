@@ -43,6 +43,8 @@ pub(crate) fn label(message: &Message, view: &View) -> Option<MessageLabel> {
         | Message::FetchChunk(_)
         | Message::Chunk(_)
         | Message::Evidence(_)
+        | Message::Probe(_)
+        | Message::Complaint(_)
         | Message::Epoch(_) => None,
     }
 }

@@ -38,6 +38,7 @@ impl Configure for Settings {
             ("window", SettingField::Count(&mut self.window)),
             ("snapshot_chunk_bytes", SettingField::Count(&mut self.chunk_bytes)),
             ("max_snapshot_bytes", SettingField::Count(&mut self.max_snapshot_bytes)),
+            ("snapshot_log_bytes", SettingField::Count(&mut self.snapshot_log_bytes)),
             ("retransmit", SettingField::Duration(&mut self.retransmit)),
             ("idle_status", SettingField::Duration(&mut self.idle_status)),
             ("clock_tolerance", SettingField::Duration(&mut self.tolerance.clocks)),
@@ -67,7 +68,7 @@ pub(crate) fn is_kind(kind: &str, message: &Message) -> bool {
         Message::Prepare(_) => "prepare",
         Message::Commit(_) => "commit",
         Message::Checkpoint(_) => "checkpoint",
-        Message::ViewChange(_) => "view-change",
+        Message::ViewChange(_) | Message::Complaint(_) => "view-change",
         Message::NewView(_) => "new-view",
         Message::Later { message, .. } => return is_kind(kind, message),
         Message::Epoch(message) => epoch_kind(message),
@@ -78,6 +79,7 @@ pub(crate) fn is_kind(kind: &str, message: &Message) -> bool {
         | Message::Body(..)
         | Message::FetchChunk(_)
         | Message::Chunk(_)
+        | Message::Probe(_)
         | Message::Evidence(_) => "catch-up",
     }
 }

@@ -7,7 +7,7 @@ use quorumscope_core::types::{NodeId, TimeDelta};
 use super::setup::{Settings, defaults};
 use crate::protocols::Configure as _;
 use crate::scenario::profile::{FaultPlan, Profile};
-use crate::scenario::sweep::{Explore, Limits, Pace, RequiredCoverage, SnapshotTrigger, Variation};
+use crate::scenario::sweep::{Explore, Limits, Pace, RequiredCoverage, SnapshotTrigger, SustainedSettings, Variation};
 
 const COVERS: RequiredCoverage = [
     &["elections", "leaders elected"],
@@ -53,7 +53,7 @@ const COVERS: RequiredCoverage = [
 impl Explore for Settings {
     fn tune(&mut self, profile: Profile) {
         match profile {
-            Profile::None => {}
+            Profile::None | Profile::Sustained | Profile::SustainedByzantine => {}
             Profile::Light => self.config = small_snapshots(30),
             Profile::Heavy | Profile::Byzantine => self.config = small_limits(small_snapshots(12)),
         }
@@ -105,6 +105,17 @@ impl Explore for Settings {
     fn guarantees_liveness(&self, latency: TimeDelta) -> bool {
         let (low, high) = self.config.election_timeout;
         high.0 - low.0 > latency.0
+    }
+
+    fn sustain(&mut self, settings: SustainedSettings) {
+        let config = &mut self.config;
+        (config.election_timeout, config.heartbeat) = (settings.timeout, settings.retry);
+        config.snapshots.threshold = settings.snapshot_interval;
+        config.snapshots.retained_entries = settings.snapshot_interval / 4;
+        config.snapshots.chunk_bytes = settings.chunk_bytes;
+        // A full window must not hold up a narrow link for longer than an election timeout.
+        config.max_bytes_per_append = 2 * settings.chunk_bytes;
+        config.max_bytes_in_flight = 8 * settings.chunk_bytes;
     }
 
     fn covers(&self) -> RequiredCoverage {

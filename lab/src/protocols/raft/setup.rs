@@ -127,6 +127,8 @@ impl Configure for Settings {
             ("snapshot_threshold_bytes", SettingField::Count(&mut config.snapshots.threshold_bytes)),
             ("retained_entries", SettingField::Count(&mut config.snapshots.retained_entries)),
             ("snapshot_chunk_bytes", SettingField::Count(&mut config.snapshots.chunk_bytes)),
+            ("snapshot_chunks_in_flight", SettingField::Count(&mut config.snapshots.chunks_in_flight)),
+            ("catch_up_bytes", SettingField::Count(&mut config.snapshots.catch_up_bytes)),
             ("max_snapshot_bytes", SettingField::Count(&mut config.snapshots.max_bytes)),
             ("snapshot_interval", SettingField::Duration(&mut config.snapshots.interval)),
             ("check_quorum", SettingField::Flag(&mut config.check_quorum)),

@@ -171,12 +171,9 @@ pub(crate) fn offence(offence: Offence) -> (&'static str, &'static str) {
 }
 
 /// Describes a fetched state that does not match its checkpoint.
-pub(crate) fn bad_state(by: Option<NodeId>, out: &mut Description) -> &mut Description {
+pub(crate) fn bad_state(by: NodeId, out: &mut Description) -> &mut Description {
     with!(out, by)
-        .set_sentence(match by {
-            Some(_) => "{node} discarded the state that {by} sent: its hash does not match the checkpoint.",
-            None => "{node} discarded the state that it fetched: its hash does not match the checkpoint.",
-        })
+        .set_sentence("{node} discarded the part of the state that {by} sent: its hash does not match the checkpoint.")
         .headline("{node} discarded an invalid state")
 }
 

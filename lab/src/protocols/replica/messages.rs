@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quorumscope_core::replica::epoch::Message;
 use quorumscope_core::replica::evidence::{Evidence, Offence};
-use quorumscope_core::replica::{Bundle, Checkpoint, Chunk, FetchChunk};
+use quorumscope_core::replica::{Bundle, Checkpoint, Chunk, FetchChunk, Probe};
 
 use crate::text::{Count, text, values};
 use crate::trace::chart::RequestKey;
@@ -30,6 +30,13 @@ pub(crate) fn evidence(evidence: &Evidence) -> MessageDisplay {
     MessageKind::Proof.display("Evidence against {against}", values![against, offence, instance = evidence.instance()])
 }
 
+pub(crate) fn probe(probe: Probe) -> MessageDisplay {
+    match probe {
+        Probe::Request(_) => MessageKind::Question.display("Probe", &[]),
+        Probe::Reply(_) => MessageKind::Question.display("Probe reply", &[]),
+    }
+}
+
 pub(crate) fn forwarded(requests: usize) -> MessageDisplay {
     MessageKind::Forwarded.display(&text!("Forwarded requests: {count}", count = Count::Requests(requests as u64)), &[])
 }
@@ -42,12 +49,14 @@ pub(crate) fn stable(checkpoint: &Checkpoint) -> MessageDisplay {
     MessageKind::Proof.display("Proof of checkpoint s{n}", values![n = checkpoint.sequence, d = checkpoint.snapshot])
 }
 
-pub(crate) fn fetch_chunk(FetchChunk { snapshot, offset, .. }: &FetchChunk) -> MessageDisplay {
-    MessageKind::SnapshotReply.display("State, from byte {offset}", values![snapshot, offset])
+pub(crate) fn fetch_chunk(fetch: &FetchChunk) -> MessageDisplay {
+    let parts = fetch.part_count();
+    MessageKind::SnapshotReply.display("Request for state", values![snapshot = fetch.snapshot, parts])
 }
 
-pub(crate) fn chunk(Chunk { snapshot, offset, data, .. }: &Chunk) -> MessageDisplay {
-    MessageKind::Snapshot.display("State, from byte {offset}", values![snapshot, offset, bytes = data.len()])
+pub(crate) fn chunk(Chunk { snapshot, data, .. }: &Chunk) -> MessageDisplay {
+    let title = if data.is_empty() { "State not available" } else { "Part of the state" };
+    MessageKind::Snapshot.display(title, values![snapshot, bytes = data.len()])
 }
 
 /// The IDs of the requests in these bundles.

@@ -1,5 +1,7 @@
 //! Parsing of a scenario's initial settings.
 
+use std::num::NonZeroU32;
+
 use quorumscope_core::entry::DurabilityClass;
 use quorumscope_core::machine::any::MachineKind;
 use quorumscope_core::protocol::ReadConsistency;
@@ -10,6 +12,7 @@ use serde::Deserialize;
 
 use super::names::Names;
 use super::value::{Error, Result, Value};
+use crate::adversary::ClientAttack;
 use crate::keys::Scheme;
 use crate::protocols::{Feature, ProtocolName, SettingField, Settings};
 use crate::scenario::{Scenario, Selector, vocabulary};
@@ -43,11 +46,27 @@ pub(crate) const KEYS: [&str; 21] = [
 ];
 
 /// The keys of `[[client]]`.
-pub(crate) const CLIENT: [&str; 11] =
-    ["id", "operations", "keys", "think", "reads", "ttl", "swaps", "timeout", "pause", "attempts", "class"];
+pub(crate) const CLIENT: [&str; 13] = [
+    "id",
+    "operations",
+    "keys",
+    "value_bytes",
+    "think",
+    "reads",
+    "ttl",
+    "swaps",
+    "timeout",
+    "pause",
+    "attempts",
+    "class",
+    "byzantine",
+];
 
 /// The keys of `[network]`.
-pub(crate) const NETWORK: [&str; 4] = ["latency", "between", "drop", "duplicate"];
+pub(crate) const NETWORK: [&str; 5] = ["latency", "between", "drop", "duplicate", "bandwidth"];
+
+/// The value of `operations` for a client that never stops.
+pub(super) const ENDLESS: &str = "endless";
 
 /// The default pause between two operations of a client.
 pub(super) const DEFAULT_THINK: (TimeDelta, TimeDelta) = (TimeDelta(100_000), TimeDelta(300_000));
@@ -190,7 +209,13 @@ fn network(value: Value<'_>, zones: usize) -> Result<Network> {
         between,
         drop_ppm: table.read("drop", Value::chance)?.unwrap_or(0),
         duplicate_ppm: table.read("duplicate", Value::chance)?.unwrap_or(0),
+        bandwidth: table.read("bandwidth", bandwidth)?,
     })
+}
+
+fn bandwidth(value: Value<'_>) -> Result<NonZeroU32> {
+    NonZeroU32::new(value.count()?)
+        .ok_or_else(|| value.error("expected at least 1 byte per second; to stop a link, cut it"))
 }
 
 /// Overrides the settings in `all` with the entries of `table`.
@@ -288,6 +313,18 @@ fn client(table: Value<'_>, others: &[ClientSetup]) -> Result<ClientSetup> {
             ("timeout", _) => client.timeout = value.duration()?,
             ("pause", _) => client.pause = value.duration()?,
             ("attempts", _) => client.attempts = value.count()?,
+            ("operations", workload) if value.toml().is_str() => {
+                if value.text()? != ENDLESS {
+                    return Err(value.error("expected a whole number or \"endless\""));
+                }
+                *workload = Some(Workload::endless(3, DEFAULT_THINK));
+            }
+            ("value_bytes", Some(_)) if table.names.machine != MachineKind::Kv => {
+                return Err(value.error("\"value_bytes\" requires machine = \"kv\": remove this line"));
+            }
+            ("value_bytes", Some(workload)) => {
+                workload.value_bytes = value.integer(Workload::MAX_VALUE_BYTES.into())? as u32
+            }
             ("operations", workload) => *workload = Some(Workload::of(value.count()?, 3, DEFAULT_THINK)),
             ("keys", Some(workload)) => workload.keys = value.count()?,
             ("think", Some(workload)) => workload.think = value.range()?,
@@ -296,6 +333,7 @@ fn client(table: Value<'_>, others: &[ClientSetup]) -> Result<ClientSetup> {
                 return Err(value.error("\"swaps\" requires machine = \"kv\": remove this line"));
             }
             ("swaps", Some(workload)) => workload.swaps = bool::deserialize(value)?,
+            ("byzantine", Some(_)) => client.attacks = client_attacks(value)?,
             ("reads", Some(workload)) => {
                 let index = value.one_of("read mode", vec!["log", "index", "lease", "stale"])?;
                 workload.reads = (index > 0).then(|| ReadConsistency::deserialize(value)).transpose()?;
@@ -325,4 +363,19 @@ fn client(table: Value<'_>, others: &[ClientSetup]) -> Result<ClientSetup> {
         return Err(table.error(&format!("client {} is defined twice", client.id)));
     }
     Ok(client)
+}
+
+fn client_attacks(value: Value<'_>) -> Result<Vec<ClientAttack>> {
+    let protocol = value.names.protocol;
+    if !protocol.signs() {
+        return Err(value.error(&format!("{} has no Byzantine clients: it tolerates only crashes", protocol.name())));
+    }
+    let mut attacks = Vec::new();
+    for name in value.items() {
+        attacks.push(ClientAttack::ALL[name.one_of("attack", ClientAttack::ALL.map(ClientAttack::name).into())?]);
+    }
+    if attacks.is_empty() {
+        return Err(value.error("a Byzantine client needs at least one attack, such as [\"equivocate\"]"));
+    }
+    Ok(attacks)
 }

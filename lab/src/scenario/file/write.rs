@@ -7,7 +7,7 @@ use quorumscope_core::types::{NodeId, Time, TimeDelta};
 
 use super::command;
 use super::ser::{entries, line, list, quote, table};
-use super::setup::DEFAULT_THINK;
+use super::setup::{DEFAULT_THINK, ENDLESS};
 use super::steps::ANY;
 use crate::protocols::{ProtocolName, SettingField, Settings};
 use crate::scenario::sentence::wait_text;
@@ -69,6 +69,7 @@ impl File {
         self.put_if(!network.between.is_empty(), "between", list(network.between.iter().map(pair)));
         self.put_if(network.drop_ppm > 0, "drop", format_ppm(network.drop_ppm));
         self.put_if(network.duplicate_ppm > 0, "duplicate", format_ppm(network.duplicate_ppm));
+        self.put("bandwidth", network.bandwidth.map(|bandwidth| line(&bandwidth.get())).unwrap_or_default());
     }
 
     /// Writes the settings that differ from `base`.
@@ -116,8 +117,9 @@ impl File {
         self.table("[client]");
         self.put("id", quote(&client.id.to_string()));
         if let Some(workload) = client.workload {
-            self.put("operations", line(&workload.operations));
+            self.put("operations", if workload.endless { quote(ENDLESS) } else { line(&workload.operations) });
             self.put("keys", line(&workload.keys));
+            self.put_if(workload.value_bytes > 0, "value_bytes", line(&workload.value_bytes));
             self.put_if(workload.think != DEFAULT_THINK, "think", range(workload.think));
             self.put("reads", line(&workload.reads));
             self.put("ttl", workload.ttl.map(range).unwrap_or_default());
@@ -129,6 +131,7 @@ impl File {
         let mixed = client.workload.is_some_and(|workload| workload.mixed);
         self.put_if(mixed, "class", quote("mixed"));
         self.put_if(!mixed && client.class != default.class, "class", line(&client.class));
+        self.put_if(client.is_byzantine(), "byzantine", list(client.attacks.iter().map(|attack| quote(attack.name()))));
     }
 
     /// Writes a step. A waiting step omits `at` if it equals `before`, the time of the previous step.

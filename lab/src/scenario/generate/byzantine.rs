@@ -1,21 +1,44 @@
 //! Generates random Byzantine behaviour for explorations.
 //!
 //! A run normally has at most f Byzantine nodes, which act alone or collude. If the plan requests more, they are all
-//! colluding twins and include the first primary, and a temporary partition splits the honest nodes in two.
+//! colluding twins and include the first primary, and a temporary partition splits the honest nodes in two. A third
+//! of the runs with random attacks also have a Byzantine client.
 
 use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::rng::Rng;
-use quorumscope_core::types::{NodeId, Term, Time};
+use quorumscope_core::types::{ClientId, NodeId, Term, Time, TimeDelta};
 
-use crate::adversary::Attack;
+use crate::adversary::{Attack, ClientAttack, pick};
 use crate::scenario::document::{Links, Scenario, Selector, Step, StepCommand};
 use crate::scenario::profile::{ByzantineCount, FaultPlan};
+use crate::scenario::units::format_duration;
+use crate::sim::ClientSetup;
 
 /// The RNG stream for Byzantine behaviour.
 const RNG_STREAM: u64 = 0x_11A5;
 
+/// The RNG stream for the Byzantine client.
+const CLIENT_RNG_STREAM: u64 = 0x_11AC;
+
 /// The maximum number of attacks per Byzantine node.
 const MAX_ATTACKS: u64 = 3;
+
+/// The delays of attacks, in percent of the first timeout. They stay just below a retry interval or the timeout, where
+/// a delay does the most harm.
+const DELAY_PERCENTS: [u64; 4] = [10, 20, 45, 90];
+
+/// Adds a Byzantine client in a third of the seeds. It has the workload of the first client.
+pub(super) fn add_client(scenario: &mut Scenario, plan: &FaultPlan, seed: u64) {
+    let mut rng = Rng::new(seed, CLIENT_RNG_STREAM);
+    if plan.byzantine != ByzantineCount::UpToFaulty || !plan.attacks.is_empty() || rng.below(3) > 0 {
+        return;
+    }
+    let Some((first, last)) = scenario.clients.first().zip(scenario.clients.last()) else { return };
+    let surely = pick(&mut rng, &ClientAttack::ALL).copied();
+    let attacks = ClientAttack::ALL.into_iter().filter(|attack| Some(*attack) == surely || rng.below(4) == 0).collect();
+    let client = ClientSetup { id: ClientId(last.id.0 + 1), attacks, ..first.clone() };
+    scenario.clients.push(client);
+}
 
 /// Generates the steps that turn nodes Byzantine. They fall into the first half of the time before `fault_free_at`.
 pub(super) fn generate(scenario: &Scenario, plan: &FaultPlan, seed: u64, fault_free_at: Time) -> Vec<Step> {
@@ -47,7 +70,7 @@ pub(super) fn generate(scenario: &Scenario, plan: &FaultPlan, seed: u64, fault_f
         .map(|group| {
             let at = if rng.below(2) == 0 { Time(0) } else { Time(rng.below(fault_free_at.0 / 2)) };
             let attacks = if plan.attacks.is_empty() { attacks(scenario, &mut rng) } else { plan.attacks.clone() };
-            step(at, group, attacks)
+            step(at, group, attacks.into_iter().map(|attack| with_delay(scenario, attack, &mut rng)).collect())
         })
         .collect()
 }
@@ -83,8 +106,17 @@ fn attacks(scenario: &Scenario, rng: &mut Rng) -> Vec<Attack> {
     drawn
 }
 
-fn step(at: Time, nodes: &[NodeId], attacks: Vec<Attack>) -> Step {
-    let attacks = attacks.iter().map(|attack| attack.name().into()).collect();
+/// Writes an attack as in a scenario, with a random delay if it takes one.
+fn with_delay(scenario: &Scenario, attack: Attack, rng: &mut Rng) -> String {
+    if !attack.takes_delay() {
+        return attack.name().into();
+    }
+    let timeout = scenario.settings.clone().timers(scenario.protocol).map_or(0, |timers| timers.timeout.0.0);
+    let percent = pick(rng, &DELAY_PERCENTS).copied().unwrap_or_default();
+    format!("{} {}", attack.name(), format_duration(TimeDelta(timeout * percent / 100)))
+}
+
+fn step(at: Time, nodes: &[NodeId], attacks: Vec<String>) -> Step {
     let nodes = nodes.iter().copied().map(Selector::Node).collect();
     Step::new(at, StepCommand::Byzantine { nodes, tricks: attacks, against: Vec::new() })
 }

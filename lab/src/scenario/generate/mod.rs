@@ -3,10 +3,12 @@
 //! The seed determines the schedule. The result is a scenario with one step per fault, so a user can inspect, share and
 //! shrink a failed run. Faults occur in the first 60 % of a run. The rest is fault-free, so that liveness can be
 //! checked. `members` generates membership changes, and the plan (see `profile`) sets the number of faults.
+//! `sustained` generates runs of another kind, in which the load and the faults never end.
 
 mod byzantine;
 mod clocks;
 mod members;
+mod sustained;
 #[cfg(test)]
 mod tests;
 pub(super) mod variation;
@@ -52,6 +54,9 @@ pub fn generate(
     scenario.rules_off = rules_off.iter().chain(&plan.rules_off).copied().collect();
     small_sort::sort(&mut scenario.rules_off, |a, b| a < b);
     scenario.rules_off.dedup();
+    if plan.sustained {
+        return sustained::generate(Scenario { until, ..scenario }, plan);
+    }
     let drawn = Variation::of(seed);
     let plan = constrain_hangs(plan.clone(), scenario.protocol, nodes, &drawn);
     let plan = &constrain_single_node(constrain_leases(constrain_disks(&plan, nodes, &drawn), protocol, &drawn), nodes);
@@ -95,6 +100,7 @@ pub fn generate(
         steps.extend(members::epochs(&scenario, plan, seed, fault_free_at, &byzantine));
     }
     steps.extend(byzantine);
+    byzantine::add_client(&mut scenario, plan, seed);
     steps.sort_by_key(|step| step.at);
     scenario.steps = steps;
     scenario

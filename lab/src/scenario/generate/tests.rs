@@ -98,7 +98,7 @@ fn spare_replaces_node_that_lost_its_disk() {
 
 #[test]
 fn generated_steps_resolve_in_small_clusters() {
-    for profile in Profile::ALL {
+    for profile in Profile::ALL.into_iter().filter(|profile| !profile.is_sustained()) {
         for nodes in [1, 2, 3] {
             for seed in crate::sweep::seeds(0..60) {
                 let scenario = generate(ProtocolName::Raft, nodes, seed, &profile.plan(), SHORTEST_RUN, &[]);

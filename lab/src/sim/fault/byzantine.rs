@@ -9,7 +9,7 @@ use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::record::{Body, Command, Endpoint};
 use quorumscope_core::rng::Rng;
 use quorumscope_core::small_sort;
-use quorumscope_core::types::{ClientId, NodeId};
+use quorumscope_core::types::{ClientId, NodeId, TimeDelta};
 
 use super::CommandError;
 use crate::adversary::{Attack, AttackPlan, ByzantineNode, check_effective, check_targeted};
@@ -27,7 +27,8 @@ impl<P: SimProtocol> World<P> {
         command: &Command,
     ) -> Result<(), CommandError> {
         let byzantine = small_sort::distinct(nodes.iter().copied());
-        let attacks = self.attacks(attacks)?;
+        let words = attacks;
+        let (attacks, delays) = self.attacks(words)?;
         let Some(trust) = &self.signing else {
             return Err(CommandError::Value(format!(
                 "{} has no Byzantine nodes: it tolerates only crashes",
@@ -61,14 +62,14 @@ impl<P: SimProtocol> World<P> {
             given => given.to_vec(),
         };
         let quorum = ByzantineQuorum::of(voters, false);
-        let plan = Arc::new(AttackPlan { byzantine, attacks, against, quorum, signers });
+        let plan = Arc::new(AttackPlan { byzantine, attacks, delays, against, quorum, signers });
         for liar in &plan.byzantine {
-            self.make_node_byzantine(*liar, &plan);
+            self.make_node_byzantine(*liar, &plan, words);
         }
         Ok(())
     }
 
-    fn make_node_byzantine(&mut self, id: NodeId, plan: &Arc<AttackPlan>) {
+    fn make_node_byzantine(&mut self, id: NodeId, plan: &Arc<AttackPlan>, words: &[String]) {
         let Some(index) = self.position(id) else { return };
         let rng = Rng::new(self.setup.seed, concern::BYZANTINE + u64::from(id.0));
         let node = &mut self.nodes[index];
@@ -79,10 +80,7 @@ impl<P: SimProtocol> World<P> {
         let starts = matches!(node.liveness, Liveness::Up | Liveness::Paused);
         self.coverage.liars += u64::from(!goes_on);
         let stamp = self.stamp(index, None);
-        self.recorder.emit(stamp, || Body::Lies {
-            tricks: plan.attacks.iter().map(|attack| attack.name().into()).collect(),
-            against: plan.against.clone(),
-        });
+        self.recorder.emit(stamp, || Body::Lies { tricks: words.to_vec(), against: plan.against.clone() });
         if starts && !goes_on {
             self.start_adversary(index);
             self.arm(index);
@@ -96,16 +94,20 @@ impl<P: SimProtocol> World<P> {
         }
     }
 
-    fn attacks(&self, names: &[String]) -> Result<Vec<Attack>, CommandError> {
+    /// Parses attacks as a scenario writes them. Returns the attacks and their delays.
+    fn attacks(&self, names: &[String]) -> Result<(Vec<Attack>, Vec<TimeDelta>), CommandError> {
         let protocol = self.setup.protocol;
         let known: Vec<&str> = Attack::of(protocol).map(Attack::name).collect();
         if names.is_empty() {
             return Err(CommandError::Value("a Byzantine node needs at least one attack".into()));
         }
-        let read = |name: &String| {
+        let (mut attacks, mut delays) = (Vec::new(), Vec::new());
+        for word in names {
+            let (name, delay) = Attack::split_delay(word).map_err(CommandError::Value)?;
             let attack = Attack::named(name).filter(|attack| attack.applies_to(protocol));
-            attack.ok_or_else(|| CommandError::Value(unknown("attack", name, known.iter().copied())))
-        };
-        names.iter().map(read).collect()
+            attacks.push(attack.ok_or_else(|| CommandError::Value(unknown("attack", name, known.iter().copied())))?);
+            delays.push(delay);
+        }
+        Ok((attacks, delays))
     }
 }

@@ -167,6 +167,7 @@ impl<P: SimProtocol> World<P> {
                 self.make_byzantine(nodes, attacks, against, command)?
             }
         }
+        self.progress.on_command(command);
         self.settle();
         Ok(())
     }

@@ -102,6 +102,7 @@ impl<P: SimProtocol> World<P> {
             other @ (Event::Deadline { .. }
             | Event::Synced { .. }
             | Event::SnapshotMade { .. }
+            | Event::SnapshotStaged { .. }
             | Event::ProjectionMade { .. }
             | Event::Request { .. }
             | Event::Think { .. }) => {

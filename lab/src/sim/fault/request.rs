@@ -54,7 +54,7 @@ impl<P: SimProtocol> World<P> {
             None => operation.ok_or(CommandError::Operation)?,
             Some(_) => operation.filter(|query| query.queried_name().is_some()).ok_or(CommandError::Query)?,
         };
-        if operation.kind() != self.setup.machine.kind {
+        if operation.kind() != self.machine_kind() {
             return Err(CommandError::Operation);
         }
         self.admit(command);

@@ -151,6 +151,10 @@ fn attack_label(attack: Attack) -> &'static str {
         Attack::FalseTime => "it stamps its blocks with time zero",
         Attack::FalseOpening => "it proposes an initial state for PBFT without stop statements",
         Attack::FalseEnd => "it claims that PBFT ended with an empty state",
+        Attack::Mutate => "it changes one field of a message and signs it again",
+        Attack::FixedDelay => "it delays every message by the same time",
+        Attack::SlowState => "it serves its state slowly to a replica that is catching up",
+        Attack::OmitBlock => "its blocks leave out the last certified block",
     }
 }
 

@@ -24,18 +24,18 @@ const REPORT_AFTER: TimeDelta = TimeDelta::from_secs(2);
 
 /// A node's view of the cluster's clocks.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct ClockReport {
+pub struct ClockReport {
     /// The latest clock comparison. `None` while the node has no readings from a majority.
-    pub(crate) survey: Option<ClockSurvey>,
+    pub survey: Option<ClockSurvey>,
     /// The number of times that the local wall clock has jumped.
-    pub(crate) jumps: u64,
+    pub jumps: u64,
     /// The persistent findings with their descriptions, most severe first.
-    pub(crate) findings: Vec<(ClockFinding, String)>,
+    pub findings: Vec<(ClockFinding, String)>,
 }
 
 /// A clock problem. Variants are ordered from most to least severe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum ClockFinding {
+pub enum ClockFinding {
     /// No quorum accepts this replica's timestamps.
     Opposed,
     /// Log time is ahead of the majority's clocks.
@@ -90,12 +90,12 @@ impl Peers {
     }
 
     /// The log time that an entry would get now.
-    pub(crate) fn log_time(&self) -> WallTime {
+    pub fn log_time(&self) -> WallTime {
         let agreed = lock(&self.shared.time.monitor).clocks.agreed();
         agreed.read(local_now()).wall.max(self.wall())
     }
 
-    pub(crate) fn clock_report(&self) -> ClockReport {
+    pub fn clock_report(&self) -> ClockReport {
         lock(&self.shared.time.monitor).report.clone()
     }
 }

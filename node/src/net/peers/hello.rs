@@ -69,7 +69,7 @@ pub(super) enum HelloRejection {
     OtherKey,
     #[error("it speaks wire versions {} to {}, not {} to {}; upgrade one release at a time", has.0, has.1, needs.0, needs.1)]
     Version { has: (u8, u8), needs: (u8, u8) },
-    #[error("its protocol or its initial voters differ; use the same [cluster] section on all nodes")]
+    #[error("its protocol, state machine or initial voters differ; use the same [cluster] section on all nodes")]
     OtherConfiguration,
     #[error(
         "its incarnation {has} is below {seen}, so its data directory is old or was wiped; replace it with a new node"
@@ -84,20 +84,27 @@ pub(super) enum HelloRejection {
 impl Hello {
     pub(super) fn new(config: &NodeConfig, incarnation: Incarnation) -> Result<Self, EntropyError> {
         let mut digest = Hasher256::new();
-        digest.update(config.cluster.protocol.name().as_bytes()).update(&[0]);
+        digest.update(config.service_name().as_bytes()).update(&[0]);
         // All regions and their gateways must agree on the layout.
         let whole = config.cluster.whole();
         for voter in whole.with_role(Role::Voter) {
             digest.number(voter.0.into());
         }
-        if let Some(genesis) = whole.genesis() {
-            digest.update(&genesis.id().0);
+        if let Some(capacity) = whole.agents {
+            // With different founders, the replicas of a federation would place agents differently.
+            digest.update(b"founders").number(capacity.cpu_milli.into()).number(capacity.memory_mib.into());
+            let mut founders: Vec<_> = whole.members.iter().filter(|member| member.role != Role::Joining).collect();
+            founders.sort_by_key(|founder| founder.id);
+            for founder in founders {
+                let zone = founder.zone.as_deref().unwrap_or_default();
+                digest.number(founder.id.0.into()).update(&founder.key.0).update(zone.as_bytes()).update(&[0]);
+            }
         }
         for region in &whole.regions.0 {
             digest.update(region.as_bytes()).update(&[0]);
         }
         if let Some(shards) = config.cluster.shards {
-            digest.update(b"shards").number(shards.into());
+            digest.update(b"shard groups").number(shards.into());
         }
         let own = config.cluster.member(config.node.id);
         Ok(Self {

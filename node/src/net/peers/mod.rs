@@ -35,7 +35,7 @@ use crate::os::entropy::EntropyError;
 use crate::os::lock;
 use crate::setup::config::NodeConfig;
 use crate::setup::tls::{self, TlsAcceptor, TlsConnector, TlsError};
-pub(crate) use clocks::{ClockFinding, ClockReport};
+pub use clocks::{ClockFinding, ClockReport};
 use hello::Hello;
 use table::PeerTable;
 
@@ -48,6 +48,9 @@ const INBOX_PAYLOADS: usize = 1024;
 /// Retries if the port is in use, because the previous process releases it shortly after stopping.
 const BIND_RETRIES: u32 = 20;
 const BIND_RETRY_DELAY: Duration = Duration::from_millis(25);
+
+/// Yields each payload from a peer with its authenticated sender.
+pub type Inbox = mpsc::Receiver<(NodeId, Bytes)>;
 
 /// A node's connections to its peers. Dropping the last clone closes them and ends their tasks.
 #[derive(Clone)]
@@ -81,6 +84,7 @@ pub struct PeerInfo {
 
 /// An error starting the peer transport.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum PeerError {
     /// The address is in use or is not local.
     #[error("cannot listen for peers on {0}: {1}; stop the process that uses it, or change listen_peer")]
@@ -105,16 +109,13 @@ struct Shared {
 }
 
 impl Peers {
-    /// Binds `listen_peer` and starts dialling. The receiver yields each payload with its authenticated sender.
+    /// Binds `listen_peer` and starts dialling.
     ///
     /// Incarnation 0 denotes a store under repair. Peers accept it without recording it.
     ///
     /// # Errors
     /// Fails if the port is in use or a certificate is invalid.
-    pub async fn start(
-        config: &NodeConfig,
-        incarnation: Incarnation,
-    ) -> Result<(Self, mpsc::Receiver<(NodeId, Bytes)>), PeerError> {
+    pub async fn start(config: &NodeConfig, incarnation: Incarnation) -> Result<(Self, Inbox), PeerError> {
         let address = config.node.listen_peer;
         let mut retries = 0..BIND_RETRIES;
         let listener = loop {
@@ -128,23 +129,21 @@ impl Peers {
         Self::start_on(listener, config, Hello::new(config, incarnation)?)
     }
 
-    /// Starts on a listener that the test has already bound.
-    #[cfg(test)]
-    pub(crate) fn on(
-        listener: std::net::TcpListener,
+    /// Starts on a listener that is already bound, instead of `listen_peer`.
+    ///
+    /// # Errors
+    /// As for [`Self::start`].
+    pub fn on(
+        listener: &std::net::TcpListener,
         config: &NodeConfig,
         incarnation: Incarnation,
-    ) -> (Self, mpsc::Receiver<(NodeId, Bytes)>) {
-        listener.set_nonblocking(true).unwrap();
-        Self::start_on(TcpListener::from_std(listener).unwrap(), config, Hello::new(config, incarnation).unwrap())
-            .unwrap()
+    ) -> Result<(Self, Inbox), PeerError> {
+        let listener = listener.set_nonblocking(true).and_then(|()| TcpListener::from_std(listener.try_clone()?));
+        let listener = listener.map_err(|error| PeerError::Listen(config.node.listen_peer, error))?;
+        Self::start_on(listener, config, Hello::new(config, incarnation)?)
     }
 
-    fn start_on(
-        listener: TcpListener,
-        config: &NodeConfig,
-        hello: Hello,
-    ) -> Result<(Self, mpsc::Receiver<(NodeId, Bytes)>), PeerError> {
+    fn start_on(listener: TcpListener, config: &NodeConfig, hello: Hello) -> Result<(Self, Inbox), PeerError> {
         let (acceptor, connector) = tls::peer_tls(config)?;
         let (inbox, receiver) = mpsc::channel(INBOX_PAYLOADS);
         let table = Mutex::new(PeerTable::new(config));

@@ -17,7 +17,7 @@ use quorumscope_core::quorum::ByzantineQuorum;
 use quorumscope_core::replica::epoch::EpochProof;
 use quorumscope_core::replica::{Certificate, Checkpoint};
 use quorumscope_core::snapshot::Snapshot;
-use quorumscope_core::types::{NodeId, Sequence};
+use quorumscope_core::types::NodeId;
 use serde::{Deserialize, Serialize};
 
 use super::{BackupError, Layout, seal};
@@ -76,7 +76,7 @@ fn domain(protocol: ProtocolKind, cluster: u64, epoch: u64) -> Domain {
 
 /// The statement that a voter of `epoch` signs: the snapshot's metadata and the hash of its data.
 pub(crate) fn statement(protocol: ProtocolKind, cluster: u64, epoch: u64, snapshot: &Snapshot) -> Statement {
-    Checkpoint::of(Sequence(0), snapshot).statement_of(BACKUP, &domain(protocol, cluster, epoch))
+    Checkpoint::of_backup(snapshot).statement_of(BACKUP, &domain(protocol, cluster, epoch))
 }
 
 impl Signatures {

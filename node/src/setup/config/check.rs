@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use quorumscope_federation::shard::MAX_SHARDS;
-
 use super::{NodeConfig, ProtocolKind, Role};
 use crate::storage::disk::OLDEST_FORMAT;
 
@@ -12,6 +10,9 @@ type InvalidSetting = (String, String);
 
 /// A longer delay would keep more messages in flight than a peer's queue holds.
 pub(crate) const MAX_LATENCY: Duration = Duration::from_secs(1);
+
+/// The maximum number of shard groups.
+pub const MAX_SHARDS: u16 = 64;
 
 /// The zone is sent in the hello, whose size is limited.
 pub(crate) const MAX_ZONE_BYTES: usize = 64;

@@ -39,7 +39,6 @@ pub(super) fn first(config: &NodeConfig) -> Option<(String, String)> {
             "does not accept tabs, which run a single Raft group",
         ),
         ("federation.security.signers", has_groups && signs, "accepts tokens but not signed proposals"),
-        ("telemetry.sample_one_in", has_groups && samples, "exports metrics but not spans"),
         (
             "telemetry.sample_one_in",
             samples && telemetry.otlp_endpoint.is_none(),
@@ -73,7 +72,7 @@ fn config_rejects_exactly_the_ineffective_settings() {
 
     let agents = Some(super::Capacity { cpu_milli: 1, memory_mib: 1 });
     let of = |protocol| ClusterPlan { protocol, ..ClusterPlan::default() };
-    let groups: &[&str] = &["relay.url", "sample_one_in", "signers"];
+    let groups: &[&str] = &["relay.url", "signers"];
     let sorts: [(ClusterPlan, &[&str]); 7] = [
         (of(ProtocolKind::Raft), &[]),
         (of(ProtocolKind::Paxos), &[]),

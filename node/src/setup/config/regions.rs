@@ -95,7 +95,7 @@ impl Cluster {
     }
 
     /// The initial voters of this gateway's region.
-    pub(crate) fn region_voters(&self, gateway: NodeId) -> Vec<NodeId> {
+    pub fn region_voters(&self, gateway: NodeId) -> Vec<NodeId> {
         self.seen_by(NodeId(gateway.0 + self.regions.0.len() as u32)).with_role(Role::Voter)
     }
 }

@@ -97,7 +97,7 @@ pub(super) fn endpoints<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<String
 }
 
 /// Validates a base URL and strips trailing slashes.
-pub(crate) fn url(text: &str) -> Result<String, String> {
+pub fn url(text: &str) -> Result<String, String> {
     let base = text.trim_end_matches('/');
     match base.strip_prefix("http://").or_else(|| base.strip_prefix("https://")).and_then(split_address) {
         Some(_) => Ok(base.to_owned()),

@@ -24,7 +24,7 @@ use crate::os::lock;
 use crate::storage::store::StoreError;
 
 /// The first format whose snapshots may be compressed.
-const COMPRESSED_FORMAT: u8 = 5;
+const COMPRESSED_FORMAT: u8 = 7;
 
 pub(super) const LOG: &str = "log-";
 pub(super) const SNAPSHOT: &str = "snapshot-";
@@ -211,21 +211,35 @@ impl Files {
         write: &dyn Fn(Sink<'_>),
     ) -> Result<Blob, StoreError> {
         let length = length_of(write);
-        let (file, data) = if self.streams(length) {
-            let (file, outline) = self.write_snapshot(length, write, false)?;
-            let stored = StoredSnapshot::open(self, name(SNAPSHOT, file.number), outline);
-            (file, stored.map(|stored| Blob::of(length as usize, stored)))
-        } else {
-            let data = collect(write);
-            (self.write_small_snapshot(&data, false)?, Ok(data.into()))
-        };
+        if self.streams(length) {
+            return self.stage_stream(index, digest, length, write);
+        }
+        let data = collect(write);
+        self.add_staged(index, digest, self.write_small_snapshot(&data, false)?);
+        Ok(data.into())
+    }
+
+    /// Stages an uncompressed snapshot of `length` bytes without holding it in memory. Calls `write` at most once.
+    pub(super) fn stage_stream(
+        self: &Arc<Self>,
+        index: LogIndex,
+        digest: Digest,
+        length: u64,
+        write: &dyn Fn(Sink<'_>),
+    ) -> Result<Blob, StoreError> {
+        let (file, outline) = self.write_snapshot(length, write, false)?;
+        let stored = StoredSnapshot::open(self, name(SNAPSHOT, file.number), outline);
+        self.add_staged(index, digest, file);
+        Ok(Blob::of(length as usize, stored?))
+    }
+
+    fn add_staged(&self, index: LogIndex, digest: Digest, file: SnapshotFile) {
         let mut inventory = lock(&self.inventory);
         inventory.staged.push((index, digest, file));
         if inventory.staged.len() > MAX_STAGED {
             let (_, _, oldest) = inventory.staged.remove(0);
             inventory.trash.push(name(SNAPSHOT, oldest.number));
         }
-        data
     }
 
     /// Returns a durable file for the snapshot: the staged one if it exists, otherwise a newly written one.
@@ -244,7 +258,8 @@ impl Files {
         }
         drop(inventory);
         let (data, length) = (&snapshot.data, snapshot.data.len() as u64);
-        found.map(Ok).unwrap_or_else(|| match data.in_memory().filter(|_| !self.streams(length)) {
+        let bytes = || data.in_memory().or_else(|| data.as_tree().and_then(|_| data.load().ok()));
+        found.map(Ok).unwrap_or_else(|| match (!self.streams(length)).then(bytes).flatten() {
             Some(bytes) => self.write_small_snapshot(&bytes, true),
             None => self.write_snapshot(length, &|out| data.write_to(out), true).map(|(file, _)| file),
         })
@@ -263,7 +278,7 @@ impl Files {
     }
 
     /// Whether to stream a snapshot to disk uncompressed. Compression saves space but needs all data in memory.
-    fn streams(&self, length: u64) -> bool {
+    pub(super) fn streams(&self, length: u64) -> bool {
         length >= self.large_bytes && self.account(|account| account.slack()) / AMPLE_SLACK_FACTOR >= length
     }
 

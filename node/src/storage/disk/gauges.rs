@@ -51,6 +51,8 @@ pub struct DiskFaults {
 pub(super) struct Gauges {
     pub(super) log_bytes: AtomicU64,
     pub(super) snapshot_bytes: AtomicU64,
+    /// The uncompressed size of a Byzantine replica's latest checkpoint.
+    pub(super) checkpoint_bytes: AtomicU64,
     pub(super) format: AtomicU8,
     /// Whether a write is blocked on disk space.
     pub(super) stalled: AtomicBool,
@@ -82,6 +84,12 @@ impl Disk {
     ) -> Result<Blob, StoreError> {
         let Some(files) = lock(&self.0.files).clone() else { return Ok(collect(write).into()) };
         files.upgrade().ok_or_else(super::closed)?.stage(index, digest, write)
+    }
+
+    /// Reports the size of a checkpoint that may be stored later. The next write reserves space for it, even if the
+    /// state has grown by more than its commands.
+    pub(crate) fn set_checkpoint_bytes(&self, bytes: u64) {
+        self.0.checkpoint_bytes.store(bytes, Relaxed);
     }
 
     /// Whether the node may accept commands that add data.
@@ -134,7 +142,7 @@ impl Disk {
         self.is_stalled() || self.0.full.load(Relaxed)
     }
 
-    fn files(&self) -> Option<Arc<Files>> {
+    pub(super) fn files(&self) -> Option<Arc<Files>> {
         lock(&self.0.files).as_ref()?.upgrade()
     }
 

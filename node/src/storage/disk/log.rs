@@ -29,8 +29,8 @@ const ENTRY_BYTES: u64 = 64;
 const HISTORY_BYTES: u64 = 4 << 20;
 
 /// The number of hard state copies to reserve space for, if the protocol writes its hard state incrementally. A
-/// Byzantine hard state contains all commands since the snapshot, and both a view change and crash recovery rewrite
-/// them.
+/// Byzantine hard state contains the commands since the stable checkpoint, and both a view change and crash recovery
+/// rewrite them.
 const COPIES: u64 = 3;
 
 /// The end of the log, where the next frame is written.
@@ -183,10 +183,12 @@ impl<H: StorableState> Log<H> {
         files.gauges.log_bytes.store(before + *offset, Relaxed);
         files.gauges.snapshot_bytes.store(stored, Relaxed);
         let copies = if as_raft(&self.hard).is_some() { 0 } else { COPIES * unsaved };
+        let length = position.snapshot.as_ref().map_or(0, |it| it.1.length);
+        let measured_growth = files.gauges.checkpoint_bytes.load(Relaxed).saturating_sub(length);
         files.set_reservation(|claim| {
             claim.files = before + segment.length.max(*offset) + stored + files.start_bytes();
             claim.log = before + *offset + copies;
-            claim.next = stored + unsaved + unsaved.min(HISTORY_BYTES) + copies;
+            claim.next = stored + measured_growth.max(unsaved + unsaved.min(HISTORY_BYTES)) + copies;
             claim.admitted = claim.admitted.saturating_sub(written);
         });
     }

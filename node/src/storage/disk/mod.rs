@@ -5,6 +5,7 @@
 //! - `frame` encodes a batch, `log` appends it, and `recover` reads it back.
 //! - `slots` holds the store's identity and the last frame known to be synced.
 //! - `files` prepares segments and writes snapshots. Its background thread is called the keeper.
+//! - `spool` writes a snapshot that a peer is sending, and `stored` reads a large snapshot in parts.
 //! - `account` tracks free space. `volume` maintains the reserve and waits for space.
 //! - `gauges` is the handle for other threads.
 //! - `repair` decides whether a peer's image may replace a corrupt log.
@@ -22,6 +23,7 @@ mod recover;
 mod repair;
 mod shared;
 mod slots;
+mod spool;
 mod stored;
 #[cfg(test)]
 mod tests;
@@ -44,7 +46,7 @@ use serde::{Deserialize, Serialize};
 pub use gauges::{Disk, DiskFaults, DiskUsage};
 pub use repair::{Damage, RepairRejection, repair};
 pub(crate) use shared::{FrameMark, Record, append};
-pub use shared::{OpenedStore, SharedLog};
+pub use shared::{OpenError, OpenedStore, SharedLog};
 
 use crate::os::lock;
 use crate::storage::store::{Store, StoreError};
@@ -54,11 +56,11 @@ use log::{Log, LogEnd};
 use recover::Recovered;
 use slots::{SLOTS, SlotData, Slots, UNFINISHED};
 
-/// The oldest on-disk format that this release reads. Formats 1 to 3 were used only before the first release.
-pub const OLDEST_FORMAT: u8 = 4;
+/// The oldest on-disk format that this release reads. Formats 1 to 5 were used only before the first release.
+pub const OLDEST_FORMAT: u8 = 6;
 
-/// The newest on-disk format that this release supports. Format 5 adds snapshot compression.
-pub const NEWEST_FORMAT: u8 = 5;
+/// The newest on-disk format that this release supports. Format 7 adds snapshot compression.
+pub const NEWEST_FORMAT: u8 = 7;
 
 const SYNCING: &str = "syncing";
 
@@ -227,7 +229,7 @@ impl<H: StorableState> DiskStore<H> {
         let mut slots = self.slots(&listing)?;
         slots.label.retired = true;
         slots.write_both()?;
-        recover::recover(&*self.dir, &listing, &slots.label)?.image
+        recover::recover(&*self.dir, &listing, &slots.label, self.settings.large_snapshot_bytes)?.image
     }
 
     /// Recovers the store, lets `decide` modify the result, and persists it under the next incarnation.
@@ -242,10 +244,10 @@ impl<H: StorableState> DiskStore<H> {
             return Err(StoreError::Retired);
         }
         slots.label.shares = self.is_shared;
-        let mut recovered = recover::recover(&*self.dir, &listing, &slots.label)?;
+        let mut recovered = recover::recover(&*self.dir, &listing, &slots.label, self.settings.large_snapshot_bytes)?;
         let last_named = recovered.end.position.snapshot.as_ref().map_or(0, |named| named.1.number);
         decide(&mut recovered)?;
-        let Recovered { image, end, spares, repeat: (from, follows) } = recovered;
+        let Recovered { image, end, spares, repeat: (from, follows), stored } = recovered;
         let mut image = image?;
         image.incarnation.0 = end.position.incarnation.0.saturating_add(1);
 
@@ -253,6 +255,9 @@ impl<H: StorableState> DiskStore<H> {
             self.dir.remove(name).context("removing", name)?;
         }
         let (files, snapshots) = (self.files(slots)?, numbered(&listing, SNAPSHOT));
+        if let Some(stored) = stored {
+            stored.attach(&files);
+        }
         let named = end.position.snapshot.as_ref().map(|named| named.1.number);
         let mut inventory = lock(&files.inventory);
         inventory.last_segment = spares.back().unwrap_or(&end.segment).number;
@@ -305,14 +310,18 @@ impl DiskStore<raft::HardState> {
     }
 
     fn repair_from(mut self, peer: DiskImage<raft::HardState>) -> Result<(), StoreError> {
-        let decide = |found: &mut Recovered<_>| {
-            if let Err(StoreError::Damaged(damage)) = &found.image {
-                found.image = Ok(repair(damage, peer)?);
-                (found.repeat.0, found.end.position.snapshot) = (LogIndex::ZERO, None);
-            }
-            Ok(())
-        };
-        self.start(decide).map(drop)
+        self.start(|found| found.repair_from(peer)).map(drop)
+    }
+}
+
+impl Recovered<raft::HardState> {
+    /// Replaces a corrupt log with the peer's, if [`repair`] accepts it.
+    fn repair_from(&mut self, peer: DiskImage<raft::HardState>) -> Result<(), StoreError> {
+        if let Err(StoreError::Damaged(damage)) = &self.image {
+            self.image = Ok(repair(damage, peer)?);
+            (self.repeat.0, self.end.position.snapshot) = (LogIndex::ZERO, None);
+        }
+        Ok(())
     }
 }
 

@@ -12,7 +12,7 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 
 use quorumscope_core::entry::Entry;
-use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
+use quorumscope_core::snapshot::{Blob, Snapshot};
 use quorumscope_core::storage::{DiskImage, StoreIdentity};
 use quorumscope_core::types::LogIndex;
 
@@ -22,6 +22,7 @@ use super::frame::{Frame, Position, Seed, SnapshotFile};
 use super::log::LogEnd;
 use super::repair::{Damage, as_raft};
 use super::slots::SlotData;
+use super::stored::StoredSnapshot;
 use super::{IoContext, StorableState, io_error};
 use crate::storage::store::StoreError;
 
@@ -34,7 +35,12 @@ pub(super) struct Recovered<H> {
     pub(super) spares: VecDeque<Segment>,
     /// For the start frame: the first index to rewrite, and the last frame that it depends on.
     pub(super) repeat: (LogIndex, u64),
+    /// The file that backs the image's snapshot, if the snapshot is too large to load.
+    pub(super) stored: Option<Arc<StoredSnapshot>>,
 }
+
+/// A snapshot's data, and its file if the data was not loaded.
+type SnapshotData = (Blob, Option<Arc<StoredSnapshot>>);
 
 /// The state after the frames read so far.
 #[derive(Default)]
@@ -55,11 +61,12 @@ struct Replay<H> {
     unreadable: Option<StoreError>,
 }
 
-/// Replays all segments and loads the snapshot.
+/// Replays all segments and verifies the snapshot. An uncompressed snapshot of at least `large_bytes` stays on disk.
 pub(super) fn recover<H: StorableState>(
     dir: &dyn Directory,
     listing: &[(String, u64)],
     label: &SlotData,
+    large_bytes: u64,
 ) -> Result<Recovered<H>, StoreError> {
     let (mut replay, mut segments, mut buffer) = (Replay::<H>::default(), Vec::new(), Vec::new());
     for (number, length) in numbered(listing, LOG) {
@@ -84,7 +91,9 @@ pub(super) fn recover<H: StorableState>(
         (LogIndex::MAX, replay.position.number)
     };
     let end = LogEnd { earlier: segments, segment, offset, position: replay.position.clone() };
-    Ok(Recovered { image: replay.finish(dir, label), end, spares, repeat })
+    let mut stored = None;
+    let image = replay.finish(dir, label, large_bytes, &mut stored);
+    Ok(Recovered { image, end, spares, repeat, stored })
 }
 
 impl<H: StorableState> Replay<H> {
@@ -163,7 +172,13 @@ impl<H: StorableState> Replay<H> {
         }
     }
 
-    fn finish(mut self, dir: &dyn Directory, label: &SlotData) -> Result<DiskImage<H>, StoreError> {
+    fn finish(
+        mut self,
+        dir: &dyn Directory,
+        label: &SlotData,
+        large_bytes: u64,
+        stored: &mut Option<Arc<StoredSnapshot>>,
+    ) -> Result<DiskImage<H>, StoreError> {
         let Position { incarnation, mut base, last, snapshot: named, .. } = self.position.clone();
         let (cluster, node) = (label.identity.cluster, label.identity.node);
         let raft = self.hard.as_ref().and_then(as_raft).cloned();
@@ -179,7 +194,11 @@ impl<H: StorableState> Replay<H> {
             None => StoreError::Unusable(what),
         };
         let snapshot = match named.as_deref() {
-            Some((meta, file)) => Some(read_snapshot(dir, meta, file)?.map_err(damaged)?),
+            Some((meta, file)) => {
+                let data;
+                (data, *stored) = read_snapshot(dir, file, large_bytes)?.map_err(damaged)?;
+                Some(Arc::new(Snapshot { meta: meta.clone(), data }))
+            }
             None => None,
         };
         // Raft and Paxos retain some entries covered by the snapshot, for slow followers. Losing those is harmless.
@@ -201,23 +220,33 @@ impl<H: StorableState> Replay<H> {
 /// Loads a snapshot. The inner error describes a missing or corrupt file.
 fn read_snapshot(
     dir: &dyn Directory,
-    meta: &SnapshotMeta,
     described: &SnapshotFile,
-) -> Result<Result<Arc<Snapshot>, String>, StoreError> {
+    large_bytes: u64,
+) -> Result<Result<SnapshotData, String>, StoreError> {
     let name = name(SNAPSHOT, described.number);
     let file = match dir.open(&name, false) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Err(format!("{name} is missing"))),
         file => file.context("opening", &name)?,
     };
-    let mut bytes = vec![0; described.stored as usize];
-    if let Err(error) = file.read(0, &mut bytes) {
-        return Ok(Err(format!("{name} cannot be read ({error})")));
-    }
-    let data = match (crc32c::crc32c(&bytes) == described.checksum, described.compressed) {
+    let length = described.stored as usize;
+    let read = if !described.compressed && described.stored >= large_bytes {
+        let stored = StoredSnapshot::verify(file, name.clone(), length, described.checksum);
+        stored.map(|stored| stored.map(|stored| (Blob::of(length, stored.clone()), Some(stored))))
+    } else {
+        let mut bytes = vec![0; length];
+        file.read(0, &mut bytes).map(|()| unpack(bytes, described).map(|data| (data.into(), None)))
+    };
+    Ok(match read {
+        Ok(data) => data.ok_or_else(|| format!("{name} does not match its checksum")),
+        Err(error) => Err(format!("{name} cannot be read ({error})")),
+    })
+}
+
+/// Verifies a file's bytes, and decompresses them if necessary.
+fn unpack(bytes: Vec<u8>, described: &SnapshotFile) -> Option<Vec<u8>> {
+    match (crc32c::crc32c(&bytes) == described.checksum, described.compressed) {
         (true, true) => lz4_flex::block::decompress(&bytes, described.length as usize).ok(),
         (true, false) => Some(bytes),
         (false, _) => None,
-    };
-    let snapshot = data.map(|data| Arc::new(Snapshot { meta: meta.clone(), data: data.into() }));
-    Ok(snapshot.ok_or_else(|| format!("{name} does not match its checksum")))
+    }
 }

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use quorumscope_core::entry::{Entries, Entry};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocols::raft::HardState;
+use quorumscope_core::snapshot::LogBase;
 use quorumscope_core::storage::{self, DiskImage, Write};
 use quorumscope_core::types::{Incarnation, LogIndex, WriteId};
 use serde::{Deserialize, Serialize};
@@ -43,7 +44,22 @@ pub(crate) struct Record {
 /// An open store and its recovered contents.
 pub type OpenedStore = (DiskStore<HardState>, DiskImage<HardState>);
 
-/// The log shared by all groups of a node. Pass it to `Groups::new`.
+/// An error opening the stores of a node's groups.
+#[derive(Debug)]
+pub struct OpenError {
+    /// The position of the group whose store could not be recovered. `None` for all other errors.
+    pub group: Option<usize>,
+    /// The cause.
+    pub error: StoreError,
+}
+
+impl From<StoreError> for OpenError {
+    fn from(error: StoreError) -> Self {
+        Self { group: None, error }
+    }
+}
+
+/// The log shared by all groups of a node.
 pub struct SharedLog {
     pub(crate) store: DiskStore<HardState>,
     /// The last index at startup. No group needs any entry up to this index.
@@ -57,26 +73,52 @@ impl SharedLog {
     /// together, with this function.
     ///
     /// # Errors
-    /// As for [`Store::open`](crate::Store::open), for any of the stores.
+    /// As for [`Store::open`](crate::storage::store::Store::open), for any of the stores.
     /// [`StoreError::NotFormatted`] if `groups` is empty.
-    pub fn open(groups: impl IntoIterator<Item = DiskSettings>) -> Result<(Self, Vec<OpenedStore>), StoreError> {
-        let stores: Vec<_> = groups.into_iter().map(DiskStore::new).collect();
-        let first = &stores.first().ok_or(StoreError::NotFormatted)?.settings;
-        let log = DiskStore::new(DiskSettings {
-            dir: first.dir.with_file_name(DIR),
-            identity: Identity { protocol: "shared log".into(), ..first.identity.clone() },
-            segment_bytes: first.segment_bytes.min(SEGMENT_BYTES),
-            // The shared log needs no newer format, so it opens under any `max_format`.
-            max_format: super::OLDEST_FORMAT,
-            ..*first
-        });
-        let (mut log, mut groups) = Self::start(log, stores, super::generate_secret()?)?;
+    pub fn open(groups: &[DiskSettings]) -> Result<(Self, Vec<OpenedStore>), OpenError> {
+        let stores = groups.iter().cloned().map(DiskStore::new).collect();
+        let (mut log, mut groups) = Self::start(log_store(groups)?, stores, super::generate_secret()?)?;
         log.store.start_maintenance()?;
         groups.iter_mut().try_for_each(|(store, _)| store.start_maintenance())?;
         if let Some((first, _)) = groups.first() {
             first.disk.include_stats(&log.store.disk);
         }
         Ok((log, groups))
+    }
+
+    /// Repairs the corrupt store of the group at `position` from a peer's image, as [`DiskStore::repair`] does.
+    ///
+    /// # Errors
+    /// [`StoreError::RepairRejected`] if the image is not safe to use. Otherwise as for [`Self::open`].
+    pub fn repair(groups: &[DiskSettings], position: usize, peer: DiskImage<HardState>) -> Result<(), StoreError> {
+        let store = DiskStore::new(groups.get(position).ok_or(StoreError::NotFormatted)?.clone());
+        Self::repair_store(log_store(groups)?, store, peer)
+    }
+
+    /// The group may have acknowledged entries that are only in the shared log, so the image must cover those too.
+    pub(super) fn repair_store(
+        mut log: DiskStore<HardState>,
+        mut store: DiskStore<HardState>,
+        peer: DiskImage<HardState>,
+    ) -> Result<(), StoreError> {
+        store.is_shared = true;
+        let secret = store.lock().and_then(|(_lock, listing)| store.slots(&listing))?.label.secret;
+        let records = records(&log.start(|_| Ok(()))?)?;
+        let own = records.iter().filter(|record| record.after.store == secret);
+        let decide = |found: &mut Recovered<HardState>| {
+            let Err(StoreError::Damaged(damage)) = &mut found.image else { return merge_records(found, own) };
+            let frame = found.end.position.number;
+            for Record { after, entries } in own {
+                if after.frame > frame {
+                    return Err(StoreError::LostTail { found: frame, synced: after.frame });
+                }
+                if let Some(last) = entries.iter().last().filter(|_| after.frame == frame) {
+                    damage.last = LogBase { index: last.index, term: last.term };
+                }
+            }
+            found.repair_from(peer)
+        };
+        store.start(decide).map(drop)
     }
 
     /// The size of one round: groups copy their entries out each time the shared log has grown by this much.
@@ -89,7 +131,7 @@ impl SharedLog {
         mut log: DiskStore<HardState>,
         mut stores: Vec<DiskStore<HardState>>,
         secret: u64,
-    ) -> Result<(Self, Vec<OpenedStore>), StoreError> {
+    ) -> Result<(Self, Vec<OpenedStore>), OpenError> {
         let (mut secrets, mut is_needed) = (Vec::new(), false);
         for store in &mut stores {
             store.is_shared = true;
@@ -100,7 +142,7 @@ impl SharedLog {
         }
         let image = match log.start(|_| Ok(())) {
             Err(StoreError::NotFormatted) if is_needed => {
-                return Err(StoreError::Unusable(format!("the directory `{DIR}` is missing or empty")));
+                return Err(StoreError::Unusable(format!("the directory `{DIR}` is missing or empty")).into());
             }
             Err(StoreError::NotFormatted) => {
                 let Identity { cluster, node, .. } = log.settings.identity;
@@ -110,13 +152,27 @@ impl SharedLog {
             image => image?,
         };
         let records = records(&image)?;
-        let start = |(mut store, secret): (DiskStore<HardState>, u64)| {
+        let start = |(position, (mut store, secret)): (usize, (DiskStore<HardState>, u64))| {
             let own = records.iter().filter(|record| record.after.store == secret);
-            store.start(|found| merge_records(found, own)).map(|image| (store, image))
+            let image = store.start(|found| merge_records(found, own));
+            image.map(|image| (store, image)).map_err(|error| OpenError { group: Some(position), error })
         };
-        let groups = stores.into_iter().zip(secrets).map(start).collect::<Result<_, _>>()?;
+        let groups = stores.into_iter().zip(secrets).enumerate().map(start).collect::<Result<_, _>>()?;
         Ok((Self { store: log, last: image.last_index() }, groups))
     }
+}
+
+/// Creates the shared log's store, beside the first group's.
+fn log_store(groups: &[DiskSettings]) -> Result<DiskStore<HardState>, StoreError> {
+    let first = groups.first().ok_or(StoreError::NotFormatted)?;
+    Ok(DiskStore::new(DiskSettings {
+        dir: first.dir.with_file_name(DIR),
+        identity: Identity { protocol: "shared log".into(), ..first.identity.clone() },
+        segment_bytes: first.segment_bytes.min(SEGMENT_BYTES),
+        // The shared log needs no newer format, so it opens under any `max_format`.
+        max_format: super::OLDEST_FORMAT,
+        ..*first
+    }))
 }
 
 fn records(image: &DiskImage<HardState>) -> Result<Vec<Record>, StoreError> {

@@ -3,7 +3,8 @@
 //! The file stays open, with a checksum for each part. A background thread reads a few parts ahead of each transfer, so
 //! the event loop never waits for the disk. A corrupt part fails the store and is never sent to a peer.
 
-use std::sync::{Arc, Mutex, Weak};
+use std::io;
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -56,15 +57,42 @@ pub(super) struct StoredSnapshot {
     first: Bytes,
     /// The cached parts, and whether a reader thread is running.
     cache: Mutex<(ReadAhead, bool)>,
-    files: Weak<Files>,
+    /// The store to fail if a part is corrupt. Unset while the store is being recovered.
+    files: OnceLock<Weak<Files>>,
 }
 
 impl StoredSnapshot {
     pub(super) fn open(files: &Arc<Files>, name: String, outline: PartChecksums) -> Result<Arc<Self>, StoreError> {
-        let file = Mutex::new(files.dir.open(&name, false).context("opening", &name)?);
+        let stored = Self::new(files.dir.open(&name, false).context("opening", &name)?, name, outline);
+        stored.attach(files);
+        Ok(stored)
+    }
+
+    /// Reads a file of `length` bytes part by part. Returns `None` if its CRC32C is not `checksum`.
+    pub(super) fn verify(
+        file: Box<dyn File>,
+        name: String,
+        length: usize,
+        checksum: u32,
+    ) -> io::Result<Option<Arc<Self>>> {
+        let (mut outline, mut buffer) = (PartChecksums::default(), vec![0; PART_BYTES.min(length)]);
+        while outline.length < length {
+            let part = &mut buffer[..PART_BYTES.min(length - outline.length)];
+            file.read(outline.length as u64, part)?;
+            outline.add(part);
+        }
+        Ok((outline.checksum == checksum).then(|| Self::new(file, name, outline)))
+    }
+
+    fn new(file: Box<dyn File>, name: String, outline: PartChecksums) -> Arc<Self> {
         let PartChecksums { length, parts: checksums, first, .. } = outline;
-        let (first, ahead, files) = (first.into(), Mutex::default(), Arc::downgrade(files));
-        Ok(Arc::new(Self { name, file, length, checksums, first, cache: ahead, files }))
+        let (file, first) = (Mutex::new(file), first.into());
+        Arc::new(Self { name, file, length, checksums, first, cache: Mutex::default(), files: OnceLock::new() })
+    }
+
+    /// Sets the store that fails if a part is corrupt.
+    pub(super) fn attach(&self, files: &Arc<Files>) {
+        self.files.get_or_init(|| Arc::downgrade(files));
     }
 
     fn read_part(&self, number: usize) -> Option<Bytes> {
@@ -75,7 +103,7 @@ impl StoredSnapshot {
             Ok(()) => StoreError::Io(format!("{} does not match its checksum", self.name)),
             Err(error) => error,
         };
-        self.files.upgrade()?.guarded(|| Err(error)).ok()
+        self.files.get()?.upgrade()?.guarded(|| Err(error)).ok()
     }
 
     fn read_ahead(&self) {

@@ -10,7 +10,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use quorumscope_bench::median;
-use quorumscope_core::machine::StateMachine;
+use quorumscope_core::machine::RawStateMachine;
 use quorumscope_core::machine::cluster::{self, ClusterMachine};
 use quorumscope_core::machine::kv::{KeyValue, Operation};
 use quorumscope_core::machine::session::{Payload, Sessions};
@@ -27,7 +27,7 @@ fn key(number: u64) -> String {
 }
 
 /// Returns the nanoseconds per command, starting from the state that the commands in `first` produce.
-fn apply<M: StateMachine>(samples: usize, first: &[Bytes], commands: &[Bytes]) -> f64 {
+fn apply<M: RawStateMachine + Clone + Default>(samples: usize, first: &[Bytes], commands: &[Bytes]) -> f64 {
     let mut start = M::default();
     for command in first {
         start.apply(LogIndex(1), WallTime(0), command);

@@ -4,9 +4,9 @@ use futures_util::{SinkExt as _, StreamExt as _};
 use quorumscope_core::record::{Body, Record};
 use quorumscope_core::types::{MonoTime, NodeId, RecordId, Time};
 use quorumscope_core::wire::{Frame, Records, Role};
-use quorumscope_node::Daemon;
-use quorumscope_node::config::NodeConfig;
-use quorumscope_node::keys::{self, ClusterPlan};
+use quorumscope_server::Daemon;
+use quorumscope_server::config::NodeConfig;
+use quorumscope_server::keys::{self, ClusterPlan};
 use tokio::net::TcpListener;
 use tokio_tungstenite::tungstenite::Message;
 

@@ -6,9 +6,9 @@ use quorumscope_core::types::{NodeId, TimeDelta};
 use quorumscope_core::wire::ErrorCode;
 use quorumscope_lab::sim::HUNG_LATENCY;
 use quorumscope_lab::view::Liveness;
-use quorumscope_node::config::NodeConfig;
-use quorumscope_node::keys::{self, ClusterPlan};
-use quorumscope_node::{Daemon, Host, HostSettings};
+use quorumscope_server::config::NodeConfig;
+use quorumscope_server::keys::{self, ClusterPlan};
+use quorumscope_server::{Daemon, Host, HostSettings};
 
 use super::harness::{TestRelay, Watcher, tokens, within};
 

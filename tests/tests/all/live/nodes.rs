@@ -8,7 +8,7 @@ use quorumscope_core::protocols::raft::{AllOn, Config};
 use quorumscope_core::record::Role as NodeRole;
 use quorumscope_core::types::{NodeId, Term};
 use quorumscope_core::wire::{Hello, Role};
-use quorumscope_node::{Clock, MemoryStore, Node, NodeSettings, RelayAddress};
+use quorumscope_server::{Clock, MemoryStore, Node, NodeSettings, RelayAddress};
 
 use super::harness::{ROOM, TestRelay, tokens, within};
 

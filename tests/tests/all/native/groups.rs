@@ -205,9 +205,14 @@ fn corrupt_voter_is_replaced_as_error_advises() {
         eventually("n3 has the record", || find("shared", text).or_else(|| find("data", text)));
     }
     cluster.kill(&[3]);
+    let is_shared = find("shared", "a=damaged").and(find("shared", "b=behind it")).is_some();
     for (at, path, mut bytes) in ["shared", "data"].into_iter().filter_map(|store| find(store, "a=damaged")) {
         bytes[at] ^= 1;
         fs::write(path, bytes).unwrap();
+    }
+    // A peer could repair the group's own store, but not the shared log.
+    if !is_shared {
+        fs::remove_dir_all(data.join("shared")).unwrap();
     }
     cluster.start(3);
     assert!(

@@ -23,7 +23,7 @@ pub(super) const RETAINED: &str = "also in the snapshot";
 pub(super) const SESSION: &str = "session";
 pub(super) const BYZANTINE: &str = "Byzantine";
 pub(super) const NOT_ON_DISK: &str = "not on disk";
-pub(super) const ARRIVING: &str = "the leader is sending its snapshot";
+pub(super) const ARRIVING: &str = "the node is receiving a snapshot";
 pub(super) const DIFFERS: &str = ", conflicts with other nodes";
 pub(super) const COMMITTED: &str = "committed";
 pub(super) const NOT_KNOWN: &str = "on disk, not known to be committed";
@@ -217,6 +217,9 @@ pub(super) fn arriving(offset: u64, total: u64) -> [String; 3] {
     let bytes = format!("{offset} of {total} bytes");
     [format!("snapshot: {bytes}"), bytes, format!("{}%", offset.saturating_mul(100) / total.max(1))]
 }
+
+/// Names a part of a snapshot in flight, longest first.
+pub(super) const CHUNK: [&str; 2] = ["snapshot chunk", "chunk"];
 
 pub(super) fn earlier(through: LogIndex) -> String {
     format!("… {}", through.0)

@@ -71,11 +71,17 @@ impl Occupancy {
 
     /// Finds a free position for a box of the given size, searching outwards from `at`.
     #[must_use]
-    pub fn near(&self, at: Point, (width, height): (f64, f64), within: Bounds) -> Option<Bounds> {
+    pub fn near(&self, at: Point, size: (f64, f64), within: Bounds) -> Option<Bounds> {
+        self.free_positions(at, size, within).next()
+    }
+
+    /// The free positions for a box of the given size, from `at` outwards.
+    pub fn free_positions(&self, at: Point, size: (f64, f64), within: Bounds) -> impl Iterator<Item = Bounds> {
+        let (width, height) = size;
         let around =
-            |step: u8| DIRECTIONS.map(|(x, y)| at.moved(x * f64::from(step) * 14.0, y * f64::from(step) * 10.0));
+            move |step: u8| DIRECTIONS.map(|(x, y)| at.moved(x * f64::from(step) * 14.0, y * f64::from(step) * 10.0));
         let centres = core::iter::once(at).chain((1..16).flat_map(around));
-        let mut places = centres.map(|at| Bounds::new(at.moved(-width / 2.0, -height / 2.0), width, height));
-        places.find(|bounds| self.is_free(*bounds, within))
+        let places = centres.map(move |at| Bounds::new(at.moved(-width / 2.0, -height / 2.0), width, height));
+        places.filter(move |bounds| self.is_free(*bounds, within))
     }
 }

@@ -63,7 +63,7 @@ pub struct IncomingSnapshot {
     pub after: usize,
     /// The number of cells that the snapshot covers.
     pub cells: usize,
-    /// The progress of the transfer, as known to the leader.
+    /// The progress of the transfer, as known to the leader or, under a Byzantine protocol, to the receiver.
     pub transfer: TransferProgress,
 }
 
@@ -103,6 +103,8 @@ pub fn table(view: &View, fit: u64) -> Table {
             next: progress.is_some_and(|progress| progress.next == *index),
             matched: progress.is_some_and(|progress| progress.matched == *index),
         });
+        let fetched = || node.status.detail.as_deref().filter(|_| up(node))?.transfer();
+        let transfer = progress.and_then(|progress| progress.snapshot).or_else(fetched);
         let snapshot = node.snapshot.as_ref().map_or(node.base.index, |meta| meta.index.max(node.base.index));
         Row {
             node: *id,
@@ -115,7 +117,7 @@ pub fn table(view: &View, fit: u64) -> Table {
             compacted: (compacted as u64, node.base.index),
             snapshot,
             retained: columns.iter().skip(compacted).filter(|index| **index <= snapshot).count() as u64,
-            arriving: progress.and_then(|progress| arriving(progress.snapshot?, node, columns.get(compacted..)?)),
+            arriving: transfer.and_then(|transfer| arriving(transfer, node, columns.get(compacted..)?)),
             cells: cells.collect(),
         }
     });
@@ -175,7 +177,8 @@ pub fn legend_terms(view: &View, most: usize) -> Vec<Term> {
 mod tests {
     use super::*;
     use quorumscope_core::entry::{DurabilityClass, EntryKind, Tags};
-    use quorumscope_core::record::{Progress, Role};
+    use quorumscope_core::protocols::pbft;
+    use quorumscope_core::record::{Detail, Progress, Role};
     use quorumscope_core::snapshot::LogBase;
     use quorumscope_core::types::{ClientId, RequestNumber, WallTime};
 
@@ -259,5 +262,13 @@ mod tests {
         let rows = table(&view, 10).rows;
         assert_eq!(rows[0].arriving, Some(IncomingSnapshot { after: 2, cells: 4, transfer }));
         assert_eq!(rows[1].arriving, None);
+    }
+
+    #[test]
+    fn byzantine_replica_shows_its_own_transfer() {
+        let (mut view, transfer) = (view(2, 2), TransferProgress { index: LogIndex(6), offset: 40, total: 120 });
+        let replica = pbft::ReplicaStatus { transfer: Some(transfer), ..Default::default() };
+        view.nodes.get_mut(&NodeId(1)).expect("the node").status.detail = Some(Box::new(Detail::Pbft(replica)));
+        assert_eq!(table(&view, 10).rows[0].arriving, Some(IncomingSnapshot { after: 2, cells: 4, transfer }));
     }
 }

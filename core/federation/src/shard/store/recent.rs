@@ -76,6 +76,13 @@ impl Store {
         (self.recent.history, self.recent.sources) = (History::after(self.revision), BTreeMap::new());
     }
 
+    /// Moves all deadlines back, for a restored cluster whose log time starts before its backup's.
+    pub fn rewind_deadlines(&mut self, by: TimeDelta) {
+        for (slot_key, at) in self.recent.deadlines.clone().iter() {
+            self.set_deadline(slot_key, Some(WallTime(at.0.saturating_sub(by.0))));
+        }
+    }
+
     pub(in crate::shard) fn read(&self, key: String) -> ShardResponse {
         let slot = Slot::of(&key);
         if self.serves(slot) { ShardResponse::Item(self.item(&(slot, key))) } else { ShardResponse::NotHere }
@@ -84,6 +91,7 @@ impl Store {
     /// Advances log time and deletes the keys that have expired.
     pub(in crate::shard) fn advance(&mut self, log_time: WallTime, settings: &Settings) {
         self.recent.now = log_time;
+        self.recent.history.trim();
         while self.next_expiry().is_some_and(|at| at <= log_time)
             && let Some((_, slot_key)) = self.recent.due.pop_first()
         {

@@ -126,11 +126,11 @@ impl ByzantineNode {
                 Message::Stable(Box::new(StableCheckpoint { checkpoint, certificate }))
             }
             _ => {
-                let (snapshot, offset) = (self.hash(), self.number());
+                let (snapshot, request) = (self.hash(), self.number());
                 if self.rng.below(2) == 0 {
-                    Message::FetchChunk(FetchChunk { snapshot, offset })
+                    Message::FetchChunk(FetchChunk { snapshot, request, parts: vec![0; 34].into() })
                 } else {
-                    Message::Chunk(Chunk { snapshot, offset, data: vec![1; 9].into() })
+                    Message::Chunk(Chunk { snapshot, request, data: vec![1; 9].into() })
                 }
             }
         }

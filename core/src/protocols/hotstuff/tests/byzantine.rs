@@ -72,6 +72,7 @@ impl Adversary {
                 let signature = sign(from, &proposal_statement(&domain, block.view(), &block.hash()));
                 vec![Message::Proposal(Arc::new(Proposal { block, entered_by, signature }))]
             }
+            Message::Probe(_) => Vec::new(),
             Message::Vote(vote) => {
                 let others = self.others.iter().filter(|(view, _)| *view == vote.view);
                 let twice = others.map(|(view, block)| {
@@ -94,8 +95,8 @@ impl Adversary {
                 let signature = sign(from, &checkpoint.statement(&domain));
                 vec![Message::Checkpoint(Box::new(SignedCheckpoint { checkpoint, signature }))]
             }
-            Message::Chunk(Chunk { snapshot, offset, .. }) => {
-                vec![Message::Chunk(Chunk { snapshot, offset, data: vec![0; 8].into() })]
+            Message::Chunk(Chunk { snapshot, request, .. }) => {
+                vec![Message::Chunk(Chunk { snapshot, request, data: vec![0; 8].into() })]
             }
             Message::Certificate(_) | Message::TimeoutCertificate(_) | Message::Fetch(_) | Message::FetchChunk(_) => {
                 Vec::new()

@@ -7,11 +7,11 @@ use bytes::Bytes;
 use super::super::{Block, Event, Message};
 use super::cluster::{Cluster, n};
 use super::craft::{ALONE, alone, batch, block, certified, genesis};
-use crate::crypto::Hash256;
 use crate::membership::Membership;
 use crate::replica::testing::sign;
-use crate::replica::{Certificate, Checkpoint, Chunk, StableCheckpoint};
+use crate::replica::{Certificate, Checkpoint, StableCheckpoint};
 use crate::snapshot::{Snapshot, SnapshotMeta};
+use crate::tree::StateTree;
 use crate::types::{LogIndex, Sequence, Term};
 
 /// A chain of certified blocks up to the view `last`, each with one request.
@@ -54,8 +54,15 @@ fn installed_snapshot_cancels_fetch_of_older_blocks() {
     cluster.deliver(n(2), n(ALONE), Message::Certificate(newest));
     cluster.deliver(n(2), n(ALONE), Message::Blocks(vec![Arc::clone(&blocks[19]), Arc::clone(&blocks[18])]));
     cluster.deliver(n(2), n(ALONE), Message::Stable(Box::new(proof)));
-    cluster.deliver(n(2), n(ALONE), Message::Chunk(Chunk { snapshot: Hash256::of(&data), offset: 0, data }));
-    cluster.run(1);
+    let tree = StateTree::from_bytes(&data);
+    for _ in 0..4 {
+        cluster.run(1);
+        for (_, to, message) in std::mem::take(&mut cluster.sent) {
+            if let Message::FetchChunk(fetch) = message {
+                cluster.deliver(to, n(ALONE), Message::Chunk(fetch.respond(Some(&tree), u32::MAX)));
+            }
+        }
+    }
     assert_eq!(cluster.count(ALONE, |event| matches!(event, Event::StateInstalled { .. })), 1);
     cluster.sent.clear();
     cluster.run(1_000);

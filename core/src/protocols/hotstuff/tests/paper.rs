@@ -258,7 +258,9 @@ fn view_synchronization_requires_timeout_certificates() {
 #[test]
 fn liveness_requires_capped_view_timeout() {
     for off in [false, true] {
-        let mut cluster = start_with(4, 3, |config| config.rules = switched(Rule::HotStuffTimerIsCapped, !off));
+        // A replica that skips silent leaders would not wait for the timeout.
+        let rules = switched(Rule::HotStuffTimerIsCapped, !off).without(Rule::HotStuffSkipFaultyLeader);
+        let mut cluster = start_with(4, 3, |config| config.rules = rules);
         cluster.crash(2);
         cluster.request_from_each(1..=40, 1_000);
         assert_eq!(cluster.incomplete() > 0, off);
@@ -293,8 +295,8 @@ fn leader_proposes_once_per_view_across_restart() {
 fn every_hotstuff_rule_has_a_test() {
     let ours = Rule::ALL.into_iter().filter(|rule| rule.name().starts_with("hotstuff."));
     let (live, safe): (Vec<_>, Vec<_>) = ours.partition(|rule| rule.kind() == RuleKind::Liveness);
-    assert_eq!((safe.len(), live.len()), (9, 3));
-    let tests = include_str!("paper.rs");
+    assert_eq!((safe.len(), live.len()), (9, 5));
+    let tests = [include_str!("paper.rs"), include_str!("../../timing_tests.rs")].concat();
     for rule in safe.iter().chain(&live) {
         assert!(tests.contains(&format!("Rule::{rule:?}")), "{rule:?}");
     }

@@ -53,7 +53,7 @@ impl<R: Rules> Rounds<R> {
         }
         self.resend_checkpoint(out);
         self.relay(self.kernel.pool.waiting().take(MAX_RELAYED_BUNDLES).cloned().collect(), out);
-        self.continue_transfer(out);
+        self.fetch_root(out);
     }
 
     /// Forwards requests to the leader, unless this replica is the leader.
@@ -107,7 +107,8 @@ impl<R: Rules> Rounds<R> {
             if committed.mark.sequence <= after || self.chain.hash_at(after).is_none() {
                 continue;
             }
-            if count > MAX_LINKS_PER_RESPONSE || bytes > limit {
+            // A replica that is behind must be able to execute links faster than the cluster commits more.
+            if count > MAX_LINKS_PER_RESPONSE.max(self.window() as usize) || bytes > limit {
                 return;
             }
             let through = committed.mark.sequence;

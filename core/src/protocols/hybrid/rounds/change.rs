@@ -17,14 +17,14 @@
 use std::sync::Arc;
 
 use super::link::ChainLink;
-use super::message::{Message, Stable};
+use super::message::Stable;
 use super::{Effects, Event, Rounds};
-use crate::crypto::Hash256;
 use crate::membership::Membership;
 use crate::protocols::hybrid::config::{MAX_ERA, era_of};
 use crate::replica::epoch::change::{self, InvalidChange};
 use crate::replica::epoch::{self};
-use crate::replica::{Bundle, Checkpoint, SnapshotTransfer};
+use crate::replica::transfer::Target;
+use crate::replica::{Bundle, Checkpoint};
 use crate::rules::{Rule, Rules};
 use crate::snapshot::Snapshot;
 use crate::types::{NodeId, Sequence, WallTime};
@@ -129,17 +129,14 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// Starts a state transfer.
+    /// Starts a state transfer, or tells the current one about a newer checkpoint.
     pub(super) fn begin_transfer(&mut self, from: NodeId, stable: &Stable, out: &mut Effects) {
         let Checkpoint { sequence, bytes, .. } = stable.proof.checkpoint;
-        let limit = self.config.settings.max_snapshot_bytes;
-        let Some(transfer) = SnapshotTransfer::new(stable.proof.clone(), self.kernel.members.clone(), from, limit)
-        else {
-            return;
-        };
-        out.note(|| Event::TransferBegan { sequence, from, bytes }.into());
-        out.send(from, Message::FetchChunk(transfer.request()), None);
-        self.snapshots.fetch(transfer, stable.chain);
+        let proof = Arc::new(stable.proof.clone());
+        let target = Target::new(proof, self.config.root(), self.quorum.voters(), self.kernel.id);
+        if self.snapshots.fetch(Target { chain: stable.chain, ..target }, &self.kernel.members) {
+            out.note(|| Event::TransferBegan { sequence, from, bytes }.into());
+        }
     }
 
     /// After a restart, looks for the epoch's end among the committed links after the stable checkpoint.
@@ -151,9 +148,9 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// Returns the hash and contents of this replica's latest stable snapshot.
+    /// Returns this replica's latest stable snapshot.
     #[must_use]
-    pub fn newest_state(&self) -> Option<(Hash256, &Arc<Snapshot>)> {
+    pub fn newest_state(&self) -> Option<&Arc<Snapshot>> {
         self.snapshots.newest()
     }
 }

@@ -2,8 +2,8 @@
 //!
 //! Every `checkpoint_interval` links, a replica signs the hash of its state *together with the chain hash*, so that a
 //! node that installs the state can continue the history. A quorum of matching votes makes the checkpoint stable, and
-//! the replica discards the links and the log before it. A lagging node fetches the stable snapshot in chunks
-//! (`replica::transfer`).
+//! the replica discards the links and the log before it. A lagging node fetches the parts of the state that
+//! differ (`replica::transfer`).
 
 use std::sync::Arc;
 
@@ -137,47 +137,44 @@ impl<R: Rules> Rounds<R> {
         }
         self.adopt_stable(now, &Arc::new(stable.clone()), out);
         let sequence = stable.proof.checkpoint.sequence;
-        let known = self.snapshots.fetching() >= Some(sequence);
-        if sequence <= self.committed || self.snapshots.installing.is_some() || known || sequence < self.low() {
-            return;
-        }
-        self.begin_transfer(from, stable, out);
-    }
-
-    /// Retransmits the chunk request, switching to the next peer if the last one did not respond.
-    pub(super) fn continue_transfer(&mut self, out: &mut Effects) {
-        self.fetch_root(out);
-        self.request_chunk(self.timers.rounds > 0, out);
-    }
-
-    fn request_chunk(&mut self, rotate: bool, out: &mut Effects) {
-        let voters = self.quorum.voters();
-        if let Some((to, request)) = self.snapshots.request(rotate, self.config.root(), voters, self.kernel.id) {
-            out.send(to, Message::FetchChunk(request), None);
+        if sequence > self.committed && sequence >= self.low() {
+            self.begin_transfer(from, stable, out);
         }
     }
 
-    pub(super) fn on_fetch_chunk(&self, from: NodeId, fetch: &FetchChunk, out: &mut Effects) {
-        if let Some(chunk) = self.snapshots.chunk(fetch, self.config.settings.chunk_bytes) {
-            out.send(from, Message::Chunk(Box::new(chunk)), None);
+    /// Stages the stable checkpoint if it is due. A stopped replica always stores it: once PBFT has taken over the log,
+    /// this instance could not compute the checkpoint again after a restart, and lagging peers still need it.
+    pub(super) fn stage_if_due(&mut self, out: &mut Effects) {
+        if self.stopped {
+            self.snapshots.request_store();
         }
+        self.snapshots.stage_if_due(&self.kernel, out);
     }
 
-    pub(super) fn on_chunk(&mut self, from: NodeId, chunk: &Chunk, out: &mut Effects) {
-        match self.snapshots.on_chunk(from, chunk) {
+    /// Sends the transfer's next requests, or installs its result.
+    pub(super) fn continue_transfer(&mut self, now: Now, out: &mut Effects) {
+        self.snapshots.cancel_transfer_through(self.committed);
+        self.snapshots.poll_transfer(now, &self.kernel, Message::FetchChunk, out);
+        self.install_ready(now, out);
+    }
+
+    pub(super) fn on_fetch_chunk(&mut self, from: NodeId, fetch: &FetchChunk, out: &mut Effects) {
+        out.send(from, Message::Chunk(Box::new(self.snapshots.chunk(from, fetch))), None);
+    }
+
+    pub(super) fn on_chunk(&mut self, now: Now, from: NodeId, chunk: &Chunk, out: &mut Effects) {
+        match self.snapshots.on_chunk(now, from, chunk) {
             ChunkOutcome::Ignored => self.ignore(from, IgnoreReason::NotNeeded, out),
-            ChunkOutcome::More(_) => self.request_chunk(false, out),
-            ChunkOutcome::Forged { by } => {
+            ChunkOutcome::Accepted => {}
+            ChunkOutcome::Forged => {
                 let sequence = self.snapshots.fetching().unwrap_or_default();
-                out.note(|| Event::TransferSpoilt { sequence, by }.into());
-                self.request_chunk(true, out);
+                out.note(|| Event::TransferSpoilt { sequence, by: from }.into());
             }
-            ChunkOutcome::Complete(_) => {}
         }
     }
 
     /// Continues from a fetched snapshot, once the kernel has installed it.
-    pub(super) fn install_ready(&mut self, now: Now, out: &mut Effects) {
+    fn install_ready(&mut self, now: Now, out: &mut Effects) {
         let installed = self.snapshots.install_ready(&mut self.kernel, self.committed);
         let Some((Checkpoint { sequence, index, .. }, chain)) = installed else { return };
         out.note(|| Event::Transferred { sequence, index }.into());

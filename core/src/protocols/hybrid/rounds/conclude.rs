@@ -10,7 +10,7 @@ use super::{Effects, Rounds};
 use crate::replica::Bundle;
 use crate::rules::Rules;
 use crate::snapshot::Snapshot;
-use crate::types::{LogIndex, Now};
+use crate::types::{LogIndex, Now, Sequence};
 
 impl<R: Rules> Rounds<R> {
     /// On a stopped replica, executes the available history up to `end` and requests the rest.
@@ -44,13 +44,13 @@ impl<R: Rules> Rounds<R> {
     #[must_use]
     pub fn is_idle(&self) -> bool {
         let applied = self.kernel.applied == self.kernel.log.last_index() && self.kernel.persist.barrier().is_none();
-        applied && self.snapshots.is_idle()
+        applied && self.snapshots.is_idle() && !self.snapshots.is_staging()
     }
 
-    /// Returns the latest snapshot, whether durable or still being written.
+    /// Returns the snapshot of the latest stable checkpoint. It may not be stored.
     #[must_use]
     pub fn newest_snapshot(&self) -> Option<&Arc<Snapshot>> {
-        self.snapshots.newest().map(|(_, snapshot)| snapshot)
+        self.snapshots.newest()
     }
 
     /// Stops applying entries and responding to clients, so that another protocol can take over. Returns the pending
@@ -58,6 +58,7 @@ impl<R: Rules> Rounds<R> {
     pub fn retire(&mut self) -> Vec<Arc<Bundle>> {
         let waiting = self.kernel.pool.waiting().cloned().collect();
         self.kernel.pool.clear();
+        self.snapshots.cancel_transfer_through(Sequence::MAX);
         (self.retired, self.kernel.apply_requested) = (true, LogIndex::MAX);
         waiting
     }

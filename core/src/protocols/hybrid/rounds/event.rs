@@ -150,17 +150,17 @@ pub enum Event {
     TransferBegan {
         /// The checkpoint's sequence number.
         sequence: Sequence,
-        /// The peer that serves the snapshot.
+        /// The peer that announced the checkpoint. All peers serve it.
         from: NodeId,
         /// The snapshot's size in bytes.
         bytes: u64,
     },
-    /// A fetched snapshot did not match the checkpoint's hash and was discarded.
+    /// A part of the fetched state did not match the checkpoint's hash and was discarded.
     TransferSpoilt {
         /// The checkpoint's sequence number.
         sequence: Sequence,
-        /// The sender, if all chunks came from one peer.
-        by: Option<NodeId>,
+        /// The sender.
+        by: NodeId,
     },
     /// A fetched snapshot replaced the replica's state.
     Transferred {
@@ -200,6 +200,8 @@ pub enum WishReason {
     RequestWaited(TimeDelta),
     /// The new term did not start within this duration.
     LeadMissing(TimeDelta),
+    /// The leader is persistently much slower than the other replicas. Contains its most recent delay.
+    LeaderSlow(TimeDelta),
 }
 
 /// Why a follower rejected a link.

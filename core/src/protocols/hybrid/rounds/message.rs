@@ -18,7 +18,7 @@ use crate::quorum::ByzantineQuorum;
 use crate::replica::epoch::Root;
 use crate::replica::signed::hybrid::WISH;
 pub use crate::replica::signed::hybrid::vote_statement;
-use crate::replica::{Bundle, Checkpoint, Chunk, FetchChunk, StableCheckpoint};
+use crate::replica::{Bundle, Checkpoint, Chunk, FetchChunk, Probe, StableCheckpoint};
 use crate::types::{NodeId, Sequence, Term};
 
 /// A signed acknowledgement: the signer has stored a history, and confirms its highest prepare certificate.
@@ -301,6 +301,8 @@ pub enum Message {
     FetchChunk(FetchChunk),
     /// The response to `FetchChunk`: a snapshot chunk.
     Chunk(Box<Chunk>),
+    /// A request or reply that measures a round trip.
+    Probe(Probe),
 }
 
 fn bodies(links: &[Arc<ChainLink>], cluster: u64, claims: &mut Vec<SignatureCheck>) {
@@ -340,6 +342,7 @@ impl Message {
                 bodies(&decided.links, domain.cluster, claims);
             }
             Self::Stable(stable) => stable.claims(domain, claims),
+            Self::Probe(_) => {}
             Self::Links(links) => bodies(links, domain.cluster, claims),
             Self::StatusReport(_) | Self::FetchLinks { .. } | Self::FetchChunk(_) | Self::Chunk(_) => {}
         }

@@ -63,7 +63,8 @@ use crate::protocol::{self, Input};
 use crate::protocols::hybrid::history::Stop;
 use crate::protocols::pbft::Config;
 use crate::quorum::ByzantineQuorum;
-use crate::replica::kernel::{Kernel, RateLimiter, Snapshots, Timers, reject_unsigned};
+use crate::replica::epoch::change::has_change;
+use crate::replica::kernel::{Kernel, LeaderMonitor, RateLimiter, Snapshots, Timers, reject_unsigned};
 use crate::replica::{Bundle, ReplicaEvent};
 use crate::rules::{AllOn, Rule, Rules};
 use crate::types::{LogIndex, MonoTime, NodeId, Now, Sequence, Term, WriteId};
@@ -135,6 +136,8 @@ pub struct Rounds<R: Rules = AllOn> {
 
     timers: Timers,
     progress: timers::Progress,
+    late_terms: timers::LateTerms,
+    monitor: LeaderMonitor,
     /// Per-peer rate limits for responses to status reports (`response_limiter`) and to link requests (`bodies`).
     response_limiter: RateLimiter,
     bodies: RateLimiter,
@@ -168,9 +171,10 @@ impl<R: Rules> Rounds<R> {
             Input::ExpiryAt(at) => self.kernel.expiry = at,
             Input::Forged { from } => out.note(|| Event::Forged { from }.into()),
             Input::Propose(_) | Input::Read(_) => reject_unsigned(&input, out),
+            Input::TakeSnapshot => self.snapshots.request_store(),
+            Input::Staged { index, fits } => self.snapshots.on_staged(&mut self.kernel, index, fits),
             // Convictions are handled by `Hybrid`.
             Input::Convicted(_)
-            | Input::TakeSnapshot
             | Input::Reconfigure(_)
             | Input::Projected { .. }
             | Input::TransferLeadership { .. } => {}
@@ -181,7 +185,10 @@ impl<R: Rules> Rounds<R> {
     /// Returns the earliest timer deadline. See [`Protocol::next_deadline`](protocol::Protocol::next_deadline).
     #[must_use]
     pub fn next_deadline(&self) -> Option<MonoTime> {
-        self.kernel.signer.is_some().then(|| self.timers.next())
+        self.kernel
+            .signer
+            .is_some()
+            .then(|| self.snapshots.deadline().into_iter().fold(self.timers.next(), MonoTime::min))
     }
 
     /// Lists the signatures to verify in a message. See [`Protocol::claims`](protocol::Protocol::claims).
@@ -276,7 +283,12 @@ impl<R: Rules> Rounds<R> {
         let new: Vec<Arc<Bundle>> = bundles.iter().filter(is_new).cloned().collect();
         self.kernel.pool.admit_requests(now.mono, bundles, out);
         let waits = |bundle: &Arc<Bundle>| self.kernel.pool.get(&bundle.hash()).is_some();
-        self.relay(new.into_iter().filter(waits).collect(), out);
+        let new: Vec<Arc<Bundle>> = new.into_iter().filter(waits).collect();
+        // A leader may defer a membership change.
+        if self.active && self.chain.last() <= self.committed && new.iter().any(|bundle| !has_change(bundle)) {
+            self.monitor.on_forwarded(now);
+        }
+        self.relay(new, out);
     }
 
     fn receive(&mut self, now: Now, from: NodeId, message: Message, out: &mut Effects) {
@@ -291,6 +303,10 @@ impl<R: Rules> Rounds<R> {
                 }
             }
             Message::Append(append) => self.on_append(now, from, *append, out),
+            Message::Probe(probe) => {
+                let replica = (&mut self.kernel, &self.quorum, self.config.settings.request_timeout.0);
+                self.monitor.prober.on_probe(now, (from, probe), replica, Message::Probe, out);
+            }
             Message::Ack(ack) => self.on_ack(from, *ack, out),
             Message::Wishes(wishes) => self.on_wishes(now, from, &wishes, out),
             Message::Vote(vote) => self.on_vote(now, from, &vote, out),
@@ -302,18 +318,20 @@ impl<R: Rules> Rounds<R> {
             Message::FetchLinks { hash, after } => self.on_fetch_links(now, from, hash, after, out),
             Message::Links(links) => self.on_links(now, from, &links, out),
             Message::FetchChunk(fetch) => self.on_fetch_chunk(from, &fetch, out),
-            Message::Chunk(chunk) => self.on_chunk(from, &chunk, out),
+            Message::Chunk(chunk) => self.on_chunk(now, from, &chunk, out),
         }
     }
 
     /// Runs at the end of every step. If the executor completes work synchronously, repeats until no work is left.
     fn follow_up(&mut self, now: Now, out: &mut Effects) {
+        self.monitor_leader(now, out);
         loop {
             self.snapshots.restore_ready(&mut self.kernel, out);
             self.count_own_acks(out);
             self.propose_ready(now, out);
-            self.install_ready(now, out);
             if !self.retired {
+                self.continue_transfer(now, out);
+                self.stage_if_due(out);
                 let (low, end) = (self.low(), self.ended().map(|(end, _)| end));
                 self.snapshots.apply_ready(&mut self.kernel, low, end, out);
             }

@@ -213,6 +213,7 @@ impl<R: Rules> Rounds<R> {
     pub(super) fn on_append(&mut self, now: Now, from: NodeId, append: Append, out: &mut Effects) {
         let Append { ack, links, prepared, committed } = append;
         let mark = ack.mark;
+        self.note_if_late(from, mark.term);
         if mark.term < self.term || !mark.is_possible() || self.is_silent() {
             return self.ignore(from, IgnoreReason::OldTerm, out);
         }
@@ -279,6 +280,7 @@ impl<R: Rules> Rounds<R> {
             return false;
         }
         out.note(|| Event::LinkAccepted { term, sequence, hash: link.hash() }.into());
+        self.monitor.on_proposal(now);
         self.push(Arc::clone(link));
         true
     }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::Rounds;
 use super::link::{ChainLink, Mark};
 use crate::crypto::Hash256;
-use crate::protocol::{Role, Timer};
+use crate::protocol::{Role, Timer, TransferProgress};
 use crate::rules::Rules;
 use crate::small_sort;
 use crate::types::{LogIndex, NodeId, Sequence, Term};
@@ -58,6 +58,8 @@ pub struct ReplicaStatus {
     pub waiting: u64,
     /// Whether the replica has permanently stopped in this instance.
     pub stopped: bool,
+    /// The state transfer in progress. Its offset counts the bytes that were fetched or found to be unchanged.
+    pub transfer: Option<TransferProgress>,
     /// The newest links after the stable checkpoint.
     pub links: Vec<LinkStatus>,
 }
@@ -100,6 +102,11 @@ impl<R: Rules> Rounds<R> {
     /// The replica's observable status.
     #[must_use]
     pub fn replica(&self) -> ReplicaStatus {
+        ReplicaStatus { links: self.link_statuses(), ..self.summary() }
+    }
+
+    /// The replica's observable status without `links`.
+    pub(crate) fn summary(&self) -> ReplicaStatus {
         ReplicaStatus {
             term: self.term,
             active: self.active,
@@ -110,7 +117,8 @@ impl<R: Rules> Rounds<R> {
             last: self.chain.last(),
             waiting: self.kernel.pool.requests(),
             stopped: self.stopped,
-            links: self.link_statuses(),
+            links: Vec::new(),
+            transfer: self.snapshots.progress(),
         }
     }
 

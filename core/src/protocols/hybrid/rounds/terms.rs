@@ -148,6 +148,9 @@ impl<R: Rules> Rounds<R> {
         self.fetching = None;
         self.kernel.pool.unmark_all();
         self.timers.left_view();
+        // A replica knows that it did not stall a term that it led itself.
+        self.note_if_late(self.kernel.id, from);
+        self.monitor.on_view_change();
         self.kernel.persist.number();
         out.note(|| Event::TermAdopted { from, to: term }.into());
     }
@@ -202,6 +205,7 @@ impl<R: Rules> Rounds<R> {
 
     /// Handles the proof that a quorum has voted for a term. Any peer may forward it.
     pub(super) fn on_lead(&mut self, now: Now, from: NodeId, lead: &Arc<TermProof>, out: &mut Effects) {
+        self.note_if_late(from, lead.term);
         if lead.term < self.term || (lead.term == self.term && self.active) || self.is_silent() {
             return self.ignore(from, IgnoreReason::OldTerm, out);
         }
@@ -218,7 +222,7 @@ impl<R: Rules> Rounds<R> {
         (self.active, self.rooted) = (true, false);
         self.lead = Some(Arc::clone(lead));
         self.kernel.persist.hard().lead = Some(Arc::clone(lead));
-        self.timers.entered_view();
+        self.timers.entered_view(now);
         let start = lead.start().cloned();
         let (term, leader) = (self.term, self.leader().unwrap_or(self.kernel.id));
         let goes_on = start.as_ref().map(|start| (start.mark.term, start.mark.sequence));

@@ -4,21 +4,44 @@
 //! Heartbeats do not, and neither does progress for other clients. The timeout doubles with each consecutive term that
 //! fails to execute the request, up to a cap. A leader with a stalled disk is replaced like a crashed one, because all
 //! its messages wait for the disk. A second timer polls the peers for missing data.
+//!
+//! The next request starts from the timeout that worked. Terms that time out raise the threat level, but slow links and
+//! overloaded machines are not an attack. So a term does not count if its leader's messages arrive after it has ended,
+//! as long as the timeout can still grow.
 
 use std::sync::Arc;
 
 use super::event::WishReason;
-use super::{Effects, Rounds};
+use super::{Effects, Message, Rounds};
 use crate::crypto::Hash256;
 use crate::replica::Bundle;
 use crate::replica::epoch::change;
+use crate::replica::kernel::AdaptiveTimeout;
 use crate::rules::{Rule, Rules};
-use crate::types::{Now, Sequence, Term, WallTime};
+use crate::types::{NodeId, Now, Sequence, Term, WallTime};
 
 /// A replica has made progress when one of these values changes.
 pub(super) type Progress = (Term, bool, bool, Sequence, Sequence, u64);
 
+/// The terms that ended although their leaders were running.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct LateTerms {
+    /// How many of the consecutive failed terms were late.
+    count: u32,
+    last: Option<Term>,
+}
+
 impl<R: Rules> Rounds<R> {
+    /// The request timeout, which the next instance inherits.
+    pub(crate) fn timeout(&self) -> AdaptiveTimeout {
+        self.timers.timeout
+    }
+
+    /// Continues with the request timeout of the previous instance.
+    pub(crate) fn inherit_timeout(&mut self, timeout: AdaptiveTimeout) {
+        self.timers.timeout = timeout;
+    }
+
     pub(super) fn on_deadline(&mut self, now: Now, out: &mut Effects) {
         if let Some(running) = self.timers.request.take_if(|running| running.deadline <= now.mono) {
             let waited = running.deadline - running.armed;
@@ -33,7 +56,11 @@ impl<R: Rules> Rounds<R> {
 
     /// Updates the timers at the end of a step.
     pub(super) fn update_timers(&mut self, now: Now) {
+        if self.on(Rule::HybridKeepTimeout) {
+            self.timers.adapt(now, &self.kernel.pool, self.committed, self.chain.last());
+        }
         self.update_request_timer(now);
+        self.late_terms.count = self.late_terms.count.min(self.timers.attempts);
         let received = self.snapshots.received();
         let progress = (self.term, self.active, self.rooted, self.committed, self.chain.last(), received);
         if let Some(at) = self.timers.reset_polling(now, progress != self.progress, self.is_waiting()) {
@@ -62,8 +89,10 @@ impl<R: Rules> Rounds<R> {
         if self.is_over() {
             return;
         }
-        if self.wished > self.term || self.is_silent() || (self.active && oldest.is_none()) {
-            // No timer is needed: the replica has already sent a wish, has stopped, or has no pending request.
+        // Behind a stable checkpoint, a pending request may be executed already.
+        let is_timed = oldest.is_some() && self.committed >= self.low();
+        if self.wished > self.term || self.is_silent() || (self.active && !is_timed) {
+            // No timer is needed: the replica has already sent a wish, has stopped, or has no request to time.
             self.timers.request = None;
             return;
         }
@@ -78,11 +107,40 @@ impl<R: Rules> Rounds<R> {
         self.kernel.pool.get(&self.timers.awaited?)
     }
 
-    /// Returns the number of consecutive terms that have failed to execute the oldest pending request. Zero if that
-    /// request is a membership change, which a leader may legitimately defer under threat.
+    /// Records a message that `from` sent as the leader of `term`, if that term has ended.
+    pub(super) fn note_if_late(&mut self, from: NodeId, term: Term) {
+        let is_late = term < self.term && self.late_terms.last < Some(term) && self.leader_of(term) == Some(from);
+        let can_grow = self.timers.request_timeout(true) < self.config.settings.request_timeout.1;
+        if is_late && can_grow && self.on(Rule::HybridKeepTimeout) {
+            self.late_terms = LateTerms { count: self.late_terms.count + 1, last: Some(term) };
+        }
+    }
+
+    /// On a follower, probes the leader, and wishes for the next term if the leader is persistently slow.
+    pub(super) fn monitor_leader(&mut self, now: Now, out: &mut Effects) {
+        let Some(leader) = self.led_by().filter(|leader| *leader != self.kernel.id) else { return };
+        if self.is_over() || !self.on(Rule::HybridReplaceSlowLeader) {
+            return;
+        }
+        if self.kernel.pool.is_empty() {
+            self.monitor.on_idle();
+        }
+        let (timeout, period) = (self.config.settings.request_timeout.0, self.timers.timeout.after(0));
+        if let Some(delay) = self.monitor.evaluate(now, leader, &self.quorum, timeout, period) {
+            self.wish(now, WishReason::LeaderSlow(delay), out);
+        }
+        match self.monitor.probe_if_due(now) {
+            Some((probe, true)) => self.broadcast(&Message::Probe(probe), None, out),
+            Some((probe, false)) => out.send(leader, Message::Probe(probe), None),
+            None => {}
+        }
+    }
+
+    /// Returns the number of consecutive terms that have failed to execute the oldest pending request, except for late
+    /// ones. Zero if that request is a membership change, which a leader may legitimately defer under threat.
     #[must_use]
     pub fn stalled_terms(&self) -> u32 {
-        let attempts = self.timers.attempts;
+        let attempts = self.timers.attempts.saturating_sub(self.late_terms.count);
         let is_of_change = attempts > 0 && self.awaited().is_some_and(|bundle| change::has_change(bundle));
         if is_of_change { 0 } else { attempts }
     }

@@ -9,6 +9,7 @@ use crate::protocols::pbft::{
     Assigned, CommitCertificate, Committed, Message, NewView, PrePrepare, Prepared, Relayed, Stable, Stage,
     StatusReport, Value, ViewChange, Vote, VoteTarget,
 };
+use crate::replica::Probe;
 use crate::replica::testing::{bundle, costly_seeds};
 use crate::replica::{Batch, Certificate, Checkpoint, Chunk, FetchChunk, StableCheckpoint};
 use crate::rng::Rng;
@@ -94,7 +95,7 @@ fn new_view(rng: &mut Rng) -> Arc<NewView> {
 
 fn message(rng: &mut Rng, from: NodeId) -> Message {
     let vote = |rng: &mut Rng| Vote { subject: subject(rng), signature: signature(rng) };
-    match rng.below(15) {
+    match rng.below(17) {
         0 => {
             let bundles = (0..rng.below(3)).map(|_| bundle(1 + rng.below(3), &[1 + rng.below(9)], 3)).collect();
             Message::Requests(Relayed { bundles, anew: rng.below(2) == 0 })
@@ -134,12 +135,14 @@ fn message(rng: &mut Rng, from: NodeId) -> Message {
         11 => Message::Stable(Box::new(Stable { proof: stable(rng), gone: rng.below(2) == 0 })),
         12 => Message::FetchValues(vec![(Sequence(number(rng)), value(rng).hash()); rng.below(40) as usize]),
         13 => Message::Body(Sequence(number(rng)), value(rng)),
+        14 => Message::Complaint(Term(number(rng))),
+        15 => Message::Probe([Probe::Request, Probe::Reply][rng.below(2) as usize](MonoTime(number(rng)))),
         _ => {
-            let (snapshot, offset) = (Hash256([rng.below(2) as u8; 32]), number(rng));
+            let (snapshot, request) = (Hash256([rng.below(2) as u8; 32]), number(rng));
             let data = vec![1; rng.below(9) as usize].into();
             match rng.below(2) {
-                0 => Message::FetchChunk(FetchChunk { snapshot, offset }),
-                _ => Message::Chunk(Box::new(Chunk { snapshot, offset, data })),
+                0 => Message::FetchChunk(FetchChunk { snapshot, request, parts: data }),
+                _ => Message::Chunk(Box::new(Chunk { snapshot, request, data })),
             }
         }
     }

@@ -83,3 +83,41 @@ fn idle_cluster_commits_tick_on_expiry() {
     assert_eq!((1..=4).map(|node| cluster.executed(node)).collect::<Vec<_>>(), [before + 1; 4]);
     cluster.assert_agreement();
 }
+
+/// n4 cannot reach the primary, and leaves view 0 alone. It must execute each later batch as soon as the others do,
+/// without a vote, without polling, and without moving on to further views.
+#[test]
+fn replica_alone_in_view_change_keeps_executing() {
+    let mut cluster = Cluster::new(4, 1);
+    cluster.cut.insert((n(4), n(1)));
+    cluster.retry_ms = None;
+    cluster.submit_at(&[n(4)], 2, &[1]);
+    cluster.run(400);
+    cluster.cut.clear();
+    cluster.sent.clear();
+    for number in 1..=100 {
+        cluster.submit_one(1, &[number]);
+        cluster.run(10);
+        assert_eq!(cluster.executed(4), number);
+    }
+    cluster.settle(20_000);
+    assert_eq!([1, 2, 3, 4].map(|node| cluster.view(node)), [0, 0, 0, 1]);
+    let is_vote = |message: &Message| matches!(message, Message::Prepare(_) | Message::Commit(_));
+    assert!(!cluster.sent.iter().any(|(from, _, message)| *from == n(4) && is_vote(message)));
+}
+
+/// A replica that waits for a snapshot does not blame the primary for its own pending request.
+#[test]
+fn replica_behind_checkpoint_stays_in_view() {
+    let mut cluster = Cluster::new(4, 1);
+    cluster.crash(4);
+    for number in 1..=30 {
+        cluster.submit_one(1, &[number]);
+        cluster.run(10);
+    }
+    cluster.lose(|_, _, message| matches!(message, Message::Chunk(_)));
+    cluster.restart(4);
+    cluster.submit_at(&[n(4)], 2, &[1]);
+    cluster.run(2_000);
+    assert_eq!((cluster.executed(4), cluster.view(4)), (0, 0));
+}

@@ -9,4 +9,5 @@ mod paper;
 mod restart;
 mod runs;
 mod safety;
+mod storage;
 mod traps;

@@ -157,3 +157,15 @@ fn immediate_executor_needs_no_reports() {
     let again = Pbft::recover(&cluster.config, n(1), &node.image(), 0, now);
     assert_eq!((again.executed(), again.log()), (node.protocol().executed(), node.protocol().log()));
 }
+
+/// The summary is the status without the table of slots.
+#[test]
+fn status_summary_omits_only_slots() {
+    let mut cluster = Cluster::new(4, 1);
+    cluster.submit_one(1, &[1]);
+    cluster.run(20);
+    let mut status = cluster.replica(2).status();
+    let slots = std::mem::take(&mut status.detail.as_mut().expect("PBFT has a detail").slots);
+    assert_eq!(slots.len(), 1);
+    assert_eq!(cluster.replica(2).status_summary(), status);
+}

@@ -277,7 +277,10 @@ fn forged_snapshot_is_discarded() {
         cluster.tamper = Some(Box::new(|from, _, message| match message {
             Message::Stable(_) if from != n(1) => vec![],
             Message::Chunk(mut chunk) if from == n(1) => {
-                let flipped: Vec<u8> = chunk.data.iter().map(|byte| byte ^ 1).collect();
+                let mut flipped = chunk.data.to_vec();
+                if let Some(last) = flipped.last_mut() {
+                    *last ^= 1;
+                }
                 chunk.data = flipped.into();
                 vec![Message::Chunk(chunk)]
             }

@@ -4,6 +4,7 @@
 //! manually. The laboratory runs longer, randomized simulations.
 
 mod arbitrary;
+mod catch_up;
 mod cluster;
 mod disk;
 mod early;

@@ -63,6 +63,8 @@ fn snapshot_of_the_learner(asked: RequestPoint) -> DiskImage<HardState> {
                 Effect::Send { .. }
                 | Effect::Restore { .. }
                 | Effect::Project { .. }
+                | Effect::Checkpoint { .. }
+                | Effect::Stage(_)
                 | Effect::Respond { .. }
                 | Effect::RespondToOperator(_)
                 | Effect::Note(_)

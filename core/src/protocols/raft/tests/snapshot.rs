@@ -302,7 +302,8 @@ fn newer_snapshot_does_not_abort_transfer() {
     cluster.snapshot(1);
     assert_eq!(cluster.stored_snapshot(1), 6);
     heartbeats(&mut cluster, 8);
-    assert_eq!(cluster.node(3).hook.restored, [LogIndex(5), LogIndex(6)]);
+    assert_eq!(cluster.node(3).hook.restored, [LogIndex(5)]);
+    assert_eq!(cluster.commit(3), 6);
 }
 
 /// A new leader with an identical snapshot resumes the transfer at the follower's offset.

@@ -91,6 +91,11 @@ impl<S: TestProtocol> Cluster<S> {
         }
     }
 
+    /// Delays all messages from `node` by `millis` milliseconds.
+    pub(crate) fn delay_from(&mut self, node: NodeId, millis: u64) {
+        self.delays.extend(self.nodes.keys().map(|to| ((node, *to), millis * 1_000)));
+    }
+
     /// Drops every message for which `is_lost(from, to, message)` is true.
     pub(crate) fn lose(&mut self, is_lost: impl Fn(NodeId, NodeId, &S::Message) -> bool + 'static) {
         let tamper = move |from, to, message| if is_lost(from, to, &message) { vec![] } else { vec![message] };

@@ -82,6 +82,8 @@ pub(crate) struct Cluster<S: TestProtocol> {
     pub(crate) network: Network,
     /// Directed links `(from, to)` that drop all messages.
     pub(crate) cut: BTreeSet<(NodeId, NodeId)>,
+    /// The additional delay of directed links `(from, to)`, in microseconds.
+    pub(crate) delays: BTreeMap<(NodeId, NodeId), u64>,
     pub(crate) tamper: Option<Tamper<S::Message>>,
     /// The Byzantine replicas. Safety checks exclude them.
     pub(crate) byzantine: BTreeSet<NodeId>,
@@ -89,6 +91,8 @@ pub(crate) struct Cluster<S: TestProtocol> {
     pub(crate) slow: BTreeSet<NodeId>,
     /// Whether a slow disk completes the first write quickly.
     pub(crate) slow_after_first_write: bool,
+    /// Whether no staged snapshot fits.
+    pub(crate) are_disks_full: bool,
     /// Crashes this node after the given number of steps, and restarts it 5 ms later.
     pub(crate) crash_after: Option<(NodeId, u32)>,
     /// Drops all requests from this client to this replica.
@@ -155,10 +159,12 @@ impl<S: TestProtocol> Cluster<S> {
             scheduled: 0,
             network: FAULT_FREE,
             cut: BTreeSet::new(),
+            delays: BTreeMap::new(),
             tamper: None,
             byzantine: BTreeSet::new(),
             slow: BTreeSet::new(),
             slow_after_first_write: false,
+            are_disks_full: false,
             crash_after: None,
             deaf: None,
             retry_ms: Some(200),

@@ -126,7 +126,10 @@ impl<S: TestProtocol> Cluster<S> {
         while let Some(report) = self.node_mut(node).next_report() {
             self.schedule_report(node, report);
         }
-        for frozen in take(&mut self.node_mut(node).outbox.snapshots) {
+        for snapshot in take(&mut self.node_mut(node).outbox.staging) {
+            self.schedule_report(node, Input::Staged { index: snapshot.meta.index, fits: !self.are_disks_full });
+        }
+        for (frozen, _) in take(&mut self.node_mut(node).outbox.checkpoints) {
             let taken = frozen.make(blank_machine()).expect("the latest snapshot can be decoded");
             self.schedule_report(node, Input::SnapshotTaken(Box::new(taken)));
         }
@@ -180,7 +183,9 @@ impl<S: TestProtocol> Cluster<S> {
     pub(super) fn transmit(&mut self, event: SimEvent<S::Message>) {
         if !self.rng.chance_ppm(self.network.loss_ppm) {
             let delay = self.sample(self.network.delay);
-            self.schedule(delay, event);
+            let added =
+                if let SimEvent::Message { from, to, .. } = &event { self.delays.get(&(*from, *to)) } else { None };
+            self.schedule(delay + added.copied().unwrap_or(0), event);
         }
     }
 

@@ -9,8 +9,9 @@ use super::simulated::{SimDirectory, SimDisk};
 use super::world::{World, store};
 use super::{Generate, IncrementalState, append, compact, content, count, formatted, last, nothing};
 use crate::storage::disk::NEWEST_FORMAT;
+use crate::storage::disk::RepairRejection;
 use crate::storage::disk::directory::{BLOCK, Directory};
-use crate::{RepairRejection, Store, StoreError};
+use crate::storage::store::{Store, StoreError};
 
 /// The number of times that each outcome occurred.
 #[derive(Debug, Default)]

@@ -9,7 +9,7 @@ use super::simulated::WriteOutcome;
 use super::world::World;
 use super::{Generate, IncrementalState, append, compact, count, formatted, last};
 use crate::storage::disk::directory::BLOCK;
-use crate::{Store, StoreError};
+use crate::storage::store::{Store, StoreError};
 
 const VALUE: usize = 3 * BLOCK;
 
@@ -204,4 +204,15 @@ fn power_loss_on_full_disk_keeps_acknowledged_writes() {
         std::panic::catch_unwind(|| run(seed)).unwrap_or_else(|_| panic!("run {seed} fails"))
     };
     assert!((0..count(100)).map(run).sum::<u64>() > 0, "some writes waited");
+}
+
+/// A state machine may grow by more than its commands, for example by their cached results.
+#[test]
+fn checkpoint_that_outgrows_its_commands_is_counted() {
+    let mut world = on_disk::<IncrementalState>(1, 1_000);
+    write(&mut world, 1);
+    assert!(world.store.disk().admit(1));
+    world.store.disk().set_checkpoint_bytes(1_000 * BLOCK as u64);
+    write(&mut world, 1);
+    assert!(!world.store.disk().admit(1));
 }

@@ -5,12 +5,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use quorumscope_core::protocols::raft::HardState;
-use quorumscope_core::snapshot::{Blob, LogBase, Snapshot};
+use quorumscope_core::snapshot::{Blob, LogBase, Snapshot, Spool as _, SpoolFile, SpoolStatus};
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::{LogIndex, Term};
 
 use super::{compact, formatted, nothing, settings};
-use crate::{DiskStore, Store};
+use crate::storage::disk::DiskStore;
+use crate::storage::store::Store;
 
 /// A state that spans many parts, the last of which is short.
 fn state() -> Vec<u8> {
@@ -75,11 +76,76 @@ fn received_or_recovered_snapshot_can_release_memory() {
     store.write(&[write]).unwrap();
     drop(store);
     let image = DiskStore::<HardState>::new(settings(dir.path())).open().unwrap();
+    assert!(received.in_memory().is_some());
+    received.release();
     for data in [&received, &image.snapshot.unwrap().data] {
-        assert!(data.in_memory().is_some());
-        data.release();
         assert!(data.in_memory().is_none() && data.load().unwrap() == state());
     }
+}
+
+fn append(file: &dyn SpoolFile, bytes: &[u8]) {
+    for chunk in bytes.chunks(300_000) {
+        while !file.try_append(chunk.to_vec().into()) {
+            std::thread::yield_now();
+        }
+    }
+}
+
+fn snapshot_files(dir: &Path) -> Vec<String> {
+    let names = std::fs::read_dir(dir).unwrap().map(|file| file.unwrap().file_name().into_string().unwrap());
+    names.filter(|name| name.starts_with("snapshot-")).collect()
+}
+
+#[test]
+fn spooled_snapshot_is_written_once_and_recovered() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut store, (write, _), state) = (opened(dir.path()), received(5, state()), state());
+    let meta = write.snapshot.as_ref().unwrap().meta.clone();
+    assert!(store.disk().create(&meta, 100).is_none(), "a small snapshot stays in memory");
+    let file = store.disk().create(&meta, state.len() as u64).unwrap();
+    append(&*file, &state);
+    let data = loop {
+        match file.status() {
+            SpoolStatus::Writing => std::thread::yield_now(),
+            SpoolStatus::Complete(data) => break data,
+            SpoolStatus::Failed => panic!("the file is not written"),
+        }
+    };
+    assert_eq!(data.in_memory(), None);
+    store.write(&[Write { snapshot: Some(Arc::new(Snapshot { meta, data })), ..write }]).unwrap();
+    drop(store);
+    assert_eq!(snapshot_files(dir.path()), ["snapshot-0000000001"]);
+    let image = DiskStore::<HardState>::new(settings(dir.path())).open().unwrap();
+    assert!(image.snapshot.unwrap().data.load().unwrap() == state);
+}
+
+#[test]
+fn abandoned_spool_file_is_deleted() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut store, (write, _)) = (opened(dir.path()), received(5, vec![1]));
+    let file = store.disk().create(&write.snapshot.unwrap().meta, 1 << 20).unwrap();
+    append(&*file, &[1; 700_000]);
+    while snapshot_files(dir.path()).is_empty() {
+        std::thread::yield_now();
+    }
+    drop(file);
+    while !snapshot_files(dir.path()).is_empty() {
+        std::thread::yield_now();
+    }
+    store.write(&[nothing()]).unwrap();
+}
+
+#[test]
+fn corrupt_part_of_recovered_snapshot_stops_store() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut store = opened(dir.path());
+    store.write(&[received(5, state()).0]).unwrap();
+    let data = store.open().unwrap().snapshot.unwrap().data.clone();
+    let file = std::fs::File::options().write(true).open(dir.path().join("snapshot-0000000001")).unwrap();
+    file.write_all_at(&[0x80], (3 << 20) + 3).unwrap();
+    assert!(data.load().is_err() && store.write(&[nothing()]).is_err());
+    let error = store.open().unwrap_err().to_string();
+    assert!(error.contains("snapshot-0000000001 does not match its checksum"), "{error}");
 }
 
 /// The corrupt data is never sent to a peer.

@@ -9,7 +9,7 @@ use super::simulated::WriteOutcome;
 use super::world::World;
 use super::{Generate, IncrementalState, append, compact, count, formatted, last};
 use crate::storage::disk::directory::{BLOCK, Directory};
-use crate::{Store, StoreError};
+use crate::storage::store::{Store, StoreError};
 
 fn started<H: Generate>(seed: u64) -> World<H> {
     let mut world = World::new(seed);

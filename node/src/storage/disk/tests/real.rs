@@ -7,7 +7,8 @@ use quorumscope_core::storage::{DiskImage, Write};
 use quorumscope_core::types::{Incarnation, LogIndex, NodeId, Term};
 
 use super::{Generate, IncrementalState, append, compact, content, formatted, last, nothing, random_batch, settings};
-use crate::{DiskSettings, DiskStore, NEWEST_FORMAT, OLDEST_FORMAT, Store, StoreError};
+use crate::storage::disk::{DiskSettings, DiskStore, NEWEST_FORMAT, OLDEST_FORMAT};
+use crate::storage::store::{Store, StoreError};
 
 type Raft = DiskStore<HardState>;
 
@@ -57,7 +58,7 @@ fn open_requires_lock_and_matching_identity() {
     assert_eq!((open(&own), Raft::retire(&own)), (Err(StoreError::Locked), Err(StoreError::Locked)));
     drop(running);
 
-    let changes: [fn(&mut crate::Identity); 4] =
+    let changes: [fn(&mut crate::storage::disk::Identity); 4] =
         [|it| it.cluster = 8, |it| it.node = NodeId(2), |it| it.key[0] = 9, |it| it.protocol = "pbft".into()];
     for change in changes {
         let mut other = own.clone();

@@ -15,9 +15,9 @@ use quorumscope_core::storage::DiskImage;
 use quorumscope_core::types::{ClientId, Digest, LogIndex, NodeId, Now, RequestNumber, Term, TimeDelta};
 
 use super::{CLUSTER, append, count, formatted, last};
-use crate::Damage;
-use crate::RepairRejection;
-use crate::repair;
+use crate::storage::disk::Damage;
+use crate::storage::disk::RepairRejection;
+use crate::storage::disk::repair;
 
 type Image = DiskImage<HardState>;
 

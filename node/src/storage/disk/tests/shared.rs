@@ -13,9 +13,10 @@ use super::simulated::{SimDirectory, SimDisk, WriteOutcome};
 use super::world::store;
 use super::{append, content, count, formatted, random_bytes, random_write};
 use crate::storage::disk::directory::BLOCK;
+use crate::storage::disk::{DiskFaults, DiskStore, SharedLog};
 use crate::storage::disk::{NEWEST_FORMAT, OLDEST_FORMAT};
 use crate::storage::router::{Lane, Router};
-use crate::{DiskFaults, DiskStore, SharedLog, Store, StoreError};
+use crate::storage::store::{Store, StoreError};
 
 const GROUPS: usize = 3;
 
@@ -58,7 +59,8 @@ impl Node {
     /// Starts all stores and checks what they recover.
     fn start(&mut self) -> Result<Process, StoreError> {
         let stores = self.dirs[..GROUPS].iter().map(|dir| store(dir, NEWEST_FORMAT)).collect();
-        let (log, opened) = SharedLog::start(store(&self.dirs[SHARED], OLDEST_FORMAT), stores, self.rng.bits())?;
+        let (log, opened) = SharedLog::start(store(&self.dirs[SHARED], OLDEST_FORMAT), stores, self.rng.bits())
+            .map_err(|failed| failed.error)?;
         for (allowed, (_, image)) in self.allowed.iter_mut().zip(&opened) {
             let found = content(image);
             assert!(allowed.iter().any(|(_, image)| *image == found), "a start finds all acknowledged writes");
@@ -263,6 +265,33 @@ fn appends_do_not_bypass_injected_fault() {
     process.stores[0].store.disk().set_faults(DiskFaults { full: true, ..DiskFaults::default() });
     node.append(&mut process, &[0, 1]);
     assert_eq!(process.syncs(), [1, 0, 0, 1]);
+}
+
+#[test]
+fn repair_must_cover_entries_that_are_only_in_shared_log() {
+    let mut node = Node::new(0);
+    let mut process = node.start().unwrap();
+    // Three entries go to the group's own store, and a fourth to the shared log.
+    for is_tight in [true, true, true, false] {
+        node.turn(&mut process, is_tight, |group, image, _| (group == 0).then(|| append(image, vec![1; 100])));
+        process.stores.iter_mut().for_each(|path| path.finish(usize::MAX).unwrap());
+    }
+    assert_eq!(process.syncs(), [3, 0, 0, 1]);
+    drop(process);
+    let machine = node.dirs[0].get().machine.clone();
+    node.dirs[0] = SimDirectory::new(machine.flip("log-0000000001", 8 * (3 * BLOCK as u64 + 20)), 0);
+    assert!(matches!(node.start().err(), Some(StoreError::Damaged(_))));
+
+    let peer = DiskImage { format: formatted::<HardState>(3).format, ..node.allowed[0].back().unwrap().1.clone() };
+    let mut behind = peer.clone();
+    behind.log.pop();
+    let repair = |image| {
+        SharedLog::repair_store(store(&node.dirs[SHARED], OLDEST_FORMAT), store(&node.dirs[0], NEWEST_FORMAT), image)
+    };
+    assert!(matches!(repair(behind), Err(StoreError::RepairRejected(_))));
+    repair(peer).unwrap();
+    node.allowed[0] = node.allowed[0].pop_back().into_iter().collect();
+    node.start().unwrap();
 }
 
 #[test]

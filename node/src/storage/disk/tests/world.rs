@@ -10,8 +10,9 @@ use quorumscope_core::storage::{DiskImage, Write};
 
 use super::simulated::{SimDirectory, SimDisk, WriteOutcome};
 use super::{Generate, append, content, nothing, random_batch, settings};
+use crate::storage::disk::{Disk, DiskSettings, DiskStore};
 use crate::storage::disk::{NEWEST_FORMAT, OLDEST_FORMAT};
-use crate::{Disk, DiskSettings, DiskStore, Store, StoreError};
+use crate::storage::store::{Store, StoreError};
 
 /// The valid results of a restart.
 #[derive(Clone)]

@@ -7,6 +7,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
+use std::ops::Range;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -20,7 +21,7 @@ use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
 use tokio::task::LocalSet;
 
-/// The size of each value.
+/// The default size of each value.
 pub const VALUE_BYTES: usize = 256;
 /// The first key. Its nine bytes need no padding in base64.
 const KEY: &str = "key000000";
@@ -78,7 +79,8 @@ pub struct Outcome {
 /// Connected clients.
 pub struct Load {
     clients: Vec<Client>,
-    keys: u64,
+    /// The numbers of the keys that the clients use.
+    keys: Range<u64>,
     /// The number of requests issued so far, which selects the next key.
     issued: u64,
     runtime: Runtime,
@@ -101,14 +103,20 @@ enum Link {
 }
 
 impl Load {
+    /// Connects `count` clients that use the first `keys` keys.
     pub fn connect(target: &Target, operation: Operation, count: usize, keys: u64) -> Self {
+        Self::with_values(target, operation, count, 0..keys, VALUE_BYTES)
+    }
+
+    /// Like `connect`, with a range of keys, and values of 128 to 16,383 `bytes`.
+    pub fn with_values(target: &Target, operation: Operation, count: usize, keys: Range<u64>, bytes: usize) -> Self {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime starts");
-        let request = request(target, operation);
+        let request = request(target, operation, bytes);
         let key_in_base64 = matches!(target.api, Api::Gateway);
         let key = if key_in_base64 { BASE64_STANDARD.encode(KEY) } else { KEY.into() };
         let key_at = request.windows(key.len()).position(|part| part == key.as_bytes()).expect("the key is present");
-        let answer_bytes = if operation == Operation::Read { VALUE_BYTES } else { 1 };
-        let leaders = leaders(target, keys);
+        let answer_bytes = if operation == Operation::Read { bytes } else { 1 };
+        let leaders = leaders(target, keys.end);
         let client = |(link, (_, own_keys)): (Link, (u16, Rc<[u64]>))| Client {
             link,
             request: request.clone(),
@@ -125,7 +133,8 @@ impl Load {
 
     /// Runs all clients up to `limit` and waits for the outstanding responses.
     pub fn run(&mut self, limit: Limit) -> Outcome {
-        let (start, first, keys) = (Instant::now(), self.issued, self.keys);
+        let (start, first) = (Instant::now(), self.issued);
+        let (first_key, keys) = (self.keys.start, self.keys.end - self.keys.start);
         let (issued, outcome) = (Rc::new(Cell::new(first)), Rc::new(RefCell::new(Outcome::default())));
         let tasks = LocalSet::new();
         let spawn = |mut client: Client| {
@@ -135,7 +144,7 @@ impl Load {
                     Limit::Time(length) => start.elapsed() < length,
                     Limit::Successes(count) => issued.get() - first < count,
                 } {
-                    client.set_key(issued.replace(issued.get() + 1) % keys * STRIDE % keys);
+                    client.set_key(first_key + issued.replace(issued.get() + 1) % keys * STRIDE % keys);
                     if !client.retry(&outcome).await {
                         break;
                     }
@@ -265,8 +274,8 @@ async fn links(target: &Target, ports: &[u16], operation: Operation, count: usiz
 }
 
 /// The request for the first key.
-fn request(target: &Target, operation: Operation) -> Vec<u8> {
-    let (value, write) = ("v".repeat(VALUE_BYTES), operation == Operation::Write);
+fn request(target: &Target, operation: Operation, value_bytes: usize) -> Vec<u8> {
+    let (value, write) = ("v".repeat(value_bytes), operation == Operation::Write);
     let text = |line: &str, headers: &str, body: &str| message(target.port, line, headers, body).into_bytes();
     match &target.api {
         Api::Rest(token) => {
@@ -286,7 +295,7 @@ fn request(target: &Target, operation: Operation) -> Vec<u8> {
             // Protocol buffers: field 1 is the key. Field 2 is the value, with its length as a varint of two bytes.
             let mut fields = [&[0x0a, KEY.len() as u8], KEY.as_bytes()].concat();
             if write {
-                fields.extend([0x12, 0x80 | (VALUE_BYTES & 0x7f) as u8, (VALUE_BYTES >> 7) as u8]);
+                fields.extend([0x12, 0x80 | (value_bytes & 0x7f) as u8, (value_bytes >> 7) as u8]);
                 fields.extend(value.bytes());
             }
             [&[0][..], &(fields.len() as u32).to_be_bytes(), &fields].concat()

@@ -7,6 +7,7 @@
 mod load;
 mod report;
 mod snapshots;
+mod state;
 mod system;
 
 use std::fs::File;
@@ -36,6 +37,7 @@ enum Measure {
     Memory,
     Restart,
     Snapshots,
+    State,
 }
 
 /// Measures native nodes beside etcd and prints Markdown tables. Progress goes to standard error.
@@ -65,6 +67,18 @@ struct Options {
     /// Number of writes before memory is measured
     #[arg(long, default_value_t = 10_000_000, value_parser = clap::value_parser!(u64).range(1..))]
     memory_writes: u64,
+    /// For `--measure state`: the sizes of the state, in MB
+    #[arg(long, value_delimiter = ',', default_value = "1,10,100,500", value_parser = clap::value_parser!(u64).range(1..=900))]
+    state_mb: Vec<u64>,
+    /// For `--measure state`: the protocols
+    #[arg(long, value_delimiter = ',', default_value = "raft,pbft,hotstuff", value_parser = ["raft", "paxos", "pbft", "hotstuff", "hybrid"])]
+    protocols: Vec<String>,
+    /// For `--measure state`: another `quorumscope` program to compare with
+    #[arg(long)]
+    baseline: Option<PathBuf>,
+    /// For `--measure state`: write a plot to this SVG file
+    #[arg(long)]
+    picture: Option<PathBuf>,
     /// Directory for the data and the etcd binaries; must be on the disk to measure
     #[arg(long, alias = "folder", default_value_os_t = default_dir())]
     dir: PathBuf,
@@ -104,6 +118,12 @@ fn main() -> std::process::ExitCode {
     }
     if options.measure.contains(&Measure::Snapshots) {
         snapshots::measure(&options);
+    }
+    if options.measure.contains(&Measure::State)
+        && let Err(error) = state::measure(&options)
+    {
+        eprintln!("error: cannot write the picture: {error}");
+        return std::process::ExitCode::FAILURE;
     }
     std::process::ExitCode::SUCCESS
 }

@@ -13,12 +13,11 @@
 //! `messages` counts the messages and bytes between replicas for one normal-case decision and compares them with the
 //! formulas. `overhead` compares the hybrid, with no attacker, against plain Raft and the other protocols.
 //!
-//! Read next: `cluster` for the measured loop, then `count`, `overhead` and `plot`.
+//! Read next: `cluster` for the measured loop, then `count` and `overhead`.
 
 mod cluster;
 mod count;
 mod overhead;
-mod plot;
 
 use std::path::PathBuf;
 
@@ -26,7 +25,8 @@ use anyhow::Context as _;
 use clap::{Parser, Subcommand};
 use cluster::{BenchProtocol, Cluster, Setup};
 use count::{KINDS, Totals, cpu_nanos};
-use quorumscope_core::protocols::{hotstuff::HotStuff, hybrid::Hybrid, pbft::Pbft};
+use quorumscope_bench::plot::{self, Panel, Series};
+use quorumscope_bench::plot::{self, Panel, Series};
 use quorumscope_core::replica::epoch::Epochs;
 use quorumscope_lab::keys::Scheme;
 
@@ -191,8 +191,24 @@ fn messages(picture: Option<PathBuf>) -> anyhow::Result<()> {
         );
     }
     if let Some(path) = picture {
-        let text = plot::draw(&[("PBFT", &pbft), ("HotStuff", &hotstuff)]);
+        let text = plot_costs(&pbft, &hotstuff);
         std::fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
     }
     Ok(())
+}
+
+/// Plots messages and bytes over the number of replicas. Dots are measurements. The lines for messages are formulas.
+fn plot_costs(pbft: &[Cost], hotstuff: &[Cost]) -> String {
+    let panel =
+        |title: &str, decades: std::ops::RangeInclusive<i32>, read: fn(&Cost) -> (u64, u64)| {
+            let point = |cost: &Cost| (cost.nodes as f64, read(cost).0 as f64, read(cost).1 as f64);
+            let series = [("PBFT", -8.0, pbft), ("HotStuff", 22.0, hotstuff)].map(|(name, label_offset, costs)| {
+                Series { name: name.into(), label_offset, points: costs.iter().map(point).collect() }
+            });
+            let y_ticks = decades.map(|decade| 10_f64.powi(decade)).collect();
+            Panel { title: title.into(), x_label: "replicas", y_ticks, series: series.into() }
+        };
+    let messages = panel("messages for one decision (lines: formulas)", 0..=5, |cost| (cost.messages, cost.formula));
+    let bytes = panel("bytes for one decision", 3..=7, |cost| (cost.bytes, cost.bytes));
+    plot::draw("Messages and bytes for one decision over the number of replicas", &[messages, bytes])
 }

@@ -164,7 +164,13 @@ pub(super) fn flipped_bit(kind: &'static str) -> CellResult {
     trial.cluster.kill(&[victim]);
     assert!(flip(&trial.data(victim), trial.stored[&0].as_bytes()), "the log holds the first value");
     trial.cluster.start(victim);
-    let operator = if kind == "raft" {
+    // A peer can repair a Raft group's own store, but not the shared log of a node with several groups.
+    let is_repairing = eventually("the node notices the damage", || {
+        let log = trial.cluster.log(victim);
+        log.contains("`config add-node`").then(|| log.contains("waiting for a peer that can repair it"))
+    });
+    assert!(is_repairing || kind != "raft");
+    let operator = if is_repairing {
         let (_, line) = trial.logged(&[victim], "repaired");
         trial.cluster.await_applied(victim, 0);
         format!("the node logs \"{line}\" and becomes ready")
@@ -175,7 +181,7 @@ pub(super) fn flipped_bit(kind: &'static str) -> CellResult {
         // Under shards and agents, the later values may all be in the shared log.
         let names_it = error.contains("damaged") || error.contains("the log ends at frame");
         assert!(code != 0 && names_it && error.contains("`config add-node`"), "{error}");
-        assert!(!error.contains("from a peer"), "only a plain Raft node can repair: {error}");
+        assert!(!error.contains("from a peer"), "no peer can repair this store: {error}");
         format!("the node names the damage, exits with {code}, and advises {}", advised.join(", "))
     };
     trial.write(5);

@@ -12,12 +12,14 @@ use quorumscope_lab::view::{MessageView, NodeView, View};
 use super::cell::{self, Stage};
 use super::sheet::{self, Sheet};
 use super::snapshot;
+use crate::draw::text_fit::{first_fit, label};
+use crate::draw::wording;
 use crate::scene::geometry::Point;
 use crate::scene::layout::Size;
 use crate::scene::motion::{Micros, Pace};
 use crate::scene::table::Row;
 use crate::shape::colour::{BACKGROUND, SOFT};
-use crate::shape::{Layer, Motion, Shape, fill};
+use crate::shape::{Layer, Motion, Shape, fill, font};
 
 /// The simulated time in which entries fold into a snapshot. A faster disk ends the fold early.
 const FOLD: Micros = 20_000.0;
@@ -117,7 +119,10 @@ fn chunk(sheet: &Sheet, [sender, receiver]: [(usize, &Row); 2], range: ChunkRang
     if range.bytes >= range.total {
         shapes.extend(snapshot::block(sheet, (origin, size), receiver.1.arriving?.transfer.index));
     } else {
+        let font = font(BACKGROUND, sheet.font_size().min(14.0));
+        let text = first_fit(wording::CHUNK.map(String::from), font, size.0 - 6.0);
         shapes.push(Shape::rect(origin, size, round, fill(SOFT)));
+        shapes.push(label(Point::new(size.0 / 2.0, size.1 / 2.0), text, font));
     }
     let from = source.0.moved(source.1.0 * start, 0.0);
     Some(sprite(shapes, from.towards(target.moved(width * start, 0.0), share), "chunk"))

@@ -1,0 +1,113 @@
+//! Tests of the key-value store.
+
+use super::*;
+
+fn apply(store: &mut KeyValue, operation: &Operation) -> CommandResult {
+    CommandResult::decode(&store.apply(LogIndex(1), WallTime(0), &operation.encode())).expect("an answer")
+}
+
+#[test]
+fn set_and_delete_return_previous_value() {
+    let mut store = KeyValue::default();
+    let set = |value: &str| Operation::Set { key: "x".into(), value: value.into() };
+    assert_eq!(apply(&mut store, &set("1")), CommandResult::Value(None));
+    assert_eq!(apply(&mut store, &set("2")), CommandResult::Value(Some("1".into())));
+    assert_eq!(apply(&mut store, &Operation::Get { key: "x".into() }), CommandResult::Value(Some("2".into())));
+    assert_eq!(apply(&mut store, &Operation::Delete { key: "x".into() }), CommandResult::Value(Some("2".into())));
+    assert_eq!(store.get("x"), None);
+}
+
+fn set_for(value: &str, ttl: u64) -> Bytes {
+    Operation::SetFor { key: "x".into(), value: value.into(), ttl: TimeDelta(ttl) }.encode()
+}
+
+#[test]
+fn key_expires_at_its_log_time() {
+    let mut store = KeyValue::default();
+    store.apply(LogIndex(1), WallTime(100), &set_for("1", 50));
+    assert_eq!(store.next_expiry(), Some(WallTime(150)));
+    store.advance(WallTime(149));
+    assert_eq!(store.get("x"), Some("1"));
+    let before = store.digest();
+    store.advance(WallTime(150));
+    assert_eq!((store.get("x"), store.next_expiry()), (None, None));
+    assert_ne!(store.digest(), before, "expiry is part of the state");
+}
+
+#[test]
+fn expiry_precedes_command() {
+    let mut store = KeyValue::default();
+    store.apply(LogIndex(1), WallTime(100), &set_for("1", 50));
+    let get = Operation::Get { key: "x".into() }.encode();
+    assert_eq!(CommandResult::decode(&store.apply(LogIndex(2), WallTime(150), &get)), Some(CommandResult::Value(None)));
+}
+
+#[test]
+fn set_replaces_previous_ttl() {
+    let mut store = KeyValue::default();
+    store.apply(LogIndex(1), WallTime(100), &set_for("1", 50));
+    store.apply(LogIndex(2), WallTime(120), &Operation::Set { key: "x".into(), value: "2".into() }.encode());
+    store.advance(WallTime(9_999));
+    assert_eq!(store.get("x"), Some("2"));
+    store.apply(LogIndex(3), WallTime(10_000), &set_for("3", 0));
+    assert_eq!(store.get("x"), None);
+}
+
+#[test]
+fn query_serves_get_and_rejects_ttl_write() {
+    let mut store = KeyValue::default();
+    store.apply(LogIndex(1), WallTime(100), &set_for("1", 50));
+    let get = Operation::Get { key: "x".into() }.encode();
+    assert_eq!(CommandResult::decode(&store.query(&get)), Some(CommandResult::Value(Some("1".into()))));
+    assert_eq!(CommandResult::decode(&store.query(&set_for("2", 9))), Some(CommandResult::Malformed));
+}
+
+#[test]
+fn snapshot_round_trips_and_is_canonical() {
+    let (mut forth, mut back) = (KeyValue::without_history(), KeyValue::without_history());
+    let set = |key: u32| Operation::Set { key: format!("k{key}"), value: format!("v{key}") };
+    (0..50).for_each(|key| drop(apply(&mut forth, &set(key))));
+    (0..50).rev().for_each(|key| drop(apply(&mut back, &set(key))));
+    assert_eq!(forth.snapshot(), back.snapshot());
+    let mut restored = KeyValue::default();
+    assert_eq!(restored.restore(&forth.snapshot()), Ok(()));
+    assert_eq!((restored.digest(), &restored), (forth.digest(), &forth));
+}
+
+#[test]
+fn restore_rejects_invalid_snapshot() {
+    let mut store = KeyValue::default();
+    apply(&mut store, &Operation::Set { key: "x".into(), value: "1".into() });
+    let before = store.clone();
+    assert_eq!(store.restore(&[9, 9, 9]), Err(InvalidSnapshot));
+    let stored = || StoredValue { value: "1".into(), expires: None, revision: 2 };
+    for keys in [["y", "x"], ["x", "x"]] {
+        let entries = keys.map(|key| (key, stored())).to_vec();
+        let bytes = postcard::to_allocvec(&(entries, 0_u64, None::<SavedHistory>)).unwrap();
+        assert_eq!(store.restore(&bytes), Err(InvalidSnapshot), "keys must be in ascending order");
+    }
+    assert_eq!(store, before);
+}
+
+#[test]
+fn query_reads_value_without_mutation() {
+    let mut store = KeyValue::default();
+    let set = Operation::Set { key: "x".into(), value: "1".into() };
+    apply(&mut store, &set);
+    let before = store.clone();
+    let read = |query: &Operation| CommandResult::decode(&before.query(&query.encode())).expect("an answer");
+    assert_eq!(read(&Operation::Get { key: "x".into() }), CommandResult::Value(Some("1".into())));
+    assert_eq!(read(&set), CommandResult::Malformed);
+    assert_eq!(before, store);
+}
+
+#[test]
+fn malformed_command_leaves_state_unchanged() {
+    let mut store = KeyValue::default();
+    let before = store.digest();
+    assert_eq!(
+        CommandResult::decode(&store.apply(LogIndex(1), WallTime(0), &[9, 9, 9])),
+        Some(CommandResult::Malformed)
+    );
+    assert_eq!(store.digest(), before);
+}

@@ -1,0 +1,91 @@
+//! Replacement of a slow primary (the rule `pbft.replace-slow-primary`, which extends the paper).
+//!
+//! A backup that finds the primary persistently slow broadcasts a *complaint*, and goes on voting. A replica that has
+//! f+1 complaints adds its own, because one of them is honest. A replica that has a quorum starts the view change.
+//!
+//! Leaving the view at f+1 complaints would be enough to stop f Byzantine replicas from forcing a view change. But they
+//! could complain to one replica only, which would then leave alone. A quorum includes f+1 honest complaints, which
+//! reach all replicas, so all leave together.
+
+use super::event::{Event, IgnoreReason, ViewChangeReason};
+use super::message::Message;
+use super::{Effects, Pbft};
+use crate::replica::Probe;
+use crate::rules::{Rule, Rules};
+use crate::types::{NodeId, Now, Term};
+
+impl<R: Rules> Pbft<R> {
+    /// On a backup, probes the primary, and complains if it is persistently slow.
+    pub(super) fn monitor_primary(&mut self, now: Now, out: &mut Effects) {
+        let Some(primary) = self.primary().filter(|primary| *primary != self.kernel.id) else { return };
+        if self.changing || self.is_over() || !self.on(Rule::PbftReplaceSlowPrimary) {
+            return;
+        }
+        if self.kernel.pool.is_empty() {
+            self.monitor.on_idle();
+        }
+        let (timeout, period) = (self.config.settings.request_timeout.0, self.timers.timeout.after(0));
+        if let Some(delay) = self.monitor.evaluate(now, primary, &self.quorum, timeout, period) {
+            if !self.has_complained() {
+                out.note(|| Event::Complained { view: self.view, primary, delay }.into());
+            }
+            self.count_complaint(now, self.kernel.id, out);
+            self.resend_complaint(out);
+        }
+        match self.monitor.probe_if_due(now) {
+            Some((probe, true)) => self.broadcast(&Message::Probe(probe), None, out),
+            Some((probe, false)) => out.send(primary, Message::Probe(probe), None),
+            None => {}
+        }
+    }
+
+    pub(super) fn on_probe(&mut self, now: Now, from: NodeId, probe: Probe, out: &mut Effects) {
+        let replica = (&mut self.kernel, &self.quorum, self.config.settings.request_timeout.0);
+        self.monitor.prober.on_probe(now, (from, probe), replica, Message::Probe, out);
+    }
+
+    pub(super) fn on_complaint(&mut self, now: Now, from: NodeId, view: Term, out: &mut Effects) {
+        if view != self.view || self.changing || !self.on(Rule::PbftReplaceSlowPrimary) {
+            return self.ignore(from, IgnoreReason::NotNeeded, out);
+        }
+        self.count_complaint(now, from, out);
+    }
+
+    fn has_complained(&self) -> bool {
+        self.complaints.contains(&self.kernel.id)
+    }
+
+    /// Broadcasts this replica's complaint about the current view, if it has one.
+    pub(super) fn resend_complaint(&self, out: &mut Effects) {
+        if self.has_complained() {
+            self.broadcast(&Message::Complaint(self.view), None, out);
+        }
+    }
+
+    fn count_complaint(&mut self, now: Now, by: NodeId, out: &mut Effects) {
+        if !self.complaints.contains(&by) {
+            self.complaints.push(by);
+        }
+        if !self.has_complained() && self.complainers() >= self.quorum.one_honest() {
+            self.complaints.push(self.kernel.id);
+            self.resend_complaint(out);
+        }
+        let complaints = self.complainers();
+        if complaints >= self.quorum.needed() {
+            self.begin_view_change(now, self.view.next(), ViewChangeReason::PrimarySlow { complaints }, out);
+        }
+    }
+
+    /// The number of replicas that have complained about the current view or have left it.
+    fn complainers(&self) -> u32 {
+        let left = self.view_changes.iter().filter(|change| change.view > self.view).map(|change| change.replica);
+        let left = left.filter(|replica| !self.complaints.contains(replica));
+        self.quorum.distinct(self.complaints.iter().copied().chain(left))
+    }
+
+    /// Discards the complaints and measurements of the previous view.
+    pub(super) fn forget_primary(&mut self) {
+        self.complaints.clear();
+        self.monitor.on_view_change();
+    }
+}

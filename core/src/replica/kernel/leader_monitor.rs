@@ -1,0 +1,126 @@
+//! Detection of a persistently slow leader, for PBFT and the hybrid's two-round protocol.
+//!
+//! While proposals arrive, a backup [probes](crate::replica::probe) the leader, at most once per request timeout. If
+//! the leader's delay is not negligible, the backup probes all peers to compare. The delay is the leader's round trip
+//! or, if longer, the mean time for which the backup had a forwarded request and no proposal to work on. The second
+//! measure exposes a Byzantine leader that replies to probes quickly and holds back requests.
+//!
+//! A leader can also be slow because the load saturates its links, and then its successor is no better. So after f slow
+//! leaders in a row, a backup objects only to one that is twice as slow as the last.
+//!
+//! Limitation: a backup cannot time a request that only the leader has received. A Byzantine leader can hold such a
+//! request until its client retries at all replicas.
+
+use super::prober::{ProbeRound, Prober, negligible};
+use crate::quorum::ByzantineQuorum;
+use crate::replica::Probe;
+use crate::types::{MonoTime, NodeId, Now, TimeDelta};
+
+/// The number of proposals between probes of a healthy leader. Bounds the overhead under light load.
+const PROPOSALS_PER_PROBE: u32 = 8;
+
+/// A leader is persistently slow after this many consecutive slow rounds.
+const SLOW_ROUNDS: u32 = 4;
+
+/// After this many consecutive healthy rounds, earlier slow leaders are forgotten.
+const HEALTHY_ROUNDS: u32 = 8;
+
+/// A backup's measurements of its leader.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct LeaderMonitor {
+    pub(crate) prober: Prober,
+    /// The proposals accepted since the last probe.
+    proposals: u32,
+    /// When the backup forwarded a request while it had no proposal to work on.
+    waiting_since: Option<MonoTime>,
+    /// The sum, in microseconds, and the number of the waits that have ended since the last round.
+    waited_us: u64,
+    waits: u64,
+    /// Consecutive rounds in which the leader was slow. All peers are probed while this is positive.
+    slow_rounds: u32,
+    healthy_rounds: u32,
+    /// The leader's delay in the last round, if that was slow compared with the other peers.
+    delay: Option<TimeDelta>,
+    /// The number of consecutive earlier leaders that were slow, and the delay of the last one.
+    slow_leaders: u32,
+    tolerated: TimeDelta,
+}
+
+impl LeaderMonitor {
+    /// Records that the backup forwarded a new request while no batch was in progress.
+    pub(crate) fn on_forwarded(&mut self, now: Now) {
+        self.waiting_since.get_or_insert(now.mono);
+    }
+
+    /// Records that the backup has no pending request, so that it waits for no proposal.
+    pub(crate) fn on_idle(&mut self) {
+        self.waiting_since = None;
+    }
+
+    /// Records that the backup accepted a new proposal.
+    pub(crate) fn on_proposal(&mut self, now: Now) {
+        self.proposals = self.proposals.saturating_add(1);
+        if let Some(since) = self.waiting_since.take() {
+            self.waited_us = self.waited_us.saturating_add((now.mono - since).0);
+            self.waits += 1;
+        }
+    }
+
+    /// Discards the measurements of the previous leader.
+    pub(crate) fn on_view_change(&mut self) {
+        if let Some(delay) = self.delay {
+            self.slow_leaders = self.slow_leaders.saturating_add(1);
+            self.tolerated = TimeDelta(delay.0.saturating_mul(2));
+        }
+        self.prober.cancel();
+        let prober = std::mem::take(&mut self.prober);
+        *self = Self { prober, slow_leaders: self.slow_leaders, tolerated: self.tolerated, ..Self::default() };
+    }
+
+    /// Evaluates the round once it has lasted for `period`. Returns the leader's delay if the leader should be
+    /// replaced. `timeout` is the initial request timeout.
+    pub(crate) fn evaluate(
+        &mut self,
+        now: Now,
+        leader: NodeId,
+        quorum: &ByzantineQuorum,
+        timeout: TimeDelta,
+        period: TimeDelta,
+    ) -> Option<TimeDelta> {
+        let round = self.prober.finish(now, period)?;
+        let delay = self.take_delay(&round, leader, now);
+        if self.slow_rounds == 0 && delay > negligible(timeout) {
+            // Only the leader was probed, so there is nothing to compare with yet.
+            self.slow_rounds = 1;
+            return None;
+        }
+        self.delay = round.is_slow(delay, timeout).then_some(delay);
+        if self.delay.is_none() {
+            self.slow_rounds = 0;
+            self.healthy_rounds = self.healthy_rounds.saturating_add(1);
+            if self.healthy_rounds >= HEALTHY_ROUNDS {
+                self.slow_leaders = 0;
+            }
+            return None;
+        }
+        self.healthy_rounds = 0;
+        self.slow_rounds = self.slow_rounds.saturating_add(1);
+        let may_improve = self.slow_leaders < quorum.max_faulty() || delay > self.tolerated;
+        (self.slow_rounds >= SLOW_ROUNDS && may_improve).then_some(delay)
+    }
+
+    fn take_delay(&mut self, round: &ProbeRound, leader: NodeId, now: Now) -> TimeDelta {
+        let mean_wait = std::mem::take(&mut self.waited_us) / std::mem::take(&mut self.waits).max(1);
+        round.round_trip(leader, now).max(TimeDelta(mean_wait))
+    }
+
+    /// Starts a round if one is due. Returns the request, and whether it goes to all peers or only to the leader.
+    pub(crate) fn probe_if_due(&mut self, now: Now) -> Option<(Probe, bool)> {
+        let to_all = self.slow_rounds > 0;
+        if !self.prober.is_idle() || self.proposals < if to_all { 1 } else { PROPOSALS_PER_PROBE } {
+            return None;
+        }
+        self.proposals = 0;
+        Some((self.prober.start(now), to_all))
+    }
+}

@@ -1,0 +1,61 @@
+//! The tree of a flat state: one that a state machine provides only as a byte string.
+//!
+//! The bytes are cut into chunks at positions that depend on the content (content-defined chunking). An insertion then
+//! changes only the chunks around it, so a state transfer can keep the others. Each chunk is an item under its hash.
+//! The item with the empty key lists the hashes in order.
+
+use bytes::Bytes;
+
+use super::{StateTree, TreeItem};
+use crate::crypto::Hash256;
+
+/// The key of the list of chunks.
+const LIST_KEY: &[u8] = b"";
+
+/// The minimum keeps the list of a 2 GiB state within 4 MiB, so that it fits in one message.
+const MIN_CHUNK_BYTES: usize = 16 << 10;
+const MAX_CHUNK_BYTES: usize = 256 << 10;
+
+/// A chunk ends where the rolling hash has this many leading zeros, on average 32 KiB after the minimum.
+const BOUNDARY_BITS: u32 = 15;
+
+impl StateTree {
+    /// Builds the tree of a flat state, in time proportional to its size. The tree shares `bytes`.
+    #[must_use]
+    pub fn of_flat(bytes: &Bytes) -> Self {
+        let (mut tree, mut list, mut rest) = (Self::default(), Vec::new(), bytes.clone());
+        while !rest.is_empty() {
+            let chunk = rest.split_to(chunk_length(&rest));
+            let key = Hash256::of(&chunk).0;
+            list.extend_from_slice(&key);
+            tree.insert(TreeItem::new(&key, &[], chunk));
+        }
+        tree.insert(TreeItem::new(LIST_KEY, &[], list.into()));
+        tree
+    }
+
+    /// Whether this is the tree of a [flat](Self::of_flat) state.
+    #[must_use]
+    pub fn is_flat(&self) -> bool {
+        self.get(LIST_KEY).is_some()
+    }
+
+    pub(super) fn write_flat(&self, out: &mut dyn FnMut(&[u8])) {
+        let Some(list) = self.get(LIST_KEY) else { return };
+        for chunk in list.value().chunks(size_of::<Hash256>()).filter_map(|key| self.get(key)) {
+            out(chunk.value());
+        }
+    }
+}
+
+/// The length of the first chunk of `bytes`. The shift makes the hash depend on the last 64 bytes only.
+fn chunk_length(bytes: &[u8]) -> usize {
+    let limit = bytes.len().min(MAX_CHUNK_BYTES);
+    let mut hash = 0u64;
+    let is_boundary = |byte: &u8| {
+        hash = (hash << 1).wrapping_add((u64::from(*byte) + 1).wrapping_mul(0x9E37_79B9_7F4A_7C15));
+        hash.leading_zeros() >= BOUNDARY_BITS
+    };
+    let candidates = bytes.get(MIN_CHUNK_BYTES..limit).unwrap_or_default();
+    candidates.iter().position(is_boundary).map_or(limit, |position| MIN_CHUNK_BYTES + position + 1)
+}

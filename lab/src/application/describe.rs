@@ -1,0 +1,95 @@
+//! Formats an application's commands, outputs and differences for messages and traces.
+
+use core::fmt::Debug;
+
+use quorumscope_core::machine::StateMachine;
+use quorumscope_core::machine::user::{decode_command, decode_output};
+use quorumscope_core::types::WallTime;
+
+use super::observation::{Difference, Fault, Input};
+
+/// The maximum length of a label in characters. Labels travel in every message, so they determine a trace's size.
+const MAX_LABEL_CHARS: usize = 120;
+
+/// The length of the command history's hash, which precedes the application's bytes in a `UserMachine`'s snapshot.
+const HISTORY_BYTES: usize = 8;
+
+/// The number of bytes shown of each of two different snapshots.
+const EXCERPT_BYTES: usize = 12;
+
+/// The `Debug` text of a value, shortened for a trace.
+pub(super) fn label(value: &impl Debug) -> String {
+    shorten(format!("{value:?}"))
+}
+
+pub(super) fn shorten(text: String) -> String {
+    match text.char_indices().nth(MAX_LABEL_CHARS) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text,
+    }
+}
+
+/// The `Debug` text of an encoded output.
+pub(super) fn output<S: StateMachine<Output: Debug>>(result: &[u8]) -> String {
+    match decode_output::<S>(result) {
+        Some(Ok(output)) => format!("{output:?}"),
+        Some(Err(_)) | None => "an undecodable output".into(),
+    }
+}
+
+/// The moment after a step, as the start of a sentence.
+pub(super) fn moment<S: StateMachine<Command: Debug>>(input: &Input) -> String {
+    match input {
+        Input::Start => "In the initial state".into(),
+        Input::Command { index, command, .. } => match decode_command::<S>(command) {
+            Ok(command) => format!("At entry {index}, {command:?}"),
+            Err(_) => format!("At entry {index}"),
+        },
+        Input::Expiry(log_time) => format!("At the expiry at log time {} µs", log_time.0),
+    }
+}
+
+/// States how `subject` differs from an instance that applied all commands and was never restored.
+pub(super) fn difference<S: StateMachine<Output: Debug>>(subject: &str, difference: &Difference) -> String {
+    match difference {
+        Difference::Fault(Fault::Fatal(reason)) => format!("{subject} failed, but another replica did not: {reason}"),
+        Difference::Fault(Fault::Invariant(reason)) => {
+            format!("{subject} violates an invariant that holds on another replica: {reason}")
+        }
+        Difference::Output { expected, actual } => {
+            format!(
+                "{subject} returned {}, but another replica returned {}",
+                output::<S>(actual),
+                output::<S>(expected)
+            )
+        }
+        Difference::State { expected, actual } => {
+            format!("{subject} has a different state than another replica ({})", snapshots(actual, expected))
+        }
+        Difference::Order => {
+            format!("{subject} has a different state than another replica (the same bytes in another order)")
+        }
+        Difference::Expiry { expected, actual } => {
+            let (actual, expected) = (expiry(*actual), expiry(*expected));
+            format!("{subject} has {actual}, but another replica has {expected}")
+        }
+    }
+}
+
+fn expiry(at: Option<WallTime>) -> String {
+    at.map_or_else(|| "no expiry".into(), |at| format!("its next expiry at {} µs", at.0))
+}
+
+/// Shows where two snapshots first differ.
+fn snapshots(one: &[u8], other: &[u8]) -> String {
+    let [one, other] = [one, other].map(|snapshot| snapshot.get(HISTORY_BYTES..).unwrap_or_default());
+    let offset = one.iter().zip(other).take_while(|(one, other)| one == other).count();
+    let excerpt = |snapshot: &[u8]| format!("{:02x?}", &snapshot[offset..snapshot.len().min(offset + EXCERPT_BYTES)]);
+    format!(
+        "snapshots of {} and {} bytes, which continue at offset {offset} with {} and {}",
+        one.len(),
+        other.len(),
+        excerpt(one),
+        excerpt(other)
+    )
+}

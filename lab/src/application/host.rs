@@ -1,0 +1,55 @@
+//! The laboratory's only access to the real clock and to files. Neither influences a simulated run.
+
+#![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "used only between and after runs")]
+
+use std::fs::File;
+use std::io::{self, ErrorKind, Write as _};
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use super::TestFailure;
+
+/// Slightly more than a second, so that the system clock shows another second even if it runs slow.
+const CLOCK_CHANGE: Duration = Duration::from_millis(1_050);
+
+/// The number of file names to try. Earlier failures and other tests may have taken some.
+const MAX_FILE_NAMES: u32 = 10_000;
+
+/// The moment from which the system clock reads differently, even in whole seconds.
+pub(super) struct ClockChange(Instant);
+
+impl ClockChange {
+    pub(super) fn from_now() -> Self {
+        Self(Instant::now() + CLOCK_CHANGE)
+    }
+
+    /// Sleeps until that moment, unless it has passed.
+    pub(super) fn wait(self) {
+        std::thread::sleep(self.0.saturating_duration_since(Instant::now()));
+    }
+}
+
+/// Writes the failure's trace, if it has one. Returns the lines to append to its message.
+pub(super) fn save_trace(failure: &TestFailure) -> String {
+    let (Some(trace), Some(seed)) = (failure.trace(), failure.seed()) else { return String::new() };
+    match write_new(seed, &trace) {
+        Ok(path) => format!(
+            "\ntrace:  {}\n        Drop the file on the Quorumscope page, or run `quorumscope trace show` on it.",
+            path.display()
+        ),
+        Err(error) => format!("\ntrace:  cannot write to {}: {error}", std::env::temp_dir().display()),
+    }
+}
+
+/// Writes to a new file in the temporary directory. Never overwrites a file, and never follows a link.
+fn write_new(seed: u64, trace: &str) -> io::Result<PathBuf> {
+    for number in 1..=MAX_FILE_NAMES {
+        let path = std::env::temp_dir().join(format!("quorumscope-seed-{seed}-{number}.qs-trace"));
+        match File::create_new(&path) {
+            Ok(mut file) => return file.write_all(trace.as_bytes()).map(|()| path),
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Err(ErrorKind::AlreadyExists.into())
+}

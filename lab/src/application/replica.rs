@@ -1,0 +1,115 @@
+//! A simulated node's state machine: the same `UserMachine` as on a real node, with every step checked.
+//!
+//! Clients receive an output's `Debug` text in the built-in machines' result format, so that a trace is readable
+//! without the application's types.
+
+#![allow(clippy::disallowed_types, reason = "a simulation must be `Sync`; one thread runs it, so no lock is contended")]
+
+use core::fmt::Debug;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+
+use bytes::Bytes;
+use quorumscope_core::machine::any::{AnyMachine, DynMachine, SharedMachine};
+use quorumscope_core::machine::kv::CommandResult;
+use quorumscope_core::machine::{InvalidSnapshot, RawStateMachine as _, StateMachine};
+use quorumscope_core::types::{Digest, LogIndex, WallTime};
+
+use super::checker::{Checker, NodeMachine};
+use super::observation::Input;
+use crate::sim::MachineFactory;
+
+/// The checker of a run, which all its replicas share.
+pub(super) struct SharedChecker<S>(Arc<Mutex<Checker<S>>>);
+
+struct Replica<S> {
+    checker: SharedChecker<S>,
+    state: Mutex<NodeMachine>,
+    /// A copy of the machine's failure that can be borrowed without the lock.
+    failure: OnceLock<String>,
+}
+
+impl<S: StateMachine<Command: Debug, Output: Debug>> SharedChecker<S> {
+    pub(super) fn new(checker: Checker<S>) -> Self {
+        Self(Arc::new(Mutex::new(checker)))
+    }
+
+    pub(super) fn lock(&self) -> MutexGuard<'_, Checker<S>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// A factory of replicas that report to this checker.
+    pub(super) fn factory(&self) -> MachineFactory {
+        let checker = Self(Arc::clone(&self.0));
+        Arc::new(move |node| {
+            let state = checker.lock().start(node);
+            AnyMachine::User(checker.replica(state))
+        })
+    }
+
+    fn replica(&self, state: NodeMachine) -> SharedMachine {
+        let checker = Self(Arc::clone(&self.0));
+        SharedMachine(Arc::new(Replica { checker, state: Mutex::new(state), failure: OnceLock::new() }))
+    }
+}
+
+impl<S: StateMachine<Command: Debug, Output: Debug>> Replica<S> {
+    fn state(&self) -> MutexGuard<'_, NodeMachine> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn step(&self, input: &Input) -> Option<String> {
+        let mut state = self.state();
+        let output_text = self.checker.lock().step(&mut state, input);
+        if let Some(failure) = state.machine.failure() {
+            self.failure.get_or_init(|| failure.into());
+        }
+        output_text
+    }
+}
+
+impl<S: StateMachine<Command: Debug, Output: Debug>> DynMachine for Replica<S> {
+    fn apply(&self, index: LogIndex, log_time: WallTime, command: &[u8]) -> Bytes {
+        let command = Bytes::copy_from_slice(command);
+        CommandResult::Value(self.step(&Input::Command { index, log_time, command })).encode()
+    }
+
+    fn digest(&self) -> Digest {
+        self.state().machine.digest()
+    }
+
+    /// Starts with the number of steps, so that the checker knows which state to expect after a restore.
+    fn snapshot(&self) -> Bytes {
+        let state = self.state();
+        [&(state.steps as u64).to_le_bytes()[..], &state.machine.snapshot()].concat().into()
+    }
+
+    fn restore(&self, bytes: &[u8]) -> Result<(), InvalidSnapshot> {
+        let (steps, snapshot) = bytes.split_first_chunk().ok_or(InvalidSnapshot)?;
+        let mut state = self.state();
+        state.steps = usize::try_from(u64::from_le_bytes(*steps)).map_err(|_| InvalidSnapshot)?;
+        state.was_restored = true;
+        let result = state.machine.restore(snapshot);
+        self.checker.lock().check_restored(&state);
+        result
+    }
+
+    fn freeze(&self) -> SharedMachine {
+        let state = self.state();
+        let machine = state.machine.freeze().expect("a `UserMachine` always has a frozen copy");
+        self.checker.replica(NodeMachine { machine, ..*state })
+    }
+
+    fn failure(&self) -> Option<&str> {
+        self.failure.get().map(String::as_str)
+    }
+
+    fn advance(&self, log_time: WallTime) {
+        if self.next_expiry().is_some_and(|due| due <= log_time) {
+            self.step(&Input::Expiry(log_time));
+        }
+    }
+
+    fn next_expiry(&self) -> Option<WallTime> {
+        self.state().machine.next_expiry()
+    }
+}

@@ -1,0 +1,211 @@
+//! Banks for the tests: correct ones, and ones with a single bug.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, Mutex};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use quorumscope_core::types::{TimeDelta, WallTime};
+use serde::{Deserialize, Serialize};
+
+use crate::{Context, Rng, SnapshotError, Snapshotter, StateMachine};
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Deposit {
+    pub(super) account: u64,
+    pub(super) amount: u64,
+}
+
+pub(super) fn deposit(rng: &mut Rng) -> Deposit {
+    Deposit { account: rng.below(8), amount: 1 + rng.below(100) }
+}
+
+/// A correct bank.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Bank(pub(super) BTreeMap<u64, u64>);
+
+impl Bank {
+    fn add(&mut self, Deposit { account, amount }: Deposit) -> u64 {
+        let balance = self.0.entry(account).or_default();
+        *balance += amount;
+        *balance
+    }
+}
+
+/// Implements `StateMachine` with deposits as commands.
+macro_rules! machine {
+    ($bank:ty, |$this:ident, $deposit:pat_param| $apply:expr) => {
+        impl StateMachine for $bank {
+            type Command = Deposit;
+            type Output = u64;
+
+            fn apply(&mut self, $deposit: Deposit, _: &Context) -> u64 {
+                let $this = self;
+                $apply
+            }
+        }
+    };
+}
+
+machine!(Bank, |bank, deposit| bank.add(deposit));
+
+/// Correct, but its snapshots are not canonical.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct HashBank(HashMap<u64, u64>);
+
+machine!(HashBank, |bank, Deposit { account, amount }| {
+    let balance = bank.0.entry(account).or_default();
+    *balance += amount;
+    *balance
+});
+
+/// Correct if each instance has its own `Arc`, and `FREEZES` is false: its frozen copy shares the `Arc`.
+#[derive(Clone, Default)]
+pub(super) struct LockedBank<const FREEZES: bool>(Arc<Mutex<Bank>>);
+
+impl<const FREEZES: bool> StateMachine for LockedBank<FREEZES> {
+    type Command = Deposit;
+    type Output = u64;
+
+    fn apply(&mut self, deposit: Deposit, _: &Context) -> u64 {
+        self.0.lock().unwrap().add(deposit)
+    }
+
+    fn freeze(&self) -> Option<Self> {
+        FREEZES.then(|| self.clone())
+    }
+}
+
+impl<const FREEZES: bool> Snapshotter for LockedBank<FREEZES> {
+    fn save(&self) -> Result<Vec<u8>, SnapshotError> {
+        self.0.lock().unwrap().save()
+    }
+
+    fn restore(&mut self, snapshot: &[u8]) -> Result<(), SnapshotError> {
+        self.0.lock().unwrap().restore(snapshot)
+    }
+}
+
+/// Holds each deposit for a while. Correct if `IS_SAVED`; otherwise a restored instance forgets to release deposits.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct HoldingBank<const IS_SAVED: bool> {
+    held: Vec<(WallTime, u64)>,
+    released: u64,
+    #[serde(skip)]
+    has_timer: bool,
+}
+
+impl<const IS_SAVED: bool> StateMachine for HoldingBank<IS_SAVED> {
+    type Command = Deposit;
+    type Output = u64;
+
+    fn apply(&mut self, deposit: Deposit, context: &Context) -> u64 {
+        self.held.push((context.time + TimeDelta::from_millis(300), deposit.amount));
+        self.has_timer = true;
+        self.released
+    }
+
+    fn next_expiry(&self) -> Option<WallTime> {
+        self.held.first().map(|(due, _)| *due).filter(|_| IS_SAVED || self.has_timer)
+    }
+
+    fn expire(&mut self, now: WallTime) {
+        self.released += self.held.extract_if(.., |(due, _)| *due <= now).map(|(_, amount)| amount).sum::<u64>();
+    }
+}
+
+impl<const IS_SAVED: bool> HoldingBank<IS_SAVED> {
+    pub(super) fn released(&self) -> u64 {
+        self.released
+    }
+}
+
+/// The system clock in units of this many nanoseconds.
+fn clock(unit_ns: u64) -> u64 {
+    u64::try_from(SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_nanos()).unwrap() / unit_ns
+}
+
+/// Stores the system clock, and never returns it.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct ClockInState<const UNIT_NS: u64>(Bank, Vec<u64>);
+
+pub(super) const SECOND_NS: u64 = 1_000_000_000;
+
+machine!(ClockInState<1>, |bank, deposit| {
+    bank.1.push(clock(1));
+    bank.0.add(deposit)
+});
+
+machine!(ClockInState<SECOND_NS>, |bank, deposit| {
+    bank.1.push(clock(SECOND_NS));
+    bank.0.add(deposit)
+});
+
+/// Returns the system clock, and never stores it.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct ClockInOutput(Bank);
+
+machine!(ClockInOutput, |bank, deposit| bank.0.add(deposit) + clock(1));
+
+/// Pays a bonus on every tenth deposit, but does not save the count. The output does not show the bonus.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct SkippedField {
+    bonus: u64,
+    #[serde(skip)]
+    deposits: u64,
+}
+
+machine!(SkippedField, |bank, deposit| {
+    bank.deposits += 1;
+    bank.bonus += u64::from(bank.deposits.is_multiple_of(10));
+    deposit.amount
+});
+
+/// Returns a receipt number that its snapshot omits.
+#[derive(Default)]
+pub(super) struct OmittedField(Bank, u64);
+
+machine!(OmittedField, |bank, deposit| {
+    bank.0.add(deposit);
+    bank.1 += 1;
+    bank.1
+});
+
+impl Snapshotter for OmittedField {
+    fn save(&self) -> Result<Vec<u8>, SnapshotError> {
+        self.0.save()
+    }
+
+    fn restore(&mut self, snapshot: &[u8]) -> Result<(), SnapshotError> {
+        self.0.restore(snapshot)
+    }
+}
+
+/// Appends a snapshot to its ledger instead of replacing the ledger.
+#[derive(Default)]
+pub(super) struct MergingRestore(Vec<u8>);
+
+machine!(MergingRestore, |bank, deposit| {
+    bank.0.extend(deposit.amount.to_le_bytes());
+    deposit.amount
+});
+
+impl Snapshotter for MergingRestore {
+    fn save(&self) -> Result<Vec<u8>, SnapshotError> {
+        Ok(self.0.clone())
+    }
+
+    fn restore(&mut self, snapshot: &[u8]) -> Result<(), SnapshotError> {
+        self.0.extend(snapshot);
+        Ok(())
+    }
+}
+
+/// Panics once a balance exceeds 300.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Panicking(Bank);
+
+machine!(Panicking, |bank, deposit| {
+    let balance = bank.0.add(deposit);
+    assert!(balance <= 300, "the vault is full");
+    balance
+});

@@ -1,0 +1,88 @@
+//! A failure's trace is readable without the application's types.
+
+use core::panic::AssertUnwindSafe;
+
+use quorumscope_core::entry::Entry;
+use quorumscope_core::record::{Body, Record, Verdict};
+
+use super::banks::{Bank, Panicking};
+use super::{fails, test};
+use crate::trace::state::state_of;
+use crate::trace::timeline::Timeline;
+use crate::trace::view_model::{self, Glyph};
+use crate::trace::{explanation, file};
+use crate::view::{Content, Liveness, OPEN_SESSION, View};
+use crate::{FailureKind, ProtocolName};
+
+/// Loads a trace as the page does: the file's reader, then postcard between its two modules, then a timeline.
+fn load(trace: &str) -> (Vec<Record>, Timeline) {
+    let (summary, records) = file::read(trace).unwrap();
+    assert!(summary.sealed);
+    assert_eq!(summary.header.scenario, None, "a replay would run the key-value store");
+    let records: Vec<Record> = postcard::from_bytes(&postcard::to_allocvec(&records).unwrap()).unwrap();
+    let mut timeline = Timeline::new();
+    timeline.push(records.clone());
+    (records, timeline)
+}
+
+fn last_view(timeline: &mut Timeline) -> View {
+    timeline.view_at(timeline.len()).clone()
+}
+
+#[test]
+fn trace_shows_commands_outputs_and_violation() {
+    for protocol in ProtocolName::ALL {
+        let test = test::<Bank>().protocol(protocol).invariant(|bank| match bank.0.values().sum::<u64>() {
+            0..300 => Ok(()),
+            _ => Err("too rich".into()),
+        });
+        let (records, mut timeline) = load(&fails(&test, FailureKind::Invariant, &[]).trace().unwrap());
+        let view = last_view(&mut timeline);
+        assert_eq!((view.protocol_name(), view.name.as_str()), (protocol, "Bank, seed 0"));
+
+        let [violation] = &view.violations[..] else { panic!("{:?}", view.violations) };
+        assert_eq!(violation.property, "Application invariant");
+        assert!(violation.node.is_some() && violation.detail.ends_with("too rich"), "{violation:?}");
+
+        let entries: Vec<&Entry> = view.nodes.values().flat_map(|node| &node.log).map(|entry| &**entry).collect();
+        let texts: Vec<String> = entries.iter().map(|entry| view_model::entry(entry.borrowed()).text).collect();
+        assert!(texts.iter().any(|text| text.starts_with("Deposit { account: ")), "{texts:?}");
+        assert!(!texts.iter().any(|text| text.contains("not a known operation")), "{texts:?}");
+
+        let operations = view.clients.values().flat_map(|client| &client.operations);
+        let deposits = operations.filter(|operation| operation.operation != OPEN_SESSION);
+        let completions: Vec<_> = deposits.filter_map(|operation| operation.completion.as_ref()).collect();
+        assert!(!completions.is_empty(), "{protocol:?}");
+        for (_, verdict, output) in completions {
+            assert!(*verdict == Verdict::Ok && output.parse::<u64>().is_ok(), "{verdict:?} {output}");
+        }
+        for message in view.messages.values() {
+            if let Content::Response { outcome, .. } = &message.content {
+                let display = view_model::outcome(outcome);
+                assert!(display.glyph != Glyph::Plus || display.text.parse::<u64>().is_ok(), "{display:?}");
+            }
+        }
+
+        // The state is unknown, and must not appear as an empty key-value store.
+        let earlier = |index| entries.iter().find(|entry| entry.index == index).map(|entry| (*entry).clone().into());
+        assert!(view.nodes.keys().all(|node| state_of(&view, *node, earlier).is_none()));
+
+        let last = records.last().unwrap();
+        assert!(matches!(last.body, Body::Violated { .. }));
+        let chain = explanation::chain(last.id, protocol, |id| records.iter().find(|record| record.id == id)).unwrap();
+        assert!(chain.links[0].explanation.sentence.contains("too rich"), "{:?}", chain.links[0].explanation);
+    }
+}
+
+#[test]
+fn check_writes_trace_and_names_it() {
+    let panic = std::panic::catch_unwind(AssertUnwindSafe(|| test::<Panicking>().check())).unwrap_err();
+    let message = panic.downcast_ref::<String>().unwrap();
+    assert!(message.contains("with seed 0") && message.contains("the vault is full"), "{message}");
+
+    let path = message.lines().find_map(|line| line.strip_prefix("trace:")).unwrap().trim();
+    let trace = std::fs::read_to_string(path).unwrap();
+    std::fs::remove_file(path).unwrap();
+    let view = last_view(&mut load(&trace).1);
+    assert!(view.nodes.values().any(|node| node.liveness == Liveness::Broken), "a panic stops the node");
+}

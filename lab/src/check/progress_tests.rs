@@ -1,0 +1,96 @@
+//! Tests of the progress checks, on samples that are 100 ms apart.
+
+use super::*;
+
+const BOUNDS: Bounds = Bounds {
+    quorum: 2,
+    response: TimeDelta::from_secs(2),
+    view_changes: Some(3),
+    latency: Some(TimeDelta::from_millis(200)),
+};
+
+/// The time that a lagging replica has to catch up.
+const ALLOWANCE: TimeDelta = TimeDelta::from_secs(5);
+
+/// Sample `tick` of a cluster of three that commits one operation per sample.
+fn healthy(tick: u64) -> Sample {
+    let replica = |node| ReplicaSample { node: NodeId(node), is_voter: true, applied: LogIndex(tick) };
+    Sample {
+        at: Time(tick * 100_000),
+        committed: LogIndex(tick),
+        view: Term(1),
+        replicas: (1..=3).map(replica).collect(),
+        clients: vec![ClientSample { client: ClientId(1), operations: tick, think: TimeDelta::from_millis(50) }],
+    }
+}
+
+/// The violations in 20 s of healthy samples after `change`.
+fn findings(bounds: Bounds, change: impl Fn(u64, &mut Sample)) -> Vec<Violation> {
+    let sample = |tick| {
+        let mut sample = healthy(tick);
+        change(tick, &mut sample);
+        sample
+    };
+    let mut checks = ProgressChecks::new(bounds, &sample(0));
+    for tick in 0..200 {
+        checks.observe(&sample(tick), &|_| ALLOWANCE);
+    }
+    checks.take_findings()
+}
+
+fn only(found: Vec<Violation>, property: &str) -> Violation {
+    assert_eq!(found.iter().map(|found| found.property.as_str()).collect::<Vec<_>>(), [property]);
+    found[0].clone()
+}
+
+#[test]
+fn replica_may_trail_or_return_in_time() {
+    let trails = |tick: u64, sample: &mut Sample| sample.replicas[2].applied.0 = tick.saturating_sub(LAG_SAMPLES);
+    assert_eq!(findings(BOUNDS, trails), []);
+    assert_eq!(findings(BOUNDS, |tick, sample| sample.replicas[2].applied.0 *= u64::from(tick >= 60)), []);
+}
+
+#[test]
+fn replica_that_installs_only_old_snapshots_fails() {
+    let installs = |tick: u64, sample: &mut Sample| sample.replicas[2].applied.0 = (tick / 20 * 20).saturating_sub(20);
+    let found = only(findings(BOUNDS, installs), REPLICAS_CONVERGE);
+    let detail = "n3 is reachable, but has been behind since 900 ms, and its links allow it to catch up in 5000 ms: it \
+                  went from index 0 to 40, and the cluster has committed 60";
+    assert_eq!((found.node, found.detail.as_str()), (Some(NodeId(3)), detail));
+}
+
+#[test]
+fn starved_client_fails_although_others_commit() {
+    let starved = |tick: u64, sample: &mut Sample| sample.clients[0].operations = tick.min(10);
+    let found = only(findings(Bounds { latency: None, ..BOUNDS }, starved), COMMITS_UNDER_LOAD);
+    assert!(found.detail.contains("c1 has had no response since 1000 ms"), "{}", found.detail);
+    assert!(found.detail.ends_with("went from 10 to 31"), "{}", found.detail);
+}
+
+#[test]
+fn client_may_wait_while_quorum_catches_up() {
+    let stalled = |tick: u64, sample: &mut Sample| {
+        if tick < 55 {
+            sample.clients[0].operations = 0;
+            (sample.replicas[1].applied, sample.replicas[2].applied) = (LogIndex::ZERO, LogIndex::ZERO);
+        }
+    };
+    assert_eq!(findings(BOUNDS, stalled), []);
+}
+
+#[test]
+fn view_changes_are_bounded_within_an_instance() {
+    let changes = |most: u64| move |tick: u64, sample: &mut Sample| sample.view = Term((tick / 10).min(most));
+    assert_eq!(findings(BOUNDS, changes(3)), []);
+    assert_eq!(only(findings(BOUNDS, changes(4)), VIEWS_STABILIZE).at, Time(4_000_000));
+    assert_eq!(findings(Bounds { view_changes: None, ..BOUNDS }, changes(20)), []);
+    assert_eq!(findings(BOUNDS, |tick, sample| sample.view = Term(tick % 40 / 10).in_instance(tick / 40)), []);
+}
+
+#[test]
+fn mean_latency_is_bounded_after_settling() {
+    let one_in = |ticks: u64| move |tick: u64, sample: &mut Sample| sample.clients[0].operations = tick / ticks;
+    assert_eq!(findings(BOUNDS, one_in(2)), []);
+    assert!(only(findings(BOUNDS, one_in(4)), LATENCY_UNDER_LOAD).detail.contains("only 13 operations since 2000 ms"));
+    assert_eq!(findings(Bounds { response: TimeDelta::from_secs(16), ..BOUNDS }, one_in(4)), []);
+}

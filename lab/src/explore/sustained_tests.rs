@@ -1,0 +1,39 @@
+//! Sweeps with a load that never stops.
+
+use super::explore;
+use crate::protocols::ProtocolName;
+use crate::scenario::profile::{Profile, SHORTEST_RUN, generate};
+use crate::sweep;
+
+/// Asserts that these seeds pass, and that the progress checks applied to each.
+fn assert_passes(protocol: ProtocolName, profile: Profile, seeds: u64) {
+    let nodes = if protocol.signs() { 4 } else { 3 };
+    for seed in sweep::seeds(0..seeds) {
+        let scenario = generate(protocol, nodes, seed, &profile.plan(), SHORTEST_RUN, &[]);
+        let outcome = explore(&scenario).expect("it can run");
+        let run = format!(
+            "--protocol {} --nodes {nodes} --faults {} --seeds {seed}..{}",
+            protocol.name(),
+            profile.name(),
+            seed + 1
+        );
+        assert!(!outcome.failed() && !outcome.undecided, "explore {run}: {:?}", outcome.violations);
+        assert!(outcome.coverage.progress_checks > 20, "explore {run} was hardly checked");
+    }
+}
+
+/// Two seeds of each lasting condition.
+#[test]
+fn every_protocol_makes_progress_under_load() {
+    for protocol in ProtocolName::ALL {
+        assert_passes(protocol, Profile::Sustained, 10);
+    }
+}
+
+/// Two seeds of each lasting condition.
+#[test]
+fn f_byzantine_nodes_do_not_stop_progress() {
+    for protocol in ProtocolName::ALL.into_iter().filter(|protocol| protocol.signs()) {
+        assert_passes(protocol, Profile::SustainedByzantine, 8);
+    }
+}

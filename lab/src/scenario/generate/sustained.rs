@@ -1,0 +1,300 @@
+//! Generates runs in which the load never stops.
+//!
+//! Each run has one lasting condition ([`Shape`]). Its timeouts and its bandwidth allow a correct cluster to make
+//! progress, so that the checks of `check::progress` apply, and it lasts until they can fail.
+
+use std::num::NonZeroU32;
+
+use quorumscope_core::quorum::max_faulty;
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::{ClientId, Time, TimeDelta};
+
+use super::byzantine;
+use crate::adversary::{Attack, pick};
+use crate::check::progress::LATENCY_OPERATIONS;
+use crate::protocols::Settings;
+use crate::scenario::document::{Groups, Scenario, Selector, Step, StepCommand};
+use crate::scenario::profile::{ByzantineCount, FaultPlan};
+use crate::scenario::sweep::SustainedSettings;
+use crate::sim::{ClientSetup, Conditions, Workload};
+
+/// The RNG stream for these runs.
+const RNG_STREAM: u64 = 0x_10AD;
+
+/// The number of entries or batches from one snapshot to the next: about a second of load on narrow links.
+const SNAPSHOT_INTERVAL: u32 = 16;
+
+const CHUNK_BYTES: u32 = 1_024;
+
+/// The bandwidth of narrow links, in bytes per second. Byzantine protocols get it once for each member of a quorum.
+const NARROW_BANDWIDTH: u32 = 32_000;
+
+/// The number of clients that build a large state, and the number of operations of each. Half of them write a new key.
+const FILL: (u64, u32) = (16, 30);
+
+/// A narrow link carries this many of their values in a second. So the state takes about two seconds.
+const VALUES_PER_SECOND: u32 = 128;
+
+/// The time that those clients need, and at which the absent replica returns.
+const FILL_TIME: TimeDelta = TimeDelta::from_secs(15);
+
+/// The longest run that a scenario file allows.
+const LONGEST_RUN: Time = Time(3_600_000_000);
+
+/// The lasting condition of a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Shape {
+    /// A replica misses the writes that build a large state. Its transfer outlasts several snapshot intervals.
+    CatchUp,
+    /// A request takes longer than a Byzantine protocol's first timeout, because of the links.
+    SlowLinks,
+    /// The same because of the disks.
+    SlowDisks,
+    /// The leader's disk is slow, but stays below the timeout.
+    SlowLeader,
+    /// One node is down or cut off until the end.
+    DeadNode,
+    /// Links and disks are fast, and only Byzantine nodes interfere.
+    Attacked,
+}
+
+impl Shape {
+    /// Consecutive seeds take the shapes in turn.
+    fn of(seed: u64, plan: &FaultPlan) -> Self {
+        let shapes: &[Self] = match plan.byzantine {
+            ByzantineCount::None => {
+                &[Self::CatchUp, Self::SlowLinks, Self::SlowDisks, Self::SlowLeader, Self::DeadNode]
+            }
+            _ => &[Self::CatchUp, Self::SlowLinks, Self::SlowDisks, Self::Attacked],
+        };
+        shapes[(seed % shapes.len() as u64) as usize]
+    }
+
+    fn about(self) -> &'static str {
+        match self {
+            Self::CatchUp => "A replica returns to a busy cluster with a large state and narrow links.",
+            Self::SlowLinks => "All links are slow, and the load never stops.",
+            Self::SlowDisks => "All disks are slow, and the load never stops.",
+            Self::SlowLeader => "The leader's disk becomes slow, and the load never stops.",
+            Self::DeadNode => "A node is lost for good, and the load never stops.",
+            Self::Attacked => "Some nodes are Byzantine, and the load never stops.",
+        }
+    }
+}
+
+/// Completes a scenario that has only its protocol, nodes, seed, rules and minimum length.
+pub(super) fn generate(mut scenario: Scenario, plan: &FaultPlan) -> Scenario {
+    let shape = Shape::of(scenario.seed, plan);
+    let mut rng = Rng::new(scenario.seed, RNG_STREAM);
+    scenario.about = shape.about().into();
+    scenario.signer = if scenario.protocol.signs() { plan.signer } else { scenario.signer };
+    let think = set_hardware(&mut scenario, shape, &mut rng);
+    let endless = |id| ClientSetup {
+        workload: Some(Workload::endless(2, (think, TimeDelta(think.0 * 5 / 4)))),
+        ..ClientSetup::manual(ClientId(id))
+    };
+    scenario.clients = vec![endless(1), endless(2)];
+    let seed = scenario.seed;
+    byzantine::add_client(&mut scenario, plan, seed);
+    let slow_disk = match (shape, scenario.protocol.signs()) {
+        // A request must take longer than the check of latency allows, and less than the first timeout of 2 s.
+        (Shape::SlowLeader, true) => {
+            let hops = scenario.settings.of(scenario.protocol).request_hops(voters(&scenario));
+            millis(&mut rng, 4_000 / hops, 4_400 / hops)
+        }
+        (Shape::SlowLeader, false) => millis(&mut rng, 30, 80),
+        _ => scenario.disk.1,
+    };
+    let timeout = set_timeouts(&mut scenario, shape, slow_disk, &mut rng);
+    let steady_at = add_faults(&mut scenario, shape, slow_disk, timeout, &mut rng);
+    let attackers = add_attackers(&mut scenario, plan, shape, steady_at, &mut rng);
+    let length = length(&scenario, shape, slow_disk, attackers);
+    scenario.until = scenario.until.max(steady_at + length).min(LONGEST_RUN);
+    if shape == Shape::CatchUp {
+        add_filling_clients(&mut scenario);
+    }
+    scenario
+}
+
+/// Sets the links and the disks. Returns a pause between operations that suits them.
+fn set_hardware(scenario: &mut Scenario, shape: Shape, rng: &mut Rng) -> TimeDelta {
+    let with_jitter = |longest: TimeDelta| (TimeDelta(longest.0 * 3 / 4), longest);
+    scenario.network.latency = with_jitter(TimeDelta::from_millis(5));
+    scenario.disk = with_jitter(TimeDelta::from_millis(1));
+    match shape {
+        Shape::CatchUp => {
+            let quorum = Conditions::quorum(scenario.protocol, voters(scenario));
+            scenario.network.latency = with_jitter(millis(rng, 5, 20));
+            let shares = if scenario.protocol.signs() { quorum } else { 1 };
+            scenario.network.bandwidth = NonZeroU32::new(NARROW_BANDWIDTH * shares);
+            TimeDelta::from_millis(100)
+        }
+        Shape::SlowLinks => {
+            scenario.network.latency = with_jitter(millis(rng, 100, 1_200));
+            scenario.network.latency.1
+        }
+        Shape::SlowDisks => {
+            scenario.disk = with_jitter(millis(rng, 50, 600));
+            scenario.disk.1
+        }
+        Shape::SlowLeader | Shape::DeadNode | Shape::Attacked => TimeDelta::from_millis(200),
+    }
+}
+
+/// Scales the timeouts of nodes and clients to the slowest hop. Returns the longest timeout.
+fn set_timeouts(scenario: &mut Scenario, shape: Shape, slow_disk: TimeDelta, rng: &mut Rng) -> TimeDelta {
+    let mut settings = SustainedSettings {
+        timeout: (TimeDelta::from_secs(2), TimeDelta::from_secs(4)),
+        retry: TimeDelta::from_millis(100),
+        snapshot_interval: SNAPSHOT_INTERVAL,
+        chunk_bytes: CHUNK_BYTES,
+    };
+    // A hop depends on the chunk size.
+    apply(scenario, settings);
+    let hop = conditions(scenario, slow_disk, 0).slowest_hop().0;
+    let hops = |count: u64| TimeDelta(count * hop);
+    let mut client_timeout = TimeDelta::from_millis(500);
+    match shape {
+        _ if !scenario.protocol.signs() => {
+            let shortest = hops(8).max(TimeDelta::from_millis(150));
+            (settings.timeout, settings.retry) = ((shortest, TimeDelta(2 * shortest.0)), TimeDelta(shortest.0 / 3));
+            client_timeout = client_timeout.max(shortest);
+        }
+        Shape::CatchUp => (settings.timeout, settings.retry) = ((hops(6), hops(16)), hops(3)),
+        Shape::SlowLinks | Shape::SlowDisks => {
+            let first = TimeDelta(hop * (2 + rng.below(3)) / 3);
+            (settings.timeout, settings.retry) = ((first, hops(16)), TimeDelta(hop / 2));
+            client_timeout = hops(1 + rng.below(2));
+        }
+        Shape::Attacked => settings.timeout = (TimeDelta::from_millis(400), TimeDelta::from_millis(1_600)),
+        Shape::SlowLeader | Shape::DeadNode => {}
+    }
+    apply(scenario, settings);
+    for client in &mut scenario.clients {
+        client.timeout = client_timeout;
+    }
+    settings.timeout.1
+}
+
+fn apply(scenario: &mut Scenario, settings: SustainedSettings) {
+    let mut all = Settings::default();
+    all.for_each(|own| own.sustain(settings));
+    scenario.settings = all.only(scenario.protocol);
+}
+
+/// Adds the shape's steps. Returns the time of the last one, or a time by which a leader is elected.
+fn add_faults(scenario: &mut Scenario, shape: Shape, slow_disk: TimeDelta, timeout: TimeDelta, rng: &mut Rng) -> Time {
+    let has_spare = Conditions::quorum(scenario.protocol, voters(scenario)) < voters(scenario);
+    let node = pick(rng, &scenario.voters).map_or(Selector::Foremost, |node| Selector::Node(*node));
+    let (leave, come_back) = match rng.below(2) {
+        0 => (StepCommand::Crash(vec![node.clone()]), StepCommand::Restart(vec![node])),
+        _ => (StepCommand::Partition(Groups::Listed(vec![vec![node], vec![Selector::Rest]])), StepCommand::Heal),
+    };
+    let at = Time(0) + if shape == Shape::CatchUp { FILL_TIME } else { TimeDelta(2 * timeout.0) };
+    match shape {
+        Shape::CatchUp if has_spare => scenario.steps.extend([Step::new(Time(0), leave), Step::new(at, come_back)]),
+        Shape::DeadNode if has_spare => scenario.steps.push(Step::new(at, leave)),
+        Shape::SlowLeader => {
+            let slow = StepCommand::Disk { node: vec![Selector::Foremost], latency: (slow_disk, slow_disk) };
+            scenario.steps.push(Step::new(at, slow));
+        }
+        Shape::CatchUp | Shape::DeadNode | Shape::SlowLinks | Shape::SlowDisks | Shape::Attacked => {}
+    }
+    at
+}
+
+/// Adds the steps that make nodes Byzantine at `at`, and returns the most that may turn. Half of the runs with a state
+/// transfer have nodes that serve it slowly.
+fn add_attackers(scenario: &mut Scenario, plan: &FaultPlan, shape: Shape, at: Time, rng: &mut Rng) -> u32 {
+    let mut plan = plan.clone();
+    if shape == Shape::CatchUp && plan.attacks.is_empty() && rng.below(2) == 0 {
+        plan.attacks = vec![Attack::SlowState];
+    }
+    let steps = byzantine::generate(scenario, &plan, scenario.seed, at);
+    let most = if steps.is_empty() { 0 } else { max_faulty(voters(scenario)) };
+    scenario.steps.extend(steps.into_iter().map(|step| Step { at, ..step }));
+    most
+}
+
+/// The length of the steady period, in which each check that the shape aims at can fail.
+fn length(scenario: &Scenario, shape: Shape, slow_disk: TimeDelta, attackers: u32) -> TimeDelta {
+    let conditions = conditions(scenario, slow_disk, attackers);
+    let think = scenario.clients.first().and_then(|client| client.workload).map_or(0, |workload| workload.think.1.0);
+    let observation = match shape {
+        Shape::CatchUp => {
+            // These estimates are high, and a cluster that waits for its absent leader fills the state late.
+            let entries = FILL.0 * u64::from(FILL.1);
+            let bytes = entries * u64::from(value_bytes(scenario)) * 2 / 3;
+            return TimeDelta(conditions.catch_up().of(bytes, 2 * entries, bytes).0 + FILL_TIME.0);
+        }
+        // A view that fails for a short timeout, and the request after it, take less than 12 hops.
+        Shape::SlowLinks | Shape::SlowDisks => conditions.view_changes().unwrap_or(0) * 12 * conditions.slowest_hop().0,
+        Shape::SlowLeader | Shape::DeadNode | Shape::Attacked => {
+            let latency = conditions.latency().unwrap_or_default().min(TimeDelta::from_secs(2));
+            (LATENCY_OPERATIONS + 5) * (latency.0 + think)
+        }
+    };
+    TimeDelta(conditions.response().0 + observation)
+}
+
+/// Adds clients that write large values to many keys, and then stop.
+fn add_filling_clients(scenario: &mut Scenario) {
+    let Some(last) = scenario.clients.last().cloned() else { return };
+    let think = (TimeDelta::from_millis(50), TimeDelta::from_millis(150));
+    let workload = Some(Workload { value_bytes: value_bytes(scenario), ..Workload::of(FILL.1, 100_000, think) });
+    for id in (1..=FILL.0).map(|number| ClientId(last.id.0 + number)) {
+        scenario.clients.push(ClientSetup { workload, timeout: TimeDelta::from_secs(2), ..ClientSetup::manual(id) });
+    }
+}
+
+/// The conditions of the steady period, if all nodes are reachable and one of them has `slow_disk`.
+fn conditions(scenario: &Scenario, slow_disk: TimeDelta, byzantine: u32) -> Conditions<'_> {
+    Conditions {
+        protocol: scenario.protocol,
+        settings: &scenario.settings,
+        network: &scenario.network,
+        clients: scenario.clients.iter().collect(),
+        voters: voters(scenario),
+        byzantine,
+        is_complete: byzantine == 0,
+        slowest_disk: slow_disk,
+        quorum_disk: scenario.disk.1,
+    }
+}
+
+fn value_bytes(scenario: &Scenario) -> u32 {
+    scenario.network.bandwidth.map_or(0, |bandwidth| bandwidth.get() / VALUES_PER_SECOND).min(Workload::MAX_VALUE_BYTES)
+}
+
+fn voters(scenario: &Scenario) -> u32 {
+    u32::try_from(scenario.voters.len()).unwrap_or(u32::MAX)
+}
+
+/// A random whole number of milliseconds, from `low` to `high`.
+fn millis(rng: &mut Rng, low: u64, high: u64) -> TimeDelta {
+    TimeDelta::from_millis(low + rng.below(high - low + 1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scenario::profile::{Profile, SHORTEST_RUN, generate};
+    use crate::scenario::{ProtocolName, Run};
+
+    /// A run that breaks an assumption of the checks would pass without being checked.
+    #[test]
+    fn generated_runs_round_trip_and_have_bounds() {
+        for protocol in ProtocolName::ALL {
+            for plan in [Profile::Sustained.plan(), Profile::SustainedByzantine.plan()] {
+                for (nodes, seed) in [1, 3, 4, 7].into_iter().flat_map(|nodes| (0..10).map(move |seed| (nodes, seed))) {
+                    let mut scenario = generate(protocol, nodes, seed, &plan, SHORTEST_RUN, &[]);
+                    let name = format!("{}, {nodes} nodes, seed {seed}", protocol.name());
+                    assert_eq!(Scenario::from_toml(&scenario.to_toml()).as_ref(), Ok(&scenario), "{name}");
+                    assert!(Run::new(&scenario).is_ok(), "{name}");
+                    scenario.clients.retain(|client| client.workload.is_some_and(|workload| workload.endless));
+                    assert!(conditions(&scenario, scenario.disk.1, 0).bounds().is_some(), "{name}");
+                }
+            }
+        }
+    }
+}

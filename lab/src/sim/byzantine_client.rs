@@ -1,0 +1,80 @@
+//! The requests of Byzantine clients.
+//!
+//! Such a client attacks with its generated operations only. They use keys of its own and stay out of the history,
+//! because linearizability promises nothing to a faulty client (PBFT §3). The validity check accepts each request that
+//! the client has signed.
+
+use std::hash::Hash;
+use std::sync::Arc;
+
+use quorumscope_core::entry::Proposal;
+use quorumscope_core::machine::session::Payload;
+use quorumscope_core::replica::Bundle;
+use quorumscope_core::types::{NodeId, RequestNumber};
+
+use super::network::Packet;
+use super::protocol::SimProtocol;
+use super::world::World;
+use crate::adversary::{ClientAttack, pick};
+
+/// The maximum length of a malformed payload, in bytes. Short payloads are the most likely to decode.
+const MAX_MALFORMED_BYTES: u64 = 12;
+
+/// One copy of a request: its recipient, its packet, and the operation as text.
+pub(super) type RequestCopy<M> = (NodeId, Packet<M>, Arc<str>);
+
+impl<P: SimProtocol> World<P> {
+    /// Returns the copies that client `index` sends in an attempt of this request, or `None` if it sends them honestly.
+    pub(super) fn attack_with_request(
+        &mut self,
+        index: usize,
+        number: RequestNumber,
+    ) -> Option<Vec<RequestCopy<P::Message>>> {
+        let client = self.clients.get_mut(index).filter(|client| client.setup.is_byzantine())?;
+        let request = client.request(number).filter(|request| request.from_workload)?.clone();
+        let attack = *pick(&mut client.rng, &client.setup.attacks)?;
+        let first_half = usize::from(client.rng.below(2) == 0);
+        let honest = Proposal::new(client.setup.id, number, request.payload);
+        let (payload, text): (_, Arc<str>) = match attack {
+            ClientAttack::Equivocate => {
+                let Payload::Command { session, acknowledged, .. } = Payload::decode(&honest.payload)? else {
+                    return None;
+                };
+                let workload = client.setup.workload?;
+                let other = client.generate_command(self.setup.machine.kind, &workload);
+                (Payload::Command { session, acknowledged, command: other.encode() }.encode(), other.to_string().into())
+            }
+            ClientAttack::Malformed => {
+                let length = client.rng.below(MAX_MALFORMED_BYTES + 1);
+                let bytes: Vec<u8> = (0..length).map(|_| client.rng.bits().to_le_bytes()[0] >> 5).collect();
+                (bytes.into(), "a malformed request".into())
+            }
+            ClientAttack::BypassPrimary | ClientAttack::BadSignature => {
+                (honest.payload.clone(), Arc::clone(&request.text))
+            }
+        };
+        let lie = Proposal { payload, ..honest.clone() };
+        self.watch_request(&lie);
+        lie.hash(&mut self.chain);
+        self.coverage.client_lies += 1;
+        let signing = self.signing.as_ref()?;
+        let packet = |bundle: Arc<Bundle>, text: &Arc<str>| Packet::Signed { bundle, text: Arc::clone(text) };
+        let honest = packet(signing.sign(honest), &request.text);
+        let is_forged = attack == ClientAttack::BadSignature;
+        let lie = packet(if is_forged { signing.sign_for_other_cluster(lie) } else { signing.sign(lie) }, &text);
+        let mut copies = Vec::new();
+        for (position, to) in self.voters().iter().copied().enumerate() {
+            match attack {
+                ClientAttack::BypassPrimary if to == request.to => {}
+                ClientAttack::Equivocate | ClientAttack::BadSignature if position % 2 == first_half => {
+                    copies.push((to, honest.clone(), Arc::clone(&request.text)));
+                }
+                ClientAttack::Equivocate
+                | ClientAttack::BypassPrimary
+                | ClientAttack::BadSignature
+                | ClientAttack::Malformed => copies.push((to, lie.clone(), Arc::clone(&text))),
+            }
+        }
+        Some(copies)
+    }
+}

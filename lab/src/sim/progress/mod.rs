@@ -1,0 +1,222 @@
+//! Samples a run for the checks of progress under load.
+//!
+//! The checks run only if an honest client has an endless workload. They watch *steady periods*. A period ends at each
+//! command other than a request, and when the members or the running clients change. Slow links, slow disks, crashed
+//! nodes and a partition may last throughout a period. Nothing is checked in a period that has message loss, a faulty
+//! clock, a link that is cut within the quorum's side, or no honest quorum.
+//!
+//! `bounds` derives the limits from the settings, and `check::progress` judges the samples.
+
+mod bounds;
+#[cfg(test)]
+mod tests;
+
+use quorumscope_core::membership::Membership;
+use quorumscope_core::quorum::max_faulty;
+use quorumscope_core::record::{AnyHard, Command, Endpoint};
+use quorumscope_core::sim::{HUNG_LATENCY, TRUE_RATE_PPM};
+use quorumscope_core::small_sort;
+use quorumscope_core::types::{LogIndex, Term, Time, TimeDelta};
+
+use super::client::Client;
+use super::protocol::SimProtocol;
+use super::setup::{ClientSetup, NodeSetup, Setup};
+use super::world::{SimNode, World};
+use crate::check::progress::{ClientSample, ProgressChecks, ReplicaSample, Sample};
+use crate::view::Liveness;
+use bounds::CatchUpBound;
+pub(crate) use bounds::Conditions;
+
+/// The time between two looks for a steady period, while there is none.
+const IDLE_INTERVAL: TimeDelta = TimeDelta::from_millis(250);
+
+/// The state of the progress checks of a run.
+#[derive(Clone, Debug)]
+pub(crate) struct ProgressWatch {
+    /// The first event at or after this time is followed by a sample.
+    pub(crate) next_sample: Time,
+    period: Option<Box<SteadyPeriod>>,
+}
+
+/// A period in which the checks apply.
+#[derive(Clone, Debug)]
+struct SteadyPeriod {
+    members: Membership,
+    /// The number of clients that still generate operations.
+    running_clients: usize,
+    /// The indexes of the honest replicas that are connected to a quorum.
+    replicas: Vec<usize>,
+    interval: TimeDelta,
+    catch_up: CatchUpBound,
+    checks: ProgressChecks,
+}
+
+impl ProgressWatch {
+    /// Creates the watch of a run. It never samples if no honest client has an endless workload.
+    pub(crate) fn new(setup: &Setup) -> Self {
+        Self { next_sample: Time(if setup.clients.iter().any(is_watched) { 0 } else { u64::MAX }), period: None }
+    }
+
+    /// Ends the steady period, unless the command is only a request.
+    pub(crate) fn on_command(&mut self, command: &Command) {
+        use quorumscope_core::record::CommandOf::{Ask, Propose, ProposeAs, Read};
+        if !matches!(command, Propose { .. } | ProposeAs { .. } | Ask { .. } | Read { .. }) {
+            self.period = None;
+        }
+    }
+}
+
+fn is_watched(client: &ClientSetup) -> bool {
+    !client.is_byzantine() && client.workload.is_some_and(|workload| workload.endless)
+}
+
+impl<P: SimProtocol> World<P> {
+    /// Takes a sample and reports the violations that it shows.
+    #[cold]
+    pub(super) fn watch_progress(&mut self) {
+        let running = self.running_clients().count();
+        let period = self.progress.period.take();
+        let period = period.filter(|period| period.members == self.members && period.running_clients == running);
+        let Some(mut period) = period.or_else(|| self.begin_steady_period()) else {
+            self.progress.next_sample = self.now + IDLE_INTERVAL;
+            return;
+        };
+        let sample = self.sample(&period.replicas);
+        if self.rotates_leaders() && !period.checks.all_are_current() {
+            // A replica that is catching up lets each of its turns time out.
+            period.checks.forgive_view(sample.view);
+        }
+        let catch_up = period.catch_up;
+        let converged = period.checks.observe(&sample, &|applied| self.allowance(&catch_up, applied));
+        self.coverage.converged += converged;
+        self.coverage.progress_checks += 1;
+        for finding in period.checks.take_findings() {
+            let node = finding.node.and_then(|node| self.position(node));
+            self.violate(node, Some(self.recorder.last()), &finding.property, finding.detail);
+        }
+        self.progress = ProgressWatch { next_sample: self.now + period.interval, period: Some(period) };
+    }
+
+    /// Begins a period, or returns `None` if the cluster promises no progress in the present conditions.
+    fn begin_steady_period(&self) -> Option<Box<SteadyPeriod>> {
+        let (protocol, members) = (self.setup.protocol, &self.members);
+        let is_usual = |own: &NodeSetup| own.settings.is_none() && own.skew.0 == 0 && own.rate_ppm == TRUE_RATE_PPM;
+        let has_true_clocks = self.coverage.clock_faults == 0 && self.setup.own.iter().all(is_usual);
+        let voters = u32::try_from(members.voters.len()).ok()?;
+        let byzantine = self.nodes.iter().filter(|node| node.adversary.is_some() && members.is_voter(node.id));
+        let byzantine = u32::try_from(byzantine.count()).ok()?;
+        let is_reliable = has_true_clocks && self.links.conditions.drop_ppm == 0 && byzantine <= max_faulty(voters);
+        if !self.checking || !is_reliable || members.is_joint() {
+            return None;
+        }
+        let quorum = Conditions::quorum(protocol, voters) as usize;
+        let replicas = self.connected_replicas(quorum)?;
+        let nodes = || replicas.iter().map(|index| &self.nodes[*index]);
+        let mut disks: Vec<_> =
+            nodes().filter(|node| members.is_voter(node.id)).map(|node| node.disk.latency.1).collect();
+        small_sort::sort(&mut disks, |a, b| a < b);
+        let conditions = Conditions {
+            protocol,
+            settings: &self.setup.settings,
+            network: &self.links.conditions,
+            clients: self.running_clients().map(|client| &client.setup).collect(),
+            voters,
+            byzantine,
+            is_complete: disks.len() == members.voters.len(),
+            slowest_disk: nodes().map(|node| node.disk.latency.1).max()?,
+            quorum_disk: *disks.get(quorum - 1)?,
+        };
+        Some(Box::new(SteadyPeriod {
+            members: members.clone(),
+            running_clients: conditions.clients.len(),
+            interval: conditions.interval(),
+            catch_up: conditions.catch_up(),
+            checks: ProgressChecks::new(conditions.bounds()?, &self.sample(&replicas)),
+            replicas,
+        }))
+    }
+
+    /// The healthy replicas on the side of a partition that has a quorum of them. Returns `None` if there is no such
+    /// side, if the cuts do not form a partition, or if a client's link is cut.
+    fn connected_replicas(&self, quorum: usize) -> Option<Vec<usize>> {
+        if self.links.cut.iter().any(|link| matches!(link, (Endpoint::Client(_), _) | (_, Endpoint::Client(_)))) {
+            return None;
+        }
+        let is_cut =
+            |from: &SimNode<P>, to: &SimNode<P>| self.links.is_cut(Endpoint::Node(from.id), Endpoint::Node(to.id));
+        let is_healthy = |node: &SimNode<P>| {
+            let has_disk = node.disk.image.format.is_some() && node.disk.latency.1 < HUNG_LATENCY;
+            let has_log = self.members.is_full_member(node.id) || self.members.is_observer(node.id);
+            node.liveness == Liveness::Up && node.adversary.is_none() && has_disk && has_log
+        };
+        self.nodes.iter().find_map(|centre| {
+            let is_inside = |index: &usize| is_healthy(&self.nodes[*index]) && !is_cut(centre, &self.nodes[*index]);
+            let side: Vec<usize> = (0..self.nodes.len()).filter(is_inside).collect();
+            let nodes = || side.iter().map(|index| &self.nodes[*index]);
+            let is_partition = nodes().all(|node| {
+                let is_outside = |other| is_cut(centre, other);
+                self.nodes.iter().all(|other| [is_cut(node, other), is_cut(other, node)] == [is_outside(other); 2])
+            });
+            let has_quorum = nodes().filter(|node| self.members.is_voter(node.id)).count() >= quorum;
+            (is_partition && has_quorum).then_some(side)
+        })
+    }
+
+    fn running_clients(&self) -> impl Iterator<Item = &Client> {
+        self.clients.iter().filter(|client| client.left > 0)
+    }
+
+    fn rotates_leaders(&self) -> bool {
+        self.setup.settings.of(self.setup.protocol).rotates_leaders()
+    }
+
+    fn sample(&self, replicas: &[usize]) -> Sample {
+        let nodes = || replicas.iter().map(|index| &self.nodes[*index]);
+        let replica = |node: &SimNode<P>| ReplicaSample {
+            node: node.id,
+            is_voter: self.members.is_voter(node.id),
+            applied: node.applied,
+        };
+        let client = |client: &Client| {
+            let workload = client.setup.workload.filter(|_| is_watched(&client.setup))?;
+            let operations = u64::from(workload.operations - client.left);
+            Some(ClientSample { client: client.setup.id, operations, think: workload.think.1 })
+        };
+        let view = if self.rotates_leaders() {
+            nodes().filter_map(|node| timed_out_view(node.hard.clone()?.into())).max()
+        } else {
+            // A single replica may begin a view change that no other joins.
+            let voters = nodes().filter(|node| self.members.is_voter(node.id));
+            let mut views: Vec<Term> = voters.map(|node| node.role_and_term.1).collect();
+            small_sort::sort(&mut views, |a, b| a > b);
+            views.get(self.members.voters.len() / 2).copied()
+        };
+        Sample {
+            at: self.now,
+            committed: self.committed(),
+            view: view.unwrap_or_default(),
+            replicas: nodes().map(replica).collect(),
+            clients: self.clients.iter().filter_map(client).collect(),
+        }
+    }
+
+    fn committed(&self) -> LogIndex {
+        self.decided.last().map_or(LogIndex::ZERO, |(index, _)| *index)
+    }
+
+    /// The time in which a replica that has applied this index must catch up.
+    fn allowance(&self, bound: &CatchUpBound, applied: LogIndex) -> TimeDelta {
+        let newest = self.nodes.iter().max_by_key(|node| node.applied);
+        let state_bytes = newest.map_or(0, |node| node.machine.snapshot().len() as u64);
+        let missing =
+            (applied.next().0..=self.committed().0).filter_map(|index| self.checks.decided_entry(LogIndex(index)));
+        let log_bytes = missing.map(|entry| entry.payload.len() as u64).sum();
+        bound.of(state_bytes, self.committed().0.saturating_sub(applied.0), log_bytes)
+    }
+}
+
+/// The last view for which a replica has stored a timeout certificate.
+fn timed_out_view(hard: AnyHard) -> Option<Term> {
+    let AnyHard::HotStuff(hard) = hard else { return None };
+    hard.entered_by.map(|certificate| certificate.view)
+}

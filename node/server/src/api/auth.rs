@@ -1,0 +1,161 @@
+//! Client authentication and authorization, by bearer token or by request signature.
+//!
+//! A token's signature is verified on first use; later requests hit a cache. A request signature covers the cluster ID,
+//! session, request number and body, so a replayed proposal is applied only once.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use hyper::header::{AUTHORIZATION, HeaderMap};
+use hyper::http::request::Parts;
+use quorumscope_core::crypto::Signature;
+
+use super::kv;
+use super::pipeline::Api;
+use super::problem::Problem;
+use quorumscope_node::net::peers::Peers;
+use quorumscope_node::os::lock;
+use quorumscope_node::runtime::handle::SessionRequest;
+use quorumscope_node::setup::config::{NodeConfig, Signer};
+use quorumscope_node::setup::keys;
+use quorumscope_node::setup::token::{Capability, Operation, TokenError};
+
+/// Capacity of the cache of verified tokens. The cache is cleared when it is full.
+const CACHED_TOKENS: usize = 1_024;
+
+/// Maximum difference between `Signed-At` and the current time, in either direction. A replay within this
+/// window only opens another empty session.
+const SIGNED_AT_TOLERANCE_S: u64 = 60;
+
+/// Cache of verified tokens. The map uses a keyed hash, so lookup timing reveals nothing about other tokens.
+#[derive(Default)]
+pub(super) struct TokenCache(Mutex<HashMap<Box<[u8]>, Arc<Capability>>>);
+
+/// A request signature that has not been verified yet.
+pub(super) struct RequestSignature<'a> {
+    cluster: u64,
+    signer: &'a Signer,
+    signature: Signature,
+}
+
+impl<S> Api<S> {
+    pub(super) fn authenticate(&self, headers: &HeaderMap) -> Result<Arc<Capability>, Problem> {
+        self.tokens.authenticate(&self.config, &self.peers, headers)
+    }
+}
+
+impl TokenCache {
+    pub(super) fn authenticate(
+        &self,
+        config: &NodeConfig,
+        peers: &Peers,
+        headers: &HeaderMap,
+    ) -> Result<Arc<Capability>, Problem> {
+        let value = headers.get(AUTHORIZATION).and_then(|value| value.as_bytes().split_at_checked("Bearer ".len()));
+        let Some((_, token)) = value.filter(|(scheme, _)| scheme.eq_ignore_ascii_case(b"Bearer ")) else {
+            return Err(Problem::unauthorized("send a token in the header `Authorization: Bearer TOKEN`"));
+        };
+        let mut tokens = lock(&self.0);
+        if let Some(capability) = tokens.get(token) {
+            return check_expiry(capability, peers).map(|()| capability.clone());
+        }
+        let text = str::from_utf8(token).map_err(|_| TokenError::Malformed)?;
+        let verified = Capability::verify(text, &config.federation.security.token_key, config.cluster.id, now_s(peers));
+        let capability = Arc::new(verified?);
+        if tokens.len() >= CACHED_TOKENS {
+            tokens.clear();
+        }
+        tokens.insert(token.into(), capability.clone());
+        Ok(capability)
+    }
+}
+
+impl From<TokenError> for Problem {
+    fn from(error: TokenError) -> Self {
+        Self::unauthorized(error.to_string())
+    }
+}
+
+pub(super) fn check_expiry(capability: &Capability, peers: &Peers) -> Result<(), Problem> {
+    if now_s(peers) < capability.expires_s { Ok(()) } else { Err(TokenError::Expired.into()) }
+}
+
+pub(super) fn permit(capability: &Capability, operation: Operation, key: &str) -> Result<(), Problem> {
+    if capability.allows(operation, key) {
+        return Ok(());
+    }
+    let scope = if capability.operations.contains(&operation) { " on this key" } else { "" };
+    Err(Problem::forbidden(format!("this client may not use {}{scope}", operation.name())))
+}
+
+/// Returns the message that a client must sign for `POST /raft/propose`.
+#[must_use]
+pub fn proposal_message(cluster: u64, in_session: SessionRequest, body: &[u8]) -> Vec<u8> {
+    let (session, number, acknowledged) =
+        (kv::session_name(in_session.session), in_session.number.0, in_session.acknowledged.0);
+    let head = format!("quorumscope proposal 1\n{cluster:016x}\n{session}\n{number}\n{acknowledged}\n");
+    [head.as_bytes(), body].concat()
+}
+
+/// Returns the message that a client must sign for `POST /sessions`. `unix_s` is the Unix time in seconds, as sent in
+/// the `Signed-At` header.
+#[must_use]
+pub fn session_message(cluster: u64, unix_s: u64) -> Vec<u8> {
+    format!("quorumscope session 1\n{cluster:016x}\n{unix_s}\n").into_bytes()
+}
+
+impl<'a> RequestSignature<'a> {
+    /// Parses the `Signed-By: SUBJECT:SIGNATURE` header, if present.
+    pub(super) fn of(head: &Parts, config: &'a NodeConfig) -> Result<Option<Self>, Problem> {
+        let Some(value) = head.headers.get("signed-by") else {
+            let alone = || Problem::malformed("Signed-At needs Signed-By; send both, or a token alone");
+            return if head.headers.contains_key("signed-at") { Err(alone()) } else { Ok(None) };
+        };
+        let read = || {
+            let (subject, signature) = str::from_utf8(value.as_bytes()).ok()?.rsplit_once(':')?;
+            let signer = config.federation.security.signers.iter().find(|signer| signer.subject == subject)?;
+            let signature = Signature(BASE64.decode(signature).ok()?.try_into().ok()?);
+            Some(Self { cluster: config.cluster.id, signer, signature })
+        };
+        read().map(Some).ok_or_else(bad_signature)
+    }
+
+    /// Verifies the signature of a proposal and returns the signer's permissions.
+    pub(super) fn verify_proposal(
+        &self,
+        in_session: Option<SessionRequest>,
+        body: &[u8],
+    ) -> Result<Capability, Problem> {
+        let in_session =
+            in_session.ok_or_else(|| Problem::malformed("a signed proposal needs Session and Request-Number"))?;
+        self.verify(&proposal_message(self.cluster, in_session, body))?;
+        let Signer { subject, allow: operations, prefixes, .. } = self.signer.clone();
+        Ok(Capability { subject, operations, prefixes, expires_s: u64::MAX, cluster: self.cluster })
+    }
+
+    /// Verifies the signature of a request to open a session and returns the signer's subject.
+    pub(super) fn verify_open_session(&self, signed_at: Option<u64>, peers: &Peers) -> Result<&'a str, Problem> {
+        let recent = signed_at.filter(|at| at.abs_diff(now_s(peers)) <= SIGNED_AT_TOLERANCE_S);
+        let stale = || Problem::unauthorized("Signed-At must be the current unix time in seconds; check the clock");
+        self.verify(&session_message(self.cluster, recent.ok_or_else(stale)?))?;
+        Ok(&self.signer.subject)
+    }
+
+    fn verify(&self, message: &[u8]) -> Result<(), Problem> {
+        if keys::verify(&self.signer.key, message, &self.signature) { Ok(()) } else { Err(bad_signature()) }
+    }
+}
+
+fn bad_signature() -> Problem {
+    Problem::unauthorized(
+        "Signed-By must be SIGNER:SIGNATURE, with a signer of this cluster and its signature of this request",
+    )
+}
+
+/// Unix time in seconds, cross-checked with the peers' clocks so that one wrong clock cannot expire a valid token or
+/// revive an expired one.
+fn now_s(peers: &Peers) -> u64 {
+    peers.wall().0 / 1_000_000
+}

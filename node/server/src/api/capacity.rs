@@ -1,0 +1,30 @@
+//! Health check for free disk space.
+
+use super::health::{Check, Health};
+use super::status;
+use quorumscope_node::runtime::observed::ReplicaReading;
+
+/// The check warns if fewer than this many bytes can be written before the node starts rejecting writes.
+const LOW_SPACE_BYTES: u64 = 1 << 30;
+
+/// A node that is low on disk space stays ready, because it still serves reads and deletes. A node with a write blocked
+/// on a full disk is not ready.
+pub(super) fn check(ReplicaReading { now, disk, .. }: &ReplicaReading) -> Check {
+    let usage = disk.usage();
+    if disk.is_stalled() {
+        Health::Critical.because("the disk is full and a write is blocked; free up disk space").blocking()
+    } else if !disk.has_free_space() {
+        Health::Critical.because(
+            "the disk is nearly full, so the node rejects writes that add data; free up disk space or delete data",
+        )
+    } else if !now.full_peers.is_empty() {
+        Health::Warning.because(format!("insufficient disk space on {}", status::names(&now.full_peers).join(", ")))
+    } else {
+        let health = if usage.available_bytes < LOW_SPACE_BYTES { Health::Warning } else { Health::Healthy };
+        health.because(format!(
+            "{} MiB are free, {} MiB beyond the reserve",
+            usage.free_bytes >> 20,
+            usage.available_bytes >> 20
+        ))
+    }
+}

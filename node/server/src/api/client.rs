@@ -1,0 +1,393 @@
+//! Client for the REST API.
+//!
+//! The client follows leader redirects and fails over to the next endpoint if a node fails. Writes are sent in a
+//! session and retried with the same request number, so they are applied at most once. At most one request is in flight
+//! at a time.
+
+mod connection;
+mod keys;
+mod watch;
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use hyper::header::{AUTHORIZATION, HeaderName, HeaderValue};
+use hyper::{Method, Request, Response, StatusCode};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use tokio::time::{Instant, sleep, timeout};
+
+pub use connection::Connection;
+pub use keys::{Condition, Entry, Page, WriteResponse};
+use quorumscope_node::setup::config::ClientConfig;
+use quorumscope_node::setup::tls::{self, TlsConnector};
+pub use watch::{Watch, WatchEvent, WatchEventKind};
+
+/// Timeout for establishing a connection.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Timeout for a single attempt. It exceeds the node's default request timeout of 5 s, after which the node returns
+/// 504.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(6);
+
+/// Timeout for downloading a backup.
+const BACKUP_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// Delay before retrying a failed attempt.
+const RETRY_DELAY: Duration = Duration::from_millis(50);
+
+/// Maximum response size. The largest response is a federation's agent list, which exceeds even a maximum-size value
+/// with every byte JSON-escaped.
+const MAX_RESPONSE_BYTES: usize = 32 << 20;
+
+/// A snapshot's length fits into 32 bits.
+const MAX_BACKUP_BYTES: usize = u32::MAX as usize;
+
+/// Error returned by a client request.
+#[derive(Debug, thiserror::Error)]
+pub enum ClientError {
+    /// The client configuration is invalid.
+    #[error("{0}")]
+    Config(String),
+    /// The cluster rejected the request. Retrying will not help.
+    #[error("{detail}")]
+    Rejected {
+        /// The HTTP status.
+        status: u16,
+        /// Stable error code, such as `forbidden`.
+        code: String,
+        /// Human-readable description of the error.
+        detail: String,
+    },
+    /// The write's condition was false, so the key is unchanged.
+    #[error("{0}")]
+    ConditionFailed(String),
+    /// The changes after the watch's cursor have been compacted on all nodes. To recover, list the keys and watch from
+    /// the list's cursor.
+    #[error("{0}")]
+    Compacted(String),
+    /// No node accepted the request before the timeout. The request had no effect.
+    #[error("the cluster did not accept the request: {0}")]
+    Unavailable(String),
+    /// The outcome is unknown: the request may have been applied, or may be applied later.
+    #[error("the outcome is unknown: {0}")]
+    Unknown(String),
+}
+
+/// REST client for a cluster.
+pub struct Client {
+    endpoints: Vec<String>,
+    authorization: Option<HeaderValue>,
+    tls: Option<TlsConnector>,
+    ca: Option<std::path::PathBuf>,
+    timeout: Duration,
+    /// Base URL for the next attempt: a configured endpoint, or the leader named in a redirect.
+    target: String,
+    /// Number of failovers so far. Selects the next endpoint in round-robin order.
+    failovers: usize,
+    connection: Option<Connection>,
+    /// The session ID and the last request number used in it.
+    session: Option<(String, u64)>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Problem {
+    code: String,
+    detail: String,
+    leader_api: Option<String>,
+}
+
+struct Call<'a> {
+    method: Method,
+    target: &'a str,
+    body: Bytes,
+    session: Option<(String, u64)>,
+    condition: Option<(HeaderName, String)>,
+    kind: CallKind,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum CallKind {
+    /// Changes neither keys nor membership.
+    Read,
+    Backup,
+    /// Safe to retry, because the session deduplicates it.
+    Write,
+    /// Not retried after an attempt with an unknown outcome.
+    Admin,
+}
+
+/// An attempt that failed without a response.
+struct TransportError {
+    was_sent: bool,
+    reason: String,
+}
+
+impl Client {
+    /// Creates a client that retries each request for up to `timeout`. The connection is opened on the first request.
+    ///
+    /// # Errors
+    /// Fails if no endpoint is configured, an endpoint is invalid, or the token or CA certificate cannot be read.
+    pub fn new(config: &ClientConfig, timeout: Duration) -> Result<Self, ClientError> {
+        let bad = |problem: &dyn ToString| ClientError::Config(problem.to_string());
+        let endpoints = config
+            .endpoints
+            .iter()
+            .map(|url| quorumscope_node::setup::config::base_url(url).map_err(|error| bad(&error)));
+        let endpoints = endpoints.collect::<Result<Vec<_>, _>>()?;
+        let target = endpoints.first().ok_or_else(|| bad(&"specify at least one endpoint"))?.clone();
+        let tls = config.ca.as_deref().map(tls::connector).transpose().map_err(|error| bad(&error))?;
+        if tls.is_none() && endpoints.iter().any(|url| url.starts_with("https:")) {
+            return Err(bad(&"an https endpoint needs the cluster's ca.crt; set `ca` to its path"));
+        }
+        let bearer = config.token().map_err(|error| bad(&error))?.map(|token| format!("Bearer {token}").try_into());
+        let authorization = bearer.transpose().map_err(|_| bad(&"the token file must contain exactly one line"))?;
+        let ca = config.ca.clone();
+        Ok(Self { endpoints, authorization, tls, ca, timeout, target, failovers: 0, connection: None, session: None })
+    }
+
+    /// Path of the configured `ca.crt`. `config generate` writes the operator's other files to the same directory.
+    #[must_use]
+    pub fn ca(&self) -> Option<&std::path::Path> {
+        self.ca.as_deref()
+    }
+
+    /// Returns a client with the same token and CA for other nodes of the cluster. If this client uses TLS, plain HTTP
+    /// endpoints are dropped so that the token is not exposed. Returns `None` if no endpoint remains.
+    #[must_use]
+    pub fn with_endpoints(&self, mut endpoints: Vec<String>) -> Option<Self> {
+        endpoints.retain(|url| url.starts_with("https:") || !self.target.starts_with("https:"));
+        let (target, authorization, tls) = (endpoints.first()?.clone(), self.authorization.clone(), self.tls.clone());
+        let (ca, timeout) = (self.ca.clone(), self.timeout);
+        Some(Self { endpoints, authorization, tls, ca, timeout, target, failovers: 0, connection: None, session: None })
+    }
+
+    /// Total time for which the client retries a request.
+    #[must_use]
+    pub fn timeout(&self) -> Duration {
+        self.timeout
+    }
+
+    /// The configured base URLs.
+    #[must_use]
+    pub fn endpoints(&self) -> &[String] {
+        &self.endpoints
+    }
+
+    /// Sends an admin request with `POST` to `path`, such as `/raft/members`, and returns the JSON response.
+    ///
+    /// # Errors
+    /// Same as [`Self::set`]. A request with an unknown outcome is not retried.
+    pub async fn post(&mut self, path: &str, body: &Value) -> Result<Value, ClientError> {
+        parse(
+            &self
+                .call(&Call { body: body.to_string().into(), ..Call::new(CallKind::Admin, Method::POST, path) })
+                .await?,
+        )
+    }
+
+    /// Sends a request that is safe to retry and returns the JSON response.
+    ///
+    /// # Errors
+    /// Same as [`Self::set`].
+    pub async fn request(&mut self, method: Method, path: &str, body: impl Into<Bytes>) -> Result<Value, ClientError> {
+        let kind = if method == Method::GET { CallKind::Read } else { CallKind::Write };
+        parse(&self.call(&Call { body: body.into(), ..Call::new(kind, method, path) }).await?)
+    }
+
+    /// Downloads a backup. Use [`quorumscope_node::setup::backup::decode`] to verify and decode it.
+    ///
+    /// # Errors
+    /// Same as [`Self::get`].
+    pub async fn backup(&mut self) -> Result<Bytes, ClientError> {
+        self.call(&Call::new(CallKind::Backup, Method::GET, "/raft/backup")).await
+    }
+
+    /// Fetches `/raft/status` from the node at the base URL `endpoint`, without retrying.
+    ///
+    /// # Errors
+    /// Returns a description of the failure if the node does not respond with its status.
+    pub async fn status_of(&self, endpoint: &str) -> Result<Value, String> {
+        let response = self.get_from(endpoint, "/raft/status").await?;
+        if response.status() == StatusCode::NOT_FOUND {
+            return Err("it has no /raft/status; upgrade it, or try `federation status` or `shards show`".into());
+        }
+        let status = serde_json::from_slice(response.body()).ok().filter(|_| response.status().is_success());
+        status.ok_or_else(|| format!("it returned {}", response.status()))
+    }
+
+    /// Checks `/ready` on one node, without retries or failover.
+    ///
+    /// # Errors
+    /// Returns the reason why the node is not ready, or why it did not respond.
+    pub async fn readiness_of(&self, endpoint: &str) -> Result<(), String> {
+        let response = self.get_from(endpoint, "/ready").await?;
+        if response.status().is_success() {
+            return Ok(());
+        }
+        Err(parse(response.body())
+            .map_or_else(|_| format!("it returned {}", response.status()), |it: Problem| it.detail))
+    }
+
+    async fn get_from(&self, endpoint: &str, path: &str) -> Result<Response<Bytes>, String> {
+        let request = async {
+            let mut connection = Connection::open(endpoint, self.tls.as_ref()).await?;
+            connection.send(Request::get(path), Bytes::new(), MAX_RESPONSE_BYTES).await
+        };
+        let response =
+            timeout(CONNECT_TIMEOUT.min(self.timeout), request).await.map_err(|_| "the request timed out")?;
+        response.map_err(|error| error.to_string())
+    }
+
+    /// Closes the client's session, which lets the cluster free the cached response to the last write (including the
+    /// previous value). This is not retried; a session left open expires after ten minutes. The next write opens a new
+    /// session.
+    pub async fn close(&mut self) {
+        if let Some((session, _)) = self.session.take() {
+            let target = format!("/sessions/{session}");
+            drop(timeout(CONNECT_TIMEOUT, self.attempt(&Call::new(CallKind::Read, Method::DELETE, &target))).await);
+        }
+    }
+
+    async fn write(&mut self, mut call: Call<'_>) -> Result<Response<Bytes>, ClientError> {
+        #[derive(Deserialize)]
+        struct SessionBody {
+            session: String,
+        }
+        loop {
+            let is_new = self.session.is_none();
+            let (session, last) = match self.session.take() {
+                Some(session) => session,
+                None => (
+                    parse::<SessionBody>(&self.call(&Call::new(CallKind::Read, Method::POST, "/sessions")).await?)?
+                        .session,
+                    1,
+                ),
+            };
+            self.session = Some((session, last + 1));
+            call.session = self.session.clone();
+            match self.exchange(&call).await {
+                // The session has expired and no attempt was applied, so retry in a new session.
+                Err(ClientError::Rejected { code, .. }) if code == "no-session" && !is_new => self.session = None,
+                response => return response,
+            }
+        }
+    }
+
+    async fn call(&mut self, call: &Call<'_>) -> Result<Bytes, ClientError> {
+        self.exchange(call).await.map(Response::into_body)
+    }
+
+    async fn exchange(&mut self, call: &Call<'_>) -> Result<Response<Bytes>, ClientError> {
+        let deadline = Instant::now() + self.timeout;
+        let (mut in_doubt, mut redirected, mut told) = (false, false, None);
+        loop {
+            let (unknown, reason, leader) = match self.attempt(call).await {
+                Ok(response) if response.status().is_success() => return Ok(response),
+                Ok(response) => {
+                    let (status, mut problem) =
+                        (response.status(), parse::<Problem>(response.body()).unwrap_or_default());
+                    if problem.detail.is_empty() {
+                        problem.detail = format!("{} returned {status}", self.target);
+                    }
+                    let Problem { code, detail, leader_api } = problem;
+                    match status.as_u16() {
+                        // The server's error message refers to a command, which would be misleading for a read.
+                        504 if matches!(call.kind, CallKind::Read | CallKind::Backup) => {
+                            let detail = format!("{} timed out waiting for a quorum", self.target);
+                            told = Some(detail.clone());
+                            (false, detail, None)
+                        }
+                        307 | 408 | 429 | 500.. => {
+                            told = leader_api.is_none().then(|| detail.clone());
+                            (status.is_server_error() && status != StatusCode::SERVICE_UNAVAILABLE, detail, leader_api)
+                        }
+                        // The session caches these two results, so they are also the outcome of any earlier attempt.
+                        412 => return Err(ClientError::ConditionFailed(detail)),
+                        status if code == "no-key" => return Err(ClientError::Rejected { status, code, detail }),
+                        _ if in_doubt => return Err(ClientError::Unknown(detail)),
+                        status => return Err(ClientError::Rejected { status, code, detail }),
+                    }
+                }
+                Err(TransportError { was_sent, reason }) => (was_sent, format!("{}: {reason}", self.target), None),
+            };
+            in_doubt |= unknown && matches!(call.kind, CallKind::Write | CallKind::Admin);
+            // Two nodes may briefly redirect to each other, so consecutive redirects do not all skip the retry delay.
+            redirected = self.fail_over(leader) && !redirected;
+            if Instant::now() >= deadline && !redirected || in_doubt && call.kind == CallKind::Admin {
+                // Prefer an error response from a live node to a connection error from a dead one.
+                return Err(match in_doubt {
+                    true => ClientError::Unknown(reason),
+                    false => ClientError::Unavailable(told.unwrap_or(reason)),
+                });
+            }
+            if !redirected {
+                sleep(RETRY_DELAY).await;
+            }
+        }
+    }
+
+    /// Switches to `leader` if given, otherwise to the next endpoint. Returns whether it switched to the leader.
+    /// Redirects from TLS to plain HTTP are ignored, because they would expose the token.
+    fn fail_over(&mut self, leader: Option<String>) -> bool {
+        let leader = leader.filter(|leader| leader.starts_with("https:") || !self.target.starts_with("https:"));
+        let follows = leader.is_some();
+        self.failovers += usize::from(!follows);
+        let next = leader.unwrap_or_else(|| self.endpoints[self.failovers % self.endpoints.len()].clone());
+        if next != self.target {
+            (self.target, self.connection) = (next, None);
+        }
+        follows
+    }
+
+    async fn attempt(&mut self, call: &Call<'_>) -> Result<Response<Bytes>, TransportError> {
+        let mut connection = match self.connection.take().filter(Connection::is_open) {
+            Some(connection) => connection,
+            None => within(CONNECT_TIMEOUT, false, Connection::open(&self.target, self.tls.as_ref())).await?,
+        };
+        let mut request = Request::builder().method(&call.method).uri(call.target);
+        if let Some(authorization) = &self.authorization {
+            request = request.header(AUTHORIZATION, authorization);
+        }
+        if let Some((session, number)) = &call.session {
+            request = request.header("session", session).header("request-number", *number);
+            request = request.header("acknowledged", number - 1);
+        }
+        if let Some((name, value)) = &call.condition {
+            request = request.header(name, value);
+        }
+        let (time, bytes) = match call.kind {
+            CallKind::Backup => (BACKUP_TIMEOUT, MAX_BACKUP_BYTES),
+            CallKind::Admin => (self.timeout.max(ATTEMPT_TIMEOUT), MAX_RESPONSE_BYTES),
+            CallKind::Read | CallKind::Write => (ATTEMPT_TIMEOUT.min(self.timeout), MAX_RESPONSE_BYTES),
+        };
+        let response = within(time, true, connection.send(request, call.body.clone(), bytes)).await?;
+        self.connection = Some(connection);
+        Ok(response)
+    }
+}
+
+impl<'a> Call<'a> {
+    fn new(kind: CallKind, method: Method, target: &'a str) -> Self {
+        Self { method, target, body: Bytes::new(), session: None, condition: None, kind }
+    }
+}
+
+async fn within<T>(
+    time: Duration,
+    was_sent: bool,
+    step: impl Future<Output = std::io::Result<T>>,
+) -> Result<T, TransportError> {
+    let done = timeout(time, step).await.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into()));
+    done.map_err(|error| TransportError { was_sent, reason: error.to_string() })
+}
+
+fn parse<T: DeserializeOwned>(response: &[u8]) -> Result<T, ClientError> {
+    serde_json::from_slice(response).map_err(|_| unexpected_response())
+}
+
+fn unexpected_response() -> ClientError {
+    ClientError::Unknown("the endpoint's response does not look like a node's".into())
+}

@@ -1,0 +1,272 @@
+//! Client-side watch that reconnects automatically.
+//!
+//! The watch tracks the ID of the last complete event and resumes from it on the next endpoint, so each change is
+//! delivered exactly once and in order. The connection is read only when the caller requests a change, so no queue is
+//! needed.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use bytes::{Buf as _, Bytes, BytesMut};
+use http_body_util::{BodyExt as _, Limited};
+use hyper::Request;
+use hyper::body::Incoming;
+use hyper::header::AUTHORIZATION;
+use serde::Deserialize;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::keys::{Entry, Item, encode};
+use super::{
+    ATTEMPT_TIMEOUT, CONNECT_TIMEOUT, Client, ClientError, Connection, Problem, RETRY_DELAY, TransportError, parse,
+    unexpected_response, within,
+};
+use crate::api::MAX_VALUE_BYTES;
+use crate::api::streams::KEEP_ALIVE;
+
+/// The node is considered dead if the stream is silent for this long.
+const IDLE_TIMEOUT: Duration = KEEP_ALIVE.saturating_mul(3);
+
+/// Maximum event size: enough for a value with every byte JSON-escaped, plus the key and event ID.
+const MAX_EVENT_BYTES: usize = 8 * MAX_VALUE_BYTES;
+
+/// A change to a key, as reported by a watch.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WatchEvent {
+    /// The key.
+    pub key: String,
+    /// The revision of the change.
+    pub revision: u64,
+    /// The kind of change.
+    pub kind: WatchEventKind,
+}
+
+/// The kind of change made to a key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum WatchEventKind {
+    /// A client stored this value.
+    Set(Bytes),
+    /// A client removed the key.
+    Delete,
+    /// The key's TTL expired.
+    Expire,
+}
+
+/// A stream of changes to the keys with a given prefix. Dropping it closes the connection.
+pub struct Watch {
+    /// Provides the endpoints and credentials.
+    client: Client,
+    target: String,
+    cursor: Option<String>,
+    stream: Option<(Connection, Incoming)>,
+    unread: EventParser,
+}
+
+/// Incremental parser for server-sent events. Only LF line endings are supported, since nodes send no others.
+#[derive(Default)]
+struct EventParser {
+    bytes: BytesMut,
+    /// Length of the prefix of `bytes` that is known to contain no event terminator.
+    searched: usize,
+}
+
+#[derive(Debug, Default, PartialEq)]
+struct Event {
+    id: Option<String>,
+    data: Option<Bytes>,
+}
+
+impl Client {
+    /// Watches the keys that start with `prefix`, beginning after the cursor `after`, or at the current position if
+    /// `after` is `None`.
+    ///
+    /// Cursors come from a [`Page`](super::Page) or from [`Watch::cursor`]. In an unsharded cluster, a revision is also
+    /// a valid cursor. The watch uses its own connection.
+    ///
+    /// # Errors
+    /// Same as [`Watch::next`].
+    pub async fn watch(&self, prefix: &str, after: Option<&str>) -> Result<Watch, ClientError> {
+        let client = Self {
+            endpoints: self.endpoints.clone(),
+            authorization: self.authorization.clone(),
+            tls: self.tls.clone(),
+            ca: self.ca.clone(),
+            target: self.target.clone(),
+            connection: None,
+            session: None,
+            ..*self
+        };
+        let (target, cursor) = (format!("/watch?prefix={}", encode(prefix)?), after.map(str::to_owned));
+        let mut watch = Watch { client, target, cursor, stream: None, unread: EventParser::default() };
+        watch.connect().await?;
+        Ok(watch)
+    }
+}
+
+impl Watch {
+    /// Waits for the next change. This method is cancel safe: dropping the future loses no change.
+    ///
+    /// # Errors
+    /// Returns [`ClientError::Compacted`] if the cursor is too old, `ClientError::Rejected` if the request is rejected
+    /// (for example, an expired token), or `ClientError::Unavailable` if no node accepted the watch within the client's
+    /// timeout. In the last case, calling `next` again retries.
+    pub async fn next(&mut self) -> Result<WatchEvent, ClientError> {
+        loop {
+            while let Some(Event { id, data }) = self.unread.next() {
+                let change = data.map(|data| change_of(&data)).transpose()?;
+                self.cursor = id.or(self.cursor.take());
+                if let Some(change) = change {
+                    return Ok(change);
+                }
+            }
+            let Some((_, body)) = &mut self.stream else {
+                self.connect().await?;
+                continue;
+            };
+            if self.unread.read(body, IDLE_TIMEOUT).await.is_none() {
+                self.stream = None;
+                self.client.fail_over(None);
+                sleep(RETRY_DELAY).await;
+            }
+        }
+    }
+
+    /// The position after the last change that [`Self::next`] has returned. A new watch can resume from it.
+    #[must_use]
+    pub fn cursor(&self) -> &str {
+        self.cursor.as_deref().unwrap_or_default()
+    }
+
+    /// Opens the stream, failing over between endpoints. Nodes retain different amounts of history, so a 410 from one
+    /// node is not final.
+    async fn connect(&mut self) -> Result<(), ClientError> {
+        let deadline = Instant::now() + self.client.timeout;
+        let (mut compacted, mut told) = (BTreeSet::new(), None);
+        loop {
+            let failure = match self.open().await {
+                Ok(None) => return Ok(()),
+                Ok(Some((410, Problem { detail, .. }))) => {
+                    compacted.insert(self.client.target.clone());
+                    told = Some(ClientError::Compacted(detail.clone()));
+                    detail
+                }
+                Ok(Some((307 | 408 | 429 | 500.., Problem { detail, .. }))) => {
+                    if compacted.is_empty() {
+                        told = Some(ClientError::Unavailable(detail.clone()));
+                    }
+                    detail
+                }
+                Ok(Some((status, Problem { code, detail, .. }))) => {
+                    return Err(ClientError::Rejected { status, code, detail });
+                }
+                Err(TransportError { reason, .. }) => format!("{}: {reason}", self.client.target),
+            };
+            if Instant::now() >= deadline || self.client.endpoints.iter().all(|url| compacted.contains(url)) {
+                return Err(told.unwrap_or(ClientError::Unavailable(failure)));
+            }
+            self.client.fail_over(None);
+            sleep(RETRY_DELAY).await;
+        }
+    }
+
+    /// Opens a stream and reads the first event, which carries the start position. Returns the status and error body if
+    /// the node rejects the request.
+    async fn open(&mut self) -> Result<Option<(u16, Problem)>, TransportError> {
+        let Client { target, tls, authorization, .. } = &self.client;
+        let mut connection = within(CONNECT_TIMEOUT, false, Connection::open(target, tls.as_ref())).await?;
+        let after = self.cursor.as_deref().map(|cursor| format!("&after={}", encode_cursor(cursor)));
+        let mut request = Request::get(format!("{}{}", self.target, after.unwrap_or_default()));
+        if let Some(authorization) = authorization {
+            request = request.header(AUTHORIZATION, authorization);
+        }
+        let (head, mut body) =
+            within(ATTEMPT_TIMEOUT, true, connection.begin(request, Bytes::new())).await?.into_parts();
+        if !head.status.is_success() {
+            let read = async { Limited::new(body, MAX_EVENT_BYTES).collect().await.map_err(std::io::Error::other) };
+            let problem = parse(&within(ATTEMPT_TIMEOUT, true, read).await?.to_bytes());
+            let other = |_| Problem { detail: format!("{target} returned {}", head.status), ..Problem::default() };
+            return Ok(Some((head.status.as_u16(), problem.unwrap_or_else(other))));
+        }
+        let (mut unread, broken) =
+            (EventParser::default(), || TransportError { was_sent: true, reason: "no event stream".into() });
+        loop {
+            match unread.next() {
+                Some(Event { id: Some(id), data: None }) => {
+                    (self.cursor, self.stream, self.unread) = (Some(id), Some((connection, body)), unread);
+                    return Ok(None);
+                }
+                Some(_) => return Err(broken()),
+                None => unread.read(&mut body, ATTEMPT_TIMEOUT).await.ok_or_else(broken)?,
+            }
+        }
+    }
+}
+
+impl EventParser {
+    /// Buffers the next chunk of the stream. Returns `None` if the stream ended or timed out, or if an event is too
+    /// large.
+    async fn read(&mut self, body: &mut Incoming, time: Duration) -> Option<()> {
+        let frame = timeout(time, body.frame()).await.ok()??.ok()?;
+        self.bytes.extend_from_slice(frame.data_ref()?);
+        (self.searched <= MAX_EVENT_BYTES).then_some(())
+    }
+
+    fn next(&mut self) -> Option<Event> {
+        let from = self.searched.saturating_sub(1);
+        let Some(end) = self.bytes[from..].windows(2).position(|pair| pair == b"\n\n") else {
+            self.searched = self.bytes.len();
+            return None;
+        };
+        let (text, mut event) = (self.bytes.split_to(from + end).freeze(), Event::default());
+        self.bytes.advance(2);
+        self.searched = 0;
+        for line in text.split(|byte| *byte == b'\n') {
+            if let Some(id) = line.strip_prefix(b"id: ") {
+                event.id = Some(String::from_utf8_lossy(id).into_owned());
+            } else if let Some(data) = line.strip_prefix(b"data: ") {
+                event.data = Some(text.slice_ref(data));
+            }
+        }
+        Some(event)
+    }
+}
+
+fn encode_cursor(cursor: &str) -> impl std::fmt::Display {
+    percent_encoding::utf8_percent_encode(cursor, percent_encoding::NON_ALPHANUMERIC)
+}
+
+fn change_of(data: &[u8]) -> Result<WatchEvent, ClientError> {
+    #[derive(Deserialize)]
+    struct Data {
+        #[serde(rename = "type")]
+        kind: String,
+        #[serde(flatten)]
+        item: Item,
+    }
+    let Data { kind, item } = parse(data)?;
+    let effect = match kind.as_str() {
+        "set" => {
+            let Entry { key, value, revision, .. } = item.into_entry()?;
+            return Ok(WatchEvent { key, revision, kind: WatchEventKind::Set(value) });
+        }
+        "delete" => WatchEventKind::Delete,
+        "expire" => WatchEventKind::Expire,
+        _ => return Err(unexpected_response()),
+    };
+    Ok(WatchEvent { key: item.key, revision: item.revision, kind: effect })
+}
+
+/// Parsing does not depend on chunk boundaries, and an incomplete event is not returned.
+#[cfg(test)]
+#[test]
+fn event_parser_handles_any_chunk_size() {
+    let stream = b"id: 1\n\n:\n\nid: 2\ndata: {}\n\nid: 3\ndata: {}\n";
+    let event = |id: &str, data: Option<&'static str>| Event { id: Some(id.into()), data: data.map(Bytes::from) };
+    for size in 1..=stream.len() {
+        let (mut events, mut found) = (EventParser::default(), Vec::new());
+        for part in stream.chunks(size) {
+            events.bytes.extend_from_slice(part);
+            found.extend(std::iter::from_fn(|| events.next()));
+        }
+        assert_eq!(found, [event("1", None), Event::default(), event("2", Some("{}"))], "parts of {size} bytes");
+    }
+}

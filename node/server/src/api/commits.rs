@@ -1,0 +1,84 @@
+//! `GET /raft/commits`: streams the key changes of applied log entries as server-sent events, in log order.
+//!
+//! If a client falls behind the first retained log entry, its stream ends and its next request gets 410. A node
+//! that has stalled ends its streams.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::{StreamExt as _, stream};
+use hyper::StatusCode;
+use hyper::http::request::Parts;
+use quorumscope_core::machine::kv::ChangeKind;
+use quorumscope_core::types::{LogIndex, Term};
+use serde::Serialize;
+
+use super::body::Response;
+use super::keys::fields::Fields;
+use super::keys::{Backend as _, is_reserved};
+use super::problem::Problem;
+use super::route::{header, parameter};
+use super::{Api, KvService, streams};
+use crate::kv::{Commit, Commits};
+use quorumscope_node::setup::token::{Capability, Operation};
+
+#[derive(Serialize)]
+struct Event<'a> {
+    index: LogIndex,
+    term: Term,
+    #[serde(flatten)]
+    effect: BTreeMap<&'static str, Fields<'a>>,
+}
+
+impl Api {
+    pub(super) async fn commits(self: &Arc<Self>, by: Arc<Capability>, head: &Parts) -> Result<Response, Problem> {
+        if !by.operations.iter().any(|action| matches!(action, Operation::Get | Operation::Admin)) {
+            return Err(Problem::forbidden("this token has neither the get nor the admin permission"));
+        }
+        let invalid = |_| Problem::malformed("after must be a log index");
+        let requested = parameter(head, "after")?.map(|text| text.parse().map_err(invalid)).transpose()?;
+        let requested = header(head, "last-event-id")?.or(requested).map(LogIndex);
+        let (permit, node) = (self.streams.acquire(&by)?, self.context.node.clone());
+        // Fails if the cluster's disk format keeps no change history.
+        let (_, mut hold) = KvService::begin(self, (), None).await?;
+        let applied = self.observe().await?.status.applied;
+        let after = requested.unwrap_or(applied);
+        let first = if after < applied {
+            let commits =
+                self.with_timeout(node.commits_after(after, &mut hold)).await?.ok_or_else(Problem::stopped)?;
+            commits.map_err(|gone| Problem::new(StatusCode::GONE, "compacted", gone.to_string()))?
+        } else {
+            Commits { effects: Vec::new(), through: after }
+        };
+        let rest = stream::unfold((node, first.through, hold), |(node, after, mut hold)| async move {
+            let commits = node.commits_after(after, &mut hold).await?.ok()?;
+            let through = commits.through;
+            Some((commits, (node, through, hold)))
+        });
+        let rest = rest.take_until(self.clone().stalled(()));
+        let events = stream::iter([first]).chain(rest).flat_map(move |run| stream::iter(events(run, &by)));
+        Ok(permit.respond(self.peers.clone(), after, events))
+    }
+}
+
+/// Converts commits to events. Only the last event of a log entry carries that entry's index as its ID, so a client
+/// that resumes in the middle of an entry misses none of its events.
+fn events(Commits { mut effects, through }: Commits, by: &Capability) -> impl Iterator<Item = Bytes> + use<> {
+    let is_visible = |key: &str| !is_reserved(key) && by.prefixes.iter().any(|prefix| key.starts_with(prefix));
+    effects.retain(|effect| is_visible(&effect.change.key));
+    let end = effects.last().is_none_or(|last| last.index != through).then(|| streams::position(through));
+    let mut effects = effects.into_iter().peekable();
+    let events = std::iter::from_fn(move || {
+        let Commit { index, term, change, ttl } = effects.next()?;
+        let key = Fields::of(&change.key);
+        let effect = match &change.kind {
+            ChangeKind::Set(value) => ("set", key.with_value(value, ttl)),
+            ChangeKind::Deleted => ("delete", key),
+            ChangeKind::Expired => ("expire", key),
+        };
+        let id = if effects.peek().is_some_and(|next| next.index == index) { index.previous() } else { index };
+        Some(streams::event(id, &Event { index, term, effect: [effect].into() }))
+    });
+    events.chain(end)
+}

@@ -1,0 +1,92 @@
+//! `GET /kv`: paginated listing of the keys with a given prefix.
+//!
+//! Only prefixes that the token covers are read, so neither a page nor its `more` flag leaks information about other
+//! keys.
+
+use hyper::http::request::Parts;
+use quorumscope_core::machine::kv::{Item, ListRequest};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::fields::{self, Fields};
+use super::{Backend, MAX_KEY_BYTES, MAX_PAGE_KEYS, consistency, decode, is_reserved, spec};
+use crate::api::body::Response;
+use crate::api::endpoint::parameter;
+use crate::api::pipeline::Api;
+use crate::api::problem::Problem;
+use quorumscope_node::setup::token::{Capability, Operation};
+
+#[derive(Serialize, ToSchema)]
+#[schema(as = Page)]
+pub(super) struct ListBody<'a> {
+    #[schema(schema_with = spec::items)]
+    items: Vec<Fields<'a>>,
+    /// If true, request the next page with the last key as `after`.
+    more: bool,
+    #[schema(schema_with = spec::cursor)]
+    cursor: String,
+}
+
+impl<S: Backend> Api<S> {
+    /// Returns one page. A page never spans two of the token's prefixes, so its keys come from a single read.
+    pub(super) async fn list(&self, scope: S::Scope, by: &Capability, head: &Parts) -> Result<Response, Problem> {
+        let (prefix, after) = (key_parameter(head, "prefix")?.unwrap_or_default(), key_parameter(head, "after")?);
+        let invalid = || Problem::malformed(format!("limit must be a whole number from 1 to {MAX_PAGE_KEYS}"));
+        let limit = parameter(head, "limit")?.map_or(Some(MAX_PAGE_KEYS), |text| text.parse().ok());
+        let limit = limit.filter(|limit| (1..=MAX_PAGE_KEYS).contains(limit)).ok_or_else(invalid)?;
+        let (read_consistency, mut prefixes, mut first) =
+            (consistency(head)?, visible(by, &prefix)?.into_iter().peekable(), None);
+        let (mut found, mut more) = (Vec::new(), false);
+        while found.is_empty()
+            && let Some(prefix) = prefixes.next()
+        {
+            // Skip this prefix: `after` is at or past the next prefix, and therefore past all keys under this one.
+            if prefixes.peek().is_some_and(|next| Some(*next) <= after.as_deref()) {
+                continue;
+            }
+            let (page, cursor) = S::list(
+                self,
+                scope,
+                ListRequest { prefix: prefix.into(), after: after.clone(), limit },
+                first.is_none().then_some(read_consistency),
+            )
+            .await?;
+            first.get_or_insert(cursor);
+            (found, more) = (page.items, page.more || prefixes.peek().is_some());
+        }
+        let items = found.iter().map(|(key, item)| self.describe(key, item)).collect();
+        let listed = ListBody { items, more, cursor: first.map(|cursor| cursor.to_string()).unwrap_or_default() };
+        let bytes = fields::encode(&listed, found.iter().map(|(key, item)| key.len() + item.value.len() + 64).sum());
+        let charge = self.bodies.reserve(bytes.capacity())?;
+        Ok(fields::respond(bytes, charge))
+    }
+
+    fn describe<'a>(&self, key: &'a str, item: &'a Item) -> Fields<'a> {
+        let fields = Fields { revision: Some(item.revision), ..Fields::of(key) };
+        fields.with_value(&item.value, item.remaining(self.peers.log_time()))
+    }
+}
+
+/// Parses a query parameter that contains a key or key prefix. As in form encoding, `+` decodes to a space.
+pub(super) fn key_parameter(head: &Parts, name: &str) -> Result<Option<String>, Problem> {
+    match parameter(head, name)?.map(|text| decode(&text.replace('+', " "))).transpose()? {
+        Some(text) if text.len() > MAX_KEY_BYTES => Err(Problem::too_large(name, MAX_KEY_BYTES)),
+        Some(text) if is_reserved(&text) => Err(Problem::malformed(format!("{name} must not start with NUL"))),
+        text => Ok(text),
+    }
+}
+
+/// Narrows `prefix` to the prefixes that the token may read. The result is sorted, disjoint and non-empty.
+pub(super) fn visible<'a>(by: &'a Capability, prefix: &'a str) -> Result<Vec<&'a str>, Problem> {
+    if by.allows(Operation::Get, prefix) {
+        return Ok(vec![prefix]);
+    }
+    let within = |own: &&str| own.starts_with(prefix) && by.allows(Operation::Get, own) && !is_reserved(own);
+    let mut parts: Vec<_> = by.prefixes.iter().map(String::as_str).filter(within).collect();
+    parts.sort_unstable();
+    parts.dedup_by(|longer, shorter| longer.starts_with(*shorter));
+    if parts.is_empty() {
+        return Err(Problem::forbidden("this client may not use get on any key with this prefix"));
+    }
+    Ok(parts)
+}

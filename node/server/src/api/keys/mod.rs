@@ -1,0 +1,322 @@
+//! Key-value endpoints shared by unsharded and sharded nodes.
+//!
+//! The handlers parse the request, check the token and build the response. A [`Backend`] submits the request to the
+//! state machine. This file handles single-key requests; `list` and `watch` handle prefix requests.
+//!
+//! Setting a key is the hot path, so its response is built in a single buffer.
+
+mod conditions;
+pub(super) mod fields;
+mod list;
+pub(super) mod spec;
+mod watch;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http_body_util::{Either, Full};
+use hyper::StatusCode;
+use hyper::body::Incoming;
+use hyper::header::{ACCEPT, ETAG, HeaderValue, VARY};
+use hyper::http::request::Parts;
+use percent_encoding::percent_decode_str;
+use quorumscope_core::machine::kv::{
+    Action, ChangeBatch, Condition, Cursor, HistoryHold, Item, ListRequest, Page, Update, WriteResult,
+};
+use quorumscope_core::protocol::ReadConsistency;
+use quorumscope_core::types::{LogIndex, Term, TimeDelta};
+use quorumscope_federation::shard::GroupId;
+
+use super::auth::permit;
+use super::body::{self, BYTES, Response};
+use super::endpoint::{Endpoint, op, parameter};
+use super::pipeline::{Api, Routes};
+use super::problem::Problem;
+use fields::Fields;
+use quorumscope_node::setup::token::{Capability, Operation};
+
+/// Maximum key length in bytes (UTF-8).
+pub const MAX_KEY_BYTES: usize = 1 << 10;
+
+/// Maximum value length in bytes. A value of this size fits in one log entry with its key, condition and session.
+pub const MAX_VALUE_BYTES: usize = 512 << 10;
+
+/// Maximum number of keys in one page of a listing.
+pub const MAX_PAGE_KEYS: u32 = quorumscope_core::machine::kv::MAX_PAGE_KEYS;
+
+/// Maximum TTL (ten years). The limit keeps expiry times far from overflowing.
+const MAX_TTL_MS: u64 = 10 * 365 * 24 * 3_600_000;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Request {
+    Set,
+    Get,
+    Delete,
+    Renew,
+    List,
+    Watch,
+}
+
+impl Request {
+    /// Returns the route table entry that maps `path` to this request.
+    pub(super) const fn at<R: Copy>(self, path: &'static str, route: R) -> Endpoint<R> {
+        const WRITE: &[&str] = &["if-match", "if-none-match", "session", "request-number", "acknowledged"];
+        match self {
+            Self::Set => op("PUT", path, route).query(&["ttl_ms"]).headers(WRITE).body(),
+            Self::Get => op("GET", path, route).query(&["consistency"]).headers(&["if-match", "if-none-match"]),
+            Self::Delete => op("DELETE", path, route).headers(WRITE),
+            Self::Renew => op("PATCH", path, route).query(&["ttl_ms"]).headers(WRITE),
+            Self::List => op("GET", path, route).query(&["prefix", "after", "limit", "consistency"]),
+            Self::Watch => op("GET", path, route).query(&["prefix", "after"]).headers(&["last-event-id"]),
+        }
+    }
+}
+
+/// A service that stores keys and backs the key-value endpoints.
+pub(super) trait Backend: Routes {
+    /// Selects one of the service's key spaces.
+    type Scope: Copy + Send + Sync + 'static;
+
+    /// Commits a write, within the session given in the request headers, if any.
+    async fn update(
+        api: &Api<Self>,
+        scope: Self::Scope,
+        by: &Capability,
+        head: &Parts,
+        update: Update,
+    ) -> Result<UpdateOutcome, Problem>;
+
+    async fn get(
+        api: &Api<Self>,
+        scope: Self::Scope,
+        key: String,
+        consistency: ReadConsistency,
+    ) -> Result<GetOutcome, Problem>;
+
+    /// Returns a page of keys and a cursor. A watch from that cursor sees every change that the page does not reflect.
+    /// `consistency` is `None` if an earlier call for the same request has brought the local replicas up to date.
+    async fn list(
+        api: &Api<Self>,
+        scope: Self::Scope,
+        list: ListRequest,
+        consistency: Option<ReadConsistency>,
+    ) -> Result<(Page, Cursor), Problem>;
+
+    /// Validates, holds and returns the cursor at which a watch starts. `None` starts at the current position.
+    async fn begin(
+        api: &Api<Self>,
+        scope: Self::Scope,
+        after: Option<Cursor>,
+    ) -> Result<(Cursor, HistoryHold), Problem>;
+
+    /// Waits for changes after the cursor, and moves `hold` past them. Returns `None` if they have been compacted or
+    /// the node has stopped.
+    fn changes(
+        api: &Api<Self>,
+        scope: Self::Scope,
+        prefix: &str,
+        after: &Cursor,
+        hold: &mut HistoryHold,
+    ) -> impl Future<Output = Option<ChangeBatch>> + Send;
+
+    /// Returns whether the node keeps up with its cluster, and can therefore expect to receive changes.
+    fn is_following(api: &Api<Self>, scope: Self::Scope) -> impl Future<Output = bool> + Send;
+}
+
+/// Where a request was served: a log position, or a group of a sharded cluster.
+#[derive(Clone, Copy)]
+pub(super) enum ServedAt {
+    Log(LogIndex, Term),
+    Group(GroupId),
+}
+
+pub(super) struct UpdateOutcome {
+    pub(super) served_at: ServedAt,
+    pub(super) written: WriteResult,
+    /// The replaced value. Always `None` in a sharded cluster.
+    pub(super) previous: Option<Bytes>,
+}
+
+pub(super) struct GetOutcome {
+    pub(super) served_at: ServedAt,
+    pub(super) item: Option<Item>,
+}
+
+impl<S: Backend> Api<S> {
+    /// Dispatches a key request; `key` is the path parameter. Rarely used handlers are boxed to keep the future small
+    /// for sets and gets.
+    pub(super) async fn keys(
+        self: &Arc<Self>,
+        (request, scope, key): (Request, S::Scope, &str),
+        by: &Arc<Capability>,
+        head: &Parts,
+        body: Incoming,
+    ) -> Result<Response, Problem> {
+        let operation = match request {
+            Request::Get => return self.get(scope, by, key, head).await,
+            Request::List => return Box::pin(self.list(scope, by, head)).await,
+            Request::Watch => return Box::pin(self.watch(scope, by, head)).await,
+            Request::Set | Request::Renew => Operation::Set,
+            Request::Delete => Operation::Delete,
+        };
+        let (key, condition) = (permitted(by, operation, decode(key)?)?, conditions::of(&head.headers)?);
+        let ttl = parameter(head, "ttl_ms")?.map(|text| ttl_of(text.parse().unwrap_or(0))).transpose()?;
+        let (action, _charge) = match request {
+            Request::Set => {
+                let (value, charge) = self.read(body, MAX_VALUE_BYTES, &self.bodies).await?;
+                (Action::Set { value: value.into(), ttl }, Some(charge))
+            }
+            Request::Renew => {
+                let missing = || Problem::malformed("PATCH renews a time to live; add ?ttl_ms=N");
+                (Action::Renew { ttl: ttl.ok_or_else(missing)? }, None)
+            }
+            _ => (Action::Delete, None),
+        };
+        self.update(scope, by, head, Update { key, action, condition }).await
+    }
+
+    /// Commits a write and builds the response. A client without `get` permission on the key is told whether a previous
+    /// value existed, but not the value itself.
+    pub(super) async fn update(
+        &self,
+        scope: S::Scope,
+        by: &Capability,
+        head: &Parts,
+        update: Update,
+    ) -> Result<Response, Problem> {
+        let may_get = by.allows(Operation::Get, &update.key);
+        let (deletes, renews) = (update.action == Action::Delete, matches!(update.action, Action::Renew { .. }));
+        let UpdateOutcome { served_at, written, previous } = S::update(self, scope, by, head, update).await?;
+        let (revision, existed) = match written {
+            WriteResult::Done { revision, existed } => (revision, existed),
+            // 404 takes precedence over a failed precondition (RFC 9110 §13.2.1).
+            WriteResult::Unmet { current: None } if renews => return Err(no_key()),
+            WriteResult::Unmet { current } => return Err(precondition_failed(current, may_get)),
+            WriteResult::NoKey => return Err(no_key()),
+            WriteResult::Full => {
+                let group = served_at.fields().group.unwrap_or_default();
+                return Err(Problem::conflict("group-full", format!("{group} is full; delete keys, or move a range")));
+            }
+        };
+        let previous = previous.as_deref().filter(|_| may_get).unwrap_or_default();
+        // A response has either `index` or `revision`. The `ETag` header has the revision in both cases.
+        let response_fields =
+            Fields { revision: matches!(served_at, ServedAt::Group(_)).then_some(revision), ..served_at.fields() };
+        let response_fields =
+            if renews { response_fields } else { response_fields.with_previous(existed.then_some(previous)) };
+        let bytes = fields::encode(&response_fields, previous.len());
+        let charge = self.bodies.force_reserve(bytes.capacity());
+        let response = fields::respond(bytes, charge);
+        Ok(if deletes { response } else { tagged(response, revision) })
+    }
+
+    /// Reads a key. A missing key returns 404 regardless of preconditions (RFC 9110 §13.2.1). `If-Match` is evaluated
+    /// before `If-None-Match` (§13.2.2).
+    async fn get(&self, scope: S::Scope, by: &Capability, key: &str, head: &Parts) -> Result<Response, Problem> {
+        let (key, condition) = (permitted(by, Operation::Get, decode(key)?)?, conditions::of(&head.headers)?);
+        let GetOutcome { served_at, item } = S::get(self, scope, key, consistency(head)?).await?;
+        let item = item.ok_or_else(no_key)?;
+        let (current, Condition { one_of, none_of }) = (Some(item.revision), condition);
+        if !(Condition { one_of, none_of: None }).holds(current) {
+            return Err(precondition_failed(current, true));
+        }
+        let mut response = if !(Condition { one_of: None, none_of }).holds(current) {
+            let mut unchanged = Response::new(Either::Left(Full::default()));
+            *unchanged.status_mut() = StatusCode::NOT_MODIFIED;
+            unchanged
+        } else if wants_bytes(head) {
+            body::full(BYTES, body::guarded(item.value.clone(), self.bodies.reserve(item.value.len())?))
+        } else {
+            let response_fields = Fields { term: None, revision: current.filter(|it| *it != 0), ..served_at.fields() };
+            let bytes = fields::encode(
+                &response_fields.with_value(&item.value, item.remaining(self.peers.log_time())),
+                item.value.len(),
+            );
+            let charge = self.bodies.reserve(bytes.capacity())?;
+            fields::respond(bytes, charge)
+        };
+        response.headers_mut().insert(VARY, HeaderValue::from_static("accept"));
+        Ok(tagged(response, item.revision))
+    }
+}
+
+impl ServedAt {
+    pub(super) fn fields<'a>(self) -> Fields<'a> {
+        match self {
+            Self::Log(index, term) => Fields { index: Some(index.0), term: Some(term.0), ..Fields::default() },
+            Self::Group(group) => Fields { group: Some(group.to_string()), ..Fields::default() },
+        }
+    }
+}
+
+fn tagged(mut response: Response, revision: u64) -> Response {
+    if let Some(tag) = conditions::tag(revision) {
+        response.headers_mut().insert(ETAG, tag);
+    }
+    response
+}
+
+fn no_key() -> Problem {
+    Problem::new(StatusCode::NOT_FOUND, "no-key", "this key has no value")
+}
+
+fn precondition_failed(current: Option<u64>, may_get: bool) -> Problem {
+    let detail = match current {
+        None => "the condition is false: the key has no value".into(),
+        Some(revision) if may_get => format!("the condition is false: the key has revision {revision}"),
+        Some(_) => "the condition is false".into(),
+    };
+    let problem = Problem::new(StatusCode::PRECONDITION_FAILED, "condition-failed", detail);
+    problem.with_tag(current.filter(|_| may_get).and_then(conditions::tag))
+}
+
+/// Returns whether the `Accept` header prefers raw bytes to JSON (RFC 9110 §12.5.1). Wildcards select JSON.
+fn wants_bytes(head: &Parts) -> bool {
+    let weight = |wanted: &str| {
+        let lines = head.headers.get_all(ACCEPT).into_iter().filter_map(|line| line.to_str().ok());
+        let found = lines.flat_map(|line| line.split(',')).find_map(|range| {
+            let mut parts = range.split(';').map(str::trim);
+            parts.next().filter(|name| name.eq_ignore_ascii_case(wanted))?;
+            Some(parts.find_map(|part| part.strip_prefix("q=")?.parse().ok()).unwrap_or(1.0_f32))
+        });
+        found.unwrap_or(0.0)
+    };
+    weight(BYTES) > weight(body::JSON)
+}
+
+fn consistency(head: &Parts) -> Result<ReadConsistency, Problem> {
+    match parameter(head, "consistency")? {
+        None | Some("linearizable") => Ok(ReadConsistency::Index),
+        Some("lease") => Ok(ReadConsistency::Lease),
+        Some("stale") => Ok(ReadConsistency::Stale),
+        Some(_) => Err(Problem::malformed("consistency must be linearizable, lease or stale")),
+    }
+}
+
+pub(super) fn ttl_of(ttl_ms: u64) -> Result<TimeDelta, Problem> {
+    match ttl_ms {
+        1..=MAX_TTL_MS => Ok(TimeDelta::from_millis(ttl_ms)),
+        _ => Err(Problem::malformed(format!("ttl_ms must be a whole number from 1 to {MAX_TTL_MS}"))),
+    }
+}
+
+fn decode(encoded: &str) -> Result<String, Problem> {
+    let key = percent_decode_str(encoded).decode_utf8().map_err(|_| Problem::malformed("a key must be UTF-8 text"))?;
+    Ok(key.into_owned())
+}
+
+/// Returns the key if it is valid and the token allows the operation on it.
+pub(super) fn permitted(by: &Capability, operation: Operation, key: String) -> Result<String, Problem> {
+    if key.len() > MAX_KEY_BYTES {
+        return Err(Problem::too_large("a key", MAX_KEY_BYTES));
+    }
+    if key.is_empty() || is_reserved(&key) {
+        return Err(Problem::malformed("a key must not be empty or start with NUL"));
+    }
+    permit(by, operation, &key).map(|()| key)
+}
+
+/// Returns whether `key` is reserved for the cluster's internal settings.
+pub(super) fn is_reserved(key: &str) -> bool {
+    key.starts_with('\0')
+}

@@ -1,0 +1,238 @@
+//! Key-value backend of an unsharded node, plus the session endpoints and `/raft/propose`.
+//!
+//! The handlers shared with sharded nodes are in `keys`.
+
+use std::str::FromStr;
+
+use hyper::body::Incoming;
+use hyper::http::request::Parts;
+use quorumscope_core::machine::kv::{Action, ChangeBatch, Condition, Cursor, HistoryHold, ListRequest, Page, Update};
+use quorumscope_core::machine::session::Owner;
+use quorumscope_core::protocol::ReadConsistency;
+use quorumscope_core::types::{ClientId, LogIndex, RequestNumber};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use utoipa::openapi::ObjectBuilder;
+
+use super::auth::RequestSignature;
+use super::body::{self, Response};
+use super::connections::Activity;
+use super::keys::{Backend, GetOutcome, MAX_VALUE_BYTES, ServedAt, UpdateOutcome, fields, permitted, spec, ttl_of};
+use super::openapi::pattern;
+use super::problem::Problem;
+use super::route::header;
+use super::{Api, KvService};
+use quorumscope_node::runtime::handle::{Session, SessionRequest};
+use quorumscope_node::runtime::observed::Observation;
+use quorumscope_node::runtime::propose::ProposeError;
+use quorumscope_node::setup::token::{Capability, Operation};
+
+/// Maximum body size for `/raft/propose`. It exceeds the value limit to allow for JSON escapes.
+const MAX_PROPOSAL_BYTES: usize = 2 * MAX_VALUE_BYTES;
+
+/// Largest integer that JavaScript can represent safely (`Number.MAX_SAFE_INTEGER`).
+pub(super) const MAX_NUMBER: u64 = (1 << 53) - 1;
+
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase", deny_unknown_fields)]
+pub(super) enum Command {
+    Set {
+        #[schema(schema_with = spec::key)]
+        key: String,
+        value: String,
+        #[schema(minimum = 1, maximum = 315_360_000_000_u64)]
+        ttl_ms: Option<u64>,
+    },
+    Delete {
+        #[schema(schema_with = spec::key)]
+        key: String,
+    },
+    Get {
+        #[schema(schema_with = spec::key)]
+        key: String,
+    },
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct SessionResponse {
+    #[schema(schema_with = session_schema)]
+    pub(super) session: String,
+}
+
+impl Backend for KvService {
+    type Scope = ();
+
+    async fn update(
+        api: &Api,
+        (): (),
+        by: &Capability,
+        head: &Parts,
+        update: Update,
+    ) -> Result<UpdateOutcome, Problem> {
+        let done = api
+            .with_timeout(
+                api.context.node.update(update, session_of(head)?.map(|in_session| scope_to_owner(by, in_session))),
+            )
+            .await??;
+        Ok(UpdateOutcome {
+            served_at: ServedAt::Log(done.index, done.term),
+            written: done.written,
+            previous: done.previous,
+        })
+    }
+
+    async fn get(api: &Api, (): (), key: String, consistency: ReadConsistency) -> Result<GetOutcome, Problem> {
+        let found = api.with_timeout(api.context.node.get(key, consistency)).await??;
+        Ok(GetOutcome { served_at: ServedAt::Log(found.index, found.term), item: found.item })
+    }
+
+    async fn list(
+        api: &Api,
+        (): (),
+        list: ListRequest,
+        consistency: Option<ReadConsistency>,
+    ) -> Result<(Page, Cursor), Problem> {
+        let consistency = consistency.unwrap_or(ReadConsistency::Stale);
+        let listed = api.with_timeout(api.context.node.list(list, consistency)).await??;
+        Ok((listed.page, listed.cursor))
+    }
+
+    async fn begin(api: &Api, (): (), after: Option<Cursor>) -> Result<(Cursor, HistoryHold), Problem> {
+        if api.is_non_voter(&api.observe().await?) {
+            return Err(ProposeError::NoVote.into());
+        }
+        let Some(after) = after else { return Ok(api.with_timeout(api.context.node.cursor()).await??) };
+        let hold = api.with_timeout(api.context.node.check_cursor(&after)).await?.ok_or_else(Problem::stopped)??;
+        Ok((after, hold))
+    }
+
+    async fn changes(api: &Api, (): (), prefix: &str, after: &Cursor, hold: &mut HistoryHold) -> Option<ChangeBatch> {
+        api.context.node.changes(prefix, after, hold).await?.ok()
+    }
+
+    async fn is_following(api: &Api, (): ()) -> bool {
+        let follows = |now: Observation| now.stall.is_none() && now.fatal.is_none() && !api.is_non_voter(&now);
+        api.context.node.observe().await.is_some_and(follows)
+    }
+}
+
+impl Api {
+    /// Returns whether this node is a non-voter under a Byzantine protocol. Such a node receives no changes.
+    fn is_non_voter(&self, now: &Observation) -> bool {
+        self.config.cluster.protocol.is_byzantine() && !now.members.is_voter(self.config.node.id)
+    }
+
+    pub(super) async fn open_session(&self, activity: &Activity, head: &Parts) -> Result<Response, Problem> {
+        let signed_at = header(head, "signed-at")?;
+        let owner = match RequestSignature::of(head, &self.context.config)? {
+            Some(signed) => Owner::named(signed.verify_open_session(signed_at, &self.peers)?),
+            None => Owner::named(&self.authenticate(&head.headers)?.subject),
+        };
+        activity.trust();
+        let session = self.with_timeout(self.context.node.open_session_for(owner)).await??;
+        Ok(body::json(&SessionResponse { session: session_name(session) }))
+    }
+
+    pub(super) async fn close_session(&self, by: &Capability, name: &str) -> Result<Response, Problem> {
+        let session = Some(parse_session(name)?.0).filter(Session::is_valid).ok_or(ProposeError::NoSession)?;
+        self.with_timeout(self.context.node.close_session(session.of(Owner::named(&by.subject)))).await??;
+        Ok(body::json(&SessionResponse { session: name.into() }))
+    }
+
+    pub(super) async fn propose(&self, activity: &Activity, head: &Parts, body: Incoming) -> Result<Response, Problem> {
+        let (capability, session, (bytes, _charge)) =
+            if let Some(signed) = RequestSignature::of(head, &self.context.config)? {
+                let (session, read) = (session_of(head)?, self.read(body, MAX_PROPOSAL_BYTES, &self.unverified).await?);
+                (signed.verify_proposal(session, &read.0)?.into(), session, read)
+            } else {
+                let capability = self.authenticate(&head.headers).inspect(|_| activity.trust())?;
+                (capability, session_of(head)?, self.read(body, MAX_PROPOSAL_BYTES, &self.bodies).await?)
+            };
+        activity.trust();
+        let shape = r#"{"set":{"key":"k","value":"v"}}, {"delete":{"key":"k"}} or {"get":{"key":"k"}}"#;
+        let command = body::parse(&bytes, shape)?;
+        drop(bytes);
+        let (operation, key, action) = match command {
+            Command::Set { value, .. } if value.len() > MAX_VALUE_BYTES => {
+                return Err(Problem::too_large("a value", MAX_VALUE_BYTES));
+            }
+            Command::Set { key, value, ttl_ms } => {
+                (Operation::Set, key, Action::Set { value: value.into(), ttl: ttl_ms.map(ttl_of).transpose()? })
+            }
+            Command::Delete { key } => (Operation::Delete, key, Action::Delete),
+            Command::Get { key } => {
+                // A session would cache the value on every node. Only signed gets need that, as replay protection.
+                let session = session
+                    .filter(|_| head.headers.contains_key("signed-by"))
+                    .map(|in_session| scope_to_owner(&capability, in_session));
+                return self.order_get(permitted(&capability, Operation::Get, key)?, session).await;
+            }
+        };
+        let update = Update { key: permitted(&capability, operation, key)?, action, condition: Condition::default() };
+        self.update((), &capability, head, update).await
+    }
+
+    async fn order_get(&self, key: String, session: Option<SessionRequest>) -> Result<Response, Problem> {
+        let found = self.with_timeout(self.context.node.get_in_log(key, session)).await??;
+        let (response, value) = (ServedAt::Log(found.index, found.term).fields(), found.item.map(|item| item.value));
+        let response = match &value {
+            Some(value) => response.with_value(value, None),
+            None => response.without_value(),
+        };
+        let bytes = fields::encode(&response, value.as_ref().map_or(0, |value| value.len()));
+        let charge = self.bodies.reserve(bytes.capacity())?;
+        Ok(fields::respond(bytes, charge))
+    }
+}
+
+/// Formats a session ID for clients, as 32 hex digits.
+pub(super) fn session_name(session: Session) -> String {
+    format!("{:016x}{:016x}", session.client.0, session.opened.0)
+}
+
+pub(super) fn session_schema() -> ObjectBuilder {
+    pattern("^[0-9a-f]{32}$")
+}
+
+pub(super) struct SessionName(pub(super) Session);
+
+impl FromStr for SessionName {
+    type Err = ();
+
+    fn from_str(text: &str) -> Result<Self, ()> {
+        let is_hex = text.len() == 32 && text.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'));
+        let number = u128::from_str_radix(text, 16).ok().filter(|_| is_hex).ok_or(())?;
+        Ok(Self(Session { client: ClientId((number >> 64) as u64), opened: LogIndex(number as u64) }))
+    }
+}
+
+/// Parses a session ID from a path parameter.
+pub(super) fn parse_session(name: &str) -> Result<SessionName, Problem> {
+    name.parse().map_err(|()| Problem::malformed("a session id must be 32 hex digits, as returned by `POST /sessions`"))
+}
+
+/// Scopes the session to the token's subject, so that one subject cannot use another's session.
+fn scope_to_owner(by: &Capability, in_session: SessionRequest) -> SessionRequest {
+    SessionRequest { session: in_session.session.of(Owner::named(&by.subject)), ..in_session }
+}
+
+fn session_of(head: &Parts) -> Result<Option<SessionRequest>, Problem> {
+    match request_of(head)? {
+        Some(request) if !request.session.is_valid() => Err(ProposeError::NoSession.into()),
+        request => Ok(request),
+    }
+}
+
+/// Parses the `Session`, `Request-Number` and `Acknowledged` headers.
+pub(super) fn request_of(head: &Parts) -> Result<Option<SessionRequest>, Problem> {
+    match (header(head, "session")?, header(head, "request-number")?, header::<u64>(head, "acknowledged")?) {
+        (None, None, None) => Ok(None),
+        (Some(SessionName(session)), Some(number @ 2..=MAX_NUMBER), acknowledged) if acknowledged < Some(number) => {
+            let (number, acknowledged) = (RequestNumber(number), RequestNumber(acknowledged.unwrap_or(0)));
+            Ok(Some(SessionRequest { session, number, acknowledged }))
+        }
+        _ => Err(Problem::malformed(
+            "send Session with a Request-Number of at least 2; Acknowledged must be below that number",
+        )),
+    }
+}

@@ -1,0 +1,45 @@
+//! The `/metrics` endpoint and the counters of error responses.
+
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use hyper::Uri;
+use prometheus_client::encoding::prometheus_text::CONTENT_TYPE;
+
+use super::body::{self, Response};
+use super::problem::Problem;
+use crate::telemetry::Meter;
+use crate::telemetry::metrics::{self, Metric, Value};
+use quorumscope_node::net::peers::Peers;
+
+/// HTTP error statuses that are counted. Each series exists from startup, so that Prometheus sees its first increment.
+const STATUSES: [u16; 14] = [400, 401, 403, 404, 405, 408, 409, 410, 412, 413, 422, 429, 503, 504];
+
+pub(super) struct Metrics {
+    pub(super) meter: Meter,
+    errors: [AtomicU64; STATUSES.len()],
+}
+
+impl Metrics {
+    pub(super) fn new() -> Self {
+        Self { meter: Meter::new(), errors: Default::default() }
+    }
+
+    /// Converts a `Problem` to a response and counts the error. Redirects and failed `/ready` probes are not counted.
+    pub(super) fn reject(&self, problem: Problem, peers: &Peers, target: &Uri) -> Response {
+        let response = problem.into_response(peers, target);
+        let count = STATUSES.iter().zip(&self.errors).find(|(status, _)| response.status() == **status);
+        if let Some((_, count)) = count.filter(|_| target.path() != "/ready") {
+            count.fetch_add(1, Relaxed);
+        }
+        response
+    }
+
+    /// Builds the response to `GET /metrics` from `all` plus the error counters.
+    pub(super) fn to_response(&self, mut all: Vec<Metric>) -> Response {
+        let counts =
+            STATUSES.iter().zip(&self.errors).map(|(status, it)| (status.to_string(), it.load(Relaxed) as f64));
+        let errors = Value::Counters("status", counts.collect());
+        all.extend(Metric::all(None, [("consensus.api.errors", "", "Error responses from the REST API.", errors)]));
+        body::full(CONTENT_TYPE, metrics::prometheus(all).into())
+    }
+}

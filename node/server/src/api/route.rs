@@ -1,0 +1,105 @@
+//! Route table and request dispatch for a key-value node.
+
+use std::sync::Arc;
+
+use hyper::body::Incoming;
+use hyper::http::request::Parts;
+
+use super::body::Response;
+use super::connections::Activity;
+use super::endpoint::{Endpoint, op};
+pub(super) use super::endpoint::{header, parameter};
+use super::keys::Request;
+use super::pipeline::Routes;
+use super::problem::Problem;
+use super::{Api, KvService, spec};
+use crate::telemetry::metrics::Metric;
+use quorumscope_node::runtime::observed::ReplicaReading;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Route {
+    Keys(Request),
+    Propose,
+    OpenSession,
+    CloseSession,
+    Commits,
+    BftStatus,
+    Admin(Admin),
+}
+
+/// Routes that require the `admin` permission.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Admin {
+    Members,
+    Transfer,
+    Snapshot,
+    Backup,
+    Format,
+}
+
+const KV: &str = "/kv/{key}";
+
+const fn keys(request: Request, path: &'static str) -> Endpoint<Route> {
+    request.at(path, Route::Keys(request))
+}
+
+const OPERATIONS: &[Endpoint<Route>] = &[
+    keys(Request::Set, KV),
+    keys(Request::Get, KV),
+    keys(Request::Delete, KV),
+    keys(Request::Renew, KV),
+    keys(Request::List, "/kv"),
+    keys(Request::Watch, "/watch"),
+    op("POST", "/raft/propose", Route::Propose)
+        .headers(&["session", "request-number", "acknowledged", "signed-by"])
+        .body(),
+    op("POST", "/sessions", Route::OpenSession).headers(&["signed-by", "signed-at"]),
+    op("DELETE", "/sessions/{id}", Route::CloseSession),
+    op("GET", "/raft/commits", Route::Commits).query(&["after"]).headers(&["last-event-id"]),
+    op("GET", "/bft/status", Route::BftStatus),
+    op("POST", "/raft/members", Route::Admin(Admin::Members)).body(),
+    op("POST", "/raft/transfer", Route::Admin(Admin::Transfer)).body(),
+    op("POST", "/raft/snapshot", Route::Admin(Admin::Snapshot)),
+    op("GET", "/raft/backup", Route::Admin(Admin::Backup)),
+    op("POST", "/raft/format", Route::Admin(Admin::Format)).body(),
+];
+
+impl Routes for KvService {
+    type Route = Route;
+
+    const CLUSTER_KIND: &str = "an ordinary cluster";
+    const OPERATIONS: &[Endpoint<Route>] = OPERATIONS;
+
+    fn document() -> &'static str {
+        &spec::DOCUMENT
+    }
+
+    /// Rarely used handlers are boxed to keep the future small for puts and gets.
+    async fn dispatch(
+        api: &Arc<Api>,
+        activity: &Activity,
+        (route, id): (Route, &str),
+        head: &Parts,
+        body: Incoming,
+    ) -> Result<Response, Problem> {
+        let capability = || api.authenticate(&head.headers).inspect(|_| activity.trust());
+        match route {
+            Route::Keys(request) => api.keys((request, (), id), &capability()?, head, body).await,
+            Route::Propose => Box::pin(api.propose(activity, head, body)).await,
+            Route::OpenSession => Box::pin(api.open_session(activity, head)).await,
+            Route::CloseSession => Box::pin(api.close_session(&*capability()?, id)).await,
+            Route::Commits => Box::pin(api.commits(capability()?, head)).await,
+            Route::BftStatus => Box::pin(api.bft_status()).await,
+            Route::Admin(route) => Box::pin(api.administer(&*capability()?, route, body)).await,
+        }
+    }
+
+    async fn readings(api: &Api) -> Result<Vec<ReplicaReading>, Problem> {
+        Ok(vec![api.context.reading(api.observe().await?)])
+    }
+
+    async fn measure(api: &Api) -> Result<Vec<Metric>, Problem> {
+        let reading = api.context.reading(api.observe().await?);
+        Ok(api.metrics.meter.read(&api.peers, reading))
+    }
+}

@@ -1,0 +1,127 @@
+//! Key-value backend for sharded, global and local keys, and the sessions that they share.
+//!
+//! Keys, values, tokens and session headers work as on an unsharded node, except that a session may have only one
+//! request in flight.
+
+use hyper::http::request::Parts;
+use quorumscope_core::machine::kv::{ChangeBatch, Cursor, HistoryHold, ListRequest, Page, Update};
+use quorumscope_core::machine::session::Owner;
+use quorumscope_core::protocol::ReadConsistency;
+use quorumscope_core::types::{ClientId, RequestNumber};
+use quorumscope_federation::shard::{Command, Session, ShardResponse};
+
+use super::{Api, ShardService};
+use crate::api::body::{self, Response};
+use crate::api::keys::{Backend, GetOutcome, ServedAt, UpdateOutcome};
+use crate::api::kv::{self, SessionName, SessionResponse};
+use crate::api::problem::Problem;
+use crate::shards::{RequestError, Scope};
+use quorumscope_node::runtime::propose::ProposeError;
+use quorumscope_node::setup::token::Capability;
+
+impl Backend for ShardService {
+    type Scope = Scope;
+
+    async fn update(
+        api: &Api,
+        scope: Scope,
+        by: &Capability,
+        head: &Parts,
+        update: Update,
+    ) -> Result<UpdateOutcome, Problem> {
+        match api.node.update(scope, update, api.request_of(by, head).await?, api.deadline()).await? {
+            (group, ShardResponse::Written(written)) => {
+                Ok(UpdateOutcome { served_at: ServedAt::Group(group), written, previous: None })
+            }
+            (_, ShardResponse::NoSession) => Err(ProposeError::NoSession.into()),
+            (_, ShardResponse::Outdated) => Err(ProposeError::Forgotten.into()),
+            (_, ShardResponse::Reused) => Err(ProposeError::NumberReused.into()),
+            _ => Err(RequestError::Unknown.into()),
+        }
+    }
+
+    async fn get(api: &Api, scope: Scope, key: String, consistency: ReadConsistency) -> Result<GetOutcome, Problem> {
+        is_linearizable(consistency)?;
+        let (group, item) = api.node.get(scope, key, api.deadline()).await?;
+        Ok(GetOutcome { served_at: ServedAt::Group(group), item })
+    }
+
+    async fn list(
+        api: &Api,
+        scope: Scope,
+        list: ListRequest,
+        consistency: Option<ReadConsistency>,
+    ) -> Result<(Page, Cursor), Problem> {
+        let deadline = api.deadline();
+        if let Some(consistency) = consistency {
+            is_linearizable(consistency)?;
+            api.node.barrier(scope, deadline).await?;
+        }
+        Ok(api.node.list(scope, list, deadline).await?)
+    }
+
+    async fn begin(api: &Api, scope: Scope, after: Option<Cursor>) -> Result<(Cursor, HistoryHold), Problem> {
+        let Some(after) = after else { return Ok(api.node.cursor(scope, api.deadline()).await?) };
+        let hold = api.node.check_cursor(scope, &after).await.ok_or_else(Problem::stopped)??;
+        Ok((after, hold))
+    }
+
+    async fn changes(
+        api: &Api,
+        scope: Scope,
+        prefix: &str,
+        after: &Cursor,
+        hold: &mut HistoryHold,
+    ) -> Option<ChangeBatch> {
+        api.node.changes(scope, prefix, after, hold).await?.ok()
+    }
+
+    async fn is_following(api: &Api, scope: Scope) -> bool {
+        api.node.is_following(scope).await
+    }
+}
+
+fn is_linearizable(consistency: ReadConsistency) -> Result<(), Problem> {
+    match consistency {
+        ReadConsistency::Index => Ok(()),
+        ReadConsistency::Lease | ReadConsistency::Stale => {
+            Err(Problem::malformed("all reads of a sharded cluster are linearizable"))
+        }
+    }
+}
+
+impl Api {
+    pub(super) async fn open_session(&self, by: &Capability) -> Result<Response, Problem> {
+        let random = quorumscope_node::os::entropy::random_seed()
+            .map_err(|error| Problem::unavailable("stopped", error.to_string()))?;
+        let ShardResponse::Opened(opened) = self.commit(Command::Open).await? else {
+            return Err(RequestError::Unknown.into());
+        };
+        let Session { nonce, .. } = Session::of(Owner::named(&by.subject), opened, random as u32);
+        let name = kv::session_name(quorumscope_node::runtime::handle::Session { client: ClientId(nonce), opened });
+        Ok(body::json(&SessionResponse { session: name }))
+    }
+
+    pub(super) async fn close_session(&self, by: &Capability, name: &str) -> Result<Response, Problem> {
+        self.node.close(self.session(by, kv::parse_session(name)?).await?, self.deadline()).await?;
+        Ok(body::json(&SessionResponse { session: name.into() }))
+    }
+
+    async fn request_of(&self, by: &Capability, head: &Parts) -> Result<Option<(Session, RequestNumber)>, Problem> {
+        // A group caches only the last response, so each request implicitly acknowledges all earlier ones.
+        let Some(request) = kv::request_of(head)? else { return Ok(None) };
+        Ok(Some((self.session(by, SessionName(request.session)).await?, request.number)))
+    }
+
+    /// Validates a session ID. Groups evict their oldest sessions first, so forged IDs with a future log index could
+    /// otherwise evict all real sessions.
+    async fn session(&self, by: &Capability, SessionName(name): SessionName) -> Result<Session, Problem> {
+        let session = Session { opened: name.opened, nonce: name.client.0 };
+        let is_known = || session.opened <= self.node.map.borrow().0;
+        if !is_known() {
+            self.node.catch_up(self.deadline()).await?;
+        }
+        let is_own = session.belongs_to(Owner::named(&by.subject));
+        if is_known() && is_own { Ok(session) } else { Err(ProposeError::NoSession.into()) }
+    }
+}

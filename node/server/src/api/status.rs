@@ -1,0 +1,250 @@
+//! `/raft/status` and `/bft/status`. Both report local state without contacting other nodes.
+//!
+//! A multi-group node reports the status of its first group, and lost entries for all groups.
+
+use std::collections::BTreeMap;
+
+use hyper::StatusCode;
+use quorumscope_core::conviction::Offence;
+use quorumscope_core::membership::Membership;
+use quorumscope_core::protocols::hybrid::Phase;
+use quorumscope_core::protocols::hybrid::threat::Level;
+use quorumscope_core::quorum;
+use quorumscope_core::record::Detail;
+use quorumscope_core::types::NodeId;
+use serde::Serialize;
+use utoipa::ToSchema;
+use utoipa::openapi::schema::SchemaType;
+use utoipa::openapi::{ObjectBuilder, Type};
+
+use super::admin::NodeName;
+use super::body::{self, Response};
+use super::health::CheckContext;
+use super::openapi::one_of;
+use super::problem::Problem;
+use super::{Api, losses};
+use quorumscope_node::net::peers::Peers;
+use quorumscope_node::runtime::observed::ReplicaReading;
+use quorumscope_node::setup::config::NodeConfig;
+
+#[derive(Serialize, ToSchema)]
+#[serde(untagged)]
+pub(super) enum Status {
+    Replica(Box<ReplicaStatus>),
+    Host(HostStatus),
+}
+
+/// The status fields that every node reports.
+#[derive(Serialize, ToSchema)]
+struct NodeInfo {
+    node: NodeName,
+    cluster: String,
+    #[schema(schema_with = protocols)]
+    protocol: &'static str,
+    max_format: u8,
+    /// The members that have lost log entries they had acknowledged.
+    lost: Vec<DataLoss>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct DataLoss {
+    node: NodeName,
+    detail: String,
+}
+
+/// The status of a federation node that is not a voter and therefore has no replica.
+#[derive(Serialize, ToSchema)]
+pub(super) struct HostStatus {
+    #[serde(flatten)]
+    node: NodeInfo,
+    #[schema(pattern = "^host$")]
+    role: &'static str,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct ReplicaStatus {
+    #[serde(flatten)]
+    node: NodeInfo,
+    #[serde(flatten)]
+    members: MemberLists,
+    #[schema(schema_with = roles)]
+    role: &'static str,
+    term: u64,
+    #[schema(required)]
+    leader: Option<NodeName>,
+    #[schema(required)]
+    leader_api: Option<String>,
+    commit: u64,
+    applied: u64,
+    durable: u64,
+    caught_up: bool,
+    snapshot_index: u64,
+    format: u8,
+    /// Byzantine protocols: increases with each membership change.
+    epoch: Option<u64>,
+    peers: Vec<PeerStatus>,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct MemberLists {
+    voters: Vec<NodeName>,
+    learners: Vec<NodeName>,
+    observers: Vec<NodeName>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct PeerStatus {
+    node: NodeName,
+    #[schema(required)]
+    api: Option<String>,
+    connected: bool,
+    #[schema(required)]
+    max_format: Option<u8>,
+    #[schema(required)]
+    matched: Option<u64>,
+    acknowledged: Option<u64>,
+}
+
+#[derive(Serialize, ToSchema)]
+pub(super) struct BftStatus {
+    node: NodeName,
+    #[schema(schema_with = byzantine_protocols)]
+    protocol: &'static str,
+    view: u64,
+    instance: u64,
+    #[schema(required)]
+    primary: Option<NodeName>,
+    #[schema(required, schema_with = phases)]
+    phase: Option<Phase>,
+    #[schema(schema_with = threat_levels)]
+    threat_level: Level,
+    replicas: u32,
+    tolerates: u32,
+    forged_messages: u64,
+    convictions: Vec<ConvictionInfo>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct ConvictionInfo {
+    node: NodeName,
+    #[schema(value_type = String)]
+    offence: Offence,
+    evidence: String,
+}
+
+impl MemberLists {
+    pub(super) fn of(Membership { voters, learners, observers, .. }: &Membership) -> Self {
+        let named = |nodes: &[NodeId]| nodes.iter().copied().map(NodeName).collect();
+        Self { voters: named(voters), learners: named(learners), observers: named(observers) }
+    }
+}
+
+/// Builds the response to `GET /raft/status`. `readings` is empty on a non-voting federation node.
+pub(super) fn raft_status(config: &NodeConfig, links: &Peers, readings: &[ReplicaReading]) -> Response {
+    let mut lost = BTreeMap::new();
+    for reading in readings {
+        for finding in losses::findings(&CheckContext { config, peers: links }, reading) {
+            let group = reading.group.as_ref().map(|group| format!("{group}: ")).unwrap_or_default();
+            let entry = DataLoss { node: NodeName(finding.node), detail: group + &finding.detail };
+            lost.entry(finding.node).or_insert(entry);
+        }
+    }
+    let node = NodeInfo {
+        node: NodeName(config.node.id),
+        cluster: format!("{:016x}", config.cluster.id),
+        protocol: config.cluster.protocol.name(),
+        max_format: config.offered_format(),
+        lost: lost.into_values().collect(),
+    };
+    body::json(&match readings.first() {
+        Some(reading) => Status::Replica(Box::new(replica(node, links, reading))),
+        None => Status::Host(HostStatus { node, role: "host" }),
+    })
+}
+
+fn replica(node: NodeInfo, links: &Peers, ReplicaReading { now, disk, .. }: &ReplicaReading) -> ReplicaStatus {
+    let status = &now.status;
+    let peers = links.list().into_iter().map(|peer| {
+        let progress = status.progress.iter().find(|progress| progress.node == peer.node);
+        PeerStatus {
+            node: NodeName(peer.node),
+            api: peer.api,
+            connected: peer.connected,
+            max_format: peer.max_format,
+            matched: progress.map(|progress| progress.matched.0),
+            acknowledged: now.acknowledged.iter().find(|(node, _)| *node == peer.node).map(|(_, index)| index.0),
+        }
+    });
+    ReplicaStatus {
+        node,
+        members: MemberLists::of(&now.members),
+        role: status.role.name(),
+        term: status.term.0,
+        leader: status.leader.map(NodeName),
+        leader_api: status.leader.and_then(|leader| links.api_of(leader)),
+        commit: status.commit.0,
+        applied: status.applied.0,
+        durable: status.durable.0,
+        caught_up: now.catching_up_to.is_none(),
+        snapshot_index: now.snapshot_index.0,
+        format: disk.usage().format,
+        epoch: now.epoch,
+        peers: peers.collect(),
+    }
+}
+
+impl Api {
+    pub(super) async fn bft_status(&self) -> Result<Response, Problem> {
+        let config = &self.context.config;
+        if !config.cluster.protocol.is_byzantine() {
+            let detail = format!("a {} node has no Byzantine status; use /raft/status", config.cluster.protocol);
+            return Err(Problem::new(StatusCode::NOT_FOUND, "unsupported", detail));
+        }
+        let now = self.observe().await?;
+        let detail = now.status.detail.as_deref();
+        let convictions = detail.map_or(&[][..], Detail::convictions).iter().map(|conviction| ConvictionInfo {
+            node: NodeName(conviction.culprit),
+            offence: conviction.offence,
+            evidence: conviction.name(),
+        });
+        let voters = now.members.voters.len() as u32;
+        Ok(body::json(&BftStatus {
+            node: NodeName(config.node.id),
+            protocol: config.cluster.protocol.name(),
+            view: now.status.term.within_instance().0,
+            instance: now.status.term.instance(),
+            primary: now.status.leader.map(NodeName),
+            phase: if let Some(Detail::Hybrid(replica)) = detail { Some(replica.phase) } else { None },
+            threat_level: now.threat(),
+            replicas: voters,
+            tolerates: quorum::max_faulty(voters),
+            forged_messages: now.counters.forged,
+            convictions: convictions.collect(),
+        }))
+    }
+}
+
+pub(super) fn names(nodes: &[NodeId]) -> Vec<String> {
+    nodes.iter().map(NodeId::to_string).collect()
+}
+
+fn protocols() -> ObjectBuilder {
+    one_of(&["raft", "paxos", "pbft", "hotstuff", "hybrid"])
+}
+
+fn byzantine_protocols() -> ObjectBuilder {
+    one_of(&["pbft", "hotstuff", "hybrid"])
+}
+
+fn roles() -> ObjectBuilder {
+    one_of(&["follower", "pre-candidate", "candidate", "leader", "learner", "observer", "edge"])
+}
+
+fn phases() -> ObjectBuilder {
+    let phases = [Some("rounds"), Some("stopped"), Some("opened"), Some("bft"), None];
+    ObjectBuilder::new().schema_type(SchemaType::from_iter([Type::String, Type::Null])).enum_values(Some(phases))
+}
+
+fn threat_levels() -> ObjectBuilder {
+    one_of(&["none", "low", "medium", "high", "critical"])
+}

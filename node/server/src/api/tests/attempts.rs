@@ -1,0 +1,171 @@
+//! Tests the rejected requests and their responses that are listed in docs/reference/rest.md.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use tracing::level_filters::LevelFilter;
+
+use super::{Cluster, TestResponse, bearer, send, until};
+use crate::api::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
+use crate::telemetry::to_file;
+use quorumscope_node::os::clock::unix_now_us;
+use quorumscope_node::setup::config::{ProtocolKind, Signer};
+use quorumscope_node::setup::keys::SecretKey;
+use quorumscope_node::setup::token::{Capability, Operation};
+
+/// Invalid tokens and bad requests change no state and leave no secrets in the log output.
+#[tokio::test]
+async fn rejected_requests_commit_and_leak_nothing() {
+    let [log, unused] = [(); 2].map(|()| tempfile::NamedTempFile::new().unwrap());
+    // With a single subscriber, `tracing` lets whichever thread first reaches an event decide whether it is enabled.
+    let _second = tracing::Dispatch::new(to_file(LevelFilter::TRACE, &unused));
+    let _logging = tracing::subscriber::set_default(to_file(LevelFilter::TRACE, &log));
+    let cluster = Cluster::of(1).await;
+    cluster.client().set("app/secret-key", "secret-value", None).await.unwrap();
+    let before = cluster.request(0, "GET /raft/status", "").await.json["commit"].clone();
+
+    let tokens = rejects_tokens(&cluster).await;
+    rejects_requests(&cluster).await;
+
+    assert_eq!(cluster.request(0, "GET /raft/status", "").await.json["commit"], before);
+    assert_eq!(cluster.request(0, "POST /raft/snapshot", "").await.status, 200);
+    let log = std::fs::read_to_string(&log).unwrap();
+    assert!(log.contains(r#""request":"Snapshot","outcome":"done""#), "{log}");
+    let key_file = std::fs::read_to_string(&cluster.configs[0].node.key_file).unwrap();
+    let parts = tokens.iter().chain([&cluster.admin]).flat_map(|token| token.split('.'));
+    for secret in parts.chain(["secret-key", "secret-value", key_file.lines().nth(1).unwrap()]) {
+        assert!(!log.contains(secret), "{secret} is in {log}");
+    }
+}
+
+async fn rejects_tokens(cluster: &Cluster) -> Vec<String> {
+    let alice = cluster.capability(&[Operation::Get, Operation::Set], "app/");
+    let good = cluster.sign(&alice);
+    let expired = cluster.sign(&Capability { expires_s: 1, ..alice.clone() });
+    let foreign = cluster.sign(&Capability { cluster: !alice.cluster, ..alice.clone() });
+    let forged = alice.sign(&SecretKey::from_bytes([1; 32]));
+    let attempts = [
+        (&"not-a-token".to_owned(), "PUT /kv/app/x", "", 401, "malformed"),
+        (&expired, "PUT /kv/app/x", "", 401, "expired"),
+        (&forged, "PUT /kv/app/x", "", 401, "signature"),
+        (&foreign, "PUT /kv/app/x", "", 401, "another cluster"),
+        (&good, "PUT /kv/web/x", "", 403, "on this key"),
+        (&good, "GET /kv/app", "", 403, "on this key"),
+        (&good, "POST /raft/propose", r#"{"get":{"key":"web/x"}}"#, 403, "on this key"),
+        (&good, "DELETE /kv/app/secret-key", "", 403, "delete"),
+        (&good, "POST /raft/propose", r#"{"delete":{"key":"app/secret-key"}}"#, 403, "delete"),
+        (&good, "GET /raft/backup", "", 403, "admin"),
+        (&cluster.sign(&cluster.capability(&[Operation::Set], "")), "GET /raft/commits", "", 403, "get"),
+    ];
+    for (token, line, body, status, word) in attempts {
+        let response = send(cluster.url(0), line, &[bearer(token)], body).await;
+        assert!(response.status == status && response.text.contains(word), "{line}: {response:?}");
+        assert_eq!(response.headers["content-type"], "application/problem+json");
+    }
+    assert_eq!(
+        send(cluster.url(0), "GET /kv/app/secret-key", &[bearer(&good)], "").await.json["value"],
+        "secret-value"
+    );
+    vec![good, expired, foreign, forged]
+}
+
+async fn rejects_requests(cluster: &Cluster) {
+    let long_key = format!("PUT /kv/{}", "k".repeat(MAX_KEY_BYTES + 1));
+    let long_value = "v".repeat(MAX_VALUE_BYTES + 1);
+    let long_proposal = format!(r#"{{"set":{{"key":"k","value":"{long_value}"}}}}"#);
+    let attempts = [
+        (long_key.as_str(), "", 413),
+        ("PUT /kv/k", long_value.as_str(), 413),
+        ("POST /raft/propose", long_proposal.as_str(), 413),
+        ("PUT /kv/%00format", "2", 400),
+        ("POST /raft/propose", r#"{"set":{"key":"\u0000format","value":"2"}}"#, 400),
+        ("PUT /kv/", "", 400),
+        ("PUT /kv/%ff", "", 400),
+        ("PUT /kv/k?ttl=5", "", 400),
+        ("PUT /kv/k?ttl_ms=18446744073709551615", "", 400),
+        ("GET /kv/k?consistency=strong", "", 400),
+        ("POST /raft/propose", r#"{"set":{"key":"secret-key","#, 400),
+        ("POST /raft/propose", r#"{"set":{"key":"k","value":"v","ttl_ms":"secret-value"}}"#, 400),
+        ("POST /raft/members", r#"{"add":["four"]}"#, 400),
+        ("POST /raft/members", r#"{"remove":["n1"]}"#, 409),
+        ("PUT /faults", "{}", 403),
+        ("GET /bft/status", "", 404),
+        ("GET /nothing", "", 404),
+        ("POST /kv/k", "", 405),
+    ];
+    for (line, body, status) in attempts {
+        let response = cluster.request(0, line, body).await;
+        assert!(response.status == status && !response.text.contains("secret"), "{line}: {response:?}");
+    }
+}
+
+#[tokio::test]
+async fn cached_token_still_expires() {
+    let cluster = Cluster::of(1).await;
+    let ask =
+        async |token: &str| send(cluster.url(0), "GET /kv/x?consistency=stale", &[bearer(token)], "").await.status;
+    let token = until(async || {
+        let expires_s = unix_now_us() / 1_000_000 + 1;
+        let token = cluster.sign(&Capability { expires_s, ..cluster.capability(&[Operation::Get], "") });
+        (ask(&token).await == 404).then_some(token)
+    });
+    let token = token.await;
+    until(async || (ask(&token).await == 401).then_some(())).await;
+}
+
+/// A replayed signed proposal is applied once, and a modified one is rejected. The signed message is built from its
+/// description in docs/reference/rest.md.
+#[tokio::test]
+async fn signed_proposal_resists_replay_and_tampering() {
+    let key = SecretKey::from_bytes([3; 32]);
+    let (subject, allow, prefixes) = ("robot".to_owned(), vec![Operation::Set], vec!["app/".to_owned()]);
+    let signer = Signer { subject, key: key.public(), allow, prefixes };
+    let with_signer = |config: &mut quorumscope_node::setup::config::NodeConfig| {
+        config.federation.security.signers = vec![signer.clone()]
+    };
+    let cluster = Cluster::start(1, ProtocolKind::Raft, with_signer).await;
+    cluster.leader().await;
+    let (url, id) = (cluster.url(0), cluster.configs[0].cluster.id);
+    let signed = |text: String| ("signed-by", format!("robot:{}", BASE64.encode(key.sign(text.as_bytes()).0)));
+    let open = async |at: u64| {
+        let headers = [signed(format!("quorumscope session 1\n{id:016x}\n{at}\n")), ("signed-at", at.to_string())];
+        send(url, "POST /sessions", &headers, "").await
+    };
+    assert_eq!(open(1).await.status, 401);
+    let name = |response: TestResponse| response.json["session"].as_str().unwrap().to_owned();
+    let (session, other) =
+        (name(open(unix_now_us() / 1_000_000).await), name(cluster.request(0, "POST /sessions", "").await));
+    let headers = |id: u64, body: &str| {
+        let signature = signed(format!("quorumscope proposal 1\n{id:016x}\n{session}\n2\n0\n{body}"));
+        vec![signature, ("session", session.clone()), ("request-number", "2".into()), ("acknowledged", "0".into())]
+    };
+    let propose =
+        async |headers: &[(&str, String)], body: &'static str| send(url, "POST /raft/propose", headers, body).await;
+    let (body, outside) = (r#"{"set":{"key":"app/x","value":"1"}}"#, r#"{"set":{"key":"web/x","value":"1"}}"#);
+
+    assert_eq!(propose(&headers(id, body), body).await.status, 200);
+    cluster.client().set("app/x", "2", None).await.unwrap();
+    let replayed = propose(&headers(id, body), body).await;
+    assert!(replayed.status == 200 && replayed.json["previous"].is_null(), "{replayed:?}");
+
+    for (position, value) in [(0, "stranger:AAAA"), (1, other.as_str()), (2, "3"), (3, "1")] {
+        let mut changed = headers(id, body);
+        changed[position].1 = value.into();
+        assert_eq!(propose(&changed, body).await.status, 401, "{value}");
+    }
+    assert_eq!(propose(&headers(id, body), r#"{"set":{"key":"app/x","value":"3"}}"#).await.status, 401);
+    assert_eq!(propose(&headers(!id, body), body).await.status, 401);
+    assert_eq!(propose(&headers(id, body)[..1], body).await.status, 400);
+    assert_eq!(propose(&headers(id, outside), outside).await.status, 403);
+    assert_eq!(cluster.request(0, "GET /kv/app/x", "").await.json["value"], "2");
+}
+
+#[tokio::test]
+async fn write_hides_previous_value_without_get_permission() {
+    let cluster = Cluster::of(1).await;
+    cluster.leader().await;
+    let token = bearer(&cluster.sign(&cluster.capability(&[Operation::Set, Operation::Delete], "")));
+    for line in ["PUT /kv/x", "DELETE /kv/x"] {
+        cluster.request(0, "PUT /kv/x", "secret").await;
+        assert_eq!(send(cluster.url(0), line, std::slice::from_ref(&token), "").await.json["previous"], "", "{line}");
+    }
+}

@@ -1,0 +1,42 @@
+//! Tests of when a Byzantine replica stores its checkpoints.
+
+use std::time::Duration;
+
+use super::fixture::{Nodes, ordinary};
+use super::until;
+use quorumscope_node::setup::config::ProtocolKind;
+
+/// Each read is one batch, and 128 batches make a checkpoint.
+async fn pass_checkpoint(nodes: &Nodes) {
+    for _ in 0..130 {
+        nodes.request(0, "GET /kv/absent", "").await;
+    }
+}
+
+async fn snapshot_index(nodes: &Nodes) -> u64 {
+    nodes.request(0, "GET /raft/status", "").await.json["snapshot_index"].as_u64().unwrap_or(0)
+}
+
+#[tokio::test]
+async fn reads_do_not_rewrite_state_and_restart_replays_them() {
+    let mut nodes = Nodes::start(ordinary(1, ProtocolKind::Pbft), |config| {
+        config.consensus.election_timeout = Some(Duration::from_secs(10));
+    })
+    .await;
+    let value = "v".repeat(300_000);
+    for key in 0..8 {
+        until(async || (nodes.request(0, &format!("PUT /kv/k{key}"), &value).await.status == 200).then_some(())).await;
+    }
+    pass_checkpoint(&nodes).await;
+    let stored = until(async || Some(snapshot_index(&nodes).await).filter(|index| *index > 0)).await;
+    pass_checkpoint(&nodes).await;
+    pass_checkpoint(&nodes).await;
+    assert_eq!(snapshot_index(&nodes).await, stored);
+
+    // The replica would stop if the replayed state did not have the certified root.
+    nodes.running[0] = None;
+    nodes.resume(0).await;
+    nodes.ready(0).await;
+    pass_checkpoint(&nodes).await;
+    assert!(nodes.request(0, "GET /kv/k7", "").await.text.contains(&value));
+}

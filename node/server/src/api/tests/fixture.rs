@@ -1,0 +1,100 @@
+//! Test fixture that runs any kind of cluster in-process.
+
+use std::any::Any;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use tempfile::TempDir;
+
+use super::{Capability, Client, ClientConfig, Operation, TIMEOUT, TestResponse, bearer, free_base, send, until};
+use crate::{Daemon, GroupDaemon};
+use quorumscope_node::setup::backup;
+use quorumscope_node::setup::config::{Capacity, NodeConfig, ProtocolKind};
+use quorumscope_node::setup::keys::{self, ClusterPlan};
+
+pub(super) struct Nodes {
+    /// Dropping a daemon kills it.
+    pub(super) running: Vec<Option<Box<dyn Any>>>,
+    pub(super) configs: Vec<NodeConfig>,
+    pub(super) admin: String,
+    dir: TempDir,
+}
+
+pub(super) fn ordinary(nodes: u16, protocol: ProtocolKind) -> ClusterPlan {
+    ClusterPlan { nodes, protocol, ..ClusterPlan::default() }
+}
+
+pub(super) fn sharded(nodes: u16) -> ClusterPlan {
+    ClusterPlan { nodes, shards: Some(1), ..ClusterPlan::default() }
+}
+
+pub(super) fn federated(nodes: u16) -> ClusterPlan {
+    ClusterPlan { nodes, agents: Some(Capacity { cpu_milli: 1_000, memory_mib: 256 }), ..ClusterPlan::default() }
+}
+
+impl Nodes {
+    /// Starts all nodes, and waits until they are ready.
+    pub(super) async fn start(plan: ClusterPlan, adjust: impl Fn(&mut NodeConfig)) -> Self {
+        Self::start_from(None, plan, adjust).await
+    }
+
+    /// Like [`Self::start`], and restores the nodes from `saved` if it is given.
+    pub(super) async fn start_from(saved: Option<&[u8]>, plan: ClusterPlan, adjust: impl Fn(&mut NodeConfig)) -> Self {
+        let plan = ClusterPlan { backup: saved.map(|saved| backup::name(saved).unwrap()), ..plan };
+        let dir = TempDir::new().unwrap();
+        let files: Vec<PathBuf> = keys::generate(dir.path(), &ClusterPlan { port: free_base(), ..plan }).unwrap();
+        let admin = std::fs::read_to_string(dir.path().join("admin.token")).unwrap().trim().to_owned();
+        let mut nodes = Self { running: Vec::new(), configs: Vec::new(), admin, dir };
+        for file in files {
+            let mut config = NodeConfig::load_with(file, []).unwrap();
+            (config.node.segment_bytes, config.node.allow_faults) = (Some(1 << 20), true);
+            config.consensus.request_timeout = Some(TIMEOUT);
+            config.consensus.election_timeout = Some(Duration::from_millis(if plan.nodes == 1 { 150 } else { 400 }));
+            adjust(&mut config);
+            saved.map_or_else(|| Daemon::init(&config), |saved| Daemon::restore(&config, saved)).unwrap();
+            nodes.configs.push(config);
+            nodes.running.push(None);
+        }
+        for node in 0..nodes.configs.len() {
+            nodes.resume(node).await;
+        }
+        for node in 0..nodes.configs.len() {
+            nodes.ready(node).await;
+        }
+        nodes
+    }
+
+    /// Starts a node, retrying because a killed node takes a moment to release its data directory and ports.
+    pub(super) async fn resume(&mut self, node: usize) {
+        let config = &self.configs[node];
+        let start = async || match config.cluster.shards.is_some() || config.cluster.agents.is_some() {
+            true => GroupDaemon::start(config.clone()).await.ok().map(|daemon| Box::new(daemon) as Box<dyn Any>),
+            false => Daemon::start(config.clone()).await.ok().map(|daemon| Box::new(daemon) as Box<dyn Any>),
+        };
+        self.running[node] = Some(until(start).await);
+    }
+
+    pub(super) fn url(&self, node: usize) -> &str {
+        &self.configs[node].cluster.members[node].api
+    }
+
+    /// Sends `line`, such as `GET /kv/x`, with the admin token.
+    pub(super) async fn request(&self, node: usize, line: &str, body: &str) -> TestResponse {
+        send(self.url(node), line, &[bearer(&self.admin)], body.to_owned()).await
+    }
+
+    pub(super) fn client(&self) -> Client {
+        Client::new(&ClientConfig::load(self.dir.path().join("client.toml")).unwrap(), TIMEOUT).unwrap()
+    }
+
+    pub(super) fn token(&self, subject: &str, operations: &[Operation], prefixes: &[&str]) -> String {
+        let (operations, prefixes) = (operations.into(), prefixes.iter().map(ToString::to_string).collect());
+        let (subject, cluster) = (subject.into(), self.configs[0].cluster.id);
+        let key = keys::SecretKey::read(&self.dir.path().join("token.key")).unwrap();
+        Capability { subject, operations, prefixes, expires_s: u64::MAX, cluster }.sign(&key)
+    }
+
+    pub(super) async fn ready(&self, node: usize) {
+        until(async || (self.request(node, "GET /ready", "").await.status == 200).then_some(())).await;
+    }
+}

@@ -1,0 +1,200 @@
+//! API tests against real in-process daemons, and their shared cluster fixture.
+
+mod attempts;
+mod checkpoints;
+mod disk_full;
+mod fixture;
+mod formats;
+mod limits;
+mod operations;
+mod progress;
+mod readiness;
+mod recovery;
+mod replacement;
+mod restore_time;
+mod revisions;
+mod sessions;
+mod streams;
+mod telemetry;
+mod validation;
+mod values;
+
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU16, Ordering::Relaxed};
+use std::time::Duration;
+
+use bytes::Bytes;
+use hyper::{HeaderMap, Request};
+use quorumscope_core::types::Incarnation;
+use serde_json::Value;
+use tempfile::TempDir;
+use tokio::net::TcpSocket;
+
+use super::client::{Client, Connection};
+use super::connections::Service;
+use super::{Context, Limits};
+use crate::daemon::Daemon;
+use quorumscope_node::net::peers::Peers;
+use quorumscope_node::setup::config::{ClientConfig, NodeConfig, ProtocolKind};
+use quorumscope_node::setup::keys::{self, ClusterPlan, SecretKey};
+use quorumscope_node::setup::token::{Capability, Operation};
+use quorumscope_node::storage::disk::Disk;
+
+/// Test timeout. It is long enough that only a broken node exceeds it.
+const TIMEOUT: Duration = Duration::from_secs(120);
+
+struct Cluster {
+    daemons: Vec<Option<Daemon>>,
+    configs: Vec<NodeConfig>,
+    admin: String,
+    dir: TempDir,
+}
+
+#[derive(Debug)]
+struct TestResponse {
+    status: u16,
+    headers: HeaderMap,
+    text: String,
+    json: Value,
+}
+
+impl Cluster {
+    async fn of(nodes: u16) -> Self {
+        Self::start(nodes, ProtocolKind::Raft, |_| {}).await
+    }
+
+    async fn start(nodes: u16, protocol: ProtocolKind, adjust: impl Fn(&mut NodeConfig)) -> Self {
+        Self::in_format(crate::NEWEST_FORMAT, nodes, protocol, adjust).await
+    }
+
+    /// Starts a cluster whose data directories use disk format `format`, so that a test can upgrade it.
+    async fn in_format(format: u8, nodes: u16, protocol: ProtocolKind, adjust: impl Fn(&mut NodeConfig)) -> Self {
+        let dir = TempDir::new().unwrap();
+        let files =
+            keys::generate(dir.path(), &ClusterPlan { nodes, protocol, port: free_base(), ..ClusterPlan::default() });
+        let admin = std::fs::read_to_string(dir.path().join("admin.token")).unwrap().trim().to_owned();
+        let mut cluster = Self { daemons: Vec::new(), configs: Vec::new(), admin, dir };
+        for file in files.unwrap() {
+            let mut config = NodeConfig::load_with(file, []).unwrap();
+            config.node.segment_bytes = Some(1 << 20);
+            config.consensus.request_timeout = Some(TIMEOUT);
+            // Use a long election timeout, so that a loaded machine does not trigger elections.
+            config.consensus.election_timeout = Some(Duration::from_millis(if nodes == 1 { 150 } else { 1_500 }));
+            adjust(&mut config);
+            let mut older = config.clone();
+            older.node.max_format = Some(format);
+            Daemon::init(&older).unwrap();
+            cluster.configs.push(config);
+        }
+        for config in &cluster.configs {
+            cluster.daemons.push(Some(Daemon::start(config.clone()).await.unwrap()));
+        }
+        cluster
+    }
+
+    async fn stop(&mut self, node: usize) {
+        self.daemons[node].take().unwrap().stop().await;
+    }
+
+    fn url(&self, node: usize) -> &str {
+        &self.configs[node].cluster.members[node].api
+    }
+
+    fn client(&self) -> Client {
+        let mut config = ClientConfig::load(self.dir.path().join("client.toml")).unwrap();
+        config.endpoints = (0..self.configs.len()).map(|node| self.url(node).to_owned()).collect();
+        config.ca = Some(self.dir.path().join("ca.crt"));
+        Client::new(&config, TIMEOUT).unwrap()
+    }
+
+    /// Waits until a leader has committed a write, and returns the leader's index in `daemons`.
+    async fn leader(&self) -> usize {
+        let mut client = self.client();
+        client.set("ready", "", None).await.unwrap();
+        until(async || {
+            for node in 0..self.daemons.len() {
+                if client.status_of(self.url(node)).await.is_ok_and(|status| status["role"] == "leader") {
+                    return Some(node);
+                }
+            }
+            None
+        })
+        .await
+    }
+
+    fn capability(&self, operations: &[Operation], prefix: &str) -> Capability {
+        let (operations, prefixes, cluster) = (operations.into(), vec![prefix.into()], self.configs[0].cluster.id);
+        Capability { subject: "alice".into(), operations, prefixes, expires_s: u64::MAX, cluster }
+    }
+
+    fn sign(&self, capability: &Capability) -> String {
+        capability.sign(&SecretKey::read(&self.dir.path().join("token.key")).unwrap())
+    }
+
+    /// Sends `line`, such as `GET /kv/x`, with the admin token.
+    async fn request(&self, node: usize, line: &str, body: &str) -> TestResponse {
+        send(self.url(node), line, &[bearer(&self.admin)], body.to_owned()).await
+    }
+
+    /// Serves the first node's API on a second port with the given limits.
+    async fn limited(&self, limits: Limits) -> SocketAddr {
+        let socket = TcpSocket::new_v4().unwrap();
+        // Use a small send buffer, so that the kernel cannot buffer an entire large response.
+        socket.set_send_buffer_size(64 << 10).unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let listener = socket.listen(128).unwrap();
+        let address = listener.local_addr().unwrap();
+        let mut config = self.configs[0].clone();
+        config.node.listen_peer.set_port(0);
+        let (peers, _) = Peers::start(&config, Incarnation(1)).await.unwrap();
+        let node = crate::Handle::clone(self.daemons[0].as_ref().unwrap().node());
+        let context = Context { config: config.into(), node, peers, disk: Disk::default() };
+        tokio::spawn(context.api(limits).serve(listener, Service::Store, None));
+        address
+    }
+}
+
+impl TestResponse {
+    fn problem(&self) -> (u16, &str) {
+        (self.status, self.json["code"].as_str().unwrap_or_default())
+    }
+}
+
+fn bearer(token: &str) -> (&'static str, String) {
+    ("authorization", format!("Bearer {token}"))
+}
+
+async fn send(url: &str, line: &str, headers: &[(&str, String)], body: impl Into<Bytes>) -> TestResponse {
+    send_on(&mut Connection::open(url, None).await.unwrap(), line, headers, body).await
+}
+
+async fn send_on(on: &mut Connection, line: &str, headers: &[(&str, String)], body: impl Into<Bytes>) -> TestResponse {
+    let (method, target) = line.split_once(' ').unwrap();
+    let request = Request::builder().method(method).uri(target);
+    let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, value));
+    let response = tokio::time::timeout(TIMEOUT, on.send(request, body.into(), 8 << 20)).await.expect(line);
+    let (head, body) = response.unwrap().into_parts();
+    let (text, json) = (String::from_utf8_lossy(&body).into(), serde_json::from_slice(&body).unwrap_or_default());
+    TestResponse { status: head.status.as_u16(), headers: head.headers, text, json }
+}
+
+async fn until<T>(mut found: impl AsyncFnMut() -> Option<T>) -> T {
+    let search = async {
+        loop {
+            match found().await {
+                Some(found) => return found,
+                None => tokio::time::sleep(Duration::from_millis(20)).await,
+            }
+        }
+    };
+    tokio::time::timeout(TIMEOUT, search).await.expect("the condition never held")
+}
+
+/// Returns a free base port for up to four nodes, below the ephemeral port range. Each test gets a different one.
+fn free_base() -> u16 {
+    static TURN: AtomicU16 = AtomicU16::new(0);
+    let is_free = |port: u16| std::net::TcpListener::bind(("127.0.0.1", port)).is_ok();
+    let slots = (0..400).map(|_| (std::process::id() as u16 % 20 * 20 + TURN.fetch_add(1, Relaxed)) % 400);
+    let mut bases = slots.map(|slot| 12_000 + slot / 20 * 200 + slot % 20 * 5);
+    bases.find(|base| (1..=4).all(|node| is_free(base + node) && is_free(base + 100 + node))).expect("a free port")
+}

@@ -1,0 +1,189 @@
+//! Tests of normal API and client operation.
+
+use std::time::Duration;
+
+use quorumscope_core::protocol::ReadConsistency;
+use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
+
+use super::streams::Reader;
+use super::{Client, ClientConfig, Cluster, TIMEOUT, bearer, send, until};
+use crate::api::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
+use quorumscope_node::setup::config::ProtocolKind;
+use quorumscope_node::setup::token::Operation;
+
+#[tokio::test]
+async fn key_operations_work_over_tls() {
+    let cluster = Cluster::start(1, ProtocolKind::Raft, |config| {
+        config.federation.tls.api = true;
+        config.cluster.members[0].api = config.cluster.members[0].api.replace("http:", "https:");
+    });
+    let cluster = cluster.await;
+    let mut client = cluster.client();
+    let key = "a/b?c=%20 ü/..";
+    assert_eq!(client.set(key, "\"1\"\n", None).await.unwrap().previous, None);
+    for consistency in [ReadConsistency::Index, ReadConsistency::Lease, ReadConsistency::Stale] {
+        assert_eq!(client.get(key, consistency).await.unwrap().as_deref(), Some("\"1\"\n"));
+    }
+    assert_eq!(client.delete(key).await.unwrap().previous, Some("\"1\"\n".into()));
+    assert_eq!(client.get(key, ReadConsistency::Index).await.unwrap(), None);
+    client.set(&"k".repeat(MAX_KEY_BYTES), &"v".repeat(MAX_VALUE_BYTES), None).await.unwrap();
+    client.set("brief", "1", Some(Duration::from_millis(1))).await.unwrap();
+    until(async || {
+        client.set("moves log time", "", None).await.unwrap();
+        client.get("brief", ReadConsistency::Index).await.unwrap().is_none().then_some(())
+    })
+    .await;
+    let (protocol, snapshot) = quorumscope_node::setup::backup::decode(&client.backup().await.unwrap()).unwrap();
+    assert!(protocol == ProtocolKind::Raft && snapshot.data.len() > MAX_VALUE_BYTES);
+}
+
+#[tokio::test]
+async fn write_applies_once_after_lost_response() {
+    let cluster = Cluster::of(1).await;
+    cluster.leader().await;
+    // The first endpoint is a proxy that closes the connection instead of forwarding a write's response.
+    let (proxy, node) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), cluster.configs[0].node.listen_api);
+    let endpoints = vec![format!("http://{}", proxy.local_addr().unwrap()), cluster.url(0).into()];
+    let lost = tokio::spawn(async move {
+        let (mut from_client, mut to_client) = proxy.accept().await.unwrap().0.into_split();
+        let (mut from_node, mut to_node) = TcpStream::connect(node).await.unwrap().into_split();
+        tokio::spawn(async move { tokio::io::copy(&mut from_client, &mut to_node).await });
+        loop {
+            let mut response = String::new();
+            while !response.ends_with('}') {
+                response.push(from_node.read_u8().await.unwrap().into());
+            }
+            if response.contains("previous") {
+                return response;
+            }
+            to_client.write_all(response.as_bytes()).await.unwrap();
+        }
+    });
+    let config = ClientConfig { endpoints, token_file: Some(cluster.dir.path().join("admin.token")), ca: None };
+    let written = Client::new(&config, TIMEOUT).unwrap().set("x", "1", None).await.unwrap();
+    assert!(lost.await.unwrap().starts_with("HTTP/1.1 200"));
+    assert_eq!(written.previous, None, "a second application would have replaced the first");
+}
+
+/// Reads the stream's first `count` events, as id and data.
+async fn events(cluster: &Cluster, token: &str, last: u64, count: usize) -> Vec<(u64, Value)> {
+    let mut reader = Reader::open(cluster.url(0), "/raft/commits", token, Some(&last.to_string())).await.unwrap();
+    let mut events = Vec::new();
+    while events.len() < count {
+        let (id, data) = reader.event().await;
+        events.push((id.parse().unwrap(), data));
+    }
+    events
+}
+
+#[tokio::test]
+async fn commit_stream_filters_by_prefix_and_resumes() {
+    let cluster = Cluster::of(1).await;
+    let (mut client, token) = (cluster.client(), cluster.sign(&cluster.capability(&[Operation::Get], "app/")));
+    let first = client.set("app/a", "1\n", None).await.unwrap();
+    client.set("web/a", "2", None).await.unwrap();
+    let (seen, last) = tokio::join!(events(&cluster, &token, 0, 2), client.delete("app/a"));
+    let set = json!({ "index": first.index, "term": first.term, "set": { "key": "app/a", "value": "1\n" } });
+    assert_eq!(seen[0], (first.index, set));
+    assert_eq!((seen[1].0, &seen[1].1["delete"]["key"]), (last.unwrap().index, &json!("app/a")));
+    assert_eq!(events(&cluster, &cluster.admin, first.index, 1).await[0].1["set"]["key"], "web/a");
+}
+
+#[tokio::test]
+async fn commit_stream_returns_410_after_compaction() {
+    let cluster = Cluster::start(1, ProtocolKind::Raft, |config| config.consensus.snapshot_threshold = Some(4)).await;
+    let mut client = cluster.client();
+    for _ in 0..12 {
+        client.set("x", "1", None).await.unwrap();
+    }
+    assert_eq!(cluster.request(0, "POST /raft/snapshot", "").await.status, 200);
+    assert_eq!(cluster.request(0, "GET /raft/commits?after=0", "").await.problem(), (410, "compacted"));
+}
+
+/// The large state keeps an automatic snapshot in progress while another write and the snapshot request arrive.
+#[tokio::test]
+async fn requested_snapshot_waits_for_running_snapshot() {
+    let cluster = Cluster::start(1, ProtocolKind::Raft, |config| config.consensus.snapshot_threshold = Some(8)).await;
+    let (mut client, large) = (cluster.client(), "x".repeat(500_000));
+    for key in 0..16 {
+        client.set(&key.to_string(), &large, None).await.unwrap();
+    }
+    for _ in 0..4 {
+        for _ in 0..9 {
+            client.set("x", "1", None).await.unwrap();
+        }
+        assert_eq!(cluster.request(0, "POST /raft/snapshot", "").await.status, 200);
+    }
+}
+
+/// Covers leadership transfer, full disks, a membership change, a format upgrade and loss of quorum.
+#[tokio::test]
+async fn health_tracks_admin_operations_and_faults() {
+    let mut cluster = Cluster::in_format(6, 3, ProtocolKind::Raft, |config| {
+        config.node.allow_faults = true;
+        config.node.max_format = config.node.max_format.or((config.node.id.0 == 3).then_some(6));
+    })
+    .await;
+    let mut client = cluster.client();
+    let health = async |cluster: &Cluster, check: &str, status: &str| {
+        let is_so = |response: &super::TestResponse| response.json["checks"][check]["status"] == status;
+        until(async || Some(cluster.request(0, "GET /health", "").await).filter(is_so)).await
+    };
+    assert_eq!(client.post("/raft/transfer", &json!({ "to": "n1" })).await.unwrap()["leader"], "n1");
+    let redirect =
+        until(async || Some(cluster.request(1, "PUT /kv/x?ttl_ms=9", "").await).filter(|a| a.status == 307)).await;
+    assert_eq!(redirect.headers["location"], format!("{}/kv/x?ttl_ms=9", cluster.url(0)));
+    assert_eq!(redirect.json["leader"], "n1");
+    health(&cluster, "connectivity", "healthy").await;
+    let upgrade = json!({ "level": 7 });
+    let rejection = client.post("/raft/format", &upgrade).await.unwrap_err().to_string();
+    assert_eq!(rejection, "n3 supports formats up to 6; upgrade it first");
+
+    // Fill n1's disk last, or it would transfer leadership to a node with free space.
+    for node in [2, 1, 0] {
+        assert_eq!(cluster.request(node, "PUT /faults", r#"{"disk_full":true}"#).await.status, 200);
+    }
+    assert_eq!(health(&cluster, "capacity", "critical").await.status, 503);
+    assert_eq!(cluster.request(0, "PUT /kv/x", "1").await.problem(), (503, "disk-full"));
+    assert_eq!(cluster.request(0, "GET /ready", "").await.status, 200);
+    for node in 0..3 {
+        assert_eq!(cluster.request(node, "PUT /faults", "{}").await.status, 200);
+    }
+
+    cluster.stop(2).await;
+    assert_eq!(health(&cluster, "connectivity", "warning").await.status, 200);
+    assert!(client.post("/raft/format", &upgrade).await.unwrap_err().to_string().contains("n3 is not connected"));
+    assert_eq!(
+        client.post("/raft/members", &json!({ "remove": ["n3"] })).await.unwrap()["voters"],
+        json!(["n1", "n2"])
+    );
+    assert_eq!(cluster.request(1, "GET /raft/status", "").await.json["format"], 6);
+    client.post("/raft/format", &upgrade).await.unwrap();
+    until(async || (cluster.request(1, "GET /raft/status", "").await.json["format"] == 7).then_some(())).await;
+
+    cluster.stop(1).await;
+    health(&cluster, "connectivity", "critical").await;
+    health(&cluster, "consensus", "critical").await;
+    assert_eq!(cluster.request(0, "GET /ready", "").await.problem(), (503, "not-ready"));
+    let rejected = cluster.request(0, "PUT /kv/x", "1").await;
+    assert_eq!((rejected.problem(), &rejected.headers["retry-after"]), ((503, "no-leader"), &1.into()));
+}
+
+/// Any PBFT replica serves key requests. Snapshot and transfer requests are rejected as unsupported.
+#[tokio::test]
+async fn pbft_replicas_serve_requests_and_report_unsupported() {
+    let cluster = Cluster::start(4, ProtocolKind::Pbft, |_| {}).await;
+    assert_eq!(cluster.request(1, "PUT /kv/x", "1").await.status, 200);
+    assert_eq!(cluster.request(2, "GET /kv/x", "").await.json["value"], "1");
+    let status = send(cluster.url(3), "GET /bft/status", &[], "").await.json;
+    assert_eq!(
+        [&status["threat_level"], &status["tolerates"], &status["convictions"]],
+        [&json!("none"), &json!(1), &json!([])]
+    );
+    for (line, body) in [("POST /raft/snapshot", ""), ("POST /raft/transfer", r#"{"to":"n2"}"#)] {
+        let response = send(cluster.url(0), line, &[bearer(&cluster.admin)], body).await;
+        assert_eq!(response.problem(), (409, "unsupported"), "{line}");
+    }
+}

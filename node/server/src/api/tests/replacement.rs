@@ -1,0 +1,248 @@
+//! Tests of node replacement, backup and restore under Paxos and the Byzantine protocols, on real daemons.
+
+use std::sync::Arc;
+
+use hyper::Method;
+use quorumscope_core::client::request::Bundle;
+use quorumscope_core::crypto::{Ed25519Signer, Identity, Signature};
+use quorumscope_core::entry::Proposal;
+use quorumscope_core::protocol::ReadConsistency;
+use quorumscope_core::protocols::pbft;
+use quorumscope_core::replica::epoch::{self, Envelope as _};
+use quorumscope_core::types::{NodeId, RequestNumber};
+use serde_json::json;
+
+use super::*;
+use crate::VoterChange;
+use quorumscope_node::runtime::byzantine::Notice;
+use quorumscope_node::runtime::gateway::client_of;
+use quorumscope_node::runtime::packet::Packet;
+use quorumscope_node::setup::backup::{self, TrustAnchor};
+
+/// Shortens the election timeout. These tests wait for dead leaders to be replaced and tolerate spurious elections.
+fn shorten_timeouts(config: &mut NodeConfig) {
+    config.node.segment_bytes = Some(1 << 20);
+    config.consensus.request_timeout = Some(TIMEOUT);
+    config.consensus.election_timeout = Some(Duration::from_millis(150));
+}
+
+fn ids(nodes: &[u32]) -> Vec<NodeId> {
+    nodes.iter().copied().map(NodeId).collect()
+}
+
+impl Cluster {
+    async fn restored(nodes: u16, protocol: ProtocolKind, file: &[u8]) -> Self {
+        let dir = TempDir::new().unwrap();
+        let plan = ClusterPlan {
+            nodes,
+            protocol,
+            port: free_base(),
+            backup: backup::name(file).ok(),
+            ..ClusterPlan::default()
+        };
+        let files = keys::generate(dir.path(), &plan).unwrap();
+        let admin = std::fs::read_to_string(dir.path().join("admin.token")).unwrap().trim().to_owned();
+        let mut cluster = Self { daemons: Vec::new(), configs: Vec::new(), admin, dir };
+        for config in files {
+            cluster.launch(&config, |config| Daemon::restore(config, file).unwrap()).await;
+        }
+        cluster
+    }
+
+    async fn launch(&mut self, file: &std::path::Path, format: impl Fn(&NodeConfig)) {
+        let mut config = NodeConfig::load_with(file, []).unwrap();
+        shorten_timeouts(&mut config);
+        format(&config);
+        self.daemons.push(Some(Daemon::start(config.clone()).await.unwrap()));
+        self.configs.push(config);
+    }
+
+    async fn launch_successor(&mut self) {
+        let file = keys::add(self.dir.path(), None, None, None).unwrap();
+        self.launch(&file, |config| Daemon::init(config).unwrap()).await;
+    }
+
+    async fn restart(&mut self, node: usize) {
+        self.daemons[node] = Some(Daemon::start(self.configs[node].clone()).await.unwrap());
+    }
+
+    /// Returns a client whose only endpoint is `node`.
+    fn client_at(&self, node: usize) -> Client {
+        let config = ClientConfig::load(self.dir.path().join("client.toml")).unwrap();
+        Client::new(&ClientConfig { endpoints: vec![self.url(node).into()], ..config }, TIMEOUT).unwrap()
+    }
+
+    fn signed(&self, key: &str, epoch: u64, add: &[u32], remove: &[u32]) -> String {
+        let change = VoterChange { add: ids(add), remove: ids(remove), epoch, number: 1 };
+        change.signed(self.configs[0].cluster.id, &SecretKey::read(&self.dir.path().join(key)).unwrap()).to_string()
+    }
+
+    /// Replaces n4 with n5.
+    async fn replace(&self, epoch: u64) {
+        let body = self.signed("ca.key", epoch, &[5], &[4]);
+        let response = self.client_at(0).request(Method::POST, "/raft/members", body).await.unwrap();
+        assert_eq!((&response["voters"], &response["epoch"]), (&json!(["n1", "n2", "n3", "n5"]), &json!(epoch + 1)));
+    }
+
+    async fn verified_backup(&self, node: usize) -> (Bytes, Vec<NodeId>) {
+        let file = self.client_at(node).backup().await.unwrap();
+        let trust = TrustAnchor::load(&self.dir.path().join("cluster.toml")).unwrap();
+        let voters = backup::verify(&file, Some(&trust)).unwrap().unwrap().voters;
+        (file, voters)
+    }
+
+    async fn value_at(&self, node: usize, key: &str) -> Option<String> {
+        self.client_at(node).get(key, ReadConsistency::Index).await.unwrap()
+    }
+}
+
+/// A removed replica ends its watches and accepts no new ones.
+#[tokio::test]
+async fn watch_fails_over_from_removed_replica() {
+    let mut cluster = Cluster::start(4, ProtocolKind::Pbft, shorten_timeouts).await;
+    let config = ClientConfig::load(cluster.dir.path().join("client.toml")).unwrap();
+    let endpoints = vec![cluster.url(3).into(), cluster.url(0).into()];
+    cluster.client().set("before", "1", None).await.unwrap();
+    let client = Client::new(&ClientConfig { endpoints, ..config }, TIMEOUT).unwrap();
+    let mut watch = client.watch("after", None).await.unwrap();
+    cluster.launch_successor().await;
+    cluster.replace(0).await;
+    cluster.client_at(0).set("after", "2", None).await.unwrap();
+    assert_eq!(tokio::time::timeout(TIMEOUT, watch.next()).await.unwrap().unwrap().key, "after");
+}
+
+/// n3 misses the membership change and never connects to n5, so it must get n5's key from peers that have restarted in
+/// the meantime.
+async fn is_replaced_backed_up_and_restored(protocol: ProtocolKind) {
+    let mut old = Cluster::start(4, protocol, shorten_timeouts).await;
+    old.client().set("before", "1", None).await.unwrap();
+    old.stop(2).await;
+    old.launch_successor().await;
+    old.replace(0).await;
+    old.client_at(4).set("after", "2", None).await.unwrap();
+    until(async || old.configs[..2].iter().all(|it| it.node.data.join("certificates").exists()).then_some(())).await;
+    for node in [0, 1, 3, 4] {
+        old.stop(node).await;
+    }
+    for node in 0..3 {
+        old.restart(node).await;
+    }
+    assert_eq!(old.value_at(2, "after").await.as_deref(), Some("2"));
+    old.client().set("last", "3", None).await.unwrap();
+    let (file, voters) = old.verified_backup(2).await;
+    assert_eq!(voters, ids(&[1, 2, 3, 5]));
+    drop(old);
+
+    let mut new = Cluster::restored(4, protocol, &file).await;
+    assert_eq!(new.value_at(1, "last").await.as_deref(), Some("3"));
+    new.stop(3).await;
+    new.launch_successor().await;
+    new.replace(1).await;
+    assert_eq!(new.value_at(4, "before").await.as_deref(), Some("1"));
+    assert_eq!(new.verified_backup(4).await.1, ids(&[1, 2, 3, 5]));
+}
+
+#[tokio::test]
+async fn pbft_supports_replace_backup_and_restore() {
+    is_replaced_backed_up_and_restored(ProtocolKind::Pbft).await;
+}
+
+#[tokio::test]
+async fn hotstuff_supports_replace_backup_and_restore() {
+    is_replaced_backed_up_and_restored(ProtocolKind::HotStuff).await;
+}
+
+#[tokio::test]
+async fn hybrid_supports_replace_backup_and_restore() {
+    is_replaced_backed_up_and_restored(ProtocolKind::Hybrid).await;
+}
+
+#[tokio::test]
+async fn restored_paxos_cluster_replaces_dead_node() {
+    let old = Cluster::start(1, ProtocolKind::Paxos, shorten_timeouts).await;
+    old.client().set("kept", "1", None).await.unwrap();
+    let mut new = Cluster::restored(3, ProtocolKind::Paxos, &old.client().backup().await.unwrap()).await;
+    new.stop(2).await;
+    new.launch_successor().await;
+    // A change may succeed even if its response is lost, so check the membership instead of the response.
+    for (consistency, node, list, length) in
+        [("add", 4, "learners", 1), ("promote", 4, "voters", 4), ("remove", 3, "voters", 3)]
+    {
+        until(async || {
+            drop(new.client().post("/raft/members", &json!({ consistency: [format!("n{node}")] })).await);
+            let status = new.client().status_of(new.url(3)).await.ok()?;
+            (status[list].as_array()?.len() == length).then_some(())
+        })
+        .await;
+    }
+    new.client().set("later", "2", None).await.unwrap();
+    new.stop(0).await;
+    assert_eq!(new.client().get("kept", ReadConsistency::Index).await.unwrap().as_deref(), Some("1"));
+}
+
+/// Also checks that a removed node's key can no longer submit requests.
+#[tokio::test]
+async fn voter_change_requires_operator_signature() {
+    let mut cluster = Cluster::start(4, ProtocolKind::Pbft, shorten_timeouts).await;
+    let rejection = async |cluster: &Cluster, body: &str| {
+        let settled = |response: &TestResponse| response.status != 503;
+        until(async || Some(cluster.request(0, "POST /raft/members", body).await).filter(settled)).await.status
+    };
+    let removal = cluster.signed("ca.key", 0, &[], &[4]);
+    for (body, status) in [
+        (r#"{"remove":["n4"]}"#.to_owned(), 403),
+        (cluster.signed("n1/node.key", 0, &[], &[4]), 403),
+        (cluster.signed("token.key", 0, &[], &[4]), 403),
+        (removal.replace("n4", "n3"), 403),
+        (r#"{"promote":["n4"]}"#.to_owned(), 409),
+        (cluster.signed("ca.key", 0, &[], &[9]), 409),
+    ] {
+        assert_eq!(rejection(&cluster, &body).await, status, "{body}");
+    }
+    let absent = cluster.request(0, "POST /raft/members", &cluster.signed("ca.key", 0, &[5], &[])).await;
+    assert!(absent.text.contains("n5 is not connected"), "{absent:?}");
+    for _ in 0..2 {
+        assert_eq!(rejection(&cluster, &removal).await, 200);
+    }
+    assert_eq!(rejection(&cluster, &cluster.signed("ca.key", 0, &[], &[3])).await, 409, "its epoch has ended");
+    assert_eq!(rejection(&cluster, &cluster.signed("ca.key", 1, &[4], &[])).await, 409, "an id is used once");
+    until(async || (cluster.request(3, "GET /raft/status", "").await.json["epoch"] == 1).then_some(())).await;
+    assert_eq!(cluster.request(3, "PUT /kv/x", "1").await.status, 503);
+
+    cluster.stop(3).await;
+    let (thief, mut packets) = Peers::start(&cluster.configs[3], Incarnation(9)).await.unwrap();
+    let (id, client) = (cluster.configs[3].cluster.id, client_of(NodeId(4), 7));
+    let signer = Ed25519Signer::new(Identity::Node(NodeId(4)), cluster.configs[3].secret());
+    let bundle = Bundle::signed(id, [Proposal::open_session(client, RequestNumber(1))].into_iter().collect(), &signer);
+    let request = Packet::<()>::Requests(Arc::new(bundle)).encode();
+    // A replica responds to a peer in an older epoch, which proves that it has read the preceding request.
+    let behind = Packet::Message(1, pbft::Message::about_epochs(epoch::Message::Here { epoch: 0 })).encode();
+    until(async || {
+        [&request, &behind].into_iter().for_each(|packet| _ = thief.send(NodeId(1), packet.clone()));
+        std::iter::from_fn(|| packets.try_recv().ok()).find(|(from, _)| *from == NodeId(1))
+    })
+    .await;
+    cluster.client_at(0).set("x", "1", None).await.unwrap();
+    let log = cluster.daemons[0].as_ref().unwrap().node().report().await.unwrap().log;
+    assert!(!log.is_empty() && log.iter().all(|entry| entry.client != client));
+}
+
+#[tokio::test]
+async fn backup_excludes_invalid_byzantine_signature() {
+    let mut cluster = Cluster::start(4, ProtocolKind::Pbft, shorten_timeouts).await;
+    cluster.stop(1).await;
+    let (liar, mut packets) = Peers::start(&cluster.configs[1], Incarnation(9)).await.unwrap();
+    // Honest voters must rebuild this large value first, so the Byzantine node usually responds before them.
+    cluster.client_at(0).set("x", &"v".repeat(100_000), None).await.unwrap();
+    let lies = async {
+        while let Some((from, packet)) = packets.recv().await {
+            if let Ok(Packet::<pbft::Message>::Replica(Notice::Sign(state))) = postcard::from_bytes(&packet) {
+                liar.send(from, Packet::<()>::Replica(Notice::Signed(state, Some(Signature([7; 64])))).encode());
+            }
+        }
+    };
+    tokio::select! {
+        () = lies => panic!("the Byzantine node's links ended"),
+        (_, voters) = cluster.verified_backup(0) => assert_eq!(voters, ids(&[1, 2, 3, 4])),
+    }
+}

@@ -1,0 +1,70 @@
+//! `POST /raft/members` and `GET /raft/backup` for Byzantine protocols.
+
+use bytes::Bytes;
+use quorumscope_core::crypto::Signature;
+use quorumscope_core::membership::MembershipChange;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::Api;
+use super::admin::MembersResponse;
+use super::body::{self, Response};
+use super::problem::Problem;
+use super::status::MemberLists;
+use quorumscope_node::runtime::byzantine::Epoch;
+use quorumscope_node::runtime::byzantine::change::{VoterChange, VoterChangeError};
+use quorumscope_node::runtime::propose::ProposeError;
+
+/// The signature of `ca.key` on the membership change that ends `epoch`. `quorumscope admin` creates it.
+#[derive(Deserialize, Serialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct OperatorSignature {
+    #[schema(maximum = 18_446_744_073_709_551_615_u64)]
+    epoch: u64,
+    #[schema(maximum = 18_446_744_073_709_551_615_u64)]
+    number: u64,
+    #[schema(value_type = String, pattern = "^[0-9a-f]{128}$")]
+    signature: Signature,
+}
+
+impl Api {
+    pub(super) async fn change_voters(
+        &self,
+        requested: MembershipChange,
+        operator: Option<OperatorSignature>,
+    ) -> Result<Response, Problem> {
+        let (config, node) = (&self.context.config, &self.context.node);
+        let (kind, MembershipChange { add, promote, remove, observe, demote, .. }) = (config.cluster.kind(), requested);
+        if !(promote.is_empty() && observe.is_empty() && demote.is_empty()) {
+            let detail = format!("{kind} has only voters; use `add` and `remove`");
+            return Err(Problem::conflict("unsupported", detail));
+        }
+        let Some(OperatorSignature { epoch, number, signature }) = operator else {
+            let detail =
+                format!("{kind} needs the operator's signature; use `admin add` or `admin remove` with ca.key");
+            return Err(Problem::forbidden(detail));
+        };
+        let change = VoterChange { add, remove, epoch, number };
+        let next = self.with_timeout(node.change_voters(&change, signature, config, &self.context.peers)).await?;
+        let next = next.map_err(|error| match error {
+            VoterChangeError::NotYet(detail) => Problem::unavailable("not-yet", detail),
+            VoterChangeError::Rejected(detail) => Problem::conflict("refused", detail),
+            VoterChangeError::InvalidSignature => Problem::forbidden(error.to_string()),
+            VoterChangeError::NotAVoter => ProposeError::NoVote.into(),
+            VoterChangeError::Stopped => Problem::stopped(),
+        })?;
+        let members = MemberLists::of(&next);
+        Ok(body::json(&MembersResponse { members, index: None, epoch: Some(epoch + 1), pending: None }))
+    }
+
+    pub(super) async fn signed_backup(&self) -> Result<Bytes, Problem> {
+        self.as_voter().await?;
+        let unsigned = || Problem::unavailable("not-yet", "no quorum of the voters signed the state; try again");
+        self.context.node.signed_backup().await?.ok_or_else(unsigned)
+    }
+
+    async fn as_voter(&self) -> Result<Epoch, Problem> {
+        let now = self.context.node.epoch().await.ok_or_else(Problem::stopped)?;
+        if now.members.is_voter(self.context.config.node.id) { Ok(now) } else { Err(ProposeError::NoVote.into()) }
+    }
+}

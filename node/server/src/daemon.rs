@@ -1,0 +1,154 @@
+//! Runs a node as a server, with disk storage, direct peer connections and the REST API.
+//!
+//! `offline` formats, restores and retires data directories, using `bootstrap` for Byzantine protocols.
+
+mod bootstrap;
+mod offline;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use quorumscope_core::wire::{ClusterInfo, StoreKind};
+use quorumscope_node::net::peers::Peers;
+use quorumscope_node::os::clock::unix_now_us;
+use quorumscope_node::runtime::handle::Handle;
+use quorumscope_node::runtime::hooks::{Hooks, NoHooks};
+use quorumscope_node::runtime::observed::TraceSpan;
+use quorumscope_node::runtime::{self, NodeError, Options, Tracing};
+use quorumscope_node::setup::config::{NodeConfig, Role};
+use tokio::net::{TcpListener, TcpSocket};
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+
+use crate::kv::{self, Node};
+use crate::{api, tabs};
+
+pub use offline::RetiredState;
+
+/// Capacity of the queue of spans awaiting export.
+const SPAN_QUEUE: usize = 4_096;
+
+/// Default trace sampling rate: one in this many commands.
+const SAMPLE_ONE_IN: u64 = 1_000;
+
+/// A running node with its REST API. Dropping it kills the node.
+#[derive(Debug)]
+pub struct Daemon {
+    node: Node,
+    api: SocketAddr,
+    /// The API task. It returns the reason why it ended.
+    tasks: JoinSet<String>,
+}
+
+impl Daemon {
+    /// Starts a node from a formatted data directory. If the Raft log is corrupt, waits until it has been repaired from
+    /// a peer.
+    ///
+    /// # Errors
+    /// Fails if the configuration is invalid, the data directory is unusable, or a listen address cannot be bound.
+    pub async fn start(config: NodeConfig) -> Result<Self, NodeError> {
+        Self::start_with(config, NoHooks).await
+    }
+
+    /// Like `start`, but calls `hooks` on node events.
+    ///
+    /// # Errors
+    /// Same as [`Self::start`].
+    pub async fn start_with(config: NodeConfig, hooks: impl Hooks) -> Result<Self, NodeError> {
+        if config.cluster.shards.is_some() {
+            return Err(NodeError::input("this node belongs to a sharded cluster; start it as a `GroupDaemon`"));
+        }
+        if config.cluster.agents.is_some() {
+            return Err(NodeError::input("this node belongs to a federation; start it as a `GroupDaemon`"));
+        }
+        let opened = runtime::open(&config).await?;
+        let (listener, api) = listen(&config)?;
+        let (peers, packets) = Peers::start(&config, opened.incarnation).await?;
+        let ((tracing, spans), tabs) = (span_queue(&config), tabs::connect_if_configured(&config)?);
+        tracing::info!(
+            node = %config.node.id,
+            cluster = format!("{:016x}", config.cluster.id),
+            protocol = config.cluster.protocol.name(),
+            incarnation = opened.incarnation.0,
+            last_index = opened.last_index.0,
+            %api,
+            "started"
+        );
+        let (disk, options) = (opened.disk.clone(), Options { hooks: Box::new(hooks), tracing, tabs, ..kv::options() });
+        let node = Node::of(opened.start((peers.clone(), packets), options)?);
+        let context = api::Context { config: Arc::new(config), node: (*node).clone(), peers, disk };
+        let mut tasks = JoinSet::new();
+        tasks.spawn(async move { api::serve(listener, context, Some(spans)).await.to_string() });
+        Ok(Self { node, api, tasks })
+    }
+
+    /// Returns the cluster description for a relay that observes this cluster. Its time origin is set to now.
+    #[must_use]
+    pub fn describe(NodeConfig { cluster, .. }: &NodeConfig) -> ClusterInfo {
+        let mut nodes: Vec<_> = cluster.members.iter().map(|member| member.id).collect();
+        nodes.sort_unstable();
+        ClusterInfo {
+            id: cluster.id,
+            name: cluster.name.clone(),
+            protocol: cluster.protocol.name().into(),
+            nodes,
+            voters: cluster.with_role(Role::Voter),
+            clients: Vec::new(),
+            epoch_unix_us: unix_now_us(),
+            abilities: Vec::new(),
+            store: StoreKind::Disk,
+        }
+    }
+
+    /// Returns the node, for in-process requests.
+    #[must_use]
+    pub fn node(&self) -> &Node {
+        &self.node
+    }
+
+    /// Returns the address that the REST API listens on.
+    #[must_use]
+    pub fn api(&self) -> SocketAddr {
+        self.api
+    }
+
+    /// Waits until the node or its API fails and returns the reason. The process should then exit.
+    pub async fn failure(&mut self) -> String {
+        failure(&self.node, &mut self.tasks).await
+    }
+
+    /// Shuts down gracefully: transfers leadership, completes pending writes, and releases the data directory and
+    /// ports.
+    pub async fn stop(mut self) {
+        self.node.stop().await;
+        self.tasks.shutdown().await;
+    }
+}
+
+/// Waits until a node or the task that serves its API fails, and returns the reason.
+pub(crate) async fn failure(node: &Handle, api: &mut JoinSet<String>) -> String {
+    tokio::select! {
+        fact = node.failure() => fact,
+        Some(ended) = api.join_next() => ended.unwrap_or_else(|error| error.to_string()),
+    }
+}
+
+/// Creates the queue from the replicas to the span exporter. Replicas create no spans unless there is a collector.
+pub(crate) fn span_queue(config: &NodeConfig) -> (Option<Tracing>, mpsc::Receiver<TraceSpan>) {
+    let (spans, exported) = mpsc::channel(SPAN_QUEUE);
+    let one_in = config.telemetry.sample_one_in.unwrap_or(SAMPLE_ONE_IN).max(1);
+    (config.telemetry.otlp_endpoint.is_some().then_some((spans, one_in)), exported)
+}
+
+/// Binds the API address. The default backlog is too small for a thousand clients connecting at once.
+pub(crate) fn listen(config: &NodeConfig) -> Result<(TcpListener, SocketAddr), NodeError> {
+    let address = config.node.listen_api;
+    let bind = || {
+        let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+        socket.set_reuseaddr(true)?;
+        socket.bind(address)?;
+        let listener = socket.listen(4_096)?;
+        listener.local_addr().map(|bound| (listener, bound))
+    };
+    bind().map_err(|error| NodeError::Listen(address, error))
+}

@@ -1,0 +1,88 @@
+//! Backup and restore of a federation. `quorumscope_federation::backup` explains why the copies are consistent.
+//!
+//! A voter copies its own level. A gateway also lists the regions' nodes, so that the client can fetch their parts.
+
+use quorumscope_core::snapshot::Snapshot;
+use quorumscope_federation::backup::join;
+use quorumscope_federation::cluster::ClusterGroup;
+use quorumscope_federation::data::DataGroup;
+use quorumscope_federation::rules::Rules;
+
+use super::{CLUSTER, DATA, GROUPS, LocalNode, PROGRAMS, Programs, disk, genesis, regions};
+use crate::{group_backup, group_stores};
+use quorumscope_node::net::peers::Peers;
+use quorumscope_node::runtime::NodeError;
+use quorumscope_node::runtime::{GroupId, StateCopy};
+use quorumscope_node::setup::backup::groups::{GroupsBackup, Level, LevelBackup};
+use quorumscope_node::setup::config::{NodeConfig, Role};
+
+/// The groups in the order in which a backup must copy them.
+pub(crate) const COPY_ORDER: [GroupId; 3] = [DATA, CLUSTER, PROGRAMS];
+
+impl LocalNode<'_> {
+    /// Returns `None` while the replica is installing a snapshot.
+    pub(crate) fn copy(&self, group: GroupId) -> Option<StateCopy> {
+        self.groups.get(group)?.copy()
+    }
+}
+
+/// Builds a backup from copies in the order of [`COPY_ORDER`]. Blocks. Returns `None` if a state
+/// machine cannot decode its own snapshot.
+pub(crate) fn save(config: &NodeConfig, peers: &Peers, copies: Vec<StateCopy>) -> Option<GroupsBackup> {
+    let made: Option<Vec<_>> = copies.into_iter().map(StateCopy::build_snapshot).collect();
+    let [data, cluster, programs] = made?.try_into().ok()?;
+    let agents = group_backup::read(blank(config).ok()?, &cluster).ok()?.state().own_agents().count() as u64;
+    let (level, regions, peers) = (level(config), &config.cluster.regions, peers.list());
+    let region = |(gateway, name): (_, &String)| {
+        let nodes = peers.iter().filter(|peer| peer.node != gateway && regions.gateway_of(peer.node) == Some(gateway));
+        (name.clone(), nodes.filter_map(|peer| peer.api.clone()).collect())
+    };
+    let lacking = regions.gateways().zip(&regions.0).filter(|_| level == Level::Global).map(region).collect();
+    Some(GroupsBackup::Federation {
+        parts: vec![LevelBackup { level, agents, groups: [cluster, data, programs] }],
+        lacking,
+    })
+}
+
+/// Formats a node's data directory from a backup. Non-voters, and levels missing from the backup, start empty.
+pub(crate) fn restore(config: &NodeConfig, parts: &[LevelBackup]) -> Result<(), NodeError> {
+    let (own, voters) = (level(config), config.cluster.with_role(Role::Voter));
+    // A federation without regions can also restore the backup of a single region.
+    let part = parts.iter().find(|part| part.level == own || own == Level::Whole);
+    let firsts = match part.filter(|_| voters.contains(&config.node.id)) {
+        Some(part) => initial_snapshots(config, part)?.map(Some),
+        None => [None, None, None],
+    };
+    let genesis = genesis(config)?.id();
+    let stores = GROUPS.into_iter().zip(firsts);
+    Ok(group_stores::format_all(stores.map(|((_, name), first)| (disk(config, name, genesis), voters.clone(), first)))?)
+}
+
+fn initial_snapshots(config: &NodeConfig, part: &LevelBackup) -> Result<[Snapshot; 3], NodeError> {
+    let ([saved_cluster, saved_data, saved_programs], mut cluster) = (&part.groups, blank(config)?);
+    let mut data = group_backup::read(DataGroup::new(Rules::default()), saved_data)?;
+    let programs = group_backup::read(Programs::default(), saved_programs)?;
+    let old = group_backup::read(cluster.clone(), saved_cluster)?;
+    join(old.state(), &mut cluster, &mut data).map_err(|_| group_backup::damaged())?;
+    let voters = || config.cluster.with_role(Role::Voter);
+    // The new state has no deadlines, because `join` keeps neither placements nor nodes.
+    let rewind = group_backup::rewind(config, &part.groups);
+    Ok([
+        group_backup::initial_snapshot(saved_cluster, &cluster, voters(), rewind),
+        group_backup::initial_snapshot(saved_data, &data, voters(), rewind),
+        group_backup::initial_snapshot(saved_programs, &programs, voters(), rewind),
+    ])
+}
+
+fn blank(config: &NodeConfig) -> Result<ClusterGroup, NodeError> {
+    Ok(regions::configure_level(ClusterGroup::new(&genesis(config)?, Rules::default()), config))
+}
+
+fn level(config: &NodeConfig) -> Level {
+    let (regions, node) = (&config.cluster.regions, config.node.id);
+    match regions.name_of(node) {
+        None => Level::Whole,
+        Some(_) if regions.is_gateway(node) => Level::Global,
+        Some(name) => Level::Region(name.into()),
+    }
+}

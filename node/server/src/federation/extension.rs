@@ -1,0 +1,220 @@
+//! Runs a federation's [`Process`] in the node's event loop.
+//!
+//! Each turn passes packets, the groups' responses and the current time to the process, and executes its output. The
+//! API reaches the process through a [`Handle`].
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use bytes::Bytes;
+use quorumscope_core::entry::Proposal;
+use quorumscope_core::protocols::raft::{self, Raft};
+use quorumscope_core::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumber, TimeDelta};
+use quorumscope_federation::cluster::{ClusterState, Decision};
+use quorumscope_federation::data::DataGroup;
+use quorumscope_federation::node::{self, AgentHost, Group, Request};
+use quorumscope_federation::process::{CallResult, Input, Output, Process};
+use quorumscope_federation::types::{AgentId, Seq, decode, encode};
+use quorumscope_node::runtime::groups::Groups;
+use quorumscope_node::runtime::handle::{self as replica, Command, DEFAULT_TIMEOUT};
+use quorumscope_node::runtime::propose::ProposeError;
+use quorumscope_node::runtime::{Event, Extension, GroupId};
+use quorumscope_node::storage::disk::Disk;
+use tokio::sync::oneshot;
+
+use super::platform::{NativePlatform, NodeContext, id_of, machine};
+use super::{CLUSTER, DATA, Replica};
+
+/// Interval between checks for abandoned calls.
+const SWEEP_INTERVAL: TimeDelta = TimeDelta::from_millis(200);
+
+/// The API's handle to the event loop.
+#[derive(Clone)]
+pub(crate) struct Handle {
+    /// The replica of each group, indexed by its ID.
+    replicas: Arc<[replica::Handle]>,
+    /// The request number of the operator's last command.
+    last_command: Arc<AtomicU64>,
+}
+
+/// The state of a federation node outside its Raft groups.
+pub(super) struct Member {
+    pub(super) process: Process,
+    pub(super) site: NodeContext,
+    /// Client calls that are waiting for a response from an agent's host.
+    pub(super) calls: BTreeMap<(ClientId, RequestNumber), oneshot::Sender<CallResult>>,
+    /// Scratch buffer, reused across steps to avoid allocations.
+    outputs: Vec<Output>,
+    next_sweep: MonoTime,
+}
+
+/// A federation node, as seen from its event loop.
+pub(crate) struct LocalNode<'a> {
+    pub(super) member: &'a mut Member,
+    pub(super) groups: &'a mut Groups,
+}
+
+impl Handle {
+    pub(super) fn new(groups: &Groups) -> Self {
+        Self {
+            replicas: groups.iter().filter_map(|group| groups.handle(group.id())).collect(),
+            last_command: Arc::default(),
+        }
+    }
+
+    /// Runs `work` on the event loop. Returns `None` if the node has stopped.
+    pub(crate) async fn with<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut LocalNode<'_>) -> T + Send + 'static,
+    ) -> Option<T> {
+        self.replicas.first()?.with_extension(|member, groups| work(&mut LocalNode { member, groups })).await
+    }
+
+    /// Proposes an operator command to a group. If `command` is `None`, performs an empty linearizable read.
+    pub(crate) async fn submit(&self, group: GroupId, command: Option<Bytes>) -> Result<Bytes, ProposeError> {
+        let replica = self.replicas.get(group.0 as usize).ok_or(ProposeError::Stopped)?;
+        let response = match command {
+            Some(command) => {
+                let number = RequestNumber(self.last_command.fetch_add(1, Relaxed) + 1);
+                replica.propose(Proposal::new(ClientId::OPERATOR, number, command), DEFAULT_TIMEOUT).await
+            }
+            None => replica.query(Command::barrier()).await,
+        };
+        response?.result.ok_or(ProposeError::LeadershipLost)
+    }
+}
+
+impl Member {
+    pub(super) fn new(process: Process, site: NodeContext) -> Self {
+        Self { process, site, calls: BTreeMap::new(), outputs: Vec::new(), next_sweep: MonoTime(0) }
+    }
+}
+
+impl Extension<Raft> for Member {
+    fn on_turn(&mut self, groups: &mut Groups, events: &mut Vec<Event>) {
+        let mut node = LocalNode { member: self, groups };
+        node.step(Input::Turn);
+        events.drain(..).for_each(|event| node.on_event(event));
+        node.step(Input::Time);
+        node.sweep();
+    }
+
+    fn next_deadline(&self) -> Option<MonoTime> {
+        Some(self.process.next_deadline())
+    }
+
+    fn admits(&self, from: NodeId, raft: &Raft, message: &raft::Message) -> bool {
+        self.process.admits(from, raft, message)
+    }
+}
+
+impl LocalNode<'_> {
+    /// The current monotonic time and log time.
+    pub(crate) fn now(&self) -> quorumscope_core::types::Now {
+        self.groups.clock.now()
+    }
+
+    /// This node's agent host.
+    pub(crate) fn node(&self) -> &AgentHost {
+        self.member.process.node()
+    }
+
+    /// The local replica of the cluster group's state. `None` unless this node is a voter.
+    pub(crate) fn cluster(&self) -> Option<&ClusterState> {
+        let Replica::Cluster(group, _) = machine(self.groups, CLUSTER)? else { return None };
+        self.is_voter().then(|| group.state())
+    }
+
+    /// The most recent decisions about an agent that this replica has applied.
+    pub(crate) fn reasons(&self, agent: AgentId) -> Option<&VecDeque<(LogIndex, Decision)>> {
+        let Replica::Cluster(_, reasons) = machine(self.groups, CLUSTER)? else { return None };
+        reasons.0.get(&agent)
+    }
+
+    /// The sequence number of an agent's last record in the local replica.
+    pub(crate) fn last_record(&self, agent: AgentId) -> Seq {
+        self.data().map_or(Seq(0), |data| data.seq(agent))
+    }
+
+    /// The local replica of the data group's state.
+    pub(crate) fn data(&self) -> Option<&DataGroup> {
+        let Replica::Data(group) = machine(self.groups, DATA)? else { return None };
+        Some(group)
+    }
+
+    pub(crate) fn leader(&self, group: GroupId) -> Option<NodeId> {
+        self.groups.get(group)?.protocol().leader()
+    }
+
+    pub(crate) fn disks(&self) -> Vec<Disk> {
+        self.groups.iter().map(|group| group.disk().clone()).collect()
+    }
+
+    /// Retries a request until a host responds or the receiver is dropped. Replaces a pending call with the same
+    /// number.
+    pub(crate) fn call(&mut self, request: Request, takes_stale: bool) -> oneshot::Receiver<CallResult> {
+        let (response, answered) = oneshot::channel();
+        self.member.calls.insert((request.client, request.number), response);
+        self.step(Input::Call { request, takes_stale });
+        answered
+    }
+
+    pub(super) fn platform(&self) -> NativePlatform<'_> {
+        NativePlatform(self.groups, &self.member.site)
+    }
+
+    /// Passes one input to the process and executes its output.
+    pub(super) fn step(&mut self, input: Input) {
+        let (now, mut outputs) = (self.now(), std::mem::take(&mut self.member.outputs));
+        self.member.process.step(now, input, &NativePlatform(self.groups, &self.member.site), &mut outputs);
+        outputs.drain(..).for_each(|output| self.handle_output(output));
+        self.member.outputs = outputs;
+    }
+
+    fn on_event(&mut self, event: Event) {
+        match event {
+            Event::Message(from, bytes) => {
+                decode(&bytes).into_iter().for_each(|packet| self.step(Input::Packet(from, packet)));
+            }
+            // The operator's request has timed out.
+            Event::Response(ClientId::OPERATOR, ..) => {}
+            Event::Response(client, number, outcome) => self.step(Input::Response(client, number, outcome)),
+            Event::Applied(id) => {
+                Group::ALL.get(id.0 as usize).into_iter().for_each(|group| self.step(Input::Applied(*group)));
+            }
+        }
+    }
+
+    /// Cancels calls whose clients have disconnected.
+    fn sweep(&mut self) {
+        let now = self.now().mono;
+        if now >= self.member.next_sweep {
+            self.member.next_sweep = now + SWEEP_INTERVAL;
+            let gone: Vec<_> = self.member.calls.extract_if(.., |_, response| response.is_closed()).collect();
+            gone.into_iter().for_each(|((client, number), _)| self.step(Input::Cancel(client, number)));
+        }
+    }
+
+    fn handle_output(&mut self, output: Output) {
+        match output {
+            Output::Send(to, packet) => self.groups.send(to, encode(&packet)),
+            Output::Submit(group, input) => self.groups.submit(id_of(group), input),
+            // The client may have disconnected.
+            Output::Respond(client, number, answered) => {
+                drop(self.member.calls.remove(&(client, number)).map(|response| response.send(answered)));
+            }
+            Output::Install(name, program) => self.member.site.installed.clone().install(name, program),
+            Output::Note(node::Event::Rejected(rejection)) => self.groups.fail(&rejection.to_string()),
+            // Debug level only, because a host may start thousands of agents at once.
+            Output::Note(event @ node::Event::Serving(..)) => tracing::debug!("{event}"),
+            Output::Note(event) => tracing::info!("{event}"),
+            Output::VotersChanged => {
+                let voters = self.member.process.voters();
+                self.groups.admit_only(voters.to_vec());
+                let voters: Vec<_> = voters.iter().map(NodeId::to_string).collect();
+                tracing::info!(?voters, "the voters have changed");
+            }
+        }
+    }
+}

@@ -1,0 +1,29 @@
+//! Derives a federation's genesis from the `[cluster]` section.
+
+use quorumscope_federation::join::{Applicant, Genesis, Permissions};
+use quorumscope_federation::types::{NodeKind, NodeProfile, Resources, Zone};
+
+use quorumscope_node::setup::config::{Capacity, Cluster, Member, Role};
+
+/// Returns `None` unless the cluster is a federation. All members except joining ones are founders.
+pub(super) fn of(cluster: &Cluster) -> Option<Genesis> {
+    let (capacity, founders) = (cluster.agents?, cluster.members.iter().filter(|member| member.role != Role::Joining));
+    let mut founders: Vec<_> = founders.map(|member| applicant(member, capacity, Permissions::ALL)).collect();
+    founders.sort_by_key(|founder| founder.node);
+    Some(Genesis { nonce: cluster.id, founders, topology: None })
+}
+
+/// Derives a zone's ID by hashing its name, so that nodes agree without a list of all zones.
+pub(crate) fn zone(name: &str) -> Zone {
+    Zone(crc32c::crc32c(name.as_bytes()))
+}
+
+pub(crate) fn applicant(
+    member: &Member,
+    Capacity { cpu_milli, memory_mib }: Capacity,
+    permissions: Permissions,
+) -> Applicant {
+    let kind = if member.role == Role::Voter { NodeKind::Voter } else { NodeKind::Observer };
+    let (zone, capacity) = (zone(member.zone.as_deref().unwrap_or_default()), Resources { cpu_milli, memory_mib });
+    Applicant { node: member.id, key: member.key, profile: NodeProfile { zone, kind, capacity }, permissions }
+}

@@ -1,0 +1,34 @@
+//! Queries about the voters, used by the API for membership changes.
+
+use quorumscope_core::types::{LogIndex, NodeId};
+use quorumscope_federation::process::Platform as _;
+
+use super::CLUSTER;
+use super::extension::LocalNode;
+
+impl LocalNode<'_> {
+    /// Whether this node is a voter in the cluster group. If not, its replicas are empty or stale.
+    pub(crate) fn is_voter(&self) -> bool {
+        self.member.process.is_voter(&self.platform())
+    }
+
+    /// The other voters that this node is connected to.
+    pub(crate) fn connected_voters(&self) -> impl Iterator<Item = NodeId> {
+        self.platform().links().into_iter().filter(|node| self.member.process.voters().contains(node))
+    }
+
+    /// The index of the cluster group's next entry.
+    pub(crate) fn next_index(&self) -> Option<LogIndex> {
+        Some(self.groups.get(CLUSTER)?.protocol().log().last_index().next())
+    }
+
+    /// Returns this node and, if it leads the cluster group, the followers that have stored the entry at `index`.
+    pub(crate) fn stored_by(&self, index: LogIndex) -> Vec<NodeId> {
+        let progress = self.groups.read(CLUSTER, String::new()).into_iter().flat_map(|it| it.now.status.progress);
+        progress
+            .filter(|follower| follower.matched >= index)
+            .map(|follower| follower.node)
+            .chain([self.member.site.id])
+            .collect()
+    }
+}

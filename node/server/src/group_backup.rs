@@ -1,0 +1,40 @@
+//! Copies a group's state from a backup into a new store.
+
+use quorumscope_core::executor::LogApplier;
+use quorumscope_core::membership::Membership;
+use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
+use quorumscope_core::types::{LogIndex, NodeId, Term, TimeDelta, WallTime};
+
+use quorumscope_node::runtime::NodeError;
+use quorumscope_node::setup::backup::{BackupError, RESTORE_INDEX_GAP};
+use quorumscope_node::setup::config::NodeConfig;
+
+/// Restores a backup's snapshot into an empty state machine.
+pub(crate) fn read<M: LogApplier>(mut blank: M, saved: &Snapshot) -> Result<M, NodeError> {
+    blank.restore(saved).map(|()| blank).map_err(|_| damaged())
+}
+
+pub(crate) fn damaged() -> NodeError {
+    NodeError::input(BackupError::Corrupt)
+}
+
+/// How far a restore moves log time back. A node's groups share one clock, so they all move by the same amount.
+pub(crate) fn rewind(config: &NodeConfig, saved: &[Snapshot]) -> TimeDelta {
+    config.cluster.restore_rewind(saved.iter().map(|group| group.meta.log_time).max().unwrap_or_default())
+}
+
+/// Builds the initial snapshot of a restored group from `machine`, at an index above that of the backup's snapshot.
+/// The caller must have moved the machine's deadlines back by `rewind`.
+pub(crate) fn initial_snapshot(
+    saved: &Snapshot,
+    machine: &impl LogApplier,
+    voters: Vec<NodeId>,
+    rewind: TimeDelta,
+) -> Snapshot {
+    let (index, (digest, data)) =
+        (LogIndex(saved.meta.index.0.saturating_add(RESTORE_INDEX_GAP)), machine.snapshot(None));
+    let log_time = WallTime(saved.meta.log_time.0.saturating_sub(rewind.0));
+    let membership = Membership::of(voters);
+    let meta = SnapshotMeta { index, term: Term(0), log_time, membership, digest, ..saved.meta.clone() };
+    Snapshot { meta, data: data.into() }
+}

@@ -1,0 +1,65 @@
+//! Formats all stores of a node in a way that can resume after a crash.
+//!
+//! A second attempt formats the missing stores, but only if every existing store is still at term 0. Otherwise the node
+//! has run and lost a store, and a new one would let it vote twice in a term.
+
+use std::sync::Arc;
+
+use quorumscope_core::membership::Membership;
+use quorumscope_core::protocols::raft::HardState;
+use quorumscope_core::snapshot::{LogBase, Snapshot};
+use quorumscope_core::storage::DiskImage;
+use quorumscope_core::types::{NodeId, Term};
+
+use quorumscope_node::storage::disk::{DiskSettings, DiskStore};
+use quorumscope_node::storage::store::{Store as _, StoreError};
+
+/// A store's settings, its group's initial voters and its initial snapshot, if any.
+pub(crate) type NewStore = (DiskSettings, Vec<NodeId>, Option<Snapshot>);
+
+/// Formats all stores of a node.
+pub(crate) fn format_all(stores: impl IntoIterator<Item = NewStore>) -> Result<(), StoreError> {
+    let mut missing = Vec::new();
+    for store in stores {
+        match DiskStore::<HardState>::new(store.0.clone()).open() {
+            Err(StoreError::NotFormatted) => missing.push(store),
+            Ok(image) if image.hard.current_term == Term(0) => {}
+            Err(error @ (StoreError::Locked | StoreError::Io(_))) => return Err(error),
+            Ok(_) | Err(_) => return Err(StoreError::Formatted),
+        }
+    }
+    if missing.is_empty() {
+        return Err(StoreError::Formatted);
+    }
+    missing.into_iter().try_for_each(|(settings, voters, first)| {
+        let image = DiskImage::<HardState> {
+            base: first.as_ref().map_or(LogBase::NONE, |snapshot| snapshot.meta.base()),
+            snapshot: first.map(Arc::new),
+            ..DiskImage::formatted(settings.identity.cluster, settings.identity.node, Membership::of(voters))
+        };
+        DiskStore::init(&settings, &image)
+    })
+}
+
+#[cfg(test)]
+#[test]
+fn format_resumes_unless_node_has_run() {
+    use quorumscope_node::storage::disk::Identity;
+
+    let dir = tempfile::tempdir().unwrap();
+    let settings = |name: &str| {
+        let identity = Identity { cluster: 1, node: NodeId(1), key: [0; 32], protocol: name.into() };
+        DiskSettings { segment_bytes: 64 << 10, ..DiskSettings::new(dir.path().join(name), identity) }
+    };
+    let format = |names: &[&str]| format_all(names.iter().map(|name| (settings(name), vec![NodeId(1)], None)));
+    assert_eq!(
+        [format(&["a"]), format(&["a", "b"]), format(&["a", "b"])],
+        [Ok(()), Ok(()), Err(StoreError::Formatted)]
+    );
+
+    let mut used = DiskImage::<HardState>::formatted(1, NodeId(1), Membership::of(vec![NodeId(1)]));
+    used.hard.current_term = Term(1);
+    DiskStore::init(&settings("used"), &used).unwrap();
+    assert_eq!(format(&["lost", "used"]), Err(StoreError::Formatted));
+    assert!(!dir.path().join("lost").exists());
+}

@@ -1,0 +1,426 @@
+//! Runs a cluster's nodes in one process and executes commands on them.
+//!
+//! The host starts each node on a store that survives the node's restarts, and joins the relay room. It executes
+//! commands from controllers and runs the client that submits their proposals.
+//!
+//! The host's own records (crashes, cut links and client operations) have the origin `NodeId(0)`.
+//!
+//! Read `commands` next, then `records` and `stores`. `tabs` lets browser tabs join as nodes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+use quorumscope_core::executor::NodeReport;
+use quorumscope_core::protocols::raft::{AllOn, Config, ConfigError};
+use quorumscope_core::record::{Body, DropReason, Endpoint, Record};
+use quorumscope_core::types::{ClientId, MonoTime, NodeId, RecordId, TimeDelta};
+use quorumscope_core::wire::{
+    Capability, ClientRead, ClientResponse, ClusterInfo, Frame, Hello, Records, Request, Role, StoreKind,
+};
+use quorumscope_live::client::{Client, ClientAction, RequestKind};
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinHandle;
+
+use crate::kv::{self, Node};
+use quorumscope_node::net::link::{LinkEvent, RelayAddress, RelayLink};
+use quorumscope_node::os::clock::{Clock, unix_now_us};
+use quorumscope_node::os::entropy::{EntropyError, random_seed};
+use quorumscope_node::runtime::{NodeSettings, Options, StartError, start_relayed};
+use quorumscope_node::setup::config::NodeConfig;
+
+mod commands;
+mod records;
+mod stores;
+mod tabs;
+
+use commands::CommandProgress;
+pub use tabs::{Presenter, TabSettings, Tabs, qr_code};
+
+/// ID of the client that submits the controllers' proposals.
+const CLIENT: ClientId = ClientId(1);
+
+/// How long to wait for the relay to report that a killed node has disconnected.
+const DISCONNECT_TIMEOUT: TimeDelta = TimeDelta::from_secs(2);
+
+/// Configuration for a `Host`.
+#[derive(Clone, Debug)]
+pub struct HostSettings {
+    /// Display name of the cluster.
+    pub name: String,
+    /// Raft configuration. The host starts a node for each voter.
+    pub config: Config<AllOn>,
+    /// The number of spare nodes, numbered after the last voter. An operator can add them to the cluster.
+    pub spares: u32,
+    /// Directory for the nodes' stores. If `None`, state is kept in memory only.
+    pub data: Option<PathBuf>,
+    /// The relay's WebSocket URL, of the form `ws://host:port/peer`.
+    pub url: String,
+    /// Name of the relay room to join.
+    pub room: String,
+    /// Token with which the nodes join the room.
+    pub node_token: String,
+    /// Token with which the host joins the room.
+    pub host_token: String,
+}
+
+/// Error returned when a host fails to start.
+#[derive(Debug, thiserror::Error)]
+pub enum HostError {
+    /// The Raft configuration is invalid.
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    /// A node failed to start.
+    #[error("{0} failed to start: {1}")]
+    Node(NodeId, StartError),
+    /// The data directory or state file is unusable.
+    #[error("{0}: {1}")]
+    Data(PathBuf, String),
+    /// The operating system's random number generator failed.
+    #[error(transparent)]
+    Entropy(#[from] EntropyError),
+}
+
+/// A running host and its nodes. Dropping it kills all of them.
+#[derive(Debug)]
+pub struct Host {
+    report_requests: mpsc::Sender<(NodeId, oneshot::Sender<Option<NodeReport>>)>,
+    task: JoinHandle<()>,
+}
+
+impl Drop for Host {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+impl Host {
+    /// Starts the nodes and joins the room.
+    ///
+    /// # Errors
+    /// Fails if the settings are invalid, a store is unusable, or the OS provides no randomness.
+    pub fn start(settings: HostSettings) -> Result<Self, HostError> {
+        Self::run(HostLoop::new(settings)?)
+    }
+
+    /// Like [`Self::start`], but also lets browser tabs join as nodes.
+    ///
+    /// # Errors
+    /// Same as [`Self::start`].
+    pub fn start_with(settings: HostSettings, tabs: Tabs) -> Result<(Self, Presenter), HostError> {
+        let mut owner = HostLoop::new(settings)?;
+        let presenter = owner.admit_tabs(tabs, None)?;
+        Ok((Self::run(owner)?, presenter))
+    }
+
+    /// Lets browser tabs join an existing cluster of daemons, without starting any nodes. `cluster` describes the
+    /// cluster that the relay room observes. Only the relay URL, room name and host token in `settings` are used.
+    ///
+    /// # Errors
+    /// Fails if the host's state file cannot be written or the OS provides no randomness.
+    pub fn for_daemons(
+        settings: HostSettings,
+        tabs: Tabs,
+        daemon: &NodeConfig,
+        cluster: ClusterInfo,
+    ) -> Result<(Self, Presenter), HostError> {
+        let config = quorumscope_node::runtime::settings::timed(daemon);
+        let mut owner = HostLoop::of(HostSettings { config, ..settings }, cluster, Vec::new())?;
+        let keys = daemon.cluster.members.iter().map(|member| (member.id, member.key));
+        let presenter = owner.admit_tabs(tabs, Some(keys.collect()))?;
+        Ok((Self::run(owner)?, presenter))
+    }
+
+    fn run(mut owner: HostLoop) -> Result<Self, HostError> {
+        for node in owner.nodes.keys().copied().collect::<Vec<_>>() {
+            owner.start(node)?;
+        }
+        let (report_requests, requests) = mpsc::channel(16);
+        Ok(Self { report_requests, task: tokio::spawn(owner.run(requests)) })
+    }
+
+    /// Returns a node's report of its current state, or `None` if the node is not running.
+    pub async fn report(&self, node: NodeId) -> Option<NodeReport> {
+        let (ask, response) = oneshot::channel();
+        self.report_requests.send((node, ask)).await.ok()?;
+        response.await.ok().flatten()
+    }
+
+    /// Stops the host and its nodes and releases their stores.
+    pub async fn stop(mut self) {
+        self.report_requests = mpsc::channel(1).0;
+        // The task exits once the `report_requests` channel is closed.
+        let _ = (&mut self.task).await;
+    }
+}
+
+/// A node that runs in this process.
+struct HostedNode {
+    store: stores::NodeStorage,
+    state: Lifecycle,
+}
+
+enum Lifecycle {
+    Down,
+    /// Killed, but still connected to the relay. The crash is recorded after the disconnect, so that none of the node's
+    /// records follow it.
+    Stopping {
+        order: u64,
+        until: MonoTime,
+    },
+    Running {
+        node: Node,
+        paused: bool,
+    },
+}
+
+struct HostLoop {
+    settings: HostSettings,
+    cluster: ClusterInfo,
+    clock: Clock,
+    link: RelayLink,
+    nodes: BTreeMap<NodeId, HostedNode>,
+    client: Client,
+    cut: BTreeSet<(Endpoint, Endpoint)>,
+    /// ID of the most recent `LinksCut` record.
+    last_cut: Option<RecordId>,
+    sequence: u64,
+    unpublished: Vec<Record>,
+    tabs: Option<tabs::TabHost>,
+}
+
+impl HostLoop {
+    fn new(settings: HostSettings) -> Result<Self, HostError> {
+        settings.config.validate()?;
+        let voters = settings.config.voters.clone();
+        let after = voters.last().map_or(0, |last| last.0);
+        let spares = (1..=settings.spares).map(|number| NodeId(after.saturating_add(number)));
+        let nodes: Vec<NodeId> = voters.iter().copied().chain(spares).collect();
+        let (id, stores) = stores::prepare(settings.data.as_deref(), &nodes, &voters)?;
+        let cluster = ClusterInfo {
+            id,
+            name: settings.name.clone(),
+            protocol: "raft".into(),
+            nodes,
+            voters,
+            clients: vec![CLIENT],
+            epoch_unix_us: unix_now_us(),
+            abilities: vec![
+                Capability::Propose,
+                Capability::Crash,
+                Capability::Pause,
+                Capability::Timeout,
+                Capability::Links,
+                Capability::Snapshot,
+                Capability::Transfer,
+                Capability::Members,
+                Capability::Read,
+            ],
+            store: if settings.data.is_some() { StoreKind::Disk } else { StoreKind::Memory },
+        };
+        Self::of(settings, cluster, stores)
+    }
+
+    fn of(settings: HostSettings, cluster: ClusterInfo, stores: Vec<stores::NodeStorage>) -> Result<Self, HostError> {
+        // The hello omits the cluster ID, because starting a new round changes it.
+        let (room, token) = (settings.room.clone(), settings.host_token.clone());
+        let hello = Hello { role: Role::Host, room, token, cluster: None };
+        let owned = stores.into_iter().map(|store| HostedNode { store, state: Lifecycle::Down });
+        Ok(Self {
+            clock: Clock::since_epoch(cluster.epoch_unix_us),
+            link: RelayLink::spawn(RelayAddress { url: settings.url.clone(), hello }, random_seed()?),
+            nodes: cluster.nodes.iter().copied().zip(owned).collect(),
+            client: Client::new(CLIENT, cluster.nodes.clone()),
+            cut: BTreeSet::new(),
+            last_cut: None,
+            sequence: 0,
+            unpublished: Vec::new(),
+            tabs: None,
+            cluster,
+            settings,
+        })
+    }
+
+    async fn run(mut self, mut requests: mpsc::Receiver<(NodeId, oneshot::Sender<Option<NodeReport>>)>) {
+        loop {
+            self.flush_tabs();
+            self.publish();
+            let wake = self.next_deadline().map(|deadline| self.clock.until(deadline));
+            tokio::select! {
+                event = self.link.socket.events.recv() => match event {
+                    Some(event) => self.on_link(event).await,
+                    None => break,
+                },
+                event = tabs::next(self.tabs.as_mut()) => self.on_tabs(event).await,
+                question = requests.recv() => {
+                    let Some((node, response)) = question else { break };
+                    let report = match self.nodes.get(&node).map(|owned| &owned.state) {
+                        Some(Lifecycle::Running { node, .. }) => node.report().await,
+                        Some(Lifecycle::Down | Lifecycle::Stopping { .. }) | None => None,
+                    };
+                    // The caller may have gone.
+                    let _ = response.send(report);
+                },
+                () = async { tokio::time::sleep(wake.unwrap_or_default()).await }, if wake.is_some() => self.on_wake(),
+            }
+        }
+        self.kill_all().await;
+    }
+
+    async fn kill_all(&mut self) {
+        for HostedNode { store, state } in std::mem::take(&mut self.nodes).into_values() {
+            store.clear_faults();
+            if let Lifecycle::Running { node, .. } = state {
+                node.kill().await;
+            }
+        }
+    }
+
+    fn next_deadline(&self) -> Option<MonoTime> {
+        let ending = self.nodes.values().filter_map(|owned| match owned.state {
+            Lifecycle::Stopping { until, .. } => Some(until),
+            Lifecycle::Down | Lifecycle::Running { .. } => None,
+        });
+        ending.chain(self.client.next_deadline()).min()
+    }
+
+    fn on_wake(&mut self) {
+        let now = self.clock.now().mono;
+        let late = |owned: &HostedNode| matches!(owned.state, Lifecycle::Stopping { until, .. } if until <= now);
+        let gone: Vec<NodeId> = self.nodes.iter().filter(|(_, owned)| late(owned)).map(|(node, _)| *node).collect();
+        for node in gone {
+            self.on_disconnect(node);
+        }
+        let acts = self.client.on_wake(now);
+        self.run_client_actions(None, acts);
+    }
+
+    async fn on_link(&mut self, event: LinkEvent) {
+        match event {
+            LinkEvent::Up => {
+                self.link.up = true;
+                self.link.send(&Frame::Cluster(self.cluster.clone()));
+                self.link.send(&Frame::Links { cut: self.shown_cuts() });
+                if std::mem::take(&mut self.link.lost) {
+                    self.record(None, None, Body::Gap { missing: None });
+                    self.record_state();
+                }
+            }
+            LinkEvent::Down => self.link.on_down(),
+            LinkEvent::Frame(frame) => self.on_frame(frame).await,
+        }
+    }
+
+    async fn on_frame(&mut self, frame: Frame) {
+        match frame {
+            Frame::Command { number, command } => match self.execute(number, command).await {
+                Ok(CommandProgress::Done) => self.done(number, None),
+                Ok(CommandProgress::Pending) => {}
+                Err(problem) => self.done(number, Some(problem)),
+            },
+            Frame::Answer(response) => self.on_response(response),
+            Frame::Returned { message, reason } => {
+                self.record(None, Some(message), Body::Dropped { message, reason });
+            }
+            Frame::Resync { round } => {
+                self.publish();
+                self.record_state();
+                let records = std::mem::take(&mut self.unpublished);
+                let at = self.clock.global(self.clock.now().mono);
+                self.link.send(&Frame::Records(Records { round: Some(round), at, records }));
+            }
+            Frame::Left(node) => self.on_disconnect(node),
+            Frame::Hello(_)
+            | Frame::Welcome(_)
+            | Frame::Cluster(_)
+            | Frame::Peer(_)
+            | Frame::Request(_)
+            | Frame::Read(_)
+            | Frame::Records(_)
+            | Frame::Done { .. }
+            | Frame::Links { .. }
+            | Frame::Joined(_)
+            | Frame::Problem(_) => {}
+        }
+    }
+
+    fn on_response(&mut self, response: ClientResponse) {
+        let first = self.record(None, Some(response.id), Body::Delivered { message: response.id });
+        let acts = self.client.on_response(self.clock.now().mono, response.number, response.outcome);
+        self.run_client_actions(Some(first), acts);
+    }
+
+    /// Executes the client's actions: sends its requests and records its results.
+    fn run_client_actions(&mut self, cause: Option<RecordId>, acts: Vec<ClientAction>) {
+        for act in acts {
+            match act {
+                ClientAction::Send { to, text, attempt, request } => {
+                    let (client, number) = match &request {
+                        RequestKind::Propose(proposal) => (proposal.client, proposal.number),
+                        RequestKind::Read(read) => (read.client, read.number),
+                    };
+                    let body = Body::Asked { client, number, to, operation: text, attempt };
+                    let id = self.record(None, cause, body);
+                    self.record(None, Some(id), Body::Departed { message: id, arrives: None, duplicate: false });
+                    // Publish the request record first, so that it precedes the node's response in the stream.
+                    self.publish();
+                    let is_cut = self.cut.contains(&(Endpoint::Client(client), Endpoint::Node(to)));
+                    let sent = match (self.host_of(to), request) {
+                        (Some(host), request) => !is_cut && host.send_request(to, id, request),
+                        (None, RequestKind::Propose(proposal)) => {
+                            self.link.send(&Frame::Request(Request { to, id, proposal }))
+                        }
+                        (None, RequestKind::Read(request)) => {
+                            self.link.send(&Frame::Read(ClientRead { to, id, request }))
+                        }
+                    };
+                    if !sent {
+                        let reason = if is_cut { DropReason::Cut } else { DropReason::ReceiverDown };
+                        self.record(None, Some(id), Body::Dropped { message: id, reason });
+                    }
+                }
+                ClientAction::Complete { number, verdict, result, .. } => {
+                    self.record(None, cause, Body::Told { client: CLIENT, number, verdict, result });
+                }
+            }
+        }
+    }
+
+    /// Handles a node's disconnect. If the node was killed, all its records are now in the stream, so the crash can be
+    /// recorded.
+    fn on_disconnect(&mut self, node: NodeId) {
+        let Some(owned) = self.nodes.get_mut(&node) else { return };
+        if let Lifecycle::Stopping { order, .. } = owned.state {
+            owned.state = Lifecycle::Down;
+            let survived = owned.store.memory.last_write_id();
+            let crashed = self.record(Some(node), None, Body::Crashed { survived });
+            self.record_down(node, Some(crashed));
+            self.done(order, None);
+        }
+    }
+
+    fn start(&mut self, node: NodeId) -> Result<(), HostError> {
+        let hello = Hello {
+            role: Role::Node(node),
+            room: self.settings.room.clone(),
+            token: self.settings.node_token.clone(),
+            cluster: Some(self.cluster.id),
+        };
+        let settings = NodeSettings {
+            node,
+            cluster: self.cluster.id,
+            config: self.settings.config.clone(),
+            relay: Some(RelayAddress { url: self.settings.url.clone(), hello }),
+            seed: random_seed()?,
+            clock: self.clock,
+        };
+        let tabs = self.tabs.as_ref().map(|tabs| tabs.connect(node)).transpose()?;
+        if let Some(owned) = self.nodes.get_mut(&node) {
+            let store = owned.store.open().map_err(StartError::from);
+            let started =
+                store.and_then(|store| start_relayed(settings, Box::new(store), Options { tabs, ..kv::options() }));
+            let started = started.map_err(|error| HostError::Node(node, error))?;
+            owned.state = Lifecycle::Running { node: Node::of(started), paused: false };
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,321 @@
+//! Lets browser tabs join the host's cluster as nodes.
+//!
+//! `quorumscope_live::host` decides which tabs are admitted and which of them vote. This module supplies its I/O
+//! (socket, clock and state file) and forwards the tabs' records to the live view. `presenter` serves the presenter,
+//! and `commands` handles commands from the live view.
+
+mod commands;
+mod presenter;
+
+use std::collections::BTreeMap;
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorumscope_core::crypto::PublicKey;
+use quorumscope_core::record::Endpoint;
+use quorumscope_core::types::{NodeId, TimeDelta};
+use quorumscope_core::wire::Frame;
+use quorumscope_live::host::{Host, HostState, Settings};
+use quorumscope_live::message::ClusterParams;
+use quorumscope_live::policy::Mode;
+use quorumscope_live::trust::{Entropy, Key};
+use tokio::sync::oneshot;
+use tokio::time::{Interval, MissedTickBehavior};
+
+pub use presenter::{Presenter, qr_code};
+
+use super::{HostError, HostLoop, Lifecycle};
+use quorumscope_node::net::socket::Socket;
+use quorumscope_node::os::entropy::{EntropyError, random_secret, random_seed};
+use quorumscope_node::runtime::tabs::TabRoom;
+
+/// Interval between periodic updates of the tab host.
+const TICK: Duration = Duration::from_millis(100);
+
+/// First node ID for tabs in a cluster of daemons. Lower IDs are left for daemons added later.
+const FIRST_TAB_OF_DAEMONS: NodeId = NodeId(101);
+
+/// Maximum number of queued frames processed in a batch before the host applies its policy.
+const FRAMES_PER_TURN: usize = 256;
+
+/// Settings for admitting browser tabs.
+#[derive(Clone, Debug)]
+pub struct TabSettings {
+    /// Determines which nodes are voters.
+    pub mode: Mode,
+    /// Maximum number of tabs.
+    pub max_tabs: usize,
+    /// How long an invitation remains valid.
+    pub invitation_ttl: TimeDelta,
+    /// The relay's address for the host and the native nodes, such as `http://127.0.0.1:8080`.
+    pub relay: String,
+    /// The relay's address for browsers.
+    pub public_relay: String,
+    /// State file that persists the host's key and the admitted tabs. If `None`, they are lost when the process exits.
+    pub file: Option<PathBuf>,
+}
+
+/// Settings and persistent state for hosting tabs, loaded before the host starts.
+#[derive(Debug)]
+pub struct Tabs {
+    settings: TabSettings,
+    state: HostState,
+    token: Option<String>,
+}
+
+impl Tabs {
+    /// Loads the host's state file, or generates a new key if there is none. `token` is the access token of an external
+    /// relay, if one is used.
+    ///
+    /// # Errors
+    /// Fails if the file is unreadable or is not a host state file, or if the OS provides no randomness.
+    pub fn open(settings: TabSettings, token: Option<String>) -> Result<Self, HostError> {
+        let unusable = |file: &Path, problem: String| HostError::Data(file.into(), problem);
+        let kept = match settings.file.as_deref().map(|file| (file, std::fs::read(file))) {
+            Some((file, Ok(bytes))) => serde_json::from_slice(&bytes).map_err(|_| {
+                unusable(
+                    file,
+                    "this is not a tab host's state file; specify another file, or delete it to give all tabs new ids"
+                        .into(),
+                )
+            })?,
+            Some((file, Err(error))) if error.kind() != io::ErrorKind::NotFound => {
+                return Err(unusable(file, error.to_string()));
+            }
+            Some(_) | None => HostState::new(random_secret()?),
+        };
+        Ok(Self { settings, state: kept, token })
+    }
+
+    /// Returns the token with which the host opens a room on the relay.
+    #[must_use]
+    pub fn token(&self) -> String {
+        self.token.clone().unwrap_or_else(|| self.state.own_token())
+    }
+
+    /// Returns the host's public key. A daemon accepts tabs only if its configuration contains this key.
+    #[must_use]
+    pub fn key(&self) -> PublicKey {
+        self.state.key()
+    }
+}
+
+pub(super) struct TabHost {
+    host: Host,
+    settings: TabSettings,
+    socket: Socket<Option<Bytes>>,
+    /// Keys of the nodes that run in this process.
+    keys: BTreeMap<NodeId, Key>,
+    /// The native nodes shown in the live view.
+    natives: Vec<NodeId>,
+    /// State not yet written to the state file. No frames are sent until it has been written.
+    unwritten: Option<HostState>,
+    /// The error that currently prevents tabs from joining, if any.
+    error: Option<String>,
+    ticks: Interval,
+    presenter: presenter::PresenterChannels,
+}
+
+pub(super) enum Event {
+    Frame(Option<Bytes>),
+    PresenterCommand(String, oneshot::Sender<String>),
+    Tick,
+}
+
+/// Waits for the next tab event. Never completes if `hosted` is `None`.
+pub(super) async fn next(hosted: Option<&mut TabHost>) -> Event {
+    let Some(hosted) = hosted else { return std::future::pending().await };
+    tokio::select! {
+        Some(frame) = hosted.socket.events.recv() => Event::Frame(frame),
+        Some((command, refuse)) = hosted.presenter.commands.recv() => Event::PresenterCommand(command, refuse),
+        _ = hosted.ticks.tick() => Event::Tick,
+    }
+}
+
+impl TabHost {
+    /// Connects one of the host's own nodes to the tabs through the relay.
+    pub(super) fn connect(&self, node: NodeId) -> Result<Box<dyn TabRoom>, EntropyError> {
+        let key = self.keys.get(&node).cloned().map_or_else(|| random_secret().map(Key::new), Ok)?;
+        crate::tabs::connect(&self.settings.relay, self.host.room(), key)
+    }
+
+    fn write(&mut self) -> Result<(), HostError> {
+        if let (Some(file), Some(kept)) = (&self.settings.file, &self.unwritten) {
+            replace(file, kept).map_err(|error| HostError::Data(file.clone(), error.to_string()))?;
+        }
+        self.unwritten = None;
+        Ok(())
+    }
+}
+
+impl HostLoop {
+    /// Starts admitting tabs. `daemons` lists the native nodes if they run in other processes.
+    pub(super) fn admit_tabs(
+        &mut self,
+        tabs: Tabs,
+        daemons: Option<Vec<(NodeId, PublicKey)>>,
+    ) -> Result<Presenter, HostError> {
+        let (token, keys, config) = (tabs.token(), self.new_keys()?, &self.settings.config);
+        let after_natives = NodeId(self.cluster.nodes.last().map_or(1, |last| last.0.saturating_add(1)));
+        let settings = Settings {
+            terms: ClusterParams {
+                cluster: self.cluster.id,
+                first_voters: self.cluster.voters.clone(),
+                first_tab: if daemons.is_some() { after_natives.max(FIRST_TAB_OF_DAEMONS) } else { after_natives },
+                election_timeout: config.election_timeout.0,
+                heartbeat: config.heartbeat,
+                is_class: tabs.settings.mode != Mode::Natives,
+            },
+            mode: tabs.settings.mode,
+            max_tabs: tabs.settings.max_tabs,
+            invitation_ttl: tabs.settings.invitation_ttl,
+            has_daemons: daemons.is_some(),
+            natives: daemons.unwrap_or_else(|| public(&keys)),
+        };
+        let mut host = Host::new(settings, &tabs.state, &token, Entropy::new(random_secret()?), self.clock.now());
+        let (desk, presenter) = presenter::open(host.invitation().link(&tabs.settings.public_relay));
+        let mut ticks = tokio::time::interval(TICK);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let hosted = self.tabs.insert(TabHost {
+            socket: crate::tabs::connect_to_switch(&tabs.settings.relay, random_seed()?),
+            natives: self.cluster.nodes.clone(),
+            unwritten: host.flush().state,
+            error: None,
+            settings: tabs.settings,
+            host,
+            keys,
+            ticks,
+            presenter: desk,
+        });
+        hosted.write().map(|()| presenter)
+    }
+
+    pub(super) async fn on_tabs(&mut self, event: Event) {
+        self.set_tab_time();
+        let Some(hosted) = &mut self.tabs else { return };
+        match event {
+            Event::Frame(frame) => {
+                let more = std::iter::from_fn(|| hosted.socket.events.try_recv().ok()).take(FRAMES_PER_TURN);
+                [frame].into_iter().chain(more).for_each(|frame| hosted.host.on_frame(frame.as_deref()));
+            }
+            Event::PresenterCommand(command, refuse) => self.on_presenter_command(&command, refuse).await,
+            Event::Tick => {
+                self.stop_bootstrap_node().await;
+                self.publish_overview();
+            }
+        }
+    }
+
+    /// Processes the tab host's pending output: persists its state, sends frames and queues records.
+    pub(super) fn flush_tabs(&mut self) {
+        self.set_tab_time();
+        let Some(hosted) = &mut self.tabs else { return };
+        let output = hosted.host.flush();
+        hosted.unwritten = output.state.or(hosted.unwritten.take());
+        match hosted.write() {
+            Ok(()) => output.frames.into_iter().for_each(|frame| _ = hosted.socket.send(frame)),
+            Err(error) => hosted.error = Some(error.to_string()),
+        }
+        hosted.error = output.rejection.map(|rejection| rejection.to_string()).or(hosted.error.take());
+        let nodes = [&hosted.natives, hosted.host.shown()].concat();
+        if nodes != self.cluster.nodes {
+            self.publish();
+            self.client.set_nodes(nodes.clone());
+            self.cluster.nodes = nodes;
+            self.link.send(&Frame::Cluster(self.cluster.clone()));
+        }
+        self.unpublished.extend(output.records);
+        output.notes.into_iter().for_each(|(tab, body)| _ = self.record(Some(tab), None, body));
+        output
+            .responses
+            .into_iter()
+            .filter(|it| it.client == super::CLIENT)
+            .for_each(|response| self.on_response(response));
+    }
+
+    /// Returns the tab host if `node` is a tab.
+    pub(super) fn host_of(&mut self, node: NodeId) -> Option<&mut Host> {
+        self.tabs.as_mut().map(|hosted| &mut hosted.host).filter(|host| host.has_tab(node))
+    }
+
+    /// Passes the cut links to the tab host. Tab channels are end-to-end encrypted, so their endpoints enforce cuts
+    /// instead of the relay.
+    pub(super) fn cut_tabs(&mut self) {
+        let between_nodes = |link: &(Endpoint, Endpoint)| match *link {
+            (Endpoint::Node(from), Endpoint::Node(to)) => Some((from, to)),
+            (Endpoint::Client(_), _) | (_, Endpoint::Client(_)) => None,
+        };
+        if let Some(hosted) = &mut self.tabs {
+            hosted.host.set_cut(self.cut.iter().filter_map(between_nodes).collect());
+        }
+    }
+
+    pub(super) fn resync_tabs(&mut self) {
+        self.tabs.iter_mut().for_each(|hosted| hosted.host.resync());
+    }
+
+    fn set_tab_time(&mut self) {
+        let now = self.clock.now();
+        self.tabs.iter_mut().for_each(|hosted| hosted.host.set_time(now, self.clock.global(now.mono)));
+    }
+
+    /// In class mode, stops the native bootstrap node once a tab leads a membership that excludes it. Until then, the
+    /// tabs may still need its log.
+    async fn stop_bootstrap_node(&mut self) {
+        let Some(hosted) = self.tabs.as_mut().filter(|it| it.settings.mode != Mode::Natives && !it.natives.is_empty())
+        else {
+            return;
+        };
+        let overview = hosted.host.overview();
+        let is_settled = hosted.host.members().is_some_and(|members| !members.is_joint());
+        if is_settled && !overview.is_founding && overview.leader.is_some_and(|leader| hosted.host.has_tab(leader)) {
+            hosted.natives.clear();
+            self.kill_all().await;
+        }
+    }
+
+    /// Starts a new round in class mode by replacing the cluster with a fresh one.
+    async fn begin_round(&mut self) -> Result<(), HostError> {
+        self.kill_all().await;
+        let voters = self.cluster.voters.clone();
+        let (id, stores) = super::stores::prepare(None, &voters, &voters)?;
+        let owned = stores.into_iter().map(|store| super::HostedNode { store, state: Lifecycle::Down });
+        self.nodes = voters.iter().copied().zip(owned).collect();
+        self.client = quorumscope_live::client::Client::new(super::CLIENT, voters.clone());
+        (self.cluster.id, self.cluster.nodes, self.last_cut) = (id, voters.clone(), None);
+        self.cut.clear();
+        self.unpublished.clear();
+        self.link.send(&Frame::Cluster(self.cluster.clone()));
+        self.link.send(&Frame::Links { cut: Vec::new() });
+        let keys = self.new_keys()?;
+        if let Some(hosted) = &mut self.tabs {
+            hosted.host.begin_round(id, public(&keys));
+            (hosted.keys, hosted.natives) = (keys, voters.clone());
+        }
+        voters.into_iter().try_for_each(|node| self.start(node))
+    }
+
+    fn new_keys(&self) -> Result<BTreeMap<NodeId, Key>, EntropyError> {
+        self.nodes.keys().map(|node| Ok((*node, Key::new(random_secret()?)))).collect()
+    }
+}
+
+fn public(keys: &BTreeMap<NodeId, Key>) -> Vec<(NodeId, PublicKey)> {
+    keys.iter().map(|(node, key)| (*node, key.public())).collect()
+}
+
+/// Replaces the state file atomically and durably. The file is readable only by its owner, because it contains the
+/// host's secret key.
+fn replace(file: &Path, kept: &HostState) -> io::Result<()> {
+    let draft = file.with_added_extension("new");
+    let mut options = std::fs::File::options();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    let mut written = options.write(true).create(true).truncate(true).open(&draft)?;
+    written.write_all(&serde_json::to_vec(kept)?)?;
+    written.sync_all()?;
+    std::fs::rename(draft, file)?;
+    std::fs::File::open(file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new(".")))?.sync_all()
+}

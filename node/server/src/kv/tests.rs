@@ -1,0 +1,244 @@
+//! Tests of the embedding API and its hooks, on one node without peers.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use quorumscope_core::entry::{DurabilityClass, Proposal, Tags};
+use quorumscope_core::machine::kv::Operation;
+use quorumscope_core::machine::session::{Payload, SessionResponse};
+use quorumscope_core::membership::Membership;
+use quorumscope_core::protocols::raft::ConfigError;
+use quorumscope_core::record::Role;
+use quorumscope_core::storage::{LogGap, Write};
+use quorumscope_core::types::{ClientId, LogIndex, RequestNumber, Term};
+
+use quorumscope_core::protocols::raft::{AllOn, Config};
+use quorumscope_core::storage::DiskImage;
+use quorumscope_core::types::NodeId;
+use quorumscope_node::os::clock::Clock;
+use quorumscope_node::storage::store::StoreError;
+
+use super::*;
+use quorumscope_node::runtime::propose::{ProposeError, ProposeResponse};
+use quorumscope_node::storage::disk::{Disk, DiskFaults};
+use quorumscope_node::storage::store::MemoryStore;
+
+const N1: NodeId = NodeId(1);
+const LONG: Duration = Duration::from_secs(20);
+
+#[derive(Clone, Default)]
+struct HookLog(Arc<Mutex<Vec<String>>>);
+
+impl HookLog {
+    fn push(&self, what: String) {
+        self.0.lock().unwrap().push(what);
+    }
+
+    fn all(&self) -> Vec<String> {
+        self.0.lock().unwrap().clone()
+    }
+}
+
+impl Hooks for HookLog {
+    fn on_settings_differ(&mut self, reason: &str) {
+        self.push(reason.into());
+    }
+
+    fn on_state(&mut self, role: Role, term: Term) {
+        self.push(format!("{role:?} in {term}"));
+    }
+
+    fn on_leader(&mut self, leader: Option<NodeId>, _term: Term) {
+        self.push(format!("led by {leader:?}"));
+    }
+
+    fn on_commit(&mut self, from: LogIndex, through: LogIndex) {
+        self.push(format!("committed {from} to {through}"));
+    }
+
+    fn on_apply(&mut self, from: LogIndex, through: LogIndex) {
+        self.push(format!("applied {from} to {through}"));
+    }
+}
+
+/// Starts n1 of a cluster with `voters` voters, without a relay.
+fn start(voters: u32, store: &MemoryStore<HardState>, hook_log: &HookLog) -> Node {
+    Node::start_with(settings(voters), store.clone(), hook_log.clone()).expect("a formatted store")
+}
+
+fn settings(voters: u32) -> NodeSettings {
+    NodeSettings {
+        node: N1,
+        cluster: 9,
+        config: Config::new((1..=voters).map(NodeId).collect(), AllOn),
+        relay: None,
+        seed: 1,
+        clock: Clock::since_epoch(0),
+    }
+}
+
+fn proposal(number: u64, payload: Payload) -> Proposal {
+    let (client, number, class) = (ClientId(7), RequestNumber(number), DurabilityClass::Critical);
+    Proposal { client, number, class, tags: Tags::new(), payload: payload.encode() }
+}
+
+fn set(number: u64, value: &str) -> Proposal {
+    let command = Operation::Set { key: "x".into(), value: value.into() }.encode();
+    proposal(number, Payload::Command { session: LogIndex(2), acknowledged: RequestNumber(0), command })
+}
+
+/// Opens a session, retrying until the node is the leader.
+async fn opened(node: &Node) -> ProposeResponse {
+    loop {
+        match node.propose(proposal(1, Payload::Open), LONG).await {
+            Ok(placed) => return placed,
+            Err(ProposeError::NotLeader { leader: None }) => tokio::time::sleep(Duration::from_millis(10)).await,
+            Err(other) => panic!("{other}"),
+        }
+    }
+}
+
+#[tokio::test]
+async fn proposal_returns_position_and_calls_hooks() {
+    let (store, hook_log) = (MemoryStore::formatted(9, N1, &[N1]), HookLog::default());
+    let node = start(1, &store, &hook_log);
+    let placed = opened(&node).await;
+    assert_eq!((placed.index, placed.term), (LogIndex(2), Term(1)));
+    let placed = node.propose(set(2, "1"), LONG).await.expect("the node is the leader");
+    assert_eq!((placed.index, placed.term), (LogIndex(3), Term(1)));
+    let response = placed.result.as_deref().and_then(SessionResponse::decode);
+    assert!(matches!(response, Some(SessionResponse::Result(_))), "{response:?}");
+    let hook_log = hook_log.all();
+    for message in ["Leader in t1", "led by Some(NodeId(1))", "committed 2 to 3", "applied 2 to 3"] {
+        assert_eq!(hook_log.iter().filter(|hook_log| *hook_log == message).count(), 1, "{message}: {hook_log:?}");
+    }
+}
+
+#[tokio::test]
+async fn leaderless_node_rejects_and_paused_node_times_out() {
+    let (store, hook_log) = (MemoryStore::formatted(9, N1, &[N1, NodeId(2)]), HookLog::default());
+    let node = start(2, &store, &hook_log);
+    let rejected = node.propose(set(1, "1"), LONG).await.expect_err("there is no leader");
+    assert_eq!(rejected, ProposeError::NotLeader { leader: None });
+    assert!(rejected.is_rejection());
+    assert!(node.set_paused(true).await);
+    let late = node.propose(set(2, "1"), Duration::from_millis(20)).await.expect_err("the node is paused");
+    assert_eq!(late, ProposeError::TimedOut);
+    assert!(!late.is_rejection(), "the command may still commit");
+}
+
+#[tokio::test]
+async fn graceful_stop_persists_all_writes() {
+    let (store, hook_log) = (MemoryStore::formatted(9, N1, &[N1]), HookLog::default());
+    let node = start(1, &store, &hook_log);
+    opened(&node).await;
+    node.propose(set(2, "1"), LONG).await.expect("the node is the leader");
+    tokio::time::timeout(LONG, node.stop()).await.expect("a lone leader stops at once");
+    assert_eq!(store.image().last_index(), LogIndex(3));
+    let again = start(1, &store, &HookLog::default());
+    let placed = loop {
+        match again.propose(set(2, "1"), LONG).await {
+            Err(ProposeError::NotLeader { .. }) => tokio::time::sleep(Duration::from_millis(10)).await,
+            placed => break placed.expect("the node is the leader"),
+        }
+    };
+    assert_eq!((placed.index, placed.term), (LogIndex(5), Term(2)));
+    again.kill().await;
+}
+
+/// A full disk also triggers a snapshot, to compact the log.
+#[tokio::test]
+async fn full_disk_rejects_sets_but_accepts_deletes() {
+    let store = MemoryStore::formatted(9, N1, &[N1]);
+    let node = start(1, &store, &HookLog::default());
+    opened(&node).await;
+    store.disk().set_faults(DiskFaults { full: true, ..DiskFaults::default() });
+    let set = Operation::Set { key: "x".into(), value: "1".into() };
+    assert_eq!(node.execute(set, None).await, Err(ProposeError::DiskFull));
+    node.execute(Operation::Delete { key: "x".into() }, None).await.expect("a delete frees space");
+    let compacted = async {
+        while store.image().snapshot.is_none() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout(LONG, compacted).await.expect("a snapshot");
+}
+
+/// A store that accepts `writes_left` writes. The next write blocks until `resume` is signalled and then fails.
+struct FailingStore {
+    image: DiskImage<HardState>,
+    writes_left: u32,
+    resume: std::sync::mpsc::Receiver<()>,
+}
+
+impl Store<HardState> for FailingStore {
+    fn open(&mut self) -> Result<DiskImage<HardState>, StoreError> {
+        Ok(self.image.clone())
+    }
+
+    fn disk(&self) -> Disk {
+        Disk::default()
+    }
+
+    fn write(&mut self, batch: &[Write<HardState>]) -> Result<(), StoreError> {
+        for write in batch {
+            if self.writes_left == 0 {
+                let _ = self.resume.recv();
+                return Err(FULL.into());
+            }
+            self.writes_left -= 1;
+            self.image.apply(write)?;
+        }
+        Ok(())
+    }
+}
+
+const FULL: LogGap = LogGap { expected: LogIndex(3), found: LogIndex(9) };
+
+/// A full disk or a failed fsync must not be mistaken for success. Pending requests fail without a timeout.
+#[tokio::test]
+async fn store_failure_fails_pending_requests_immediately() {
+    let (go_on, waits) = std::sync::mpsc::channel();
+    let image = DiskImage::formatted(9, N1, Membership::of(vec![N1]));
+    // Three writes succeed: the term and vote, the leader's first entry, and the session.
+    let store = FailingStore { image, writes_left: 3, resume: waits };
+    let node = Node::start(settings(1), store).expect("a formatted store");
+    opened(&node).await;
+    let (first, second, ()) = tokio::join!(node.propose(set(2, "1"), LONG), node.propose(set(3, "2"), LONG), async {
+        // Wait until both proposals are in flight to the store.
+        while node.report().await.is_none_or(|report| report.log.len() < 4) {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        go_on.send(()).unwrap();
+    });
+    let failed = ProposeError::Storage(FULL.into());
+    assert_eq!((first, second), (Err(failed.clone()), Err(failed.clone())));
+    assert_eq!(node.propose(set(4, "3"), LONG).await, Err(failed.clone()), "later requests fail too");
+    assert!(!failed.is_rejection());
+    assert!(node.failure().await.starts_with("the store failed"));
+    assert!(failed.to_string().contains("(the write starts at index 9"), "{failed}");
+}
+
+#[tokio::test]
+async fn start_rejects_invalid_settings() {
+    let mut settings = settings(1);
+    settings.config.heartbeat = settings.config.election_timeout.0;
+    let rejected =
+        Node::start(settings, MemoryStore::formatted(9, N1, &[N1])).expect_err("a heartbeat that is too long");
+    assert!(matches!(rejected, StartError::Config(ConfigError::Heartbeat { .. })), "{rejected}");
+}
+
+/// The store's membership takes precedence, and the hooks report that the settings differ.
+#[tokio::test]
+async fn stored_voters_override_settings_with_warning() {
+    let (store, hook_log) = (MemoryStore::formatted(9, N1, &[N1]), HookLog::default());
+    let node = start(3, &store, &hook_log);
+    opened(&node).await; // Succeeds because the store lists n1 as the only voter.
+    let message = "the settings list the voters n1, n2, n3, but the store was created with n1: using the stored voters; \
+                to change the membership, send a request to the leader";
+    assert_eq!(hook_log.all().first().map(String::as_str), Some(message));
+    node.kill().await;
+    let hook_log = HookLog::default();
+    start(1, &store, &hook_log).kill().await;
+    assert!(hook_log.all().iter().all(|message| !message.contains("settings")));
+}

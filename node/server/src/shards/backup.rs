@@ -1,0 +1,69 @@
+//! Backup and restore of a sharded cluster.
+//!
+//! Any node can make a backup from its local replicas. `shard::join` checks that the copies are consistent and merges
+//! them on restore. Local keys are not backed up, because they belong to one node and the restored cluster has
+//! different nodes.
+
+use futures_util::future::try_join_all;
+use quorumscope_core::snapshot::Snapshot;
+use quorumscope_federation::shard::{self, Group, GroupId, Query, Settings, ShardRequest};
+use tokio::time::Instant;
+
+use super::{Handle, RequestError, disk, groups_of, number, voters};
+use crate::{group_backup, group_stores};
+use quorumscope_node::runtime::NodeError;
+use quorumscope_node::runtime::StateCopy;
+use quorumscope_node::setup::backup::groups::GroupsBackup;
+use quorumscope_node::setup::config::NodeConfig;
+
+impl Handle {
+    /// Attempts a backup. [`RequestError::Moving`] means that a range move made the copies inconsistent; a retry may
+    /// succeed.
+    pub(crate) async fn back_up(&self, shards: u16, deadline: Instant) -> Result<GroupsBackup, RequestError> {
+        let global = self.copy(GroupId::Global, deadline).await?;
+        let others = try_join_all((1..=shards).map(|number| self.copy(GroupId::Shard(number), deadline))).await?;
+        let save = move || {
+            let groups: Option<Vec<_>> = [global].into_iter().chain(others).map(StateCopy::build_snapshot).collect();
+            let groups = groups.ok_or(RequestError::Stopped)?;
+            let joined = join(&groups, shards).map_err(|_| RequestError::Moving)?;
+            Ok(GroupsBackup::Shards { keys: joined.iter().map(|group| group.usage().keys).sum(), groups })
+        };
+        tokio::task::spawn_blocking(save).await.map_err(|_| RequestError::Stopped)?
+    }
+
+    /// Copies the local replica. The read is a barrier: it completes once all earlier writes are applied.
+    async fn copy(&self, id: GroupId, deadline: Instant) -> Result<StateCopy, RequestError> {
+        self.request(|_| id, ShardRequest::Query(Query::Map), deadline).await?;
+        self.with(move |_, groups| groups.get(number(id))?.copy()).await?.ok_or(RequestError::Overloaded)
+    }
+}
+
+/// Formats a node's data directory from the snapshots of the global group and of each shard group.
+pub(crate) fn restore(config: &NodeConfig, saved: &[Snapshot]) -> Result<(), NodeError> {
+    let shards = config.cluster.shards.ok_or_else(group_backup::damaged)?;
+    let mut groups = join(saved, shards)?;
+    groups.push(Group::new(GroupId::Local(config.node.id), Settings::new(shards)));
+    let highest = groups.iter().map(|group| group.store.revision).max().unwrap_or(0);
+    let rewind = group_backup::rewind(config, saved);
+    for group in &mut groups {
+        group.store.restart_revisions(highest, config.cluster.revision_floor());
+        group.store.rewind_deadlines(rewind);
+    }
+    // The local group starts empty, at the global group's index and time.
+    let all = groups_of(config.node.id, shards).zip(groups).zip(saved.iter().cycle());
+    Ok(group_stores::format_all(all.map(|((id, group), saved)| {
+        (
+            disk(config, id, shards),
+            voters(config, id),
+            Some(group_backup::initial_snapshot(saved, &group, voters(config, id), rewind)),
+        )
+    }))?)
+}
+
+fn join(saved: &[Snapshot], shards: u16) -> Result<Vec<Group>, NodeError> {
+    let ids = [GroupId::Global].into_iter().chain((1..=shards).map(GroupId::Shard));
+    let groups = ids.zip(saved).map(|(id, saved)| group_backup::read(Group::new(id, Settings::new(shards)), saved));
+    let mut groups = groups.collect::<Result<Vec<_>, _>>()?;
+    let index = saved.first().ok_or_else(group_backup::damaged)?.meta.index;
+    shard::join(index, &mut groups).map(|()| groups).map_err(|_| group_backup::damaged())
+}

@@ -1,0 +1,174 @@
+//! Routes each request to the group that serves it.
+//!
+//! The handle retries a request that was rejected because the group had no leader or the range was moving. After an
+//! unknown outcome, it retries only requests that are safe to repeat.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorumscope_core::types::{LogIndex, NodeId};
+use quorumscope_federation::shard::{
+    Command, Group, GroupId, Mover, Query, RangeMove, Rules, ShardMap, ShardRequest, ShardResponse, Usage,
+};
+use quorumscope_federation::types::{decode, encode};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::extension::Coordinator;
+use super::{groups_of, number};
+use quorumscope_node::os::clock::Clock;
+use quorumscope_node::runtime::groups::Groups;
+use quorumscope_node::runtime::observed::ReplicaReading;
+use quorumscope_node::runtime::propose::{ProposeError, ProposeResponse};
+use quorumscope_node::runtime::{self, handle as replica};
+
+/// Delay before retrying a rejected request.
+const RETRY_DELAY: Duration = Duration::from_millis(10);
+
+/// Timeout for each of a mover's requests.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A handle for sending requests to the event loop. Clones refer to the same loop.
+#[derive(Clone, Debug)]
+pub(crate) struct Handle {
+    pub(super) node: NodeId,
+    pub(super) shards: u16,
+    /// The local replica of each group. A follower forwards commands to its leader.
+    replicas: Arc<BTreeMap<runtime::GroupId, replica::Handle>>,
+    /// The global group's applied index on this node, and the shard map at that index.
+    pub(crate) map: watch::Receiver<(LogIndex, ShardMap)>,
+    /// Signals that a group has applied entries.
+    pub(super) applied: watch::Receiver<()>,
+}
+
+/// The status of a group's local replica.
+#[derive(Debug)]
+pub(crate) struct GroupStatus {
+    pub id: GroupId,
+    pub usage: Usage,
+    pub reading: ReplicaReading,
+}
+
+/// The reason that a request failed. The request had no effect, unless the reason is `Unknown`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RequestError {
+    NoLeader,
+    Moving,
+    Overloaded,
+    DiskFull,
+    Stopped,
+    /// A read got no response before its deadline.
+    ReadTimedOut,
+    Unknown,
+}
+
+impl Handle {
+    pub(super) fn new(
+        groups: &Groups,
+        shards: u16,
+        map: watch::Receiver<(LogIndex, ShardMap)>,
+        applied: watch::Receiver<()>,
+    ) -> Self {
+        let replicas = groups.iter().filter_map(|group| Some((group.id(), groups.handle(group.id())?))).collect();
+        Self { node: groups.node, shards, replicas: Arc::new(replicas), map, applied }
+    }
+
+    /// Runs `work` on the event loop.
+    pub(super) async fn with<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut Coordinator, &mut Groups) -> T + Send + 'static,
+    ) -> Result<T, RequestError> {
+        self.replica(GroupId::Global)?.with_extension(work).await.ok_or(RequestError::Stopped)
+    }
+
+    fn replica(&self, id: GroupId) -> Result<&replica::Handle, RequestError> {
+        self.replicas.get(&number(id)).filter(|replica| replica.stop_reason().is_none()).ok_or(RequestError::Stopped)
+    }
+
+    /// Sends a request to the group that `route` selects from the shard map, retrying until it responds or `deadline`.
+    pub(crate) async fn request(
+        &self,
+        route: impl Fn(&ShardMap) -> GroupId,
+        question: ShardRequest,
+        deadline: Instant,
+    ) -> Result<(GroupId, ShardResponse), RequestError> {
+        let is_read = matches!(question, ShardRequest::Query(_));
+        let (bytes, adds_data, repeats) = match question {
+            ShardRequest::Query(query) => (encode(&query), false, true),
+            ShardRequest::Command(command) => {
+                // A move temporarily stores its range twice, so it counts as adding data.
+                let moves = matches!(command, Command::Move(..) | Command::Expect(..) | Command::Install(..));
+                (encode(&command), command.adds_data() || moves, command.is_retryable())
+            }
+        };
+        let mut in_doubt = false;
+        loop {
+            let group = route(&self.map.borrow().1);
+            let command = replica::Command { bytes: bytes.clone(), adds_data, timeout: deadline - Instant::now() };
+            let attempt = async {
+                let replica = self.replica(group)?;
+                decode_response(if is_read { replica.query(command).await } else { replica.submit(command).await })
+            };
+            let timed_out = if is_read { RequestError::ReadTimedOut } else { RequestError::Unknown };
+            let failed = match timeout_at(deadline, attempt).await.unwrap_or(Err(timed_out)) {
+                // An earlier attempt may have been applied before the session or its result was discarded.
+                Ok(ShardResponse::NoSession | ShardResponse::Outdated) if in_doubt => {
+                    return Err(RequestError::Unknown);
+                }
+                Ok(response) => return Ok((group, response)),
+                Err(RequestError::Unknown) if is_read => RequestError::NoLeader,
+                Err(failed) => failed,
+            };
+            in_doubt |= failed == RequestError::Unknown;
+            let may_pass = matches!(failed, RequestError::NoLeader | RequestError::Moving)
+                || failed == RequestError::Unknown && repeats;
+            // Leave time for the last attempt's response, or a definite rejection would become an unknown outcome.
+            if !may_pass || Instant::now() + 10 * RETRY_DELAY >= deadline {
+                return Err(if in_doubt { RequestError::Unknown } else { failed });
+            }
+            sleep(RETRY_DELAY).await;
+        }
+    }
+
+    /// Waits until [`Self::map`] reflects everything that the global group committed before the call.
+    pub(crate) async fn catch_up(&self, deadline: Instant) -> Result<(), RequestError> {
+        self.request(|_| GroupId::Global, ShardRequest::Query(Query::Map), deadline).await?;
+        self.with(|coordinator, groups| coordinator.publish_map(groups)).await
+    }
+
+    /// Returns the status of each group on this node.
+    pub(crate) async fn status(&self) -> Result<Vec<GroupStatus>, RequestError> {
+        let ids = groups_of(self.node, self.shards);
+        let status = |groups: &Groups, id: GroupId| {
+            let usage = groups.get(number(id))?.machine::<Group>()?.usage();
+            Some(GroupStatus { id, usage, reading: groups.read(number(id), id.to_string())? })
+        };
+        self.with(move |_, groups| ids.filter_map(|id| status(groups, id)).collect()).await
+    }
+
+    pub(super) async fn drive(self, order: RangeMove) {
+        tracing::info!(id = order.id.0, range = %order.range, from = order.from, to = order.to, "drives a move");
+        let clock = Clock::since_epoch(0);
+        let mut mover = Mover::new(order, Rules::default(), clock.now().mono);
+        while let Some((_, group, question)) = mover.next_request(clock.now().mono) {
+            match self.request(|_| group, question, Instant::now() + ATTEMPT_TIMEOUT).await {
+                Ok((_, response)) => mover.on_response(clock.now().mono, response),
+                Err(RequestError::Stopped) => return,
+                Err(_) => sleep(RETRY_DELAY).await,
+            }
+        }
+    }
+}
+
+fn decode_response(response: Result<ProposeResponse, ProposeError>) -> Result<ShardResponse, RequestError> {
+    match response.map(|response| response.result.as_deref().and_then(decode)) {
+        Ok(Some(ShardResponse::NotHere)) => Err(RequestError::Moving),
+        Ok(response) => response.ok_or(RequestError::Unknown),
+        Err(ProposeError::NotLeader { .. }) => Err(RequestError::NoLeader),
+        Err(ProposeError::DiskFull) => Err(RequestError::DiskFull),
+        // The API's size limits keep every entry below Raft's limit.
+        Err(error) if error.is_rejection() => Err(RequestError::Overloaded),
+        Err(_) => Err(RequestError::Unknown),
+    }
+}

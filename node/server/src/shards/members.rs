@@ -1,0 +1,111 @@
+//! Membership changes in a sharded cluster. `shard::members` decides each step, and this module
+//! submits it to the groups.
+
+use quorumscope_core::membership::Membership;
+use quorumscope_core::protocol::{Input, Role};
+use quorumscope_core::protocols::raft::Raft;
+use quorumscope_core::types::{LogIndex, NodeId, Term};
+use quorumscope_federation::shard::GroupId;
+use quorumscope_federation::shard::members::{
+    ChangeStep, GroupMembership, MemberChange, MemberChangeError, next_changes,
+};
+use serde::{Deserialize, Serialize};
+
+use super::{Handle, RequestError, number};
+use quorumscope_node::runtime::{self, groups::Groups};
+
+/// The target membership for all groups, sent by the global group's leader in `term`.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct TargetMembers {
+    term: Term,
+    nodes: Vec<NodeId>,
+}
+
+/// The progress of a membership change, as seen by the global group's leader.
+#[derive(Debug)]
+pub(crate) enum ChangeProgress {
+    /// This node is not the global group's leader. Contains the leader, if known.
+    NotLeader(Option<NodeId>),
+    /// The global group has not committed the change yet.
+    Proposed,
+    /// The global group has committed the change. The other groups follow automatically.
+    Committed {
+        /// A commit index of the global group that includes the change.
+        index: LogIndex,
+        /// The members of the global group.
+        members: Membership,
+        /// The groups that have not completed the change.
+        pending: Vec<GroupId>,
+    },
+}
+
+impl Handle {
+    /// Starts a membership change unless it is already under way. Call it repeatedly to poll the progress.
+    pub(crate) async fn change(
+        &self,
+        change: MemberChange,
+    ) -> Result<Result<ChangeProgress, MemberChangeError>, RequestError> {
+        self.with(move |_, groups| self::change(groups, &change)).await
+    }
+}
+
+/// The replicas of all groups but the local one. The global group comes first.
+fn replicas(groups: &Groups) -> impl Iterator<Item = (GroupId, &Raft)> {
+    let named = |id: runtime::GroupId| {
+        u16::try_from(id.0).ok().map(|it| if it == 0 { GroupId::Global } else { GroupId::Shard(it) })
+    };
+    groups.iter().filter_map(move |group| Some((named(group.id())?, group.protocol())))
+}
+
+/// This node and all connected peers.
+fn reachable(groups: &Groups) -> Vec<NodeId> {
+    groups.peers().list().into_iter().filter(|peer| peer.connected).map(|peer| peer.node).chain([groups.node]).collect()
+}
+
+fn change(groups: &mut Groups, request: &MemberChange) -> Result<ChangeProgress, MemberChangeError> {
+    let global = replicas(groups).next().map(|(_, raft)| raft);
+    let Some(global) = global.filter(|raft| raft.role() == Role::Leader) else {
+        return Ok(ChangeProgress::NotLeader(global.and_then(|raft| raft.leader())));
+    };
+    let seen: Vec<_> = replicas(groups).map(|(id, raft)| GroupMembership::of(id, raft)).collect();
+    let (reached, last) = (reachable(groups), groups.peers().list().last().map_or(groups.node, |peer| peer.node));
+    match request.step(&seen, last, |node| reached.contains(&node))? {
+        ChangeStep::Pending(pending) => {
+            return Ok(ChangeProgress::Committed {
+                index: global.commit_index(),
+                members: global.membership().clone(),
+                pending,
+            });
+        }
+        ChangeStep::Propose(change) => groups.submit(number(GroupId::Global), Input::Reconfigure(change)),
+        ChangeStep::Wait => {}
+    }
+    Ok(ChangeProgress::Proposed)
+}
+
+/// If this node leads the global group and some group's membership differs, returns the target and its recipients.
+///
+/// The recipients include removed nodes, because one of them may still lead a group.
+pub(super) fn target(groups: &Groups) -> Option<(TargetMembers, Vec<NodeId>)> {
+    let (_, global) = replicas(groups).next().filter(|(_, raft)| raft.role() == Role::Leader)?;
+    let nodes: Vec<_> = global.membership().members().collect();
+    let differs = |raft: &Raft| raft.membership().voters != nodes || !raft.membership().learners.is_empty();
+    let is_due =
+        replicas(groups).any(|(_, raft)| differs(raft)) && GroupMembership::of(GroupId::Global, global).is_settled;
+    is_due.then(|| (TargetMembers { term: global.current_term(), nodes }, reachable(groups)))
+}
+
+/// Moves each group that this node leads one step toward `wanted`. Ignores a target from a deposed leader.
+pub(super) fn reconcile(groups: &mut Groups, wanted: &TargetMembers) {
+    if replicas(groups).next().is_none_or(|(_, global)| wanted.term < global.current_term()) {
+        return;
+    }
+    let reached = reachable(groups);
+    let led = replicas(groups).filter(|(_, raft)| raft.role() == Role::Leader);
+    let next = |raft: &Raft| next_changes(raft.membership(), &wanted.nodes, |node| reached.contains(&node));
+    for (id, changes) in led.map(|(id, raft)| (id, next(raft))).collect::<Vec<_>>() {
+        for change in changes {
+            groups.submit(number(id), Input::Reconfigure(Box::new(change)));
+        }
+    }
+}

@@ -1,0 +1,330 @@
+//! Metric definitions and their Prometheus text encoding.
+//!
+//! Metrics are defined by their OpenTelemetry names. Prometheus names follow OpenTelemetry's translation rules: dots
+//! become underscores, the unit is appended, and counters get a `_total` suffix. A multi-group node labels each
+//! replica's metrics with `group`.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, MetricEncoder, NoLabelSet, prometheus_text};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::registry::{Registry, Unit};
+use quorumscope_core::protocol::Role;
+use quorumscope_core::record::Detail;
+
+use quorumscope_node::net::peers::{ClockReport, Peers};
+use quorumscope_node::os::lock;
+use quorumscope_node::runtime::observed::{Counters, LATENCY_BOUNDS_US, Observation, ReplicaReading};
+use quorumscope_node::runtime::signatures;
+
+/// Minimum time window covered by the latency and throughput gauges.
+const WINDOW: Duration = Duration::from_secs(10);
+
+const ROLES: [Role; 6] =
+    [Role::Follower, Role::PreCandidate, Role::Candidate, Role::Leader, Role::Learner, Role::Observer];
+
+#[derive(Debug)]
+pub(crate) struct Metric {
+    pub(crate) name: &'static str,
+    /// UCUM unit: `s`, `By`, or empty.
+    pub(crate) unit: &'static str,
+    pub(crate) help: &'static str,
+    pub(crate) value: Value,
+    pub(crate) group: Option<String>,
+}
+
+#[derive(Debug)]
+pub(crate) enum Value {
+    Counter(f64),
+    Gauge(f64),
+    /// A label name, and one counter per label value.
+    Counters(&'static str, Vec<(String, f64)>),
+    /// A label name, and one gauge per label value.
+    Gauges(&'static str, Vec<(String, f64)>),
+    /// A histogram: non-cumulative counts for the buckets in [`LATENCY_BOUNDS_US`], and the sum in seconds.
+    Latency([u64; LATENCY_BOUNDS_US.len() + 1], f64),
+}
+
+/// A metric's name, unit, help and value.
+pub(crate) type Row = (&'static str, &'static str, &'static str, Value);
+
+/// The two most recent timestamped samples of a replica's counters, older first.
+type Samples = [(Instant, Counters); 2];
+
+/// Collects metrics. Keeps two earlier counter samples per group to compute the sliding-window gauges.
+pub(crate) struct Meter {
+    started: Instant,
+    samples: Mutex<BTreeMap<Option<String>, Samples>>,
+}
+
+/// Commit latency and throughput over the recent window.
+#[derive(Debug, PartialEq)]
+struct RecentStats {
+    mean_s: f64,
+    p99_s: f64,
+    per_second: f64,
+}
+
+impl Meter {
+    pub(crate) fn new() -> Self {
+        Self { started: Instant::now(), samples: Mutex::default() }
+    }
+
+    /// All metrics of a key-value node.
+    pub(crate) fn read(&self, peers: &Peers, reading: ReplicaReading) -> Vec<Metric> {
+        let mut metrics = Metric::all(None, byzantine(&reading.now));
+        metrics.extend(self.replicas(peers, &[reading]));
+        metrics
+    }
+
+    /// Returns the metrics common to all kinds of node.
+    pub(crate) fn replicas(&self, peers: &Peers, readings: &[ReplicaReading]) -> Vec<Metric> {
+        let clocks = Metric::all(None, clocks(&peers.clock_report()));
+        let peers = peers.list().into_iter().map(|peer| (peer.node.to_string(), f64::from(peer.connected)));
+        let links =
+            ("consensus.peer.connected", "", "1 if the peer is connected.", Value::Gauges("peer", peers.collect()));
+        let rows = |reading: &ReplicaReading| {
+            let recent = self.recent(Instant::now(), reading.group.clone(), &reading.now.counters);
+            Metric::all(reading.group.as_deref(), replica(reading, &recent))
+        };
+        readings.iter().flat_map(rows).chain(Metric::all(None, [links])).chain(clocks).collect()
+    }
+
+    fn recent(&self, at: Instant, group: Option<String>, now: &Counters) -> RecentStats {
+        let mut groups = lock(&self.samples);
+        let earlier = groups.entry(group).or_insert_with(|| [(); 2].map(|()| (self.started, Counters::default())));
+        if at.duration_since(earlier[1].0) >= WINDOW {
+            earlier[0] = std::mem::replace(&mut earlier[1], (at, now.clone()));
+        }
+        let (since, then) = &earlier[0];
+        let counts = now.latency.iter().zip(then.latency).map(|(now, then)| now.saturating_sub(then));
+        let total: u64 = counts.clone().sum();
+        if total == 0 {
+            return RecentStats { mean_s: 0.0, p99_s: 0.0, per_second: 0.0 };
+        }
+        let mut seen = 0;
+        let bucket = counts.take_while(|count| {
+            seen += count;
+            seen * 100 < total * 99
+        });
+        RecentStats {
+            mean_s: seconds(now.latency_us.saturating_sub(then.latency_us)) / total as f64,
+            p99_s: seconds(LATENCY_BOUNDS_US[bucket.count().min(LATENCY_BOUNDS_US.len() - 1)]),
+            per_second: total as f64 / at.duration_since(*since).as_secs_f64().max(0.001),
+        }
+    }
+}
+
+#[rustfmt::skip]
+fn replica(ReplicaReading { now, disk, .. }: &ReplicaReading, recent: &RecentStats) -> Vec<Row> {
+    let (is_full, is_stalled) = (!disk.has_free_space(), disk.is_stalled());
+    let (status, totals, disk) = (&now.status, &now.counters, disk.usage());
+    let roles = ROLES.map(|role| (role.name().to_owned(), f64::from(role == status.role)));
+    let lags = status.progress.iter().map(|peer| (peer.node.to_string(), status.commit.0.saturating_sub(peer.matched.0) as f64));
+    vec![
+        ("consensus.term", "", "The node's term or view.", gauge(status.term.0)),
+        ("consensus.role", "", "1 for the node's role.", Value::Gauges("role", roles.into())),
+        ("consensus.has_leader", "", "1 if the node knows a leader.", gauge(status.leader.is_some().into())),
+        ("consensus.commit_index", "", "The highest index known to be committed.", gauge(status.commit.0)),
+        ("consensus.applied_index", "", "The highest applied index.", gauge(status.applied.0)),
+        ("consensus.durable_index", "", "The highest index on this node's disk.", gauge(status.durable.0)),
+        ("consensus.voters", "", "Voting members.", gauge(now.members.voters.len() as u64)),
+        ("consensus.elections", "", "Elections in which the node was a candidate.", counter(totals.elections)),
+        ("consensus.view_changes", "", "Times the node learned of a new leader or primary.", counter(totals.leader_changes)),
+        ("consensus.proposals.submitted", "", "Commands submitted to this node.", counter(totals.submitted)),
+        ("consensus.proposals.committed", "", "Submitted commands that committed.", counter(totals.committed)),
+        ("consensus.proposals.rejected", "", "Submitted commands that the node rejected.", counter(totals.rejected)),
+        ("consensus.proposals.pending", "", "Requests waiting for a response.", gauge(now.pending)),
+        ("consensus.reads", "", "Reads served without a log entry.", counter(totals.reads)),
+        ("consensus.commit.latency", "s", "Time from submission to commit.", latency(totals)),
+        ("consensus.commit.latency_mean", "s", "The mean of recent commit latencies.", Value::Gauge(recent.mean_s)),
+        ("consensus.commit.latency_p99", "s", "The bucket bound that covers 99 % of recent commits.", Value::Gauge(recent.p99_s)),
+        ("consensus.throughput", "", "Recent commits per second, for commands submitted to this node.", Value::Gauge(recent.per_second)),
+        ("consensus.replication.lag_entries", "", "Committed entries that a follower lacks. Only a leader reports it.", Value::Gauges("peer", lags.collect())),
+        ("consensus.rpc.failures", "", "Messages that the node could not send or decode.", counter(totals.messages_lost)),
+        ("consensus.snapshots", "", "Snapshots created or received.", counter(totals.snapshots)),
+        ("consensus.snapshot.index", "", "The index of the newest snapshot.", gauge(now.snapshot_index.0)),
+        ("consensus.snapshot.size", "By", "The size of the newest snapshot's state.", gauge(now.snapshot_bytes)),
+        ("consensus.disk.syncs", "", "Syncs of the log.", counter(disk.syncs)),
+        ("consensus.disk.sync", "s", "Time spent in those syncs.", Value::Counter(seconds(disk.sync_micros))),
+        ("consensus.disk.wait", "s", "The age of the oldest unfinished write.", Value::Gauge(now.disk_wait.as_secs_f64())),
+        ("consensus.disk.free", "By", "Free space in the data directory's file system.", gauge(disk.free_bytes)),
+        ("consensus.disk.room", "By", "Disk space that the node can still use before it rejects new data.", gauge(disk.available_bytes)),
+        ("consensus.disk.full", "", "1 if the node rejects writes that add data, and 2 if a write is blocked on a full disk.", gauge(u64::from(is_full) + u64::from(is_stalled))),
+        ("consensus.disk.log", "By", "The size of the log's files.", gauge(disk.log_bytes)),
+        ("consensus.disk.snapshot", "By", "The size of the snapshot files.", gauge(disk.snapshot_bytes)),
+        ("consensus.disk.format", "", "The disk format in use.", gauge(disk.format.into())),
+    ]
+}
+
+#[rustfmt::skip]
+fn clocks(ClockReport { survey, jumps, .. }: &ClockReport) -> Vec<Row> {
+    let skews = survey.iter().flat_map(|it| &it.skews_us).map(|(node, skew_us)| (node.to_string(), *skew_us as f64 / 1e6));
+    vec![
+        ("consensus.clock.skew", "s", "How far a node's wall clock is ahead of the majority's.", Value::Gauges("peer", skews.collect())),
+        ("consensus.clock.jumps", "", "Jumps of this node's wall clock by more than a second.", counter(*jumps)),
+        ("consensus.clock.lead", "s", "How far log time is ahead of the majority's wall clocks.", Value::Gauge(seconds(survey.as_ref().map_or(0, |it| it.lead.0)))),
+    ]
+}
+
+#[rustfmt::skip]
+fn byzantine(now: &Observation) -> Vec<Row> {
+    let (totals, convicted) = (&now.counters, now.status.detail.as_deref().map_or(&[][..], Detail::convictions).len() as u64);
+    vec![
+        ("consensus.byzantine.failures", "", "Messages dropped for a bad signature.", counter(totals.forged)),
+        ("consensus.byzantine.convictions", "", "Replicas proven to be Byzantine.", gauge(convicted)),
+        ("consensus.signature", "s", "Processor time spent on signing and verifying under a Byzantine protocol.", Value::Counter(signatures::time_spent().as_secs_f64())),
+        ("consensus.protocol.switches", "", "Switches of the hybrid between its modes.", counter(totals.switches)),
+        ("consensus.threat_level", "", "0 none, 1 low, 2 medium, 3 high, 4 critical.", gauge(now.threat() as u64)),
+    ]
+}
+
+/// Encodes metrics in the Prometheus text format 0.0.4.
+pub(crate) fn prometheus(mut metrics: Vec<Metric>) -> String {
+    metrics.sort_by_key(|metric| (metric.name, metric.unit));
+    let mut registry = Registry::default();
+    registry.register_collector(Box::new(Scrape(metrics)));
+    let mut text = String::new();
+    prometheus_text::encode(&mut text, &registry).expect("writing to a String cannot fail");
+    text
+}
+
+/// The metrics of one scrape, sorted so that all series of a metric share one `HELP` and `TYPE` header.
+#[derive(Debug)]
+struct Scrape(Vec<Metric>);
+
+impl Collector for Scrape {
+    fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
+        for family in self.0.chunk_by(|a, b| (a.name, a.unit) == (b.name, b.unit)) {
+            let first = &family[0];
+            let name = first.name.replace('.', "_");
+            let unit = match first.unit {
+                "s" => Some(Unit::Seconds),
+                "By" => Some(Unit::Bytes),
+                _ => None,
+            };
+            let mut encoder = encoder.encode_descriptor(&name, first.help, unit.as_ref(), first.kind())?;
+            for metric in family {
+                metric.encode(&mut encoder)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Metric {
+    /// Converts rows to metrics labelled with `group`, or to node-wide metrics if `group` is `None`.
+    pub(crate) fn all(group: Option<&str>, rows: impl IntoIterator<Item = Row>) -> Vec<Self> {
+        let metric = |(name, unit, help, value)| Self { name, unit, help, value, group: group.map(str::to_owned) };
+        rows.into_iter().map(metric).collect()
+    }
+
+    fn kind(&self) -> MetricType {
+        match self.value {
+            Value::Counter(_) | Value::Counters(..) => MetricType::Counter,
+            Value::Gauge(_) | Value::Gauges(..) => MetricType::Gauge,
+            Value::Latency(..) => MetricType::Histogram,
+        }
+    }
+
+    fn encode(&self, encoder: &mut MetricEncoder) -> fmt::Result {
+        let group: Vec<_> = self.group.iter().map(|group| ("group", group.as_str())).collect();
+        match &self.value {
+            Value::Counter(value) | Value::Gauge(value) => self.encode_sample(encoder.encode_family(&group)?, *value),
+            Value::Counters(label, values) | Value::Gauges(label, values) => {
+                values.iter().try_for_each(|(key, value)| {
+                    let labels = (group.as_slice(), [(*label, key.as_str())]);
+                    self.encode_sample(encoder.encode_family(&labels)?, *value)
+                })
+            }
+            Value::Latency(counts, sum) => {
+                // The encoder adds the `+Inf` bucket from the total count.
+                let buckets: Vec<_> = LATENCY_BOUNDS_US.into_iter().map(seconds).zip(*counts).collect();
+                encoder.encode_family(&group)?.encode_histogram::<NoLabelSet>(*sum, counts.iter().sum(), &buckets, None)
+            }
+        }
+    }
+
+    /// Encodes a whole number as an integer, so that a script can compare an index or a count with `1`, not `1.0`.
+    fn encode_sample(&self, mut series: MetricEncoder, value: f64) -> fmt::Result {
+        let is_whole = value >= 0.0 && value.fract() == 0.0;
+        match (self.kind() == MetricType::Counter, is_whole) {
+            (true, true) => series.encode_counter::<NoLabelSet, _, u64>(&(value as u64), None),
+            (true, false) => series.encode_counter::<NoLabelSet, _, u64>(&value, None),
+            (false, true) => series.encode_gauge(&(value as u64)),
+            (false, false) => series.encode_gauge(&value),
+        }
+    }
+}
+
+pub(crate) fn counter(count: u64) -> Value {
+    Value::Counter(count as f64)
+}
+
+pub(crate) fn gauge(count: u64) -> Value {
+    Value::Gauge(count as f64)
+}
+
+pub(crate) fn latency(totals: &Counters) -> Value {
+    Value::Latency(totals.latency, seconds(totals.latency_us))
+}
+
+pub(crate) fn seconds(micros: u64) -> f64 {
+    micros as f64 / 1e6
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn prometheus_groups_series_and_escapes_labels() {
+        let rows = || {
+            let lags = Value::Gauges("peer", vec![("n2".into(), -0.5)]);
+            [("a.sync", "s", "Time.", counter(3)), ("a.lag", "", "Lag.", lags)]
+        };
+        let mut metrics = Metric::all(None, rows());
+        metrics.extend(Metric::all(Some(r#"g"1"#), rows()));
+        let expected = r#"# HELP a_lag Lag.
+# TYPE a_lag gauge
+a_lag{peer="n2"} -0.5
+a_lag{group="g\"1",peer="n2"} -0.5
+# HELP a_sync_seconds_total Time.
+# TYPE a_sync_seconds_total counter
+a_sync_seconds_total 3
+a_sync_seconds_total{group="g\"1"} 3
+"#;
+        assert_eq!(prometheus(metrics), expected);
+    }
+
+    #[test]
+    fn prometheus_histogram_buckets_are_cumulative() {
+        let mut counts = [0; LATENCY_BOUNDS_US.len() + 1];
+        counts[0] = 2;
+        counts[LATENCY_BOUNDS_US.len()] = 1;
+        let text = prometheus(Metric::all(Some("g1"), [("a", "s", "Latency.", Value::Latency(counts, 7.5))]));
+        assert!(text.contains(r#"a_seconds_bucket{group="g1",le="0.0001"} 2"#), "{text}");
+        let end = r#"a_seconds_bucket{group="g1",le="5"} 2
+a_seconds_bucket{group="g1",le="+Inf"} 3
+a_seconds_sum{group="g1"} 7.5
+a_seconds_count{group="g1"} 3
+"#;
+        assert!(text.ends_with(end), "{text}");
+    }
+
+    #[test]
+    fn recent_gauges_exclude_samples_before_window() {
+        let meter = Meter::new();
+        let recent = |windows: u32, counters: &Counters| meter.recent(meter.started + windows * WINDOW, None, counters);
+        let mut counters = Counters { latency_us: 1_000_000, ..Counters::default() };
+        (counters.latency[0], counters.latency[3], counters.latency[12]) = (98, 1, 1);
+        assert_eq!(recent(1, &counters), RecentStats { mean_s: 0.01, p99_s: 0.001, per_second: 10.0 });
+        (counters.latency[14], counters.latency_us) = (1, 9_000_000);
+        assert_eq!(recent(2, &counters), RecentStats { mean_s: 8.0, p99_s: 5.0, per_second: 0.1 });
+        assert_eq!(recent(3, &counters), RecentStats { mean_s: 0.0, p99_s: 0.0, per_second: 0.0 });
+    }
+}

@@ -1,0 +1,206 @@
+//! The stream of applied commands.
+
+use std::fmt;
+use std::marker::PhantomData;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, Weak};
+use std::task::{self, Poll};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::{Stream, StreamExt};
+use quorumscope_core::machine::user::{Observer, StateChange, decode_command, decode_output};
+use quorumscope_core::machine::{Context, EncodingError, StateMachine};
+use quorumscope_core::types::WallTime;
+use tokio::sync::mpsc;
+use tokio::time::sleep;
+
+use crate::os::lock;
+use crate::runtime::handle::Handle;
+use crate::runtime::watchdog::{STALL_TIMEOUT, Stall};
+
+/// The maximum size of the updates that one subscriber has not read, in bytes.
+const MAX_UNREAD_BYTES: usize = 64 << 20;
+
+/// The memory charged for each update in addition to its command and output.
+const UPDATE_BYTES: usize = 128;
+
+/// The interval at which a node with subscribers checks for a stall.
+const STALL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A change to a node's state.
+pub enum Update<S: StateMachine> {
+    /// The node applied a command. Retries of a command do not appear again.
+    Applied {
+        /// The command's index and log time.
+        context: Context,
+        /// The command.
+        command: S::Command,
+        /// The value that [`StateMachine::apply`] returned.
+        output: S::Output,
+    },
+    /// The node called [`StateMachine::expire`] with this log time.
+    Expired(WallTime),
+    /// The node had fallen behind, and a snapshot replaced its state. The commands in between are not reported.
+    Restored,
+}
+
+/// An error in a [`Subscription`].
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum SubscriptionError {
+    /// More than 64 MiB of updates were unread, so the subscription has ended.
+    #[error("the subscriber fell too far behind; subscribe again")]
+    Lagged,
+    /// The output of an applied command cannot be decoded.
+    #[error("an output cannot be decoded: {0}")]
+    InvalidOutput(#[from] EncodingError),
+    /// The node is not keeping up with its cluster, so the state that the updates describe may be out of date. The
+    /// error repeats every few seconds. The subscription stays open, and continues without a gap if the node recovers.
+    #[error("updates are delayed: {0}")]
+    Stalled(Stall),
+}
+
+/// The commands that a node applies, in log order. It ends when the node stops.
+///
+/// The node never waits for a subscriber. See [`Handle::subscribe`](crate::Handle::subscribe).
+pub struct Subscription<S> {
+    updates: mpsc::UnboundedReceiver<RawUpdate>,
+    unread_bytes: Arc<AtomicUsize>,
+    machine: PhantomData<fn(S)>,
+}
+
+#[derive(Clone)]
+enum RawUpdate {
+    Applied(Context, Bytes, Bytes),
+    Expired(WallTime),
+    Restored,
+    Lagged,
+    Stalled(Stall),
+}
+
+impl RawUpdate {
+    fn bytes(&self) -> usize {
+        match self {
+            Self::Applied(_, command, result) => UPDATE_BYTES + command.len() + result.len(),
+            Self::Expired(_) | Self::Restored | Self::Lagged | Self::Stalled(_) => UPDATE_BYTES,
+        }
+    }
+}
+
+/// Each subscriber's queue, with the size of its unread updates.
+#[derive(Default)]
+pub(super) struct Subscribers(Mutex<Vec<(mpsc::UnboundedSender<RawUpdate>, Arc<AtomicUsize>)>>);
+
+impl Subscribers {
+    /// Returns an empty list and the observer that owns it. Subscriptions end when the observer is dropped.
+    pub(super) fn new() -> (Weak<Self>, Observer) {
+        let subscribers = Arc::new(Self::default());
+        (Arc::downgrade(&subscribers), Box::new(move |change| subscribers.publish(change)))
+    }
+
+    /// Reports the stalls of `replica` until it stops, and then ends all subscriptions.
+    pub(super) async fn supervise(this: Weak<Self>, replica: Handle) {
+        let report_stalls = async {
+            loop {
+                sleep(STALL_CHECK_INTERVAL).await;
+                if this.upgrade().is_some_and(|it| !lock(&it.0).is_empty())
+                    && let Some(stall) = replica.observe().await.and_then(|now| now.stall)
+                {
+                    this.upgrade().inspect(|it| it.send(|| RawUpdate::Stalled(stall)));
+                    sleep(STALL_TIMEOUT).await;
+                }
+            }
+        };
+        tokio::select! {
+            _ = replica.failure() => {}
+            () = report_stalls => {}
+        }
+        if let Some(subscribers) = this.upgrade() {
+            lock(&subscribers.0).clear();
+        }
+    }
+
+    fn publish(&self, change: StateChange<'_>) {
+        self.send(|| match change {
+            StateChange::Applied { context, command, result } => {
+                RawUpdate::Applied(context, Bytes::copy_from_slice(command), result.clone())
+            }
+            StateChange::Expired(time) => RawUpdate::Expired(time),
+            StateChange::Restored => RawUpdate::Restored,
+        });
+    }
+
+    /// Queues an update for each subscriber. `update` is only called if there is one.
+    fn send(&self, update: impl FnOnce() -> RawUpdate) {
+        let mut subscribers = lock(&self.0);
+        if subscribers.is_empty() {
+            return;
+        }
+        let update = update();
+        subscribers.retain(|(queue, unread_bytes)| {
+            let lags = unread_bytes.fetch_add(update.bytes(), Relaxed) > MAX_UNREAD_BYTES;
+            queue.send(if lags { RawUpdate::Lagged } else { update.clone() }).is_ok() && !lags
+        });
+    }
+}
+
+impl<S: StateMachine> Subscription<S> {
+    pub(super) fn new(subscribers: &Weak<Subscribers>) -> Self {
+        let ((queue, updates), unread_bytes) = (mpsc::unbounded_channel(), Arc::default());
+        if let Some(subscribers) = subscribers.upgrade() {
+            let mut subscribers = lock(&subscribers.0);
+            subscribers.retain(|(queue, _)| !queue.is_closed());
+            subscribers.push((queue, Arc::clone(&unread_bytes)));
+        }
+        Self { updates, unread_bytes, machine: PhantomData }
+    }
+
+    /// Waits for the next update. Returns `None` once the subscription has ended. Cancel safe.
+    pub async fn next(&mut self) -> Option<Result<Update<S>, SubscriptionError>> {
+        StreamExt::next(self).await
+    }
+
+    fn decode(&self, update: &RawUpdate) -> Option<Result<Update<S>, SubscriptionError>> {
+        self.unread_bytes.fetch_sub(update.bytes(), Relaxed);
+        Some(match update {
+            &RawUpdate::Applied(context, ref command, ref result) => decode_output::<S>(result)?
+                .and_then(|output| Ok(Update::Applied { context, command: decode_command::<S>(command)?, output }))
+                .map_err(SubscriptionError::from),
+            RawUpdate::Expired(time) => Ok(Update::Expired(*time)),
+            RawUpdate::Restored => Ok(Update::Restored),
+            RawUpdate::Lagged => Err(SubscriptionError::Lagged),
+            RawUpdate::Stalled(stall) => Err(SubscriptionError::Stalled(*stall)),
+        })
+    }
+}
+
+impl<S: StateMachine> Stream for Subscription<S> {
+    type Item = Result<Update<S>, SubscriptionError>;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut task::Context<'_>) -> Poll<Option<Self::Item>> {
+        self.updates.poll_recv(context).map(|update| self.decode(&update?))
+    }
+}
+
+impl<S> fmt::Debug for Subscription<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Subscription").field("unread_bytes", &self.unread_bytes).finish_non_exhaustive()
+    }
+}
+
+impl<S: StateMachine<Command: fmt::Debug, Output: fmt::Debug>> fmt::Debug for Update<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Applied { context, command, output } => f
+                .debug_struct("Applied")
+                .field("context", context)
+                .field("command", command)
+                .field("output", output)
+                .finish(),
+            Self::Expired(time) => f.debug_tuple("Expired").field(time).finish(),
+            Self::Restored => f.write_str("Restored"),
+        }
+    }
+}

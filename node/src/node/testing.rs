@@ -1,0 +1,218 @@
+//! A cluster in one process, for an application's tests.
+
+use std::net::{Ipv4Addr, TcpListener};
+use std::path::Path;
+use std::time::Duration;
+use std::{fmt, io};
+
+use quorumscope_core::machine::StateMachine;
+use quorumscope_core::protocol::Role;
+use tempfile::TempDir;
+use tokio::time::{Instant, sleep};
+
+use super::Node;
+use super::error::{Rejection, RequestError};
+use super::handle::RETRY_DELAY;
+use crate::runtime::NodeError;
+use crate::runtime::hooks::NoHooks;
+use crate::setup::config::{NodeConfig, ProtocolKind};
+use crate::setup::keys::ClusterPlan;
+use crate::setup::secret::SecretKey;
+
+/// Small segments keep the temporary directory small.
+const SEGMENT_BYTES: u64 = 1 << 20;
+
+/// Log entries between two snapshots under Raft and Paxos. It is low, so that short tests take snapshots too.
+const SNAPSHOT_THRESHOLD: u64 = 100;
+
+/// The minimum election timeout. It is above the default, so that an overloaded test machine causes few elections.
+const ELECTION_TIMEOUT: Duration = Duration::from_millis(400);
+
+/// The timeout of requests. It is long, because test machines are often overloaded.
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A cluster whose nodes run in this process, with real sockets and TLS on the loopback address, and real files in a
+/// temporary directory. Dropping it kills the nodes and deletes the directory.
+///
+/// Nodes are numbered from 0. Requests time out after 60 seconds, and Raft and Paxos take a snapshot every 100 entries.
+pub struct TestCluster<S> {
+    nodes: Vec<Option<Node<S>>>,
+    initial: Box<dyn Fn() -> S + Send + Sync>,
+    files: Files,
+}
+
+/// The configuration and the peer socket of each node. A stopped node keeps its socket, so its port stays reserved.
+struct Files {
+    configs: Vec<NodeConfig>,
+    listeners: Vec<TcpListener>,
+    dir: TempDir,
+}
+
+impl<S: StateMachine> TestCluster<S> {
+    /// Creates keys and data directories, and starts `nodes` voters. `initial` is called at each start of a node.
+    ///
+    /// To tolerate one fault, Raft and Paxos need 3 nodes, and the Byzantine protocols 4.
+    ///
+    /// # Errors
+    /// Fails if `nodes` is not between 1 and 99, or if a file or socket cannot be created.
+    pub async fn start(
+        protocol: ProtocolKind,
+        nodes: u16,
+        initial: impl Fn() -> S + Send + Sync + 'static,
+    ) -> Result<Self, NodeError> {
+        let mut cluster = Self { nodes: Vec::new(), initial: Box::new(initial), files: Files::new(protocol, nodes)? };
+        for _ in 0..nodes {
+            cluster.start_next().await?;
+        }
+        Ok(cluster)
+    }
+
+    /// Returns a running node.
+    ///
+    /// # Panics
+    /// Panics if the node does not exist or has been stopped.
+    #[must_use]
+    #[track_caller]
+    pub fn node(&self, index: usize) -> &Node<S> {
+        self.nodes[index].as_ref().unwrap_or_else(|| panic!("node {index} has been stopped; restart it first"))
+    }
+
+    /// Iterates over the running nodes.
+    pub fn running(&self) -> impl Iterator<Item = &Node<S>> {
+        self.nodes.iter().flatten()
+    }
+
+    /// Waits until a running node is the leader, and returns its index. HotStuff changes its leader with every block.
+    ///
+    /// # Errors
+    /// [`Rejection::Unavailable`] if there is no leader after 60 seconds.
+    pub async fn leader(&self) -> Result<usize, Rejection> {
+        let deadline = Instant::now() + TIMEOUT;
+        while Instant::now() < deadline {
+            // A linearizable read shows that the node is up to date, and replaces a dead primary.
+            for node in self.running() {
+                let status = node.with_timeout(Duration::from_secs(5)).read(|_| ()).await.and(node.status().await);
+                let leader = status.ok().and_then(|status| status.leader);
+                let Some(index) = leader.map(|leader| leader.0 as usize - 1) else { continue };
+                if let Some(Some(leader)) = self.nodes.get(index)
+                    && leader.status().await.is_ok_and(|status| status.role == Role::Leader)
+                {
+                    return Ok(index);
+                }
+            }
+            sleep(RETRY_DELAY).await;
+        }
+        Err(Rejection::Unavailable)
+    }
+
+    /// Stops a node as a crash would. Does nothing if it is not running.
+    pub async fn kill(&mut self, index: usize) {
+        if let Some(node) = self.take(index) {
+            node.kill().await;
+        }
+    }
+
+    /// Removes a running node from the cluster's care, for example to [shut it down](Node::shutdown).
+    pub fn take(&mut self, index: usize) -> Option<Node<S>> {
+        self.nodes.get_mut(index)?.take()
+    }
+
+    /// Starts a node again from its data directory. Kills it first if it is running.
+    ///
+    /// # Errors
+    /// As for [`Node::start`].
+    ///
+    /// # Panics
+    /// Panics if the node does not exist.
+    pub async fn restart(&mut self, index: usize) -> Result<(), NodeError> {
+        self.kill(index).await;
+        let (listener, config) = (&self.files.listeners[index], self.files.configs[index].clone());
+        self.nodes[index] = Some(Node::start_on(Some(listener), config, (self.initial)(), Box::new(NoHooks)).await?);
+        Ok(())
+    }
+
+    /// Starts a new node and returns its index. It does not vote until [`Self::change_voters`] adds it.
+    ///
+    /// # Errors
+    /// Fails if a file or socket cannot be created.
+    pub async fn start_new_node(&mut self) -> Result<usize, NodeError> {
+        self.files.add(vec![NodeConfig::add_node(self.files.dir.path(), None).map_err(NodeError::input)?])?;
+        self.start_next().await
+    }
+
+    /// Calls [`Node::change_voters`] on the leader, with the cluster's CA key.
+    ///
+    /// # Errors
+    /// As for [`Node::change_voters`].
+    ///
+    /// # Panics
+    /// Panics if a node does not exist.
+    pub async fn change_voters(&self, add: &[usize], remove: &[usize]) -> Result<(), RequestError> {
+        let ids = |nodes: &[usize]| nodes.iter().map(|index| self.config(*index).node.id).collect::<Vec<_>>();
+        let authority = SecretKey::read(&self.files.dir.path().join("ca.key")).ok();
+        loop {
+            match self.node(self.leader().await?).change_voters(&ids(add), &ids(remove), authority.as_ref()).await {
+                Err(RequestError::Rejected(Rejection::NotLeader(_))) => {}
+                result => return result,
+            }
+        }
+    }
+
+    /// Returns a node's configuration.
+    ///
+    /// # Panics
+    /// Panics if the node does not exist.
+    #[must_use]
+    pub fn config(&self, index: usize) -> &NodeConfig {
+        &self.files.configs[index]
+    }
+
+    async fn start_next(&mut self) -> Result<usize, NodeError> {
+        let index = self.nodes.len();
+        Node::<S>::init(self.config(index))?;
+        self.nodes.push(None);
+        self.restart(index).await.map(|()| index)
+    }
+}
+
+impl<S> fmt::Debug for TestCluster<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TestCluster").field("nodes", &self.nodes).field("dir", &self.files.dir).finish_non_exhaustive()
+    }
+}
+
+impl Files {
+    fn new(protocol: ProtocolKind, nodes: u16) -> Result<Self, NodeError> {
+        let dir = TempDir::with_prefix("quorumscope-").map_err(|error| failed(&std::env::temp_dir(), &error))?;
+        let configs = NodeConfig::generate(dir.path(), &ClusterPlan { nodes, protocol, ..ClusterPlan::default() });
+        let mut files = Self { configs: Vec::new(), listeners: Vec::new(), dir };
+        files.add(configs.map_err(NodeError::input)?)?;
+        Ok(files)
+    }
+
+    /// Binds a free port for each new node, and adapts the configurations to tests.
+    fn add(&mut self, configs: Vec<NodeConfig>) -> Result<(), NodeError> {
+        let any_port = (Ipv4Addr::LOCALHOST, 0).into();
+        let unavailable = |error| NodeError::from(crate::net::peers::PeerError::Listen(any_port, error));
+        for _ in &configs {
+            self.listeners.push(TcpListener::bind(any_port).map_err(unavailable)?);
+        }
+        for mut config in configs {
+            for (member, listener) in config.cluster.members.iter_mut().zip(&self.listeners) {
+                member.peer = listener.local_addr().map_err(unavailable)?.to_string();
+            }
+            config.node.listen_peer = any_port;
+            config.node.segment_bytes = Some(SEGMENT_BYTES);
+            config.consensus.election_timeout = Some(ELECTION_TIMEOUT);
+            config.consensus.request_timeout = Some(TIMEOUT);
+            config.consensus.snapshot_threshold =
+                (!config.cluster.protocol.is_byzantine()).then_some(SNAPSHOT_THRESHOLD);
+            self.configs.push(config);
+        }
+        Ok(())
+    }
+}
+
+fn failed(path: &Path, error: &io::Error) -> NodeError {
+    NodeError::Input(format!("cannot create a directory in {}: {error}", path.display()))
+}

@@ -1,0 +1,227 @@
+//! Bad commands, bugs in the state machine and wrong data directories get a clear error and lose nothing.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+use serde::{Deserialize, Serialize};
+
+use super::{Bank, Deposit, banks, deposit, size_of, total, under_each_protocol};
+use crate::testing::TestCluster;
+use crate::{Config, Context, MAX_COMMAND_BYTES, Node, NodeError, ProtocolKind, Rejection, RequestError, StateMachine};
+use crate::{SnapshotError, Snapshotter, StoreError, UnknownOutcome};
+
+/// A counter whose `apply` panics halfway through a step of 13, until the bug is fixed.
+struct Counter {
+    count: u64,
+    is_fixed: bool,
+}
+
+impl StateMachine for Counter {
+    type Command = u64;
+    type Output = u64;
+
+    fn apply(&mut self, step: u64, _: &Context) -> u64 {
+        self.count += step;
+        assert!(self.is_fixed || step != 13, "an unlucky step");
+        self.count
+    }
+}
+
+impl Snapshotter for Counter {
+    fn save(&self) -> Result<Vec<u8>, SnapshotError> {
+        self.count.save()
+    }
+
+    fn restore(&mut self, snapshot: &[u8]) -> Result<(), SnapshotError> {
+        self.count.restore(snapshot)
+    }
+}
+
+async fn panic_stops_node_and_loses_nothing(protocol: ProtocolKind) {
+    let is_fixed = Arc::new(AtomicBool::new(false));
+    let version = Arc::clone(&is_fixed);
+    let counter = move || Counter { count: 0, is_fixed: version.load(Relaxed) };
+    let mut cluster = TestCluster::start(protocol, size_of(protocol), counter).await.unwrap();
+    cluster.node(0).propose(1).await.unwrap();
+    let node = cluster.node(cluster.leader().await.unwrap()).handle();
+    let ((), mut updates) = node.subscribe(|_| ()).await.unwrap();
+    let Err(RequestError::OutcomeUnknown(UnknownOutcome::Stopped(reason))) = node.propose(13).await else {
+        panic!("the node must stop");
+    };
+    assert!(reason.contains("panicked while applying entry") && reason.contains("an unlucky step"), "{reason}");
+    // The subscription ends too.
+    while updates.next().await.is_some() {}
+    assert_eq!(node.read_stale(|counter| counter.count).await, Err(Rejection::Stopped(reason.clone())));
+    assert_eq!(node.propose(1).await, Err(Rejection::Stopped(reason).into()));
+
+    is_fixed.store(true, Relaxed);
+    for index in 0..size_of(protocol).into() {
+        cluster.restart(index).await.unwrap();
+    }
+    assert_eq!(cluster.node(0).propose(100).await.unwrap().output, 114);
+}
+
+under_each_protocol!(panic_stops_node_and_loses_nothing);
+
+/// Version 2 adds the command `Double`, which version 1 cannot decode.
+#[derive(Default, Serialize, Deserialize)]
+struct Register<const VERSION: u8>(u64);
+
+#[derive(Serialize, Deserialize)]
+enum CommandV1 {
+    Set(u64),
+}
+
+#[derive(Serialize, Deserialize)]
+enum CommandV2 {
+    Set(u64),
+    Double,
+}
+
+impl StateMachine for Register<1> {
+    type Command = CommandV1;
+    type Output = ();
+
+    fn apply(&mut self, CommandV1::Set(value): CommandV1, _: &Context) {
+        self.0 = value;
+    }
+}
+
+impl StateMachine for Register<2> {
+    type Command = CommandV2;
+    type Output = ();
+
+    fn apply(&mut self, command: CommandV2, _: &Context) {
+        self.0 = if let CommandV2::Set(value) = command { value } else { 2 * self.0 };
+    }
+}
+
+#[tokio::test]
+async fn old_version_stops_at_new_command_and_continues_after_upgrade() {
+    let mut cluster = TestCluster::start(ProtocolKind::Raft, 3, Register::<2>::default).await.unwrap();
+    cluster.node(0).propose(CommandV2::Set(21)).await.unwrap();
+    cluster.kill(2).await;
+    let old = Node::start(cluster.config(2).clone(), Register::<1>::default).await.unwrap();
+    assert_eq!(old.read(|register| register.0).await, Ok(21));
+    cluster.node(0).propose(CommandV2::Double).await.unwrap();
+    let reason = old.stopped().await;
+    assert!(reason.starts_with("this version of Register cannot decode the command in entry"), "{reason}");
+    old.shutdown().await;
+    cluster.restart(2).await.unwrap();
+    assert_eq!(cluster.node(2).read(|register| register.0).await, Ok(42));
+}
+
+#[tokio::test]
+async fn oversized_command_is_rejected_and_largest_is_applied() {
+    let cluster = banks(ProtocolKind::Raft).await;
+    let of_size = |bytes: usize| Deposit("x".repeat(bytes - 6), 1);
+    let (bytes, limit) = (MAX_COMMAND_BYTES as u64 + 1, MAX_COMMAND_BYTES as u64);
+    for node in cluster.running() {
+        assert_eq!(
+            node.propose(of_size(MAX_COMMAND_BYTES + 1)).await,
+            Err(Rejection::TooLarge { bytes, limit }.into())
+        );
+        node.propose(of_size(MAX_COMMAND_BYTES)).await.unwrap();
+    }
+    assert_eq!(cluster.node(0).read(total).await, Ok(3));
+}
+
+#[tokio::test]
+async fn oversized_output_is_reported_on_every_node() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Filler;
+
+    impl StateMachine for Filler {
+        type Command = usize;
+        type Output = String;
+
+        fn apply(&mut self, bytes: usize, _: &Context) -> String {
+            "x".repeat(bytes)
+        }
+    }
+
+    let cluster = TestCluster::start(ProtocolKind::Raft, 3, Filler::default).await.unwrap();
+    for node in cluster.running() {
+        let error = node.propose(9 << 20).await.unwrap_err();
+        assert!(matches!(error, RequestError::InvalidOutput { .. }) && error.to_string().contains("4 MiB"), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn membership_change_without_quorum_is_not_reported_as_done() {
+    let mut cluster = banks(ProtocolKind::Raft).await;
+    cluster.kill(1).await;
+    cluster.kill(2).await;
+    cluster.kill(0).await;
+    let mut config = cluster.config(0).clone();
+    config.consensus.request_timeout = Some(std::time::Duration::from_millis(200));
+    // For all that this node knows, the others have added n4.
+    let lone = Node::start(config, Bank::default).await.unwrap();
+    assert_eq!(lone.change_voters(&[], &[crate::NodeId(4)], None).await, Err(Rejection::Unavailable.into()));
+}
+
+#[tokio::test]
+async fn panic_in_hook_is_reported() {
+    struct Buggy;
+
+    impl crate::Hooks for Buggy {
+        fn on_leader(&mut self, _: Option<crate::NodeId>, _: crate::Term) {
+            panic!("a bug");
+        }
+    }
+
+    let mut cluster = TestCluster::start(ProtocolKind::Raft, 1, Bank::default).await.unwrap();
+    cluster.kill(0).await;
+    let node = Node::start_with_hooks(cluster.config(0).clone(), Bank::default, Buggy).await.unwrap();
+    assert!(node.stopped().await.contains("panicked"));
+}
+
+#[tokio::test]
+async fn data_directory_of_another_state_machine_is_rejected() {
+    let mut cluster = TestCluster::start(ProtocolKind::Raft, 1, Bank::default).await.unwrap();
+    cluster.node(0).propose(deposit(5)).await.unwrap();
+    cluster.kill(0).await;
+    let config = cluster.config(0).clone();
+    let error = Node::start(config.clone(), Register::<1>::default).await.unwrap_err().to_string();
+    assert!(error.contains("raft `Bank`") && error.contains("raft `Register`"), "{error}");
+    assert!(matches!(Node::<Register<1>>::init(&config), Err(NodeError::Store(StoreError::Formatted))));
+    cluster.restart(0).await.unwrap();
+    assert_eq!(cluster.node(0).read(total).await, Ok(5));
+}
+
+#[tokio::test]
+async fn unreadable_snapshot_fails_start() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Register(u64, String);
+
+    impl StateMachine for Register {
+        type Command = CommandV1;
+        type Output = ();
+
+        fn apply(&mut self, _: CommandV1, _: &Context) {}
+    }
+
+    let mut cluster = TestCluster::start(ProtocolKind::Raft, 1, self::Register::<1>::default).await.unwrap();
+    while cluster.node(0).status().await.unwrap().snapshot_index.0 == 0 {
+        cluster.node(0).propose(CommandV1::Set(9)).await.unwrap();
+    }
+    cluster.take(0).unwrap().shutdown().await;
+    let error = Node::start(cluster.config(0).clone(), Register::default).await.unwrap_err().to_string();
+    assert!(error.starts_with("the snapshot cannot be restored: it has fewer fields"), "{error}");
+    cluster.restart(0).await.unwrap();
+    assert_eq!(cluster.node(0).read(|register| register.0).await, Ok(9));
+}
+
+#[tokio::test]
+async fn start_rejects_missing_store_and_invalid_settings() {
+    let dir = tempfile::tempdir().unwrap();
+    let config = Config::generate(dir.path(), &Default::default()).unwrap().remove(0);
+    let error = async |change: fn(&mut Config)| {
+        let mut config = config.clone();
+        change(&mut config);
+        Node::start(config, Bank::default).await.unwrap_err().to_string()
+    };
+    assert!(error(|_| ()).await.contains("call `Node::init`"));
+    assert!(error(|config| config.cluster.shards = Some(2)).await.starts_with("cluster.shards works only with"));
+    assert!(error(|config| config.consensus.snapshot_threshold = Some(0)).await.contains("is zero"));
+}

@@ -1,0 +1,229 @@
+//! Authorizes membership changes in a Byzantine cluster.
+//!
+//! Only the operator may change the voters. A token is not enough, because a Byzantine replica that receives one could
+//! replay it. The operator signs each change with the cluster's CA key, which no node has. The signature covers the
+//! cluster ID and the epoch, so it is valid only once. Every replica verifies it against `ca.crt`.
+//!
+//! Replicas accept any valid change with that signature. Before submitting one, a node rejects changes that would make
+//! the cluster unavailable, like etcd's strict reconfiguration check.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorumscope_core::client::request::{Bundle, OPERATOR};
+use quorumscope_core::crypto::{Ed25519Signer, Identity, Signature, Signer, Statement, Verifier as _};
+use quorumscope_core::membership::{Membership, MembershipChange};
+use quorumscope_core::quorum;
+use quorumscope_core::replica::epoch;
+use quorumscope_core::types::{NodeId, RequestNumber};
+
+use super::{Epoch, Request};
+use crate::net::peers::{PeerInfo, Peers};
+use crate::runtime::handle::{Control, Handle};
+use crate::runtime::protocols::NativeProtocol;
+use crate::runtime::replica::Replica;
+use crate::setup::config::{NodeConfig, Role};
+use crate::setup::keys::SecretKey;
+
+/// Polling interval while waiting for a membership change, and the number of polls between resubmissions.
+const POLL: (Duration, u32) = (Duration::from_millis(10), 50);
+
+/// Why the voters were not changed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum VoterChangeError {
+    /// The change is not possible now, for this reason.
+    #[error("{0}")]
+    NotYet(String),
+    /// The change is invalid, for this reason.
+    #[error("{0}")]
+    Rejected(String),
+    /// The signature is not the operator's.
+    #[error("the change is not signed by this cluster's authority; use its ca.key")]
+    InvalidSignature,
+    /// This replica has not joined yet, or was removed.
+    #[error("this replica is not a voter")]
+    NotAVoter,
+    /// The node stopped. The change may still commit.
+    #[error("the node has stopped")]
+    Stopped,
+}
+
+/// A membership change for PBFT, `HotStuff` or the hybrid protocol.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct VoterChange {
+    /// The nodes to add as voters.
+    pub add: Vec<NodeId>,
+    /// The voters to remove.
+    pub remove: Vec<NodeId>,
+    /// The current epoch, which this change ends. Reported as `epoch` by `/raft/status`.
+    pub epoch: u64,
+    /// A request number that must be unique within the epoch. Replicas order each number at most once.
+    pub number: u64,
+}
+
+/// A `Signer` that returns a precomputed signature. Used to put the operator's signature into a bundle.
+#[derive(Debug)]
+struct PrecomputedSigner(Signature);
+
+impl Signer for PrecomputedSigner {
+    fn identity(&self) -> Identity {
+        Identity::Client(OPERATOR)
+    }
+
+    fn sign(&self, _: &Statement) -> Signature {
+        self.0
+    }
+}
+
+impl VoterChange {
+    /// Builds the signed request body for `POST /raft/members`. `authority` is the key in `ca.key`.
+    #[must_use]
+    pub fn signed(&self, cluster: u64, authority: &SecretKey) -> serde_json::Value {
+        let signature = self.sign(cluster, authority);
+        let names = |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>();
+        let operator = serde_json::json!({ "epoch": self.epoch, "number": self.number, "signature": signature });
+        serde_json::json!({ "add": names(&self.add), "remove": names(&self.remove), "operator": operator })
+    }
+
+    pub(crate) fn sign(&self, cluster: u64, authority: &SecretKey) -> Signature {
+        let operator = Ed25519Signer::new(Identity::Client(OPERATOR), authority.bytes());
+        self.request().signed(cluster, RequestNumber(self.number), &operator).claim(cluster).signature
+    }
+
+    pub fn request(&self) -> epoch::ChangeRequest {
+        let change = MembershipChange { promote: self.add.clone(), remove: self.remove.clone(), ..Default::default() };
+        epoch::ChangeRequest { epoch: self.epoch, change }
+    }
+
+    /// Builds the operator's bundle. Does not verify `signature`.
+    pub fn bundle(&self, cluster: u64, signature: Signature) -> Arc<Bundle> {
+        Arc::new(self.request().signed(cluster, RequestNumber(self.number), &PrecomputedSigner(signature)))
+    }
+}
+
+impl Handle {
+    /// Submits a signed change until its epoch has ended, and returns the new membership. The caller sets the timeout.
+    pub async fn change_voters(
+        &self,
+        change: &VoterChange,
+        signature: Signature,
+        config: &NodeConfig,
+        peers: &Peers,
+    ) -> Result<Membership, VoterChangeError> {
+        let (epoch, mut now) = (change.epoch, self.epoch().await.ok_or(VoterChangeError::Stopped)?);
+        if !now.members.is_voter(config.node.id) {
+            return Err(VoterChangeError::NotAVoter);
+        }
+        if now.number() < epoch {
+            return Err(VoterChangeError::NotYet("this replica has not reached that epoch; try again".into()));
+        }
+        let first = Membership::of(config.cluster.with_role(Role::Voter));
+        // The membership of each epoch, oldest first.
+        let history = |now: &Epoch| -> Vec<Membership> {
+            [&first].into_iter().chain(now.proofs.iter().map(|proof| &proof.members)).cloned().collect()
+        };
+        let earlier = history(&now).into_iter().take(epoch as usize + 1).collect::<Vec<_>>();
+        let next = epoch::change::validate(&change.request(), epoch, earlier.last().unwrap_or(&first));
+        let next = next.map_err(|invalid| match invalid {
+            epoch::change::InvalidChange::IsNoVoter(node) => {
+                VoterChangeError::Rejected(format!("{node} is not a member"))
+            }
+            invalid => VoterChangeError::Rejected(invalid.to_string()),
+        })?;
+        if now.number() == epoch {
+            check(change, &earlier, &next, config.node.id, &peers.list())?;
+        }
+        let bundle = change.bundle(config.cluster.id, signature);
+        for poll in (0..POLL.1).cycle() {
+            if now.number() > epoch {
+                break;
+            }
+            if poll == 0 && !self.submit_change(bundle.clone()).await.ok_or(VoterChangeError::Stopped)? {
+                return Err(VoterChangeError::InvalidSignature);
+            }
+            tokio::time::sleep(POLL.0).await;
+            now = self.epoch().await.ok_or(VoterChangeError::Stopped)?;
+        }
+        // This check also passes for a retry of a change that has already completed.
+        if history(&now).get(epoch as usize + 1) != Some(&next) {
+            return Err(VoterChangeError::Rejected(format!(
+                "another membership change has ended epoch {epoch}; check the voters and try again"
+            )));
+        }
+        Ok(next)
+    }
+
+    /// Submits the operator's bundle to all voters. Returns whether its signature is valid, or
+    /// `None` if the node is not running.
+    pub async fn submit_change(&self, bundle: Arc<Bundle>) -> Option<bool> {
+        self.call(|response| Control::Byzantine(Request::Change(bundle, response))).await
+    }
+}
+
+impl<P: NativeProtocol> Replica<P> {
+    /// Verifies the bundle first: the executor trusts local bundles, and peers would blame this
+    /// node for an invalid one.
+    pub(super) fn submit_change(&mut self, bundle: Arc<Bundle>) -> bool {
+        let (Some(replica), Some((cluster, _))) = (&self.byzantine, &self.signer) else { return false };
+        let holds = replica.keyring.members().verify(&[bundle.claim(*cluster)]).is_ok();
+        if holds {
+            self.send_to_voters(&bundle);
+            self.executor.on_bundle(self.node, bundle);
+        }
+        holds
+    }
+}
+
+/// Rejects a membership change that reuses a removed ID or would leave the cluster unavailable. `earlier` holds the
+/// membership of each epoch so far.
+fn check(
+    change: &VoterChange,
+    earlier: &[Membership],
+    next: &Membership,
+    own: NodeId,
+    peers: &[PeerInfo],
+) -> Result<(), VoterChangeError> {
+    let runs = |node: &NodeId| *node == own || peers.iter().any(|peer| peer.node == *node && peer.connected);
+    if let Some(node) = change.add.iter().find(|node| earlier.iter().any(|members| members.is_voter(**node))) {
+        return Err(VoterChangeError::Rejected(format!(
+            "{node} was permanently removed; create a node with a new id with `config add-node`"
+        )));
+    }
+    let wait = |detail: String| Err(VoterChangeError::NotYet(detail));
+    if let Some(node) = change.add.iter().find(|node| !runs(node)) {
+        return wait(format!("{node} is not connected; create it with `config add-node`, start it, and try again"));
+    }
+    // A live quorum is not enough: HotStuff never commits if one in every three leaders is dead.
+    let mut absent = next.voters.iter().filter(|voter| !runs(voter));
+    if let Some(node) = absent.nth(quorum::max_faulty(next.voters.len() as u32) as usize) {
+        return wait(format!("the new voter set could not tolerate {node} being down; start or replace it first"));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn ids(nodes: &[u32]) -> Vec<NodeId> {
+        nodes.iter().copied().map(NodeId).collect()
+    }
+
+    /// Runs `check` on n1 with voters n1 to n4. n2, n3 and the new node n5 are up; n4 is down.
+    fn run_check(add: &[u32], remove: &[u32]) -> Result<(), VoterChangeError> {
+        let peer = |node: u32| PeerInfo { node: NodeId(node), connected: node != 4, ..PeerInfo::default() };
+        let change = VoterChange { add: ids(add), remove: ids(remove), epoch: 0, number: 1 };
+        let first = Membership::of(ids(&[1, 2, 3, 4]));
+        let next = epoch::change::validate(&change.request(), 0, &first).unwrap();
+        check(&change, &[first], &next, NodeId(1), &[2, 3, 4, 5].map(peer))
+    }
+
+    /// A membership change must not leave more dead voters than the new membership tolerates.
+    #[test]
+    fn change_rejects_too_many_dead_voters() {
+        assert_eq!([run_check(&[5], &[4]), run_check(&[5], &[]), run_check(&[], &[4])], [Ok(()), Ok(()), Ok(())]);
+        for result in [run_check(&[], &[3]), run_check(&[6], &[4])] {
+            assert!(matches!(result, Err(VoterChangeError::NotYet(_))), "{result:?}");
+        }
+    }
+}

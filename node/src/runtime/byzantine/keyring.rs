@@ -1,0 +1,190 @@
+//! Learns the public keys of replicas that are not in the configuration file.
+//!
+//! A certificate from the cluster's CA binds a node to its key, so any peer may forward it, even a Byzantine one. A
+//! replica sees the certificate when the new node connects, stores it in its data directory and forwards it to its
+//! peers. The replica can then verify that node's signatures after a restart, as can peers that never connected to the
+//! node.
+//!
+//! Knowing a key does not make its node a voter. Keys are kept after a node is removed, because epoch proofs and stored
+//! quorum certificates contain its signatures. Memory use is bounded by the number of certificates the operator has
+//! issued.
+
+use std::collections::BTreeMap;
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use bytes::Bytes;
+use quorumscope_core::crypto::Identity;
+use quorumscope_core::types::{ClientId, MonoTime, NodeId, TimeDelta};
+
+use crate::runtime::signatures::MemberKeys;
+use crate::setup::config::{NodeConfig, Role};
+use crate::setup::tls::Issuer;
+
+type Certificates = Vec<(NodeId, Bytes)>;
+
+/// The file in the data directory that holds the postcard-encoded certificates.
+const FILE: &str = "certificates";
+
+/// Interval for resending the certificates, since packets can be lost.
+const RESEND_INTERVAL: TimeDelta = TimeDelta::from_secs(5);
+
+#[derive(Debug)]
+pub(super) struct Keyring {
+    members: Arc<MemberKeys>,
+    /// `None` if `ca.crt` is unreadable, in which case the peer transport fails to start.
+    issuer: Option<Issuer>,
+    /// The initial members, whose keys are in every configuration file.
+    founders: Vec<NodeId>,
+    certificates: BTreeMap<NodeId, Bytes>,
+    file: PathBuf,
+    /// The number of certificates in the file. The writing thread holds a clone while it runs.
+    saved: Arc<AtomicUsize>,
+    /// The peers that were connected when the certificates were last sent.
+    sent_to: Vec<NodeId>,
+    next_resend: MonoTime,
+}
+
+impl Keyring {
+    /// Loads the stored certificates. A corrupt file is ignored, because peers resend its contents.
+    pub(super) fn load(config: &NodeConfig, members: Arc<MemberKeys>) -> Self {
+        let issuer = Issuer::of(config).ok();
+        let operator = issuer.as_ref().and_then(Issuer::key);
+        if operator.is_none_or(|key| members.register(Identity::Client(ClientId::OPERATOR), key).is_err()) {
+            tracing::warn!("the authority has no Ed25519 key of its own, so this replica takes no change of voters");
+        }
+        let founders = config.cluster.members.iter().filter(|member| member.role != Role::Joining);
+        let mut keyring = Self {
+            members,
+            issuer,
+            founders: founders.map(|member| member.id).collect(),
+            certificates: BTreeMap::new(),
+            file: config.node.data.join(FILE),
+            saved: Arc::default(),
+            sent_to: Vec::new(),
+            next_resend: MonoTime(0),
+        };
+        let stored = std::fs::read(&keyring.file).ok().and_then(|bytes| postcard::from_bytes(&bytes).ok());
+        keyring.learn(stored.unwrap_or_default());
+        keyring.saved.store(keyring.certificates.len(), Ordering::Relaxed);
+        keyring
+    }
+
+    pub(super) fn members(&self) -> &Arc<MemberKeys> {
+        &self.members
+    }
+
+    /// Adds new certificates, stopping at the first invalid one, so that a malicious packet costs
+    /// one failed verification.
+    pub(super) fn learn(&mut self, certificates: Vec<(NodeId, Bytes)>) {
+        for (node, certificate) in certificates {
+            if self.founders.contains(&node) || self.certificates.contains_key(&node) {
+                continue;
+            }
+            let key = self.issuer.as_ref().and_then(|issuer| issuer.certifies(&certificate, node));
+            if key.is_none_or(|key| self.members.register(Identity::Node(node), key).is_err()) {
+                return;
+            }
+            tracing::info!(peer = %node, "learned the key of a replica");
+            self.certificates.insert(node, certificate);
+            self.next_resend = MonoTime(0);
+        }
+    }
+
+    /// Returns the certificates and the peers that they are due to be sent to. Also starts saving new certificates.
+    pub(super) fn due(
+        &mut self,
+        now: MonoTime,
+        connected: impl FnOnce() -> Vec<NodeId>,
+    ) -> Option<(Vec<NodeId>, Certificates)> {
+        if self.certificates.is_empty() {
+            return None;
+        }
+        let all: Vec<_> = self.certificates.clone().into_iter().collect();
+        if now >= self.next_resend {
+            self.next_resend = now + RESEND_INTERVAL;
+            self.sent_to.clear();
+            self.save(&all);
+        }
+        let sent_to = std::mem::replace(&mut self.sent_to, connected());
+        Some((self.sent_to.iter().copied().filter(|peer| !sent_to.contains(peer)).collect(), all))
+    }
+
+    /// Saves the certificates in the background. A failed write is retried at the next resend.
+    fn save(&self, all: &[(NodeId, Bytes)]) {
+        if Arc::strong_count(&self.saved) > 1 || self.saved.load(Ordering::Relaxed) == all.len() {
+            return;
+        }
+        let (file, saved, all) = (self.file.clone(), Arc::clone(&self.saved), all.to_vec());
+        tokio::task::spawn_blocking(move || match write(&file, &all) {
+            Ok(()) => saved.store(all.len(), Ordering::Relaxed),
+            Err(error) => tracing::warn!(%error, file = %file.display(), "cannot store the keys of new replicas"),
+        });
+    }
+}
+
+fn write(file: &Path, all: &[(NodeId, Bytes)]) -> io::Result<()> {
+    let unfinished = file.with_extension("tmp");
+    let mut out = std::fs::File::create(&unfinished)?;
+    out.write_all(&postcard::to_allocvec(all).map_err(io::Error::other)?)?;
+    out.sync_all()?;
+    std::fs::rename(&unfinished, file)?;
+    file.parent().map_or(Ok(()), |dir| std::fs::File::open(dir)?.sync_all())
+}
+
+#[cfg(test)]
+mod tests {
+    use quorumscope_core::crypto::{Ed25519Signer, SignatureCheck, Signer as _, Statement, Verifier as _};
+    use quorumscope_core::replica::session;
+
+    use super::*;
+    use crate::runtime::settings;
+    use crate::setup::config::ProtocolKind;
+    use crate::setup::keys::{self, ClusterPlan};
+
+    /// The configurations of n1 and of n2, which joins later.
+    fn pair(dir: &Path) -> [NodeConfig; 2] {
+        let first =
+            keys::generate(dir, &ClusterPlan { nodes: 1, protocol: ProtocolKind::Pbft, ..ClusterPlan::default() })
+                .unwrap();
+        [&first[0], &keys::add(dir, None, None, None).unwrap()].map(|file| NodeConfig::load_with(file, []).unwrap())
+    }
+
+    fn certificate(config: &NodeConfig) -> Bytes {
+        crate::setup::tls::certificates(&config.federation.tls.certificate).unwrap()[0].to_vec().into()
+    }
+
+    fn verifies(keyring: &Keyring, node: NodeId, signer: &NodeConfig) -> bool {
+        let (by, statement) = (Identity::Node(node), Statement::new(&session(1), 1));
+        let signature = Ed25519Signer::new(by, signer.secret()).sign(&statement);
+        keyring.members.verify(&[SignatureCheck { by, statement, signature }]).is_ok()
+    }
+
+    #[tokio::test]
+    async fn keyring_accepts_and_persists_only_certified_keys() {
+        let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let ([old, new], [_, foreign]) = (pair(dirs[0].path()), pair(dirs[1].path()));
+        std::fs::create_dir(&old.node.data).unwrap();
+        let load = || Keyring::load(&old, settings::pbft(&old).unwrap().1.members);
+        let (mut keyring, n2, n3) = (load(), NodeId(2), NodeId(3));
+        let mut self_made = certificate(&new).to_vec();
+        let (real, other) = (new.key().public().0, foreign.key().public().0);
+        let at = self_made.windows(32).position(|window| window == real).unwrap();
+        self_made[at..at + 32].copy_from_slice(&other);
+        for lie in [(n2, certificate(&foreign)), (n2, self_made.into()), (n3, certificate(&new)), (n2, Bytes::new())] {
+            keyring.learn(vec![lie]);
+        }
+        assert!(keyring.certificates.is_empty() && !verifies(&keyring, n2, &foreign) && !verifies(&keyring, n3, &new));
+
+        keyring.learn(vec![(n2, certificate(&new))]);
+        assert!(verifies(&keyring, n2, &new) && !verifies(&load(), n2, &new));
+        let mut sent_to = |connected: &[NodeId]| keyring.due(MonoTime(1), || connected.to_vec()).unwrap().0;
+        assert_eq!([sent_to(&[n2]), sent_to(&[n2, n3]), sent_to(&[n2, n3])], [vec![n2], vec![n3], vec![]]);
+        while Arc::strong_count(&keyring.saved) > 1 {
+            tokio::task::yield_now().await;
+        }
+        assert!(verifies(&load(), n2, &new));
+    }
+}

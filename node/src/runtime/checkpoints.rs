@@ -1,0 +1,104 @@
+//! Builds a Byzantine replica's checkpoints and stages their snapshots, on background threads.
+//!
+//! A checkpoint is hashed in memory and needs no disk space, so a full disk never keeps a replica from signing one. The
+//! protocol decides when a stable checkpoint is stored.
+
+use std::sync::Arc;
+
+use quorumscope_core::executor::FrozenState;
+use quorumscope_core::snapshot::{Snapshot, TakenSnapshot};
+use quorumscope_core::types::MonoTime;
+use tokio::sync::mpsc;
+
+use super::Machine;
+use super::disk_pressure::RECLAIM_INTERVAL;
+use super::protocols::NativeProtocol;
+use super::replica::Replica;
+use crate::storage::disk::Disk;
+use crate::storage::writer::stage_checkpoint;
+
+/// The result of a background thread.
+#[derive(Debug)]
+enum Finished {
+    Checkpoint(TakenSnapshot),
+    Staged { since: MonoTime, snapshot: Arc<Snapshot>, fits: bool },
+}
+
+/// A replica's checkpoint work. The channel is bounded in practice: a protocol takes one checkpoint, starts one
+/// transfer and stages one snapshot at a time. An error is fatal to the node.
+#[derive(Debug)]
+pub(super) struct CheckpointState {
+    sender: mpsc::UnboundedSender<Result<Finished, String>>,
+    receiver: mpsc::UnboundedReceiver<Result<Finished, String>>,
+    /// The size of the latest checkpoint in bytes, or 0 if there has been none since the start.
+    pub(super) bytes: u64,
+}
+
+impl Default for CheckpointState {
+    fn default() -> Self {
+        let (sender, receiver) = mpsc::unbounded_channel();
+        Self { sender, receiver, bytes: 0 }
+    }
+}
+
+impl<P: NativeProtocol> Replica<P> {
+    /// Starts the checkpoints and the staging that the executor has requested.
+    pub(super) fn start_checkpoints(&mut self, now: MonoTime) {
+        for (state, is_final) in std::mem::take(&mut self.executor.outbox().checkpoints) {
+            let (blank, disk) = (self.executor.machine().blank(), is_final.then(|| self.disk.clone()));
+            self.spawn_checkpoint_work(Box::new(move || build(state, blank, disk.as_ref()).map(Finished::Checkpoint)));
+        }
+        for snapshot in std::mem::take(&mut self.executor.outbox().staging) {
+            self.work.snapshotting = true;
+            let disk = self.disk.clone();
+            self.spawn_checkpoint_work(Box::new(move || {
+                let fits = stage_checkpoint(snapshot.meta.index, snapshot.meta.digest, &snapshot.data, &disk)?;
+                Ok(Finished::Staged { since: now, snapshot, fits })
+            }));
+        }
+    }
+
+    fn spawn_checkpoint_work(&self, work: Box<dyn FnOnce() -> Result<Finished, String> + Send>) {
+        let (sender, wakeup) = (self.work.checkpoints.sender.clone(), Arc::clone(&self.wakeup));
+        tokio::task::spawn_blocking(move || {
+            // The node may have stopped by now.
+            drop(sender.send(work()));
+            wakeup.notify_one();
+        });
+    }
+
+    /// Reports the finished work to the executor.
+    pub(super) fn poll_checkpoints(&mut self, now: MonoTime) {
+        while let Ok(finished) = self.work.checkpoints.receiver.try_recv() {
+            self.has_input = true;
+            match finished {
+                Ok(Finished::Checkpoint(taken)) => {
+                    self.work.checkpoints.bytes = taken.data.len() as u64;
+                    self.disk.set_checkpoint_bytes(self.work.checkpoints.bytes);
+                    self.executor.on_snapshot_made(taken);
+                }
+                Ok(Finished::Staged { since, snapshot, fits }) => {
+                    self.work.snapshotting = false;
+                    self.work.reclaim.next = now + RECLAIM_INTERVAL;
+                    if fits {
+                        self.monitor.on_snapshot(true, (since, now), snapshot.meta.index, snapshot.data.len() as u64);
+                    }
+                    self.executor.on_snapshot_staged(snapshot.meta.index, fits);
+                }
+                Err(fact) => self.halt(&fact),
+            }
+        }
+    }
+}
+
+/// Hashes the state, which would otherwise block the event loop. Also stages it if `disk` is given. If it does not fit,
+/// the write that stores it waits for space.
+fn build(state: FrozenState<Machine>, blank: Machine, disk: Option<&Disk>) -> Result<TakenSnapshot, String> {
+    let undecodable = |_| "the latest snapshot can be decoded";
+    let taken = state.make(blank).map_err(undecodable)?;
+    let _ = taken.data.tree().map_err(undecodable)?.root();
+    if let Some(disk) = disk {
+        stage_checkpoint(taken.index, taken.digest, &taken.data, disk)?;
+    }
+    Ok(taken)
+}

@@ -1,0 +1,171 @@
+//! Tracks which nodes are low on disk space.
+//!
+//! A node that is low on space notifies its peers. No notice means enough space, so a healthy cluster sends nothing.
+//! This module makes the decisions and does no I/O. `reclaim` acts on them.
+//!
+//! A node that misreports its disk counts as one faulty node: it cannot make a quorum appear full.
+
+use std::collections::BTreeMap;
+
+use quorumscope_core::types::{MonoTime, NodeId, TimeDelta};
+
+/// Interval between notices while disk space is low.
+const NOTICE_INTERVAL: TimeDelta = TimeDelta::from_millis(250);
+
+/// A peer's notice expires after this long.
+const NOTICE_TTL: TimeDelta = TimeDelta::from_secs(3);
+
+/// How long a leader must be low on space before it transfers leadership. By then a snapshot may have freed space, and
+/// peers with similar disks have reported that they are low too.
+const TRANSFER_AFTER: TimeDelta = TimeDelta::from_secs(1);
+
+/// Minimum delay between snapshots triggered by low disk space.
+pub const RECLAIM_INTERVAL: TimeDelta = TimeDelta::from_secs(1);
+
+/// One node's view of disk pressure in the cluster.
+#[derive(Debug)]
+pub struct DiskPressure {
+    own: NodeId,
+    /// When this node became low on space. `None` if it has enough.
+    since: Option<MonoTime>,
+    next_notice: MonoTime,
+    /// The peers that are low on space, with the time of their last notice.
+    full: BTreeMap<NodeId, MonoTime>,
+    /// The connected peers. Only kept up to date while some node is low on space.
+    connected: Vec<NodeId>,
+}
+
+impl DiskPressure {
+    pub fn new(own: NodeId) -> Self {
+        Self { own, since: None, next_notice: MonoTime(0), full: BTreeMap::new(), connected: Vec::new() }
+    }
+
+    /// Updates the state of the local disk. Returns the peers to notify now.
+    pub fn poll(&mut self, now: MonoTime, has_space: bool, connected: impl FnOnce() -> Vec<NodeId>) -> &[NodeId] {
+        self.full.retain(|_, heard| now - *heard < NOTICE_TTL);
+        let changed = self.since.is_none() != has_space;
+        if changed && has_space {
+            tracing::info!("the disk has room again");
+        } else if changed {
+            tracing::warn!("the disk is nearly full; the node refuses what adds data");
+        }
+        self.since = self.since.or(Some(now)).filter(|_| !has_space);
+        if changed || self.is_any_full() {
+            self.connected = connected();
+        }
+        if changed || !has_space && now >= self.next_notice {
+            self.next_notice = now + NOTICE_INTERVAL;
+            return &self.connected;
+        }
+        &[]
+    }
+
+    /// Handles a peer's disk space notice.
+    pub fn on_notice(&mut self, now: MonoTime, from: NodeId, has_space: bool, connected: Vec<NodeId>) {
+        self.connected = connected;
+        if has_space {
+            self.full.remove(&from);
+        } else {
+            self.full.insert(from, now);
+        }
+    }
+
+    /// The peers that are low on space.
+    pub fn full_peers(&self) -> Vec<NodeId> {
+        self.full.keys().copied().collect()
+    }
+
+    /// Whether full disks leave fewer than `quorum` usable voters. More data would then consume the
+    /// reserve for deletes.
+    pub fn lacks_quorum(&self, voters: &[NodeId], quorum: u32) -> bool {
+        voters.iter().any(|voter| self.is_full(*voter)) && self.usable_voters(voters).count() < quorum as usize
+    }
+
+    /// The voters that could take over leadership. Empty if this node has enough space or no connected voter does.
+    pub fn successors(&self, now: MonoTime, voters: &[NodeId]) -> Vec<NodeId> {
+        self.usable_voters(voters).filter(|_| self.since.is_some_and(|since| now - since >= TRANSFER_AFTER)).collect()
+    }
+
+    /// A group's leader preference order: `usual` without the full nodes, followed by the successors from `successors`.
+    pub fn leader_zones(&self, now: MonoTime, usual: &[Vec<NodeId>], voters: &[NodeId]) -> Vec<Vec<NodeId>> {
+        let successors = self.successors(now, voters);
+        let may_lead = |node: &NodeId| if *node == self.own { successors.is_empty() } else { !self.is_full(*node) };
+        let mut zones: Vec<Vec<_>> = usual.iter().map(|zone| zone.iter().copied().filter(may_lead).collect()).collect();
+        zones.push(
+            successors
+                .iter()
+                .copied()
+                .filter(|successor| !usual.iter().flatten().any(|node| node == successor))
+                .collect(),
+        );
+        zones.retain(|zone| !zone.is_empty());
+        zones
+    }
+
+    fn usable_voters(&self, voters: &[NodeId]) -> impl Iterator<Item = NodeId> {
+        let is_here = |node: &NodeId| *node == self.own || self.connected.contains(node);
+        voters.iter().copied().filter(move |voter| is_here(voter) && !self.is_full(*voter))
+    }
+
+    fn is_full(&self, node: NodeId) -> bool {
+        if node == self.own { self.since.is_some() } else { self.full.contains_key(&node) }
+    }
+
+    fn is_any_full(&self) -> bool {
+        self.since.is_some() || !self.full.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const VOTERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+
+    fn at(ms: u64) -> MonoTime {
+        MonoTime(ms * 1_000)
+    }
+
+    fn peers() -> Vec<NodeId> {
+        VOTERS[1..].to_vec()
+    }
+
+    #[test]
+    fn notices_repeat_until_disk_space_recovers() {
+        let mut pressure = DiskPressure::new(VOTERS[0]);
+        let looks = [(0, true), (100, false), (200, false), (400, false), (500, true), (900, true)];
+        assert_eq!(looks.map(|(ms, has_space)| pressure.poll(at(ms), has_space, peers).len()), [0, 2, 0, 2, 2, 0]);
+    }
+
+    #[test]
+    fn full_leader_transfers_only_to_peer_with_space() {
+        let mut pressure = DiskPressure::new(VOTERS[0]);
+        pressure.poll(at(0), false, peers);
+        assert_eq!(pressure.successors(at(900), &VOTERS), []);
+        pressure.on_notice(at(900), VOTERS[1], false, peers());
+        assert_eq!(pressure.successors(at(1_000), &VOTERS), [VOTERS[2]]);
+        assert_eq!(pressure.leader_zones(at(1_000), &[vec![VOTERS[0]]], &VOTERS), [[VOTERS[2]]]);
+        pressure.on_notice(at(1_000), VOTERS[2], false, peers());
+        assert_eq!(pressure.successors(at(2_000), &VOTERS), []);
+        assert_eq!(pressure.leader_zones(at(2_000), &[vec![VOTERS[0]]], &VOTERS), [[VOTERS[0]]]);
+    }
+
+    #[test]
+    fn preferred_leader_is_skipped_while_full() {
+        let (mut pressure, usual) = (DiskPressure::new(VOTERS[0]), [vec![VOTERS[1]]]);
+        pressure.on_notice(at(0), VOTERS[1], false, peers());
+        assert!(pressure.leader_zones(at(0), &usual, &VOTERS).is_empty());
+        pressure.poll(at(3_000), true, peers);
+        assert_eq!(pressure.leader_zones(at(3_000), &usual, &VOTERS), usual);
+    }
+
+    #[test]
+    fn quorum_counts_only_connected_voters_with_space() {
+        let mut pressure = DiskPressure::new(VOTERS[0]);
+        assert!(!pressure.lacks_quorum(&VOTERS, 2));
+        pressure.on_notice(at(0), VOTERS[1], false, peers());
+        assert!(!pressure.lacks_quorum(&VOTERS, 2));
+        pressure.poll(at(100), true, || vec![VOTERS[1]]);
+        assert!(pressure.lacks_quorum(&VOTERS, 2));
+    }
+}

@@ -1,0 +1,473 @@
+//! Tracks requests from the node's local clients.
+//!
+//! The gateway converts commands into proposals and responses into results. It does no I/O. A request without a
+//! session runs in the gateway's internal session, which is opened on demand. At most [`WINDOW`] such requests are in
+//! flight, because a session caches no more results than that. The rest wait in a bounded backlog.
+//!
+//! `retry` decides when a request is sent again or times out, and `owned` binds sessions to authenticated subjects.
+
+mod owned;
+mod retry;
+
+use std::collections::{HashMap, VecDeque};
+use std::time::Duration;
+
+use quorumscope_core::entry::Proposal;
+use quorumscope_core::machine::session::{MAX_RESULTS, Payload, SessionResponse};
+use quorumscope_core::protocol::{ReadConsistency, ReadRequest};
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumber, TimeDelta};
+
+use crate::runtime::handle::{Caller, Command, CommandResponse, DEFAULT_TIMEOUT, Session, SessionRequest};
+use crate::runtime::propose::{ProposeError, ProposeResponse};
+use retry::Attempt;
+
+/// Maximum number of unacknowledged requests in the internal session.
+const WINDOW: usize = MAX_RESULTS;
+
+/// Limits on the number of pending requests and on their total size. Beyond either, new requests are rejected.
+const MAX_REQUESTS: usize = 16_384;
+const MAX_BYTES: usize = 64 << 20;
+
+/// The top three bits of every client ID that a gateway generates. Random bits follow, then 16 bits of node ID.
+const CLIENT_MARK: u64 = 0b001;
+
+/// Client ID bit that marks a session as having an owner.
+const OWNED: u64 = 0b010 << 61;
+
+/// Client ID bit that marks a gateway's internal session. Only that gateway's node may sign its requests. Otherwise a
+/// Byzantine voter could use the session's next request numbers, and the node would take their results for its own.
+const INTERNAL: u64 = 1 << 60;
+
+/// Whether this is the client ID of a gateway's internal session.
+pub fn is_internal(client: ClientId) -> bool {
+    gateway_of(client).is_some() && client.0 & INTERNAL != 0
+}
+
+/// Generates a client ID for the gateway of `node`.
+pub fn client_of(node: NodeId, random: u64) -> ClientId {
+    ClientId(CLIENT_MARK << 61 | (random >> 20) << 16 | u64::from(node.0 & 0xffff))
+}
+
+/// Returns the node whose gateway generated this client ID, if any.
+pub fn gateway_of(client: ClientId) -> Option<NodeId> {
+    ((client.0 & !OWNED) >> 61 == CLIENT_MARK).then_some(NodeId((client.0 & 0xffff) as u32))
+}
+
+/// Identifies a request: its client ID and request number.
+pub type RequestName = (ClientId, RequestNumber);
+
+/// The kind of a pending request, with the channel for its response.
+#[derive(Debug)]
+enum PendingRequest {
+    /// A command in the internal session. It is kept for a retry in case the session has expired.
+    Anonymous(Command, Caller<CommandResponse>),
+    InSession(Caller<CommandResponse>),
+    Read(Caller<CommandResponse>),
+    /// Opens a session. The client ID is the one returned to the caller.
+    Open(ClientId, Caller<Session>),
+    Close(Caller<()>),
+    OpenOwn,
+    /// A proposal or read whose result the caller decodes.
+    Raw(Caller<ProposeResponse>),
+    /// A proposal or read of the node's extension, which receives the response as an event.
+    Extension,
+    /// A command with relaxed durability whose caller already has the early response. Awaits the final outcome.
+    Settled,
+}
+
+#[derive(Debug)]
+struct PendingEntry {
+    request: PendingRequest,
+    since: MonoTime,
+    deadline: MonoTime,
+    /// `None` for a read.
+    proposal: Option<Proposal>,
+    adds_data: bool,
+    attempt: Attempt,
+    /// Whether an earlier attempt may have reached a log.
+    is_in_doubt: bool,
+}
+
+impl PendingEntry {
+    fn new(request: PendingRequest, since: MonoTime, timeout: Duration) -> Self {
+        let (deadline, attempt) = (deadline(since, timeout), Attempt::InFlight(since, None));
+        Self { request, since, deadline, proposal: None, adds_data: false, attempt, is_in_doubt: false }
+    }
+}
+
+fn deadline(since: MonoTime, timeout: Duration) -> MonoTime {
+    since + TimeDelta(timeout.as_micros().try_into().unwrap_or(u64::MAX))
+}
+
+/// A command that waits for the internal session to open, or for space in its window.
+#[derive(Debug)]
+struct Queued {
+    command: Command,
+    caller: Caller<CommandResponse>,
+    since: MonoTime,
+    deadline: MonoTime,
+}
+
+/// The gateway's internal session.
+#[derive(Debug)]
+struct InternalSession {
+    client: ClientId,
+    opened: Option<LogIndex>,
+    acknowledged: u64,
+    /// For each request number after `acknowledged`, whether the request has completed.
+    completed: VecDeque<bool>,
+}
+
+/// How a request completed, for metrics.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Completion {
+    Committed { since: MonoTime, index: LogIndex },
+    Read,
+    Rejected,
+    Other,
+}
+
+#[derive(Debug)]
+pub struct Gateway {
+    node: NodeId,
+    rng: Rng,
+    /// Whether requests in the internal session are retried until their deadline.
+    retries: bool,
+    own: Option<InternalSession>,
+    /// The last name given to a request outside any session.
+    last_unnamed: RequestName,
+    backlog: VecDeque<Queued>,
+    waiting: HashMap<RequestName, PendingEntry>,
+    bytes: usize,
+    proposals: Vec<Proposal>,
+    /// Proposals that other nodes have forwarded. They are never forwarded again.
+    forwarded: Vec<Proposal>,
+    reads: Vec<ReadRequest>,
+}
+
+impl Gateway {
+    pub fn new(node: NodeId, seed: u64, retries: bool) -> Self {
+        let mut rng = Rng::new(seed, 0x6a);
+        Self {
+            node,
+            last_unnamed: (client_of(node, rng.bits()), RequestNumber(0)),
+            rng,
+            retries,
+            own: None,
+            backlog: VecDeque::new(),
+            waiting: HashMap::new(),
+            bytes: 0,
+            proposals: Vec::new(),
+            forwarded: Vec::new(),
+            reads: Vec::new(),
+        }
+    }
+
+    /// The number of pending requests.
+    pub(super) fn len(&self) -> usize {
+        self.backlog.len() + self.waiting.len()
+    }
+
+    /// Whether a command is waiting to be ordered.
+    pub(super) fn has_proposals(&self) -> bool {
+        !self.backlog.is_empty() || self.waiting.values().any(|pending| pending.proposal.is_some())
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.len() >= MAX_REQUESTS || self.bytes >= MAX_BYTES
+    }
+
+    /// Whether [`Self::take_proposals`] would return a proposal.
+    pub fn has_unsubmitted(&self) -> bool {
+        let is_ready = |own: &InternalSession| own.opened.is_some() && own.completed.len() < WINDOW;
+        !self.proposals.is_empty() || !self.backlog.is_empty() && self.own.as_ref().is_none_or(is_ready)
+    }
+
+    pub fn execute(
+        &mut self,
+        now: MonoTime,
+        command: Command,
+        session: Option<SessionRequest>,
+        caller: Caller<CommandResponse>,
+    ) {
+        let Some(SessionRequest { session, number, acknowledged }) = session else {
+            self.bytes += command.bytes.len();
+            let deadline = deadline(now, command.timeout);
+            return self.backlog.push_back(Queued { command, caller, since: now, deadline });
+        };
+        match self.waiting.get_mut(&(session.client, number)) {
+            Some(PendingEntry { proposal, .. })
+                if owned::command_of(proposal.as_ref()).is_some_and(|it| it != command.bytes) =>
+            {
+                drop(caller.send(Err(ProposeError::NumberReused)));
+            }
+            // A retry replaces the in-flight attempt. That attempt may still commit, so report a timeout.
+            Some(PendingEntry { request: PendingRequest::InSession(earlier), .. }) => {
+                drop(std::mem::replace(earlier, caller).send(Err(ProposeError::TimedOut)));
+            }
+            Some(_) => drop(caller.send(Err(ProposeError::AlreadyPending))),
+            None => {
+                let proposal = Proposal::operation(session.client, number, session.opened, acknowledged, command.bytes);
+                self.submit(now, proposal, PendingRequest::InSession(caller));
+            }
+        }
+    }
+
+    pub fn propose(&mut self, now: MonoTime, proposal: Proposal, caller: Caller<ProposeResponse>) {
+        if self.waiting.contains_key(&(proposal.client, proposal.number)) {
+            return drop(caller.send(Err(ProposeError::AlreadyPending)));
+        }
+        self.submit(now, proposal, PendingRequest::Raw(caller));
+    }
+
+    /// Proposes a command outside any session.
+    pub fn propose_unnamed(&mut self, now: MonoTime, command: Command, caller: Caller<ProposeResponse>) {
+        let ((client, number), Command { bytes, adds_data, timeout }) = (self.next_name(), command);
+        let pending = PendingEntry { adds_data, ..PendingEntry::new(PendingRequest::Raw(caller), now, timeout) };
+        self.enqueue(Proposal::new(client, number, bytes), pending);
+    }
+
+    /// Returns `false` if the proposal repeats a pending one.
+    pub fn propose_for_extension(&mut self, now: MonoTime, proposal: Proposal) -> bool {
+        let is_new = !self.waiting.contains_key(&(proposal.client, proposal.number));
+        if is_new {
+            self.submit(now, proposal, PendingRequest::Extension);
+        } else {
+            self.proposals.push(proposal);
+        }
+        is_new
+    }
+
+    pub fn propose_for_peer(&mut self, proposal: Proposal) {
+        self.forwarded.push(proposal);
+    }
+
+    pub fn upgrade_format(&mut self, now: MonoTime, level: u8, caller: Caller<ProposeResponse>) {
+        let proposal = Proposal::new(self.new_client(), RequestNumber(1), Payload::RaiseFormat { level }.encode());
+        self.submit(now, proposal, PendingRequest::Raw(caller));
+    }
+
+    pub fn read(&mut self, now: MonoTime, query: Command, how: ReadConsistency, caller: Caller<CommandResponse>) {
+        self.read_unnamed(now, query, how, PendingRequest::Read(caller));
+    }
+
+    /// Reads a state machine that has no session layer.
+    pub fn query(&mut self, now: MonoTime, query: Command, caller: Caller<ProposeResponse>) {
+        self.read_unnamed(now, query, ReadConsistency::Index, PendingRequest::Raw(caller));
+    }
+
+    pub fn read_for_extension(&mut self, now: MonoTime, read: ReadRequest) {
+        let pending = || PendingEntry::new(PendingRequest::Extension, now, DEFAULT_TIMEOUT);
+        self.waiting.entry((read.client, read.number)).or_insert_with(pending);
+        self.reads.push(read);
+    }
+
+    fn read_unnamed(&mut self, now: MonoTime, query: Command, how: ReadConsistency, request: PendingRequest) {
+        let (client, number) = self.next_name();
+        self.reads.push(ReadRequest { client, number, how, query: query.bytes });
+        self.waiting.insert((client, number), PendingEntry::new(request, now, query.timeout));
+    }
+
+    /// Takes the reads that have not been submitted yet.
+    pub fn take_reads(&mut self) -> Vec<ReadRequest> {
+        std::mem::take(&mut self.reads)
+    }
+
+    /// Takes the proposals from other nodes that have not been submitted yet.
+    pub fn take_forwarded(&mut self) -> Vec<Proposal> {
+        std::mem::take(&mut self.forwarded)
+    }
+
+    /// Takes the proposals that have not been submitted yet, including as much of the backlog as the window allows.
+    pub fn take_proposals(&mut self, now: MonoTime) -> Vec<Proposal> {
+        if self.own.is_none() && !self.backlog.is_empty() {
+            let client = ClientId(self.new_client().0 | INTERNAL);
+            self.own = Some(InternalSession { client, opened: None, acknowledged: 1, completed: VecDeque::new() });
+            self.submit(now, Proposal::open_session(client, RequestNumber(1)), PendingRequest::OpenOwn);
+        }
+        while let Some(InternalSession { client, opened: Some(opened), acknowledged, completed }) = &mut self.own
+            && completed.len() < WINDOW
+            && let Some(Queued { command, caller, since, .. }) = self.backlog.pop_front()
+        {
+            self.bytes -= command.bytes.len();
+            if !caller.is_closed() {
+                completed.push_back(false);
+                let (number, low) =
+                    (RequestNumber(*acknowledged + completed.len() as u64), RequestNumber(*acknowledged));
+                let proposal = Proposal::operation(*client, number, *opened, low, command.bytes.clone());
+                let Command { adds_data, timeout, .. } = command;
+                let pending = PendingEntry::new(PendingRequest::Anonymous(command, caller), since, timeout);
+                self.enqueue(proposal, PendingEntry { adds_data, ..pending });
+            }
+        }
+        std::mem::take(&mut self.proposals)
+    }
+
+    /// Whether a local caller is waiting for this request.
+    pub fn has_caller(&self, name: RequestName) -> bool {
+        self.waiting.get(&name).is_some_and(|pending| !matches!(pending.request, PendingRequest::Extension))
+    }
+
+    /// Delivers the result of an attempt. Returns `None` if the request is not pending.
+    pub fn on_response(
+        &mut self,
+        name: RequestName,
+        result: Result<ProposeResponse, ProposeError>,
+    ) -> Option<Completion> {
+        if result.as_ref().is_err_and(|error| self.keep_for_retry(name, error)) {
+            return Some(Completion::Other);
+        }
+        let pending = self.waiting.remove(&name)?;
+        if result.as_ref().is_ok_and(|placed| placed.result.is_none()) {
+            self.waiting.insert(name, PendingEntry::new(PendingRequest::Settled, pending.since, DEFAULT_TIMEOUT));
+        }
+        Some(self.finish(name, pending, result))
+    }
+
+    fn finish(
+        &mut self,
+        (client, number): RequestName,
+        PendingEntry { request, since, deadline, proposal, is_in_doubt, .. }: PendingEntry,
+        result: Result<ProposeResponse, ProposeError>,
+    ) -> Completion {
+        self.bytes -= proposal.as_ref().map_or(0, |proposal| proposal.payload.len());
+        let result = match &request {
+            PendingRequest::InSession(_) => result.and_then(|placed| owned::own_result(placed, proposal.as_ref())),
+            _ => result,
+        };
+        // An earlier attempt may still commit even if this one was rejected.
+        let unsure = |error: ProposeError| {
+            if is_in_doubt && error.is_rejection() && error != ProposeError::NumberReused {
+                ProposeError::TimedOut
+            } else {
+                error
+            }
+        };
+        let is_bookkeeping = matches!(
+            request,
+            PendingRequest::Open(..) | PendingRequest::Close(_) | PendingRequest::OpenOwn | PendingRequest::Settled
+        );
+        let finished = match (&result, &proposal) {
+            _ if is_bookkeeping => Completion::Other,
+            (Ok(_), None) => Completion::Read,
+            (Ok(placed), Some(_)) => Completion::Committed { since, index: placed.index },
+            (Err(error), Some(_)) if error.is_rejection() => Completion::Rejected,
+            (Err(_), _) => Completion::Other,
+        };
+        // The caller may have dropped its receiver, so send errors are ignored.
+        match request {
+            PendingRequest::Anonymous(command, caller) => {
+                let result = executed(result);
+                if result == Err(ProposeError::NoSession) {
+                    self.own.take_if(|own| own.client == client);
+                }
+                match result.map_err(unsure) {
+                    Err(ProposeError::NoSession) => {
+                        self.bytes += command.bytes.len();
+                        self.backlog.push_front(Queued { command, caller, since, deadline });
+                        return Completion::Other;
+                    }
+                    result => {
+                        self.acknowledge(client, number);
+                        drop(caller.send(result));
+                    }
+                }
+            }
+            PendingRequest::InSession(caller) => drop(caller.send(executed(result.map_err(unsure)))),
+            PendingRequest::Read(caller) => drop(caller.send(executed(result))),
+            PendingRequest::Open(client, caller) => {
+                drop(caller.send(opened(result).map(|opened| Session { client, opened })))
+            }
+            PendingRequest::Close(caller) => drop(caller.send(result.and_then(owned::closed))),
+            PendingRequest::OpenOwn => self.on_opened(opened(result)),
+            PendingRequest::Raw(caller) => drop(caller.send(result)),
+            PendingRequest::Extension | PendingRequest::Settled => {}
+        }
+        finished
+    }
+
+    /// If the internal session fails to open, the backlog is rejected: none of its commands has reached the log. A
+    /// gateway that retries opens another session instead, unless the failure is permanent.
+    fn on_opened(&mut self, result: Result<LogIndex, ProposeError>) {
+        match (result, &mut self.own) {
+            (Ok(index), Some(own)) => own.opened = Some(index),
+            (Ok(_), None) => {}
+            (Err(error), _) if self.retries && error != ProposeError::DiskFull => self.own = None,
+            (Err(error), _) => {
+                self.own = None;
+                let rejection = if error.is_rejection() { error } else { ProposeError::NotLeader { leader: None } };
+                let queued = std::mem::take(&mut self.backlog);
+                self.reject_queued(queued, &rejection);
+            }
+        }
+    }
+
+    /// Fails commands that were taken from the backlog.
+    fn reject_queued(&mut self, queued: VecDeque<Queued>, error: &ProposeError) {
+        for Queued { command, caller, .. } in queued {
+            self.bytes -= command.bytes.len();
+            drop(caller.send(Err(error.clone())));
+        }
+    }
+
+    fn acknowledge(&mut self, client: ClientId, number: RequestNumber) {
+        let Some(own) = self.own.as_mut().filter(|own| own.client == client) else { return };
+        let offset = number.0.checked_sub(own.acknowledged + 1).and_then(|offset| usize::try_from(offset).ok());
+        if let Some(completed) = offset.and_then(|offset| own.completed.get_mut(offset)) {
+            *completed = true;
+        }
+        while own.completed.pop_front_if(|completed| *completed).is_some() {
+            own.acknowledged += 1;
+        }
+    }
+
+    fn submit(&mut self, since: MonoTime, proposal: Proposal, request: PendingRequest) {
+        self.enqueue(proposal, PendingEntry::new(request, since, DEFAULT_TIMEOUT));
+    }
+
+    fn enqueue(&mut self, proposal: Proposal, pending: PendingEntry) {
+        self.bytes += proposal.payload.len();
+        let name = (proposal.client, proposal.number);
+        self.waiting.insert(name, PendingEntry { proposal: Some(proposal.clone()), ..pending });
+        self.proposals.push(proposal);
+    }
+
+    fn next_name(&mut self) -> RequestName {
+        self.last_unnamed.1.0 += 1;
+        self.last_unnamed
+    }
+
+    fn new_client(&mut self) -> ClientId {
+        client_of(self.node, self.rng.bits())
+    }
+}
+
+fn opened(result: Result<ProposeResponse, ProposeError>) -> Result<LogIndex, ProposeError> {
+    match result?.result.as_deref().and_then(SessionResponse::decode) {
+        Some(SessionResponse::Opened(index)) => Ok(index),
+        Some(_) | None => Err(ProposeError::NoSession),
+    }
+}
+
+/// Unwraps the state machine's result from the session layer's response.
+pub(super) fn executed(result: Result<ProposeResponse, ProposeError>) -> Result<CommandResponse, ProposeError> {
+    let ProposeResponse { index, term, result } = result?;
+    match result.as_deref().and_then(SessionResponse::decode) {
+        Some(SessionResponse::Result(result)) => Ok(CommandResponse { index, term, result }),
+        Some(SessionResponse::Bound { .. }) => Err(ProposeError::NumberReused),
+        Some(SessionResponse::NoSession) => Err(ProposeError::NoSession),
+        Some(SessionResponse::TooManyOutstanding) => Err(ProposeError::Unacknowledged),
+        Some(SessionResponse::NotHere) => Err(ProposeError::NotLeader { leader: None }),
+        Some(
+            SessionResponse::Forgotten
+            | SessionResponse::Opened(_)
+            | SessionResponse::Closed
+            | SessionResponse::Malformed,
+        )
+        | None => Err(ProposeError::Forgotten),
+    }
+}
+
+#[cfg(test)]
+mod tests;

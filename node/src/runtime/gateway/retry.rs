@@ -1,0 +1,120 @@
+//! Decides when a pending request is sent again, and when it times out.
+//!
+//! Only a request in the internal session may be sent twice, because the session deduplicates it. The gateway tracks
+//! whether any attempt may have reached a log, so that it never reports such a request as rejected.
+
+use quorumscope_core::entry::Proposal;
+use quorumscope_core::types::{MonoTime, NodeId, TimeDelta};
+
+use super::{Gateway, PendingEntry, PendingRequest, RequestName};
+use crate::runtime::propose::ProposeError;
+
+/// How long a follower waits for the leader's response before it assumes that a packet was lost.
+const FORWARD_TIMEOUT: TimeDelta = TimeDelta::from_secs(1);
+
+/// The state of a request's latest attempt.
+#[derive(Debug)]
+pub(super) enum Attempt {
+    /// Submitted at this time, to the local replica or to this leader.
+    InFlight(MonoTime, Option<NodeId>),
+    /// Failed with this error. The request waits for a new leader or for the next sweep.
+    Failed(ProposeError),
+}
+
+impl PendingEntry {
+    pub(super) fn is_retryable(&self) -> bool {
+        matches!(self.request, PendingRequest::Anonymous(..) | PendingRequest::OpenOwn)
+    }
+
+    /// Returns the proposal for another attempt.
+    fn retry(&mut self, now: MonoTime) -> Option<Proposal> {
+        let proposal = self.proposal.clone()?;
+        self.is_in_doubt |= matches!(self.attempt, Attempt::InFlight(..));
+        self.attempt = Attempt::InFlight(now, None);
+        Some(proposal)
+    }
+}
+
+impl Gateway {
+    /// Records that a proposal was forwarded to `leader`. Returns whether it adds data.
+    pub fn on_sent(&mut self, now: MonoTime, proposal: &Proposal, leader: NodeId) -> bool {
+        let Some(pending) = self.waiting.get_mut(&(proposal.client, proposal.number)) else { return false };
+        pending.attempt = Attempt::InFlight(now, Some(leader));
+        pending.adds_data
+    }
+
+    /// Keeps a request for another attempt if `error` is temporary. Returns whether it did.
+    pub(super) fn keep_for_retry(&mut self, name: RequestName, error: &ProposeError) -> bool {
+        let is_temporary =
+            matches!(error, ProposeError::NotLeader { .. } | ProposeError::LeadershipLost | ProposeError::Overloaded);
+        let pending =
+            self.waiting.get_mut(&name).filter(|pending| self.retries && is_temporary && pending.is_retryable());
+        let Some(pending) = pending else { return false };
+        pending.is_in_doubt |= !error.is_rejection();
+        pending.attempt = Attempt::Failed(error.clone());
+        true
+    }
+
+    /// Gives up on the attempts that went to a former leader, which may be dead, and retries at once.
+    pub fn on_leader_change(&mut self, now: MonoTime, leader: Option<NodeId>) {
+        let is_lost =
+            |pending: &PendingEntry| matches!(pending.attempt, Attempt::InFlight(_, to @ Some(_)) if to != leader);
+        let lost: Vec<_> = self.waiting.iter().filter(|(_, pending)| is_lost(pending)).map(|(name, _)| *name).collect();
+        for name in lost {
+            self.on_response(name, Err(ProposeError::LeadershipLost));
+        }
+        if leader.is_some() {
+            self.retry_forwarded(now);
+        }
+    }
+
+    /// Queues another attempt for each request that has failed, or that the leader has not answered in time.
+    pub fn retry_forwarded(&mut self, now: MonoTime) {
+        let is_due = |pending: &&mut PendingEntry| match pending.attempt {
+            Attempt::InFlight(sent, to) => to.is_some() && sent + FORWARD_TIMEOUT < now,
+            Attempt::Failed(_) => true,
+        };
+        let due = self.waiting.values_mut().filter(|pending| pending.is_retryable()).filter(is_due);
+        let mut proposals: Vec<_> = due.filter_map(|pending| pending.retry(now)).collect();
+        proposals.sort_by_key(|proposal| (proposal.client, proposal.number));
+        self.proposals.append(&mut proposals);
+    }
+
+    /// Returns the proposals that a Byzantine replica last submitted more than `interval` ago, for resubmission.
+    pub fn resubmit(&mut self, now: MonoTime, interval: TimeDelta) -> Vec<Proposal> {
+        let is_late = |pending: &&mut PendingEntry| match pending.attempt {
+            Attempt::InFlight(sent, _) => sent + interval < now,
+            Attempt::Failed(_) => true,
+        };
+        self.waiting.values_mut().filter(is_late).filter_map(|pending| pending.retry(now)).collect()
+    }
+
+    /// Fails the requests whose deadline has passed.
+    pub fn expire(&mut self, now: MonoTime) {
+        // A command in the backlog has not been submitted, so it is rejected.
+        let has_session = self.own.as_ref().is_some_and(|own| own.opened.is_some());
+        let rejection = if has_session { ProposeError::Overloaded } else { ProposeError::NotLeader { leader: None } };
+        if self.backlog.iter().any(|queued| queued.deadline < now) {
+            let (late, timely) = self.backlog.drain(..).partition(|queued| queued.deadline < now);
+            self.backlog = timely;
+            self.reject_queued(late, &rejection);
+        }
+        let due: Vec<_> = self.waiting.extract_if(|_, pending| pending.deadline < now).collect();
+        for (name, pending) in due {
+            let error = match &pending.attempt {
+                Attempt::Failed(error) if !pending.is_in_doubt => error.clone(),
+                Attempt::Failed(_) | Attempt::InFlight(..) => ProposeError::TimedOut,
+            };
+            self.finish(name, pending, Err(error));
+        }
+    }
+
+    /// Fails all requests.
+    pub fn fail_pending(&mut self, reason: &ProposeError) {
+        let queued = std::mem::take(&mut self.backlog);
+        self.reject_queued(queued, reason);
+        for (name, pending) in std::mem::take(&mut self.waiting) {
+            self.finish(name, pending, Err(reason.clone()));
+        }
+    }
+}

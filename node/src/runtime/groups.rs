@@ -1,0 +1,208 @@
+//! Opens a node with several Raft groups, and gives its [`Extension`] access to them.
+//!
+//! Each group has its own store, writer thread and state machine. The groups append to one [`SharedLog`], so that one
+//! sync covers all of them.
+
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorumscope_core::protocol::Input;
+use quorumscope_core::protocols::raft::{self, Raft};
+use quorumscope_core::types::{Incarnation, NodeId};
+
+use super::observed::{Observation, ReplicaReading};
+use super::packet::Packet;
+use super::replica::ReplicaSettings;
+use super::shared_log::SharedWriter;
+use super::{Event, Extension, GroupId, NodeError, NodeSettings, Options, Replica, Replicas, RunningNode};
+use super::{StartError, repair, settings};
+use crate::net::peers::{Inbox, Peers};
+use crate::os::clock::Clock;
+use crate::os::entropy::random_seed;
+use crate::setup::config::NodeConfig;
+use crate::storage::disk::{DiskSettings, OpenError, OpenedStore, SharedLog};
+use crate::storage::store::StoreError;
+
+/// Smaller than for a single store, because each store keeps a spare segment and a reserve.
+const SEGMENT_BYTES: u64 = 16 << 20;
+
+/// The Raft groups of one node.
+pub type Groups = Replicas<Raft>;
+
+/// The description of one group.
+pub struct GroupSpec {
+    /// The group's ID, identical on all nodes.
+    pub id: GroupId,
+    /// The group's store. See [`disk_settings`].
+    pub disk: DiskSettings,
+    /// The group's Raft configuration.
+    pub raft: raft::Config,
+    /// Whether only this node has the group, so that no peer can repair it.
+    pub is_local: bool,
+    /// The group's state machine and other parts.
+    pub options: Options,
+}
+
+/// A node whose stores are open and locked, and that has not started yet.
+pub struct OpenedGroups {
+    /// The number of times that the first group's store has been opened.
+    pub incarnation: Incarnation,
+    /// The ID of the first group's store, which changes each time that it is formatted.
+    pub store_id: u32,
+    log: SharedLog,
+    groups: Vec<(GroupSpec, OpenedStore)>,
+}
+
+/// Settings for the store in subdirectory `name` of a node's data directory. The store opens only under this name.
+#[must_use]
+pub fn disk_settings(config: &NodeConfig, name: &str) -> DiskSettings {
+    let mut settings = settings::disk(config);
+    settings.dir.push(name);
+    settings.identity.protocol = name.into();
+    settings.segment_bytes = config.node.segment_bytes.unwrap_or(SEGMENT_BYTES);
+    settings
+}
+
+/// Opens the stores of all groups. If a group's log is corrupt, waits until it has been repaired from a voter.
+pub async fn open(config: &NodeConfig, groups: Vec<GroupSpec>) -> Result<OpenedGroups, NodeError> {
+    groups.iter().try_for_each(|group| group.raft.validate()).map_err(StartError::from)?;
+    let disks: Vec<_> = groups.iter().map(|group| group.disk.clone()).collect();
+    let (log, stores) = loop {
+        let (position, damage) = match SharedLog::open(&disks) {
+            Err(OpenError { group: Some(position), error: StoreError::Damaged(damage) }) => (position, damage),
+            opened => break opened.map_err(|failed| failed.error)?,
+        };
+        let voters = other_voters(config.node.id, disks.clone())?;
+        if voters.is_empty() || groups[position].is_local {
+            return Err(StoreError::Unusable(format!("{}, and no known peer has this group", damage.detail)).into());
+        }
+        let source = repair::Source { group: Some(groups[position].id), trusted: Some(voters) };
+        repair::from_peer(config, &damage, source, |image| SharedLog::repair(&disks, position, image)).await?;
+    };
+    let (incarnation, store_id) =
+        stores.first().map(|(store, image)| (image.incarnation, store.id())).unwrap_or_default();
+    Ok(OpenedGroups { incarnation, store_id, log, groups: groups.into_iter().zip(stores).collect() })
+}
+
+/// The other voters according to the first intact store. A federation does not trust its other members.
+fn other_voters(own: NodeId, mut disks: Vec<DiskSettings>) -> Result<Vec<NodeId>, StoreError> {
+    while !disks.is_empty() {
+        match SharedLog::open(&disks) {
+            Err(OpenError { group: Some(position), error: StoreError::Damaged(_) }) => drop(disks.remove(position)),
+            Err(failed) => return Err(failed.error),
+            Ok((_, stores)) => {
+                let members = stores.first().and_then(|(_, image)| repair::last_members(image));
+                return Ok(members
+                    .into_iter()
+                    .flat_map(|members| members.voters)
+                    .filter(|node| *node != own)
+                    .collect());
+            }
+        }
+    }
+    Ok(Vec::new())
+}
+
+impl OpenedGroups {
+    /// Recovers the replicas. They do nothing until [`Groups::run`].
+    pub fn recover(self, config: &NodeConfig, transport: (Peers, Inbox)) -> Result<Groups, NodeError> {
+        let (node, cluster, clock) = (config.node.id, config.cluster.id, Clock::since_epoch(0));
+        let mut groups = Groups::new(node, clock, Some(transport));
+        groups.shared_log = Some(SharedWriter::start(self.log, Arc::clone(&groups.work))?);
+        for (GroupSpec { id, raft, options, .. }, (store, image)) in self.groups {
+            let zones = raft.leader_zones.clone();
+            let settings = NodeSettings { node, cluster, config: raft, relay: None, seed: random_seed()?, clock };
+            groups.add(ReplicaSettings::raft(settings, Some(id)), (store, &image), options)?;
+            groups.all.last_mut().into_iter().for_each(|added| added.work.reclaim.leader_zones.clone_from(&zones));
+        }
+        Ok(groups)
+    }
+}
+
+impl Groups {
+    /// Starts the event loop.
+    #[must_use]
+    pub fn run(self, extension: Box<dyn Extension<Raft>>) -> RunningNode {
+        self.spawn(Some(extension))
+    }
+
+    /// Returns the local replica of a group.
+    #[must_use]
+    pub fn get(&self, id: GroupId) -> Option<&Replica<Raft>> {
+        self.all.get(self.position(id)?)
+    }
+
+    /// Iterates over all local replicas.
+    pub fn iter(&self) -> impl Iterator<Item = &Replica<Raft>> {
+        self.all.iter()
+    }
+
+    /// The peer transport.
+    #[must_use]
+    pub fn peers(&self) -> &Peers {
+        self.peers.as_ref().expect("`OpenedGroups::recover` supplies a transport")
+    }
+
+    /// Accepts packets for the replicas only from `nodes` from now on. Their clocks also determine log time.
+    pub fn admit_only(&mut self, nodes: Vec<NodeId>) {
+        self.admitted = Some(nodes);
+    }
+
+    /// Whether this node and a quorum of a group have the disk space for a command that adds `bytes`.
+    #[must_use]
+    pub fn admits(&self, id: GroupId, bytes: usize) -> bool {
+        self.get(id).is_none_or(|replica| replica.has_space(bytes, &self.pressure))
+    }
+
+    /// How long the oldest unfinished write of any group has waited.
+    #[must_use]
+    pub fn disk_wait(&self) -> Duration {
+        let now = self.clock.now().mono;
+        self.all.iter().map(|replica| replica.writer.oldest_wait(now)).max().unwrap_or_default()
+    }
+
+    /// Returns a replica's state for metrics and health checks, labelled `name`.
+    #[must_use]
+    pub fn read(&self, id: GroupId, name: String) -> Option<ReplicaReading> {
+        let replica = self.get(id)?;
+        let observed = replica.observe(self.clock.now().mono, &self.pressure);
+        let now = Observation { members: replica.protocol().membership().clone(), ..observed };
+        Some(ReplicaReading { group: Some(name), now, disk: replica.disk.clone() })
+    }
+
+    /// Submits proposals, reads, a membership change or a leadership transfer to the local replica of a group.
+    /// Proposals and reads are answered with an [`Event::Response`].
+    pub fn submit(&mut self, id: GroupId, input: Input<raft::Message>) {
+        let Some(replica) = self.position(id).map(|position| &mut self.all[position]) else { return };
+        let now = replica.clock.now().mono;
+        replica.has_input = true;
+        match input {
+            Input::Propose(proposals) if replica.is_stalled() || replica.rejection().is_some() => {
+                let overloaded = quorumscope_core::protocol::Outcome::Overloaded;
+                self.events
+                    .extend(proposals.iter().map(|it| Event::Response(it.client, it.number, overloaded.clone())));
+            }
+            Input::Propose(proposals) => {
+                for proposal in proposals {
+                    replica.monitor.counters.submitted +=
+                        u64::from(replica.gateway.propose_for_extension(now, proposal));
+                }
+            }
+            Input::Read(reads) => reads.into_iter().for_each(|read| replica.gateway.read_for_extension(now, read)),
+            Input::Reconfigure(change) => _ = replica.executor.on_change_request(*change),
+            Input::TransferLeadership { to } => _ = replica.transfer_leadership(to),
+            _ => replica.halt("an extension submits only requests"),
+        }
+    }
+
+    /// Sends a best-effort message to the extension on another node.
+    pub fn send(&mut self, to: NodeId, message: Bytes) {
+        if let Some(peers) = &self.peers {
+            self.outbound.push(peers, to, Some(GroupId::FIRST), &Packet::<()>::Extension(message));
+        }
+    }
+}

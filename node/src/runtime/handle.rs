@@ -1,0 +1,322 @@
+//! The byte-level client interface of a replica.
+//!
+//! A [`Handle`] sends requests to the node's event loop and awaits the responses. If its future is dropped, a
+//! request may or may not take effect. See `observed` for the node's status and metrics.
+
+use std::any::Any;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorumscope_core::entry::Proposal;
+use quorumscope_core::log::Log;
+use quorumscope_core::machine::session::Owner;
+use quorumscope_core::membership::MembershipChange;
+use quorumscope_core::protocol::{OperatorResponse, ReadConsistency};
+use quorumscope_core::record::NodeStatus;
+use quorumscope_core::snapshot::Snapshot;
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Term};
+use tokio::sync::{mpsc, oneshot, watch};
+
+use super::Machine;
+use super::event_loop::LoopRequest;
+use super::gateway::{gateway_of, is_internal};
+use super::groups::Groups;
+use super::observed::Observation;
+use super::propose::{ProposeError, ProposeResponse};
+
+/// The timeout of a request that does not have its own.
+pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A handle for sending requests to one replica. Clones refer to the same replica.
+#[derive(Clone)]
+pub struct Handle {
+    pub(super) requests: mpsc::Sender<LoopRequest>,
+    /// The replica's position in the event loop.
+    pub(super) position: usize,
+    /// The replica's applied index.
+    pub applied: watch::Receiver<LogIndex>,
+    pub(super) fatal: watch::Receiver<Option<String>>,
+}
+
+/// A client session (Ongaro's thesis §6.3). The cluster applies each of its request numbers at most once.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Session {
+    /// The session's client ID.
+    pub client: ClientId,
+    /// The index of the log entry that opened the session.
+    pub opened: LogIndex,
+}
+
+/// Identifies a request within a session.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SessionRequest {
+    /// The session that the request belongs to.
+    pub session: Session,
+    /// The request number, starting at 2. A retry must use the same number.
+    pub number: RequestNumber,
+    /// The client has received all responses up to this number, so the cluster may discard them.
+    pub acknowledged: RequestNumber,
+}
+
+/// An encoded command or query for the state machine.
+#[derive(Clone, Debug)]
+pub struct Command {
+    /// The encoding. In a session, the empty command is a no-op that serves as a barrier.
+    pub bytes: Bytes,
+    /// Whether the command may make the state larger. Such commands are rejected while disk space is low.
+    pub adds_data: bool,
+    /// How long the node keeps the request pending.
+    pub timeout: Duration,
+}
+
+impl Command {
+    /// Creates a command that adds no data and has the default timeout.
+    #[must_use]
+    pub fn new(bytes: Bytes) -> Self {
+        Self { bytes, adds_data: false, timeout: DEFAULT_TIMEOUT }
+    }
+
+    /// The command or query that does nothing.
+    #[must_use]
+    pub fn barrier() -> Self {
+        Self::new(Bytes::new())
+    }
+}
+
+/// The state machine's result for a command or query.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CommandResponse {
+    /// The index of the command's log entry, or the applied index for a read that bypasses the log.
+    pub index: LogIndex,
+    /// The term or view at that index.
+    pub term: Term,
+    /// The encoded result.
+    pub result: Bytes,
+}
+
+/// A read-only view of a replica between two steps.
+pub struct ReplicaView<'a> {
+    /// The state machine.
+    pub machine: &'a Machine,
+    /// The log, including entries that are not yet durable.
+    pub log: &'a Log,
+    /// The index of the last applied entry.
+    pub applied: LogIndex,
+    /// Computes the replica's status.
+    pub status: &'a dyn Fn() -> NodeStatus,
+}
+
+/// The channel for an operation's result.
+pub type Caller<T> = oneshot::Sender<Result<T, ProposeError>>;
+
+/// A request to a replica.
+pub(super) enum Control {
+    Execute(Command, Option<SessionRequest>, Caller<CommandResponse>),
+    Read(Command, ReadConsistency, Caller<CommandResponse>),
+    OpenSession(Option<Owner>, Caller<Session>),
+    CloseSession(Session, Caller<()>),
+    Propose(Proposal, Caller<ProposeResponse>),
+    Submit(Command, Caller<ProposeResponse>),
+    Query(Command, Caller<ProposeResponse>),
+    RaiseFormat(u8, Caller<ProposeResponse>),
+    Backup(oneshot::Sender<Arc<Snapshot>>),
+    Transfer(NodeId, oneshot::Sender<Option<OperatorResponse>>),
+    Change(MembershipChange, oneshot::Sender<Option<OperatorResponse>>),
+    Observe(oneshot::Sender<Observation>),
+    LocalRead(Box<dyn FnOnce(&ReplicaView<'_>) + Send>),
+    SetPaused(bool),
+    Byzantine(super::byzantine::Request),
+    Timeout,
+    Snapshot,
+}
+
+impl Handle {
+    /// Executes a command through the log. If `session` is `None`, the node uses an internal session.
+    ///
+    /// # Errors
+    /// Fails if the command is rejected or its outcome is unknown. [`ProposeError::is_rejection`] distinguishes the
+    /// two.
+    pub async fn execute(
+        &self,
+        command: Command,
+        session: Option<SessionRequest>,
+    ) -> Result<CommandResponse, ProposeError> {
+        self.request(|caller| Control::Execute(command, session, caller)).await
+    }
+
+    /// Evaluates a query. Byzantine protocols send all reads through the log, except stale reads.
+    ///
+    /// # Errors
+    /// Fails if the node cannot currently serve a read at this consistency level.
+    pub async fn read(&self, query: Command, consistency: ReadConsistency) -> Result<CommandResponse, ProposeError> {
+        self.request(|caller| Control::Read(query, consistency, caller)).await
+    }
+
+    /// Opens a session, which can be used on any node of the cluster.
+    ///
+    /// # Errors
+    /// As for [`Self::execute`].
+    pub async fn open_session(&self) -> Result<Session, ProposeError> {
+        self.request(|caller| Control::OpenSession(None, caller)).await
+    }
+
+    /// Opens a session owned by `owner`. Resolve the returned ID with [`Session::of`] for each request.
+    ///
+    /// # Errors
+    /// As for [`Self::execute`].
+    pub async fn open_session_for(&self, owner: Owner) -> Result<Session, ProposeError> {
+        self.request(|caller| Control::OpenSession(Some(owner), caller)).await
+    }
+
+    /// Closes a session and frees its cached results.
+    ///
+    /// # Errors
+    /// [`ProposeError::NoSession`] if the session is not open. Otherwise as for [`Self::execute`].
+    pub async fn close_session(&self, session: Session) -> Result<(), ProposeError> {
+        self.request(|caller| Control::CloseSession(session, caller)).await
+    }
+
+    /// Proposes an entry under the caller's own client ID and request number. Raft and Paxos only.
+    ///
+    /// # Errors
+    /// As for [`Self::execute`].
+    pub async fn propose(&self, proposal: Proposal, within: Duration) -> Result<ProposeResponse, ProposeError> {
+        let pending = self.request(|caller| Control::Propose(proposal, caller));
+        tokio::time::timeout(within, pending).await.map_err(|_| ProposeError::TimedOut)?
+    }
+
+    /// Proposes a command once, for a state machine that has no session layer.
+    ///
+    /// # Errors
+    /// As for [`Self::execute`].
+    pub async fn submit(&self, command: Command) -> Result<ProposeResponse, ProposeError> {
+        self.request(|caller| Control::Submit(command, caller)).await
+    }
+
+    /// Evaluates a linearizable query on the local replica of a state machine that has no session layer.
+    ///
+    /// # Errors
+    /// As for [`Self::read`].
+    pub async fn query(&self, query: Command) -> Result<ProposeResponse, ProposeError> {
+        self.request(|caller| Control::Query(query, caller)).await
+    }
+
+    /// Runs `read` on the event loop. Returns `None` if the node has stopped.
+    pub async fn local_read<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&ReplicaView<'_>) -> T + Send + 'static,
+    ) -> Option<T> {
+        self.call(|response| Control::LocalRead(Box::new(move |view| drop(response.send(read(view)))))).await
+    }
+
+    /// Runs `call` on the event loop of a node whose extension has type `X`. Returns `None` if the node has stopped or
+    /// failed.
+    pub async fn with_extension<X: Any, T: Send + 'static>(
+        &self,
+        call: impl FnOnce(&mut X, &mut Groups) -> T + Send + 'static,
+    ) -> Option<T> {
+        let (response, result) = oneshot::channel();
+        let call = move |extension: &mut dyn Any, groups: &mut dyn Any| {
+            if let Some((extension, groups)) = extension.downcast_mut().zip(groups.downcast_mut()) {
+                drop(response.send(call(extension, groups)));
+            }
+        };
+        self.requests.send(LoopRequest::Extension(Box::new(call))).await.ok()?;
+        result.await.ok()
+    }
+
+    /// Returns a snapshot that contains every write acknowledged before the call. Raft and Paxos only.
+    ///
+    /// # Errors
+    /// Fails if the node cannot currently serve a linearizable read, or if another backup is in progress.
+    pub async fn backup(&self) -> Result<Arc<Snapshot>, ProposeError> {
+        self.read(Command::barrier(), ReadConsistency::Index).await?;
+        self.call(Control::Backup).await.ok_or(ProposeError::Overloaded)
+    }
+
+    /// Upgrades the disk format of all nodes. The caller must check that every member supports `level`.
+    ///
+    /// # Errors
+    /// As for [`Self::execute`].
+    pub async fn upgrade_format(&self, level: u8) -> Result<ProposeResponse, ProposeError> {
+        self.request(|caller| Control::RaiseFormat(level, caller)).await
+    }
+
+    /// Requests a leadership transfer. Returns `None` if the node is not running or its protocol does not support
+    /// transfers.
+    pub async fn transfer(&self, to: NodeId) -> Option<OperatorResponse> {
+        self.call(|response| Control::Transfer(to, response)).await?
+    }
+
+    /// Requests a membership change. [`Observation::members`] reflects the change once it has committed. Returns `None`
+    /// if the node is not running or its protocol does not support this request.
+    pub async fn change_members(&self, change: MembershipChange) -> Option<OperatorResponse> {
+        self.call(|response| Control::Change(change, response)).await?
+    }
+
+    /// Triggers a snapshot. Returns `false` if the node has stopped.
+    pub async fn take_snapshot(&self) -> bool {
+        self.send(Control::Snapshot).await
+    }
+
+    /// Pauses or resumes the node. Returns `false` if the node has stopped.
+    pub async fn set_paused(&self, paused: bool) -> bool {
+        self.send(Control::SetPaused(paused)).await
+    }
+
+    /// Fires the node's timer immediately. Returns `false` if the node has stopped.
+    pub async fn fire_timer(&self) -> bool {
+        self.send(Control::Timeout).await
+    }
+
+    /// Returns the node's status and counters, or `None` if the node has stopped.
+    pub async fn observe(&self) -> Option<Observation> {
+        self.call(Control::Observe).await
+    }
+
+    /// Waits for a fatal error or the end of the event loop, and returns its description. The node rejects requests
+    /// from then on.
+    pub async fn failure(&self) -> String {
+        drop(self.fatal.clone().wait_for(Option::is_some).await);
+        self.fatal.borrow().clone().unwrap_or_else(|| SHUT_DOWN.into())
+    }
+
+    /// Why the node no longer accepts requests, or `None` if it is running.
+    #[must_use]
+    pub fn stop_reason(&self) -> Option<String> {
+        self.fatal.borrow().clone().or_else(|| self.requests.is_closed().then(|| SHUT_DOWN.into()))
+    }
+
+    async fn send(&self, control: Control) -> bool {
+        self.requests.send(LoopRequest::Replica(self.position, control)).await.is_ok()
+    }
+
+    async fn request<T>(&self, control: impl FnOnce(Caller<T>) -> Control) -> Result<T, ProposeError> {
+        self.call(control).await.ok_or(ProposeError::Stopped)?
+    }
+
+    pub(super) async fn call<T>(&self, control: impl FnOnce(oneshot::Sender<T>) -> Control) -> Option<T> {
+        let (caller, response) = oneshot::channel();
+        // If the event loop has ended, the request is dropped, which closes the channel.
+        self.send(control(caller)).await;
+        response.await.ok()
+    }
+}
+
+const SHUT_DOWN: &str = "it was shut down";
+
+impl fmt::Debug for Handle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Handle").field("applied", &*self.applied.borrow()).finish_non_exhaustive()
+    }
+}
+
+impl Session {
+    /// Whether [`Handle::open_session`] could have returned this session.
+    #[must_use]
+    pub fn is_valid(&self) -> bool {
+        gateway_of(self.client).is_some() && !is_internal(self.client)
+    }
+}

@@ -1,0 +1,192 @@
+//! Formats, opens and starts a node with one consensus group.
+
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use quorumscope_core::protocols::raft::{self, AllOn, Raft};
+use quorumscope_core::protocols::{hotstuff, hybrid, paxos, pbft};
+use quorumscope_core::replica::epoch::Epochs;
+use quorumscope_core::snapshot::{LogBase, Snapshot};
+use quorumscope_core::storage::DiskImage;
+use quorumscope_core::types::{Incarnation, LogIndex, NodeId};
+
+use super::byzantine::ByzantineState;
+use super::hooks::{Hooks, NoHooks};
+use super::protocols::NativeProtocol;
+use super::replica::ReplicaSettings;
+use super::signatures::Keys;
+use super::tabs::TabRoom;
+use super::{Machine, NodeError, Replicas, RunningNode, StartError, Tracing, repair, settings};
+use crate::net::link::RelayAddress;
+use crate::net::peers::{Inbox, Peers};
+use crate::os::clock::Clock;
+use crate::os::entropy::random_seed;
+use crate::setup::config::{NodeConfig, ProtocolKind, Role};
+use crate::storage::disk::{Disk, DiskStore, StorableState};
+use crate::storage::store::{Store, StoreError};
+
+/// Settings for starting a node.
+#[derive(Clone, Debug)]
+pub struct NodeSettings<C = raft::Config<AllOn>> {
+    /// This node's ID.
+    pub node: NodeId,
+    /// The cluster ID. A store that belongs to another cluster is rejected.
+    pub cluster: u64,
+    /// The protocol configuration, identical on all nodes. Its voters should be those that the store was formatted
+    /// with. If they differ, the store takes precedence and [`Hooks::on_settings_differ`] is called.
+    pub config: C,
+    /// The relay that receives the node's records. It also carries messages, unless the node has direct peer
+    /// connections.
+    pub relay: Option<RelayAddress>,
+    /// The seed of the node's random number generator. Must differ between nodes and between restarts.
+    pub seed: u64,
+    /// The node's monotonic and wall clocks.
+    pub clock: Clock,
+}
+
+/// The parts of a replica that depend on the program, not on the configuration.
+pub struct Options {
+    /// The state before the first entry.
+    pub machine: Machine,
+    /// Callbacks for the replica's events.
+    pub hooks: Box<dyn Hooks>,
+    /// Whether a Raft or Paxos follower forwards commands to the leader. Otherwise it rejects them.
+    pub forwards: bool,
+    /// The destination of tracing spans.
+    pub tracing: Option<Tracing>,
+    /// Only set if the node accepts browser tabs as peers.
+    pub tabs: Option<Box<dyn TabRoom>>,
+}
+
+impl Options {
+    /// Runs `machine` without hooks, forwarding, spans or tabs.
+    #[must_use]
+    pub fn new(machine: Machine) -> Self {
+        Self { machine, hooks: Box::new(NoHooks), forwards: false, tracing: None, tabs: None }
+    }
+}
+
+/// A node whose store is open and locked, and that has not started yet.
+pub struct OpenedNode {
+    /// The number of times that the store has been opened.
+    pub incarnation: Incarnation,
+    /// The index of the last entry in the store.
+    pub last_index: LogIndex,
+    /// The store's disk.
+    pub disk: Disk,
+    start: Box<Starter>,
+}
+
+type Starter = dyn FnOnce((Peers, Inbox), Options) -> Result<RunningNode, NodeError> + Send;
+
+impl OpenedNode {
+    /// Starts the node on the transport that [`Peers::start`] returned for this incarnation.
+    pub fn start(self, transport: (Peers, Inbox), options: Options) -> Result<RunningNode, NodeError> {
+        (self.start)(transport, options)
+    }
+}
+
+/// Opens a formatted data directory. If the Raft log is corrupt, waits until it has been repaired from a peer.
+///
+/// The future is boxed so that the five event loops are compiled in this crate, not in each caller.
+#[must_use]
+pub fn open(config: &NodeConfig) -> BoxFuture<'_, Result<OpenedNode, NodeError>> {
+    Box::pin(async move {
+        match config.cluster.protocol {
+            ProtocolKind::Raft => {
+                let raft = settings::raft(config)?;
+                let store = match open_store(config) {
+                    Err(StoreError::Damaged(damage)) => {
+                        let install = |image| DiskStore::repair(&settings::disk(config), image);
+                        repair::from_peer(config, &damage, repair::Source::default(), install).await?;
+                        open_store(config)
+                    }
+                    store => store,
+                };
+                Ok(opened::<Raft>(config, (raft, None), store?))
+            }
+            ProtocolKind::Paxos => {
+                Ok(opened::<paxos::Paxos<AllOn>>(config, (settings::paxos(config)?, None), open_store(config)?))
+            }
+            ProtocolKind::Pbft => {
+                let (pbft, keys) = settings::pbft(config)?;
+                Ok(opened::<Epochs<pbft::Pbft<AllOn>>>(config, (pbft, Some(keys)), open_store(config)?))
+            }
+            ProtocolKind::HotStuff => {
+                let (hotstuff, keys) = settings::hotstuff(config)?;
+                Ok(opened::<Epochs<hotstuff::HotStuff<AllOn>>>(config, (hotstuff, Some(keys)), open_store(config)?))
+            }
+            ProtocolKind::Hybrid => {
+                let (hybrid, keys) = settings::hybrid(config)?;
+                Ok(opened::<Epochs<hybrid::Hybrid<AllOn>>>(config, (hybrid, Some(keys)), open_store(config)?))
+            }
+        }
+    })
+}
+
+fn opened<P: NativeProtocol>(
+    config: &NodeConfig,
+    (protocol, keys): (P::Config, Option<Keys>),
+    (store, image): (DiskStore<P::Hard>, DiskImage<P::Hard>),
+) -> OpenedNode
+where
+    P::Hard: StorableState,
+{
+    let (incarnation, last_index, disk, config) = (image.incarnation, image.last_index(), store.disk(), config.clone());
+    let start = move |(peers, packets), options| {
+        let (node, cluster, clock) = (config.node.id, config.cluster.id, Clock::since_epoch(0));
+        let (relay, seed) = (settings::relay(&config)?, random_seed()?);
+        let settings = ReplicaSettings {
+            node: NodeSettings { node, cluster, config: protocol, relay, seed, clock },
+            group: None,
+            voters: config.cluster.with_role(Role::Voter),
+            election_timeout: settings::max_election_timeout(&config),
+            log_limit: settings::log_limit(&config),
+            byzantine: keys.map(|keys| (ByzantineState::new(&config, Arc::clone(&keys.members)), keys)),
+        };
+        let mut replicas = Replicas::<P>::new(node, clock, Some((peers, packets)));
+        replicas.add(settings, (store, &image), options)?;
+        Ok(replicas.spawn(None))
+    };
+    OpenedNode { incarnation, last_index, disk, start: Box::new(start) }
+}
+
+/// Starts a Raft node without direct peer connections. Its relay, if it has one, carries its messages.
+pub fn start_relayed(
+    settings: NodeSettings,
+    mut store: Box<dyn Store<raft::HardState>>,
+    options: Options,
+) -> Result<RunningNode, StartError> {
+    settings.config.validate()?;
+    let image = store.open()?;
+    let mut replicas = Replicas::<Raft>::new(settings.node, settings.clock, None);
+    replicas.add(ReplicaSettings::raft(settings, None), (store, &image), options)?;
+    Ok(replicas.spawn(None))
+}
+
+/// Opens the store in a node's data directory.
+pub fn open_store<H: StorableState>(config: &NodeConfig) -> Result<(DiskStore<H>, DiskImage<H>), StoreError> {
+    let mut store = DiskStore::new(settings::disk(config));
+    let image = store.open()?;
+    Ok((store, image))
+}
+
+/// Formats the data directory of a new node. Only Raft and Paxos can start from a `snapshot` this way.
+pub fn format(config: &NodeConfig, snapshot: Option<Snapshot>) -> Result<(), NodeError> {
+    match config.cluster.protocol {
+        ProtocolKind::Raft => format_as::<raft::HardState>(config, snapshot),
+        ProtocolKind::Paxos => format_as::<paxos::HardState>(config, snapshot),
+        ProtocolKind::Pbft => format_as::<pbft::HardState>(config, snapshot),
+        ProtocolKind::HotStuff => format_as::<hotstuff::HardState>(config, snapshot),
+        ProtocolKind::Hybrid => format_as::<hybrid::HardState>(config, snapshot),
+    }
+}
+
+fn format_as<H: StorableState>(config: &NodeConfig, snapshot: Option<Snapshot>) -> Result<(), NodeError> {
+    let image = DiskImage::<H> {
+        base: snapshot.as_ref().map_or(LogBase::NONE, |snapshot| snapshot.meta.base()),
+        snapshot: snapshot.map(Arc::new),
+        ..DiskImage::formatted(config.cluster.id, config.node.id, settings::initial_members(config))
+    };
+    Ok(DiskStore::init(&settings::disk(config), &image)?)
+}

@@ -1,0 +1,141 @@
+//! A state machine with its type erased, so that the runtime is compiled once for all state machines.
+
+use std::any::Any;
+use std::fmt;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use quorumscope_core::conviction::Conviction;
+use quorumscope_core::entry::{EntryRef, Proposal};
+use quorumscope_core::executor::{FrozenState, LogApplier};
+use quorumscope_core::machine::InvalidSnapshot;
+use quorumscope_core::machine::stream::Stream;
+use quorumscope_core::protocol::ApplyResult;
+use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
+use quorumscope_core::tree::StateTree;
+use quorumscope_core::types::{Digest, WallTime};
+
+/// Any [`LogApplier`], behind one dynamic call per entry.
+pub struct Machine {
+    state: Box<dyn Erased>,
+    blank: Arc<dyn Fn() -> Box<dyn Erased> + Send + Sync>,
+}
+
+trait Erased: LogApplier + Any + Send {
+    fn freeze_boxed(&self) -> Option<Box<dyn Erased>>;
+}
+
+impl<M: LogApplier + Any + Send> Erased for M {
+    fn freeze_boxed(&self) -> Option<Box<dyn Erased>> {
+        Some(Box::new(self.freeze()?))
+    }
+}
+
+impl Machine {
+    /// Wraps `state`. `blank` creates the state before the first entry, for a machine that
+    /// [allows replay](LogApplier::allows_replay).
+    pub fn new<M: LogApplier + Any + Send>(state: M, blank: impl Fn() -> M + Send + Sync + 'static) -> Self {
+        Self { state: Box::new(state), blank: Arc::new(move || Box::new(blank())) }
+    }
+
+    /// Wraps a state machine whose clones share no state.
+    pub fn cloning<M: LogApplier + Any + Clone + Send + Sync>(blank: M) -> Self {
+        Self::new(blank.clone(), move || blank.clone())
+    }
+
+    /// Returns the state machine if it has type `M`.
+    #[must_use]
+    pub fn get<M: Any>(&self) -> Option<&M> {
+        (&*self.state as &dyn Any).downcast_ref()
+    }
+
+    pub(super) fn blank(&self) -> Self {
+        Self { state: (self.blank)(), blank: Arc::clone(&self.blank) }
+    }
+}
+
+impl LogApplier for Machine {
+    fn apply(&mut self, entry: EntryRef<'_>) -> Option<ApplyResult> {
+        self.state.apply(entry)
+    }
+
+    fn read(&self, query: &[u8]) -> Bytes {
+        self.state.read(query)
+    }
+
+    fn snapshot(&self, ranges: Option<&[u64]>) -> (Digest, Bytes) {
+        self.state.snapshot(ranges)
+    }
+
+    fn stream(&self) -> (Digest, Stream<'_>) {
+        self.state.stream()
+    }
+
+    fn freeze(&self) -> Option<Self> {
+        Some(Self { state: self.state.freeze_boxed()?, blank: Arc::clone(&self.blank) })
+    }
+
+    fn checkpoint(&mut self) -> Option<StateTree> {
+        self.state.checkpoint()
+    }
+
+    fn allows_replay(&self) -> bool {
+        self.state.allows_replay()
+    }
+
+    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
+        self.state.restore(snapshot)
+    }
+
+    fn next_expiry(&self) -> Option<WallTime> {
+        self.state.next_expiry()
+    }
+
+    fn convicted(&self) -> &[Conviction] {
+        self.state.convicted()
+    }
+
+    fn failure(&self) -> Option<&str> {
+        self.state.failure()
+    }
+
+    fn format(&self) -> u8 {
+        self.state.format()
+    }
+
+    fn recorded_digest(&self) -> Digest {
+        self.state.recorded_digest()
+    }
+
+    fn install(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
+        self.state.install(snapshot)
+    }
+
+    fn tag(&self, proposal: &mut Proposal) {
+        self.state.tag(proposal);
+    }
+}
+
+impl fmt::Debug for Machine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Machine").finish_non_exhaustive()
+    }
+}
+
+/// The applied state of a replica, captured for a backup.
+#[derive(Debug)]
+pub struct StateCopy {
+    pub(super) meta: SnapshotMeta,
+    pub(super) state: FrozenState<Machine>,
+    pub(super) blank: Machine,
+}
+
+impl StateCopy {
+    /// Builds the snapshot, blocking for a time proportional to the state size. Returns `None` if the state machine
+    /// cannot decode its own last snapshot.
+    #[must_use]
+    pub fn build_snapshot(self) -> Option<Snapshot> {
+        let made = self.state.make(self.blank).ok()?;
+        Some(Snapshot { meta: SnapshotMeta { digest: made.digest, ..self.meta }, data: made.data })
+    }
+}

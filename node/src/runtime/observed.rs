@@ -1,0 +1,186 @@
+//! A node's status, counters and tracing spans.
+//!
+//! The event loop keeps plain counters. Metrics, health checks and exporters read copies of them.
+
+use std::time::Duration;
+
+use quorumscope_core::executor::DurableExecutor;
+use quorumscope_core::membership::Membership;
+use quorumscope_core::protocols::hybrid::threat::Level;
+use quorumscope_core::record::{Detail, NodeStatus, Recordable, Role};
+use quorumscope_core::types::{LogIndex, NodeId, Term};
+
+use crate::runtime::tracker::{LogLoss, ProgressTracker};
+use crate::runtime::watchdog::Stall;
+use crate::storage::disk::Disk;
+
+/// A point-in-time view of a node's state.
+#[derive(Clone, Debug)]
+pub struct Observation {
+    /// Role, term, leader, indexes, follower progress (on a leader) and protocol-specific details.
+    pub status: NodeStatus,
+    /// The index of the last log entry.
+    pub last_index: LogIndex,
+    /// The index that the node must apply to catch up, or `None` if it has caught up. Equals the applied index while
+    /// the target is unknown.
+    pub catching_up_to: Option<LogIndex>,
+    /// The membership as of the applied index.
+    pub members: Membership,
+    /// The index of the latest snapshot, or 0 if there is none.
+    pub snapshot_index: LogIndex,
+    /// The size of the latest snapshot's data in bytes.
+    pub snapshot_bytes: u64,
+    /// The number of pending client requests.
+    pub pending: u64,
+    /// How long the oldest pending write has been waiting for the disk.
+    pub disk_wait: Duration,
+    /// The peers that report low disk space.
+    pub full_peers: Vec<NodeId>,
+    /// The peers whose last handshake failed, with the reason.
+    pub rejected_peers: Vec<(NodeId, String)>,
+    /// The fatal error that halted the node, if any.
+    pub fatal: Option<String>,
+    /// Totals since the node started.
+    pub counters: Counters,
+    /// The current epoch number. Only set for Byzantine protocols.
+    pub epoch: Option<u64>,
+    /// Whether a quorum of the other replicas reports having a leader. Byzantine protocols only.
+    pub peers_have_leader: bool,
+    /// The last index that each peer acknowledged to this node.
+    pub acknowledged: Vec<(NodeId, LogIndex)>,
+    /// The peers that have lost acknowledged entries.
+    pub losses: Vec<LogLoss>,
+    /// Why the node is not keeping up with its cluster, or `None` if it is.
+    pub stall: Option<Stall>,
+    /// The other voters that lack an entry that was committed over 5 s ago. Empty on a Raft or Paxos follower.
+    pub lagging_voters: Vec<NodeId>,
+}
+
+impl Observation {
+    pub fn of<P: Recordable, M, H>(
+        node: &DurableExecutor<P, M, H>,
+        tracker: &ProgressTracker,
+        pending: usize,
+        disk_wait: Duration,
+        counters: Counters,
+    ) -> Self {
+        Self {
+            status: node.protocol().node_status(),
+            last_index: node.log().last_index(),
+            catching_up_to: tracker.catching_up_to(node.applied()),
+            members: node.members().clone(),
+            snapshot_index: node.snapshot().map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index),
+            snapshot_bytes: node.snapshot().map_or(0, |snapshot| snapshot.data.len() as u64),
+            pending: pending as u64,
+            disk_wait,
+            full_peers: Vec::new(),
+            rejected_peers: Vec::new(),
+            fatal: node.fatal_error().map(str::to_owned),
+            counters,
+            epoch: None,
+            peers_have_leader: false,
+            acknowledged: tracker.acknowledged(),
+            losses: tracker.losses(),
+            stall: None,
+            lagging_voters: Vec::new(),
+        }
+    }
+
+    /// The threat level. The hybrid protocol computes its own. For PBFT and `HotStuff` it is `Critical` if there is
+    /// proof of misbehaviour and `None` otherwise.
+    pub fn threat(&self) -> Level {
+        match self.status.detail.as_deref() {
+            Some(Detail::Hybrid(replica)) => replica.threat,
+            Some(detail) if !detail.convictions().is_empty() => Level::Critical,
+            Some(_) | None => Level::None,
+        }
+    }
+}
+
+/// The state of one replica, as input for metrics and health checks.
+#[derive(Clone, Debug)]
+pub struct ReplicaReading {
+    /// The name of the replica's group, if the node runs several.
+    pub group: Option<String>,
+    pub now: Observation,
+    pub disk: Disk,
+}
+
+/// Upper bounds of the commit latency histogram, in microseconds.
+pub const LATENCY_BOUNDS_US: [u64; 14] =
+    [100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 5_000_000];
+
+/// Totals since a node started.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Counters {
+    /// Elections in which this node was a candidate.
+    pub elections: u64,
+    /// Leader changes seen by this node. In PBFT these are view changes.
+    pub leader_changes: u64,
+    /// Commands submitted to this node by clients.
+    pub submitted: u64,
+    /// Submitted commands that committed.
+    pub committed: u64,
+    /// Submitted commands that were rejected.
+    pub rejected: u64,
+    /// Reads served without a log entry.
+    pub reads: u64,
+    /// Histogram of commit latencies, not cumulative. Bucket `i` counts latencies above bound `i - 1` and up to bound
+    /// `i` of [`LATENCY_BOUNDS_US`]. The last bucket counts the rest.
+    pub latency: [u64; LATENCY_BOUNDS_US.len() + 1],
+    /// The sum of all commit latencies in microseconds.
+    pub latency_us: u64,
+    /// Messages that could not be sent or decoded.
+    pub messages_lost: u64,
+    /// Messages dropped because of an invalid signature.
+    pub forged: u64,
+    /// Snapshots created or received.
+    pub snapshots: u64,
+    /// Mode switches of the hybrid protocol.
+    pub switches: u64,
+}
+
+impl Counters {
+    pub fn on_committed(&mut self, latency_us: u64) {
+        self.committed += 1;
+        self.latency_us += latency_us;
+        self.latency[LATENCY_BOUNDS_US.partition_point(|bound| *bound < latency_us)] += 1;
+    }
+}
+
+/// Counts a replica's elections and leader changes.
+#[derive(Debug, Default)]
+pub struct ElectionCounter {
+    state: Option<(Role, Term)>,
+    leader: Option<(NodeId, Term)>,
+}
+
+impl ElectionCounter {
+    /// Updates `counters` from the replica's current state. Returns the leader if it is new.
+    pub fn count(&mut self, counters: &mut Counters, role: Role, term: Term, leader: Option<NodeId>) -> Option<NodeId> {
+        let changed = self.state.replace((role, term)) != Some((role, term));
+        counters.elections += u64::from(changed && role == Role::Candidate);
+        let new = leader.filter(|leader| self.leader.replace((*leader, term)) != Some((*leader, term)));
+        counters.leader_changes += u64::from(new.is_some());
+        new
+    }
+}
+
+/// A completed tracing span, ready for export.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TraceSpan {
+    /// One of `consensus.propose`, `consensus.raft.election`, `consensus.raft.replicate`, `consensus.raft.snapshot`,
+    /// `consensus.bft.consensus`, `consensus.hybrid.threat_detection`, `consensus.replication.apply` and
+    /// `consensus.replication.snapshot`.
+    pub name: &'static str,
+    /// The trace ID, shared by all spans of one trace.
+    pub trace: u64,
+    /// Whether this span is the parent of the others in its trace.
+    pub is_root: bool,
+    /// Start and end, in microseconds since the Unix epoch.
+    pub unix_us: (u64, u64),
+    /// Whether the operation succeeded.
+    pub ok: bool,
+    /// Numeric attributes, such as `consensus.term` and `consensus.index`.
+    pub attributes: Vec<(&'static str, u64)>,
+}

@@ -1,0 +1,226 @@
+//! Packets exchanged over direct peer connections.
+//!
+//! The connections are mutually authenticated, and their handshake negotiates the protocol and version. A payload holds
+//! one or more packets, encoded with postcard. Between nodes with several groups, a [`GroupId`] precedes each packet.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use quorumscope_core::client::request::Bundle;
+use quorumscope_core::entry::Proposal;
+use quorumscope_core::executor::Outgoing;
+use quorumscope_core::protocol::Outcome;
+use quorumscope_core::record::DropReason;
+use quorumscope_core::types::{ClientId, MonoTime, NodeId, RecordId, RequestNumber, Term};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::Replica;
+use super::byzantine::Notice;
+use super::disk_pressure::DiskPressure;
+use super::protocols::NativeProtocol;
+use super::reports::ProgressReport;
+use crate::net::peers::Peers;
+
+/// Chunk size for transferring a disk image.
+const CHUNK_BYTES: usize = 1 << 20;
+
+/// A payload of several packets is sent before it would exceed this size.
+const BATCH_BYTES: usize = 256 << 10;
+
+/// The maximum number of packets in a payload. A receiver drops the rest, which bounds the work per payload.
+pub(super) const BATCH_PACKETS: usize = 256;
+
+/// The ID of a consensus group, identical on all nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct GroupId(pub u32);
+
+impl GroupId {
+    /// The ID of the only group of a node, and the prefix of packets that concern the whole node.
+    pub const FIRST: Self = Self(0);
+}
+
+/// A packet on a peer connection. Append new variants at the end to keep the encoding stable.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Packet<M> {
+    /// A protocol message, with the sequence number of its send record.
+    Message(u64, M),
+    /// Client requests signed by the sender.
+    Requests(Arc<Bundle>),
+    /// Requests the receiver's disk image from this byte offset. Sent by a node with a corrupt log.
+    Fetch(u64),
+    /// A chunk of the sender's encoded disk image. The creation time `made` identifies the image.
+    Part { made: MonoTime, offset: u64, total: u64, data: Bytes },
+    /// Keys and signatures of Byzantine replicas.
+    Replica(Notice),
+    /// Whether the sender has enough disk space. Sent periodically while space is low, and once on recovery.
+    DiskSpace(bool),
+    /// Asks the receiver to start an election, because the sender is a leader that is low on disk space.
+    TakeOver,
+    /// A Byzantine replica's progress.
+    Progress(ProgressReport),
+    /// A command that a follower forwards to its leader.
+    Forward { proposal: Proposal, adds_data: bool },
+    /// The outcome of a forwarded command, with the term of its entry if it was applied.
+    Response { client: ClientId, number: RequestNumber, outcome: Outcome, term: Option<Term> },
+    /// Rejects a forwarded command for lack of disk space.
+    DiskFull { client: ClientId, number: RequestNumber },
+    /// A message for the receiver's extension.
+    Extension(Bytes),
+}
+
+impl<M: Serialize> Packet<M> {
+    /// Encodes the packet for a node with one group.
+    pub fn encode(&self) -> Bytes {
+        self.encode_for(None)
+    }
+
+    /// Encodes the packet. `group` is `None` for a node with one group.
+    pub fn encode_for(&self, group: Option<GroupId>) -> Bytes {
+        self.append_to(Vec::with_capacity(self.max_size()), group).into()
+    }
+
+    /// An upper bound on the encoded size, including a group ID.
+    fn max_size(&self) -> usize {
+        5 + postcard::experimental::serialized_size(self).unwrap_or_default()
+    }
+
+    fn append_to(&self, payload: Vec<u8>, group: Option<GroupId>) -> Vec<u8> {
+        match group {
+            Some(group) => postcard::to_extend(&(group, self), payload),
+            None => postcard::to_extend(self, payload),
+        }
+        .expect("encoding a packet into a Vec cannot fail")
+    }
+}
+
+/// Decodes the next packet of a payload and advances past it.
+pub fn take_packet<M: DeserializeOwned>(payload: &mut &[u8], has_groups: bool) -> Option<(GroupId, Packet<M>)> {
+    let (group, rest) = if has_groups { postcard::take_from_bytes(payload).ok()? } else { (GroupId::FIRST, *payload) };
+    let (packet, rest) = postcard::take_from_bytes(rest).ok()?;
+    *payload = rest;
+    Some((group, packet))
+}
+
+/// The packets of one turn, joined into one payload for each peer. Many small payloads would cost more to frame, queue
+/// and receive than to process.
+#[derive(Debug, Default)]
+pub(super) struct Outbound(Vec<(NodeId, Batch)>);
+
+#[derive(Debug, Default)]
+struct Batch {
+    payload: Vec<u8>,
+    packets: usize,
+}
+
+impl Outbound {
+    /// Adds a packet. Returns `false` if it was dropped because there is no link. `true` does not guarantee delivery.
+    pub(super) fn push<M: Serialize>(
+        &mut self,
+        peers: &Peers,
+        to: NodeId,
+        group: Option<GroupId>,
+        packet: &Packet<M>,
+    ) -> bool {
+        let size = packet.max_size();
+        let mut batch = match self.0.iter().position(|(peer, _)| *peer == to) {
+            Some(position) => self.0.swap_remove(position).1,
+            None if peers.is_linked(to) => Batch::default(),
+            // The transport counts the failure.
+            None => return peers.send(to, packet.encode_for(group)),
+        };
+        if batch.packets == BATCH_PACKETS || batch.packets > 0 && batch.payload.len() + size > BATCH_BYTES {
+            peers.send(to, std::mem::take(&mut batch).payload.into());
+        }
+        batch.payload.reserve(size);
+        self.0.push((to, Batch { payload: packet.append_to(batch.payload, group), packets: batch.packets + 1 }));
+        true
+    }
+
+    pub(super) fn flush(&mut self, peers: &Peers) {
+        self.0.drain(..).for_each(|(to, batch)| _ = peers.send(to, batch.payload.into()));
+    }
+}
+
+impl<P: NativeProtocol> Replica<P> {
+    pub(super) fn on_packet(
+        &mut self,
+        from: NodeId,
+        packet: Packet<P::Message>,
+        pressure: &DiskPressure,
+        outbound: &mut Outbound,
+    ) {
+        match packet {
+            Packet::Forward { proposal, adds_data } => {
+                self.on_forwarded(from, (proposal, adds_data), pressure, outbound)
+            }
+            Packet::Response { client, number, outcome, term } => {
+                self.on_leader_response((client, number), Some((outcome, term)));
+            }
+            Packet::DiskFull { client, number } => self.on_leader_response((client, number), None),
+            _ if self.is_draining() || self.is_stalled() => {}
+            Packet::TakeOver => self.on_take_over(from),
+            Packet::Message(sequence, message) => {
+                let hint = P::progress_hint(&message);
+                self.executor.on_message(from, RecordId { origin: from, sequence }, message);
+                hint.and_then(|hint| self.work.tracker.on_hint(from, hint, &self.executor))
+                    .inspect(|loss| loss.log(self.group.map(|group| group.0)));
+            }
+            Packet::Progress(report) => self.on_report(from, report),
+            Packet::Replica(notice) => self.on_notice(from, notice),
+            Packet::Requests(_) if self.is_non_voter(from) => {}
+            Packet::Requests(bundle) => {
+                self.work.watchdog.on_request(self.clock.now().mono);
+                self.executor.on_bundle(from, bundle);
+            }
+            Packet::Fetch(offset) => self.send_chunk(from, offset),
+            // Only a node under repair receives chunks, and `Replicas` handles the packets that concern the whole node.
+            Packet::Part { .. } | Packet::DiskSpace(_) | Packet::Extension(_) => {}
+        }
+    }
+
+    /// Sends outgoing messages directly if possible, otherwise through the relay. The protocols retransmit lost ones.
+    pub(super) fn send_messages(&mut self, outbound: &mut Outbound) {
+        let mut messages = std::mem::take(&mut self.executor.outbox().messages);
+        for outgoing in messages.drain(..) {
+            let id = outgoing.id;
+            let sent = match (&self.peers, outgoing) {
+                (Some(peers), Outgoing { to, message, .. }) if self.group.is_some() => {
+                    outbound.push(peers, to, self.group, &Packet::Message(id.sequence, message))
+                }
+                (Some(peers), Outgoing { to, message, .. }) => {
+                    peers.send(to, Packet::Message(id.sequence, message).encode())
+                }
+                (None, outgoing) => self.send_by_relay(outgoing),
+            };
+            if !sent {
+                self.monitor.counters.messages_lost += 1;
+                self.executor.on_undelivered(id, DropReason::ReceiverDown);
+            }
+        }
+        self.executor.outbox().messages = messages;
+    }
+
+    pub(super) fn send_to_voters(&self, bundle: &Arc<Bundle>) {
+        let Some(peers) = &self.peers else { return };
+        let packet = Packet::<()>::Requests(Arc::clone(bundle)).encode();
+        for voter in self.members().voters.iter().filter(|voter| **voter != self.node) {
+            peers.send(*voter, packet.clone());
+        }
+    }
+
+    /// Sends a chunk of the disk image. Only Raft repairs logs this way, as it can trust its peers. The image is
+    /// encoded on another thread, because blocking the loop that long could trigger an election.
+    fn send_chunk(&mut self, to: NodeId, offset: u64) {
+        let (Some(peers), None, group) = (self.peers.clone(), &self.signer, self.group) else { return };
+        let (made, encoded) = self.work.image.get_or_insert_with(|| (self.clock.now().mono, Arc::default())).clone();
+        let image = encoded.get().is_none().then(|| self.executor.image());
+        tokio::task::spawn_blocking(move || {
+            let encode = || image.and_then(|image| postcard::to_allocvec(&image).ok()).unwrap_or_default().into();
+            let image = encoded.get_or_init(encode);
+            let start = usize::try_from(offset).map_or(image.len(), |offset| offset.min(image.len()));
+            let data = image.slice(start..image.len().min(start + CHUNK_BYTES));
+            peers.send(to, Packet::<()>::Part { made, offset, total: image.len() as u64, data }.encode_for(group));
+        });
+    }
+}

@@ -1,0 +1,125 @@
+//! The node's side of the relay connection.
+//!
+//! The relay receives the node's records for the web app. For a node without direct peer connections, it also carries
+//! messages and client requests. If records are lost, the node reports the gap and sends its full state.
+
+use quorumscope_core::executor::Outgoing;
+use quorumscope_core::record::{Body, DropReason};
+use quorumscope_core::wire::{ClientResponse, Envelope, Frame, Records, decode_message, encode_message};
+
+use super::replica::Replica;
+use crate::net::link::LinkEvent;
+use crate::runtime::protocols::NativeProtocol;
+
+/// Maximum number of frames buffered while paused. Models the socket buffers of a paused process.
+const MAX_STALLED: usize = 1_024;
+
+impl<P: NativeProtocol> Replica<P> {
+    pub(super) fn on_link(&mut self, event: LinkEvent) {
+        let Some(relay) = &mut self.relay else { return };
+        match event {
+            // A node with direct connections starts recording only once it knows the relay's epoch.
+            LinkEvent::Up if self.peers.is_some() => {}
+            LinkEvent::Frame(Frame::Cluster(cluster)) if self.peers.is_some() => {
+                (relay.up, relay.lost) = (true, false);
+                self.executor.recorder().records.clear();
+                // The replica's clock must change too: `sync_clock` copies it to the executor in every turn.
+                self.clock.set_epoch(cluster.epoch_unix_us);
+                self.executor.set_clock(self.clock);
+                self.executor.set_recording(true);
+                self.executor.record_state(true, false);
+            }
+            LinkEvent::Up => {
+                relay.up = true;
+                self.executor.set_recording(true);
+                if std::mem::take(&mut relay.lost) {
+                    self.executor.record_state(true, self.work.paused);
+                }
+            }
+            LinkEvent::Down => relay.on_down(),
+            LinkEvent::Frame(Frame::Resync { round }) => {
+                self.publish();
+                self.executor.record_state(false, self.work.paused);
+                let (at, records) =
+                    (self.executor.global_time(), std::mem::take(&mut self.executor.recorder().records));
+                self.push(&Frame::Records(Records { round: Some(round), at, records }));
+            }
+            // A node with direct connections ignores messages and requests from the relay.
+            LinkEvent::Frame(_) if self.peers.is_some() => {}
+            LinkEvent::Frame(frame) if self.work.paused => {
+                self.work.stalled.push_back(frame);
+                if self.work.stalled.len() > MAX_STALLED
+                    && let Some(Frame::Peer(lost)) = self.work.stalled.pop_front()
+                {
+                    self.executor.on_undelivered(lost.id, DropReason::ReceiverDown);
+                }
+            }
+            LinkEvent::Frame(frame) => self.on_frame(frame),
+        }
+    }
+
+    pub(super) fn set_paused(&mut self, paused: bool) {
+        if std::mem::replace(&mut self.work.paused, paused) != paused {
+            self.executor.record(if paused { Body::Paused } else { Body::Resumed });
+        }
+        while !paused && let Some(frame) = self.work.stalled.pop_front() {
+            self.on_frame(frame);
+        }
+    }
+
+    fn on_frame(&mut self, frame: Frame) {
+        match frame {
+            _ if self.executor.fatal_error().is_some() => {}
+            Frame::Peer(envelope) => match decode_message(&envelope.message).ok().and_then(P::unwrap_message) {
+                Some(message) => self.executor.on_message(envelope.from, envelope.id, message),
+                // The sender runs another version or protocol. Treat the message as lost.
+                None => self.executor.on_undelivered(envelope.id, DropReason::Loss),
+            },
+            Frame::Request(request) => self.executor.on_request(request.id, request.proposal),
+            Frame::Read(question) => self.executor.on_client_read(question.id, question.request),
+            Frame::Returned { message, reason } => self.executor.on_undelivered(message, reason),
+            Frame::Hello(_)
+            | Frame::Welcome(_)
+            | Frame::Cluster(_)
+            | Frame::Answer(_)
+            | Frame::Records(_)
+            | Frame::Resync { .. }
+            | Frame::Command { .. }
+            | Frame::Done { .. }
+            | Frame::Links { .. }
+            | Frame::Joined(_)
+            | Frame::Left(_)
+            | Frame::Problem(_) => {}
+        }
+    }
+
+    pub(super) fn send_by_relay(&mut self, Outgoing { to, id, cause, message }: Outgoing<P::Message>) -> bool {
+        let message = encode_message(&message.into());
+        self.push(&Frame::Peer(Envelope { from: self.node, to, id, cause: Some(cause), message }))
+    }
+
+    pub(super) fn respond_by_relay(&mut self, response: ClientResponse) {
+        let id = response.id;
+        self.executor.on_response_sent(id);
+        self.publish();
+        if !self.push(&Frame::Answer(response)) {
+            self.executor.on_undelivered(id, DropReason::ReceiverDown);
+        }
+    }
+
+    /// Publishes pending records. If too many accumulate while disconnected, recording stops until the node reconnects.
+    pub(super) fn publish(&mut self) {
+        let Some(relay) = &mut self.relay else { return };
+        if let Some(tabs) = &mut self.tabs {
+            tabs.filter(&mut self.executor.recorder().records);
+        }
+        let at = self.executor.global_time();
+        if !relay.publish(&mut self.executor.recorder().records, at) {
+            self.executor.set_recording(false);
+        }
+    }
+
+    fn push(&mut self, frame: &Frame) -> bool {
+        self.relay.as_mut().is_some_and(|relay| relay.send(frame))
+    }
+}

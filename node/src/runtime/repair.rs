@@ -1,0 +1,111 @@
+//! Repairs a Raft node's corrupt store from a peer's disk image.
+//!
+//! The node neither votes nor acknowledges entries during the repair. The store decides whether an image is safe to
+//! install.
+
+use std::time::Duration;
+
+use quorumscope_core::entry::EntryKind;
+use quorumscope_core::membership::Membership;
+use quorumscope_core::protocols::raft;
+use quorumscope_core::storage::DiskImage;
+use quorumscope_core::types::{Incarnation, NodeId};
+
+use crate::net::peers::{Inbox, Peers};
+use crate::runtime::packet::{Packet, take_packet};
+use crate::runtime::{GroupId, NodeError};
+use crate::setup::config::NodeConfig;
+use crate::storage::disk::Damage;
+use crate::storage::store::StoreError;
+
+/// Initial and maximum delay between rounds of requests to all peers. The delay doubles each round, because producing
+/// an image is expensive for a peer.
+const BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(30));
+
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Where a repair comes from.
+#[derive(Default)]
+pub(super) struct Source {
+    /// `None` on a node with one group.
+    pub(super) group: Option<GroupId>,
+    /// The peers that may supply an image. `None` trusts all of them.
+    pub(super) trusted: Option<Vec<NodeId>>,
+}
+
+/// Requests images from peers until `install` accepts one.
+pub(super) async fn from_peer(
+    config: &NodeConfig,
+    damage: &Damage,
+    Source { group, trusted }: Source,
+    install: impl Fn(DiskImage<raft::HardState>) -> Result<(), StoreError>,
+) -> Result<(), NodeError> {
+    if config.cluster.members.len() == 1 {
+        return Err(StoreError::Unusable(format!("{}, and the node has no peer", damage.detail)).into());
+    }
+    let otherwise = crate::setup::advice::remedy(&config.cluster, config.node.id);
+    tracing::error!(damage = damage.detail, otherwise, "the store is damaged; waiting for a peer that can repair it");
+    let (peers, mut packets) = Peers::start(config, Incarnation(0)).await?;
+    let mut pause = BACKOFF.0;
+    loop {
+        tokio::time::sleep(pause).await;
+        pause = BACKOFF.1.min(2 * pause);
+        let connected = peers.list().into_iter().filter(|peer| peer.connected).map(|peer| peer.node);
+        for peer in connected.filter(|peer| trusted.as_ref().is_none_or(|trusted| trusted.contains(peer))) {
+            let Some(image) = fetch(&peers, &mut packets, peer, group).await else { continue };
+            match install(image) {
+                Ok(()) => {
+                    tracing::warn!(%peer, "repaired the store");
+                    drop(peers);
+                    // Wait for the peer connections to close and release the listen address.
+                    while packets.recv().await.is_some() {}
+                    return Ok(());
+                }
+                Err(rejected @ StoreError::RepairRejected(_)) => tracing::warn!(%peer, "{rejected}"),
+                Err(error) => return Err(error.into()),
+            }
+        }
+    }
+}
+
+async fn fetch(
+    peers: &Peers,
+    packets: &mut Inbox,
+    peer: NodeId,
+    group: Option<GroupId>,
+) -> Option<DiskImage<raft::HardState>> {
+    let (mut image, mut first) = (Vec::new(), None);
+    loop {
+        let wanted = image.len() as u64;
+        peers.send(peer, Packet::<raft::Message>::Fetch(wanted).encode_for(group));
+        let part = async {
+            loop {
+                let (from, packet) = packets.recv().await?;
+                // A chunk is always alone in its payload.
+                if let Some((id, Packet::<raft::Message>::Part { made, offset, total, data })) =
+                    take_packet(&mut &*packet, group.is_some())
+                    && (from, id, offset) == (peer, group.unwrap_or(GroupId::FIRST), wanted)
+                {
+                    return Some((made, total, data));
+                }
+            }
+        };
+        let (made, total, data) = tokio::time::timeout(CHUNK_TIMEOUT, part).await.ok()??;
+        if *first.get_or_insert(made) != made || data.is_empty() {
+            return None;
+        }
+        image.extend_from_slice(&data);
+        if image.len() as u64 >= total {
+            return postcard::from_bytes(&image).ok();
+        }
+    }
+}
+
+/// The latest membership in a store, whether or not it is committed.
+#[must_use]
+pub fn last_members(image: &DiskImage<raft::HardState>) -> Option<Membership> {
+    let changes = image.log.iter().filter(|entry| entry.kind == EntryKind::Configuration);
+    let logged = changes.rev().find_map(|entry| Membership::decode(&entry.payload));
+    let earlier = || image.snapshot.as_ref().map(|snapshot| &snapshot.meta.membership).or(image.initial_members());
+    logged.or_else(|| earlier().cloned())
+}

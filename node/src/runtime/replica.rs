@@ -1,0 +1,409 @@
+//! The driver of one replica: its executor, its store and its clients.
+//!
+//! `requests` handles local clients, `forward` the clients of other nodes, `packet` direct peer connections, `relay`
+//! the relay, and `tabs` browser tabs.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorumscope_core::crypto::Signer;
+use quorumscope_core::executor::RecordingExecutor;
+use quorumscope_core::protocol::OperatorResponse;
+use quorumscope_core::protocols::raft;
+use quorumscope_core::record::{Body, Role};
+use quorumscope_core::snapshot::TakenSnapshot;
+use quorumscope_core::storage::DiskImage;
+use quorumscope_core::types::{LogIndex, MonoTime, NodeId, WriteId};
+use quorumscope_core::wire::Frame;
+use tokio::sync::{Notify, mpsc, watch};
+use tokio::time::Instant;
+
+use super::byzantine::ByzantineState;
+use super::checkpoints::CheckpointState;
+use super::disk_pressure::RECLAIM_INTERVAL;
+use super::gateway::Gateway;
+use super::monitor::Monitor;
+use super::packet::Outbound;
+use super::progress::Probe;
+use super::propose::ProposeError;
+use super::protocols::NativeProtocol;
+use super::reclaim::ReclaimState;
+use super::reports::ProgressReports;
+use super::shared_log::SharedWriter;
+use super::signatures::Keys;
+use super::tabs::TabRoom;
+use super::tracker::ProgressTracker;
+use super::watchdog::Watchdog;
+use super::{Event, GroupId, Machine, NodeSettings, Options, StartError, StateCopy};
+use crate::net::link::RelayLink;
+use crate::net::peers::Peers;
+use crate::os::clock::Clock;
+use crate::storage::disk::Disk;
+use crate::storage::router::Lane;
+use crate::storage::store::{Store, StoreError};
+use crate::storage::writer::{WriteProgress, Writer, make_snapshot};
+
+/// The result of building a snapshot, with the time it was requested. `Ok(None)` means not enough disk space.
+type SnapshotResult = Result<Option<(MonoTime, TakenSnapshot)>, String>;
+
+/// The settings of one replica. `C` is the protocol's configuration.
+pub(super) struct ReplicaSettings<C> {
+    pub(super) node: NodeSettings<C>,
+    /// `None` on a node with one group.
+    pub(super) group: Option<GroupId>,
+    /// The initial voters according to the settings.
+    pub(super) voters: Vec<NodeId>,
+    /// The maximum election timeout.
+    pub(super) election_timeout: Duration,
+    /// The log size in bytes above which the replica requests a snapshot.
+    pub(super) log_limit: Option<u64>,
+    /// Only set for Byzantine protocols.
+    pub(super) byzantine: Option<(ByzantineState, Keys)>,
+}
+
+impl ReplicaSettings<raft::Config> {
+    pub(super) fn raft(node: NodeSettings, group: Option<GroupId>) -> Self {
+        let election_timeout = Duration::from_micros(node.config.election_timeout.1.0);
+        Self { voters: node.config.voters.clone(), node, group, election_timeout, log_limit: None, byzantine: None }
+    }
+}
+
+/// This node's replica of one consensus group.
+pub struct Replica<P: NativeProtocol> {
+    pub(super) node: NodeId,
+    /// `None` on a node with one group.
+    pub(super) group: Option<GroupId>,
+    pub(super) clock: Clock,
+    pub(super) executor: RecordingExecutor<P, Clock, Machine>,
+    pub(super) gateway: Gateway,
+    pub(super) monitor: Monitor,
+    /// Whether the replica has had input since its outputs were last handled. Idle replicas skip most of a turn.
+    pub(super) has_input: bool,
+    /// Whether the replica forwards commands to the leader, and accepts forwarded commands.
+    pub(super) forwards: bool,
+    /// The cluster ID and the key that signs client requests. Only set for Byzantine protocols.
+    pub(super) signer: Option<(u64, Arc<dyn Signer>)>,
+    pub(super) byzantine: Option<ByzantineState>,
+    pub(super) relay: Option<RelayLink>,
+    pub(super) peers: Option<Peers>,
+    pub(super) tabs: Option<Box<dyn TabRoom>>,
+    pub(super) writer: Writer<P::Hard>,
+    pub(super) written: watch::Receiver<WriteProgress>,
+    /// The writes in flight to the store and to the shared log.
+    pub(super) lane: Lane,
+    pub(super) disk: Disk,
+    pub(super) applied: watch::Sender<LogIndex>,
+    /// The maximum election timeout.
+    pub(super) election_timeout: Duration,
+    pub(super) log_limit: Option<u64>,
+    pub(super) work: ReplicaState,
+    /// Bounded in practice, because a protocol requests one snapshot at a time.
+    snapshots: (mpsc::UnboundedSender<SnapshotResult>, mpsc::UnboundedReceiver<SnapshotResult>),
+    /// Wakes the event loop.
+    pub(super) wakeup: Arc<Notify>,
+}
+
+/// A replica's work in progress.
+#[derive(Debug, Default)]
+pub(super) struct ReplicaState {
+    pub(super) paused: bool,
+    /// Frames received from the relay while paused.
+    pub(super) stalled: VecDeque<Frame>,
+    /// Set during shutdown: the deadline for transferring leadership.
+    pub(super) stop_deadline: Option<Instant>,
+    /// The error that made the store stop accepting writes.
+    pub(super) failed: Option<StoreError>,
+    /// Cloned by the running backup task, so the reference count shows whether one is in progress.
+    pub(super) backup: Arc<()>,
+    /// This node's encoded disk image, cached while a peer with a corrupt log fetches it.
+    pub(super) image: Option<(MonoTime, Arc<OnceLock<Bytes>>)>,
+    /// Whether a background thread is building a snapshot.
+    pub(super) snapshotting: bool,
+    pub(super) checkpoints: CheckpointState,
+    pub(super) tracker: ProgressTracker,
+    pub(super) reports: ProgressReports,
+    pub(super) watchdog: Watchdog,
+    pub(super) probe: Probe,
+    pub(super) reclaim: ReclaimState,
+    /// The last durable write to the replica's own store, and the last that the executor knows to be durable.
+    durable: (Option<WriteId>, Option<WriteId>),
+}
+
+impl<P: NativeProtocol> Replica<P> {
+    /// Starts a replica from `image`, the result of opening `store`.
+    pub(super) fn start(
+        settings: ReplicaSettings<P::Config>,
+        (store, image): (impl Store<P::Hard>, &DiskImage<P::Hard>),
+        Options { machine, mut hooks, forwards, tracing, tabs }: Options,
+        peers: Option<Peers>,
+        wakeup: Arc<Notify>,
+    ) -> Result<Self, StartError> {
+        let ReplicaSettings { node, group, voters, election_timeout, log_limit, byzantine } = settings;
+        let NodeSettings { node, cluster, config, relay, seed, clock } = node;
+        image.belongs_to(cluster, node).map_err(StoreError::from)?;
+        let (byzantine, keys) = byzantine.unzip();
+        let (signer, verifier) = keys.map(|keys| ((cluster, keys.own), keys.members as _)).unzip();
+        let is_recording = relay.is_some() && peers.is_none();
+        let mut executor =
+            RecordingExecutor::start(&config, node, (image, machine), seed, clock, verifier, is_recording);
+        if let Some(reason) = voters_mismatch(image, &voters) {
+            tracing::warn!("{reason}");
+            hooks.on_settings_differ(&reason);
+            executor.record(Body::ConditionChanged { text: reason });
+        }
+        let disk = store.disk();
+        executor.configure(|protocol: &mut P| protocol.spool_to(Arc::new(disk.clone())));
+        let (writer, written) =
+            Writer::start(store, Arc::clone(&wakeup)).map_err(|error| StartError::Thread(error.kind()))?;
+        let reports = ProgressReports::new(image.incarnation, image.last_index());
+        Ok(Self {
+            node,
+            group,
+            clock,
+            gateway: Gateway::new(node, seed, forwards),
+            monitor: Monitor::new(hooks, clock, tracing, seed, group),
+            applied: watch::Sender::new(LogIndex::ZERO),
+            executor,
+            has_input: true,
+            forwards: forwards && signer.is_none(),
+            signer,
+            byzantine,
+            relay: relay.map(|address| RelayLink::spawn(address, seed)),
+            peers,
+            tabs,
+            writer,
+            written,
+            lane: Lane::default(),
+            disk,
+            election_timeout,
+            log_limit,
+            work: ReplicaState { reports, ..ReplicaState::default() },
+            snapshots: mpsc::unbounded_channel(),
+            wakeup,
+        })
+    }
+
+    /// The group's ID.
+    #[must_use]
+    pub fn id(&self) -> GroupId {
+        self.group.unwrap_or(GroupId::FIRST)
+    }
+
+    /// The replica's protocol state: role, leader, term and log.
+    #[must_use]
+    pub fn protocol(&self) -> &P {
+        self.executor.protocol()
+    }
+
+    /// The replica's state machine, if it has type `M`.
+    #[must_use]
+    pub fn machine<M: 'static>(&self) -> Option<&M> {
+        self.executor.machine().get()
+    }
+
+    /// The index of the last applied entry.
+    #[must_use]
+    pub fn applied(&self) -> LogIndex {
+        self.executor.applied()
+    }
+
+    /// The replica's disk, for statistics and fault injection.
+    #[must_use]
+    pub fn disk(&self) -> &Disk {
+        &self.disk
+    }
+
+    /// Captures the applied state. Returns `None` before the first entry and while a snapshot is being installed.
+    #[must_use]
+    pub fn copy(&self) -> Option<StateCopy> {
+        let meta = self.executor.applied_meta()?;
+        Some(StateCopy { meta, state: self.executor.freeze(), blank: self.executor.machine().blank() })
+    }
+
+    pub(super) fn is_leader(&self) -> bool {
+        self.monitor.status.role == Role::Leader
+    }
+
+    pub(super) fn is_watched(&self) -> bool {
+        self.relay.is_some() || self.tabs.is_some()
+    }
+
+    pub(super) fn halt(&mut self, fact: &str) {
+        self.has_input = true;
+        self.executor.halt(fact);
+    }
+
+    /// Why the replica has stopped, if it has.
+    pub(super) fn fatal_reason(&self) -> Option<String> {
+        let fact = self.executor.fatal_error()?;
+        Some(self.group.map_or_else(|| fact.into(), |group| format!("group {}: {fact}", group.0)))
+    }
+
+    /// The error returned to clients after a fatal error.
+    pub(super) fn fatal_error(&self) -> ProposeError {
+        self.work.failed.clone().map_or(ProposeError::Stopped, ProposeError::Storage)
+    }
+
+    /// Whether a requested shutdown can complete: the replica is paused or has failed, or it is leaving and its writes
+    /// are finished or blocked by a full disk.
+    pub(super) fn may_stop(&self) -> bool {
+        let is_stuck = self.work.paused || self.executor.fatal_error().is_some();
+        self.work.stop_deadline.is_some() && is_stuck
+            || self.is_draining() && (self.writer.is_idle() || self.disk.is_stalled())
+    }
+
+    /// Whether shutdown is only waiting for the disk. The replica then accepts no new work, or a busy node would never
+    /// stop.
+    pub(super) fn is_draining(&self) -> bool {
+        self.work.stop_deadline.is_some_and(|until| !self.is_leader() || Instant::now() >= until)
+    }
+
+    /// Begins shutdown. A leader first transfers leadership if it has a successor.
+    pub(super) fn begin_shutdown(&mut self) {
+        let successor = self.executor.successor().filter(|_| !self.work.paused);
+        let waits = successor.and_then(|successor| self.transfer_leadership(successor)).is_some();
+        self.work.stop_deadline = Some(Instant::now() + if waits { self.election_timeout } else { Duration::ZERO });
+        self.has_input = true;
+    }
+
+    pub(super) fn transfer_leadership(&mut self, to: NodeId) -> Option<OperatorResponse> {
+        if self.executor.status().role == Role::Leader {
+            tracing::info!(peer = %to, group = self.group.map(|group| group.0), "hands over");
+        }
+        self.executor.on_transfer_request(to)
+    }
+
+    /// Handles finished writes, a finished snapshot and the protocol's timer. `shared` is the shared log's progress.
+    pub(super) fn poll(&mut self, now: MonoTime, shared: Option<&WriteProgress>) {
+        if self.executor.fatal_error().is_some() {
+            return;
+        }
+        self.poll_writes(shared);
+        if self.work.snapshotting
+            && let Ok(made) = self.snapshots.1.try_recv()
+        {
+            self.has_input = true;
+            self.on_snapshot_built(made);
+        }
+        if P::IS_BYZANTINE {
+            self.poll_checkpoints(now);
+        }
+        if self.executor.next_wake().is_some_and(|deadline| deadline <= now) {
+            self.has_input = true;
+            self.executor.on_wake();
+        }
+    }
+
+    fn poll_writes(&mut self, shared: Option<&WriteProgress>) {
+        let (changed, mut failed) = (self.written.has_changed(), shared.and_then(|shared| shared.failed.clone()));
+        if !matches!(changed, Ok(false)) {
+            let own = self.written.borrow_and_update().clone();
+            (self.work.durable.0, failed) = (own.through, own.failed.or(failed));
+        }
+        let through = self.lane.on_written(self.work.durable.0, shared.and_then(|shared| shared.through));
+        if let Some(write_id) = through.filter(|_| through > self.work.durable.1) {
+            (self.work.durable.1, self.has_input) = (through, true);
+            self.writer.on_written(write_id);
+            self.executor.on_written(write_id);
+        }
+        if let Some(error) = failed {
+            self.halt(&format!("the store failed: {error}"));
+            self.work.failed = Some(error);
+        } else if changed.is_err() {
+            self.halt("the writer thread is running");
+        }
+    }
+
+    fn on_snapshot_built(&mut self, made: SnapshotResult) {
+        self.work.snapshotting = false;
+        self.work.reclaim.next = self.clock.now().mono + RECLAIM_INTERVAL;
+        match made {
+            Ok(None) => {
+                let state = self.executor.freeze();
+                self.executor.outbox().snapshots.push(state);
+            }
+            Ok(Some((since, made))) => {
+                self.monitor.on_snapshot(true, (since, self.clock.now().mono), made.index, made.data.len() as u64);
+                self.executor.on_snapshot_made(made);
+            }
+            Err(fact) => self.halt(&fact),
+        }
+    }
+
+    /// Starts the executor's writes. With a shared log, this must run in every turn, even for an idle replica.
+    pub(super) fn start_writes(&mut self, now: MonoTime, shared: Option<&mut SharedWriter>) {
+        let writes = &mut self.executor.outbox().writes;
+        self.writer.track(now, writes);
+        if let Some((shared, writes)) = shared.zip(P::raft_writes(writes)) {
+            *writes = shared.route(&mut self.lane, writes, &self.disk);
+        }
+        if let Err(fact) = self.writer.queue(writes) {
+            self.halt(fact);
+        }
+    }
+
+    /// Executes the rest of the executor's output. Records are published before messages are sent, so that a receive is
+    /// never recorded before its send.
+    pub(super) fn handle_outputs(&mut self, now: MonoTime, outbound: &mut Outbound, events: &mut Vec<Event>) {
+        self.start_snapshots(now);
+        if P::IS_BYZANTINE {
+            self.start_checkpoints(now);
+        }
+        self.publish();
+        self.send_to_tabs(now);
+        self.send_messages(outbound);
+        self.sign_for_peers();
+        let leader = self.monitor.status.leader;
+        self.monitor.observe(now, self.executor.status_summary());
+        self.work.tracker.on_turn(&self.executor);
+        self.deliver_responses(now, outbound, events);
+        self.publish();
+        self.report_progress(events);
+        if self.forwards && leader != self.monitor.status.leader {
+            self.gateway.on_leader_change(now, self.monitor.status.leader);
+        }
+        self.has_input |= self.keep_filling() || self.gateway.has_unsubmitted() && !self.work.paused;
+    }
+
+    fn start_snapshots(&mut self, now: MonoTime) {
+        for state in std::mem::take(&mut self.executor.outbox().snapshots) {
+            self.work.snapshotting = true;
+            let (made, wakeup, disk) = (self.snapshots.0.clone(), Arc::clone(&self.wakeup), self.disk.clone());
+            let blank = self.executor.machine().blank();
+            tokio::task::spawn_blocking(move || {
+                let taken = make_snapshot(state, blank, &disk);
+                // The node may have stopped by now.
+                drop(made.send(taken.map(|taken| taken.map(|taken| (now, taken)))));
+                wakeup.notify_one();
+            });
+        }
+    }
+
+    fn report_progress(&mut self, events: &mut Vec<Event>) {
+        if let (Some(time), Some(snapshot)) = (self.executor.recorder().restoring.take(), self.executor.snapshot()) {
+            self.monitor.on_snapshot(false, time, snapshot.meta.index, snapshot.data.len() as u64);
+        }
+        let applied = self.executor.applied();
+        if self.applied.send_if_modified(|known| std::mem::replace(known, applied) != applied) {
+            events.extend(self.group.map(Event::Applied));
+        }
+        if self.executor.fatal_error().is_some() {
+            let reason = self.fatal_error();
+            self.gateway.fail_pending(&reason);
+        }
+    }
+}
+
+/// Returns a warning if the configured voters differ from those that the store was formatted with.
+fn voters_mismatch<H>(image: &DiskImage<H>, named: &[NodeId]) -> Option<String> {
+    let first = image.initial_members().filter(|first| first.voters != named)?;
+    let list = |nodes: &[NodeId]| nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
+    Some(format!(
+        "the settings list the voters {}, but the store was created with {}: using the stored voters; to change the \
+         membership, send a request to the leader",
+        list(named),
+        list(&first.voters)
+    ))
+}

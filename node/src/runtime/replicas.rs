@@ -1,0 +1,296 @@
+//! The replicas of one node, and what they share: the clock, the peer transport, disk space and the shared log.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorumscope_core::executor::LogApplier as _;
+use quorumscope_core::storage::DiskImage;
+use quorumscope_core::types::{MonoTime, NodeId, TimeDelta};
+use tokio::sync::{Notify, mpsc, watch};
+
+use super::disk_pressure::DiskPressure;
+use super::event_loop::{Event, EventLoop, Extension, LoopRequest, RunningNode};
+use super::handle::{Control, Handle};
+use super::packet::{BATCH_PACKETS, Outbound, Packet, take_packet};
+use super::protocols::NativeProtocol;
+use super::replica::{Replica, ReplicaSettings};
+use super::shared_log::SharedWriter;
+use super::{GroupId, Options, StartError};
+use crate::net::link::LinkEvent;
+use crate::net::peers::{Inbox, Peers};
+use crate::os::clock::Clock;
+use crate::storage::store::Store;
+
+/// Capacity of the event loop's request queue. Callers wait while it is full.
+const REQUEST_QUEUE: usize = 4_096;
+
+/// Interval at which the loop checks the clock, the disk and pending requests. Polling is needed because the clock
+/// includes time spent suspended and a sleep does not.
+const SWEEP_INTERVAL: TimeDelta = TimeDelta::from_millis(100);
+
+/// All replicas of one node.
+pub struct Replicas<P: NativeProtocol> {
+    /// This node's ID.
+    pub node: NodeId,
+    /// The clock that all replicas follow.
+    pub clock: Clock,
+    pub(super) all: Vec<Replica<P>>,
+    /// `None` if the relay carries the node's messages.
+    pub(super) peers: Option<Peers>,
+    /// Only set on a node with several groups.
+    pub(super) shared_log: Option<SharedWriter>,
+    pub(super) pressure: DiskPressure,
+    pub(super) outbound: Outbound,
+    /// The nodes that may send packets to the replicas. `None` admits all peers.
+    pub(super) admitted: Option<Vec<NodeId>>,
+    /// The events for the extension.
+    pub(super) events: Vec<Event>,
+    /// Signals a finished write or snapshot.
+    pub(super) work: Arc<Notify>,
+    /// The reason for the node's first fatal error.
+    pub(super) fatal: watch::Sender<Option<String>>,
+    requests: mpsc::WeakSender<LoopRequest>,
+    /// The channels that `spawn` moves into the event loop.
+    inboxes: Option<(mpsc::Sender<LoopRequest>, mpsc::Receiver<LoopRequest>, Option<Inbox>)>,
+    next_sweep: MonoTime,
+    /// The disk format that the stores were last told to use.
+    format: u8,
+}
+
+impl<P: NativeProtocol> Replicas<P> {
+    pub(super) fn new(node: NodeId, clock: Clock, transport: Option<(Peers, Inbox)>) -> Self {
+        let ((peers, packets), (sender, receiver)) = (transport.unzip(), mpsc::channel(REQUEST_QUEUE));
+        Self {
+            node,
+            clock,
+            all: Vec::new(),
+            peers,
+            shared_log: None,
+            pressure: DiskPressure::new(node),
+            outbound: Outbound::default(),
+            admitted: None,
+            events: Vec::new(),
+            work: Arc::default(),
+            fatal: watch::Sender::new(None),
+            requests: sender.downgrade(),
+            inboxes: Some((sender, receiver, packets)),
+            next_sweep: MonoTime(0),
+            format: 0,
+        }
+    }
+
+    /// Starts a replica from an open store and its recovered image.
+    pub(super) fn add(
+        &mut self,
+        settings: ReplicaSettings<P::Config>,
+        store: (impl Store<P::Hard>, &DiskImage<P::Hard>),
+        options: Options,
+    ) -> Result<(), StartError> {
+        self.all.push(Replica::start(settings, store, options, self.peers.clone(), Arc::clone(&self.work))?);
+        Ok(())
+    }
+
+    /// Returns the handle of a group's replica.
+    #[must_use]
+    pub fn handle(&self, id: GroupId) -> Option<Handle> {
+        let position = self.position(id)?;
+        let (applied, fatal) = (self.all[position].applied.subscribe(), self.fatal.subscribe());
+        Some(Handle { requests: self.requests.upgrade()?, position, applied, fatal })
+    }
+
+    /// Starts the event loop.
+    pub(super) fn spawn(mut self, extension: Option<Box<dyn Extension<P>>>) -> RunningNode {
+        let first = self.all.first().map(Replica::id).and_then(|id| self.handle(id));
+        let (handle, (_, requests, packets)) =
+            first.zip(self.inboxes.take()).expect("a node has a replica and is spawned once");
+        let writers = self.all.iter().map(|replica| replica.written.clone());
+        let writers = writers.chain(self.shared_log.as_ref().map(SharedWriter::reports)).collect();
+        let task = tokio::spawn(EventLoop { replicas: self, extension }.run(requests, packets));
+        RunningNode { handle, task, writers }
+    }
+
+    /// Stops all replicas with a fatal error.
+    pub fn fail(&mut self, reason: &str) {
+        self.fatal.send_if_modified(|fatal| fatal.is_none() && fatal.replace(reason.into()).is_none());
+        self.all.iter_mut().for_each(|replica| replica.halt(reason));
+    }
+
+    pub(super) fn position(&self, id: GroupId) -> Option<usize> {
+        self.all.iter().position(|replica| replica.id() == id)
+    }
+
+    pub(super) fn has_groups(&self) -> bool {
+        self.shared_log.is_some()
+    }
+
+    pub(super) fn has_failed(&self) -> bool {
+        self.fatal.borrow().is_some()
+    }
+
+    pub(super) fn has_input(&self) -> bool {
+        !self.events.is_empty() || self.all.iter().any(|replica| replica.has_input)
+    }
+
+    /// Only a node with one group can be paused.
+    pub(super) fn is_paused(&self) -> bool {
+        self.all.first().is_some_and(|replica| replica.work.paused)
+    }
+
+    pub(super) fn may_stop(&self) -> bool {
+        self.all.iter().all(Replica::may_stop)
+    }
+
+    pub(super) fn next_deadline(&self) -> MonoTime {
+        self.all.iter().filter_map(|replica| replica.executor.next_wake()).fold(self.next_sweep, MonoTime::min)
+    }
+
+    /// The channels from the relay and from browser tabs. At most one replica has them.
+    pub(super) fn side_channels(&mut self) -> (Option<&mut mpsc::Receiver<LinkEvent>>, Option<&mut TabFrames>) {
+        let Some(Replica { relay, tabs, .. }) = self.all.iter_mut().find(|replica| replica.is_watched()) else {
+            return (None, None);
+        };
+        (relay.as_mut().map(|relay| &mut relay.socket.events), tabs.as_mut().map(|tabs| tabs.frames()))
+    }
+
+    /// Passes input to the replica that has the side channels.
+    pub(super) fn with_watched(&mut self, input: impl FnOnce(&mut Replica<P>)) {
+        if let Some(replica) = self.all.iter_mut().find(|replica| replica.is_watched()) {
+            replica.has_input = true;
+            input(replica);
+        }
+    }
+
+    pub(super) fn on_control(&mut self, position: usize, control: Control) {
+        if let Some(replica) = self.all.get_mut(position) {
+            replica.has_input = true;
+            replica.on_control(control, &self.pressure);
+        }
+    }
+
+    pub(super) fn begin_shutdown(&mut self) {
+        tracing::info!("stopping");
+        self.all.iter_mut().for_each(Replica::begin_shutdown);
+    }
+
+    /// Handles the packets in one payload from a peer, and returns their number.
+    pub(super) fn on_payload(
+        &mut self,
+        from: NodeId,
+        mut payload: &[u8],
+        extension: Option<&dyn Extension<P>>,
+    ) -> usize {
+        let is_admitted = self.admitted.as_ref().is_none_or(|nodes| nodes.contains(&from));
+        let mut packets = 0;
+        while !payload.is_empty() {
+            packets += 1;
+            let Some((id, packet)) = take_packet(&mut payload, self.has_groups()).filter(|_| packets <= BATCH_PACKETS)
+            else {
+                self.all.iter_mut().take(1).for_each(|first| first.monitor.counters.messages_lost += 1);
+                break;
+            };
+            match (packet, self.position(id).filter(|_| is_admitted)) {
+                (Packet::DiskSpace(has_space), _) => {
+                    self.pressure.on_notice(self.clock.now().mono, from, has_space, connected(self.peers.as_ref()));
+                }
+                (Packet::Extension(message), _) => self.events.push(Event::Message(from, message)),
+                (packet, Some(position)) => {
+                    let replica = &mut self.all[position];
+                    if let (Packet::Message(_, message), Some(extension)) = (&packet, extension)
+                        && !extension.admits(from, replica.executor.protocol(), message)
+                    {
+                        continue;
+                    }
+                    replica.has_input = true;
+                    replica.on_packet(from, packet, &self.pressure, &mut self.outbound);
+                }
+                (_, None) => {}
+            }
+        }
+        packets
+    }
+
+    /// Handles finished writes and snapshots, timers and periodic maintenance.
+    pub(super) fn poll(&mut self) {
+        let (now, shared) = (self.clock.now().mono, self.shared_log.as_mut().map(SharedWriter::begin_turn));
+        self.all.iter_mut().for_each(|replica| replica.poll(now, shared));
+        if now < self.next_sweep {
+            return;
+        }
+        let late = now - self.next_sweep;
+        if late > SWEEP_INTERVAL && self.next_sweep > MonoTime(0) && self.all.iter().any(Replica::is_leader) {
+            tracing::warn!(took = ?Duration::from_micros(late.0), "the leader stalled");
+        }
+        self.next_sweep = now + SWEEP_INTERVAL;
+        // The groups share a disk, so one notice covers all of them.
+        let has_space = self.all.iter().all(|replica| replica.disk.has_free_space());
+        let (peers, group) = (self.peers.as_ref(), self.has_groups().then_some(GroupId::FIRST));
+        for peer in self.pressure.poll(now, has_space, || connected(peers)) {
+            peers.map(|peers| peers.send(*peer, Packet::<P::Message>::DiskSpace(has_space).encode_for(group)));
+        }
+        self.all.iter_mut().for_each(|replica| replica.sweep(now, &self.pressure));
+    }
+
+    /// Submits the requests of this turn, starts the writes, and then sends messages and responses.
+    pub(super) fn handle_outputs(&mut self) {
+        self.sync_clock();
+        let now = self.clock.now().mono;
+        for replica in &mut self.all {
+            if replica.has_input {
+                replica.submit(now, &mut self.outbound);
+            }
+            replica.start_writes(now, self.shared_log.as_mut());
+        }
+        let needed = self.all.iter().filter_map(|replica| replica.lane.needs()).min();
+        if let Some(Err(fact)) = self.shared_log.as_mut().map(|log| log.end_turn(now, needed)) {
+            self.fail(fact);
+        }
+        for replica in &mut self.all {
+            if std::mem::take(&mut replica.has_input) {
+                replica.handle_outputs(now, &mut self.outbound, &mut self.events);
+            }
+        }
+        self.follow_format();
+        if !self.has_failed()
+            && let Some(reason) = self.all.iter().find_map(Replica::fatal_reason)
+        {
+            self.fail(&reason);
+        }
+    }
+
+    /// Sends the packets that this turn has batched.
+    pub(super) fn flush(&mut self) {
+        if let Some(peers) = &self.peers {
+            self.outbound.flush(peers);
+        }
+    }
+
+    /// Synchronizes log time with the admitted nodes, or else with the first group's voters. A node connected only to
+    /// the relay uses its own wall clock.
+    fn sync_clock(&mut self) {
+        let (Some(peers), Some(first)) = (&self.peers, self.all.first()) else { return };
+        let voters = self.admitted.as_deref().unwrap_or(first.executor.protocol().latest_voters());
+        let log_time = || self.all.iter().map(|replica| replica.executor.last_log_time()).max().unwrap_or_default();
+        peers.sync_clock(&mut self.clock, voters, log_time);
+        for replica in &mut self.all {
+            replica.clock.follow(self.clock.agreed());
+            replica.executor.set_clock(replica.clock);
+        }
+    }
+
+    /// Upgrades all stores once the first group has applied a format upgrade.
+    fn follow_format(&mut self) {
+        let format = self.all.first().map_or(0, |first| first.executor.machine().format());
+        if format > self.format {
+            self.format = format;
+            self.all.iter().for_each(|replica| replica.writer.set_format(format));
+        }
+    }
+}
+
+type TabFrames = mpsc::Receiver<Option<Bytes>>;
+
+/// Returns the currently connected peers.
+fn connected(peers: Option<&Peers>) -> Vec<NodeId> {
+    peers.into_iter().flat_map(Peers::list).filter(|peer| peer.connected).map(|peer| peer.node).collect()
+}

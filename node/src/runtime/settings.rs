@@ -1,0 +1,220 @@
+//! Derives the protocol and storage settings from a node's configuration.
+//!
+//! The core's defaults suit simulations. A server uses larger batches, chunks and logs.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorumscope_core::crypto::{Ed25519Signer, Identity as Signs};
+use quorumscope_core::membership::Membership;
+use quorumscope_core::protocols::raft::{self, AllOn, SnapshotConfig};
+use quorumscope_core::protocols::{hotstuff, hybrid, paxos, pbft};
+use quorumscope_core::replica::pool::Limits;
+use quorumscope_core::types::TimeDelta;
+use quorumscope_core::wire::{self, Hello};
+
+use super::NodeError;
+use crate::net::link::RelayAddress;
+use crate::runtime::requests::STATE_QUOTA_BYTES;
+use crate::runtime::signatures::{Keys, OwnKey};
+use crate::setup::config::{NodeConfig, ProtocolKind, Role};
+use crate::storage::disk::{DiskSettings, Identity};
+
+/// Default snapshot thresholds: log entries and log bytes. Either one triggers a snapshot.
+const SNAPSHOT_AFTER: (u64, u64) = (100_000, 64 << 20);
+
+/// Entries retained in the log before the snapshot index, regardless of size (at most 32 MiB). Followers can also catch
+/// up while the snapshot is being built.
+const RETAINED_ENTRIES: u32 = 64;
+
+const CHUNK_BYTES: u32 = 1 << 20;
+
+/// Chunks in flight to one peer. This carries 100 MB/s at a round-trip time of 80 ms, and fills a quarter of a link's
+/// send queue.
+const CHUNKS_IN_FLIGHT: u32 = 8;
+
+/// Fits the largest value that the API accepts, plus its key and session header.
+const MAX_ENTRY_BYTES: u32 = (1 << 20) + (16 << 10);
+
+/// Batches between checkpoints. Not configurable, because all replicas must use the same interval.
+const CHECKPOINT_INTERVAL: u32 = 128;
+
+/// A Byzantine replica stores a stable checkpoint once the log takes this many bytes and is as large as the state. This
+/// is about one interval of small batches, so a small state is stored at each checkpoint.
+const SNAPSHOT_LOG_BYTES: u32 = 512 << 10;
+
+/// Maximum number of requests per batch in a Byzantine protocol.
+const BATCH_REQUESTS: u32 = 1_024;
+
+/// The name of the relay's only room.
+pub const ROOM: &str = "main";
+
+fn time_delta(duration: Duration) -> TimeDelta {
+    TimeDelta(u64::try_from(duration.as_micros()).unwrap_or(u64::MAX))
+}
+
+fn bounded(number: u64) -> u32 {
+    u32::try_from(number).unwrap_or(u32::MAX)
+}
+
+/// The profile's Raft settings, with the timeouts overridden by the configuration.
+pub fn timed(config: &NodeConfig) -> raft::Config<AllOn> {
+    let mut raft = raft::Config::of(config.consensus.profile, config.cluster.with_role(Role::Voter), AllOn);
+    if let Some(shortest) = config.consensus.election_timeout.map(time_delta) {
+        raft.election_timeout = (shortest, TimeDelta(shortest.0.saturating_mul(2)));
+        raft.heartbeat = TimeDelta(shortest.0 / 3);
+    }
+    raft.heartbeat = config.consensus.heartbeat.map_or(raft.heartbeat, time_delta);
+    raft
+}
+
+pub fn max_election_timeout(config: &NodeConfig) -> Duration {
+    Duration::from_micros(timed(config).election_timeout.1.0)
+}
+
+/// The log size in bytes at which the event loop requests a snapshot. Only for Paxos, which counts only entries.
+pub fn log_limit(config: &NodeConfig) -> Option<u64> {
+    let bytes = snapshots(config).threshold_bytes.into();
+    (config.cluster.protocol == ProtocolKind::Paxos && bytes > 0).then_some(bytes)
+}
+
+fn snapshots(config: &NodeConfig) -> SnapshotConfig {
+    let threshold = bounded(config.consensus.snapshot_threshold.unwrap_or(SNAPSHOT_AFTER.0));
+    let bytes = config.consensus.snapshot_bytes.unwrap_or(SNAPSHOT_AFTER.1);
+    SnapshotConfig {
+        threshold,
+        threshold_bytes: bounded(bytes),
+        interval: TimeDelta(0),
+        retained_entries: RETAINED_ENTRIES.min(threshold / 4),
+        chunk_bytes: CHUNK_BYTES,
+        chunks_in_flight: CHUNKS_IN_FLIGHT,
+        // A snapshot may be one threshold old when its transfer starts. The second covers the time to restore it.
+        catch_up_bytes: bounded(bytes.max(SNAPSHOT_AFTER.1).saturating_mul(2)),
+        max_bytes: 2 * STATE_QUOTA_BYTES,
+    }
+}
+
+pub fn raft(config: &NodeConfig) -> Result<raft::Config<AllOn>, NodeError> {
+    let members = &config.cluster.members;
+    let zone = |name: &str| members.iter().position(|member| member.zone.as_deref() == Some(name));
+    let zones = members.iter().filter_map(|member| Some((member.id, bounded(zone(member.zone.as_deref()?)? as u64))));
+    let mut zones: Vec<_> = zones.collect();
+    zones.sort_unstable();
+    let raft = raft::Config {
+        snapshots: snapshots(config),
+        zones,
+        max_entries_per_append: 1_024,
+        max_entry_bytes: MAX_ENTRY_BYTES,
+        ..timed(config)
+    };
+    raft.validate().map_err(NodeError::input)?;
+    Ok(raft)
+}
+
+pub fn paxos(config: &NodeConfig) -> Result<paxos::Config<AllOn>, NodeError> {
+    let (raft::Config { voters, election_timeout, heartbeat, .. }, snapshots) = (timed(config), snapshots(config));
+    let settings = paxos::Settings {
+        election_timeout,
+        heartbeat,
+        window: 128,
+        max_queued: 4_096,
+        max_entry_bytes: MAX_ENTRY_BYTES,
+        snapshot_threshold: snapshots.threshold,
+        retained_entries: snapshots.retained_entries,
+        chunk_bytes: CHUNK_BYTES,
+        chunks_in_flight: snapshots.chunks_in_flight,
+        catch_up_bytes: snapshots.catch_up_bytes,
+        max_snapshot_bytes: snapshots.max_bytes,
+    };
+    settings.validate().map_err(NodeError::input)?;
+    Ok(paxos::Config { voters, settings, rules: AllOn })
+}
+
+fn keys(config: &NodeConfig) -> Result<(Arc<OwnKey>, Keys), NodeError> {
+    let members: Vec<_> = config.cluster.members.iter().map(|member| (member.id, member.key)).collect();
+    let keys = Keys::new(config.node.id, config.secret(), &members).map_err(NodeError::input)?;
+    Ok((Arc::new(OwnKey::new(config.cluster.id, Arc::clone(&keys.own))), keys))
+}
+
+fn limits() -> Limits {
+    Limits { request_bytes: MAX_ENTRY_BYTES, ..Limits::default() }
+}
+
+/// A replica suspects the primary once a request has waited 1.5 times the maximum election timeout.
+fn pbft_settings(config: &NodeConfig) -> pbft::Settings {
+    let raft::Config { voters, election_timeout: (_, longest), heartbeat, .. } = timed(config);
+    pbft::Settings {
+        max_batch_requests: BATCH_REQUESTS,
+        pipeline: 2,
+        checkpoint_interval: CHECKPOINT_INTERVAL,
+        window: 4 * CHECKPOINT_INTERVAL,
+        request_timeout: (TimeDelta(longest.0.saturating_mul(3) / 2), TimeDelta(longest.0.saturating_mul(32))),
+        retransmit: TimeDelta(heartbeat.0.saturating_mul(2)),
+        limits: limits(),
+        chunk_bytes: CHUNK_BYTES,
+        max_snapshot_bytes: 2 * STATE_QUOTA_BYTES,
+        snapshot_log_bytes: SNAPSHOT_LOG_BYTES,
+        ..pbft::Settings::new(config.cluster.id, voters)
+    }
+}
+
+pub fn pbft(config: &NodeConfig) -> Result<(pbft::Config<AllOn>, Keys), NodeError> {
+    let (own, keys) = keys(config)?;
+    Ok((pbft::Config::new(pbft_settings(config), AllOn, own).map_err(NodeError::input)?, keys))
+}
+
+pub fn hybrid(config: &NodeConfig) -> Result<(hybrid::Config<AllOn>, Keys), NodeError> {
+    let (own, keys) = keys(config)?;
+    let settings = hybrid::Settings { bft: pbft_settings(config), threat: Default::default() };
+    Ok((hybrid::Config::new(settings, AllOn, own).map_err(NodeError::input)?, keys))
+}
+
+pub fn hotstuff(config: &NodeConfig) -> Result<(hotstuff::Config<AllOn>, Keys), NodeError> {
+    let (own, keys) = keys(config)?;
+    let raft::Config { voters, election_timeout: (shortest, longest), .. } = timed(config);
+    let settings = hotstuff::Settings {
+        view_timeout: longest,
+        max_view_timeout: TimeDelta(longest.0.saturating_mul(16)),
+        fetch_retry: shortest,
+        max_batch_requests: BATCH_REQUESTS,
+        checkpoint_interval: CHECKPOINT_INTERVAL,
+        max_blocks: 16 * CHECKPOINT_INTERVAL,
+        // The payloads of a response are limited like those of one block, so it fits in a packet.
+        max_blocks_per_answer: 2 * CHECKPOINT_INTERVAL,
+        chunk_bytes: CHUNK_BYTES,
+        max_snapshot_bytes: 2 * STATE_QUOTA_BYTES,
+        snapshot_log_bytes: SNAPSHOT_LOG_BYTES,
+        pool: limits(),
+        ..hotstuff::Settings::default()
+    };
+    let hotstuff = hotstuff::Config { settings, ..hotstuff::Config::new(config.cluster.id, voters, own, AllOn) };
+    hotstuff.validate().map_err(NodeError::input)?;
+    Ok((hotstuff, keys))
+}
+
+/// The cluster's initial membership.
+pub fn initial_members(config: &NodeConfig) -> Membership {
+    let observers = config.cluster.with_role(Role::Observer);
+    Membership { observers, ..Membership::of(config.cluster.with_role(Role::Voter)) }
+}
+
+pub fn disk(config: &NodeConfig) -> DiskSettings {
+    let (cluster, node) = (config.cluster.id, config.node.id);
+    let key = Ed25519Signer::new(Signs::Node(node), config.secret()).public_key().0;
+    let identity = Identity { cluster, node, key, protocol: config.service_name() };
+    let usual = DiskSettings::new(&config.node.data, identity);
+    DiskSettings {
+        segment_bytes: config.node.segment_bytes.unwrap_or(usual.segment_bytes),
+        max_format: config.node.max_format.unwrap_or(usual.max_format),
+        ..usual
+    }
+}
+
+pub fn relay(config: &NodeConfig) -> Result<Option<RelayAddress>, NodeError> {
+    let (Some(url), Some(file)) = (&config.relay.url, &config.relay.token_file) else { return Ok(None) };
+    let unreadable = |error| NodeError::Input(format!("{}: {error}; check `relay.token_file`", file.display()));
+    let token = std::fs::read_to_string(file).map_err(unreadable)?.trim().into();
+    let hello =
+        Hello { role: wire::Role::Node(config.node.id), room: ROOM.into(), token, cluster: Some(config.cluster.id) };
+    Ok(Some(RelayAddress { url: url.clone(), hello }))
+}

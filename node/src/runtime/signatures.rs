@@ -1,0 +1,195 @@
+//! Signing and verification keys for Byzantine protocols.
+//!
+//! A node signs its own statements and the requests of its REST clients. A client therefore trusts the node that it
+//! connects to, and every voter may submit requests. No node can sign as the operator.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorumscope_core::crypto::{
+    Ed25519Ring, Ed25519Signer, Hash256, Identity, InvalidSignature, KeyError, PublicKey, Signature, SignatureCheck,
+    Signer, Statement, Verifier,
+};
+use quorumscope_core::replica::{Reply, Signers, session};
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, RequestNumber, Term};
+
+use crate::os::clock::thread_time;
+use crate::os::lock;
+use crate::runtime::gateway::{gateway_of, is_internal};
+
+/// CPU time that this process has spent signing and verifying, in nanoseconds.
+static SPENT_NS: AtomicU64 = AtomicU64::new(0);
+
+/// The CPU time spent on signatures since the process started.
+pub fn time_spent() -> Duration {
+    Duration::from_nanos(SPENT_NS.load(Ordering::Relaxed))
+}
+
+fn timed<T>(work: impl FnOnce() -> T) -> T {
+    let (start, result) = (thread_time(), work());
+    SPENT_NS.fetch_add(thread_time().saturating_sub(start).as_nanos() as u64, Ordering::Relaxed);
+    result
+}
+
+/// A signer that measures its CPU time.
+#[derive(Debug)]
+struct TimedSigner(Ed25519Signer);
+
+impl Signer for TimedSigner {
+    fn identity(&self) -> Identity {
+        self.0.identity()
+    }
+
+    fn sign(&self, statement: &Statement) -> Signature {
+        timed(|| self.0.sign(statement))
+    }
+}
+
+/// A replica's signing key. Replies are left unsigned, because they never leave the process.
+///
+/// Otherwise every replica would sign a reply to every request, which costs more than ordering the request.
+#[derive(Clone, Debug)]
+pub struct OwnKey {
+    signer: Arc<dyn Signer>,
+    /// The common prefix of all reply statements.
+    reply_prefix: Vec<u8>,
+}
+
+const UNSIGNED: Signature = Signature([0; 64]);
+
+impl OwnKey {
+    pub fn new(cluster: u64, signer: Arc<dyn Signer>) -> Self {
+        let header = Statement::new(&session(cluster), 0).bytes().len();
+        Self {
+            signer,
+            reply_prefix: any_reply().claim(cluster).statement.bytes().iter().take(header).copied().collect(),
+        }
+    }
+}
+
+fn any_reply() -> Reply {
+    let (by, view, client, number, index) = (NodeId(1), Term(0), ClientId(1), RequestNumber(1), LogIndex(1));
+    Reply { by, view, client, number, index, batch: Hash256::ZERO, result: Bytes::new(), signature: UNSIGNED }
+}
+
+impl Signer for OwnKey {
+    fn identity(&self) -> Identity {
+        self.signer.identity()
+    }
+
+    fn sign(&self, statement: &Statement) -> Signature {
+        if statement.bytes().starts_with(&self.reply_prefix) { UNSIGNED } else { self.signer.sign(statement) }
+    }
+}
+
+impl Signers for OwnKey {
+    fn signer(&self, node: NodeId) -> Option<Arc<dyn Signer>> {
+        (self.identity() == Identity::Node(node)).then(|| Arc::new(self.clone()) as _)
+    }
+}
+
+/// One node's signer and the verifier for all members.
+#[derive(Debug)]
+pub struct Keys {
+    pub own: Arc<dyn Signer>,
+    pub members: Arc<MemberKeys>,
+}
+
+impl Keys {
+    pub fn new(node: NodeId, secret: [u8; 32], keys: &[(NodeId, PublicKey)]) -> Result<Self, KeyError> {
+        let members = Arc::new(MemberKeys::default());
+        keys.iter().try_for_each(|(node, key)| members.register(Identity::Node(*node), *key))?;
+        Ok(Self { own: Arc::new(TimedSigner(Ed25519Signer::new(Identity::Node(node), secret))), members })
+    }
+}
+
+/// The public keys of the operator and of all known nodes, including non-voters.
+#[derive(Debug, Default)]
+pub struct MemberKeys(Mutex<(Ed25519Ring, Vec<NodeId>)>);
+
+impl MemberKeys {
+    /// Registers a key. The first key registered for an identity cannot be replaced.
+    pub fn register(&self, identity: Identity, key: PublicKey) -> Result<(), KeyError> {
+        let (ring, nodes) = &mut *lock(&self.0);
+        ring.register(identity, key)?;
+        if let Identity::Node(node) = identity
+            && !nodes.contains(&node)
+        {
+            nodes.push(node);
+        }
+        Ok(())
+    }
+}
+
+impl Verifier for MemberKeys {
+    /// Client requests are usually signed by the node that opened the session, but a retry may be signed by any node.
+    /// That does not apply to a node's internal session.
+    fn verify(&self, claims: &[SignatureCheck]) -> Result<(), InvalidSignature> {
+        let home_of = |claim: &SignatureCheck| match claim.by {
+            Identity::Client(client) => gateway_of(client),
+            Identity::Node(_) => None,
+        };
+        let by = |node: NodeId, claim: &SignatureCheck| SignatureCheck { by: Identity::Node(node), ..claim.clone() };
+        let usual = |claim: &SignatureCheck| home_of(claim).map_or_else(|| claim.clone(), |node| by(node, claim));
+        let (ring, nodes) = &*lock(&self.0);
+        let verify = |claims: &[SignatureCheck]| timed(|| ring.verify(claims));
+        if verify(&claims.iter().map(usual).collect::<Vec<_>>()).is_ok() {
+            return Ok(());
+        }
+        let holds = |claim: &&SignatureCheck| match home_of(claim) {
+            Some(home) if matches!(claim.by, Identity::Client(client) if is_internal(client)) => {
+                verify(&[by(home, claim)]).is_ok()
+            }
+            Some(_) => nodes.iter().any(|node| verify(&[by(*node, claim)]).is_ok()),
+            None => verify(std::slice::from_ref(claim)).is_ok(),
+        };
+        claims.iter().find(|claim| !holds(claim)).map_or(Ok(()), |claim| Err(InvalidSignature { by: claim.by }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorumscope_core::client::request::Bundle;
+    use quorumscope_core::entry::Proposal;
+
+    use super::*;
+    use crate::runtime::gateway::{Gateway, client_of};
+    use crate::runtime::handle::Command;
+
+    #[test]
+    fn own_key_signs_requests_but_not_replies() {
+        let signer = Arc::new(Ed25519Signer::new(Identity::Node(NodeId(1)), [1; 32]));
+        let own = OwnKey::new(9, signer.clone());
+        assert_eq!(Reply { index: LogIndex(7), ..any_reply() }.signed(9, &own).signature, UNSIGNED);
+        let request = || [Proposal::open_session(ClientId(1), RequestNumber(1))].into_iter().collect();
+        assert_eq!(Bundle::signed(9, request(), &own), Bundle::signed(9, request(), &*signer));
+    }
+
+    #[test]
+    fn members_can_sign_only_for_session_clients() {
+        let signer = |number: u8| Ed25519Signer::new(Identity::Node(NodeId(number.into())), [number; 32]);
+        let members = [1, 2].map(|number| (NodeId(number.into()), signer(number).public_key()));
+        let keys = Keys::new(NodeId(1), [1; 32], &members).unwrap();
+        let session = client_of(NodeId(1), 7);
+        let mut gateway = Gateway::new(NodeId(1), 7, true);
+        let (caller, _response) = tokio::sync::oneshot::channel();
+        gateway.execute(Default::default(), Command::barrier(), None, caller);
+        let internal = gateway.take_proposals(Default::default())[0].client;
+        let n1 = ClientId(ClientId::NODES | 1);
+        for (client, by, holds) in [
+            (session, 1, true),
+            (session, 2, true),
+            (session, 3, false),
+            (internal, 1, true),
+            (internal, 2, false),
+            (ClientId::OPERATOR, 1, false),
+            (n1, 2, false),
+        ] {
+            let proposals = [Proposal::open_session(client, RequestNumber(1))].into_iter().collect();
+            let bundle = Bundle::signed(9, proposals, &signer(by));
+            assert_eq!(keys.members.verify(&[bundle.claim(9)]).is_ok(), holds, "{client} by n{by}");
+        }
+    }
+}

@@ -1,0 +1,191 @@
+//! Detects a replica, or a cluster, that has stopped making progress.
+//!
+//! [`Watchdog`] decides from periodic samples and does no I/O. `progress` takes the samples. Only health checks, event
+//! streams and probes use the results, so a wrong result cannot violate safety.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use quorumscope_core::types::{LogIndex, MonoTime, TimeDelta};
+
+/// How long a condition must last to count as a [`Stall`], and how long a voter may lack a committed entry.
+pub const STALL_TIMEOUT: Duration = Duration::from_secs(5);
+
+const TIMEOUT: TimeDelta = TimeDelta::from_secs(STALL_TIMEOUT.as_secs());
+
+/// Requests that were seen over this long without progress count as stuck, even after their clients have given up.
+const STUCK_AFTER: TimeDelta = TimeDelta::from_secs(1);
+
+/// How long requests are stuck before the replica tests the cluster with a request of its own. Two sightings that are
+/// further apart are unrelated: the first may have been a late copy of an executed request.
+const PROBE_AFTER: TimeDelta = TimeDelta::from_secs(2);
+
+/// The reason why a running node has not kept up with its cluster for 5 seconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum Stall {
+    /// A write has not reached the disk.
+    #[error("a write has been waiting for the disk for over 5 s")]
+    Disk,
+    /// The node has not applied an entry that it knows to be committed.
+    #[error("the node has not applied entries that were committed over 5 s ago")]
+    Behind,
+    /// The node knows no leader or, under a Byzantine protocol, hears from no quorum.
+    #[error("the node has had no contact with a leader and a quorum for over 5 s")]
+    NoQuorum,
+    /// Requests are waiting, and the cluster commits nothing.
+    #[error("the cluster has not ordered any request for over 5 s; check the health of each voter")]
+    Ordering,
+}
+
+/// A replica's state at one moment.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Sample {
+    pub(super) now: MonoTime,
+    pub(super) applied: LogIndex,
+    /// The highest index that the replica knows the cluster to have committed.
+    pub(super) commit: LogIndex,
+    pub(super) has_quorum: bool,
+    /// Whether the replica's peers report their progress to it.
+    pub(super) sees_peers: bool,
+    pub(super) disk_wait: Duration,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Watchdog {
+    /// When the commit index rose during the last `TIMEOUT`. The sampling interval bounds the length.
+    commits: VecDeque<(MonoTime, LogIndex)>,
+    /// The commit index of `TIMEOUT` ago.
+    overdue: LogIndex,
+    applied: LogIndex,
+    isolated_since: Option<MonoTime>,
+    sees_peers_since: Option<MonoTime>,
+    /// When an unordered request was first and last seen since `applied` changed.
+    requests: Option<(MonoTime, MonoTime)>,
+}
+
+impl Watchdog {
+    pub(super) fn on_sample(&mut self, Sample { now, applied, commit, has_quorum, sees_peers, .. }: Sample) {
+        if commit > self.commits.back().map_or(self.overdue, |(_, index)| *index) {
+            self.commits.push_back((now, commit));
+        }
+        while let Some((_, index)) = self.commits.pop_front_if(|(at, _)| now - *at >= TIMEOUT) {
+            self.overdue = index;
+        }
+        if std::mem::replace(&mut self.applied, applied) != applied {
+            self.requests = None;
+        }
+        self.isolated_since = (!has_quorum).then(|| self.isolated_since.unwrap_or(now));
+        self.sees_peers_since = sees_peers.then(|| self.sees_peers_since.unwrap_or(now));
+    }
+
+    /// Records that a request is waiting to be ordered.
+    pub(super) fn on_request(&mut self, now: MonoTime) {
+        let related = self.requests.filter(|(_, last)| self.stuck_since().is_some() || now - *last <= PROBE_AFTER);
+        self.requests = Some((related.map_or(now, |(first, _)| first), now));
+    }
+
+    /// Records that no request is waiting, or that this replica cannot tell.
+    pub(super) fn forget_requests(&mut self) {
+        self.requests = None;
+    }
+
+    /// Whether the replica should submit a request. Otherwise a node that gets no traffic because it is not ready would
+    /// never notice that the cluster has recovered.
+    pub(super) fn needs_probe(&self, now: MonoTime) -> bool {
+        self.stuck_since().is_some_and(|since| now - since >= PROBE_AFTER)
+    }
+
+    /// The replica's stall, if it has one. A cause takes precedence over its consequences.
+    pub(super) fn stall(&self, sample: Sample) -> Option<Stall> {
+        let has_lasted = |since: Option<MonoTime>| since.is_some_and(|since| sample.now - since >= TIMEOUT);
+        if sample.disk_wait >= STALL_TIMEOUT {
+            Some(Stall::Disk)
+        } else if !sample.has_quorum && has_lasted(self.isolated_since) {
+            Some(Stall::NoQuorum)
+        } else if sample.applied < self.overdue {
+            Some(Stall::Behind)
+        } else {
+            (sample.applied == self.applied && has_lasted(self.stuck_since())).then_some(Stall::Ordering)
+        }
+    }
+
+    /// The index that every voter should have stored by now. `None` until the peers have had time to report.
+    pub(super) fn expected_of_peers(&self, now: MonoTime) -> Option<LogIndex> {
+        self.sees_peers_since.filter(|since| now - *since >= TIMEOUT).map(|_| self.overdue)
+    }
+
+    fn stuck_since(&self) -> Option<MonoTime> {
+        self.requests.filter(|(first, last)| *last - *first >= STUCK_AFTER).map(|(first, _)| first)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(second: u64) -> MonoTime {
+        MonoTime(0) + TimeDelta::from_secs(second)
+    }
+
+    fn sample(second: u64, applied: u64, commit: u64) -> Sample {
+        let (applied, commit) = (LogIndex(applied), LogIndex(commit));
+        Sample { now: at(second), applied, commit, has_quorum: true, ..Sample::default() }
+    }
+
+    fn step(watchdog: &mut Watchdog, sample: Sample) -> Option<Stall> {
+        watchdog.on_sample(sample);
+        watchdog.stall(sample)
+    }
+
+    #[test]
+    fn lag_is_measured_in_time_not_entries() {
+        let mut busy = Watchdog::default();
+        assert!((4..60).all(|second| step(&mut busy, sample(second, (second - 4) << 20, second << 20)).is_none()));
+        assert!(busy.commits.len() <= 5);
+
+        let mut stuck = Watchdog::default();
+        let stalls = [(0, 7), (4, 7), (5, 7), (6, 8)].map(|(at, applied)| step(&mut stuck, sample(at, applied, 8)));
+        assert_eq!(stalls, [None, None, Some(Stall::Behind), None]);
+    }
+
+    #[test]
+    fn isolation_counts_only_without_interruption() {
+        let mut watchdog = Watchdog::default();
+        let stalls = [(0, false), (4, true), (5, false), (9, false), (10, false), (11, true)]
+            .map(|(second, has_quorum)| step(&mut watchdog, Sample { has_quorum, ..sample(second, 0, 0) }));
+        assert_eq!(stalls, [None, None, None, None, Some(Stall::NoQuorum), None]);
+    }
+
+    #[test]
+    fn ordering_stall_outlasts_requests_until_progress() {
+        let mut watchdog = Watchdog::default();
+        watchdog.on_request(at(0));
+        watchdog.on_request(at(1));
+        assert_eq!([1, 2].map(|second| watchdog.needs_probe(at(second))), [false, true]);
+        let stalls = [4, 5, 600].map(|second| step(&mut watchdog, sample(second, 0, 0)));
+        assert_eq!(stalls, [None, Some(Stall::Ordering), Some(Stall::Ordering)]);
+        assert_eq!(step(&mut watchdog, sample(601, 1, 1)), None);
+        assert!(!watchdog.needs_probe(at(700)));
+    }
+
+    #[test]
+    fn isolated_late_requests_cause_no_stall() {
+        let mut watchdog = Watchdog::default();
+        for second in [0, 60, 120] {
+            watchdog.on_request(at(second));
+            assert_eq!(step(&mut watchdog, sample(second + 30, 0, 0)), None);
+            assert!(!watchdog.needs_probe(at(second + 30)));
+        }
+    }
+
+    #[test]
+    fn new_leader_waits_before_judging_peers() {
+        let mut watchdog = Watchdog::default();
+        let expected = [(0, false), (9, true), (13, true), (14, true)].map(|(second, sees_peers)| {
+            watchdog.on_sample(Sample { sees_peers, ..sample(second, 3, 3) });
+            watchdog.expected_of_peers(at(second))
+        });
+        assert_eq!(expected, [None, None, None, Some(LogIndex(3))]);
+    }
+}

@@ -1,0 +1,134 @@
+//! Accepts connections and serves HTTP on them, within limits on their number and their idle time.
+//!
+//! Each connection has a task until it closes or becomes a WebSocket. If the relay is full, a new connection evicts the
+//! oldest HTTP connection, so idle connections cannot lock out clients. WebSockets are never evicted: their endpoints
+//! have their own limits.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::VecDeque;
+use std::io;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use hyper::server::conn::http1;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::service::TowerToHyperService;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpListener;
+use tokio::sync::watch;
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::{sleep, timeout};
+use tokio_rustls::TlsAcceptor;
+
+use crate::limits::{HELLO_TIMEOUT, IDLE_TIMEOUT, SPARE_HTTP_CONNECTIONS};
+use crate::socket::{Socket, SocketCount};
+
+/// Delay after a failed `accept`, which gives an evicted connection time to release its file descriptor.
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(20);
+
+/// Maximum size of a request head, and of a connection's buffer.
+const BUFFER_BYTES: usize = 64 << 10;
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct HttpLimits {
+    /// The number of WebSockets that the endpoints accept. HTTP connections may use the free places.
+    pub(crate) websockets: usize,
+    /// The number of HTTP connections that are kept in addition.
+    pub(crate) spare: usize,
+    /// Timeout for the TLS handshake, and for the head of each request. It includes the idle time before the request.
+    pub(crate) read_timeout: Duration,
+    /// How long a write may be blocked.
+    pub(crate) write_timeout: Duration,
+}
+
+/// The state that all connections of a listener share.
+pub(crate) struct HttpServer {
+    pub(crate) router: Router,
+    pub(crate) tls: Option<TlsAcceptor>,
+    pub(crate) limits: HttpLimits,
+    pub(crate) sockets: Arc<SocketCount>,
+    pub(crate) stop: watch::Receiver<bool>,
+}
+
+impl HttpLimits {
+    pub(crate) fn new(websockets: usize) -> Self {
+        Self { websockets, spare: SPARE_HTTP_CONNECTIONS, read_timeout: HELLO_TIMEOUT, write_timeout: IDLE_TIMEOUT }
+    }
+}
+
+impl HttpServer {
+    /// Serves until `stop` is set, and then finishes the requests in progress. Fails if the socket is not listening.
+    pub(crate) async fn run(self, listener: TcpListener) -> io::Result<()> {
+        let mut stop = self.stop.clone();
+        let server = Arc::new(self);
+        let HttpLimits { websockets, spare, write_timeout, .. } = server.limits;
+        let mut tasks = JoinSet::new();
+        let mut oldest_first = VecDeque::<AbortHandle>::new();
+        loop {
+            let accepted = tokio::select! {
+                biased;
+                _ = stop.wait_for(|stop| *stop) => break,
+                Some(_) = tasks.join_next() => continue,
+                accepted = listener.accept() => accepted,
+            };
+            // Pruning only once half of the handles are stale keeps the cost per connection constant.
+            if oldest_first.len() > 2 * tasks.len() {
+                oldest_first.retain(|task| !task.is_finished());
+            }
+            match accepted {
+                Ok((stream, _)) => {
+                    if tasks.len() >= spare && server.sockets.get() >= websockets.saturating_add(spare) {
+                        evict(&mut oldest_first);
+                        // An aborted task closes its socket only when it is next scheduled.
+                        tasks.join_next().await;
+                    }
+                    let socket = Socket::new(stream, &server.sockets, write_timeout);
+                    oldest_first.push_back(tasks.spawn(Arc::clone(&server).connect(socket)));
+                }
+                Err(error) if error.kind() == io::ErrorKind::InvalidInput => return Err(error),
+                Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
+                // The process is probably out of file descriptors.
+                Err(_) => {
+                    evict(&mut oldest_first);
+                    sleep(ACCEPT_BACKOFF).await;
+                }
+            }
+        }
+        drop(listener);
+        while tasks.join_next().await.is_some() {}
+        Ok(())
+    }
+
+    async fn connect(self: Arc<Self>, socket: Socket) {
+        let Some(tls) = &self.tls else { return self.serve_http(socket).await };
+        if let Ok(Ok(stream)) = timeout(self.limits.read_timeout, tls.accept(socket)).await {
+            self.serve_http(stream).await;
+        }
+    }
+
+    async fn serve_http(&self, stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) {
+        let mut http = http1::Builder::new();
+        http.timer(TokioTimer::new()).header_read_timeout(self.limits.read_timeout).max_buf_size(BUFFER_BYTES);
+        let service = TowerToHyperService::new(self.router.clone());
+        let mut connection = pin!(http.serve_connection(TokioIo::new(stream), service).with_upgrades());
+        let mut stop = self.stop.clone();
+        // Errors are caused by the client: a reset, a timeout or a malformed request.
+        tokio::select! {
+            _ = connection.as_mut() => return,
+            _ = stop.wait_for(|stop| *stop) => {}
+        }
+        connection.as_mut().graceful_shutdown();
+        drop(connection.await);
+    }
+}
+
+/// Aborts the oldest task that is still running.
+fn evict(oldest_first: &mut VecDeque<AbortHandle>) {
+    if let Some(oldest) = std::iter::from_fn(|| oldest_first.pop_front()).find(|task| !task.is_finished()) {
+        oldest.abort();
+    }
+}

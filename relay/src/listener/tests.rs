@@ -1,0 +1,81 @@
+//! Tests with clients that tie up connections.
+
+use std::net::SocketAddr;
+
+use axum::routing::get;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+
+use super::*;
+
+/// Only a broken relay takes this long.
+const TEST_TIMEOUT: Duration = Duration::from_secs(60);
+
+const REQUEST: &str = "GET / HTTP/1.1\r\nHost: localhost\r\n\r\n";
+const LAST_REQUEST: &str = "GET / HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
+
+/// Limits whose timeouts never end a connection during a test.
+const PATIENT: HttpLimits = HttpLimits {
+    websockets: 4,
+    spare: 4,
+    read_timeout: Duration::from_secs(600),
+    write_timeout: Duration::from_secs(600),
+};
+
+async fn start(limits: HttpLimits) -> (SocketAddr, Arc<SocketCount>, watch::Sender<bool>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let router = Router::new().route("/", get(async || "ok")).route("/large", get(async || vec![0_u8; 64 << 20]));
+    let sockets = Arc::<SocketCount>::default();
+    let (running, stop) = watch::channel(false);
+    tokio::spawn(HttpServer { router, tls: None, limits, sockets: Arc::clone(&sockets), stop }.run(listener));
+    (address, sockets, running)
+}
+
+async fn open(address: SocketAddr, text: &str) -> TcpStream {
+    let mut stream = TcpStream::connect(address).await.unwrap();
+    stream.write_all(text.as_bytes()).await.unwrap();
+    stream
+}
+
+/// Reads until the relay closes or resets the connection.
+async fn rest_of(stream: &mut TcpStream) -> String {
+    let mut bytes = Vec::new();
+    drop(timeout(TEST_TIMEOUT, stream.read_to_end(&mut bytes)).await.expect("the relay closes the connection"));
+    String::from_utf8_lossy(&bytes).into()
+}
+
+#[tokio::test]
+async fn new_connection_evicts_oldest_idle_one() {
+    let (address, sockets, _running) = start(PATIENT).await;
+    let mut idle = Vec::new();
+    for text in ["", "GET / HT", REQUEST].repeat(10) {
+        idle.push(open(address, text).await);
+    }
+    assert!(rest_of(&mut open(address, LAST_REQUEST).await).await.starts_with("HTTP/1.1 200"));
+    assert!((7..=8).contains(&sockets.get()), "{} sockets are open", sockets.get());
+    for stream in &mut idle[..30 - 7] {
+        rest_of(stream).await;
+    }
+}
+
+#[tokio::test]
+async fn silent_partial_and_idle_connections_time_out() {
+    let (address, _, _running) = start(HttpLimits { read_timeout: Duration::from_millis(100), ..PATIENT }).await;
+    for text in ["", "GET / HT", REQUEST, "GET / HTTP/1.1\r\nContent-Length: 9\r\n\r\n1"] {
+        rest_of(&mut open(address, text).await).await;
+    }
+}
+
+#[tokio::test]
+async fn client_that_stops_reading_is_dropped() {
+    let (address, sockets, _running) = start(HttpLimits { write_timeout: Duration::from_millis(100), ..PATIENT }).await;
+    let mut stalled = open(address, "GET /large HTTP/1.1\r\n\r\n").await;
+    stalled.read_u8().await.unwrap();
+    let closed = async {
+        while sockets.get() > 0 {
+            sleep(Duration::from_millis(10)).await;
+        }
+    };
+    timeout(TEST_TIMEOUT, closed).await.expect("the relay closes the connection");
+}
