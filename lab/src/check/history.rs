@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use quorumscope_core::machine::any::AnyCommand;
-use quorumscope_core::machine::kv::CommandResult;
+use quorumscope_core::machine::kv::{CommandResult, Operation};
 use quorumscope_core::types::{ClientId, RequestNumber, Time, WallTime};
 
 /// An operation's outcome, as its client knows it.
@@ -72,6 +72,16 @@ impl History {
             Arc::make_mut(&mut self.operations)[asked].log_time = Some(log_time);
         }
         Some(known)
+    }
+
+    /// Records the log time of the execution whose result the client accepted. Only a `Get` is affected: sessions do
+    /// not store its result, so each retry reads again. A write takes effect at its first execution.
+    pub(crate) fn accepted_execution(&mut self, client: ClientId, number: RequestNumber, log_time: WallTime) {
+        if let Some(position) = self.find(client, number)
+            && matches!(self.operations[position].operation, AnyCommand::Kv(Operation::Get { .. }))
+        {
+            Arc::make_mut(&mut self.operations)[position].log_time = Some(log_time);
+        }
     }
 
     /// Records that the client learned that its entry was applied, regardless of the result.

@@ -41,14 +41,22 @@ fn keys_expire_after_clocks_jump_back() {
     holds_under_every_protocol(include_str!("../../../tests/scenarios/clocks-jump-back.toml"));
 }
 
-/// A proposal that was in flight for longer than the clock tolerance is not a lie about the time.
-#[test]
-fn byzantine_protocols_commit_despite_long_delays() {
-    let text = include_str!("../../../tests/scenarios/late-messages.toml");
-    let byzantine = ProtocolName::ALL.into_iter().filter(|protocol| protocol.signs());
-    let halts = |protocol: &ProtocolName| {
+/// The Byzantine protocols under which the scenario `text` fails.
+fn failing_byzantine_protocols(text: &str) -> Vec<ProtocolName> {
+    let fails = |protocol: &ProtocolName| {
         let text = text.replace("\"pbft\"", &format!("\"{}\"", protocol.name()));
         !run(&text, *protocol, &[]).succeeded()
     };
-    assert_eq!(byzantine.filter(halts).collect::<Vec<_>>(), []);
+    ProtocolName::ALL.into_iter().filter(|protocol| protocol.signs()).filter(fails).collect()
+}
+
+/// A proposal that was in flight for longer than the clock tolerance is not a lie about the time.
+#[test]
+fn byzantine_protocols_commit_despite_long_delays() {
+    assert_eq!(failing_byzantine_protocols(include_str!("../../../tests/scenarios/late-messages.toml")), []);
+}
+
+#[test]
+fn byzantine_protocols_commit_despite_slow_disks() {
+    assert_eq!(failing_byzantine_protocols(include_str!("../../../tests/scenarios/found/pbft-slow-disks.toml")), []);
 }

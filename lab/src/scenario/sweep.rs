@@ -44,7 +44,7 @@ const COMMON: RequiredCoverage = [
 ];
 
 /// The coverage counters that every protocol must hit under sustained load.
-const SUSTAINED: [&str; 4] = ["commits", "progress checks", "snapshots installed", "replicas caught up under load"];
+const SUSTAINED: [&str; 3] = ["commits", "progress checks", "snapshots installed"];
 
 /// The settings of a run with sustained load, in terms that all protocols share.
 #[derive(Clone, Copy, Debug)]
@@ -131,7 +131,9 @@ impl Profile {
     pub fn must_cover(self, protocol: ProtocolName) -> Vec<&'static str> {
         if self.is_sustained() {
             let attacks = self.is_byzantine().then_some(["lies: slow-state", "lies of clients"]);
-            return SUSTAINED.into_iter().chain(attacks.into_iter().flatten()).collect();
+            // With rotating leaders, a transfer often ends within the lag that any replica is allowed.
+            let lags = (!Settings::default().of(protocol).rotates_leaders()).then_some("replicas caught up under load");
+            return SUSTAINED.into_iter().chain(lags).chain(attacks.into_iter().flatten()).collect();
         }
         let own = Settings::default().sweep(protocol).covers();
         let lies = |name: &str| Attack::of(protocol).any(|attack| name.strip_prefix("lies: ") == Some(attack.name()));

@@ -156,7 +156,10 @@ impl<P: SimProtocol> World<P> {
         }
         let client_id = client.setup.id;
         match outcome {
-            Outcome::Applied { result, .. } => self.on_result(index, request, &result, first),
+            Outcome::Applied { index: applied, result } => {
+                self.watch_result(client_id, request, applied);
+                self.on_result(index, request, &result, first);
+            }
             Outcome::Replied(reply) => self.on_reply(index, request, *reply, first),
             Outcome::NotLeader { leader } => self.back_off(index, request, leader, true),
             Outcome::Overloaded => self.back_off(index, request, None, true),

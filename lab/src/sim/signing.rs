@@ -193,6 +193,7 @@ impl<P: SimProtocol> World<P> {
         {
             open.to = primary;
         }
+        self.watch_result(id, request, believed.index);
         self.on_result(index, request, &believed.result, first);
     }
 }

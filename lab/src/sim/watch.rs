@@ -240,6 +240,13 @@ impl<P: SimProtocol> World<P> {
         }
     }
 
+    /// Records that a client accepted the result of the entry at index `applied`.
+    pub(crate) fn watch_result(&mut self, client: ClientId, number: RequestNumber, applied: LogIndex) {
+        if let Some(entry) = self.checks.decided_entry(applied) {
+            self.history.accepted_execution(client, number, entry.log_time);
+        }
+    }
+
     /// Records a client's verdict in the history. An operation with an unknown outcome stays pending forever.
     pub(crate) fn watch_response(
         &mut self,

@@ -106,7 +106,7 @@ const JOBS: usize = 3;
 
 /// Tests the default members of the workspace, and xtask.
 pub fn workspace() -> Result<()> {
-    let mut suites = build(&[])?;
+    let mut suites = build(&["--tests"])?;
     suites.extend(build(&["-p", "xtask"])?);
     let names = names(&suites);
     let stale = stale_patterns(&names);
@@ -254,7 +254,7 @@ fn report(names: &[String]) -> String {
     let mut lines = vec![
         "skipped: most seeds and cases of each sweep, and their coverage checks".to_owned(),
         "skipped: most golden runs, witnesses and scenario files".to_owned(),
-        "skipped: doctests".to_owned(),
+        "skipped: doctests and examples".to_owned(),
     ];
     for Skipped { description, .. } in SKIPPED {
         let count = names.iter().filter(|name| skipped_as(name) == Some(description)).count();

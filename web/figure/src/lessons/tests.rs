@@ -1,5 +1,7 @@
 //! Claims about the built-in lessons, and about a teacher's own.
 
+use quorumscope_core::rules::Rule;
+
 use super::*;
 
 /// The example of the documentation.
@@ -39,6 +41,25 @@ fn built_in_lessons_match_their_runs() {
         assert_eq!(problems, [""; 0], "{id:?}");
         assert_eq!(pages.iter().filter_map(|page| page.answer).collect::<Vec<_>>(), explained, "{id:?}");
         assert!(lesson.file.pages.iter().all(|page| !page.events.is_empty()), "{id:?}");
+    }
+}
+
+/// The timing rules extend the papers, so they must not affect what a lesson shows.
+#[test]
+fn lessons_keep_the_papers_timing() {
+    let extensions = [
+        Rule::PbftKeepTimeout,
+        Rule::PbftReplaceSlowPrimary,
+        Rule::HotStuffKeepTimeout,
+        Rule::HotStuffSkipFaultyLeader,
+    ];
+    let events = |lesson: &Lesson| Vec::from_iter(lesson.check().map(|page| page.lines));
+    for lesson in all().filter(|lesson| lesson.slides[0].scenario.protocol.signs()) {
+        let mut paper = Lesson::read(&lesson.file.text).expect("a valid lesson");
+        for Slide { scenario, .. } in &mut paper.slides {
+            scenario.rules_off.extend(extensions.iter().filter(|rule| scenario.protocol.has(**rule)));
+        }
+        assert_eq!(events(&lesson), events(&paper), "{:?}", lesson.id());
     }
 }
 
