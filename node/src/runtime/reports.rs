@@ -1,8 +1,8 @@
 //! Progress reports between Byzantine replicas.
 //!
 //! No single message in these protocols proves a commit index or acknowledges a durable log, so replicas report both to
-//! each other. A replica has caught up if a quorum of voters is not ahead of it. Byzantine nodes cannot delay that, and
-//! a report can incriminate only its sender.
+//! each other. A replica has caught up if a quorum of voters has reported and at most f are ahead of it. Byzantine
+//! nodes cannot raise that target, and a report can incriminate only its sender.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use super::protocols::NativeProtocol;
 use super::replica::Replica;
 use super::tracker::ResponseOrder;
 
-/// The interval between two reports. A replica is behind if it lacks what a quorum had one interval ago.
+/// The interval between two reports. A replica is behind if it lacks what f+1 voters had one interval ago.
 const REPORT_INTERVAL: TimeDelta = TimeDelta::from_millis(300);
 
 /// How long a peer's report shows that it is reachable, and whether it has a leader.
@@ -43,7 +43,7 @@ pub(super) struct ProgressReports {
     heard: BTreeMap<NodeId, MonoTime>,
     /// When each peer last reported having a leader. Peers whose latest report has no leader are absent.
     leader_seen: BTreeMap<NodeId, MonoTime>,
-    /// The quorum's commit index and this replica's, as of the previous interval.
+    /// The catch-up target and this replica's commit index, as of the previous interval.
     earlier: (Option<LogIndex>, LogIndex),
     next_report: MonoTime,
 }
@@ -96,7 +96,7 @@ impl<P: NativeProtocol> Replica<P> {
         for peer in peers.list().into_iter().filter(|peer| peer.connected) {
             peers.send(peer.node, packet.clone());
         }
-        let reached = reached_by_quorum(self.executor.protocol().latest_voters(), &reports.commits);
+        let reached = catch_up_target(self.executor.protocol().latest_voters(), &reports.commits);
         let (goal, own) = std::mem::replace(&mut reports.earlier, (reached, commit));
         let Some(goal) = goal.or(reached) else { return };
         self.work.tracker.on_commit(goal.max(commit), true, commit);
@@ -107,11 +107,12 @@ impl<P: NativeProtocol> Replica<P> {
     }
 }
 
-/// The lowest index that a quorum of voters has not exceeded. `None` until a quorum has reported.
-fn reached_by_quorum(voters: &[NodeId], commits: &BTreeMap<NodeId, LogIndex>) -> Option<LogIndex> {
+/// The (f+1)-th highest commit index, which an honest voter has reached. `None` until a quorum has reported.
+fn catch_up_target(voters: &[NodeId], commits: &BTreeMap<NodeId, LogIndex>) -> Option<LogIndex> {
     let mut known: Vec<_> = voters.iter().filter_map(|voter| commits.get(voter).copied()).collect();
     known.sort_unstable();
-    known.get((quorum::byzantine_quorum(voters.len() as u32) as usize).checked_sub(1)?).copied()
+    let has_quorum = known.len() as u32 >= quorum::byzantine_quorum(voters.len() as u32);
+    known.into_iter().nth_back(quorum::max_faulty(voters.len() as u32) as usize).filter(|_| has_quorum)
 }
 
 #[cfg(test)]
@@ -119,11 +120,12 @@ fn reached_by_quorum(voters: &[NodeId], commits: &BTreeMap<NodeId, LogIndex>) ->
 fn one_byzantine_report_cannot_move_catch_up_target() {
     let goal = |commits: &[u64]| {
         let commits = (1..).map(NodeId).zip(commits.iter().copied().map(LogIndex)).collect();
-        reached_by_quorum(&[1, 2, 3, 4].map(NodeId), &commits).map(|index| index.0)
+        catch_up_target(&[1, 2, 3, 4].map(NodeId), &commits).map(|index| index.0)
     };
     assert_eq!(
         [goal(&[0, 372]), goal(&[0, 0, 372, 372]), goal(&[0, u64::MAX, 372, 372])],
         [None, Some(372), Some(372)]
     );
+    assert_eq!(goal(&[0, 372, u64::MAX]), Some(372), "one voter is down");
     assert_eq!(goal(&[0, 372, 372, 372, 0, 0]), Some(372), "only voters count");
 }
