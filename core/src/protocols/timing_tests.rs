@@ -1,14 +1,17 @@
 //! Tests that all Byzantine protocols adapt to slow links and replace slow leaders, but keep healthy ones.
 
+use std::sync::Arc;
+
 use super::hotstuff::{self, HotStuff};
 use super::hybrid::rounds::{self, Wish};
 use super::hybrid::{self, Hybrid, Phase};
 use super::pbft::{self, Pbft};
 use crate::crypto::Family;
-use crate::replica::Probe;
+use crate::protocol::Input;
 use crate::replica::testing::adapters::TestProtocol;
 use crate::replica::testing::cluster::{Cluster, FAULT_FREE, n, switched};
-use crate::replica::testing::sign;
+use crate::replica::testing::{bundle, sign};
+use crate::replica::{Bundle, Probe};
 use crate::rules::{Rule, Switches};
 use crate::types::{NodeId, Term, TimeDelta};
 
@@ -251,4 +254,86 @@ fn hotstuff_needs_slow_leader_if_another_fails() {
     cluster.serve(ALL, 15);
     cluster.lose(|from, _, message| from == n(4) && matches!(message, hotstuff::Message::Proposal(_)));
     cluster.serve(ALL, 3);
+}
+
+/// The Byzantine n4 forwards an executed bundle to the backups, which must not wait for its execution.
+fn replayed_bundle_keeps_healthy_leader<S: TestProtocol>(relay: impl Fn(Vec<Arc<Bundle>>) -> S::Message) {
+    for delay_us in [30_000, 55_000] {
+        let mut cluster = Cluster::<S>::new(4, 1);
+        cluster.byzantine.insert(n(4));
+        let bundle = cluster.bundle(1, &[1]);
+        cluster.submit(Arc::clone(&bundle));
+        cluster.run(500);
+        cluster.network.delay = (delay_us, delay_us + 1_000);
+        for to in [2, 3] {
+            cluster.post(n(4), n(to), relay(vec![Arc::clone(&bundle)]));
+        }
+        cluster.run(2_000);
+        assert_eq!(cluster.term(), 0, "links of {delay_us} µs");
+    }
+}
+
+#[test]
+fn replayed_bundle_cannot_depose_pbft_primary() {
+    replayed_bundle_keeps_healthy_leader::<Pbft<Switches>>(|bundles| {
+        pbft::Message::Requests(pbft::Relayed { bundles, anew: true })
+    });
+}
+
+#[test]
+fn replayed_bundle_cannot_depose_hybrid_leader() {
+    replayed_bundle_keeps_healthy_leader::<Hybrid<Switches>>(|bundles| {
+        hybrid::Message::Rounds(rounds::Message::Requests(bundles))
+    });
+}
+
+/// Each request takes 60 ms to reach the leader, but probes are fast. Only a large payload justifies that.
+fn large_requests_keep_healthy_leader<S: TestProtocol>(is_relay: fn(&S::Message) -> bool)
+where
+    S::Message: 'static,
+{
+    for (bytes, term) in [(10, 1), (20_000, 0)] {
+        let mut cluster = Cluster::<S>::new(4, 1);
+        cluster.lose(move |_, to, message| to == n(1) && is_relay(message));
+        for number in 1..=16 {
+            let bundle = bundle(1, &[number], bytes);
+            for to in 2..=4 {
+                cluster.step(n(to), Input::Requests(vec![Arc::clone(&bundle)]));
+            }
+            cluster.run(60);
+            cluster.step(n(1), Input::Requests(vec![bundle]));
+            cluster.run(250);
+        }
+        assert_eq!(cluster.term(), term, "{bytes} bytes");
+    }
+}
+
+#[test]
+fn large_requests_cannot_depose_pbft_primary() {
+    large_requests_keep_healthy_leader::<Pbft<Switches>>(|message| matches!(message, pbft::Message::Requests(_)));
+}
+
+#[test]
+fn large_requests_cannot_depose_hybrid_leader() {
+    large_requests_keep_healthy_leader::<Hybrid<Switches>>(|message| {
+        matches!(message, hybrid::Message::Rounds(rounds::Message::Requests(_)))
+    });
+}
+
+/// The honest n2 complains while its link to the primary is slow. The Byzantine n4 complains after that has ended.
+#[test]
+fn pbft_complaints_expire() {
+    for (pause_ms, term) in [(0, 1), (15_000, 0)] {
+        let mut cluster = Cluster::<Pbft<_>>::new(4, 1);
+        cluster.delays.insert((n(1), n(2)), 60_000);
+        cluster.serve(&[1], 30);
+        assert!(cluster.noted(2, |event| matches!(event, pbft::Event::Complained { .. })));
+        cluster.delays.clear();
+        cluster.run(pause_ms);
+        for to in 1..=3 {
+            cluster.post(n(4), n(to), pbft::Message::Complaint(Term(0)));
+        }
+        cluster.run(500);
+        assert_eq!(cluster.term(), term, "after {pause_ms} ms");
+    }
 }

@@ -12,7 +12,11 @@ use super::message::Message;
 use super::{Effects, Pbft};
 use crate::replica::Probe;
 use crate::rules::{Rule, Rules};
-use crate::types::{NodeId, Now, Term};
+use crate::types::{NodeId, Now, Term, TimeDelta};
+
+/// A complaint expires after this many request timeouts. A backup renews its complaint after each slow round of probes,
+/// which lasts for one timeout.
+const COMPLAINT_TIMEOUTS: u64 = 16;
 
 impl<R: Rules> Pbft<R> {
     /// On a backup, probes the primary, and complains if it is persistently slow.
@@ -52,7 +56,17 @@ impl<R: Rules> Pbft<R> {
     }
 
     fn has_complained(&self) -> bool {
-        self.complaints.contains(&self.kernel.id)
+        self.has_complaint_by(self.kernel.id)
+    }
+
+    fn has_complaint_by(&self, replica: NodeId) -> bool {
+        self.complaints.iter().any(|(by, _)| *by == replica)
+    }
+
+    /// Discards old complaints. Otherwise f Byzantine replicas could join an honest one long after the primary has
+    /// recovered.
+    pub(super) fn expire_complaints(&mut self, now: Now) {
+        self.complaints.retain(|(_, expiry)| now.mono < *expiry);
     }
 
     /// Broadcasts this replica's complaint about the current view, if it has one.
@@ -63,11 +77,11 @@ impl<R: Rules> Pbft<R> {
     }
 
     fn count_complaint(&mut self, now: Now, by: NodeId, out: &mut Effects) {
-        if !self.complaints.contains(&by) {
-            self.complaints.push(by);
-        }
+        let expiry = now.mono + TimeDelta(self.timers.timeout.after(0).0.saturating_mul(COMPLAINT_TIMEOUTS));
+        self.complaints.retain(|(known, _)| *known != by);
+        self.complaints.push((by, expiry));
         if !self.has_complained() && self.complainers() >= self.quorum.one_honest() {
-            self.complaints.push(self.kernel.id);
+            self.complaints.push((self.kernel.id, expiry));
             self.resend_complaint(out);
         }
         let complaints = self.complainers();
@@ -79,8 +93,8 @@ impl<R: Rules> Pbft<R> {
     /// The number of replicas that have complained about the current view or have left it.
     fn complainers(&self) -> u32 {
         let left = self.view_changes.iter().filter(|change| change.view > self.view).map(|change| change.replica);
-        let left = left.filter(|replica| !self.complaints.contains(replica));
-        self.quorum.distinct(self.complaints.iter().copied().chain(left))
+        let left = left.filter(|replica| !self.has_complaint_by(*replica));
+        self.quorum.distinct(self.complaints.iter().map(|(by, _)| *by).chain(left))
     }
 
     /// Discards the complaints and measurements of the previous view.

@@ -113,8 +113,9 @@ pub struct Pbft<R: Rules = AllOn> {
     timers: Timers,
     progress: timers::Progress,
     monitor: LeaderMonitor,
-    /// The voters that have complained about the current view's primary, without duplicates.
-    complaints: Vec<NodeId>,
+    /// The voters that have complained about the current view's primary, without duplicates, and when each complaint
+    /// expires.
+    complaints: Vec<(NodeId, MonoTime)>,
     /// Per-peer rate limits for responses to status reports (`response_limiter`) and to `FetchValues` (`bodies`).
     response_limiter: RateLimiter,
     bodies: RateLimiter,
@@ -188,6 +189,7 @@ impl<R: Rules> Protocol for Pbft<R> {
             let (view, changing, stable, executed) = (self.view, self.changing, self.low(), self.executed);
             out.note(|| Event::Recovered { view, changing, stable, executed }.into());
         }
+        self.expire_complaints(now);
         match input {
             Input::Receive { from, message } => self.receive(now, from, message, out),
             Input::DeadlineReached => self.on_deadline(now, out),

@@ -34,8 +34,12 @@ impl<R: Rules> Pbft<R> {
         self.relay(new, false, out);
     }
 
-    /// Handles requests forwarded by a peer.
-    fn on_relayed(&mut self, now: Now, Relayed { bundles, anew }: Relayed) {
+    /// Handles requests forwarded by a peer. A backup drops them: a Byzantine peer could otherwise start its request
+    /// timer for a bundle that the primary has executed or never received. An honest peer forwards again at each poll.
+    fn on_relayed(&mut self, now: Now, from: NodeId, Relayed { bundles, anew }: Relayed, out: &mut Effects) {
+        if self.primary() != Some(self.kernel.id) {
+            return self.ignore(from, IgnoreReason::NotNeeded, out);
+        }
         for bundle in bundles {
             if anew {
                 self.kernel.pool.admit_again(now.mono, bundle)
@@ -55,7 +59,7 @@ impl<R: Rules> Pbft<R> {
         }
         self.scan_for_evidence(from, &message);
         match message {
-            Message::Requests(relayed) => self.on_relayed(now, relayed),
+            Message::Requests(relayed) => self.on_relayed(now, from, relayed, out),
             Message::PrePrepare(pre_prepare) => self.on_pre_prepare(now, from, pre_prepare, out),
             Message::Prepare(vote) => self.on_prepare(from, &vote, out),
             Message::Commit(vote) => self.on_commit(from, &vote, out),

@@ -9,7 +9,8 @@
 //! leaders in a row, a backup objects only to one that is twice as slow as the last.
 //!
 //! Limitation: a backup cannot time a request that only the leader has received. A Byzantine leader can hold such a
-//! request until its client retries at all replicas.
+//! request until its client retries at all replicas. It can also avoid the second measure by proposing only large
+//! batches. The request timeout still bounds its delay.
 
 use super::prober::{ProbeRound, Prober, negligible};
 use crate::quorum::ByzantineQuorum;
@@ -24,6 +25,10 @@ const SLOW_ROUNDS: u32 = 4;
 
 /// After this many consecutive healthy rounds, earlier slow leaders are forgotten.
 const HEALTHY_ROUNDS: u32 = 8;
+
+/// The largest payload for which a wait is sampled. A wait includes sending and syncing the payload, but is compared
+/// with empty probes. This size takes about 1 ms per peer at 100 Mbit/s.
+const MAX_SAMPLED_BYTES: u64 = 16 << 10;
 
 /// A backup's measurements of its leader.
 #[derive(Clone, Debug, Default)]
@@ -57,10 +62,12 @@ impl LeaderMonitor {
         self.waiting_since = None;
     }
 
-    /// Records that the backup accepted a new proposal.
-    pub(crate) fn on_proposal(&mut self, now: Now) {
+    /// Records that the backup accepted a new proposal of `batch_bytes`, while it had `pending_bytes` of requests.
+    pub(crate) fn on_proposal(&mut self, now: Now, batch_bytes: u64, pending_bytes: u64) {
         self.proposals = self.proposals.saturating_add(1);
-        if let Some(since) = self.waiting_since.take() {
+        if let Some(since) = self.waiting_since.take()
+            && batch_bytes.max(pending_bytes) <= MAX_SAMPLED_BYTES
+        {
             self.waited_us = self.waited_us.saturating_add((now.mono - since).0);
             self.waits += 1;
         }

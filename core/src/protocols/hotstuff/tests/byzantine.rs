@@ -10,8 +10,10 @@ use std::sync::Arc;
 use super::super::message::{SignedCheckpoint, proposal_statement, timeout_statement, vote_statement};
 use super::super::{Block, Message, Proposal, Timeout, Vote};
 use super::cluster::{CALM, Cluster, n, small, start_with, switched, unwrapped};
+use super::craft;
 use crate::crypto::{Domain, Hash256};
 use crate::membership::Membership;
+use crate::protocol::Protocol as _;
 use crate::replica::epoch::{self, EpochProof, proof};
 use crate::replica::testing::cluster::{Network, pick_byzantine};
 use crate::replica::testing::{bundle, costly_seeds, sign};
@@ -180,5 +182,28 @@ fn undersized_quorum_allows_split_brain() {
         }
         cluster.run(30_000);
         assert_eq!((cluster.agrees(), cluster.applied.is_empty()), (!off, !off));
+    }
+}
+
+/// The last f replicas send a timeout for every view. No honest replica joins them, so no TC can form.
+#[test]
+fn false_timeouts_cannot_end_healthy_view() {
+    for (nodes, honest) in [(4, 3), (7, 5)] {
+        let mut cluster = start_with(nodes, 1, |_| {});
+        cluster.byzantine.extend((honest + 1..=nodes).map(n));
+        cluster.submit_to_all(1, 1);
+        for _ in 0..60 {
+            for to in 1..=honest {
+                let view = cluster.instance(to).status().term;
+                for by in honest + 1..=nodes {
+                    let timeout = craft::timeout(&cluster, by, view.0, &craft::genesis(), None, None);
+                    cluster.deliver(n(by), n(to), timeout);
+                }
+            }
+            cluster.run(1);
+        }
+        assert!(cluster.all_done());
+        assert_eq!(cluster.forged, 0);
+        assert!(!cluster.messages().any(|message| matches!(message, Message::Timeout(_))), "{nodes} replicas");
     }
 }

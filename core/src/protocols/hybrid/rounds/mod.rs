@@ -297,6 +297,10 @@ impl<R: Rules> Rounds<R> {
             return self.ignore(from, IgnoreReason::NotAVoter, out);
         }
         match message {
+            // A Byzantine peer must not start a follower's request timer for a bundle that the leader does not have.
+            Message::Requests(_) if self.leader() != Some(self.kernel.id) => {
+                self.ignore(from, IgnoreReason::NotNeeded, out)
+            }
             Message::Requests(bundles) => {
                 for bundle in bundles {
                     self.kernel.pool.admit_again(now.mono, bundle);

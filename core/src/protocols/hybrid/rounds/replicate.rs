@@ -280,7 +280,7 @@ impl<R: Rules> Rounds<R> {
             return false;
         }
         out.note(|| Event::LinkAccepted { term, sequence, hash: link.hash() }.into());
-        self.monitor.on_proposal(now);
+        self.monitor.on_proposal(now, link.batch().bytes(), self.kernel.pool.bytes());
         self.push(Arc::clone(link));
         true
     }
