@@ -33,6 +33,9 @@ pub enum SpoolStatus {
     Writing,
     /// All bytes have been written, and the blob reads them.
     Complete(Blob),
+    /// All bytes have arrived, but they do not fit on the disk yet. The receiver reports byte 0 meanwhile, so that the
+    /// sender switches to a newer snapshot, which may be smaller.
+    DiskFull,
     /// A write failed. The receiver starts again at byte 0, in memory.
     Failed,
 }
@@ -67,9 +70,11 @@ impl SnapshotReceiver {
         self.memory.is_of(meta, total)
     }
 
-    /// The number of contiguous bytes received, which is the offset at which the sender should continue.
+    /// The number of contiguous bytes received, which is the offset at which the sender should continue. Zero while
+    /// the file's status is [`SpoolStatus::DiskFull`].
     pub(crate) fn offset(&self) -> u64 {
-        self.offset
+        let is_disk_full = self.file.as_ref().is_some_and(|file| matches!(file.status(), SpoolStatus::DiskFull));
+        if is_disk_full { 0 } else { self.offset }
     }
 
     /// Adds a chunk. An empty one only retries the waiting chunks. A chunk that leaves a gap waits if it is within the
@@ -122,7 +127,7 @@ impl SnapshotReceiver {
     pub(crate) fn finish(self) -> Option<Snapshot> {
         match self.file.map(|file| file.status()) {
             Some(SpoolStatus::Complete(data)) => Some(Snapshot { meta: self.memory.meta, data }),
-            Some(SpoolStatus::Writing | SpoolStatus::Failed) => None,
+            Some(SpoolStatus::Writing | SpoolStatus::DiskFull | SpoolStatus::Failed) => None,
             None => self.memory.finish(),
         }
     }
@@ -146,6 +151,8 @@ pub(crate) mod testing {
         pub(crate) is_busy: bool,
         pub(crate) is_synced: bool,
         pub(crate) has_failed: bool,
+        /// Applies to the current file only.
+        pub(crate) is_disk_full: bool,
     }
 
     impl TestSpool {
@@ -156,6 +163,10 @@ pub(crate) mod testing {
 
     impl Spool for TestSpool {
         fn create(&self, _: &SnapshotMeta, _: u64) -> Option<Arc<dyn SpoolFile>> {
+            let mut file = self.file();
+            if std::mem::take(&mut file.is_disk_full) {
+                file.bytes.clear();
+            }
             Some(Arc::new(self.clone()))
         }
     }
@@ -174,6 +185,7 @@ pub(crate) mod testing {
             match (file.has_failed, file.is_synced) {
                 (true, _) => SpoolStatus::Failed,
                 (false, true) => SpoolStatus::Complete(file.bytes.clone().into()),
+                (false, false) if file.is_disk_full => SpoolStatus::DiskFull,
                 (false, false) => SpoolStatus::Writing,
             }
         }

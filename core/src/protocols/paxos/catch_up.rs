@@ -13,16 +13,20 @@ use super::{Body, Effects, Event, Paxos, StepDownReason};
 use crate::entry::Entries;
 use crate::rules::Rules;
 use crate::snapshot::{LogBase, Snapshot, SnapshotMeta, SnapshotReceiver, Spool, TakenSnapshot};
-use crate::types::{LogIndex, MonoTime, NodeId};
+use crate::types::{LogIndex, MonoTime, NodeId, WriteId};
 
 /// A node's snapshot and fetch state.
 #[derive(Clone, Debug, Default)]
 pub(super) struct CatchUp {
     pub snapshot: Option<Arc<Snapshot>>,
+    /// The write that stores `snapshot`, unless the snapshot was recovered from disk.
+    pub snapshot_write: Option<WriteId>,
     /// An operator asked for a snapshot.
     pub snapshot_wanted: bool,
     taking: bool,
-    incoming: Option<SnapshotReceiver>,
+    /// A partially received snapshot and its sender. Two nodes may encode one state differently, for example a hash
+    /// map, so no other peer can continue the transfer.
+    incoming: Option<(NodeId, SnapshotReceiver)>,
     /// Where received snapshots are assembled, or `None` for memory.
     spool: Option<Arc<dyn Spool>>,
     /// Messages with values that arrived before earlier ones. Holds at most one window.
@@ -58,7 +62,7 @@ impl<R: Rules> Paxos<R> {
     /// The chosen prefix, and the index and the received bytes of the incoming snapshot.
     pub(super) fn catch_up_progress(&self) -> (LogIndex, (LogIndex, u64)) {
         let incoming = self.catch_up.incoming.as_ref();
-        (self.chosen(), incoming.map(|parts| (parts.meta().index, parts.offset())).unwrap_or_default())
+        (self.chosen(), incoming.map(|(_, parts)| (parts.meta().index, parts.offset())).unwrap_or_default())
     }
 
     /// Allows the next Fetch after a useful response from a peer whose prefix ends at `chosen`. A duplicate does not
@@ -78,8 +82,10 @@ impl<R: Rules> Paxos<R> {
             return;
         }
         self.catch_up.fetching_until = self.now.mono + self.settings.heartbeat;
-        let (_, (snapshot, offset)) = self.catch_up_progress();
-        self.send(self.source().unwrap_or(from), self.hard.promised, Body::Fetch { snapshot, offset }, None, out);
+        let peer = self.source().unwrap_or(from);
+        let incoming = self.catch_up.incoming.as_ref().filter(|(sender, _)| *sender == peer);
+        let (snapshot, offset) = incoming.map(|(_, parts)| (parts.meta().index, parts.offset())).unwrap_or_default();
+        self.send(peer, self.hard.promised, Body::Fetch { snapshot, offset }, None, out);
     }
 
     /// Fetches from a random voter. A non-voter without a leader does this because it may have missed a membership
@@ -128,19 +134,25 @@ impl<R: Rules> Paxos<R> {
             return;
         }
         let (incoming, settings) = (self.catch_up.incoming.as_ref(), self.settings);
-        if !incoming.is_some_and(|parts| parts.is_of(&meta, total)) {
+        if !incoming.is_some_and(|(sender, parts)| *sender == from && parts.is_of(&meta, total)) {
             // A delayed chunk, or one from another peer, must not replace a transfer that makes progress.
-            let is_newer = incoming.is_none_or(|parts| parts.meta().index < meta.index);
+            let is_newer = incoming.is_none_or(|(_, parts)| parts.meta().index < meta.index);
             if offset > 0 || self.source().is_some_and(|source| source != from || !is_newer) {
                 return;
             }
+            let index = meta.index;
             let spool = self.catch_up.spool.clone();
-            self.catch_up.incoming = SnapshotReceiver::new(meta, total, settings.max_snapshot_bytes, spool);
+            self.catch_up.incoming =
+                SnapshotReceiver::new(meta, total, settings.max_snapshot_bytes, spool).map(|parts| (from, parts));
+            // A new sender counts as progress even if its first chunk ends where the previous transfer stopped.
+            if self.catch_up.incoming.is_some() && !data.is_empty() {
+                self.on_fetch_progress(from, index);
+            }
         }
-        let Some(mut parts) = self.catch_up.incoming.take() else { return };
+        let Some((_, mut parts)) = self.catch_up.incoming.take() else { return };
         parts.add(offset, data, settings.chunks_in_flight, settings.chunk_bytes);
         if !parts.is_complete() {
-            self.catch_up.incoming = Some(parts);
+            self.catch_up.incoming = Some((from, parts));
         } else if let Some(snapshot) = parts.finish() {
             let base = snapshot.meta.base();
             // A leader cannot tell from a snapshot whether its own proposals were chosen.
@@ -189,7 +201,7 @@ impl<R: Rules> Paxos<R> {
     fn store_snapshot(&mut self, snapshot: Snapshot, base: LogBase) {
         let snapshot = Arc::new(snapshot);
         self.log.compact(base);
-        self.persist.snapshot(Arc::clone(&snapshot), base);
+        self.catch_up.snapshot_write = Some(self.persist.snapshot(Arc::clone(&snapshot), base));
         self.catch_up.snapshot = Some(snapshot);
     }
 }

@@ -128,13 +128,15 @@ impl<R: Rules> Paxos<R> {
         });
         let total = snapshot.data.len() as u64;
         let chunk = |offset, data| Body::Chunk { meta: Box::new(snapshot.meta.clone()), total, offset, data };
+        // A snapshot that a crash loses may be taken again with other bytes, which the peer would append to these.
+        let after = self.catch_up.snapshot_write.filter(|write_id| !self.persist.is_complete(*write_id));
         // If a chunk is not available yet, the next Fetch triggers a retry.
         while let Some(offset) = fetcher.window.next(self.settings.chunks_in_flight)
             && let Some(data) = snapshot.data.part(offset, self.settings.chunk_bytes)
             && !data.is_empty()
         {
             fetcher.window.on_sent(offset + data.len() as u64, self.now.mono.0);
-            self.send(fetcher.node, self.hard.promised, chunk(offset, data), None, out);
+            self.send(fetcher.node, self.hard.promised, chunk(offset, data), after, out);
         }
         if fetcher.window.acknowledged() == total {
             // The peer is still writing its file. An empty chunk makes it check again.

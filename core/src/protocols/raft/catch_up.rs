@@ -3,7 +3,7 @@
 //! If a follower needs entries that have been compacted, the leader sends its snapshot in chunks (Raft paper §7). This
 //! implementation adds the following, so that a follower catches up while clients keep writing:
 //! * Chunks are pipelined within a window. The receiver reports how many bytes it has, so an interrupted transfer can
-//!   resume, even under a new leader that sends the same snapshot.
+//!   resume. A new leader starts at byte 0.
 //! * During a transfer, heartbeats are empty chunks that poll the receiver's offset. A chunk counts as lost only if the
 //!   reply to a later heartbeat round lacks it, so a slow link causes no retransmissions.
 //! * A transfer that starts again at byte 0 takes the newest snapshot. A transfer that makes progress keeps its

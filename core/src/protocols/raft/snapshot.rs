@@ -272,9 +272,14 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
 
     /// Adds a chunk to the incoming snapshot and returns the number of bytes received. A different snapshot replaces
     /// the incoming one if it has a higher index or comes from a newer leader.
+    ///
+    /// A transfer never continues in another term. Two nodes may encode one state differently, for example a hash map,
+    /// so equal metadata does not imply equal bytes.
     fn accept_chunk(&mut self, leader: NodeId, install: &InstallSnapshot, out: &mut Effects) -> Option<u64> {
         let (known, settings) = (self.snapshots.incoming.as_ref(), self.config.snapshots);
-        let same = known.is_some_and(|incoming| incoming.assembly.is_of(&install.meta, install.total));
+        let same = known.is_some_and(|incoming| {
+            incoming.term == install.term && incoming.assembly.is_of(&install.meta, install.total)
+        });
         let older = known.is_some_and(|incoming| {
             install.term <= incoming.term && install.meta.index <= incoming.assembly.meta().index
         });
@@ -293,7 +298,6 @@ impl<R: Rules, Q: QuorumSystem> Raft<R, Q> {
             self.snapshots.incoming = Some(IncomingSnapshot { term: install.term, assembly });
         }
         let incoming = self.snapshots.incoming.as_mut()?;
-        incoming.term = install.term;
         incoming.assembly.add(install.offset, &install.data, settings.chunks_in_flight, settings.chunk_bytes);
         Some(incoming.assembly.offset())
     }

@@ -233,6 +233,29 @@ impl Files {
         Ok(Blob::of(length as usize, stored?))
     }
 
+    /// Stages a snapshot from memory, compressed if the format allows it. While the file does not fit, calls `wait`,
+    /// which returns whether to keep waiting.
+    pub(super) fn stage_when_fits(
+        &self,
+        index: LogIndex,
+        digest: Digest,
+        data: Vec<u8>,
+        wait: &dyn Fn() -> bool,
+    ) -> Result<Blob, StoreError> {
+        let packed = self.compress(&data);
+        let stored = packed.as_ref().map_or(data.len(), Vec::len) as u64;
+        let write = || self.write_packed(&data, packed.as_deref(), false);
+        let mut written = write();
+        while matches!(written, Err(StoreError::Full(_))) && !self.closed.load(Relaxed) && wait() {
+            // A failed attempt discards all staged snapshots, including one that would compact this node's log.
+            if self.account(|account| account.fits(stored)) {
+                written = write();
+            }
+        }
+        self.add_staged(index, digest, written?);
+        Ok(data.into())
+    }
+
     fn add_staged(&self, index: LogIndex, digest: Digest, file: SnapshotFile) {
         let mut inventory = lock(&self.inventory);
         inventory.staged.push((index, digest, file));
@@ -284,8 +307,16 @@ impl Files {
 
     /// Writes a snapshot from memory, compressed if the format allows it.
     fn write_small_snapshot(&self, data: &[u8], waits: bool) -> Result<SnapshotFile, StoreError> {
-        let packed = (self.gauges.format.load(Relaxed) >= COMPRESSED_FORMAT).then(|| lz4_flex::block::compress(data));
-        let bytes = packed.as_deref().unwrap_or(data);
+        self.write_packed(data, self.compress(data).as_deref(), waits)
+    }
+
+    fn compress(&self, data: &[u8]) -> Option<Vec<u8>> {
+        (self.gauges.format.load(Relaxed) >= COMPRESSED_FORMAT).then(|| lz4_flex::block::compress(data))
+    }
+
+    /// Writes `packed`, the compressed form of `data`, or `data` itself if there is none.
+    fn write_packed(&self, data: &[u8], packed: Option<&[u8]>, waits: bool) -> Result<SnapshotFile, StoreError> {
+        let bytes = packed.unwrap_or(data);
         let (file, _) = self.write_snapshot(bytes.len() as u64, &|out| out(bytes), waits)?;
         Ok(SnapshotFile { length: data.len() as u64, compressed: packed.is_some(), ..file })
     }

@@ -183,3 +183,47 @@ fn spooled_snapshot_is_installed_once_written() {
     distant.run(20, "");
     assert_eq!((distant.restored().len(), distant.lag()), (1, 0));
 }
+
+/// Two nodes may encode one state differently, so equal metadata does not make their chunks interchangeable.
+#[test]
+fn chunks_of_two_peers_are_not_spliced() {
+    let mut distant = Distant::new(1, |_| {});
+    distant.run(4, "");
+    let before = distant.cluster.node(3).clone();
+    let (_, (_, offset)) = before.catch_up_progress();
+    assert!(offset > 0);
+    let meta = Box::new(distant.cluster.nodes[0].snapshot().unwrap().meta.clone());
+    let body = Body::Chunk { meta, total: CHUNKS as u64, offset, data: "x".into() };
+    let message = Message { ballot: before.promised(), chosen: LogIndex(25), body };
+    distant.cluster.step(3, Input::Receive { from: NodeId(2), message });
+    assert_eq!(distant.cluster.node(3).catch_up_progress(), before.catch_up_progress());
+}
+
+#[test]
+fn transfer_restarts_from_new_peer() {
+    let mut distant = Distant::new(1, |_| {});
+    distant.run(4, "");
+    for _ in 0..30 {
+        distant.cluster.timeout(2).run(&[2, 3]);
+    }
+    let mut sent = distant.cluster.nodes[1].hook.sent.iter().map(|(message, _)| &message.body);
+    assert!(matches!(sent.find(|body| matches!(body, Body::Chunk { .. })), Some(Body::Chunk { offset: 0, .. })));
+    assert_eq!(distant.restored().len(), 1);
+}
+
+#[test]
+fn newer_snapshot_replaces_one_too_large_for_disk() {
+    let mut distant = Distant::new(1, |_| {});
+    let spool = TestSpool::default();
+    distant.cluster.nodes[2].act(|node, _| node.set_spool(Arc::new(spool.clone())));
+    distant.run(150, "");
+    spool.file().is_disk_full = true;
+    distant.run(50, "");
+    assert!(spool.file().is_disk_full, "the same snapshot is not received again");
+    distant.run(30, "x");
+    distant.run(150, "");
+    assert!(!spool.file().is_disk_full, "a newer snapshot has replaced the file");
+    spool.file().is_synced = true;
+    distant.run(50, "");
+    assert_eq!((distant.restored().len(), distant.lag()), (1, 0));
+}

@@ -248,3 +248,20 @@ fn spooled_snapshot_is_installed_once_written() {
     assert_eq!(distant.cluster.node(3).disk().snapshot, distant.cluster.node(1).disk().snapshot);
     assert_eq!(distant.lag(), 0);
 }
+
+#[test]
+fn newer_snapshot_replaces_one_too_large_for_disk() {
+    let mut distant = Distant::new(Member::Voter, |_| {});
+    let spool = TestSpool::default();
+    distant.cluster.nodes.get_mut(&n(3)).unwrap().act(|node, _| node.set_spool(Arc::new(spool.clone())));
+    distant.run(150, 0);
+    spool.file().is_disk_full = true;
+    distant.run(50, 0);
+    assert!(spool.file().is_disk_full, "the same snapshot is not received again");
+    distant.run(30, 1);
+    distant.run(150, 0);
+    assert!(!spool.file().is_disk_full, "a newer snapshot has replaced the file");
+    spool.file().is_synced = true;
+    distant.run(50, 0);
+    assert_eq!((distant.restored().len(), distant.lag()), (1, 0));
+}

@@ -306,9 +306,9 @@ fn newer_snapshot_does_not_abort_transfer() {
     assert_eq!(cluster.commit(3), 6);
 }
 
-/// A new leader with an identical snapshot resumes the transfer at the follower's offset.
+/// Two nodes may encode one state differently, so equal metadata does not allow a new leader to resume a transfer.
 #[test]
-fn new_leader_resumes_transfer_at_offset() {
+fn new_leader_restarts_transfer() {
     let mut cluster = with_a_follower_left_behind(&[], 4);
     heartbeats_losing_one(
         &mut cluster,
@@ -331,7 +331,7 @@ fn new_leader_resumes_transfer_at_offset() {
         }
         true
     });
-    assert_eq!((cluster.role(2), first.get(), cluster.stored_snapshot(3)), (Role::Leader, Some(6), 5));
+    assert_eq!((cluster.role(2), first.get(), cluster.stored_snapshot(3)), (Role::Leader, Some(3), 5));
 }
 
 /// A receiver enforces `max_bytes`, so a peer cannot exhaust its memory.

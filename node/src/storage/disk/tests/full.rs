@@ -1,7 +1,7 @@
 //! Tests with full disks of many sizes. At every start, `World::open` checks that nothing acknowledged is lost.
 
 use quorumscope_core::protocols::raft::HardState;
-use quorumscope_core::snapshot::LogBase;
+use quorumscope_core::snapshot::{LogBase, Spool as _, SpoolStatus};
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::LogIndex;
 
@@ -215,4 +215,33 @@ fn checkpoint_that_outgrows_its_commands_is_counted() {
     world.store.disk().set_checkpoint_bytes(1_000 * BLOCK as u64);
     write(&mut world, 1);
     assert!(!world.store.disk().admit(1));
+}
+
+/// A received snapshot that is larger than the disk waits outside the writer, unless it fits when compressed.
+#[test]
+fn oversized_received_snapshot_does_not_block_log() {
+    for compresses in [false, true] {
+        let mut world = on_disk::<HardState>(1, 200);
+        if compresses {
+            world.upgrade_format().unwrap();
+        }
+        write(&mut world, VALUE);
+        world.maintain().unwrap();
+        let end = last(world.image());
+        let received: Write<HardState> = compact(end, end, Vec::new());
+        let state = vec![7_u8; 300 * BLOCK];
+        let file = world.store.disk().create(&received.snapshot.unwrap().meta, state.len() as u64).unwrap();
+        assert!(file.try_append(state.into()));
+        while matches!(file.status(), SpoolStatus::Writing) {
+            std::thread::yield_now();
+        }
+        assert_eq!(matches!(file.status(), SpoolStatus::DiskFull), !compresses);
+        write(&mut world, VALUE);
+        world.dir.get().machine.capacity *= 4;
+        world.maintain().unwrap();
+        while matches!(file.status(), SpoolStatus::DiskFull) {
+            std::thread::yield_now();
+        }
+        assert!(matches!(file.status(), SpoolStatus::Complete(_)));
+    }
 }

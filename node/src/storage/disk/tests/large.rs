@@ -108,7 +108,7 @@ fn spooled_snapshot_is_written_once_and_recovered() {
         match file.status() {
             SpoolStatus::Writing => std::thread::yield_now(),
             SpoolStatus::Complete(data) => break data,
-            SpoolStatus::Failed => panic!("the file is not written"),
+            SpoolStatus::DiskFull | SpoolStatus::Failed => panic!("the file is not written"),
         }
     };
     assert_eq!(data.in_memory(), None);
