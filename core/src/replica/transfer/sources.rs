@@ -69,11 +69,13 @@ impl Sources {
     }
 
     /// The timeout for a response of `bytes`. The usual latency is that of the (f+1)-th fastest peer, so f Byzantine
-    /// peers can neither shorten the timeout nor stretch it.
+    /// peers can neither shorten the timeout nor stretch it. If at most 2f peers have responded, the f slowest are still
+    /// left out: a timeout that is too short only repeats requests, because late responses are used.
     pub(super) fn timeout(&self, bytes: u64) -> TimeDelta {
         let mut latencies: Vec<u64> = self.list.iter().filter_map(|source| Some(source.latency?.0)).collect();
         small_sort::sort(&mut latencies, |a, b| a < b);
-        let usual = latencies.get(self.faulty()).or(latencies.last()).copied().unwrap_or(0);
+        let position = self.faulty().min(latencies.len().saturating_sub(self.faulty() + 1));
+        let usual = latencies.get(position).copied().unwrap_or(0);
         TimeDelta(usual.saturating_mul(TIMEOUT_FACTOR).max(self.retry.0).saturating_add(bytes / SLOW_RATE))
     }
 
@@ -82,11 +84,12 @@ impl Sources {
         self.list.iter().map(|source| source.paused_until).filter(|until| *until > now).min()
     }
 
-    /// Whether the checkpoint should be given up for a newer one: all peers fail, or more than f do and one of them has
-    /// dropped it. f Byzantine peers alone cannot make a transfer start over.
+    /// Whether the checkpoint should be given up for a newer one: more than f peers lack it or keep failing, and one
+    /// of them lacks it. f Byzantine peers alone cannot make a transfer start over. Neither can timeouts alone: on a
+    /// slow link, each restart would discard the responses in flight.
     pub(super) fn are_exhausted(&self) -> bool {
-        let failing = self.list.iter().filter(|source| source.failures > 0).count();
-        failing == self.list.len() || failing > self.faulty() && self.list.iter().any(|source| source.lacks_state)
+        let gone = self.list.iter().filter(|source| source.lacks_state || source.failures > MAX_DOUBLINGS).count();
+        gone > self.faulty() && self.list.iter().any(|source| source.lacks_state)
     }
 
     /// The number of peers that may be Byzantine.

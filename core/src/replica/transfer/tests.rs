@@ -49,12 +49,13 @@ struct Run {
     forgers: Vec<NodeId>,
 }
 
-/// Fetches `state(1)` from nothing. Once requests are under way, `state(2)` becomes stable. `peer` is called with the
+/// Fetches `state(1)` from nothing. Once requests are under way, `state(2)` is always newer. `peer` is called with the
 /// peer's number, and returns the response and its delay in milliseconds, or `None` to lose it.
 fn run(mut peer: impl FnMut(u32, &FetchChunk) -> Option<(Chunk, u64)>) -> Run {
     let mut transfer = SnapshotTransfer::new(SETTINGS, target(1, &state(1)));
     transfer.set_local_tree(StateTree::default());
     let (mut now, mut bytes, mut forgers, mut arrivals) = (MonoTime(1), 0, Vec::new(), BTreeMap::new());
+    let newer = target(2, &state(2));
     loop {
         for (to, fetch) in transfer.poll(now) {
             if let Some((chunk, delay)) = peer(to.0, &fetch) {
@@ -70,9 +71,7 @@ fn run(mut peer: impl FnMut(u32, &FetchChunk) -> Option<(Chunk, u64)>) -> Run {
                 forgers: crate::small_sort::distinct(forgers),
             };
         }
-        if now == MonoTime(1) {
-            transfer.set_newer(target(2, &state(2)));
-        }
+        transfer.set_newer(newer.clone());
         let deadline = transfer.deadline().filter(|deadline| *deadline > now).expect("an unfinished transfer waits");
         now = deadline;
         assert!(now < MonoTime(600_000_000), "the transfer makes no progress");
@@ -149,6 +148,54 @@ fn timeout_adapts_to_slow_links() {
     let trees = [state(1), state(2)];
     let run = run(|_, fetch| Some((honest(fetch, trees.iter().find(|tree| tree.root() == fetch.snapshot)?), 3_000)));
     assert!((run.bytes as u64) < state(1).bytes() * 3 / 2, "{} bytes", run.bytes);
+}
+
+/// Under load there is always a newer checkpoint, and each restart would discard the responses in flight.
+#[test]
+fn late_responses_cause_no_restart() {
+    let trees = [state(1), state(2)];
+    let run = run(|_, fetch| {
+        let chunk = honest(fetch, trees.iter().find(|tree| tree.root() == fetch.snapshot)?);
+        let delay = NEAR + chunk.data.len() as u64;
+        Some((chunk, delay))
+    });
+    assert_eq!(run.root, trees[0].root());
+}
+
+#[test]
+fn slow_peer_cannot_stretch_timeout_if_another_is_silent() {
+    let mut sources = Sources::new(SETTINGS.retry);
+    sources.reset(&[1, 2, 3].map(NodeId));
+    sources.on_response(NodeId(1), TimeDelta::from_millis(NEAR));
+    sources.on_response(NodeId(2), TimeDelta::from_secs(60));
+    assert_eq!(sources.timeout(0), SETTINGS.retry);
+}
+
+/// A replica with 10 MB of state has missed 400 writes of 1 kB.
+#[test]
+fn missed_writes_cost_at_most_three_megabytes() {
+    let item = |key: u16, version| TreeItem::new(&key.to_le_bytes(), &[], vec![version; 1_000].into());
+    let mut old = StateTree::default();
+    for key in 0..10_000 {
+        old.insert(item(key, 0));
+    }
+    let mut new = old.clone();
+    for key in 0..400 {
+        new.insert(item(key * 25, 1));
+    }
+    let settings = TransferSettings { chunk_bytes: 64 << 10, ..SETTINGS };
+    let mut transfer = SnapshotTransfer::new(settings, target(1, &new));
+    transfer.set_local_tree(old);
+    let mut bytes = 0;
+    for now in (1..100).map(MonoTime) {
+        for (to, fetch) in transfer.poll(now) {
+            let chunk = fetch.respond(Some(&new), settings.chunk_bytes);
+            bytes += chunk.data.len();
+            transfer.on_chunk(now, to, &chunk);
+        }
+    }
+    assert_eq!(transfer.finished().map(StateTree::root), Some(new.root()));
+    assert!((400_000..=3_000_000).contains(&bytes), "{bytes} bytes");
 }
 
 #[test]
