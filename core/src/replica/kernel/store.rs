@@ -30,6 +30,8 @@ pub(super) struct DeferredStore {
     pub(super) staging: Option<Checkpointed>,
     /// Whether the next stable checkpoint is stored regardless of the log's size.
     is_requested: bool,
+    /// The index of the last snapshot that did not fit on the disk.
+    too_large: Option<LogIndex>,
     /// The number of batches since the last snapshot or restart.
     batches: u64,
 }
@@ -84,6 +86,11 @@ impl Snapshots {
         self.deferred.is_requested = true;
     }
 
+    /// Whether an attempt to stage the newest stable checkpoint has failed for lack of disk space.
+    pub(crate) fn is_newest_too_large(&self) -> bool {
+        self.served.last().is_some_and(|state| Some(state.checkpoint.index) == self.deferred.too_large)
+    }
+
     /// Asks the executor to stage the newest stable checkpoint, if it is due to be stored.
     pub(crate) fn stage_if_due<M, H, E>(&mut self, kernel: &Kernel<H>, out: &mut Effects<M, H, E>) {
         let (log, deferred) = (&kernel.log, &mut self.deferred);
@@ -103,6 +110,7 @@ impl Snapshots {
     pub(crate) fn on_staged<H: Default>(&mut self, kernel: &mut Kernel<H>, index: LogIndex, fits: bool) {
         let Some(state) = self.deferred.staging.take_if(|state| state.checkpoint.index == index) else { return };
         if !fits {
+            self.deferred.too_large = Some(index);
             self.request_store();
         } else if index > kernel.log.base().index {
             self.replace_log(kernel, &state);

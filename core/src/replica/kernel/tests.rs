@@ -214,3 +214,24 @@ fn deferred_snapshots_survive_random_faults<S: Transfers>() {
         deferring::<S>(seed, 30_000).rough_run(50);
     }
 }
+
+/// PBFT begins although the last checkpoint of the two-round protocol is not stored, and recovers from the log.
+#[test]
+fn snapshot_that_does_not_fit_blocks_no_switch() {
+    let mut cluster = deferring::<Hybrid<Switches>>(1, u32::MAX);
+    cluster.submit_to_all(1, 1);
+    cluster.complete_all();
+    write(&mut cluster, 2..11);
+    cluster.are_disks_full = true;
+    for node in [2, 3].repeat(6) {
+        cluster.step(n(node), Input::Forged { from: n(4) });
+    }
+    cluster.wait_for(1_000, |cluster| cluster.honest().all(|node| node.protocol().phase() == hybrid::Phase::Bft));
+    write(&mut cluster, 11..12);
+    assert_eq!(stored_index(&cluster), LogIndex::ZERO);
+    for node in 1..=2 {
+        cluster.restart(node);
+    }
+    write(&mut cluster, 12..24);
+    cluster.wait_for(10_000, Cluster::has_converged);
+}

@@ -142,10 +142,16 @@ impl<R: Rules> Rounds<R> {
         }
     }
 
-    /// Stages the stable checkpoint if it is due. A stopped replica always stores it: once PBFT has taken over the log,
+    /// Stages the stable checkpoint if it is due. A stopped replica tries to store it: once PBFT has taken over the log,
     /// this instance could not compute the checkpoint again after a restart, and lagging peers still need it.
+    ///
+    /// If the snapshot does not fit, a stopped replica does not retry: PBFT waits for the staging to end, and only PBFT
+    /// can order the deletes that free space. After a restart, such a replica serves only PBFT's checkpoints.
     pub(super) fn stage_if_due(&mut self, out: &mut Effects) {
         if self.stopped {
+            if self.snapshots.is_newest_too_large() {
+                return;
+            }
             self.snapshots.request_store();
         }
         self.snapshots.stage_if_due(&self.kernel, out);
