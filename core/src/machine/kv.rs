@@ -373,8 +373,8 @@ impl RawStateMachine for KeyValue {
 
     fn has_cheap_digest(&self) -> bool {
         let mut bytes = 0;
-        self.iter().all(|(key, value)| {
-            bytes += key.len() + value.len() + 64;
+        self.entries.iter().all(|(key, stored)| {
+            bytes += key.len() + stored.value.len() + 64;
             bytes <= MAX_DIGESTED_BYTES
         })
     }

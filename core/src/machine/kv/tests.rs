@@ -111,3 +111,12 @@ fn malformed_command_leaves_state_unchanged() {
     );
     assert_eq!(store.digest(), before);
 }
+
+#[test]
+fn large_binary_state_has_no_cheap_digest() {
+    let mut store = KeyValue::default();
+    assert!(store.has_cheap_digest());
+    let value = vec![0xff; MAX_DIGESTED_BYTES].into();
+    store.entries.insert("x".to_owned(), StoredValue { value, expires: None, revision: 1 });
+    assert!(!store.has_cheap_digest());
+}
