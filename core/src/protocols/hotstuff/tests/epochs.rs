@@ -210,9 +210,12 @@ fn requests_after_epoch_end_execute_once_in_next() {
 }
 
 /// A Byzantine node sends each peer a different final state, and forged proofs of an epoch in which only it votes.
+///
+/// The new voter follows the first proof that it accepts. `is_forger_first` holds back the honest proofs, so that the
+/// attack does not depend on which replica ends the epoch first.
 #[test]
 fn epoch_link_requires_quorum_signatures() {
-    let run = |seed: u64, on: bool| {
+    let run = |seed: u64, on: bool, is_forger_first: bool| {
         let mut cluster = start_with(4, seed, |config| {
             config.settings.checkpoint_interval = 8;
             config.rules = switched(Rule::EpochLinkOfQuorum, on);
@@ -220,19 +223,24 @@ fn epoch_link_requires_quorum_signatures() {
         .with_new_nodes(1);
         cluster.make_byzantine(vec![n(2)]);
         cluster.request_from_each(1..=10, 20);
+        if is_forger_first {
+            cluster.cut = [1, 3, 4].map(|node| (n(node), n(5))).into();
+        }
         cluster.change(1, 0, &[5], &[1]);
         cluster.request_from_each(11..=20, 20);
-        cluster.run(8_000);
+        cluster.run(1_000);
+        cluster.cut.clear();
+        cluster.run(7_000);
         cluster
     };
     let led = |cluster: &Cluster| [1, 3, 4, 5].iter().any(|node| cluster.replica(*node).members().voters == [n(2)]);
-    for seed in sweep::seeds(0..30) {
-        let cluster = run(seed, true);
+    for (seed, is_forger_first) in sweep::seeds(0..30).flat_map(|seed| [(seed, false), (seed, true)]) {
+        let cluster = run(seed, true, is_forger_first);
         cluster.check_order();
         assert_eq!(cluster.incomplete(), 0, "seed {seed}");
         assert!([1, 3, 4, 5].iter().all(|node| cluster.epoch(*node) == 1) && !led(&cluster), "seed {seed}");
     }
-    assert!((0..30).any(|seed| led(&run(seed, false))), "without the rule, a replica follows");
+    assert!((0..30).any(|seed| led(&run(seed, false, true))), "without the rule, a replica follows");
 }
 
 #[test]
