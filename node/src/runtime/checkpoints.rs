@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use quorumscope_core::executor::FrozenState;
 use quorumscope_core::snapshot::{Snapshot, TakenSnapshot};
-use quorumscope_core::types::MonoTime;
+use quorumscope_core::types::{LogIndex, MonoTime};
 use tokio::sync::mpsc;
 
 use super::Machine;
@@ -32,12 +32,16 @@ pub(super) struct CheckpointState {
     receiver: mpsc::UnboundedReceiver<Result<Finished, String>>,
     /// The size of the latest checkpoint in bytes, or 0 if there has been none since the start.
     pub(super) bytes: u64,
+    /// The index of the latest checkpoint, or 0 if there has been none since the start.
+    pub(super) index: LogIndex,
+    /// Whether the last staged snapshot did not fit on the disk. The protocol then stages again without a pause.
+    pub(super) is_too_large: bool,
 }
 
 impl Default for CheckpointState {
     fn default() -> Self {
         let (sender, receiver) = mpsc::unbounded_channel();
-        Self { sender, receiver, bytes: 0 }
+        Self { sender, receiver, bytes: 0, index: LogIndex::ZERO, is_too_large: false }
     }
 }
 
@@ -74,11 +78,13 @@ impl<P: NativeProtocol> Replica<P> {
             match finished {
                 Ok(Finished::Checkpoint(taken)) => {
                     self.work.checkpoints.bytes = taken.data.len() as u64;
+                    self.work.checkpoints.index = taken.index;
                     self.disk.set_checkpoint_bytes(self.work.checkpoints.bytes);
                     self.executor.on_snapshot_made(taken);
                 }
                 Ok(Finished::Staged { since, snapshot, fits }) => {
                     self.work.snapshotting = false;
+                    self.work.checkpoints.is_too_large = !fits;
                     self.work.reclaim.next = now + RECLAIM_INTERVAL;
                     if fits {
                         self.monitor.on_snapshot(true, (since, now), snapshot.meta.index, snapshot.data.len() as u64);

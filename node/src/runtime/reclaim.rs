@@ -125,10 +125,13 @@ impl<P: NativeProtocol> Replica<P> {
     }
 
     fn fill(&mut self, now: MonoTime) {
-        if !self.needs_reclaim(now) {
+        // A snapshot that does not fit is staged again and again, until a checkpoint after some deletes replaces it.
+        let is_retrying = self.work.snapshotting && self.work.checkpoints.is_too_large;
+        if self.needs_reclaim(now) {
+            self.executor.on_snapshot_request();
+        } else if !is_retrying || self.disk.is_stalled() {
             return;
         }
-        self.executor.on_snapshot_request();
         if self.work.reclaim.filler.is_some() || self.rejection().is_some() {
             return;
         }
@@ -144,7 +147,10 @@ impl<P: NativeProtocol> Replica<P> {
         changed.1 = changed.1.saturating_add(u8::from(saved > seen.1 && saved >= changed.0));
         *seen = (applied, saved);
         let usage = self.disk.usage();
-        if changed.1 < CHECKPOINTS && usage.log_bytes + usage.snapshot_bytes > FILLERS_BYTES {
+        // While no snapshot fits, the log only grows, so fillers stop at the first checkpoint after the last change.
+        let needs_checkpoint =
+            if is_retrying { self.work.checkpoints.index < changed.0 } else { changed.1 < CHECKPOINTS };
+        if needs_checkpoint && usage.log_bytes + usage.snapshot_bytes > FILLERS_BYTES {
             let (caller, response) = oneshot::channel();
             self.gateway.execute(now, Command::barrier(), None, caller);
             self.work.reclaim.filler = Some(response);
