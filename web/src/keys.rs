@@ -263,7 +263,7 @@ mod tests {
 
     /// In lecture mode, digits select views, and any key ends a blank screen.
     #[test]
-    fn lecture_digits_select_view_or_unblank() {
+    fn number_keys_select_view_or_unblank_in_lecture() {
         let mut model = model(Capabilities::SIMULATION);
         model.lecture = true;
         assert_eq!(command("number", "3", &model), Some(Command::Do(Action::Views(Views::Log))));

@@ -85,7 +85,7 @@ pub struct ListedEvent {
 }
 
 impl EventList {
-    /// The number of matches in the known run.
+    /// The number of matches in the run recorded so far.
     #[must_use]
     pub fn total(&self) -> usize {
         self.positions.len()

@@ -391,7 +391,7 @@ fn sentence_about_unnamed_author_is_capitalized() {
 }
 
 #[test]
-fn remark_is_not_csv_header_or_member() {
+fn comment_is_not_parsed_as_csv_header_or_member() {
     let text = sample("slow-sync.log");
     for remark in ["I read etcd.log, and found this\n", "this is in the log: "] {
         assert_eq!(rows(&open(&format!("{remark}{text}"))), rows(&open(&text)), "{remark}");

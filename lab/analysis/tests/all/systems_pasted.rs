@@ -159,7 +159,7 @@ fn ceph_cluster_log_yields_leaders_without_epochs() {
 }
 
 #[test]
-fn only_ovsdb_main_thread_poll_is_a_pause() {
+fn only_long_poll_on_ovsdb_main_thread_counts_as_pause() {
     for (thread, cause) in [("timeval", Cause::Paused), ("timeval(log_fsync3)", Cause::Unknown)] {
         let lines = [
             "01.000 raft|INFO|term 3: elected leader by 2+ of 3 servers",

@@ -35,7 +35,7 @@ pub const MAX_DOCUMENT_BYTES: usize = 4 << 20;
 const INLINE: &str = "*";
 const BARE: &str = "=";
 
-/// Whether a variant is written as a word, not as a key.
+/// Whether a variant is written as a bare string rather than as a table key.
 fn is_word(variant: &str) -> bool {
     variant.as_bytes().first().is_some_and(u8::is_ascii_uppercase)
 }

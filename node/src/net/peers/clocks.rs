@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn majority_jump_and_return_reports_log_time_lead() {
+    fn reverted_clock_jump_reports_log_time_ahead() {
         let mut watch = watch();
         for (at, ahead) in [0, 3_600, 0, 0].into_iter().enumerate() {
             assert!(second(&mut watch, at as u64, [ahead; 3]).is_empty());

@@ -64,7 +64,7 @@ fn scenario_keeps_leader_and_requires_members() {
 }
 
 #[test]
-fn stale_logged_indexes_are_not_log_lengths() {
+fn log_length_is_not_inferred_from_stale_indexes() {
     let analysis = super::reader(&[1, 2, 3].map(|member| sample(&format!("hashicorp-raft-{member}.log")))).finish();
     assert!(analysis.values.iter().any(|value| value.name == "last_index" && value.value != "0"));
     assert!(states(&start(&analysis, analysis.end)).iter().all(|(_, length)| *length == 0));

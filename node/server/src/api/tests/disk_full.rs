@@ -61,7 +61,7 @@ async fn transfers_then_rejects(plan: ClusterPlan) {
 
 /// A leader with a full disk transfers leadership. Once no quorum has free space, writes that add data are rejected.
 #[tokio::test]
-async fn full_leader_transfers_and_full_quorum_rejects() {
+async fn full_disks_transfer_leadership_then_reject_writes() {
     tokio::join!(
         transfers_then_rejects(ordinary(3, ProtocolKind::Raft)),
         transfers_then_rejects(ordinary(3, ProtocolKind::Paxos)),

@@ -35,7 +35,7 @@ impl Row<'_> {
         median(&mut self.rates[size].clone())
     }
 
-    /// The median over the rounds of the rate divided by that of the smallest state.
+    /// The median throughput relative to the smallest state.
     fn median_share(&self, size: usize) -> f64 {
         median(&mut Vec::from_iter(self.rates[size].iter().zip(&self.rates[0]).map(|(rate, first)| rate / first)))
     }

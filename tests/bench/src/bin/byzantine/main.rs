@@ -26,7 +26,7 @@ use clap::{Parser, Subcommand};
 use cluster::{BenchProtocol, Cluster, Setup};
 use count::{KINDS, Totals, cpu_nanos};
 use quorumscope_bench::plot::{self, Panel, Series};
-use quorumscope_bench::plot::{self, Panel, Series};
+use quorumscope_core::protocols::{hotstuff::HotStuff, hybrid::Hybrid, pbft::Pbft};
 use quorumscope_core::replica::epoch::Epochs;
 use quorumscope_lab::keys::Scheme;
 

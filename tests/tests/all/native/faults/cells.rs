@@ -1,4 +1,4 @@
-//! The cells for wrong clocks, corrupt data directories, backups and replacements.
+//! Fault-matrix tests for wrong clocks, corrupt data directories, backups and replacements.
 
 use std::fs;
 use std::path::{Path, PathBuf};
