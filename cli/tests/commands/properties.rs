@@ -45,11 +45,11 @@ fn run_explains_rejected_bft_membership_changes() {
     }
 }
 
-/// Seed 0 of two liars among four replicas of HotStuff breaks liveness and nothing else.
+/// With two Byzantine replicas among four, seed 64 of HotStuff violates only liveness.
 #[test]
 fn explore_targets_one_property_and_counts_others() {
     let byzantine = ["explore", "--protocol", "hotstuff", "--nodes", "4", "--faults", "byzantine", "--liars", "2"];
-    let explore_with = |more: &[&str]| quorumscope(&[&byzantine[..], &["--seeds", "0..8"], more].concat());
+    let explore_with = |more: &[&str]| quorumscope(&[&byzantine[..], &["--seeds", "64..72"], more].concat());
     let report: Value = serde_json::from_slice(&explore_with(&["--json"]).stdout).expect("JSON");
     assert_eq!(report["first_failure"]["violations"][0]["property"], "Liveness after calm");
     let output = explore_with(&["--json", "--property", "agreement"]);

@@ -139,7 +139,7 @@ impl<P: Instance> Epochs<P> {
     fn send_epoch(&mut self, now: Now, to: NodeId, out: &mut EffectsOf<P>) -> bool {
         let may = self.request_limiter.allow(to, now, TimeDelta(self.settings.pause.0 / 2));
         if may {
-            out.send(to, P::about_epochs(Message::Here { epoch: self.epoch() }), None);
+            out.send(to, P::about_epochs(Message::Here { epoch: self.epoch() }), self.epoch_write);
         }
         may
     }
@@ -168,7 +168,7 @@ impl<P: Instance> Epochs<P> {
             }
             _ => {
                 self.begin(now, taken, None, out);
-                out.send(from, P::about_epochs(Message::Here { epoch: self.epoch() }), None);
+                out.send(from, P::about_epochs(Message::Here { epoch: self.epoch() }), self.epoch_write);
             }
         }
     }

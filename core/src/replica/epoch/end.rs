@@ -145,6 +145,7 @@ impl<P: Instance> Epochs<P> {
         let truncate = compact.filter(|base| base.index < end).map(|base| base.index.next());
         let (hard, append) = (Some(image.hard), Default::default());
         out.write(|| Write { ticket: write_id, hard, truncate, append, snapshot: state, compact });
+        self.epoch_write = (!out.is_immediate()).then_some(write_id);
         self.announcer = Announcer::new(&self.members, self.id, true, now.mono + self.settings.pause);
         self.announce(proof.members.voters.iter().filter(|voter| !old.is_voter(**voter)), out);
         let (changes, waiting): (Vec<_>, Vec<_>) = waiting.into_iter().partition(|bundle| change::has_change(bundle));

@@ -58,7 +58,7 @@ use crate::quorum::ByzantineQuorum;
 use crate::replica::Bundle;
 use crate::rules::Rule;
 use crate::storage::{DiskImage, StoreIdentity};
-use crate::types::{Incarnation, MonoTime, NodeId, Now};
+use crate::types::{Incarnation, MonoTime, NodeId, Now, WriteId};
 use catch_up::{Announcer, RateLimiter};
 
 /// The maximum epoch number. Replicas reject higher epochs. The limit is unreachable in practice, and small enough that
@@ -89,6 +89,9 @@ pub struct Epochs<P: Instance> {
     next: Option<(Arc<EpochProof>, MonoTime)>,
     /// Announces this epoch to peers, with retries.
     announcer: Announcer,
+    /// The write that began this epoch, until it is durable. Messages that reveal the epoch wait for it: they stop the
+    /// peers' announcements, so a replica that then lost the write would stay behind in an idle cluster.
+    epoch_write: Option<WriteId>,
     proof_limiter: RateLimiter,
     request_limiter: RateLimiter,
 }
@@ -127,6 +130,7 @@ impl<P: Instance> Protocol for Epochs<P> {
             members,
             quorum,
             next: None,
+            epoch_write: None,
             proof_limiter: RateLimiter::default(),
             request_limiter: RateLimiter::default(),
         }
@@ -146,6 +150,10 @@ impl<P: Instance> Protocol for Epochs<P> {
             Input::DeadlineReached => {
                 self.announce_if_due(now, out);
                 self.step_instance(now, Input::DeadlineReached, out);
+            }
+            Input::Written(durable) => {
+                self.epoch_write.take_if(|write| *write <= durable);
+                self.step_instance(now, Input::Written(durable), out);
             }
             input => self.step_instance(now, input, out),
         }
@@ -258,8 +266,9 @@ impl<P: Instance> Epochs<P> {
             return;
         }
         for effect in out.iter_mut().skip(effects) {
-            if let Effect::Send { message, .. } = effect {
+            if let Effect::Send { message, after, .. } = effect {
                 *message = P::later(epoch, message.clone());
+                *after = self.epoch_write.max(*after);
             }
         }
     }

@@ -23,7 +23,6 @@ const COVERS: RequiredCoverage = [
         "snapshots by interval",
         "snapshot transfers resumed",
         "snapshot transfers superseded",
-        "snapshot transfers not needed",
         "pre-votes",
         "next indexes moved back",
         "logs truncated",

@@ -236,6 +236,22 @@ fn stale_snapshot_is_ignored() {
     }
 }
 
+#[test]
+fn chunks_are_dropped_once_log_covers_snapshot() {
+    let mut cluster = cluster(&[]);
+    cluster.elect(1);
+    let Message::InstallSnapshot(mut chunk) = install(1, (3, 1), b"sta") else { unreachable!() };
+    chunk.total = 5;
+    cluster.hand(1, 2, Message::InstallSnapshot(chunk.clone()));
+    for _ in 0..4 {
+        cluster.propose(1);
+    }
+    heartbeats(&mut cluster, 2);
+    cluster.hand(1, 2, Message::InstallSnapshot(chunk));
+    let dropped = Event::SnapshotPartsDropped { leader: n(1), index: LogIndex(3), received: 3, by: None };
+    assert!(cluster.noted(2, |event| *event == dropped));
+}
+
 /// Figure 13: a follower restores and acknowledges a snapshot only once it is durable.
 #[test]
 fn snapshot_is_acked_after_it_is_durable() {
