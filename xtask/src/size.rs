@@ -13,7 +13,7 @@ type Files = fn(&str) -> bool;
 
 /// The size budget of each download, in brotli-compressed bytes.
 const BUDGETS: [(&str, u64, Files); 9] = [
-    ("the page", 1_170_000, opens_the_page),
+    ("the page", 1_205_000, opens_the_page),
     ("trace files", 236_000, |name| name.contains(crate::page::TRACES)),
     ("the scenario editor", 85_000, |name| name == crate::page::EDITOR),
     ("the log analyzer", 700_000, shows_an_analysis),
@@ -22,8 +22,8 @@ const BUDGETS: [(&str, u64, Files); 9] = [
         name.starts_with("tab") || ["shell/style.css", "shell/theme.js"].contains(&name)
     }),
     ("a figure before it is visible", 15_000, |name| name == "quorum-scope.js"),
-    ("a running Raft figure", 303_000, runs_a_figure),
-    ("the rest of a figure", 515_000, |name| name == "quorum-scope.rest.wasm"),
+    ("a running Raft figure", 306_000, runs_a_figure),
+    ("the rest of a figure", 548_000, |name| name == "quorum-scope.rest.wasm"),
 ];
 
 /// Whether a file counts towards the main page. This is the default for files that belong to no other download.

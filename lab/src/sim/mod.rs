@@ -269,12 +269,12 @@ impl Simulation {
         world!(self, world => &world.violations)
     }
 
-    /// Records a violation that a checker outside the simulator has found in the last step.
+    /// Records a violation that a checker outside the simulator has found. No single record is its cause.
     #[cfg(not(target_family = "wasm"))]
     pub(crate) fn report(&mut self, node: Option<NodeId>, property: &str, detail: String) {
         world!(mut self, world => {
             let index = node.and_then(|node| world.position(node));
-            world.violate(index, Some(world.recorder.last()), property, detail);
+            world.violate(index, None, property, detail);
         });
     }
 

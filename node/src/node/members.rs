@@ -27,7 +27,7 @@ impl<S: StateMachine> Node<S> {
     ///
     /// # Errors
     /// After any error the voters are unchanged, unless the outcome is unknown. New nodes may remain as learners. It is
-    /// safe to repeat the call.
+    /// safe to repeat the call on a node that is still a voter.
     pub async fn change_voters(
         &self,
         add: &[NodeId],

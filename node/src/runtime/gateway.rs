@@ -1,7 +1,7 @@
 //! Tracks requests from the node's local clients.
 //!
 //! The gateway converts commands into proposals and responses into results. It does no I/O. A request without a
-//! session runs in the gateway's internal session, which is opened on demand. At most [`WINDOW`] such requests are in
+//! session runs in the gateway's internal session, which is opened on demand. At most `WINDOW` such requests are in
 //! flight, because a session caches no more results than that. The rest wait in a bounded backlog.
 //!
 //! `retry` decides when a request is sent again or times out, and `owned` binds sessions to authenticated subjects.

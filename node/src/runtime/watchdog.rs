@@ -1,6 +1,6 @@
 //! Detects a replica, or a cluster, that has stopped making progress.
 //!
-//! [`Watchdog`] decides from periodic samples and does no I/O. `progress` takes the samples. Only health checks, event
+//! `Watchdog` decides from periodic samples and does no I/O. `progress` takes the samples. Only health checks, event
 //! streams and probes use the results, so a wrong result cannot violate safety.
 
 use std::collections::VecDeque;

@@ -5,7 +5,7 @@ use core::panic::AssertUnwindSafe;
 use quorumscope_core::entry::Entry;
 use quorumscope_core::record::{Body, Record, Verdict};
 
-use super::banks::{Bank, Panicking};
+use super::banks::{Bank, ClockInState, Panicking, SECOND_NS};
 use super::{fails, test};
 use crate::trace::state::state_of;
 use crate::trace::timeline::Timeline;
@@ -71,6 +71,16 @@ fn trace_shows_commands_outputs_and_violation() {
         assert!(matches!(last.body, Body::Violated { .. }));
         let chain = explanation::chain(last.id, protocol, |id| records.iter().find(|record| record.id == id)).unwrap();
         assert!(chain.links[0].explanation.sentence.contains("too rich"), "{:?}", chain.links[0].explanation);
+    }
+}
+
+/// The final replay finds this failure after the run, whose last step may have left no record.
+#[test]
+fn trace_of_failed_replay_is_readable() {
+    for seed in 5..9 {
+        let test = test::<ClockInState<SECOND_NS>>().commands(50).seeds(seed..seed + 1);
+        let (records, _) = load(&fails(&test, FailureKind::Determinism, &[]).trace().unwrap());
+        assert!(matches!(records.last(), Some(Record { body: Body::Violated { .. }, cause: None, .. })));
     }
 }
 

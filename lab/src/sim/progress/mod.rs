@@ -92,7 +92,7 @@ impl<P: SimProtocol> World<P> {
         self.coverage.progress_checks += 1;
         for finding in period.checks.take_findings() {
             let node = finding.node.and_then(|node| self.position(node));
-            self.violate(node, Some(self.recorder.last()), &finding.property, finding.detail);
+            self.violate(node, None, &finding.property, finding.detail);
         }
         self.progress = ProgressWatch { next_sample: self.now + period.interval, period: Some(period) };
     }

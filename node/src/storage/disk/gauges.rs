@@ -17,7 +17,7 @@ use crate::storage::store::StoreError;
 #[derive(Clone, Debug, Default)]
 pub struct Disk(pub(super) Arc<Gauges>);
 
-/// Disk statistics of a store. The first store of a [`SharedLog`](crate::SharedLog) includes the shared log's.
+/// Disk statistics of a store. The first store of a shared log also counts that log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskUsage {
     /// Free space on the file system, measured at most a second ago.
