@@ -101,8 +101,8 @@ mod tests {
     #[test]
     fn new_file_counts_towards_budget() {
         for (module, new, budget) in [
-            ("laboratory/quorumscope_web_bg.wasm", "fonts/sans.woff2", 1_170_000),
-            ("quorum-scope.wasm", "quorum-scope.css", 303_000),
+            ("laboratory/quorumscope_web_bg.wasm", "fonts/sans.woff2", 1_205_000),
+            ("quorum-scope.wasm", "quorum-scope.css", 306_000),
         ] {
             assert!(check(&[(module.into(), budget)]).is_ok());
             assert!(check(&[(module.into(), budget), (new.into(), 1)]).is_err());
