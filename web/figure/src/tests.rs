@@ -101,6 +101,18 @@ fn violation_is_reported_and_drawn() {
 }
 
 #[test]
+fn banner_names_no_entry_that_the_picture_hides() {
+    let shown = texts(&prepared("why-agree/1", ms(560)).frame(ms(560), &FrameOptions::default())).join("\n");
+    assert!(shown.contains("Violated: State machine safety") && !shown.contains("no-op"), "{shown}");
+}
+
+#[test]
+fn stale_read_has_no_check_mark() {
+    let shown = texts(&prepared("stale-read/3", ms(1_520)).frame(ms(1_520), &FrameOptions::default()));
+    assert!(shown.contains(&"old".into()) && !shown.contains(&"✓ old".into()), "{shown:?}");
+}
+
+#[test]
 fn options_override_keys_and_preserve_error_lines() {
     let options = Overrides { protocol: Some("paxos".into()), nodes: Some(3), seed: Some(9), ..Overrides::default() };
     let text = "about = '''\nnodes = 7'''\n'nodes' = [\n'n1', 'n5',\n] # two\nseed = 2\n";

@@ -35,7 +35,7 @@ pub fn next(view: &View, playing: bool, offers: Capabilities, device: Device) ->
     let campaigns = |role| role == Role::Candidate || role == Role::PreCandidate && leader.is_none();
     let asks = view.nodes.values().filter(up).any(|node| campaigns(node.status.role));
     let asked_for = view.clients.values().any(|client| !client.operations.is_empty());
-    if let Some(violation) = view.violations.last() {
+    if let Some(violation) = ring::main_violation(view) {
         let conflict = ring::find_conflict(view);
         return words::violated(&violation.property, conflict.as_ref(), violation.at == view.at, device);
     }
@@ -60,7 +60,10 @@ pub fn next(view: &View, playing: bool, offers: Capabilities, device: Device) ->
     if members.is_joint() {
         return words::joint(&members);
     }
+    let has_ballots = view.presentation().era == "ballot";
     match (leader, down) {
+        _ if asks && has_ballots => words::BALLOT.into(),
+        (None, _) if has_ballots && down.is_none_or(|down| !down.paused) => words::BALLOT_SOON.into(),
         _ if asks && !playing => words::election_paused(device),
         _ if asks => words::ELECTION.into(),
         (None, None) => before_an_election(view, playing, device),
@@ -196,6 +199,33 @@ mod tests {
             assert!(said(&view).contains("3"), "a quorum is three: {}", said(&view));
             assert!(!said(&view).contains("elect") && !said(&view).contains("majority"), "{}", said(&view));
         }
+    }
+
+    #[test]
+    fn paxos_hints_describe_ballots() {
+        let mut view = View { protocol: "paxos".into(), voters: (1..=3).map(NodeId).collect(), ..View::default() };
+        for id in 1..=3 {
+            view.nodes.insert(NodeId(id), NodeView { liveness: Liveness::Up, ..NodeView::default() });
+        }
+        for role in [Role::Follower, Role::Candidate] {
+            view.nodes.get_mut(&NodeId(1)).expect("n1 is there").status.role = role;
+            let hint = next(&view, false, Capabilities::SIMULATION, Device::Keyboard);
+            assert!(hint.contains("[[ballot]]") && !hint.contains("vote"), "{hint}");
+        }
+    }
+
+    #[test]
+    fn hint_names_the_violation_in_the_banner() {
+        let violations =
+            ["Commit is decided", "Agreement", "Durability"].map(|property| quorumscope_lab::view::Violation {
+                at: quorumscope_core::types::Time(0),
+                node: None,
+                property: property.into(),
+                detail: String::new(),
+            });
+        let view = View { violations: violations.into(), ..View::default() };
+        let hint = next(&view, false, Capabilities::SIMULATION, Device::Keyboard);
+        assert!(hint.contains("Agreement"), "{hint}");
     }
 
     #[test]

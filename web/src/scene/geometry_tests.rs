@@ -59,19 +59,27 @@ fn count(shapes: &[Shape], class: &str) -> usize {
     shapes.iter().map(|shape| usize::from(has(shape)) + count(shape.children(), class)).sum()
 }
 
+/// Whether a message is drawn as a plain dot.
+fn is_dot(message: &Shape) -> bool {
+    message.children().iter().any(|part| matches!(part.geometry, Geometry::Circle(..)))
+}
+
 /// Returns all layout defects in the cluster picture of a view.
 fn flaws(view: &View, time: Time, space: Space, details: Details) -> Vec<String> {
     let cluster = ClusterPicture::new(view, Layout::new(space, &details.cast(view)), details, false);
     let (layout, time) = (&cluster.layout, time.0 as f64);
     let mut shapes = cluster.background(view, None);
-    shapes.extend(
-        cluster.messages(view, TrafficFrame { time, pace: Pace::Smooth, losses: &[], linger: 0.0, selection: None }),
-    );
+    let messages =
+        cluster.messages(view, TrafficFrame { time, pace: Pace::Smooth, losses: &[], linger: 0.0, selection: None });
+    let dots_are_behind =
+        !messages.iter().skip_while(|message| count(message.children(), "message-name") == 0).any(is_dot);
+    shapes.extend(messages);
     shapes.extend(cluster.nodes(&Highlights::default()));
     shapes.extend(cluster.commit(["entry 12 is committed", "on 3 of 5 disks"], &[NodeId(1)], 1.0));
     let legend = Bounds::new(Point::default(), space.size.width, space.reserved.0);
     let mut flaws = faults(&shapes, space.size, &[legend]);
     let mut demand = |holds: bool, flaw: String| flaws.extend((!holds).then_some(flaw));
+    demand(dots_are_behind, "a heartbeat can cover a named message".into());
     demand(count(&shapes, "name") == view.nodes.len(), "a name is missing".into());
     demand(!details.roles || count(&shapes, "role") >= view.nodes.len(), "a role is missing".into());
     let notes: usize = view.nodes.values().map(|node| view.notes(node).len()).sum();

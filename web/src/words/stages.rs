@@ -113,6 +113,10 @@ pub mod hints {
     /// No node leads, and an election is about to start.
     pub const ELECTION_SOON: &str =
         "No leader yet. The first node whose [[timer|election timeout]] runs out asks for votes.";
+    /// Hint while a Paxos proposer runs phase 1.
+    pub const BALLOT: &str = "A proposer asks a [[majority]] to back its [[ballot]]. Each dot stands for one acceptor.";
+    /// Hint while no Paxos proposer is active.
+    pub const BALLOT_SOON: &str = "No node is proposing. The next one to time out tries a new [[ballot]].";
     /// Hint if there is no leader and a node is down or paused.
     pub const NO_LEADER: &str =
         "There is no leader. The next [[timer|election timeout]] to run out starts an [[election]].";
@@ -176,7 +180,9 @@ pub mod hints {
     #[must_use]
     pub fn first(node: NodeId, device: Device) -> String {
         let space = device.keys(" or Space");
-        format!("{node}'s [[timer|election timeout]] is about to run out. Press ▶{space} and watch it ask for votes.")
+        format!(
+            "{node}'s [[timer|election timeout]] has the least time left. Press ▶{space} and see who asks for votes."
+        )
     }
 
     /// Hint for a leader before the first client request.

@@ -83,6 +83,8 @@ fn bubble(
 ) -> Option<Shape> {
     let (size, letters) = (layout.space.size, (layout.space.font_size * 0.9).max(10.5));
     let (sign, state_colour) = match status.glyph {
+        // A read can succeed and still return a stale value, so its result gets no check mark.
+        Some(Glyph::Plus) if status.state != "ok" => ("", FOREGROUND),
         Some(Glyph::Plus) => ("✓ ", GOOD),
         Some(Glyph::Minus) => ("✕ ", BAD),
         Some(Glyph::Question) => ("? ", WARN),

@@ -100,7 +100,7 @@ impl ClusterPicture {
         let (labels, requests, mut floor) = attempts
             .find(|(labels, ..)| labels.iter().all(|label| label.is_complete))
             .unwrap_or_else(|| arranged((false, false)));
-        let violation = violation::draw(view, &layout, &mut floor);
+        let violation = violation::draw(view, &layout, details, &mut floor);
         let sets = if details.quorums { node_set::draw(view, &layout, details, &mut floor) } else { Layers::default() };
         Self {
             cards: card::all(view, &layout, details),

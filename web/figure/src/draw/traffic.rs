@@ -14,7 +14,7 @@ use crate::scene::layout::Anchor;
 use crate::scene::motion::{self, Loss, Micros, MovingMessage, Pace};
 use crate::scene::ring::hue_in;
 use crate::shape::colour::{ACCENT, BAD, TERMS, WARN};
-use crate::shape::{Bounds, Colour, Footprint, Layer, Motion, Paint, Selection, Shape, fill, font, stroke};
+use crate::shape::{Bounds, Colour, Layer, Motion, Paint, Selection, Shape, fill, font, stroke};
 
 /// The per-frame inputs for drawing messages.
 #[derive(Clone, Copy, Debug)]
@@ -55,14 +55,16 @@ impl ClusterPicture {
     /// picture was made from.
     #[must_use]
     pub fn messages(&self, view: &View, now: TrafficFrame<'_>) -> Vec<Shape> {
-        let mut shapes = Vec::new();
+        // From back to front: neither an arrow nor a symbol may cover a name or a value.
+        let [mut arrows, mut symbols, mut cards] = [const { Vec::new() }; 3];
+        let mut placed = Vec::new();
         for moving in motion::messages(view, &self.layout, now.time, now.pace) {
             let Some(card) = self.cards.iter().find(|card| card.key == moving.key) else { continue };
             let (id, copy) = moving.key;
             let (selection, key) = (Selection::Message(id, copy), format!("{id}/{copy}"));
             let selected = now.selection == Some(selection);
             let arrow = if selected { Some((ACCENT, 0.9)) } else { card.arrow.map(|strength| (card.colour, strength)) };
-            shapes.extend(
+            arrows.extend(
                 arrow.map(|(colour, strength)| self.route(&moving, colour, strength).key(format!("way {key}"))),
             );
             let rim = match (selected, moving.message.held) {
@@ -75,11 +77,12 @@ impl ClusterPicture {
             let parts = core::iter::once(reach.class("reach")).chain(card.shapes.iter().cloned());
             let shape = Shape::group(parts.collect()).class("message").class_if(selected, "selected");
             let shape = shape.class_if(moving.message.held, "held").test("message").key(key).selects(selection);
-            shapes.push(shape.moving(Motion::At(moving.at)).on(Layer::Background).beneath());
+            let is_bare = card.symbol.is_some_and(|kind| kind != MessageKind::Snapshot);
+            let at = if is_bare { moving.at } else { place(&moving, card.size, &mut placed) };
+            let layer = if is_bare { &mut symbols } else { &mut cards };
+            layer.push(shape.moving(Motion::At(at)).on(Layer::Background).beneath());
         }
-        // No arrow may cross another message.
-        let (mut arrows, cards): (Vec<_>, Vec<_>) =
-            shapes.into_iter().partition(|shape| shape.footprint == Footprint::Free);
+        arrows.extend(symbols);
         arrows.extend(cards);
         arrows
     }
@@ -126,6 +129,28 @@ impl ClusterPicture {
         };
         marks.iter().enumerate().map(mark).collect()
     }
+}
+
+/// A message that has its position in this frame.
+struct Placed {
+    link: (Endpoint, Endpoint),
+    at: Point,
+    size: (f64, f64),
+}
+
+/// Returns the position of a message, moved up or down if it would cover the previous message on its link. The offset
+/// grows with the horizontal overlap, so that one message slides past another.
+fn place(moving: &MovingMessage<'_>, size: (f64, f64), placed: &mut Vec<Placed>) -> Point {
+    let link = (moving.message.from, moving.message.to);
+    let mut at = moving.at;
+    if let Some(previous) = placed.iter().rfind(|other| other.link == link) {
+        let overlap_x = size.0.midpoint(previous.size.0) + 8.0 - (at.x - previous.at.x).abs();
+        let overlap_y = size.1.midpoint(previous.size.1) + 2.0 - (at.y - previous.at.y).abs();
+        let offset = overlap_y.min(3.0 * overlap_x).max(0.0);
+        at.y += if at.y > previous.at.y { offset } else { -offset };
+    }
+    placed.push(Placed { link, at, size });
+    at
 }
 
 fn reason(reason: DropReason) -> &'static str {

@@ -3,17 +3,17 @@
 use quorumscope_lab::trace::view_model::{Conflict, ConflictSide};
 use quorumscope_lab::view::View;
 
-use super::cluster::Layers;
+use super::cluster::{Details, Layers};
 use crate::scene::geometry::Point;
 use crate::scene::layout::Layout;
 use crate::scene::occupancy::Occupancy;
-use crate::scene::ring::find_conflict;
+use crate::scene::ring::{find_conflict, main_violation};
 use crate::shape::colour::{BACKGROUND, BAD};
 use crate::shape::{Bounds, Font, Shape, fill, font, stroke};
 
-/// Draws the first violation of `view` if the layout has a banner. Reserves the space of the ≠ sign in `floor`.
-pub(super) fn draw(view: &View, layout: &Layout, floor: &mut Occupancy) -> Layers {
-    let Some((banner, violation)) = layout.banner.zip(view.violations.first()) else { return Layers::default() };
+/// Draws the main violation of `view` if the layout has a banner. Reserves the space of the ≠ sign in `floor`.
+pub(super) fn draw(view: &View, layout: &Layout, details: Details, floor: &mut Occupancy) -> Layers {
+    let Some((banner, violation)) = layout.banner.zip(main_violation(view)) else { return Layers::default() };
     let (letters, conflict) = (layout.space.font_size, find_conflict(view).filter(|conflict| conflict.sides.len() > 1));
     let (width, height) = (banner.to.x - banner.from.x, banner.to.y - banner.from.y);
     let line = |text: &str, font: Font, y: f64| {
@@ -24,7 +24,7 @@ pub(super) fn draw(view: &View, layout: &Layout, floor: &mut Occupancy) -> Layer
     let title = format!("Violated: {}", violation.property);
     let mut above = vec![Shape::rect(banner.from, (width, height), 7.0, fill(BAD))];
     if height > letters * 3.0 {
-        let detail = conflict.as_ref().map_or_else(|| violation.detail.clone(), disagreement);
+        let detail = conflict.as_ref().map_or_else(|| violation.detail.clone(), |it| disagreement(it, details));
         above.push(line(&title, font(BACKGROUND, letters * 1.35).bold(), letters * 1.7));
         above.push(line(&detail, font(BACKGROUND, letters), letters * 3.25));
     } else {
@@ -33,10 +33,7 @@ pub(super) fn draw(view: &View, layout: &Layout, floor: &mut Occupancy) -> Layer
 
     let frame = (width - 2.0, layout.space.size.height - layout.space.reserved.1 - banner.from.y - 4.0);
     let mut below = vec![Shape::rect(banner.from.moved(1.0, 1.0), frame, 7.0, stroke(BAD, 2.0))];
-    let position = |side: &ConflictSide| layout.node(*side.nodes.first()?);
-    if let Some((one, other)) =
-        conflict.and_then(|conflict| position(&conflict.sides[0]).zip(position(&conflict.sides[1])))
-    {
+    if let Some((one, other)) = conflict.and_then(|conflict| closest_pair(&conflict, layout)) {
         let radius = (layout.radius * 0.42).max(11.0);
         let sign = floor.near(one.towards(other, 0.5), (2.0 * radius, 2.0 * radius), layout.area);
         let middle = sign.map_or(one.towards(other, 0.5), Bounds::center);
@@ -56,11 +53,19 @@ pub(super) fn draw(view: &View, layout: &Layout, floor: &mut Occupancy) -> Layer
     Layers { below: vec![part(below)], above: vec![part(above).test("violation-banner").key("violation")] }
 }
 
-fn disagreement(conflict: &Conflict) -> String {
-    let side = |side: &ConflictSide| {
-        let nodes: Vec<String> = side.nodes.iter().map(ToString::to_string).collect();
-        format!("{} on {}", side.label, nodes.join(", "))
-    };
-    let sides: Vec<String> = conflict.sides.iter().map(side).collect();
+/// The positions of the closest two nodes that disagree. A line between others could cross a node.
+fn closest_pair(conflict: &Conflict, layout: &Layout) -> Option<(Point, Point)> {
+    let positions = |side: usize| conflict.sides[side].nodes.iter().filter_map(|node| layout.node(*node));
+    let pairs = positions(0).flat_map(|one| positions(1).map(move |other| (one, other)));
+    pairs.min_by_key(|(one, other)| one.distance(*other) as u32)
+}
+
+fn disagreement(conflict: &Conflict, details: Details) -> String {
+    let nodes = |side: &ConflictSide| Vec::from_iter(side.nodes.iter().map(ToString::to_string)).join(", ");
+    // The first entry that differs need not be the one that wrote the values in the picture.
+    if details.values && !details.commits {
+        return format!("The copies have diverged: {}", Vec::from_iter(conflict.sides.iter().map(nodes)).join(" ≠ "));
+    }
+    let sides = Vec::from_iter(conflict.sides.iter().map(|side| format!("{} on {}", side.label, nodes(side))));
     format!("Committed entry {} is {}", conflict.index.0, sides.join(", but "))
 }

@@ -122,7 +122,8 @@ pub(super) fn instance(label: &str) -> String {
 pub(super) fn of(column: &VoteColumn) -> String {
     let (heard, needed) = (column.received(), column.needed as usize);
     match column.full {
-        true if heard < needed => "✓".into(),
+        // The node is past this phase without these votes: they belong to an earlier view, or a rule is off.
+        true if heard < needed => "–".into(),
         true => format!("✓{heard}"),
         false => format!("{}/{needed}", heard.min(needed)),
     }

@@ -10,9 +10,10 @@ use litemap::LiteMap;
 
 use quorumscope_core::record::{Endpoint, Role};
 use quorumscope_core::types::{NodeId, Term};
+use quorumscope_lab::check::property::{AGREEMENT, STATE_MACHINE_SAFETY};
 use quorumscope_lab::trace::members::MemberStatus;
 use quorumscope_lab::trace::view_model::{self, Conflict, Glyph, MessageKind, RingStyle, RoleDisplay, ThreatDisplay};
-use quorumscope_lab::view::{Content, Liveness, NodeView, View};
+use quorumscope_lab::view::{Content, Liveness, NodeView, View, Violation};
 
 use super::geometry::{Lane, Point};
 use super::layout::Layout;
@@ -167,6 +168,13 @@ pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
 #[must_use]
 pub fn find_conflict(view: &View) -> Option<Conflict> {
     if view.violations.is_empty() { None } else { view_model::conflict(view) }
+}
+
+/// The violation that the picture and its hint name: the first disagreement between nodes, or else the first violation.
+#[must_use]
+pub fn main_violation(view: &View) -> Option<&Violation> {
+    let is_disagreement = |violation: &&Violation| [AGREEMENT, STATE_MACHINE_SAFETY].contains(&&*violation.property);
+    view.violations.iter().find(is_disagreement).or(view.violations.first())
 }
 
 fn vote_dots(view: &View, candidate: NodeId, node: &NodeView) -> Vec<VoteDot> {
