@@ -102,7 +102,8 @@ impl Cluster {
             sandbox: site,
         };
         let (ClusterPlan { nodes, protocol, .. }, port) = (&cluster.plan, cluster.sandbox.port);
-        let mut command = format!("config generate --dir cluster --nodes {nodes} --protocol {protocol} --port {port}");
+        // An alias of `config generate`. The older binaries that benchmarks compare with know only this spelling.
+        let mut command = format!("keys generate --dir cluster --nodes {nodes} --protocol {protocol} --port {port}");
         command.extend(cluster.plan.federation.as_ref().map(|options| format!(" --federation {}", options.trim())));
         command.extend(cluster.plan.regions.iter().map(|region| format!(" --regions {region}")));
         command.extend(cluster.plan.shards.map(|shards| format!(" --shards {shards}")));
