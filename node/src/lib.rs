@@ -56,6 +56,9 @@ pub mod net;
 pub mod runtime;
 
 mod node;
+#[cfg(test)]
+#[path = "../../tests/sweep.rs"]
+mod sweep;
 
 pub use node::error::{Rejection, RequestError, UnknownOutcome};
 pub use node::handle::{Applied, Handle, MAX_COMMAND_BYTES, Status};

@@ -10,7 +10,9 @@ use crate::scenario::profile::{Profile, SHORTEST_RUN, generate};
 use crate::scenario::{ProtocolName, Run, Scenario, is_kind};
 use crate::view::Content;
 
-const PROTOCOLS: [&str; 3] = ["pbft", "hotstuff", "hybrid"];
+fn protocols() -> impl Iterator<Item = &'static str> {
+    ["pbft", "hotstuff", "hybrid"].into_iter().step_by(crate::sweep::stride())
+}
 
 /// The latency of all links.
 const LATENCY: TimeDelta = TimeDelta::from_millis(5);
@@ -65,7 +67,7 @@ fn uses(run: &Run, attack: Attack) -> u64 {
 
 #[test]
 fn mutated_messages_pass_signature_verification() {
-    for protocol in PROTOCOLS {
+    for protocol in protocols() {
         for node in ["'n1'", "'n3'"] {
             let run = withstood(protocol, &attack_step(node, "mutate"));
             assert!(uses(&run, Attack::Mutate) > 0, "{protocol} {node}");
@@ -96,7 +98,7 @@ fn mutate_reaches_each_field_of_a_vote() {
 
 #[test]
 fn fixed_delay_holds_every_message_equally() {
-    for protocol in PROTOCOLS {
+    for protocol in protocols() {
         let mut run = withstood(protocol, &attack_step("'n1'", "fixed-delay 70ms"));
         assert!(uses(&run, Attack::FixedDelay) > 0);
         for (from, message, flight) in messages(&mut run) {
@@ -109,7 +111,7 @@ fn fixed_delay_holds_every_message_equally() {
 /// All sources are slow, so the test does not depend on the one that n4 chooses.
 #[test]
 fn slow_state_delays_only_state_transfer() {
-    for protocol in PROTOCOLS {
+    for protocol in protocols() {
         let rest = format!(
             "[[client]]\noperations = 40\nthink = '200ms'\n[protocol-config]\ncheckpoint_interval = 4\n\
              [[step]]\nat = '0s'\ncrash = 'n4'\n[[step]]\nat = '7s'\nrestart = 'n4'\n{}",
@@ -151,7 +153,7 @@ fn omit_block_orphans_a_certified_block() {
 
 #[test]
 fn honest_client_is_served_beside_byzantine_client() {
-    for protocol in PROTOCOLS {
+    for protocol in protocols() {
         for attack in ClientAttack::ALL {
             let name = attack.name();
             let run = withstood(protocol, &format!("[[client]]\noperations = 6\nthink = '20ms'\nbyzantine = '{name}'"));

@@ -163,7 +163,8 @@ fn snapshots_bound_log_and_survive_restart() {
     sync(&mut node, &mut image);
     let mut states = Vec::new();
     node.on_request(request_id(0), open_session());
-    for number in 2..2_000 {
+    let requests = if crate::sweep::is_whole() { 2_000 } else { 200 };
+    for number in 2..requests {
         let set = Operation::Set { key: format!("k{}", number % 3), value: format!("{number:4000}") }.encode();
         let (client, acknowledged) = (ClientId(1), RequestNumber(number - 1));
         let proposal = Proposal::operation(client, RequestNumber(number), LogIndex(2), acknowledged, set);
@@ -179,7 +180,7 @@ fn snapshots_bound_log_and_survive_restart() {
             sync(&mut node, &mut image);
         }
     }
-    assert!(image.log.len() < 40 && image.base.index > LogIndex(1_900), "{} entries", image.log.len());
+    assert!(image.log.len() < 40 && image.base.index > LogIndex(requests - 100), "{} entries", image.log.len());
     let before = node.report().state;
     let node = Node::start(&config, N1, (&image, Values::default()), 8, Ticking::default(), None, true);
     assert_eq!(node.report().state.0, image.snapshot.as_ref().expect("a snapshot").meta.index);

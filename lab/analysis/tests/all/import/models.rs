@@ -77,7 +77,7 @@ fn tlc_to_itf_preserves_values_and_lasso() {
 fn truncated_counterexample_reports_one_problem() {
     let text = sample("tlc-lasso.json");
     assert_eq!(open(&text).problems, [""; 0]);
-    for end in text.len() / 3..text.trim_end().len() {
+    for end in (text.len() / 3..text.trim_end().len()).step_by(crate::sweep::stride()) {
         assert_eq!(open(&text[..end]).problems.len(), 1, "{}", &text[..end]);
     }
 }

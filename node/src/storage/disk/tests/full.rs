@@ -203,7 +203,7 @@ fn power_loss_on_full_disk_keeps_acknowledged_writes() {
         let run = if seed % 2 == 0 { random_run::<HardState> } else { random_run::<IncrementalState> };
         std::panic::catch_unwind(|| run(seed)).unwrap_or_else(|_| panic!("run {seed} fails"))
     };
-    assert!((0..count(100)).map(run).sum::<u64>() > 0, "some writes waited");
+    assert!(crate::sweep::seeds(0..count(100)).map(run).sum::<u64>() > 0, "some writes waited");
 }
 
 /// A state machine may grow by more than its commands, for example by their cached results.

@@ -69,7 +69,7 @@ fn restore_is_atomic() {
 #[test]
 fn restart_after_failed_sync_survives_power_loss() {
     let mut checked = 0;
-    for seed in 0..count(3) {
+    for seed in crate::sweep::seeds(0..count(3)) {
         let mut world = started::<IncrementalState>(seed);
         (0..seed % 4).for_each(|_| write(&mut world, vec![1]));
         world.maintain().unwrap();
@@ -126,7 +126,7 @@ fn random_run<H: Generate>(seed: u64) {
 
 #[test]
 fn random_power_loss_keeps_acknowledged_writes() {
-    for seed in 0..count(500) {
+    for seed in crate::sweep::seeds(0..count(500)) {
         let run = if seed % 2 == 0 { random_run::<HardState> } else { random_run::<IncrementalState> };
         assert!(std::panic::catch_unwind(|| run(seed)).is_ok(), "run {seed} fails");
     }

@@ -203,7 +203,7 @@ impl<H: Generate> World<H> {
     pub(super) fn crash_everywhere(mut self, again: bool) -> usize {
         self.mark();
         let mut checked = 0;
-        for (machine, allowed) in std::mem::take(&mut self.history) {
+        for (machine, allowed) in std::mem::take(&mut self.history).into_iter().step_by(crate::sweep::stride()) {
             for (way, machine) in crash_states(machine, &mut self.rng).into_iter().enumerate() {
                 let mut world = Self::on(machine, allowed.clone(), self.rng.bits());
                 if again && way == 0 {
