@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 
+use futures_util::FutureExt as _;
 use quorumscope_core::protocols::raft::{AllOn, Config, Profile, SnapshotConfig};
 use quorumscope_core::types::{NodeId, TimeDelta};
 use quorumscope_relay::{
@@ -189,10 +190,13 @@ async fn serve(arguments: &Serve) -> Result<(), ServeError> {
         print!("{}", tabs::terminal_qr_code(&link));
     }
     announce(address, &tokens, Some(&link), &what_runs);
+    let (stopping, is_stopping) = tokio::sync::watch::channel(false);
     // This task ends when the host stops.
     let mut troubles = tokio::spawn(async move {
         while error.changed().await.is_ok() {
             match error.borrow_and_update().as_deref() {
+                // The relay disconnects the host during a normal shutdown.
+                _ if *is_stopping.borrow() => {}
                 Some(error) => eprintln!("quorumscope serve: tabs cannot join: {error}"),
                 None => eprintln!("quorumscope serve: tabs can join again"),
             }
@@ -201,8 +205,9 @@ async fn serve(arguments: &Serve) -> Result<(), ServeError> {
     let relay = relay
         .with_presenter(PresenterChannels { overview, commands: wishes }, tokens)
         .with_switch(Arc::new(Switch::new(switch)));
+    let signal = shutdown_signal().map(move |()| _ = stopping.send_replace(true));
     let served = tokio::select! {
-        served = relay.run(shutdown_signal()) => served.map_err(ServeError::from),
+        served = relay.run(signal) => served.map_err(ServeError::from),
         _ = &mut troubles => Err(ServeError::HostEnded),
     };
     host.stop().await;

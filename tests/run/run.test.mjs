@@ -181,6 +181,7 @@ test("an open tab keeps its run and its build through both handovers", async (co
   assert.equal((await fetch(`${url}missing`)).status, 404);
 
   assert.deepEqual(await run.stop("SIGINT"), [0, null]);
+  assert.doesNotMatch(run.output, /tabs cannot join/);
   await assert.rejects(fetch(url));
 });
 
