@@ -11,6 +11,7 @@ mod coordinator;
 mod ledger;
 mod worker;
 
+use std::error::Error;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -40,6 +41,9 @@ const JOB_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
 
 /// The ping interval. With the client's default of one minute, detecting a dead server would take three minutes.
 const PING_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The delays between attempts to create the stream or its consumer.
+const RETRY_DELAYS: [Duration; 3] = [Duration::from_millis(100), Duration::from_secs(1), Duration::from_secs(4)];
 
 /// A message in the queue.
 #[derive(Serialize, Deserialize)]
@@ -111,10 +115,24 @@ impl Server {
             max_age: JOB_LIFETIME,
             ..Default::default()
         };
-        self.jetstream.get_or_create_stream(config).await.map_err(|error| self.queue_error(&error))
+        self.with_retries(async || self.jetstream.get_or_create_stream(config.clone()).await).await
     }
 
-    fn queue_error(&self, error: &dyn std::error::Error) -> Failure {
+    /// Calls `create` until it succeeds, at most once more than there are [`RETRY_DELAYS`].
+    ///
+    /// If two processes create the same stream at once, nats-server 2.9.10 can reject one of them with error 10065,
+    /// "subjects overlap with an existing stream".
+    async fn with_retries<T, E: Error>(&self, create: impl AsyncFn() -> Result<T, E>) -> Result<T, Failure> {
+        for delay in RETRY_DELAYS {
+            if let Ok(created) = create().await {
+                return Ok(created);
+            }
+            tokio::time::sleep(delay).await;
+        }
+        create().await.map_err(|error| self.queue_error(&error))
+    }
+
+    fn queue_error(&self, error: &dyn Error) -> Failure {
         let advice = "check the limits and permissions of the account";
         Failure::environment(format!("{} rejected the queue {STREAM} ({error}); {advice}", self.name))
     }

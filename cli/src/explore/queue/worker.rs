@@ -65,7 +65,8 @@ async fn consumer(server: &Server) -> Result<PullConsumer, Failure> {
         max_ack_pending: -1,
         ..Default::default()
     };
-    server.queue().await?.get_or_create_consumer(CONSUMER, config).await.map_err(|error| server.queue_error(&error))
+    let queue = server.queue().await?;
+    server.with_retries(async || queue.get_or_create_consumer(CONSUMER, config.clone()).await).await
 }
 
 /// Fetches a single job. A message stream would prefetch jobs, which would then time out in the local buffer.

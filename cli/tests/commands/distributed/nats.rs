@@ -53,6 +53,33 @@ impl Drop for Process {
     }
 }
 
+/// A connection that speaks the NATS text protocol.
+struct RawClient(BufReader<TcpStream>);
+
+impl RawClient {
+    fn connect(address: &str) -> Self {
+        let socket = TcpStream::connect(address).unwrap();
+        socket.set_read_timeout(Some(TIMEOUT)).unwrap();
+        let mut client = Self(BufReader::new(socket));
+        client.send("CONNECT {}");
+        client
+    }
+
+    fn send(&mut self, text: &str) {
+        write!(self.0.get_mut(), "{text}\r\n").unwrap();
+    }
+
+    /// `subjects` is the subject, optionally followed by a reply subject.
+    fn publish(&mut self, subjects: &str, body: &str) {
+        self.send(&format!("PUB {subjects} {}\r\n{body}", body.len()));
+    }
+
+    /// Returns the next line that starts with `prefix`.
+    fn line(&mut self, prefix: &str) -> String {
+        (&mut self.0).lines().map(Result::unwrap).find(|line| line.starts_with(prefix)).unwrap()
+    }
+}
+
 /// Waits for a line that contains `words`, and returns the text after them.
 #[track_caller]
 fn after(lines: &Receiver<String>, words: &str) -> String {
@@ -136,32 +163,44 @@ fn worker_drops_orphaned_jobs_and_exits_when_idle() {
     assert!(!text(&output.stdout).contains("running"), "{}", text(&output.stdout));
 }
 
+/// If two processes create the queue at once, the server may tell one of them that its subjects overlap with an
+/// existing stream. That race is rare, so the test provokes the same error with a stream that it then deletes.
+#[test]
+fn worker_retries_rejected_queue_creation() {
+    let (_server, address) = jetstream("nats-overlap", "-1");
+    let mut client = RawClient::connect(&address);
+    client.send("SUB _INBOX.> 1");
+    client.publish("$JS.API.STREAM.CREATE.X _INBOX.test", r#"{"name":"X","subjects":["quorumscope.explore.jobs.*"]}"#);
+    client.line("{");
+
+    let worker = worker(&address);
+    while !client.line("{").contains("overlap") {}
+    client.publish("$JS.API.STREAM.DELETE.X _INBOX.test", "");
+    after(&worker.stdout, "waiting for jobs");
+}
+
 /// The test speaks the NATS protocol directly, first as a worker and then as a coordinator with a different engine.
 #[test]
 fn engine_mismatch_is_rejected_by_both_sides() {
     let (_server, address) = jetstream("nats-engine", "-1");
-    let mut socket = TcpStream::connect(&address).unwrap();
-    socket.set_read_timeout(Some(TIMEOUT)).unwrap();
-    let mut lines = BufReader::new(socket.try_clone().unwrap()).lines().map(Result::unwrap);
-    let mut line = |start: &str| lines.find(|line| line.starts_with(start)).unwrap();
-    let mut send = |text: &str| write!(socket, "{text}\r\n").unwrap();
-    let publish = |head: &str, body: &str| format!("PUB {head} {}\r\n{body}", body.len());
+    let mut client = RawClient::connect(&address);
     let job = r#"{"engine":"other","seeds":{"start":0,"end":8}}"#;
-    send("CONNECT {}\r\nSUB quorumscope.explore.jobs.* 1\r\nSUB answer 2\r\nPING");
-    line("PONG");
+    client.send("SUB quorumscope.explore.jobs.* 1\r\nSUB answer 2\r\nPING");
+    client.line("PONG");
 
     let coordinator = start(&format!("{QUIET} --nats {address}"));
-    let subject = words(&line("MSG quorumscope.explore.jobs."))[1].replace(".jobs.", ".coordinators.");
-    send(&publish(&format!("{subject} answer"), &format!(r#"{{"claim":{job}}}"#)));
-    let response = line("\"");
+    let subject = words(&client.line("MSG quorumscope.explore.jobs."))[1].replace(".jobs.", ".coordinators.");
+    client.publish(&format!("{subject} answer"), &format!(r#"{{"claim":{job}}}"#));
+    let response = client.line("\"");
     assert_eq!(response, r#""other_engine""#);
     after(&coordinator.stderr, "rejected a worker with engine other");
     drop(coordinator);
 
-    send("SUB quorumscope.explore.coordinators.other 3");
-    send(&publish("quorumscope.explore.jobs.other", job));
+    client.send("SUB quorumscope.explore.coordinators.other 3");
+    client.publish("quorumscope.explore.jobs.other", job);
     let worker = worker(&address);
-    send(&publish(words(&line("MSG quorumscope.explore.coordinators.other"))[3], &response));
+    let claim = client.line("MSG quorumscope.explore.coordinators.other");
+    client.publish(words(&claim)[3], &response);
     let output = worker.output();
     assert_eq!(output.status.code(), Some(2));
     assert!(text(&output.stderr).contains("the sweep needs engine other"), "{}", text(&output.stderr));
