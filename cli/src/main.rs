@@ -7,7 +7,6 @@ mod analysis;
 mod challenge;
 mod completions;
 mod explore;
-mod failure;
 mod federation;
 mod figure;
 mod help;
@@ -16,9 +15,7 @@ mod model_check;
 mod native;
 #[cfg(feature = "nats")]
 mod nats;
-mod number;
 mod operator;
-mod page;
 mod parallel;
 mod reference;
 mod relay;
@@ -26,7 +23,6 @@ mod report;
 mod run;
 mod runtime;
 mod scenario;
-mod serve;
 mod show;
 mod test;
 #[cfg(test)]
@@ -35,10 +31,8 @@ mod trace;
 
 use std::process::ExitCode;
 
-use clap::error::ErrorKind;
-use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
-
-use failure::Failure;
+use clap::{CommandFactory as _, Parser, Subcommand};
+use quorumscope_serve::{failure, number, page, process, serve, usage};
 
 /// With glibc's allocator, an exploration spends an eighth of its time allocating.
 #[global_allocator]
@@ -100,10 +94,9 @@ fn program() -> clap::Command {
 }
 
 fn main() -> ExitCode {
-    let matches = program().try_get_matches();
-    let arguments = match matches.and_then(|matches| Arguments::from_arg_matches(&matches)) {
+    let arguments: Arguments = match usage::parse(program()) {
         Ok(arguments) => arguments,
-        Err(error) => return report_usage_error(&error),
+        Err(code) => return code,
     };
     let done = match &arguments.command {
         Command::Reference => reference::run(program()),
@@ -125,25 +118,4 @@ fn main() -> ExitCode {
         Command::Completions(arguments) => completions::run(arguments, &Arguments::command()),
     };
     done.unwrap_or_else(|failure| failure.report())
-}
-
-/// Prints help or the version, or else reports bad input in one line.
-fn report_usage_error(error: &clap::Error) -> ExitCode {
-    match error.kind() {
-        ErrorKind::DisplayHelp | ErrorKind::DisplayVersion | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
-            // Ignore write errors, such as a closed pipe.
-            let _ = error.print();
-            if error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand {
-                return ExitCode::from(2);
-            }
-            ExitCode::SUCCESS
-        }
-        _ => {
-            let text = error.to_string();
-            let parts = text.lines().map(str::trim).filter(|part| !part.is_empty() && !part.starts_with("Usage:"));
-            let line: Vec<&str> = parts.filter(|part| !part.starts_with("For more information")).collect();
-            let line = line.join("; ").replace(":; ", ": ");
-            Failure::input(format!("{} (see --help)", line.trim_start_matches("error: "))).report()
-        }
-    }
 }

@@ -1,24 +1,17 @@
 //! `quorumscope relay`: serves the page and routes messages between browser tabs, without running a host or nodes.
 
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 
 use quorumscope_relay::{Relay, Settings, Switch, SwitchSettings};
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::runtime::Builder;
 
 use crate::failure::Failure;
-use crate::native::shutdown_signal;
 use crate::number::integer;
+use crate::process::{MAX_CONNECTIONS, raise_file_limit, shutdown_signal};
 use crate::{page, runtime, serve};
-
-/// The default connection limit, about twice what 2,000 followers need.
-pub const MAX_CONNECTIONS: usize = 4_096;
-
-/// The number of file descriptors reserved for purposes other than connections.
-const RESERVED_FILES: u64 = 128;
 
 /// Relay messages between browser tabs, and serve the page that they run
 #[derive(Debug, clap::Args)]
@@ -60,7 +53,7 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
 }
 
 async fn serve(arguments: &Arguments) -> Result<(), Failure> {
-    let token = read_token(&arguments.relay_token_file).map_err(Failure::input)?;
+    let token = serve::read_token(&arguments.relay_token_file).map_err(Failure::input)?;
     let tls = arguments.tls_cert.as_deref().zip(arguments.tls_key.as_deref());
     let tls = tls.map(|(chain, key)| quorumscope_server::tls::acceptor(chain, key)).transpose();
     let tls = tls.map_err(|error| Failure::input(error.to_string()))?;
@@ -98,26 +91,4 @@ async fn switch(settings: SwitchSettings, arguments: &Arguments) -> Result<Arc<S
         });
     }
     Ok(Arc::new(Switch::new(settings)))
-}
-
-/// Reads a relay's token.
-pub fn read_token(file: &Path) -> Result<String, String> {
-    let fix = "write a secret into it, for example with `openssl rand -hex 16`";
-    match std::fs::read_to_string(file) {
-        Ok(token) if (16..=128).contains(&token.trim().len()) => Ok(token.trim().into()),
-        Ok(_) => Err(format!("{}: the token must have 16 to 128 characters; {fix}", file.display())),
-        Err(error) => Err(format!("{}: {error}; {fix}", file.display())),
-    }
-}
-
-/// Tries to raise the open-file limit for `wanted` connections. Returns how many of them the limit allows.
-pub fn raise_file_limit(wanted: usize) -> usize {
-    let (needed, limit) = (wanted as u64 + RESERVED_FILES, getrlimit(Resource::Nofile));
-    if limit.current.is_some_and(|current| current < needed) {
-        // Ignore errors: the limit is read again below.
-        let _ =
-            setrlimit(Resource::Nofile, Rlimit { current: Some(needed.min(limit.maximum.unwrap_or(needed))), ..limit });
-    }
-    let files = getrlimit(Resource::Nofile).current.unwrap_or(needed).saturating_sub(RESERVED_FILES).max(1);
-    usize::try_from(files).map_or(wanted, |files| files.min(wanted))
 }

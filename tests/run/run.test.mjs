@@ -17,6 +17,7 @@ const TIMEOUT_MS = 600_000;
 const target = mkdtempSync(join(ROOT, "target/run-test-"));
 for (const dir of ["debug", "wasm32-unknown-unknown", "bin"]) mkdirSync(join(target, dir));
 symlinkSync(QUORUMSCOPE_BIN, join(target, "debug/quorumscope"));
+symlinkSync(`${QUORUMSCOPE_BIN}-serve`, join(target, "debug/quorumscope-serve"));
 for (const profile of ["debug", "wasm-page"]) symlinkSync(QUORUMSCOPE_MODULES, join(target, "wasm32-unknown-unknown", profile));
 writeFileSync(join(target, "bin/xdg-open"), '#!/bin/sh\necho "$1" >"$GATES/opened"\n', { mode: 0o755 });
 

@@ -11,7 +11,7 @@ use std::fs;
 use std::path::Path;
 
 /// The workspace crates that each crate may depend on. Unlisted crates are unrestricted.
-const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 17] = [
+const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 18] = [
     ("quorumscope-core", &[]),
     ("quorumscope-lab", &["quorumscope-core"]),
     ("quorumscope-lesson", &[]),
@@ -30,13 +30,14 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 17] = [
     ("quorumscope-relay", &["quorumscope-core", "quorumscope-live"]),
     ("quorumscope-node", &["quorumscope-core"]),
     ("quorumscope-server", &["quorumscope-core", "quorumscope-federation", "quorumscope-live", "quorumscope-node"]),
+    ("quorumscope-serve", &["quorumscope-core", "quorumscope-live", "quorumscope-relay", "quorumscope-server"]),
     (
         "quorumscope",
         &[
             "quorumscope-core",
             "quorumscope-lab",
             "quorumscope-figure",
-            "quorumscope-live",
+            "quorumscope-serve",
             "quorumscope-server",
             "quorumscope-relay",
             "quorumscope-analysis",

@@ -177,7 +177,7 @@ fn start(task: Task) -> Result<ExitCode> {
         }
         Task::Package => package::build()?,
         Task::Docs => site::build_with_page()?,
-        Task::DocsInto { out } => site::build_into(&out)?,
+        Task::DocsInto { out } => site::build_with_binary(&out)?,
         Task::Install(install) => install.run()?,
         Task::Dist => dist::build()?,
         Task::EmbedMatrix { names } => package::matrix(&names)?,

@@ -55,7 +55,7 @@ fn compile_only(build: Build, targets: &[&str]) -> Result<PathBuf> {
         Build::Release => ("wasm-page", "wasm-page"),
     };
     let wasm = "wasm32-unknown-unknown";
-    let mut command = paths::cargo(&["build", "--locked", "--target", wasm, "--profile", profile]);
+    let mut command = paths::cargo_build(&["--target", wasm, "--profile", profile]);
     for package in ["web", "analysis-page", "figure", "federation-lab", "tab"] {
         command.args(["-p", &format!("quorumscope-{package}")]);
     }

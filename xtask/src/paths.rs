@@ -24,6 +24,25 @@ pub fn binary() -> PathBuf {
     target().join("debug/quorumscope").with_extension(env::consts::EXE_EXTENSION)
 }
 
+/// The path of the `quorumscope-serve` binary, which `./run` starts.
+pub fn serve_binary() -> PathBuf {
+    target().join("debug/quorumscope-serve").with_extension(env::consts::EXE_EXTENSION)
+}
+
+/// Returns a `cargo build` command that runs at least four jobs, unless `CARGO_BUILD_JOBS` is set.
+///
+/// With two jobs, cargo starts the core last, and one processor is idle while the crates on top of it compile.
+pub fn cargo_build(arguments: &[&str]) -> Command {
+    const MIN_JOBS: usize = 4;
+    let mut command = cargo(&["build", "--locked"]);
+    command.args(arguments);
+    let has_few_cores = std::thread::available_parallelism().is_ok_and(|cores| cores.get() < MIN_JOBS);
+    if has_few_cores && env::var_os("CARGO_BUILD_JOBS").is_none() {
+        command.arg(format!("--jobs={MIN_JOBS}"));
+    }
+    command
+}
+
 /// The output directory of the page.
 pub fn dist() -> PathBuf {
     root().join("dist")

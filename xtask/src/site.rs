@@ -13,8 +13,13 @@ pub fn build() -> Result<()> {
     build_into(&paths::dist().join("docs"))
 }
 
-/// Replaces `out` with the site. The caller has built the binary.
-pub fn build_into(out: &Path) -> Result<()> {
+/// Builds the binary, and replaces `out` with the site.
+pub fn build_with_binary(out: &Path) -> Result<()> {
+    paths::run(&mut paths::cargo_build(&["-p", "quorumscope"]))?;
+    build_into(out)
+}
+
+fn build_into(out: &Path) -> Result<()> {
     ensure!(page::has_node(), "the documentation site needs Node 20 or newer with npm");
     tools::npm_in("docs/site")?;
     paths::run(node().arg("docs/site/build.js").arg(out))

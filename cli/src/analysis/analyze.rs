@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use super::page::PageOptions;
 use super::{input, json, time};
 use crate::failure::Failure;
-use crate::native::shutdown_signal;
+use crate::process::shutdown_signal;
 use crate::report;
 use crate::runtime::block_on;
 

@@ -20,7 +20,7 @@ use super::json;
 use super::page::PageOptions;
 use super::source::{Group, StatusClient, TlsOptions, base_url};
 use crate::failure::Failure;
-use crate::native::shutdown_signal;
+use crate::process::shutdown_signal;
 use crate::runtime::block_on;
 
 /// How often the output file and the page are updated. The page polls at the same interval.

@@ -196,7 +196,7 @@ fn byzantine_count(search: &SearchOptions, protocol: ProtocolName, plan: &FaultP
 }
 
 /// Looks up a Raft settings profile by name.
-pub(crate) fn settings(name: &str) -> Result<raft::Profile, String> {
+fn settings(name: &str) -> Result<raft::Profile, String> {
     let known = raft::Profile::ALL.map(raft::Profile::name);
     raft::Profile::ALL.into_iter().find(|profile| profile.name() == name).ok_or_else(|| unknown("profile", name, known))
 }

@@ -19,8 +19,9 @@ use tokio::net::TcpStream;
 use tokio::time::sleep;
 
 use super::keys::{ClusterOptions, failure, generate};
-use super::{preflight, roles, shutdown_signal};
+use super::{preflight, roles};
 use crate::failure::Failure;
+use crate::process::shutdown_signal;
 use crate::runtime::block_on;
 
 /// The environment variable that marks a node as a child of this command.

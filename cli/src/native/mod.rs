@@ -14,8 +14,6 @@ mod voters;
 
 use std::process::ExitCode;
 
-use tokio::signal::unix::{SignalKind, signal};
-
 use crate::failure::Failure;
 
 /// These commands appear beside the others, at the top level.
@@ -43,16 +41,4 @@ pub fn run(command: &Command) -> Result<ExitCode, Failure> {
         Command::Agent(arguments) => agent::run(arguments),
         Command::Shards(arguments) => shards::run(arguments),
     }
-}
-
-/// Completes when the process receives SIGINT or SIGTERM.
-pub async fn shutdown_signal() {
-    let listen = |kind| async move {
-        match signal(kind) {
-            Ok(mut signal) => drop(signal.recv().await),
-            // Without a handler, the signal's default action terminates the process.
-            Err(_) => std::future::pending().await,
-        }
-    };
-    tokio::select! { () = listen(SignalKind::interrupt()) => {}, () = listen(SignalKind::terminate()) => {} }
 }

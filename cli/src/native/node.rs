@@ -10,8 +10,8 @@ use quorumscope_core::types::NodeId;
 use quorumscope_server::config::NodeConfig;
 use quorumscope_server::{Daemon, GroupDaemon, NodeError, RetiredState, StoreError, telemetry};
 
-use super::shutdown_signal;
 use crate::failure::Failure;
+use crate::process::shutdown_signal;
 use crate::runtime::block_on;
 
 /// Run a native node, or prepare its data directory

@@ -212,7 +212,7 @@ impl Run {
             command
         };
         match stage {
-            Stage::Server => self.execute(stage, paths::cargo(&["build", "--locked", "-p", "quorumscope"])).await,
+            Stage::Server => self.execute(stage, paths::cargo_build(&["-p", "quorumscope-serve"])).await,
             Stage::Docs => {
                 let mut command = xtask("docs-into");
                 command.arg(&staging);
@@ -257,8 +257,8 @@ impl Run {
 
     async fn start_native_server(&self, static_server: StaticServer) -> Result<Child> {
         let listener = static_server.into_listener().await?;
-        let mut command = Command::new(paths::binary());
-        command.args(["serve", "--listener-on-stdin", "--web-dir"]).arg(self.web_root.path());
+        let mut command = Command::new(paths::serve_binary());
+        command.args(["--listener-on-stdin", "--web-dir"]).arg(self.web_root.path());
         command.args(&self.options.serve).stdin(OwnedFd::from(listener));
         self.children.spawn(command).context("cannot start the native server")
     }

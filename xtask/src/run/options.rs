@@ -80,9 +80,9 @@ fn value_of(name: &str, arguments: &[OsString]) -> Option<String> {
 /// Prints the help, followed by that of `quorumscope serve` if the binary is built.
 pub fn print_help() -> Result<()> {
     println!("{HELP}");
-    if paths::binary().exists() {
+    if paths::serve_binary().exists() {
         println!();
-        Command::new(paths::binary()).args(["serve", "--help"]).status()?;
+        Command::new(paths::serve_binary()).arg("--help").status()?;
     }
     Ok(())
 }

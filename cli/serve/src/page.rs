@@ -25,7 +25,7 @@ fn default() -> Page {
     use std::time::{Duration, UNIX_EPOCH};
 
     #[derive(rust_embed::Embed)]
-    #[folder = "../dist"]
+    #[folder = "../../dist"]
     struct Files;
 
     Page::BuiltIn(quorumscope_relay::BuiltIn(|path| {

@@ -22,10 +22,9 @@ use quorumscope_relay::{
 use quorumscope_server::config::{ConfigError, NodeConfig};
 use quorumscope_server::{Daemon, EntropyError, Host, HostError, HostSettings, Presenter, ROOM, Tabs, random_token};
 
-use crate::native::shutdown_signal;
 use crate::number::integer;
 use crate::page::{self, NO_PAGE_HINT};
-use crate::relay::{MAX_CONNECTIONS, raise_file_limit, read_token};
+use crate::process::{MAX_CONNECTIONS, raise_file_limit, shutdown_signal};
 
 /// Snapshot settings for native nodes. The log stays far below the frame size limit, and a briefly disconnected node
 /// can catch up without a snapshot.
@@ -60,7 +59,7 @@ pub struct Serve {
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = integer::<u32>(0..=16))]
     spares: u32,
     /// Network profile for timeouts and windows: lan, wan or throughput
-    #[arg(long, value_name = "PROFILE", default_value = "lan", value_parser = crate::explore::settings)]
+    #[arg(long, value_name = "PROFILE", default_value = "lan", value_parser = profile)]
     profile: Profile,
     /// Directory for the nodes' logs, so that the cluster survives a restart [default: in memory]
     #[arg(long, value_name = "DIR")]
@@ -83,8 +82,14 @@ pub fn listen(text: &str) -> Result<SocketAddr, &'static str> {
     text.parse().map_err(|_| "expected an IP address and a port, such as 127.0.0.1:8080")
 }
 
+fn profile(name: &str) -> Result<Profile, String> {
+    let found = Profile::ALL.into_iter().find(|profile| profile.name() == name);
+    found.ok_or_else(|| format!("expected one of: {}", Profile::ALL.map(Profile::name).join(", ")))
+}
+
 /// An error that prevents or stops serving.
 #[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the variants")]
 pub enum ServeError {
     #[error("{0}")]
     Input(String),
@@ -258,6 +263,16 @@ fn host_settings(arguments: &Serve, address: SocketAddr, tokens: &Tokens) -> Hos
         room: ROOM.into(),
         node_token: tokens.node.clone(),
         host_token: tokens.host.clone(),
+    }
+}
+
+/// Reads a relay's token.
+pub fn read_token(file: &Path) -> Result<String, String> {
+    let fix = "write a secret into it, for example with `openssl rand -hex 16`";
+    match std::fs::read_to_string(file) {
+        Ok(token) if (16..=128).contains(&token.trim().len()) => Ok(token.trim().into()),
+        Ok(_) => Err(format!("{}: the token must have 16 to 128 characters; {fix}", file.display())),
+        Err(error) => Err(format!("{}: {error}; {fix}", file.display())),
     }
 }
 
