@@ -7,6 +7,7 @@ mod analysis;
 mod challenge;
 mod completions;
 mod explore;
+mod failure;
 mod federation;
 mod figure;
 mod help;
@@ -32,7 +33,7 @@ mod trace;
 use std::process::ExitCode;
 
 use clap::{CommandFactory as _, Parser, Subcommand};
-use quorumscope_serve::{failure, number, page, process, serve, usage};
+use quorumscope_serve::{number, page, process, serve, usage};
 
 /// With glibc's allocator, an exploration spends an eighth of its time allocating.
 #[global_allocator]

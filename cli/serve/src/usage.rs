@@ -5,8 +5,6 @@ use std::process::ExitCode;
 use clap::error::ErrorKind;
 use clap::{Command, FromArgMatches};
 
-use crate::failure::Failure;
-
 /// Parses the arguments of this process.
 ///
 /// # Errors
@@ -33,7 +31,8 @@ fn report_usage_error(error: &clap::Error) -> ExitCode {
             let parts = text.lines().map(str::trim).filter(|part| !part.is_empty() && !part.starts_with("Usage:"));
             let line: Vec<&str> = parts.filter(|part| !part.starts_with("For more information")).collect();
             let line = line.join("; ").replace(":; ", ": ");
-            Failure::input(format!("{} (see --help)", line.trim_start_matches("error: "))).report()
+            eprintln!("quorumscope: {} (see --help)", line.trim_start_matches("error: "));
+            ExitCode::from(2)
         }
     }
 }
