@@ -6,9 +6,9 @@ use crate::scenario::profile::{Profile, SHORTEST_RUN, generate};
 use crate::sweep;
 
 /// Asserts that these seeds pass, and that the progress checks applied to each.
-fn assert_passes(protocol: ProtocolName, profile: Profile, seeds: u64) {
+fn assert_passes(protocol: ProtocolName, profile: Profile, seeds: impl IntoIterator<Item = u64>) {
     let nodes = if protocol.signs() { 4 } else { 3 };
-    for seed in sweep::seeds(0..seeds) {
+    for seed in seeds {
         let scenario = generate(protocol, nodes, seed, &profile.plan(), SHORTEST_RUN, &[]);
         let outcome = explore(&scenario).expect("it can run");
         let run = format!(
@@ -26,7 +26,7 @@ fn assert_passes(protocol: ProtocolName, profile: Profile, seeds: u64) {
 #[test]
 fn every_protocol_makes_progress_under_load() {
     for protocol in ProtocolName::ALL {
-        assert_passes(protocol, Profile::Sustained, 10);
+        assert_passes(protocol, Profile::Sustained, sweep::seeds(0..10));
     }
 }
 
@@ -34,6 +34,12 @@ fn every_protocol_makes_progress_under_load() {
 #[test]
 fn f_byzantine_nodes_do_not_stop_progress() {
     for protocol in ProtocolName::ALL.into_iter().filter(|protocol| protocol.signs()) {
-        assert_passes(protocol, Profile::SustainedByzantine, 8);
+        assert_passes(protocol, Profile::SustainedByzantine, sweep::seeds(0..8));
     }
+}
+
+/// One node is silent, so the quorum needs a replica that is fetching the state over narrow links.
+#[test]
+fn pbft_retransmissions_do_not_starve_a_state_transfer() {
+    assert_passes(ProtocolName::Pbft, Profile::SustainedByzantine, [1652]);
 }

@@ -162,6 +162,11 @@ impl<R: Rules> Pbft<R> {
         if let Some(proof) = self.stable.clone().filter(|_| gone || stable < self.low()) {
             out.send(from, Message::Stable(Box::new(Stable { proof, gone })), None);
         }
+        if gone {
+            // The peer needs the state first. Its report cannot acknowledge batches this far ahead, so every poll would
+            // send them again and take the link from the transfer.
+            return;
+        }
         let active = view == self.view && !changing && !self.changing;
         self.send_missing(from, report, active, out);
     }
