@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use crate::conviction::Conviction;
+use crate::crypto::Hash256;
 use crate::entry::{EntryRef, Proposal};
 use crate::machine::session::Sessions;
 use crate::machine::stream::Stream;
@@ -10,7 +11,7 @@ use crate::machine::{InvalidSnapshot, RawStateMachine};
 use crate::protocol::ApplyResult;
 use crate::snapshot::Snapshot;
 use crate::tree::StateTree;
-use crate::types::{Digest, WallTime};
+use crate::types::{Digest, LogIndex, WallTime};
 
 /// Applies committed log entries. [`Sessions`] implements this trait for every [`RawStateMachine`] and deduplicates
 /// commands.
@@ -95,6 +96,12 @@ pub trait LogApplier {
     /// Fails if the snapshot cannot be decoded or fails the check. The state is then unspecified.
     fn install(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
         self.restore(snapshot)
+    }
+
+    /// The [hash for a receipt](crate::replica::receipt::execution_hash) of the request at this index. `None` if the
+    /// entry is not a signed request, or if this instance has not executed it recently.
+    fn execution_hash(&self, _index: LogIndex) -> Option<Hash256> {
+        None
     }
 
     /// Tags a proposal with the ranges that it touches. An untagged proposal goes to every edge.

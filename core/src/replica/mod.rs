@@ -21,6 +21,7 @@ mod note;
 pub(crate) mod persist;
 pub mod pool;
 pub mod probe;
+pub mod receipt;
 pub mod signed;
 #[cfg(test)]
 pub(crate) mod testing;

@@ -93,6 +93,12 @@ pub fn session_of(payload: &[u8]) -> Option<(LogIndex, RequestNumber)> {
     }
 }
 
+/// The bytes that follow a valid [`Payload`]. The session layer ignores them; a server keeps a client's signature there.
+#[must_use]
+pub fn trailer(payload: &[u8]) -> &[u8] {
+    postcard::take_from_bytes::<PayloadRef<'_>>(payload).map_or(&[], |(_, rest)| rest)
+}
+
 /// The ranges of a machine's state that a payload touches. Empty if every node needs the payload.
 #[must_use]
 pub fn ranges<S: RawStateMachine>(payload: &[u8]) -> Tags {
