@@ -41,6 +41,7 @@ const sections = {
     "exhaustive",
     "test-a-state-machine",
     "operating",
+    "verifying",
     "monitoring",
     "shards",
     "tabs",

@@ -45,6 +45,7 @@ impl Faults {
 /// Runs a benchmark program of `tests/bench/`.
 pub fn bench(program: &str, arguments: &[OsString]) -> Result<()> {
     let mut command = paths::cargo(&["run", "--locked", "--release", "-p", "quorumscope-bench", "--bin", program]);
+    command.args((program == "bench-node").then_some("--features=client"));
     command.args(["--no-default-features", "--"]).env("CARGO_TARGET_DIR", paths::target());
     run(command, arguments)
 }

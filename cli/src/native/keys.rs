@@ -64,23 +64,31 @@ enum Command {
     /// Print a token for the REST API
     #[command(after_help = "Example:
   quorumscope config token --dir demo --subject alice --allow get,set --prefix app/ > alice.token")]
-    Token {
-        /// The directory created by `config generate`
-        #[arg(long)]
-        dir: PathBuf,
-        /// The bearer's name
-        #[arg(long)]
-        subject: String,
-        /// The allowed operations, separated by commas: get, set, delete, admin
-        #[arg(long, value_delimiter = ',', required = true)]
-        allow: Vec<Operation>,
-        /// Allow only keys with this prefix; may be repeated [default: all keys]
-        #[arg(long)]
-        prefix: Vec<String>,
-        /// How long the token is valid, such as 30m, 24h or 90d
-        #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = parse_duration)]
-        expires: Duration,
-    },
+    Token(Permissions),
+    /// Print the credential of a verifying client of pbft, hotstuff or hybrid. It contains a secret key
+    #[command(after_help = "Example:
+  quorumscope config credential --dir demo --subject alice --allow get,set --prefix app/ > alice.credential")]
+    Credential(Permissions),
+}
+
+/// The permissions of a token or a credential.
+#[derive(Debug, clap::Args)]
+struct Permissions {
+    /// The directory created by `config generate`
+    #[arg(long)]
+    dir: PathBuf,
+    /// The bearer's name
+    #[arg(long)]
+    subject: String,
+    /// The allowed operations, separated by commas: get, set, delete and, for a token, admin
+    #[arg(long, value_delimiter = ',', required = true)]
+    allow: Vec<Operation>,
+    /// Allow only keys with this prefix; may be repeated [default: all keys]
+    #[arg(long)]
+    prefix: Vec<String>,
+    /// How long the permissions last, such as 30m, 24h or 90d
+    #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = parse_duration)]
+    expires: Duration,
 }
 
 /// The options that describe a new cluster.
@@ -101,6 +109,9 @@ pub struct ClusterOptions {
     /// raft, paxos, pbft, hotstuff or hybrid [default: raft]
     #[arg(long)]
     pub protocol: Option<ProtocolKind>,
+    /// With pbft, hotstuff or hybrid: reject writes with a token, so that no replica can invent a write
+    #[arg(long)]
+    pub signed_writes_only: bool,
     /// Node K serves REST on this port + K, and peers on this port + 100 + K [default: 7100]
     #[arg(long)]
     pub port: Option<u16>,
@@ -148,6 +159,7 @@ impl ClusterOptions {
             latency,
             agents,
             shards: self.shards,
+            signed_writes_only: self.signed_writes_only,
             regions: Regions(self.regions.clone()),
             ..ClusterPlan::default()
         };
@@ -185,8 +197,10 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
             let hosts = if hosts.is_empty() { vec![host.clone()] } else { hosts.clone() };
             let files = generate(dir, &ClusterPlan { hosts, ..shape.plan()? })?;
             let starts: String = files.iter().map(|file| start(file, shape.backup.as_deref())).collect();
+            let credential =
+                if shape.protocol.is_some_and(ProtocolKind::is_byzantine) { ", admin.credential" } else { "" };
             let text = format!(
-                "Wrote {}. Keep ca.key, token.key and admin.token secret.\n\
+                "Wrote {}. Keep ca.key, token.key{credential} and admin.token secret.\n\
                  Copy each node's directory to its machine. Format its data directory once, then start it:\n{starts}",
                 dir.display()
             );
@@ -197,7 +211,11 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
             let file = keys::add(dir, host.as_deref(), zone.as_deref(), region.as_deref()).map_err(failure)?;
             Output::new(json!({ "config": file.to_string_lossy() }), next_steps(dir, &file)?)
         }
-        Command::Token { dir, subject, allow, prefix, expires } => {
+        Command::Credential(Permissions { dir, subject, allow, prefix, expires }) => {
+            let credential = keys::credential(dir, subject, allow, prefix, *expires).map_err(failure)?.to_text();
+            Output::new(json!({ "credential": credential }), credential)
+        }
+        Command::Token(Permissions { dir, subject, allow, prefix, expires }) => {
             let token = keys::token(dir, subject, allow, prefix, *expires).map_err(failure)?;
             Output::new(json!({ "token": token }), token)
         }

@@ -1,6 +1,7 @@
 //! `quorumscope kv`: sets, reads, lists and watches the keys of a running cluster.
 
 mod lines;
+mod verification;
 
 use std::io::Read as _;
 use std::num::NonZeroU64;
@@ -27,12 +28,17 @@ const COMPACTED: u8 = 5;
 #[derive(Debug, Args)]
 #[command(after_help = "Exit codes: 0 success, 1 key not found, 2 request rejected, 3 the cluster is unavailable,
 4 the condition is false, 5 the cluster no longer retains the changes after the cursor.
-With exit code 3, the message says whether a write may still take effect.")]
+With exit code 3, the message says whether a write may still take effect.
+
+Under pbft, hotstuff and hybrid, a result needs the signatures of f+1 of the replicas in client.toml.
+Stale reads and watches are not verified.")]
 pub struct Arguments {
     #[command(subcommand)]
     command: Command,
     #[command(flatten)]
     target: Target,
+    #[command(flatten)]
+    verification: verification::Options,
     #[command(flatten)]
     format: Format,
 }
@@ -195,6 +201,10 @@ pub struct Target {
 impl Target {
     /// Runs `work` with a client of the cluster.
     pub fn with_client<T>(&self, work: impl AsyncFnOnce(Client) -> Result<T, Failure>) -> Result<T, Failure> {
+        with_client(&self.config()?, self.timeout, work)
+    }
+
+    fn config(&self) -> Result<ClientConfig, Failure> {
         let inherited = std::env::var_os("QUORUMSCOPE_CLIENT").filter(|path| !path.is_empty());
         let file = self.client.clone().or(inherited.map(PathBuf::from)).map(ClientConfig::load).transpose();
         let file = file.map_err(|error| Failure::input(error.to_string()))?.unwrap_or_default();
@@ -202,13 +212,16 @@ impl Target {
             endpoints: if self.endpoint.is_empty() { file.endpoints } else { self.endpoint.clone() },
             token_file: self.token_file.clone().or(file.token_file),
             ca: self.cacert.clone().or(file.ca),
+            // The file's credential may have more permissions than the token that was asked for.
+            credential_file: file.credential_file.filter(|_| self.token_file.is_none()),
+            trust: file.trust,
         };
         if config.endpoints.is_empty() {
             return Err(Failure::input(
                 "specify a cluster with --client DIR/client.toml, QUORUMSCOPE_CLIENT or --endpoint",
             ));
         }
-        with_client(&config, self.timeout, work)
+        Ok(config)
     }
 }
 
@@ -234,9 +247,12 @@ impl From<ClientError> for Failure {
 
 /// Runs the command.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
-    arguments.target.with_client(async |mut client| {
+    let config = arguments.verification.apply(arguments.target.config()?);
+    with_client(&config, arguments.target.timeout, async |mut client| {
+        verification::warn_if_unverified(&config, &arguments.command);
         let done = perform(&mut client, &arguments.command, arguments.format).await;
         client.close().await;
+        verification::report(&config, &client);
         done
     })?;
     Ok(ExitCode::SUCCESS)

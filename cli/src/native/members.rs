@@ -194,7 +194,7 @@ fn join(join: &JoinOptions) -> Result<Output, Failure> {
     let request = json!({ "application": invitation(&join.invitation)?.join_request(member, capacity, permissions) });
     let others = cluster.members.iter().filter(|member| member.id != node).map(|member| member.api.clone());
     let endpoints = if join.bootstrap.is_empty() { others.collect() } else { join.bootstrap.clone() };
-    let bootstrap = ClientConfig { endpoints, token_file: None, ca: Some(config.federation.tls.ca.clone()) };
+    let bootstrap = ClientConfig { endpoints, ca: Some(config.federation.tls.ca.clone()), ..ClientConfig::default() };
     kv::with_client(&bootstrap, join.timeout, async |mut client| {
         Ok(client.request(Method::POST, "/federation/join", request.to_string()).await?)
     })?;

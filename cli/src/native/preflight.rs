@@ -40,6 +40,7 @@ pub fn check_options(shape: &ClusterOptions, dir: &Path, files: &[PathBuf]) -> R
         ("--latency", shape.latency.is_none() || shape.latency == config.node.emulated_latency),
         ("--protocol", shape.protocol.is_none_or(|protocol| protocol == cluster.protocol)),
         ("--port", shape.port.is_none_or(|base| Some(base.into()) == port)),
+        ("--signed-writes-only", !shape.signed_writes_only || cluster.signed_writes_only),
         ("--shards", shape.shards.is_none() || shape.shards == cluster.shards),
         ("--federation", !shape.federation || cluster.agents.is_some()),
         ("--regions", shape.regions.is_empty() || shape.regions == regions.0),

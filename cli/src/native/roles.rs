@@ -28,7 +28,7 @@ pub fn non_member(own: &Value) -> &'static str {
 /// The role of a running node. Waits until a node of its own cluster or region has caught up.
 pub async fn current(config: &NodeConfig) -> Option<&'static str> {
     let endpoints = config.cluster.members.iter().map(|member| member.api.clone()).collect();
-    let target = ClientConfig { endpoints, token_file: None, ca: Some(config.federation.tls.ca.clone()) };
+    let target = ClientConfig { endpoints, ca: Some(config.federation.tls.ca.clone()), ..ClientConfig::default() };
     let (client, own) = (Client::new(&target, Duration::MAX).ok()?, config.cluster.member(config.node.id)?);
     loop {
         for endpoint in client.endpoints() {

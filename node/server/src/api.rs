@@ -27,6 +27,7 @@ mod openapi;
 mod otlp;
 mod pipeline;
 mod problem;
+mod receipts;
 mod route;
 pub(crate) mod shards;
 mod spec;
@@ -37,13 +38,14 @@ mod tests;
 mod voters;
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 
 use crate::kv::Handle;
+use crate::signed::Authenticator;
 use problem::Problem;
 use quorumscope_node::net::peers::Peers;
 use quorumscope_node::runtime::observed::{Observation, ReplicaReading, TraceSpan};
@@ -52,6 +54,7 @@ use quorumscope_node::setup::config::NodeConfig;
 use quorumscope_node::storage::disk::Disk;
 
 pub use auth::{proposal_message, session_message};
+pub(crate) use keys::MAX_TTL_MS;
 pub use keys::{MAX_KEY_BYTES, MAX_PAGE_KEYS, MAX_VALUE_BYTES};
 
 /// The parts of a running node that the API uses.
@@ -73,7 +76,8 @@ impl Context {
     }
 
     fn api(self, limits: Limits) -> Api {
-        Api::new(self.config.clone(), self.peers.clone(), limits, KvService { context: self })
+        let authenticator = Authenticator::of(&self.config.cluster).map(Mutex::new);
+        Api::new(self.config.clone(), self.peers.clone(), limits, KvService { context: self, authenticator })
     }
 }
 
@@ -114,6 +118,8 @@ impl Default for Limits {
 /// Service state of a key-value node.
 struct KvService {
     context: Context,
+    /// `None` if the cluster accepts no signed requests.
+    authenticator: Option<Mutex<Authenticator>>,
 }
 
 type Api = pipeline::Api<KvService>;

@@ -74,7 +74,10 @@ impl Daemon {
             %api,
             "started"
         );
-        let (disk, options) = (opened.disk.clone(), Options { hooks: Box::new(hooks), tracing, tabs, ..kv::options() });
+        let (disk, options) = (
+            opened.disk.clone(),
+            Options { hooks: Box::new(hooks), tracing, tabs, ..kv::options_for(&config.cluster) },
+        );
         let node = Node::of(opened.start((peers.clone(), packets), options)?);
         let context = api::Context { config: Arc::new(config), node: (*node).clone(), peers, disk };
         let mut tasks = JoinSet::new();

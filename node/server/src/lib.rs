@@ -47,6 +47,7 @@ mod group_stores;
 mod host;
 mod kv;
 mod shards;
+pub mod signed;
 mod tabs;
 pub mod telemetry;
 
@@ -62,6 +63,6 @@ pub use quorumscope_node::runtime::propose::ProposeError;
 pub use quorumscope_node::runtime::settings::ROOM;
 pub use quorumscope_node::runtime::{NodeError, NodeSettings};
 pub use quorumscope_node::setup::kind::ClusterKind;
-pub use quorumscope_node::setup::{advice, backup, config, keys, tls, token};
+pub use quorumscope_node::setup::{advice, backup, config, credential, keys, tls, token};
 pub use quorumscope_node::storage::disk::{DiskFaults, NEWEST_FORMAT, OLDEST_FORMAT};
 pub use quorumscope_node::storage::store::{MemoryStore, StoreError};

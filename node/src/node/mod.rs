@@ -131,6 +131,7 @@ fn for_machine(mut config: NodeConfig, name: &'static str) -> Result<NodeConfig,
         ("cluster.shards", config.cluster.shards.is_some()),
         ("cluster.agents", config.cluster.agents.is_some()),
         ("cluster.backup", config.cluster.backup.is_some()),
+        ("cluster.signed_writes_only", config.cluster.signed_writes_only),
         ("relay.tabs_host", config.relay.tabs_host.is_some()),
         ("telemetry.otlp_endpoint", config.telemetry.otlp_endpoint.is_some()),
     ];

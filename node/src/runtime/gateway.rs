@@ -135,7 +135,7 @@ pub struct Gateway {
     /// Whether requests in the internal session are retried until their deadline.
     retries: bool,
     own: Option<InternalSession>,
-    /// The last name given to a request outside any session.
+    /// The last name given to a request outside any session. Its client ID is marked as `INTERNAL` too.
     last_unnamed: RequestName,
     backlog: VecDeque<Queued>,
     waiting: HashMap<RequestName, PendingEntry>,
@@ -151,7 +151,7 @@ impl Gateway {
         let mut rng = Rng::new(seed, 0x6a);
         Self {
             node,
-            last_unnamed: (client_of(node, rng.bits()), RequestNumber(0)),
+            last_unnamed: (ClientId(client_of(node, rng.bits()).0 | INTERNAL), RequestNumber(0)),
             rng,
             retries,
             own: None,

@@ -119,6 +119,7 @@ pub(super) enum Control {
     CloseSession(Session, Caller<()>),
     Propose(Proposal, Caller<ProposeResponse>),
     Submit(Command, Caller<ProposeResponse>),
+    SubmitAll(Vec<(Command, Caller<ProposeResponse>)>),
     Query(Command, Caller<ProposeResponse>),
     RaiseFormat(u8, Caller<ProposeResponse>),
     Backup(oneshot::Sender<Arc<Snapshot>>),
@@ -193,6 +194,17 @@ impl Handle {
     /// As for [`Self::execute`].
     pub async fn submit(&self, command: Command) -> Result<ProposeResponse, ProposeError> {
         self.request(|caller| Control::Submit(command, caller)).await
+    }
+
+    /// Like [`Self::submit`] for each command. They reach the protocol in one turn, so they share a signature.
+    pub async fn submit_all(&self, commands: Vec<Command>) -> Vec<Result<ProposeResponse, ProposeError>> {
+        let (callers, responses): (Vec<_>, Vec<_>) = commands.iter().map(|_| oneshot::channel()).unzip();
+        self.send(Control::SubmitAll(commands.into_iter().zip(callers).collect())).await;
+        let mut results = Vec::with_capacity(responses.len());
+        for response in responses {
+            results.push(response.await.unwrap_or(Err(ProposeError::Stopped)));
+        }
+        results
     }
 
     /// Evaluates a linearizable query on the local replica of a state machine that has no session layer.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorumscope_core::conviction::Conviction;
+use quorumscope_core::crypto::Hash256;
 use quorumscope_core::entry::{EntryRef, Proposal};
 use quorumscope_core::executor::{FrozenState, LogApplier};
 use quorumscope_core::machine::InvalidSnapshot;
@@ -13,7 +14,7 @@ use quorumscope_core::machine::stream::Stream;
 use quorumscope_core::protocol::ApplyResult;
 use quorumscope_core::snapshot::{Snapshot, SnapshotMeta};
 use quorumscope_core::tree::StateTree;
-use quorumscope_core::types::{Digest, WallTime};
+use quorumscope_core::types::{Digest, LogIndex, WallTime};
 
 /// Any [`LogApplier`], behind one dynamic call per entry.
 pub struct Machine {
@@ -109,6 +110,10 @@ impl LogApplier for Machine {
 
     fn install(&mut self, snapshot: &Snapshot) -> Result<(), InvalidSnapshot> {
         self.state.install(snapshot)
+    }
+
+    fn execution_hash(&self, index: LogIndex) -> Option<Hash256> {
+        self.state.execution_hash(index)
     }
 
     fn tag(&self, proposal: &mut Proposal) {

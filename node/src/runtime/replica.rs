@@ -355,6 +355,7 @@ impl<P: NativeProtocol> Replica<P> {
         self.send_to_tabs(now);
         self.send_messages(outbound);
         self.sign_for_peers();
+        self.sign_receipts();
         let leader = self.monitor.status.leader;
         self.monitor.observe(now, self.executor.status_summary());
         self.work.tracker.on_turn(&self.executor);

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorumscope_core::client::request::Bundle;
+use quorumscope_core::client::request::{Bundle, MAX_REQUESTS};
 use quorumscope_core::entry::Proposal;
 use quorumscope_core::executor::LogApplier as _;
 use quorumscope_core::protocol::{Outcome, ReadConsistency};
@@ -44,6 +44,11 @@ impl<P: NativeProtocol> Replica<P> {
                 Ok(()) => self.gateway.propose_unnamed(now, command, caller),
                 Err(reason) => drop(caller.send(Err(reason))),
             },
+            Control::SubmitAll(commands) => {
+                for (command, caller) in commands {
+                    self.on_control(Control::Submit(command, caller), pressure);
+                }
+            }
             Control::Read(query, consistency, caller) => self.read(now, (query, consistency), caller, pressure),
             Control::Query(query, caller) => match self.rejection() {
                 Some(reason) => drop(caller.send(Err(reason))),
@@ -173,7 +178,7 @@ impl<P: NativeProtocol> Replica<P> {
             bytes *= usize::from(joins);
             joins
         });
-        for run in runs {
+        for run in runs.flat_map(|run| run.chunks(MAX_REQUESTS)) {
             let bundle = Arc::new(Bundle::signed(cluster, run.iter().cloned().collect(), &*signer));
             if to_all {
                 self.send_to_voters(&bundle);
@@ -191,6 +196,7 @@ impl<P: NativeProtocol> Replica<P> {
             self.gateway.retry_forwarded(now);
         }
         self.share_keys(now);
+        self.expire_receipts();
         self.check_disk_space(now, pressure);
         let is_long = |limit| self.executor.log().bytes_after(self.snapshot_index()) > limit;
         if !self.work.snapshotting && self.log_limit.is_some_and(is_long) {

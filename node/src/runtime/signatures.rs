@@ -1,7 +1,7 @@
 //! Signing and verification keys for Byzantine protocols.
 //!
-//! A node signs its own statements and the requests of its REST clients. A client therefore trusts the node that it
-//! connects to, and every voter may submit requests. No node can sign as the operator.
+//! A node signs its own statements and the bundles that carry its clients' requests, and every voter may submit such
+//! bundles. A verifying client's own signature is inside the payload. No node can sign as the operator.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -177,6 +177,8 @@ mod tests {
         let (caller, _response) = tokio::sync::oneshot::channel();
         gateway.execute(Default::default(), Command::barrier(), None, caller);
         let internal = gateway.take_proposals(Default::default())[0].client;
+        gateway.propose_unnamed(Default::default(), Command::barrier(), tokio::sync::oneshot::channel().0);
+        let unnamed = gateway.take_proposals(Default::default())[0].client;
         let n1 = ClientId(ClientId::NODES | 1);
         for (client, by, holds) in [
             (session, 1, true),
@@ -184,6 +186,8 @@ mod tests {
             (session, 3, false),
             (internal, 1, true),
             (internal, 2, false),
+            (unnamed, 1, true),
+            (unnamed, 2, false),
             (ClientId::OPERATOR, 1, false),
             (n1, 2, false),
         ] {

@@ -10,13 +10,14 @@ mod read;
 mod regions;
 #[cfg(test)]
 mod tests;
+mod trust;
 mod values;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use quorumscope_core::crypto::PublicKey;
+use quorumscope_core::crypto::{Family, Hash256, PublicKey};
 use quorumscope_core::protocols::raft::Profile;
 use quorumscope_core::types::{NodeId, TimeDelta, WallTime};
 use serde::Deserialize;
@@ -28,6 +29,7 @@ pub use check::MAX_SHARDS;
 pub(crate) use check::{MAX_LATENCY, MAX_ZONE_BYTES, check_shards};
 use read::Source;
 pub use regions::Regions;
+pub use trust::{Trust, TrustedReplica};
 #[doc(hidden)]
 pub use values::url as base_url;
 pub use values::{parse_duration, split_address};
@@ -81,6 +83,11 @@ pub struct Cluster {
     /// The consensus protocol.
     #[serde(default)]
     pub protocol: ProtocolKind,
+    /// The key that certifies verifying clients. Without it, the cluster accepts no signed requests.
+    pub client_authority: Option<PublicKey>,
+    /// Whether replicas reject writes that no verifying client has signed.
+    #[serde(default)]
+    pub signed_writes_only: bool,
     /// The name of the backup that the cluster was restored from, if any.
     pub backup: Option<String>,
     /// When the cluster was generated from that backup, in microseconds since the Unix epoch.
@@ -296,8 +303,12 @@ pub struct ClientConfig {
     pub endpoints: Vec<String>,
     /// The file that holds the token.
     pub token_file: Option<PathBuf>,
-    /// The cluster's CA certificate, for `https` endpoints.
+    /// The cluster's CA certificate, for `https` endpoints and for the keys of new replicas.
     pub ca: Option<PathBuf>,
+    /// The file that holds the credential, with which a verifying client signs its requests.
+    pub credential_file: Option<PathBuf>,
+    /// The replicas of a Byzantine cluster. If set, the client verifies responses.
+    pub trust: Option<Trust>,
 }
 
 impl NodeConfig {
@@ -341,10 +352,15 @@ impl NodeConfig {
         self.secret.bytes()
     }
 
-    /// Names the protocol and the application's state machine. A store and all peers must have the same name.
+    /// Names the protocol and the settings that decide an entry's result. A store and all peers must have the same name.
     pub(crate) fn service_name(&self) -> String {
         let protocol = self.cluster.protocol;
-        self.state_machine.map_or_else(|| protocol.to_string(), |name| format!("{protocol} `{name}`"))
+        let mode = if self.cluster.signed_writes_only { ", signed_writes_only" } else { "" };
+        match (self.state_machine, self.cluster.client_authority) {
+            (Some(name), _) => format!("{protocol} `{name}`"),
+            (None, Some(key)) => format!("{protocol} (client_authority hash {}{mode})", Hash256::of(&key.0)),
+            (None, None) => protocol.to_string(),
+        }
     }
 
     /// The highest disk format that both this release and `node.max_format` allow.
@@ -421,6 +437,16 @@ impl ProtocolKind {
     pub fn is_byzantine(self) -> bool {
         matches!(self, Self::Pbft | Self::HotStuff | Self::Hybrid)
     }
+
+    /// The protocol's signature domain, or `None` if it signs nothing.
+    pub(crate) fn family(self) -> Option<Family> {
+        match self {
+            Self::Pbft => Some(Family::Pbft),
+            Self::HotStuff => Some(Family::HotStuff),
+            Self::Hybrid => Some(Family::Hybrid),
+            Self::Raft | Self::Paxos => None,
+        }
+    }
 }
 
 impl std::str::FromStr for ProtocolKind {
@@ -455,7 +481,10 @@ impl ClientConfig {
     pub fn load(path: impl AsRef<Path>) -> Result<Self, ConfigError> {
         let source = Source::read(path.as_ref(), [])?;
         let mut config: Self = source.parse()?;
-        source.resolve(config.token_file.iter_mut().chain(&mut config.ca));
+        source.resolve(config.token_file.iter_mut().chain(&mut config.ca).chain(&mut config.credential_file));
+        if let Some(trust) = &config.trust {
+            trust.anchor().map_err(|problem| source.at("trust", problem))?;
+        }
         Ok(config)
     }
 

@@ -23,6 +23,7 @@ use crate::setup::config::{
     Capacity, Cluster, ConfigError, MAX_LATENCY, MAX_ZONE_BYTES, Member, NodeConfig, ProtocolKind, Regions, Role,
     split_address,
 };
+use crate::setup::credential::{Credential, MAX_CERTIFICATE_BYTES};
 pub use crate::setup::secret::{KeyFileError, SecretKey, verify};
 use crate::setup::token::{Capability, MAX_TOKEN_BYTES, Operation};
 pub(crate) use authority::Authority;
@@ -31,7 +32,7 @@ use files::Files;
 /// Node K serves REST on the base port + K, and peers on that port plus this offset. Also limits a new cluster's size.
 const PEER_PORT_OFFSET: u16 = 100;
 
-/// How long `admin.token` is valid.
+/// How long `admin.token` and `admin.credential` are valid.
 const ADMIN_LIFETIME: Duration = Duration::from_secs(365 * 86_400);
 
 /// A description of the cluster for [`generate`] to create.
@@ -59,6 +60,8 @@ pub struct ClusterPlan {
     pub shards: Option<u16>,
     /// The federation's regions, if any.
     pub regions: Regions,
+    /// Whether a Byzantine cluster rejects writes that no verifying client has signed.
+    pub signed_writes_only: bool,
 }
 
 /// An error generating or reading a cluster's files.
@@ -115,6 +118,7 @@ impl Default for ClusterPlan {
             agents: None,
             shards: None,
             regions: Regions::default(),
+            signed_writes_only: false,
         }
     }
 }
@@ -165,6 +169,8 @@ impl ClusterPlan {
             "a federation requires raft; omit --protocol".into()
         } else if self.observers > 0 && self.protocol.is_byzantine() {
             format!("{} sends nothing to observers; omit --observers", self.protocol)
+        } else if self.signed_writes_only && !self.protocol.is_byzantine() {
+            "--signed-writes-only needs --protocol pbft, hotstuff or hybrid".into()
         } else if self.latency.is_some() && self.zones.len().max(regions) < 2 {
             "latency applies between zones; add --zones a,b,c".into()
         } else if self.latency.is_some_and(|latency| latency > MAX_LATENCY) {
@@ -185,10 +191,13 @@ pub fn generate(dir: &Path, plan: &ClusterPlan) -> Result<Vec<PathBuf>, KeysErro
     let id = crate::os::entropy::random_seed()?;
     let name =
         dir.file_name().map_or("quorumscope".into(), |name| name.to_string_lossy().replace(char::is_control, ""));
+    let ca_key = SecretKey::generate()?;
     let mut cluster = Cluster {
         id,
         name,
         protocol: plan.protocol,
+        client_authority: plan.protocol.is_byzantine().then(|| ca_key.public()),
+        signed_writes_only: plan.signed_writes_only,
         backup: plan.backup.clone(),
         restored_us: plan.backup.is_some().then(crate::os::clock::unix_now_us),
         agents: plan.agents,
@@ -206,15 +215,19 @@ pub fn generate(dir: &Path, plan: &ClusterPlan) -> Result<Vec<PathBuf>, KeysErro
         keys.push(key);
     }
 
-    let (ca_key, token_key) = (SecretKey::generate()?, SecretKey::generate()?);
+    let token_key = SecretKey::generate()?;
     let authority = Authority::new(id, &ca_key)?;
     let ca = authority.certificate()?;
-    let admin = capability(id, "admin", &Operation::ALL, &[String::new()], ADMIN_LIFETIME).sign(&token_key);
+    let admin = capability(id, "admin", &Operation::ALL, &[String::new()], ADMIN_LIFETIME);
     let mut files = Files::default();
     files.key(dir.join("ca.key"), &ca_key);
     files.public(dir.join("ca.crt"), ca.clone());
     files.key(dir.join("token.key"), &token_key);
-    files.secret(dir.join("admin.token"), admin + "\n");
+    files.secret(dir.join("admin.token"), admin.sign(&token_key) + "\n");
+    if cluster.client_authority.is_some() {
+        let credential = Credential::issue(SecretKey::generate()?, admin, &ca_key);
+        files.secret(dir.join("admin.credential"), credential.to_text() + "\n");
+    }
     let firsts = cluster.members.iter().take((2 * plan.regions.0.len()).max(1));
     let clients: BTreeMap<_, _> = firsts.map(|first| (client_file(dir, &plan.regions, first.id), first.id)).collect();
     clients.into_iter().for_each(|(path, node)| files.public(path, files::client(&cluster.seen_by(node))));
@@ -271,10 +284,14 @@ pub fn add(dir: &Path, host: Option<&str>, zone: Option<&str>, region: Option<&s
     let path = shared.add_node_dir(&member, &key, &mut files)?;
     files.create()?;
     files::replace(&record, &files::cluster(&cluster))?;
-    // The operator may have edited or removed this file, so only update its endpoint list.
+    // The operator may have edited or removed this file, so only add the new node to its lists.
     let client = client_file(dir, &cluster.regions, id);
     if let Ok(text) = std::fs::read_to_string(&client) {
-        files::replace(&client, &text.replacen("\"]\n", &format!("\", \"{}\"]\n", member.api), 1))?;
+        let mut text = text.replacen("\"]\n", &format!("\", \"{}\"]\n", member.api), 1);
+        if text.contains("\n[[trust.replica]]") {
+            text += &files::trusted_replica(&member);
+        }
+        files::replace(&client, &text)?;
     }
     Ok(path)
 }
@@ -322,18 +339,63 @@ pub fn token(
     lifetime: Duration,
 ) -> Result<String, KeysError> {
     let cluster = Cluster::load(&dir.join("cluster.toml"))?;
-    let all = [String::new()];
-    let capability =
-        capability(cluster.id, subject, operations, if prefixes.is_empty() { &all } else { prefixes }, lifetime);
+    let capability = checked_capability(cluster.id, subject, operations, prefixes, lifetime)?;
     let token = capability.sign(&SecretKey::read(&dir.join("token.key"))?);
+    if token.len() > MAX_TOKEN_BYTES {
+        return Err(KeysError::Input("the token would exceed 4096 bytes; use fewer or shorter prefixes".into()));
+    }
+    Ok(token)
+}
+
+/// Issues the credential of a verifying client with the CA key in `dir`. An empty `prefixes` grants access to all keys.
+///
+/// # Errors
+/// Fails as [`token`] does, if the cluster accepts no signed requests, or if `operations` includes `admin`.
+pub fn credential(
+    dir: &Path,
+    subject: &str,
+    operations: &[Operation],
+    prefixes: &[String],
+    lifetime: Duration,
+) -> Result<Credential, KeysError> {
+    let cluster = Cluster::load(&dir.join("cluster.toml"))?;
+    let capability = checked_capability(cluster.id, subject, operations, prefixes, lifetime)?;
+    let authority = SecretKey::read(&dir.join("ca.key"))?;
+    let credential = Credential::issue(SecretKey::generate()?, capability, &authority);
+    let problem = if cluster.client_authority.is_none() {
+        "only a Byzantine cluster with a client_authority accepts credentials; use `config token`"
+    } else if cluster.client_authority != Some(authority.public()) {
+        "ca.key is not the cluster's client_authority; use the ca.key that `config generate` wrote"
+    } else if operations.contains(&Operation::Admin) {
+        "a credential allows only get, set and delete; use `config token` for admin"
+    } else if credential.certificate.len() > MAX_CERTIFICATE_BYTES {
+        "the certificate would exceed 2048 bytes; use fewer or shorter prefixes"
+    } else {
+        return Ok(credential);
+    };
+    Err(KeysError::Input(problem.into()))
+}
+
+fn checked_capability(
+    cluster: u64,
+    subject: &str,
+    operations: &[Operation],
+    prefixes: &[String],
+    lifetime: Duration,
+) -> Result<Capability, KeysError> {
+    let all = [String::new()];
     let problem = if subject.is_empty() || subject.contains(char::is_control) {
         "the subject is empty or contains a control character; specify a name, as in --subject alice"
     } else if lifetime < Duration::from_secs(1) {
-        "the token would expire immediately; use at least --expires 1s"
-    } else if token.len() > MAX_TOKEN_BYTES {
-        "the token would exceed 4096 bytes; use fewer or shorter prefixes"
+        "the permissions would expire immediately; use at least --expires 1s"
     } else {
-        return Ok(token);
+        return Ok(capability(
+            cluster,
+            subject,
+            operations,
+            if prefixes.is_empty() { &all } else { prefixes },
+            lifetime,
+        ));
     };
     Err(KeysError::Input(problem.into()))
 }

@@ -3,6 +3,7 @@
 pub mod advice;
 pub mod backup;
 pub mod config;
+pub mod credential;
 pub mod keys;
 pub mod kind;
 pub mod secret;

@@ -117,20 +117,23 @@ pub(crate) fn certified_key(certificate: &CertificateDer<'_>, node: NodeId, clus
 
 /// Verifies forwarded certificates against the cluster's CA.
 #[derive(Debug)]
-pub(crate) struct Issuer {
+pub struct Issuer {
     cluster: u64,
     verifier: Arc<dyn ClientCertVerifier>,
     key: Option<PublicKey>,
 }
 
 impl Issuer {
-    pub(crate) fn of(config: &NodeConfig) -> Result<Self, TlsError> {
-        let ca = &config.federation.tls.ca;
+    /// Trusts the certificates in the PEM file `ca` for the nodes of `cluster`.
+    ///
+    /// # Errors
+    /// Fails if the file is unreadable or contains no certificate.
+    pub fn new(ca: &Path, cluster: u64) -> Result<Self, TlsError> {
         let verifier = WebPkiClientVerifier::builder_with_provider(roots(ca)?, provider()).build();
         let key = certificates(ca)?.first().and_then(|first| key_of(&ParsedCertificate::try_from(first).ok()?));
         Ok(Self {
-            cluster: config.cluster.id,
-            verifier: verifier.map_err(|error| invalid_certificate(config, &error))?,
+            cluster,
+            verifier: verifier.map_err(|error| TlsError { path: ca.to_owned(), problem: error.to_string() })?,
             key,
         })
     }
@@ -141,7 +144,8 @@ impl Issuer {
     }
 
     /// Returns the key in a DER certificate if the CA issued it to `node`.
-    pub(crate) fn certifies(&self, certificate: &[u8], node: NodeId) -> Option<PublicKey> {
+    #[must_use]
+    pub fn certifies(&self, certificate: &[u8], node: NodeId) -> Option<PublicKey> {
         let certificate = CertificateDer::from(certificate);
         self.verifier.verify_client_cert(&certificate, &[], UnixTime::now()).ok()?;
         certified_key(&certificate, node, self.cluster)

@@ -16,7 +16,7 @@ use crate::setup::secret::{self, SecretKey};
 /// The maximum token length. Longer input is rejected before decoding.
 pub const MAX_TOKEN_BYTES: usize = 4096;
 
-/// An operation that a token can permit.
+/// An operation that a token can permit. Credentials encode its position, so append new variants at the end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, IntoStaticStr)]
 #[serde(rename_all = "lowercase")]
 #[strum(serialize_all = "lowercase")]
@@ -31,8 +31,8 @@ pub enum Operation {
     Admin,
 }
 
-/// The permissions that a token grants.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// The permissions that a token or a credential grants.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Capability {
     /// The bearer's name, for logs.
     pub subject: String,
@@ -121,6 +121,19 @@ impl Capability {
     #[must_use]
     pub fn allows(&self, operation: Operation, key: &str) -> bool {
         allows(&self.operations, &self.prefixes, operation, key)
+    }
+
+    /// Narrows `prefix` to the prefixes that the bearer may read, sorted and disjoint. Reserved prefixes are omitted.
+    #[must_use]
+    pub fn readable_prefixes<'a>(&'a self, prefix: &'a str) -> Vec<&'a str> {
+        if self.allows(Operation::Get, prefix) {
+            return vec![prefix];
+        }
+        let within = |own: &&str| own.starts_with(prefix) && self.allows(Operation::Get, own) && !own.starts_with('\0');
+        let mut parts: Vec<_> = self.prefixes.iter().map(String::as_str).filter(within).collect();
+        parts.sort_unstable();
+        parts.dedup_by(|longer, shorter| longer.starts_with(*shorter));
+        parts
     }
 }
 

@@ -2,17 +2,24 @@
 //!
 //! The client follows leader redirects and fails over to the next endpoint if a node fails. Writes are sent in a
 //! session and retried with the same request number, so they are applied at most once. At most one request is in flight
-//! at a time.
+//! at a time; clone the client for concurrent requests.
+//!
+//! If the configuration has a `[trust]` section, as that of a Byzantine cluster does, the client signs its writes, reads
+//! and lists, and accepts a result only with the signatures of f+1 replicas. Stale reads, watches and admin requests
+//! still trust the node that responds. See docs/how-to/verifying.md.
 
 mod connection;
 mod keys;
+mod verified;
 mod watch;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::header::{AUTHORIZATION, HeaderName, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
+use quorumscope_core::replica::receipt::TrustedVoters;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -21,7 +28,10 @@ use tokio::time::{Instant, sleep, timeout};
 pub use connection::Connection;
 pub use keys::{Condition, Entry, Page, WriteResponse};
 use quorumscope_node::setup::config::ClientConfig;
+use quorumscope_node::setup::credential::Credential;
 use quorumscope_node::setup::tls::{self, TlsConnector};
+use verified::VerifyingClient;
+pub use verified::{FailureKind, ReplicaFailure};
 pub use watch::{Watch, WatchEvent, WatchEventKind};
 
 /// Timeout for establishing a connection.
@@ -45,7 +55,7 @@ const MAX_RESPONSE_BYTES: usize = 32 << 20;
 const MAX_BACKUP_BYTES: usize = u32::MAX as usize;
 
 /// Error returned by a client request.
-#[derive(Debug, thiserror::Error)]
+#[derive(Clone, Debug, thiserror::Error)]
 pub enum ClientError {
     /// The client configuration is invalid.
     #[error("{0}")]
@@ -76,6 +86,9 @@ pub enum ClientError {
 }
 
 /// REST client for a cluster.
+///
+/// Clones send requests concurrently. Those of a verifying client share batches, which is much faster than separate
+/// clients, and must run on one Tokio runtime.
 pub struct Client {
     endpoints: Vec<String>,
     authorization: Option<HeaderValue>,
@@ -89,6 +102,24 @@ pub struct Client {
     connection: Option<Connection>,
     /// The session ID and the last request number used in it.
     session: Option<(String, u64)>,
+    /// `None` if the client does not verify responses.
+    verifying: Option<Arc<VerifyingClient>>,
+}
+
+impl Clone for Client {
+    fn clone(&self) -> Self {
+        Self {
+            endpoints: self.endpoints.clone(),
+            authorization: self.authorization.clone(),
+            tls: self.tls.clone(),
+            ca: self.ca.clone(),
+            target: self.target.clone(),
+            connection: None,
+            session: None,
+            verifying: self.verifying.clone(),
+            ..*self
+        }
+    }
 }
 
 #[derive(Default, Deserialize)]
@@ -129,7 +160,8 @@ impl Client {
     /// Creates a client that retries each request for up to `timeout`. The connection is opened on the first request.
     ///
     /// # Errors
-    /// Fails if no endpoint is configured, an endpoint is invalid, or the token or CA certificate cannot be read.
+    /// Fails if no endpoint is configured, an endpoint or `trust` is invalid, or the token, the credential or the CA
+    /// certificate cannot be read.
     pub fn new(config: &ClientConfig, timeout: Duration) -> Result<Self, ClientError> {
         let bad = |problem: &dyn ToString| ClientError::Config(problem.to_string());
         let endpoints = config
@@ -142,10 +174,43 @@ impl Client {
         if tls.is_none() && endpoints.iter().any(|url| url.starts_with("https:")) {
             return Err(bad(&"an https endpoint needs the cluster's ca.crt; set `ca` to its path"));
         }
-        let bearer = config.token().map_err(|error| bad(&error))?.map(|token| format!("Bearer {token}").try_into());
+        let token = config.token().map_err(|error| bad(&error))?;
+        if token.as_deref().is_some_and(Credential::is_credential) {
+            return Err(bad(&"the token file holds a credential; use it as `credential_file` or --credential-file"));
+        }
+        let bearer = token.map(|token| format!("Bearer {token}").try_into());
         let authorization = bearer.transpose().map_err(|_| bad(&"the token file must contain exactly one line"))?;
         let ca = config.ca.clone();
-        Ok(Self { endpoints, authorization, tls, ca, timeout, target, failovers: 0, connection: None, session: None })
+        let verifying = match (&config.trust, &config.credential_file) {
+            (Some(trust), _) => Some(VerifyingClient::new(config, trust, &endpoints, tls.clone(), timeout)?),
+            (None, Some(_)) => return Err(bad(&"a credential needs the [trust] section of the cluster's client.toml")),
+            (None, None) => None,
+        };
+        Ok(Self {
+            endpoints,
+            authorization,
+            tls,
+            ca,
+            timeout,
+            target,
+            failovers: 0,
+            connection: None,
+            session: None,
+            verifying,
+        })
+    }
+
+    /// The latest epoch that the client has verified, with its voters. `None` if the client does not verify responses.
+    #[must_use]
+    pub fn trusted_voters(&self) -> Option<TrustedVoters> {
+        self.verifying.as_ref().map(|verifying| verifying.trusted_voters())
+    }
+
+    /// Returns the responses that a verifying client and its clones have not accepted since the last call: the latest
+    /// of each kind for each endpoint. The requests may have succeeded at another replica.
+    #[must_use]
+    pub fn take_failures(&self) -> Vec<ReplicaFailure> {
+        self.verifying.as_ref().map(|verifying| verifying.take_failures()).unwrap_or_default()
     }
 
     /// Path of the configured `ca.crt`. `config generate` writes the operator's other files to the same directory.
@@ -155,13 +220,13 @@ impl Client {
     }
 
     /// Returns a client with the same token and CA for other nodes of the cluster. If this client uses TLS, plain HTTP
-    /// endpoints are dropped so that the token is not exposed. Returns `None` if no endpoint remains.
+    /// endpoints are dropped so that the token is not exposed. Returns `None` if no endpoint remains. Verified
+    /// requests keep using the configured endpoints.
     #[must_use]
     pub fn with_endpoints(&self, mut endpoints: Vec<String>) -> Option<Self> {
         endpoints.retain(|url| url.starts_with("https:") || !self.target.starts_with("https:"));
-        let (target, authorization, tls) = (endpoints.first()?.clone(), self.authorization.clone(), self.tls.clone());
-        let (ca, timeout) = (self.ca.clone(), self.timeout);
-        Some(Self { endpoints, authorization, tls, ca, timeout, target, failovers: 0, connection: None, session: None })
+        let target = endpoints.first()?.clone();
+        Some(Self { endpoints, target, failovers: 0, ..self.clone() })
     }
 
     /// Total time for which the client retries a request.
@@ -245,6 +310,9 @@ impl Client {
     /// previous value). This is not retried; a session left open expires after ten minutes. The next write opens a new
     /// session.
     pub async fn close(&mut self) {
+        if let Some(verifying) = &self.verifying {
+            verifying.close().await;
+        }
         if let Some((session, _)) = self.session.take() {
             let target = format!("/sessions/{session}");
             drop(timeout(CONNECT_TIMEOUT, self.attempt(&Call::new(CallKind::Read, Method::DELETE, &target))).await);

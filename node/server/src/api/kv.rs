@@ -69,6 +69,9 @@ impl Backend for KvService {
         head: &Parts,
         update: Update,
     ) -> Result<UpdateOutcome, Problem> {
+        if api.config.cluster.signed_writes_only {
+            return Err(Problem::forbidden("this cluster accepts only signed writes; use a client with a credential"));
+        }
         let done = api
             .with_timeout(
                 api.context.node.update(update, session_of(head)?.map(|in_session| scope_to_owner(by, in_session))),

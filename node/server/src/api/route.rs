@@ -24,6 +24,7 @@ pub(super) enum Route {
     CloseSession,
     Commits,
     BftStatus,
+    SignedRequests,
     Admin(Admin),
 }
 
@@ -50,6 +51,7 @@ const OPERATIONS: &[Endpoint<Route>] = &[
     keys(Request::Renew, KV),
     keys(Request::List, "/kv"),
     keys(Request::Watch, "/watch"),
+    op("POST", "/bft/requests", Route::SignedRequests).body(),
     op("POST", "/raft/propose", Route::Propose)
         .headers(&["session", "request-number", "acknowledged", "signed-by"])
         .body(),
@@ -89,6 +91,7 @@ impl Routes for KvService {
             Route::OpenSession => Box::pin(api.open_session(activity, head)).await,
             Route::CloseSession => Box::pin(api.close_session(&*capability()?, id)).await,
             Route::Commits => Box::pin(api.commits(capability()?, head)).await,
+            Route::SignedRequests => Box::pin(api.signed_requests(activity, body)).await,
             Route::BftStatus => Box::pin(api.bft_status()).await,
             Route::Admin(route) => Box::pin(api.administer(&*capability()?, route, body)).await,
         }

@@ -2,10 +2,11 @@
 
 use std::sync::LazyLock;
 
-use utoipa::openapi::ObjectBuilder;
+use utoipa::openapi::request_body::RequestBodyBuilder;
 use utoipa::openapi::schema::AnyOfBuilder;
+use utoipa::openapi::{Content, ObjectBuilder, Required};
 
-use super::body::JSON;
+use super::body::{BYTES, JSON};
 use super::keys::spec as keys;
 use super::kv::{self, MAX_NUMBER};
 use super::openapi::{self, Spec, header, integer, path, query, reference, response, string, unsigned};
@@ -46,6 +47,12 @@ fn describe(route: Route) -> Spec {
             ])
             .response(200, response("Server-sent events. An event ID is a log index.", "text/event-stream", string()))
             .errors(&[307, 403, 409, 410, 429, 503, 504]),
+        Route::SignedRequests => Spec::new("signedRequests", "Commit signed requests and get their receipt")
+            .description("For verifying clients of PBFT, HotStuff and the hybrid. The body is signed.")
+            .public()
+            .raw_request(RequestBodyBuilder::new().required(Some(Required::True)).content(BYTES, Content::default()))
+            .returns_file("The results, with the signatures of f+1 voters.")
+            .errors(&[307, 401, 404, 429, 503, 504]),
         Route::BftStatus => {
             Spec::new("bftStatus", "Get the view, threat level and convictions of a Byzantine protocol")
                 .public()

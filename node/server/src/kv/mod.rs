@@ -19,8 +19,10 @@ use quorumscope_node::runtime::handle::{self as replica, Command, CommandRespons
 use quorumscope_node::runtime::hooks::Hooks;
 use quorumscope_node::runtime::propose::ProposeError;
 use quorumscope_node::runtime::{self, Machine, NodeSettings, Options, RunningNode, StartError};
+use quorumscope_node::setup::config::Cluster;
 use quorumscope_node::storage::store::Store;
 
+use crate::signed::{AuthenticatedStore, Authenticator};
 pub use commits::{Commit, Commits, Compacted};
 pub use keys::{GetResponse, ListResponse, UpdateResponse};
 
@@ -30,6 +32,16 @@ type Values = Sessions<KeyValue>;
 /// The options of a key-value replica. A follower rejects commands, so that the API redirects its client.
 pub(crate) fn options() -> Options {
     Options::new(Machine::cloning(Values::default()))
+}
+
+/// Like [`options`], with a store that executes signed requests if the cluster accepts them.
+pub(crate) fn options_for(cluster: &Cluster) -> Options {
+    let Some(authenticator) = Authenticator::of(cluster) else { return options() };
+    Options::new(Machine::cloning(AuthenticatedStore::new(authenticator, cluster.signed_writes_only)))
+}
+
+fn values_of(machine: &Machine) -> Option<&Values> {
+    machine.get().or_else(|| Some(&machine.get::<AuthenticatedStore>()?.values))
 }
 
 /// A running key-value node. Dereferences to its [`Handle`]. Dropping it kills the node.
@@ -153,7 +165,7 @@ impl Handle {
         &self,
         read: impl FnOnce(&ReplicaView<'_>, &Values) -> T + Send + 'static,
     ) -> Option<T> {
-        self.0.local_read(|view| Some(read(view, view.machine.get()?))).await?
+        self.0.local_read(|view| Some(read(view, values_of(view.machine)?))).await?
     }
 }
 

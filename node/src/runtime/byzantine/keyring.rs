@@ -50,7 +50,7 @@ pub(super) struct Keyring {
 impl Keyring {
     /// Loads the stored certificates. A corrupt file is ignored, because peers resend its contents.
     pub(super) fn load(config: &NodeConfig, members: Arc<MemberKeys>) -> Self {
-        let issuer = Issuer::of(config).ok();
+        let issuer = Issuer::new(&config.federation.tls.ca, config.cluster.id).ok();
         let operator = issuer.as_ref().and_then(Issuer::key);
         if operator.is_none_or(|key| members.register(Identity::Client(ClientId::OPERATOR), key).is_err()) {
             tracing::warn!("the authority has no Ed25519 key of its own, so this replica takes no change of voters");
@@ -74,6 +74,10 @@ impl Keyring {
 
     pub(super) fn members(&self) -> &Arc<MemberKeys> {
         &self.members
+    }
+
+    pub(super) fn certificates(&self) -> Certificates {
+        self.certificates.clone().into_iter().collect()
     }
 
     /// Adds new certificates, stopping at the first invalid one, so that a malicious packet costs
@@ -102,7 +106,7 @@ impl Keyring {
         if self.certificates.is_empty() {
             return None;
         }
-        let all: Vec<_> = self.certificates.clone().into_iter().collect();
+        let all = self.certificates();
         if now >= self.next_resend {
             self.next_resend = now + RESEND_INTERVAL;
             self.sent_to.clear();

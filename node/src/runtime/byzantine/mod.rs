@@ -1,7 +1,8 @@
 //! Node features that only Byzantine protocols need.
 //!
 //! The core changes membership through epochs. This module supplies the operator's request (`change`) and the keys of
-//! new replicas (`keyring`). `backup` collects a quorum's signatures over a state.
+//! new replicas (`keyring`). `backup` collects a quorum's signatures over a state, and `receipts` those of f+1
+//! voters over a client's results.
 //!
 //! Only voters of the current epoch may submit requests or ask for signatures. A removed replica stays connected,
 //! because it must learn of its removal and may have to serve the final state. The protocols ignore its votes.
@@ -9,13 +10,15 @@
 mod backup;
 pub mod change;
 mod keyring;
+pub mod receipts;
 
 use std::sync::Arc;
 
 use quorumscope_core::client::request::Bundle;
+use quorumscope_core::crypto::{Hash256, Signature};
 use quorumscope_core::membership::Membership;
 use quorumscope_core::replica::epoch::EpochProof;
-use quorumscope_core::types::{MonoTime, NodeId};
+use quorumscope_core::types::{LogIndex, MonoTime, NodeId};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
@@ -33,6 +36,7 @@ pub struct ByzantineState {
     protocol: ProtocolKind,
     keyring: Keyring,
     signing: backup::SigningState,
+    receipts: receipts::ReceiptState,
 }
 
 /// A replica's current epoch.
@@ -50,6 +54,8 @@ pub enum Request {
     /// Submits the operator's bundle. The response is whether its signature is valid.
     Change(Arc<Bundle>, oneshot::Sender<bool>),
     Backup(oneshot::Sender<backup::Round>),
+    /// Collects a receipt for the executions at these indexes.
+    Receipt(Vec<LogIndex>, oneshot::Sender<receipts::Receipt>),
 }
 
 /// A message between replicas, outside the consensus protocol. Append new variants at the end.
@@ -60,14 +66,18 @@ pub enum Notice {
     /// Requests a signature over this state, for a backup.
     Sign(backup::BackupTarget),
     /// The response to `Sign`. The signature is `None` if the sender no longer has that state.
-    Signed(backup::BackupTarget, Option<quorumscope_core::crypto::Signature>),
+    Signed(backup::BackupTarget, Option<Signature>),
+    /// Requests a signature over the executions at these indexes, for a receipt.
+    SignReceipt(Vec<LogIndex>),
+    /// The response to `SignReceipt`: the digest of the sender's own executions, and its signature.
+    ReceiptSigned(Hash256, Signature),
 }
 
 impl ByzantineState {
     /// Also adds the keys stored in the data directory to `members`.
     pub fn new(config: &NodeConfig, members: Arc<MemberKeys>) -> Self {
         let (protocol, keyring) = (config.cluster.protocol, Keyring::load(config, members));
-        Self { protocol, keyring, signing: backup::SigningState::default() }
+        Self { protocol, keyring, signing: backup::SigningState::default(), receipts: Default::default() }
     }
 }
 
@@ -108,7 +118,8 @@ impl<P: NativeProtocol> Replica<P> {
                     drop(response.send(epoch));
                 }
             }
-            Request::Change(..) | Request::Backup(_) if self.work.paused => {}
+            Request::Change(..) | Request::Backup(_) | Request::Receipt(..) if self.work.paused => {}
+            Request::Receipt(indexes, response) => self.begin_receipt(indexes, response),
             Request::Change(bundle, response) => _ = response.send(self.submit_change(bundle)),
             Request::Backup(response) => {
                 if let Some(round) = self.begin_round() {
@@ -124,7 +135,9 @@ impl<P: NativeProtocol> Replica<P> {
         match notice {
             Notice::Certificates(certificates) => replica.keyring.learn(certificates),
             Notice::Sign(state) if is_voter => replica.signing.on_sign_request(from, state),
-            Notice::Sign(_) => {}
+            Notice::SignReceipt(indexes) if is_voter => replica.receipts.on_sign_request(from, indexes),
+            Notice::ReceiptSigned(digest, signature) if is_voter => self.on_receipt_signature(from, digest, signature),
+            Notice::Sign(_) | Notice::SignReceipt(_) | Notice::ReceiptSigned(..) => {}
             Notice::Signed(state, signature) => replica.signing.on_signed(from, state, signature),
         }
     }

@@ -64,13 +64,8 @@ impl TrustAnchor {
 }
 
 fn domain(protocol: ProtocolKind, cluster: u64, epoch: u64) -> Domain {
-    let family = match protocol {
-        ProtocolKind::Pbft => Family::Pbft,
-        ProtocolKind::HotStuff => Family::HotStuff,
-        ProtocolKind::Hybrid => Family::Hybrid,
-        // Raft and Paxos do not sign backups.
-        ProtocolKind::Raft | ProtocolKind::Paxos => Family::Session,
-    };
+    // Raft and Paxos do not sign backups.
+    let family = protocol.family().unwrap_or(Family::Session);
     Domain { cluster, configuration: epoch, instance: epoch, family }
 }
 

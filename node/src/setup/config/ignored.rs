@@ -31,6 +31,16 @@ pub(super) fn first(config: &NodeConfig) -> Option<(String, String)> {
     let has_place = !cluster.regions.0.is_empty() || cluster.member(node.id).is_some_and(|own| own.zone.is_some());
     let checkpoints = "takes its snapshots at fixed checkpoints";
     let all = [
+        (
+            "cluster.client_authority",
+            cluster.client_authority.is_some() && !protocol.is_byzantine(),
+            "does not serve verifying clients",
+        ),
+        (
+            "cluster.signed_writes_only",
+            cluster.signed_writes_only && cluster.client_authority.is_none(),
+            "accepts no signed requests without client_authority",
+        ),
         ("relay.url", has_groups && relay.url.is_some(), "does not report to a relay"),
         ("relay.token_file", has_groups && relay.token_file.is_some(), "does not report to a relay"),
         (

@@ -17,13 +17,14 @@ const SECTIONS: [&str; 7] =
     ["cluster", "node", "consensus", "federation.tls", "federation.security", "telemetry", "relay"];
 
 /// The keys whose overrides are TOML values. All other overrides are plain text.
-const NOT_TEXT: [&str; 9] = [
+const NOT_TEXT: [&str; 10] = [
     "allow_faults",
     "api",
     "max_format",
     "member",
     "sample_one_in",
     "segment_bytes",
+    "signed_writes_only",
     "signers",
     "snapshot_bytes",
     "snapshot_threshold",

@@ -56,6 +56,10 @@ pub(super) fn node<'de, D: Deserializer<'de>>(from: D) -> Result<NodeId, D::Erro
     text.parse().map_err(Error::custom)
 }
 
+pub(super) fn nodes<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<NodeId>, D::Error> {
+    Vec::<String>::deserialize(from)?.iter().map(|text| text.parse().map_err(Error::custom)).collect()
+}
+
 pub(super) fn cluster_id<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
     parsed(from, |text| {
         let digits = text.len() == 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit());

@@ -77,8 +77,10 @@ fn hex(key: &PublicKey) -> String {
 }
 
 pub(super) fn cluster(cluster: &Cluster) -> String {
-    let Cluster { id, name, protocol, backup, restored_us, agents, shards, regions, members, others: _ } = cluster;
+    let Cluster { id, name, protocol, backup, restored_us, agents, shards, regions, members, .. } = cluster;
     let mut text = format!("[cluster]\nid = \"{id:016x}\"\nname = {}\nprotocol = \"{protocol}\"\n", quoted(name));
+    text.extend(cluster.client_authority.map(|key| format!("client_authority = \"{}\"\n", hex(&key))));
+    text.extend(cluster.signed_writes_only.then_some("signed_writes_only = true\n"));
     text.extend(backup.as_deref().map(|backup| format!("backup = {}\n", quoted(backup))));
     text.extend(restored_us.map(|at| format!("restored_us = {at}\n")));
     text.extend(shards.map(|shards| format!("shards = {shards}\n")));
@@ -136,7 +138,35 @@ token_key = "{token_key}"
 
 pub(super) fn client(cluster: &Cluster) -> String {
     let endpoints: Vec<_> = cluster.members.iter().map(|member| quoted(&member.api)).collect();
-    format!("endpoints = [{}]\ntoken_file = \"admin.token\"\nca = \"ca.crt\"\n", endpoints.join(", "))
+    let mut text = format!("endpoints = [{}]\ntoken_file = \"admin.token\"\nca = \"ca.crt\"\n", endpoints.join(", "));
+    if cluster.client_authority.is_some() {
+        text += &trust(cluster);
+    }
+    text
+}
+
+fn trust(cluster: &Cluster) -> String {
+    let Cluster { id, protocol, members, .. } = cluster;
+    let voters: Vec<_> = members.iter().map(|member| quoted(&member.id.to_string())).collect();
+    format!(
+        r#"credential_file = "admin.credential"
+
+# A result needs the signatures of f+1 voters. Update epoch and voters after a membership change.
+[trust]
+cluster = "{id:016x}"
+protocol = "{protocol}"
+epoch = {epoch}
+voters = [{voters}]
+{replicas}"#,
+        // A restored cluster starts in epoch 1.
+        epoch = u8::from(cluster.backup.is_some()),
+        voters = voters.join(", "),
+        replicas = members.iter().map(trusted_replica).collect::<String>(),
+    )
+}
+
+pub(super) fn trusted_replica(Member { id, api, key, .. }: &Member) -> String {
+    format!("\n[[trust.replica]]\nid = \"{id}\"\napi = \"{api}\"\nkey = \"{}\"\n", hex(key))
 }
 
 /// The bind address: the host's own for a loopback host, otherwise all interfaces.

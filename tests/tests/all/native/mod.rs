@@ -14,6 +14,7 @@ mod operations;
 mod regions;
 mod shards;
 mod shipped;
+mod verifying;
 mod voters;
 
 use std::path::{Path, PathBuf};

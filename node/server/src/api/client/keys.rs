@@ -10,7 +10,9 @@ use bytes::Bytes;
 use hyper::Method;
 use hyper::header::{ETAG, HeaderName, IF_MATCH, IF_NONE_MATCH};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use quorumscope_core::machine::kv::{self, Action, ListRequest, Update};
 use quorumscope_core::protocol::ReadConsistency;
+use quorumscope_core::types::TimeDelta;
 use serde::Deserialize;
 
 use super::{Call, CallKind, Client, ClientError, parse};
@@ -99,7 +101,7 @@ impl Client {
         ttl: Option<Duration>,
         condition: Condition,
     ) -> Result<WriteResponse, ClientError> {
-        self.change(Method::PUT, key, value.into(), ttl, condition).await
+        self.change(key, Action::Set { value: value.into(), ttl: ttl.map(time_delta) }, condition).await
     }
 
     /// Removes a key.
@@ -115,7 +117,7 @@ impl Client {
     /// # Errors
     /// Same as [`Self::set_if`].
     pub async fn delete_if(&mut self, key: &str, condition: Condition) -> Result<WriteResponse, ClientError> {
-        self.change(Method::DELETE, key, Bytes::new(), None, condition).await
+        self.change(key, Action::Delete, condition).await
     }
 
     /// Resets the key's time to live to `ttl` without changing its value or revision. Returns `None` if the key does
@@ -129,7 +131,7 @@ impl Client {
         ttl: Duration,
         condition: Condition,
     ) -> Result<Option<WriteResponse>, ClientError> {
-        unless_absent(self.change(Method::PATCH, key, Bytes::new(), Some(ttl), condition).await)
+        unless_absent(self.change(key, Action::Renew { ttl: time_delta(ttl) }, condition).await)
     }
 
     /// Returns the key's value as a string, or `None` if the key does not exist.
@@ -144,11 +146,16 @@ impl Client {
             .transpose()
     }
 
-    /// Returns the key's value, revision and TTL, or `None` if the key does not exist.
+    /// Returns the key's value, revision and TTL, or `None` if the key does not exist. A stale read is never verified.
     ///
     /// # Errors
     /// Fails if the cluster rejects the read or the request times out.
     pub async fn entry(&mut self, key: &str, consistency: ReadConsistency) -> Result<Option<Entry>, ClientError> {
+        if let Some(verifying) = &self.verifying
+            && consistency != ReadConsistency::Stale
+        {
+            return verifying.entry(key).await;
+        }
         let target = format!("/kv/{}?consistency={}", encode(key)?, name_of(consistency));
         let response = unless_absent(self.call(&Call::new(CallKind::Read, Method::GET, &target)).await)?;
         response.map(|response| Item { key: key.into(), ..parse(&response)? }.into_entry()).transpose()
@@ -172,6 +179,11 @@ impl Client {
             more: bool,
             cursor: String,
         }
+        if let Some(verifying) = &self.verifying
+            && consistency != ReadConsistency::Stale
+        {
+            return verifying.list(ListRequest { prefix: prefix.into(), after: after.map(str::to_owned), limit }).await;
+        }
         let mut target = format!("/kv?prefix={}&limit={limit}&consistency={}", encode(prefix)?, name_of(consistency));
         if let Some(after) = after {
             target = format!("{target}&after={}", encode(after)?);
@@ -181,14 +193,7 @@ impl Client {
         Ok(Page { entries: items.into_iter().map(Item::into_entry).collect::<Result<_, _>>()?, more, cursor })
     }
 
-    async fn change(
-        &mut self,
-        method: Method,
-        key: &str,
-        body: Bytes,
-        ttl: Option<Duration>,
-        condition: Condition,
-    ) -> Result<WriteResponse, ClientError> {
+    async fn change(&mut self, key: &str, action: Action, condition: Condition) -> Result<WriteResponse, ClientError> {
         #[derive(Deserialize)]
         struct WriteBody {
             #[serde(alias = "revision")]
@@ -198,7 +203,15 @@ impl Client {
             previous: Option<String>,
             previous_base64: Option<String>,
         }
-        let query = ttl.map(|ttl| format!("?ttl_ms={}", ttl.as_millis())).unwrap_or_default();
+        if let Some(verifying) = &self.verifying {
+            return verifying.update(Update { key: key.into(), action, condition: condition.for_store() }).await;
+        }
+        let (method, body, ttl) = match action {
+            Action::Set { value, ttl } => (Method::PUT, value, ttl),
+            Action::Delete => (Method::DELETE, Bytes::new(), None),
+            Action::Renew { ttl } => (Method::PATCH, Bytes::new(), Some(ttl)),
+        };
+        let query = ttl.map(|ttl| format!("?ttl_ms={}", ttl.0 / 1_000)).unwrap_or_default();
         let target = format!("/kv/{}{query}", encode(key)?);
         let call = Call { body, condition: condition.header(), ..Call::new(CallKind::Write, method, &target) };
         let response = self.write(call).await?;
@@ -209,6 +222,15 @@ impl Client {
 }
 
 impl Condition {
+    fn for_store(self) -> kv::Condition {
+        match self {
+            Self::Always => kv::Condition::default(),
+            Self::Absent => kv::Condition::absent(),
+            Self::Present => kv::Condition::exists(),
+            Self::Revision(revision) => kv::Condition::revision(revision),
+        }
+    }
+
     fn header(self) -> Option<(HeaderName, String)> {
         match self {
             Self::Always => None,
@@ -225,6 +247,10 @@ impl Item {
         let value = bytes_of(value, value_base64).ok_or_else(super::unexpected_response)?;
         Ok(Entry { key, value, revision, ttl: ttl_ms.map(Duration::from_millis) })
     }
+}
+
+fn time_delta(ttl: Duration) -> TimeDelta {
+    TimeDelta(ttl.as_micros().try_into().unwrap_or(u64::MAX))
 }
 
 fn bytes_of(text: Option<String>, base64: Option<String>) -> Option<Bytes> {

@@ -80,21 +80,12 @@ impl Client {
     /// `after` is `None`.
     ///
     /// Cursors come from a [`Page`](super::Page) or from [`Watch::cursor`]. In an unsharded cluster, a revision is also
-    /// a valid cursor. The watch uses its own connection.
+    /// a valid cursor. The watch uses its own connection. Its events are never verified: it trusts one node.
     ///
     /// # Errors
     /// Same as [`Watch::next`].
     pub async fn watch(&self, prefix: &str, after: Option<&str>) -> Result<Watch, ClientError> {
-        let client = Self {
-            endpoints: self.endpoints.clone(),
-            authorization: self.authorization.clone(),
-            tls: self.tls.clone(),
-            ca: self.ca.clone(),
-            target: self.target.clone(),
-            connection: None,
-            session: None,
-            ..*self
-        };
+        let client = self.clone();
         let (target, cursor) = (format!("/watch?prefix={}", encode(prefix)?), after.map(str::to_owned));
         let mut watch = Watch { client, target, cursor, stream: None, unread: EventParser::default() };
         watch.connect().await?;

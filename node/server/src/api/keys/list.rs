@@ -14,7 +14,7 @@ use crate::api::body::Response;
 use crate::api::endpoint::parameter;
 use crate::api::pipeline::Api;
 use crate::api::problem::Problem;
-use quorumscope_node::setup::token::{Capability, Operation};
+use quorumscope_node::setup::token::Capability;
 
 #[derive(Serialize, ToSchema)]
 #[schema(as = Page)]
@@ -78,13 +78,7 @@ pub(super) fn key_parameter(head: &Parts, name: &str) -> Result<Option<String>, 
 
 /// Narrows `prefix` to the prefixes that the token may read. The result is sorted, disjoint and non-empty.
 pub(super) fn visible<'a>(by: &'a Capability, prefix: &'a str) -> Result<Vec<&'a str>, Problem> {
-    if by.allows(Operation::Get, prefix) {
-        return Ok(vec![prefix]);
-    }
-    let within = |own: &&str| own.starts_with(prefix) && by.allows(Operation::Get, own) && !is_reserved(own);
-    let mut parts: Vec<_> = by.prefixes.iter().map(String::as_str).filter(within).collect();
-    parts.sort_unstable();
-    parts.dedup_by(|longer, shorter| longer.starts_with(*shorter));
+    let parts = by.readable_prefixes(prefix);
     if parts.is_empty() {
         return Err(Problem::forbidden("this client may not use get on any key with this prefix"));
     }

@@ -45,7 +45,9 @@ pub const MAX_VALUE_BYTES: usize = 512 << 10;
 pub const MAX_PAGE_KEYS: u32 = quorumscope_core::machine::kv::MAX_PAGE_KEYS;
 
 /// Maximum TTL (ten years). The limit keeps expiry times far from overflowing.
-const MAX_TTL_MS: u64 = 10 * 365 * 24 * 3_600_000;
+pub(crate) const MAX_TTL_MS: u64 = 10 * 365 * 24 * 3_600_000;
+
+pub(super) const NO_KEY: &str = "this key has no value";
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Request {
@@ -257,15 +259,20 @@ fn tagged(mut response: Response, revision: u64) -> Response {
 }
 
 fn no_key() -> Problem {
-    Problem::new(StatusCode::NOT_FOUND, "no-key", "this key has no value")
+    Problem::new(StatusCode::NOT_FOUND, "no-key", NO_KEY)
 }
 
-fn precondition_failed(current: Option<u64>, may_get: bool) -> Problem {
-    let detail = match current {
+/// Describes a false condition. `current` is the key's revision.
+pub(super) fn unmet_condition(current: Option<u64>, may_get: bool) -> String {
+    match current {
         None => "the condition is false: the key has no value".into(),
         Some(revision) if may_get => format!("the condition is false: the key has revision {revision}"),
         Some(_) => "the condition is false".into(),
-    };
+    }
+}
+
+fn precondition_failed(current: Option<u64>, may_get: bool) -> Problem {
+    let detail = unmet_condition(current, may_get);
     let problem = Problem::new(StatusCode::PRECONDITION_FAILED, "condition-failed", detail);
     problem.with_tag(current.filter(|_| may_get).and_then(conditions::tag))
 }

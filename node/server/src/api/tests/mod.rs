@@ -18,6 +18,7 @@ mod streams;
 mod telemetry;
 mod validation;
 mod values;
+mod verified;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU16, Ordering::Relaxed};

@@ -61,7 +61,8 @@ async fn write_applies_once_after_lost_response() {
             to_client.write_all(response.as_bytes()).await.unwrap();
         }
     });
-    let config = ClientConfig { endpoints, token_file: Some(cluster.dir.path().join("admin.token")), ca: None };
+    let config =
+        ClientConfig { endpoints, token_file: Some(cluster.dir.path().join("admin.token")), ..ClientConfig::default() };
     let written = Client::new(&config, TIMEOUT).unwrap().set("x", "1", None).await.unwrap();
     assert!(lost.await.unwrap().starts_with("HTTP/1.1 200"));
     assert_eq!(written.previous, None, "a second application would have replaced the first");

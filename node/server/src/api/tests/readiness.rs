@@ -177,7 +177,7 @@ async fn timed_out_read_is_reported_as_unavailable() {
     let mut nodes = Nodes::start(ordinary(2, ProtocolKind::Pbft), hurried).await;
     nodes.running[1] = None;
     let token_file = Some(nodes.configs[0].node.data.join("../../admin.token"));
-    let config = ClientConfig { endpoints: vec![nodes.url(0).into()], token_file, ca: None };
+    let config = ClientConfig { endpoints: vec![nodes.url(0).into()], token_file, ..ClientConfig::default() };
     let mut client = Client::new(&config, Duration::from_millis(300)).unwrap();
     until(async || match client.get("x", ReadConsistency::Index).await {
         Err(ClientError::Unavailable(reason)) => {

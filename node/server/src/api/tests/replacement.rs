@@ -111,6 +111,21 @@ async fn watch_fails_over_from_removed_replica() {
     assert_eq!(tokio::time::timeout(TIMEOUT, watch.next()).await.unwrap().unwrap().key, "after");
 }
 
+/// The client lacks n5's key. Of its endpoints, only n4 votes before the change, and only n5 after it.
+#[tokio::test]
+async fn verifying_client_follows_membership_change() {
+    let mut cluster = Cluster::start(4, ProtocolKind::Pbft, shorten_timeouts).await;
+    let config = ClientConfig::load(cluster.dir.path().join("client.toml")).unwrap();
+    cluster.launch_successor().await;
+    let endpoints = vec![cluster.url(3).into(), cluster.url(4).into()];
+    let mut client = Client::new(&ClientConfig { endpoints, ..config }, TIMEOUT).unwrap();
+    client.set("x", "1", None).await.unwrap();
+    cluster.replace(0).await;
+    assert_eq!(client.set("x", "2", None).await.unwrap().previous.unwrap(), "1");
+    let trusted = client.trusted_voters().unwrap();
+    assert_eq!((trusted.epoch(), trusted.quorum().voters()), (1, &ids(&[1, 2, 3, 5])[..]));
+}
+
 /// n3 misses the membership change and never connects to n5, so it must get n5's key from peers that have restarted in
 /// the meantime.
 async fn is_replaced_backed_up_and_restored(protocol: ProtocolKind) {

@@ -26,7 +26,7 @@ pub const VALUE_BYTES: usize = 256;
 /// The first key. Its nine bytes need no padding in base64.
 const KEY: &str = "key000000";
 /// A prime above the number of keys. Its multiples visit every key once, in a scattered order.
-const STRIDE: u64 = 2_654_435_761;
+pub const STRIDE: u64 = 2_654_435_761;
 /// A client waits this long after a failure.
 const BACK_OFF: Duration = Duration::from_millis(20);
 /// A client gives up after this many consecutive failures.

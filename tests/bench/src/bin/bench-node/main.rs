@@ -9,6 +9,7 @@ mod report;
 mod snapshots;
 mod state;
 mod system;
+mod verified;
 
 use std::fs::File;
 use std::io::Write as _;
@@ -38,6 +39,7 @@ enum Measure {
     Restart,
     Snapshots,
     State,
+    Verified,
 }
 
 /// Measures native nodes beside etcd and prints Markdown tables. Progress goes to standard error.
@@ -118,6 +120,9 @@ fn main() -> std::process::ExitCode {
     }
     if options.measure.contains(&Measure::Snapshots) {
         snapshots::measure(&options);
+    }
+    if options.measure.contains(&Measure::Verified) {
+        verified::measure(&options);
     }
     if options.measure.contains(&Measure::State)
         && let Err(error) = state::measure(&options)

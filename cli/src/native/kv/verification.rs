@@ -1,0 +1,57 @@
+//! The options and warnings of `kv` as a verifying client.
+
+use std::path::PathBuf;
+
+use quorumscope_server::api::client::Client;
+use quorumscope_server::config::ClientConfig;
+
+use super::{Command, Consistency};
+
+/// The options for Byzantine clusters.
+#[derive(Debug, clap::Args)]
+pub struct Options {
+    /// Credential file for a Byzantine cluster, overriding the one in client.toml
+    #[arg(long, global = true, value_name = "FILE")]
+    credential_file: Option<PathBuf>,
+    /// Send the token and trust the one replica that responds, instead of verifying signatures
+    #[arg(long, global = true, conflicts_with = "credential_file")]
+    no_verify: bool,
+}
+
+impl Options {
+    pub fn apply(&self, config: ClientConfig) -> ClientConfig {
+        if self.no_verify {
+            return ClientConfig { trust: None, credential_file: None, ..config };
+        }
+        ClientConfig { credential_file: self.credential_file.clone().or(config.credential_file), ..config }
+    }
+}
+
+/// Warns if a verifying client cannot verify the results of `command`.
+pub(super) fn warn_if_unverified(config: &ClientConfig, command: &Command) {
+    let request = match command {
+        Command::Watch { .. } => "a watch",
+        Command::Get { consistency: Consistency::Stale, .. }
+        | Command::List { consistency: Consistency::Stale, .. } => "a stale read",
+        _ => return,
+    };
+    if config.trust.is_some() {
+        eprintln!("quorumscope: warning: {request} is not verified: it sends the token to one replica and trusts it");
+    }
+}
+
+/// Names the replicas whose responses failed, and reports a membership change that `client.toml` lacks.
+pub(super) fn report(config: &ClientConfig, client: &Client) {
+    for failure in client.take_failures() {
+        eprintln!("quorumscope: warning: {failure}");
+    }
+    if let (Some(configured), Some(current)) = (&config.trust, client.trusted_voters())
+        && current.epoch() > configured.epoch
+    {
+        let voters: Vec<_> = current.quorum().voters().iter().map(ToString::to_string).collect();
+        eprintln!(
+            "quorumscope: warning: the voters have changed; set `epoch = {}` and `voters = {voters:?}` in client.toml",
+            current.epoch()
+        );
+    }
+}

@@ -1,0 +1,288 @@
+//! Sends a signed batch to the replicas until one of them returns a valid receipt.
+//!
+//! The batch first goes to the replica that responded last. If that attempt fails or is late, it goes to all others
+//! as well (PBFT §4.1). An HTTP error is not signed, so it ends the exchange only if f+1 endpoints report it. Redirects
+//! are not followed, and the token is not sent.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use hyper::Response;
+use hyper::header::CONTENT_TYPE;
+use quorumscope_core::crypto::Hash256;
+use quorumscope_core::types::NodeId;
+use quorumscope_node::os::lock;
+use quorumscope_node::setup::config::Trust;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::{VerifiedResult, VerifyingClient};
+use crate::api::body::BYTES;
+use crate::api::client::{
+    ATTEMPT_TIMEOUT, CONNECT_TIMEOUT, ClientError, Connection, Problem, RETRY_DELAY, TransportError, parse, within,
+};
+use crate::signed::{BatchResponse, Request, RequestResult, SignedBatch};
+
+/// A response is late after this long, or after a quarter of the client's timeout if that is shorter.
+const LATE_AFTER: Duration = Duration::from_secs(1);
+
+/// The maximum number of characters that are quoted from a replica's error message.
+const MAX_QUOTED_CHARS: usize = 200;
+
+/// How a replica's response failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum FailureKind {
+    /// The response claimed success without a valid receipt.
+    Invalid,
+    /// The replica returned an error, or a receipt whose signers the client does not know as voters.
+    Error,
+    /// The response was late, and another replica responded first.
+    Late,
+    /// The connection failed.
+    Unreachable,
+}
+
+/// A response that a verifying client did not accept.
+///
+/// This is not evidence for a third party. Without TLS, the network may also have changed the response.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReplicaFailure {
+    /// The replica, if `client.toml` lists one with this endpoint.
+    pub node: Option<NodeId>,
+    /// The base URL that the request was sent to.
+    pub endpoint: String,
+    /// The kind of failure.
+    pub kind: FailureKind,
+    /// A description for people.
+    pub detail: String,
+}
+
+pub(super) struct Endpoint {
+    url: String,
+    node: Option<NodeId>,
+    /// At most one for each concurrent exchange.
+    idle_connections: Mutex<Vec<Connection>>,
+}
+
+/// An exchange that ended without a verified result.
+pub(super) struct ExchangeError {
+    error: ClientError,
+    /// Whether any replica may have received the batch.
+    was_sent: bool,
+}
+
+/// A failed attempt at one endpoint.
+struct AttemptError {
+    kind: FailureKind,
+    detail: String,
+    /// The status and code of an HTTP error that a retry cannot fix.
+    permanent: Option<(u16, String)>,
+}
+
+/// A batch in flight.
+struct Exchange<'a> {
+    client: &'a VerifyingClient,
+    batch: SignedBatch,
+    hashes: Vec<Hash256>,
+    was_sent: AtomicBool,
+}
+
+impl Endpoint {
+    pub(super) fn new(url: &str, trust: &Trust) -> Self {
+        let node = trust.replicas.iter().rfind(|replica| replica.api == url).map(|replica| replica.id);
+        Self { url: url.into(), node, idle_connections: Mutex::default() }
+    }
+
+    fn failure(&self, error: &AttemptError) -> ReplicaFailure {
+        ReplicaFailure { node: self.node, endpoint: self.url.clone(), kind: error.kind, detail: error.detail.clone() }
+    }
+}
+
+impl VerifyingClient {
+    /// Signs the requests, and returns a verified result for each.
+    pub(super) async fn exchange(
+        &self,
+        requests: Vec<Request>,
+        deadline: Instant,
+    ) -> Result<Vec<VerifiedResult>, ExchangeError> {
+        let credential = self.credential().map_err(|error| ExchangeError { error, was_sent: false })?;
+        let batch = SignedBatch::new(credential, requests, None);
+        let exchange = Exchange { client: self, hashes: batch.hashes(), batch, was_sent: AtomicBool::new(false) };
+        let mut errors = BTreeMap::new();
+        let outcome = timeout_at(deadline, exchange.run(&mut errors)).await;
+        let outcome = outcome.unwrap_or_else(|_| Err(self.timed_out(&errors)));
+        outcome.map_err(|error| ExchangeError { error, was_sent: exchange.was_sent.load(Relaxed) })
+    }
+
+    fn report(&self, position: usize, error: &AttemptError) {
+        lock(&self.failures).insert((position, error.kind), self.endpoints[position].failure(error));
+    }
+
+    fn timed_out(&self, errors: &BTreeMap<usize, AttemptError>) -> ClientError {
+        let mut text = String::from("no verified response arrived in time");
+        for (position, error) in errors {
+            text += &format!("\n  {}", self.endpoints[*position].failure(error));
+        }
+        ClientError::Unavailable(text)
+    }
+
+    /// Returns a rejection that f+1 endpoints have sent, or all endpoints if there are fewer.
+    fn agreed_rejection(&self, errors: &BTreeMap<usize, AttemptError>) -> Option<ClientError> {
+        let needed = self.endpoints.len().min(self.trusted_voters().quorum().one_honest() as usize);
+        errors.values().find_map(|error| {
+            let (status, code) = error.permanent.clone()?;
+            let same =
+                errors.values().filter(|other| other.permanent == error.permanent && other.detail == error.detail);
+            (same.count() >= needed).then(|| ClientError::Rejected { status, code, detail: error.detail.clone() })
+        })
+    }
+}
+
+impl Exchange<'_> {
+    /// Runs until there is a result or an agreed rejection. `errors` receives the last error of each endpoint.
+    async fn run(&self, errors: &mut BTreeMap<usize, AttemptError>) -> Result<Vec<VerifiedResult>, ClientError> {
+        let client = self.client;
+        let first = client.preferred.load(Relaxed);
+        let late_after = LATE_AFTER.min(client.timeout / 4);
+        let mut untried: Vec<_> = (0..client.endpoints.len()).filter(|position| *position != first).collect();
+        let mut attempts = FuturesUnordered::from_iter([self.attempt(first, false)]);
+        loop {
+            tokio::select! {
+                Some((position, outcome)) = attempts.next() => match outcome {
+                    Ok(results) => {
+                        self.on_success(position, errors);
+                        return Ok(results);
+                    }
+                    Err(error) => {
+                        self.on_error(position, error, errors)?;
+                        attempts.push(self.attempt(position, true));
+                    }
+                },
+                () = sleep(late_after), if !untried.is_empty() => {
+                    let detail = format!("no response within {} ms", late_after.as_millis());
+                    errors.insert(first, AttemptError::new(FailureKind::Late, detail));
+                }
+            }
+            attempts.extend(untried.drain(..).map(|position| self.attempt(position, false)));
+        }
+    }
+
+    /// A late response or an error is held against a replica only if another replica did better.
+    fn on_success(&self, position: usize, errors: &BTreeMap<usize, AttemptError>) {
+        self.client.preferred.store(position, Relaxed);
+        for (other, error) in errors.iter().filter(|(other, _)| **other != position) {
+            self.client.report(*other, error);
+        }
+    }
+
+    fn on_error(
+        &self,
+        position: usize,
+        error: AttemptError,
+        errors: &mut BTreeMap<usize, AttemptError>,
+    ) -> Result<(), ClientError> {
+        if error.kind == FailureKind::Invalid {
+            self.client.report(position, &error);
+        }
+        errors.insert(position, error);
+        self.client.agreed_rejection(errors).map_or(Ok(()), Err)
+    }
+
+    async fn attempt(&self, position: usize, is_retry: bool) -> (usize, Result<Vec<VerifiedResult>, AttemptError>) {
+        if is_retry {
+            sleep(RETRY_DELAY).await;
+        }
+        let known_epoch = lock(&self.client.trust).known_epoch();
+        let outcome = match self.post(&self.client.endpoints[position], known_epoch).await {
+            Ok(response) if response.status().is_success() => self.verify(response.body(), known_epoch),
+            Ok(response) => Err(AttemptError::of_response(&response)),
+            Err(TransportError { reason, .. }) => Err(AttemptError::new(FailureKind::Unreachable, reason)),
+        };
+        (position, outcome)
+    }
+
+    async fn post(&self, endpoint: &Endpoint, known_epoch: Option<u64>) -> Result<Response<Bytes>, TransportError> {
+        let idle = lock(&endpoint.idle_connections).pop();
+        let mut connection = match idle.filter(Connection::is_open) {
+            Some(connection) => connection,
+            None => within(CONNECT_TIMEOUT, false, Connection::open(&endpoint.url, self.client.tls.as_ref())).await?,
+        };
+        let request = hyper::Request::post("/bft/requests").header(CONTENT_TYPE, BYTES);
+        let body = SignedBatch { known_epoch, ..self.batch.clone() }.encode();
+        let limit = BatchResponse::max_bytes(self.hashes.len());
+        self.was_sent.store(true, Relaxed);
+        let response = within(ATTEMPT_TIMEOUT, true, connection.send(request, body, limit)).await?;
+        lock(&endpoint.idle_connections).push(connection);
+        Ok(response)
+    }
+
+    fn verify(&self, body: &[u8], known_epoch: Option<u64>) -> Result<Vec<VerifiedResult>, AttemptError> {
+        let malformed = || AttemptError::new(FailureKind::Invalid, "it has no receipt for this request");
+        let response = BatchResponse::decode(body, self.hashes.len()).ok_or_else(malformed)?;
+        let digest = response.digest(&self.hashes);
+        let mut trust = lock(&self.client.trust);
+        // An honest replica's receipt fails if another response has proven a later epoch in the meantime.
+        let kind = if trust.known_epoch() == known_epoch { FailureKind::Invalid } else { FailureKind::Error };
+        trust.verify(&digest, &response.receipt).map_err(|error| match trust.voter_without_key() {
+            Some(voter) => {
+                let detail = format!("the key of {voter} is unknown; set `ca` or add it to [[trust.replica]]");
+                AttemptError::new(FailureKind::Error, detail)
+            }
+            None => AttemptError::new(kind, error.to_string()),
+        })?;
+        let results = response.executions.iter().map(|it| Some((it.index, RequestResult::decode(&it.result)?)));
+        results.collect::<Option<_>>().ok_or_else(malformed)
+    }
+}
+
+impl AttemptError {
+    fn new(kind: FailureKind, detail: impl Into<String>) -> Self {
+        Self { kind, detail: detail.into(), permanent: None }
+    }
+
+    fn of_response(response: &Response<Bytes>) -> Self {
+        let status = response.status();
+        let Problem { code, detail, .. } = parse(response.body()).unwrap_or_default();
+        let detail = if detail.is_empty() { status.to_string() } else { printable(&detail) };
+        let is_permanent = status.is_client_error() && !matches!(status.as_u16(), 408 | 429);
+        Self { kind: FailureKind::Error, detail, permanent: is_permanent.then(|| (status.as_u16(), printable(&code))) }
+    }
+}
+
+/// Shortens untrusted text, and removes the characters with which it could control a terminal.
+fn printable(text: &str) -> String {
+    text.chars().filter(|character| matches!(character, ' '..='~')).take(MAX_QUOTED_CHARS).collect()
+}
+
+impl ExchangeError {
+    /// Any replica that has received a write can still commit it, whatever the replicas have responded.
+    pub(super) fn to_error(&self, is_write: bool) -> ClientError {
+        match &self.error {
+            ClientError::Unavailable(detail) | ClientError::Rejected { detail, .. } if is_write && self.was_sent => {
+                ClientError::Unknown(detail.clone())
+            }
+            error => error.clone(),
+        }
+    }
+}
+
+impl fmt::Display for ReplicaFailure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { node, endpoint, kind, detail } = self;
+        let event = match kind {
+            FailureKind::Invalid => "sent an invalid response",
+            FailureKind::Error => "failed",
+            FailureKind::Late => "was late",
+            FailureKind::Unreachable => "is unreachable",
+        };
+        match node {
+            Some(node) => write!(f, "{node} ({endpoint}) {event}: {detail}"),
+            None => write!(f, "{endpoint} {event}: {detail}"),
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! The verified key operations. They return the same results and errors as the unverified ones.
+//!
+//! Each operation first runs the replicas' checks locally, so that an invalid request is not sent.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorumscope_core::machine::kv::{Action, Cursor, Item, ListRequest, Operation, Update, WriteResult};
+use quorumscope_core::types::WallTime;
+
+use super::{RequestBody, VerifiedResult, VerifyingClient};
+use crate::api::client::{ClientError, Entry, Page, WriteResponse, unexpected_response};
+use crate::api::keys::{NO_KEY, unmet_condition};
+use crate::signed::{Rejection, RequestResult};
+
+impl VerifyingClient {
+    pub(crate) async fn update(self: &Arc<Self>, update: Update) -> Result<WriteResponse, ClientError> {
+        let deletes = update.action == Action::Delete;
+        let renews = matches!(update.action, Action::Renew { .. });
+        let (index, result) = self.execute(update.into()).await?;
+        let RequestResult::Written { term, written, previous } = result else {
+            // The local checks have passed, so the rejection depends on time. An earlier copy may have succeeded.
+            return Err(ClientError::Unknown(error_of(&result).to_string()));
+        };
+        let no_key = || ClientError::Rejected { status: 404, code: "no-key".into(), detail: NO_KEY.into() };
+        match written {
+            WriteResult::Done { revision, existed } => Ok(WriteResponse {
+                index: index.0,
+                term: term.0,
+                revision: (!deletes).then_some(revision),
+                previous: (existed && !renews).then(|| previous.unwrap_or_default()),
+            }),
+            WriteResult::NoKey => Err(no_key()),
+            WriteResult::Unmet { current: None } if renews => Err(no_key()),
+            // Replicas replace the revision with 0 if the client may not read the key.
+            WriteResult::Unmet { current } => {
+                Err(ClientError::ConditionFailed(unmet_condition(current, current != Some(0))))
+            }
+            WriteResult::Full => Err(unexpected_response()),
+        }
+    }
+
+    pub(crate) async fn entry(self: &Arc<Self>, key: &str) -> Result<Option<Entry>, ClientError> {
+        let (_, result) = self.execute(Operation::Read { key: key.into() }).await?;
+        let RequestResult::Item { item, now } = result else { return Err(error_of(&result)) };
+        Ok(item.map(|item| entry_of(key.into(), item, now)))
+    }
+
+    pub(crate) async fn list(self: &Arc<Self>, list: ListRequest) -> Result<Page, ClientError> {
+        Rejection::check_list(&list, &self.credential()?.capability)?;
+        let (_, result) = self.submit(RequestBody { list: Some(list), ..RequestBody::default() }).await?;
+        let RequestResult::Page { page, revision, now } = result else { return Err(error_of(&result)) };
+        let entries = page.items.into_iter().map(|(key, item)| entry_of(key, item, now)).collect();
+        Ok(Page { entries, more: page.more, cursor: Cursor::after(revision).to_string() })
+    }
+
+    async fn execute(self: &Arc<Self>, operation: Operation) -> Result<VerifiedResult, ClientError> {
+        Rejection::check_operation(&operation, &self.credential()?.capability)?;
+        let is_write = matches!(operation, Operation::Update(_));
+        let adds_data = operation.adds_data();
+        self.submit(RequestBody { command: operation.encode(), list: None, is_write, adds_data }).await
+    }
+}
+
+fn entry_of(key: String, item: Item, now: WallTime) -> Entry {
+    let ttl = item.remaining(now).map(|ttl| Duration::from_millis(ttl.0.div_ceil(1_000)));
+    Entry { key, value: item.value, revision: item.revision, ttl }
+}
+
+/// The error for a result that is not the kind that its request asked for.
+pub(super) fn error_of(result: &RequestResult) -> ClientError {
+    if let RequestResult::Rejected(rejection) = result { (*rejection).into() } else { unexpected_response() }
+}
+
+impl From<Rejection> for ClientError {
+    fn from(rejection: Rejection) -> Self {
+        let (status, code) = match rejection {
+            Rejection::Malformed | Rejection::InvalidKey | Rejection::InvalidTtl | Rejection::InvalidLimit => {
+                (400, "malformed")
+            }
+            Rejection::Expired => (401, "unauthorized"),
+            Rejection::Forbidden(_) => (403, "forbidden"),
+            Rejection::NoSession => (409, "no-session"),
+            Rejection::KeyTooLarge | Rejection::ValueTooLarge => (413, "too-large"),
+        };
+        Self::Rejected { status, code: code.into(), detail: rejection.to_string() }
+    }
+}

@@ -1,0 +1,117 @@
+//! Numbers and signs batches, and keeps the session that deduplicates their writes.
+//!
+//! A write is never moved to another session after it was sent. A Byzantine replica could have executed it in secret,
+//! so only a verified result shows what happened to it.
+
+use std::time::Duration;
+
+use quorumscope_core::machine::kv::ListRequest;
+use quorumscope_core::machine::session::{Payload, SESSION_IDLE_LIMIT};
+use quorumscope_core::types::{LogIndex, RequestNumber};
+use quorumscope_node::os::entropy::random_seed;
+use tokio::time::Instant;
+
+use super::results::error_of;
+use super::{PendingRequest, VerifiedResult, VerifyingClient};
+use crate::api::client::{CONNECT_TIMEOUT, ClientError};
+use crate::signed::{Rejection, Request, RequestResult};
+
+/// A session that has been idle for this long is opened again before a write, well before the cluster expires it.
+const REOPEN_AFTER: Duration = Duration::from_micros(SESSION_IDLE_LIMIT.0 / 10);
+
+/// Sends one batch at a time.
+#[derive(Default)]
+pub(super) struct Sender {
+    /// Chosen with the first request.
+    nonce: Option<u128>,
+    last_number: u64,
+    /// The session's ID, and the time at which its last successful write was sent.
+    session: Option<(LogIndex, Instant)>,
+}
+
+impl Sender {
+    /// Returns one result for each request.
+    pub(super) async fn send(
+        &mut self,
+        client: &VerifyingClient,
+        batch: &[PendingRequest],
+    ) -> Vec<Result<VerifiedResult, ClientError>> {
+        let Some(deadline) = batch.iter().map(|request| request.deadline).max() else { return Vec::new() };
+        let requests = match self.prepare(client, batch, deadline).await {
+            Ok(requests) => requests,
+            Err(error) => return vec![Err(error); batch.len()],
+        };
+        let sent = Instant::now();
+        match client.exchange(requests, deadline).await {
+            Ok(results) => {
+                self.update_session(&results, sent);
+                results.into_iter().map(Ok).collect()
+            }
+            Err(failure) => batch.iter().map(|request| Err(failure.to_error(request.body.is_write))).collect(),
+        }
+    }
+
+    /// Closes the session. If that fails, the session expires by itself.
+    pub(super) async fn close(mut self, client: &VerifyingClient) {
+        if self.session.is_some()
+            && let Ok(close) = self.next_request(Payload::Close, None)
+        {
+            drop(client.exchange(vec![close], Instant::now() + CONNECT_TIMEOUT.min(client.timeout)).await);
+        }
+    }
+
+    /// Opens the session if the batch needs it, and numbers the requests.
+    async fn prepare(
+        &mut self,
+        client: &VerifyingClient,
+        batch: &[PendingRequest],
+        deadline: Instant,
+    ) -> Result<Vec<Request>, ClientError> {
+        let session = match self.session {
+            _ if batch.iter().all(|request| !request.body.is_write) => LogIndex::ZERO,
+            Some((id, used)) if used.elapsed() < REOPEN_AFTER => id,
+            Some(_) | None => self.open(client, deadline).await?,
+        };
+        let acknowledged = RequestNumber(self.last_number);
+        let mut requests = Vec::new();
+        for PendingRequest { body, .. } in batch {
+            let payload = Payload::Command { session, acknowledged, command: body.command.clone() };
+            requests.push(self.next_request(payload, body.list.clone())?);
+        }
+        Ok(requests)
+    }
+
+    async fn open(&mut self, client: &VerifyingClient, deadline: Instant) -> Result<LogIndex, ClientError> {
+        let open = self.next_request(Payload::Open, None)?;
+        let sent = Instant::now();
+        let mut results = client.exchange(vec![open], deadline).await.map_err(|failure| failure.to_error(false))?;
+        match results.pop().map(|(_, result)| result) {
+            Some(RequestResult::Opened(id)) => {
+                self.session = Some((id, sent));
+                Ok(id)
+            }
+            Some(other) => Err(error_of(&other)),
+            None => Err(Rejection::Malformed.into()),
+        }
+    }
+
+    fn update_session(&mut self, results: &[VerifiedResult], sent: Instant) {
+        for (_, result) in results {
+            if *result == RequestResult::Rejected(Rejection::NoSession) {
+                self.session = None;
+            } else if let (RequestResult::Written { .. }, Some((_, used))) = (result, &mut self.session) {
+                *used = sent;
+            }
+        }
+    }
+
+    fn next_request(&mut self, payload: Payload, list: Option<ListRequest>) -> Result<Request, ClientError> {
+        let random = || random_seed().map(u128::from).map_err(|error| ClientError::Config(error.to_string()));
+        let nonce = match self.nonce {
+            Some(nonce) => nonce,
+            None => *self.nonce.insert(random()? << 64 | random()?),
+        };
+        self.last_number += 1;
+        Ok(Request { payload, list, nonce, number: RequestNumber(self.last_number) })
+    }
+}

@@ -1,0 +1,72 @@
+//! `POST /bft/requests`: commits a batch of signed requests and returns the results with their receipt.
+//!
+//! The checks here only keep junk out of the log. The checks that count run on every replica; see [`crate::signed`].
+
+use hyper::StatusCode;
+use hyper::body::Incoming;
+use quorumscope_node::os::lock;
+use quorumscope_node::runtime::handle::Command;
+use quorumscope_node::runtime::propose::{ProposeError, ProposeResponse};
+
+use super::body::{self, BYTES, Response};
+use super::connections::Activity;
+use super::problem::Problem;
+use super::{Api, auth};
+use crate::signed::{BatchResponse, Execution, MAX_BATCH_BYTES, Rejection, SignedBatch};
+
+impl Api {
+    pub(super) async fn signed_requests(&self, activity: &Activity, body: Incoming) -> Result<Response, Problem> {
+        let Some(authenticator) = &self.authenticator else {
+            let detail = "this cluster has no `client_authority`, so it accepts no signed requests; use a token";
+            return Err(Problem::new(StatusCode::NOT_FOUND, "unsupported", detail));
+        };
+        let (bytes, unverified) = self.read(body, MAX_BATCH_BYTES, &self.unverified).await?;
+        let batch = SignedBatch::decode(&bytes).ok_or_else(|| Problem::malformed(Rejection::Malformed.to_string()))?;
+        let client = lock(authenticator).verify_batch(&batch).ok_or_else(|| {
+            Problem::unauthorized("the certificate or the signature is invalid; use a credential of this cluster")
+        })?;
+        auth::check_expiry(&client.capability, &self.peers)
+            .map_err(|_| Problem::unauthorized(Rejection::Expired.to_string()))?;
+        activity.trust();
+        let _charge = self.bodies.reserve(bytes.len())?;
+        drop((bytes, unverified));
+
+        let response = self.with_timeout(self.commit_batch(&batch)).await??.encode();
+        // The batch has taken effect, so the status must not promise otherwise. A retry returns the same results.
+        let charge =
+            self.bodies.reserve(response.len()).map_err(|_| unknown("too many large responses are in flight"))?;
+        Ok(body::full(BYTES, body::guarded(response, charge)))
+    }
+
+    async fn commit_batch(&self, batch: &SignedBatch) -> Result<BatchResponse, Problem> {
+        let mut commands = Vec::new();
+        for (request, bytes) in batch.requests.iter().zip(batch.entries()) {
+            let adds_data = request.operation().is_some_and(|operation| operation.adds_data());
+            commands.push(Command { bytes, adds_data, timeout: self.timeout() });
+        }
+        let executions = executions(self.context.node.submit_all(commands).await)?;
+        let indexes = executions.iter().map(|execution| execution.index).collect();
+        let receipt = self.context.node.receipt(indexes).await;
+        let mut receipt = receipt.ok_or_else(|| unknown("this replica cannot collect a receipt"))?;
+        receipt.proofs.retain(|proof| Some(proof.epoch) > batch.known_epoch);
+        if receipt.proofs.is_empty() {
+            receipt.certificates.clear();
+        }
+        Ok(BatchResponse { executions, receipt })
+    }
+}
+
+/// Fails unless all requests were executed. The error is a rejection only if none of them can take effect.
+fn executions(outcomes: Vec<Result<ProposeResponse, ProposeError>>) -> Result<Vec<Execution>, Problem> {
+    let all_rejected = outcomes.iter().all(|outcome| outcome.as_ref().is_err_and(ProposeError::is_rejection));
+    let convert = |outcome: Result<ProposeResponse, ProposeError>| match outcome {
+        Ok(ProposeResponse { index, result, .. }) => Ok(Execution { index, result: result.unwrap_or_default() }),
+        Err(error) if error.is_rejection() && !all_rejected => Err(unknown(&error.to_string())),
+        Err(error) => Err(error.into()),
+    };
+    outcomes.into_iter().map(convert).collect()
+}
+
+fn unknown(reason: &str) -> Problem {
+    Problem::new(StatusCode::GATEWAY_TIMEOUT, "unknown-outcome", format!("{reason}; send the same batch again"))
+}

@@ -1,0 +1,96 @@
+//! Verifies the certificates and signatures of clients.
+//!
+//! The caches save work and never change a result, so replicas with different caches still agree. A replica verifies a
+//! certificate once, and one signature for all entries of a batch.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+
+use quorumscope_core::crypto::{Hash256, PublicKey, Signature};
+use quorumscope_node::setup::config::Cluster;
+use quorumscope_node::setup::credential::ClientCertificate;
+use quorumscope_node::setup::secret;
+
+use super::request::{RequestProof, message};
+use super::{Request, SignedBatch, merkle};
+
+/// The capacity of each cache. A full cache is cleared.
+const CACHED: usize = 1_024;
+
+/// A request whose certificate and signature are valid. The certificate may have expired.
+pub(super) struct AuthenticRequest {
+    pub(super) request: Request,
+    pub(super) hash: Hash256,
+    pub(super) client: Arc<ClientCertificate>,
+}
+
+/// Verifies requests against the cluster's `client_authority`.
+#[derive(Clone, Debug)]
+pub(crate) struct Authenticator {
+    cluster: u64,
+    authority: PublicKey,
+    /// Valid certificates, by hash.
+    certificates: HashMap<Hash256, Arc<ClientCertificate>>,
+    /// The key, root and signature of valid batches.
+    batches: HashSet<(PublicKey, Hash256, Signature)>,
+}
+
+impl Authenticator {
+    pub(super) fn new(cluster: u64, authority: PublicKey) -> Self {
+        Self { cluster, authority, certificates: HashMap::new(), batches: HashSet::new() }
+    }
+
+    /// Returns `None` if the cluster accepts no signed requests.
+    pub(crate) fn of(cluster: &Cluster) -> Option<Self> {
+        Some(Self::new(cluster.id, cluster.client_authority?))
+    }
+
+    /// A copy with empty caches.
+    pub(super) fn uncached(&self) -> Self {
+        Self::new(self.cluster, self.authority)
+    }
+
+    /// Returns the client that has signed `batch`.
+    pub(crate) fn verify_batch(&mut self, batch: &SignedBatch) -> Option<Arc<ClientCertificate>> {
+        let client = self.certified(Hash256::of(&batch.certificate), &batch.certificate)?;
+        self.is_signed(client.key, batch.root(), batch.signature).then_some(client)
+    }
+
+    /// Returns the request in a log entry's payload, if its client has signed it.
+    pub(super) fn verify_entry(&mut self, payload: &[u8]) -> Option<AuthenticRequest> {
+        let (request, rest) = postcard::take_from_bytes(payload).ok()?;
+        let proof: RequestProof<'_> = postcard::from_bytes(rest).ok()?;
+        let certificate = Hash256::of(proof.certificate);
+        let client = self.certified(certificate, proof.certificate)?;
+        let hash = merkle::leaf(&certificate, payload.strip_suffix(rest)?);
+        let is_signed = self.is_signed(client.key, merkle::root_of(hash, &proof.path), proof.signature);
+        is_signed.then_some(AuthenticRequest { request, hash, client })
+    }
+
+    fn certified(&mut self, hash: Hash256, encoded: &[u8]) -> Option<Arc<ClientCertificate>> {
+        if let Some(known) = self.certificates.get(&hash) {
+            return Some(Arc::clone(known));
+        }
+        let client = ClientCertificate::verify(encoded, &self.authority);
+        let client = Arc::new(client.filter(|client| client.capability.cluster == self.cluster)?);
+        if self.certificates.len() == CACHED {
+            self.certificates.clear();
+        }
+        self.certificates.insert(hash, Arc::clone(&client));
+        Some(client)
+    }
+
+    fn is_signed(&mut self, key: PublicKey, root: Hash256, signature: Signature) -> bool {
+        if self.batches.contains(&(key, root, signature)) {
+            return true;
+        }
+        if !secret::verify(&key, &message(&root), &signature) {
+            return false;
+        }
+        if self.batches.len() == CACHED {
+            self.batches.clear();
+        }
+        self.batches.insert((key, root, signature));
+        true
+    }
+}

@@ -1,0 +1,220 @@
+//! Tests of the entries that a Byzantine replica or client could get into the log.
+
+use bytes::Bytes;
+use quorumscope_core::entry::{EntryKind, EntryRef};
+use quorumscope_core::executor::LogApplier as _;
+use quorumscope_core::machine::kv::{Condition, ListRequest, Operation, Update, WriteResult};
+use quorumscope_core::machine::session::Payload;
+use quorumscope_core::types::{ClientId, LogIndex, RequestNumber, Term, WallTime};
+use quorumscope_node::setup::credential::Credential;
+use quorumscope_node::setup::keys::SecretKey;
+use quorumscope_node::setup::token::{Capability, Operation as Permission};
+
+use super::*;
+
+const CLUSTER: u64 = 9;
+const EXPIRES_S: u64 = 100;
+
+/// The client ID of the proposing node.
+const PROPOSER: ClientId = ClientId(1 << 61);
+
+fn key(byte: u8) -> SecretKey {
+    SecretKey::from_bytes([byte; 32])
+}
+
+fn authenticator() -> Authenticator {
+    Authenticator::new(CLUSTER, key(1).public())
+}
+
+fn credential(operations: &[Permission], prefixes: &[&str]) -> Credential {
+    let prefixes = prefixes.iter().map(ToString::to_string).collect();
+    let operations = operations.into();
+    let capability =
+        Capability { subject: "alice".into(), operations, prefixes, expires_s: EXPIRES_S, cluster: CLUSTER };
+    Credential::issue(key(2), capability, &key(1))
+}
+
+fn unrestricted() -> Credential {
+    credential(&Permission::ALL, &[""])
+}
+
+fn request(number: u64, payload: Payload) -> Request {
+    Request { payload, list: None, nonce: 7, number: RequestNumber(number) }
+}
+
+/// A command in the session that [`Log::new`] opens.
+fn command(command: Bytes) -> Payload {
+    Payload::Command { session: LogIndex(1), acknowledged: RequestNumber(1), command }
+}
+
+fn update(number: u64, update: Update) -> Request {
+    request(number, command(Operation::from(update).encode()))
+}
+
+fn entry(by: &Credential, request: Request) -> Bytes {
+    SignedBatch::new(by, vec![request], None).entries().remove(0)
+}
+
+fn set(number: u64, value: &'static str) -> Bytes {
+    entry(&unrestricted(), update(number, Update::set("x", value)))
+}
+
+fn open() -> Bytes {
+    entry(&unrestricted(), request(1, Payload::Open))
+}
+
+struct Log {
+    store: AuthenticatedStore,
+    index: LogIndex,
+    time: WallTime,
+}
+
+impl Log {
+    fn new(signed_writes_only: bool) -> Self {
+        let store = AuthenticatedStore::new(authenticator(), signed_writes_only);
+        let mut log = Self { store, index: LogIndex::ZERO, time: WallTime(0) };
+        assert_eq!(log.apply(&open()), Some(RequestResult::Opened(LogIndex(1))));
+        log
+    }
+
+    fn apply(&mut self, payload: &[u8]) -> Option<RequestResult> {
+        self.apply_as(PROPOSER, payload)
+    }
+
+    /// Returns the result if the replica would sign a receipt for it.
+    fn apply_as(&mut self, client: ClientId, payload: &[u8]) -> Option<RequestResult> {
+        self.index = self.index.next();
+        let applied = self.store.apply(EntryRef {
+            index: self.index,
+            term: Term(0),
+            kind: EntryKind::Command,
+            log_time: self.time,
+            client,
+            number: RequestNumber(self.index.0),
+            class: Default::default(),
+            tags: &[],
+            payload,
+        });
+        self.store.execution_hash(self.index)?;
+        Some(RequestResult::decode(&applied.unwrap().result).unwrap())
+    }
+
+    fn x(&self) -> Option<&str> {
+        self.store.values.machine().get("x")
+    }
+}
+
+#[test]
+fn each_entry_of_a_batch_verifies_alone() {
+    for size in [1, 2, 3, 5, 6, MAX_RECEIPT_REQUESTS as u64] {
+        let requests = (0..size).map(|number| update(number, Update::delete("x"))).collect();
+        let batch = SignedBatch::new(&unrestricted(), requests, None);
+        let hash = |entry: &Bytes| authenticator().verify_entry(entry).unwrap().hash;
+        assert_eq!(Vec::from_iter(batch.entries().iter().map(hash)), batch.hashes());
+    }
+}
+
+/// The first entry of the batch puts the certificate and the signature into the caches.
+#[test]
+fn entry_with_any_altered_byte_has_no_effect() {
+    let mut log = Log::new(false);
+    let requests = vec![update(2, Update::set("x", "1")), update(3, Update::set("x", "2"))];
+    let entries = SignedBatch::new(&unrestricted(), requests, None).entries();
+    log.apply(&entries[0]);
+    let before = log.store.values.digest();
+    for position in 0..entries[1].len() {
+        let mut altered = entries[1].to_vec();
+        altered[position] ^= 1;
+        assert_eq!((log.apply(&altered), log.store.values.digest()), (None, before), "byte {position}");
+        assert_eq!((log.apply(&entries[1][..position]), log.store.values.digest()), (None, before));
+    }
+    log.apply(&entries[1]);
+    assert_eq!(log.x(), Some("2"));
+}
+
+#[test]
+fn uncertified_keys_cannot_write() {
+    let mut log = Log::new(false);
+    let capability = unrestricted().capability;
+    for forged in [
+        Credential { key: key(3), ..unrestricted() },
+        Credential::issue(key(2), capability.clone(), &key(3)),
+        Credential::issue(key(2), Capability { cluster: 8, ..capability }, &key(1)),
+    ] {
+        assert_eq!(log.apply(&entry(&forged, update(2, Update::set("x", "1")))), None);
+    }
+    assert_eq!(log.x(), None);
+}
+
+#[test]
+fn replayed_write_takes_effect_once() {
+    let mut log = Log::new(false);
+    let first = log.apply(&set(2, "old"));
+    log.apply(&set(3, "new"));
+    assert_eq!(log.apply(&set(2, "old")), first);
+    log.apply(&entry(&unrestricted(), request(4, Payload::Close)));
+    log.apply(&open());
+    assert_eq!(log.apply(&set(2, "old")), Some(RequestResult::Rejected(Rejection::NoSession)));
+    assert_eq!(log.x(), Some("new"));
+}
+
+#[test]
+fn unsigned_entry_cannot_use_signed_session() {
+    let mut log = Log::new(false);
+    let victim = machine::session_client(&authenticator().verify_entry(&open()).unwrap());
+    log.apply_as(victim, &update(2, Update::set("x", "forged")).payload.encode());
+    log.apply_as(victim, &Payload::Close.encode());
+    log.apply(&set(2, "1"));
+    assert_eq!(log.x(), Some("1"));
+}
+
+#[test]
+fn signed_writes_only_rejects_writes_of_nodes() {
+    for (signed_writes_only, expected) in [(false, Some("1")), (true, None)] {
+        let mut log = Log::new(signed_writes_only);
+        log.apply(&Payload::Open.encode());
+        let command = Operation::from(Update::set("x", "1")).encode();
+        log.apply(&Payload::Command { session: log.index, acknowledged: RequestNumber(0), command }.encode());
+        assert_eq!(log.x(), expected);
+    }
+}
+
+#[test]
+fn replicas_enforce_permissions_limits_and_expiry() {
+    let mut log = Log::new(false);
+    let writer = credential(&[Permission::Set], &["x", "\0"]);
+    for (request, rejection) in [
+        (update(2, Update::set("y", "1")), Rejection::Forbidden(Permission::Set)),
+        (update(2, Update::delete("x")), Rejection::Forbidden(Permission::Delete)),
+        (request(2, command(Operation::Read { key: "x".into() }.encode())), Rejection::Forbidden(Permission::Get)),
+        (update(2, Update::set("\0x", "1")), Rejection::InvalidKey),
+        (update(2, Update::set("x", vec![0; crate::api::MAX_VALUE_BYTES + 1])), Rejection::ValueTooLarge),
+        (request(2, Payload::RaiseFormat { level: 9 }), Rejection::Malformed),
+    ] {
+        assert_eq!(log.apply(&entry(&writer, request)), Some(RequestResult::Rejected(rejection)));
+    }
+    log.time = WallTime(EXPIRES_S * 1_000_000);
+    assert_eq!(log.apply(&set(2, "1")), Some(RequestResult::Rejected(Rejection::Expired)));
+    assert_eq!(log.x(), None);
+}
+
+#[test]
+fn results_hide_what_client_may_not_read() {
+    let mut log = Log::new(false);
+    for (number, key) in (2..).zip(["a", "b", "x"]) {
+        log.apply(&entry(&unrestricted(), update(number, Update::set(key, "secret"))));
+    }
+    let writer = credential(&[Permission::Set], &[""]);
+    let replaced = log.apply(&entry(&writer, update(5, Update::set("x", "1"))));
+    assert!(matches!(replaced, Some(RequestResult::Written { previous: None, .. })));
+    let unmet = log.apply(&entry(&writer, update(6, Update::set("x", "1").when(Condition::absent()))));
+    assert!(matches!(unmet, Some(RequestResult::Written { written: WriteResult::Unmet { current: Some(0) }, .. })));
+
+    let reader = credential(&[Permission::Get], &["x", "a"]);
+    for (after, key, more) in [(None, "a", true), (Some("a".into()), "x", false)] {
+        let list = Some(ListRequest { prefix: String::new(), after, limit: 10 });
+        let result = log.apply(&entry(&reader, Request { list, ..request(7, command(Bytes::new())) }));
+        let Some(RequestResult::Page { page, .. }) = result else { panic!("{result:?}") };
+        assert_eq!((page.items.len(), &*page.items[0].0, page.more), (1, key, more));
+    }
+}

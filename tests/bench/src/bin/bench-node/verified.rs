@@ -1,0 +1,110 @@
+//! Compares the writes of the verifying client with unverified ones, on one cluster.
+//!
+//! Two loads are unverified: the same Rust client without `[trust]`, and the minimal HTTP client of the other
+//! measurements. The second is usually faster, because its writes share the node's session. The ratio uses the faster.
+
+use std::time::{Duration, Instant};
+
+use quorumscope_bench::median;
+use quorumscope_server::api::client::Client;
+use quorumscope_server::config::ClientConfig;
+use quorumscope_tests::TIMEOUT;
+use quorumscope_tests::cluster::{Cluster, ClusterPlan};
+use tokio::task::JoinSet;
+
+use crate::load::{Api, Limit, Load, Operation, STRIDE, Target, VALUE_BYTES};
+use crate::{Options, report};
+
+const PROTOCOLS: [&str; 3] = ["pbft", "hotstuff", "hybrid"];
+
+/// Writes per second in one round.
+#[derive(Debug, Default)]
+struct Rates {
+    http: f64,
+    unverified: f64,
+    verified: f64,
+}
+
+/// Prints one row for each Byzantine protocol and each number of concurrent requests.
+pub fn measure(options: &Options) {
+    report::table(
+        "Writes a second from one process, and the ratio of the verified rate to the faster of the others.",
+        "protocol | concurrent requests | plain HTTP | unverified client | verifying client | ratio",
+    );
+    for protocol in PROTOCOLS {
+        for concurrent in options.clients.iter().copied().map(usize::from) {
+            let rounds = Vec::from_iter((0..options.rounds).map(|number| round(protocol, concurrent, number, options)));
+            let column = |read: fn(&Rates) -> f64| median(&mut Vec::from_iter(rounds.iter().map(read)));
+            println!(
+                "| {protocol} | {concurrent} | {:.0} | {:.0} | {:.0} | {:.2} |",
+                column(|rates| rates.http),
+                column(|rates| rates.unverified),
+                column(|rates| rates.verified),
+                column(|rates| rates.verified / rates.http.max(rates.unverified)),
+            );
+        }
+    }
+}
+
+fn round(protocol: &str, concurrent: usize, number: u32, options: &Options) -> Rates {
+    let parent = std::path::absolute(&options.dir).expect("the directory has an absolute path");
+    let mut plan = ClusterPlan { parent, ..ClusterPlan::new(&options.binary, protocol) };
+    plan.overrides.clear();
+    let cluster = Cluster::launch(plan);
+    let mut rates = Rates::default();
+    // The state grows during a round, so each round starts with another load.
+    for turn in number..number + 3 {
+        match turn % 3 {
+            0 => rates.http = http_rate(&cluster, concurrent, options),
+            1 => {
+                let config = ClientConfig { trust: None, credential_file: None, ..leader_first(&cluster) };
+                rates.unverified = client_rate(&config, concurrent, options);
+            }
+            _ => rates.verified = client_rate(&leader_first(&cluster), concurrent, options),
+        }
+    }
+    eprintln!("  {protocol}, {concurrent}: {rates:.0?}");
+    rates
+}
+
+fn leader_first(cluster: &Cluster) -> ClientConfig {
+    let mut config =
+        ClientConfig::load(cluster.sandbox.dir.join("cluster/client.toml")).expect("the file is generated");
+    config.endpoints.swap(0, usize::from(cluster.leader()) - 1);
+    config
+}
+
+fn http_rate(cluster: &Cluster, concurrent: usize, options: &Options) -> f64 {
+    let port = cluster.sandbox.port + cluster.leader();
+    let target = Target { port, api: Api::Rest(cluster.token.clone()), ranges: Vec::new() };
+    let length = Duration::from_secs(options.seconds);
+    let mut load = Load::connect(&target, Operation::Write, concurrent, options.keys);
+    load.run(Limit::Time(length / 5));
+    let outcome = load.run(Limit::Time(length));
+    outcome.latencies_us.len() as f64 / outcome.seconds
+}
+
+fn client_rate(config: &ClientConfig, concurrent: usize, options: &Options) -> f64 {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("the runtime starts");
+    let client = Client::new(config, TIMEOUT).expect("the configuration is generated");
+    let length = Duration::from_secs(options.seconds);
+    let start = Instant::now() + length / 5;
+    let counts = runtime.block_on(async {
+        let keys =
+            |first| (0..options.keys).cycle().skip(first).step_by(concurrent).map(|key| key * STRIDE % options.keys);
+        let writers = (0..concurrent).map(|first| write(client.clone(), keys(first), start, start + length));
+        JoinSet::from_iter(writers).join_all().await
+    });
+    f64::from(counts.iter().sum::<u32>()) / length.as_secs_f64()
+}
+
+/// Writes one key after another. Returns the number of writes that completed between `start` and `end`.
+async fn write(mut client: Client, keys: impl Iterator<Item = u64>, start: Instant, end: Instant) -> u32 {
+    let value = "v".repeat(VALUE_BYTES);
+    let mut count = 0;
+    for key in keys.take_while(|_| Instant::now() < end) {
+        client.set(&format!("key{key:06}"), &value, None).await.expect("the write succeeds");
+        count += u32::from((start..end).contains(&Instant::now()));
+    }
+    count
+}

@@ -1,0 +1,123 @@
+//! The verifying client against four daemons, of which n1 lies to clients.
+
+mod proxy;
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+use futures_util::future::join_all;
+use futures_util::{StreamExt as _, stream};
+use quorumscope_core::machine::kv::Operation;
+use quorumscope_core::protocol::ReadConsistency;
+use quorumscope_core::rng::Rng;
+use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Time};
+use quorumscope_lab::check::linearizable::{self, History, Verdict};
+use quorumscope_server::api::client::{Client, FailureKind};
+use quorumscope_server::config::ClientConfig;
+use quorumscope_tests::TIMEOUT;
+use quorumscope_tests::cluster::{Cluster, ClusterPlan};
+
+use super::binary;
+use proxy::{ATTACKS, Attack, Proxy};
+
+const PROTOCOLS: [&str; 3] = ["pbft", "hotstuff", "hybrid"];
+
+/// A client avoids a replica that has failed. So each client performs only this many operations, all at once.
+const OPERATIONS_PER_CLIENT: u64 = 10;
+const CONCURRENT_CLIENTS: usize = 4;
+const KEYS: u64 = 16;
+
+fn client_file(cluster: &Cluster) -> PathBuf {
+    cluster.sandbox.dir.join("cluster/client.toml")
+}
+
+/// Starts a cluster whose `client.toml` has the proxy's address for n1.
+async fn launch(protocol: &str, attacks: &'static [Attack]) -> (Cluster, std::sync::Arc<Proxy>) {
+    let cluster = Cluster::launch(ClusterPlan::new(&binary(), protocol));
+    cluster.set("balance", "100");
+    let proxy = Proxy::start(&cluster, attacks).await;
+    let text = std::fs::read_to_string(client_file(&cluster)).unwrap();
+    std::fs::write(client_file(&cluster), text.replace(proxy.upstream(), &proxy.url)).unwrap();
+    (cluster, proxy)
+}
+
+/// Performs and records the operation with this number. It must succeed.
+async fn perform(mut client: Client, number: u64, history: &RefCell<History>) {
+    let key = format!("k{}", Rng::new(number, 0).below(KEYS));
+    let operation = match number % 5 {
+        0 => Operation::Delete { key },
+        1 | 2 => Operation::Set { key, value: number.to_string() },
+        _ => Operation::Get { key },
+    };
+    let id = ClientId(number + 1);
+    history.borrow_mut().invoke(Time(0), id, RequestNumber(1), operation.clone().into());
+    let value = match &operation {
+        Operation::Delete { key } => client.delete(key).await.unwrap().previous,
+        Operation::Set { key, value } => client.set(key, value, None).await.unwrap().previous,
+        read => client.entry(read.key(), ReadConsistency::Index).await.unwrap().map(|entry| entry.value),
+    };
+    let text = value.as_deref().map(|value| str::from_utf8(value).unwrap());
+    history.borrow_mut().respond(Time(0), id, RequestNumber(1), text);
+}
+
+async fn run_under_attack(protocol: &str, operations: u64) {
+    let (mut cluster, proxy) = launch(protocol, &ATTACKS).await;
+    let config = ClientConfig::load(client_file(&cluster)).unwrap();
+    let history = RefCell::new(History::default());
+    let run_client = async |position: u64| {
+        let mut client = Client::new(&config, TIMEOUT).unwrap();
+        let numbers = position * OPERATIONS_PER_CLIENT..(position + 1) * OPERATIONS_PER_CLIENT;
+        join_all(numbers.map(|number| perform(client.clone(), number, &history))).await;
+        client.close().await;
+        client.take_failures()
+    };
+    // On a loaded machine, a client may leave the proxy before it is attacked. More clients then make up for it.
+    let is_needed = |position: &u64| {
+        position * OPERATIONS_PER_CLIENT < operations || proxy.performed.lock().unwrap().len() < ATTACKS.len()
+    };
+    let clients = stream::iter((0..operations).take_while(is_needed)).map(run_client);
+    let failures = clients.buffer_unordered(CONCURRENT_CLIENTS).concat().await;
+    cluster.assert_alive();
+
+    assert_eq!(linearizable::check(&history.borrow(), 100_000_000), Verdict::Linearizable, "{protocol}");
+    let invalid = failures.iter().filter(|failure| failure.kind == FailureKind::Invalid);
+    assert_eq!(BTreeSet::from_iter(invalid.map(|failure| failure.node)), [Some(NodeId(1))].into(), "{protocol}");
+    assert!(failures.iter().any(|failure| (failure.node, failure.kind) == (Some(NodeId(1)), FailureKind::Late)));
+    let mut attacked = BTreeMap::new();
+    for (attack, operations) in proxy.performed.lock().unwrap().iter() {
+        *attacked.entry(*attack).or_insert(0) += operations;
+    }
+    assert_eq!(attacked.len(), ATTACKS.len());
+    println!(
+        "{protocol}: {} operations, all complete and linearizable; attacked: {attacked:?}",
+        history.borrow().len()
+    );
+}
+
+#[tokio::test]
+async fn operations_stay_linearizable_under_attack() {
+    for protocol in PROTOCOLS {
+        run_under_attack(protocol, 120).await;
+    }
+}
+
+#[tokio::test]
+#[ignore = "it takes several minutes"]
+async fn ten_thousand_operations_under_attack() {
+    for protocol in PROTOCOLS {
+        run_under_attack(protocol, 10_000).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn kv_names_replica_that_forges() {
+    let (cluster, proxy) = launch("pbft", &[Attack::SignAlone]).await;
+    let output = cluster.command("kv get balance --timeout 60s").output().unwrap();
+    assert_eq!(output.stdout, b"100\n");
+    let warnings = String::from_utf8(output.stderr).unwrap();
+    assert!(warnings.contains(&format!("warning: n1 ({})", proxy.url)), "{warnings}");
+
+    let alone = cluster.command(&format!("kv set balance 0 --timeout 1s --endpoint {}", proxy.url)).output().unwrap();
+    assert_eq!((alone.status.code(), alone.stdout), (Some(3), Vec::new()));
+}
