@@ -7,6 +7,20 @@
 //! If the configuration has a `[trust]` section, as that of a Byzantine cluster does, the client signs its writes, reads
 //! and lists, and accepts a result only with the signatures of f+1 replicas. Stale reads, watches and admin requests
 //! still trust the node that responds. See docs/how-to/verifying.md.
+//!
+//! ```no_run
+//! use quorumscope_server::{api::client::Client, config::ClientConfig};
+//!
+//! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+//! let config = ClientConfig::load("demo/client.toml")?;
+//! let mut client = Client::new(&config, std::time::Duration::from_secs(10))?;
+//! client.set("balance", "100", None).await?;
+//! for failure in client.take_failures() {
+//!     eprintln!("{failure}");
+//! }
+//! # Ok(())
+//! # }
+//! ```
 
 mod connection;
 mod keys;

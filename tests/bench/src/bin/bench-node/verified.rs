@@ -89,9 +89,10 @@ fn client_rate(config: &ClientConfig, concurrent: usize, options: &Options) -> f
     let client = Client::new(config, TIMEOUT).expect("the configuration is generated");
     let length = Duration::from_secs(options.seconds);
     let start = Instant::now() + length / 5;
+    let key_count = options.keys;
     let counts = runtime.block_on(async {
         let keys =
-            |first| (0..options.keys).cycle().skip(first).step_by(concurrent).map(|key| key * STRIDE % options.keys);
+            |first| (0..key_count).cycle().skip(first).step_by(concurrent).map(move |key| key * STRIDE % key_count);
         let writers = (0..concurrent).map(|first| write(client.clone(), keys(first), start, start + length));
         JoinSet::from_iter(writers).join_all().await
     });
