@@ -19,7 +19,7 @@ use quorumscope_core::types::{NodeId, TimeDelta};
 use quorumscope_relay::{
     PEER_PATH, Page, PresenterChannels, Relay, RelayError, RoomSettings, Settings, Switch, SwitchSettings, Tokens,
 };
-use quorumscope_server::config::{ConfigError, NodeConfig};
+use quorumscope_server::config::{ConfigError, NodeConfig, ProtocolKind};
 use quorumscope_server::{Daemon, EntropyError, Host, HostError, HostSettings, Presenter, ROOM, Tabs, random_token};
 
 use crate::native::shutdown_signal;
@@ -44,6 +44,7 @@ const SNAPSHOTS: SnapshotConfig = SnapshotConfig {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   quorumscope serve
+  quorumscope serve --protocol pbft
   quorumscope serve --nodes 5 --spares 1 --data state
   quorumscope serve --class --max-tabs 60")]
 pub struct Serve {
@@ -53,9 +54,12 @@ pub struct Serve {
     /// Use standard input as the listening socket, as `./run` does
     #[arg(long)]
     listener_on_stdin: bool,
-    /// Number of native nodes
-    #[arg(long, value_name = "N", default_value_t = 3, value_parser = integer::<u32>(1..=16))]
-    nodes: u32,
+    /// raft, paxos, pbft, hotstuff or hybrid
+    #[arg(long, default_value = "raft")]
+    protocol: ProtocolKind,
+    /// Number of native nodes [default: 3, or 4 for pbft, hotstuff and hybrid]
+    #[arg(long, value_name = "N", value_parser = integer::<u32>(1..=16))]
+    nodes: Option<u32>,
     /// Number of spare nodes, which you can add to the cluster on the page
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = integer::<u32>(0..=16))]
     spares: u32,
@@ -66,7 +70,7 @@ pub struct Serve {
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
     /// Show the cluster of this node.toml instead of starting nodes. Its `relay.token_file` must hold the nodes' token
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["nodes", "spares", "profile", "data"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["protocol", "nodes", "spares", "profile", "data"])]
     watch: Option<PathBuf>,
     /// Directory of the built page [default: the page embedded in the binary, or else dist]
     #[arg(long, alias = "page", value_name = "DIR")]
@@ -76,6 +80,32 @@ pub struct Serve {
     allow_host: Vec<String>,
     #[command(flatten)]
     tabs: tabs::Options,
+}
+
+impl Serve {
+    /// The number of voters. Four is the smallest cluster that tolerates one Byzantine node.
+    fn nodes(&self) -> u32 {
+        self.nodes.unwrap_or(if self.protocol.is_byzantine() { 4 } else { 3 })
+    }
+
+    /// Rejects the options that the protocol does not support.
+    fn check(&self) -> Result<(), ServeError> {
+        let protocol = self.protocol;
+        if protocol.is_byzantine() && self.spares > 0 {
+            return Err(ServeError::Input(format!(
+                "the page cannot add spares to a {protocol} cluster; remove --spares"
+            )));
+        }
+        if !accepts_tabs(protocol) && (self.tabs.class || self.tabs.are_set()) {
+            let fix = "choose another --protocol, or remove the options for tabs";
+            return Err(ServeError::Input(format!("a browser tab cannot run {protocol}; {fix}")));
+        }
+        Ok(())
+    }
+}
+
+fn accepts_tabs(protocol: ProtocolKind) -> bool {
+    protocol == ProtocolKind::Raft
 }
 
 /// Parses the value of `--listen`.
@@ -146,6 +176,7 @@ pub fn run(arguments: &Serve) -> ExitCode {
 }
 
 async fn serve(arguments: &Serve) -> Result<(), ServeError> {
+    arguments.check()?;
     let page = find_page(arguments.web_dir.as_deref())?;
     let watched = arguments.watch.as_ref().map(NodeConfig::load).transpose()?;
     let node = watched.as_ref().map_or_else(|| Ok(random_token()?), token_of)?;
@@ -170,9 +201,16 @@ async fn serve(arguments: &Serve) -> Result<(), ServeError> {
             return Ok(relay.with_presenter(PresenterChannels::default(), tokens).run(shutdown_signal()).await?);
         }
     }
+    let settings = host_settings(arguments, address, &tokens);
+    if !accepts_tabs(arguments.protocol) {
+        let host = Host::start(settings)?;
+        announce(address, &tokens, None, &startup_message(arguments));
+        let served = relay.with_presenter(PresenterChannels::default(), tokens).run(shutdown_signal()).await;
+        host.stop().await;
+        return Ok(served?);
+    }
     let tabs = Tabs::open(options.settings(relay.address(), data)?, relay_token)?;
     let switch = SwitchSettings { token: tabs.token(), max_connections: raise_file_limit(MAX_CONNECTIONS) };
-    let settings = host_settings(arguments, address, &tokens);
     let (what_runs, (host, presenter)) = match watched {
         Some((cluster, config)) => {
             let key: String = tabs.key().0.iter().map(|byte| format!("{byte:02x}")).collect();
@@ -180,10 +218,7 @@ async fn serve(arguments: &Serve) -> Result<(), ServeError> {
             (text, Host::for_daemons(settings, tabs, &config, cluster)?)
         }
         None if options.class => (options.startup_message(), Host::start_with(settings, tabs)?),
-        None => (
-            startup_message(arguments.nodes, arguments.spares, arguments.profile, data),
-            Host::start_with(settings, tabs)?,
-        ),
+        None => (startup_message(arguments), Host::start_with(settings, tabs)?),
     };
     let Presenter { link, overview, commands: wishes, mut error } = presenter;
     if options.class {
@@ -245,12 +280,14 @@ fn relay_token(options: &tabs::Options, watched: Option<(&NodeConfig, &Tokens)>)
 fn host_settings(arguments: &Serve, address: SocketAddr, tokens: &Tokens) -> HostSettings {
     let (name, config) = match arguments.tabs.class {
         true => ("a class".into(), config(Profile::Wan, 1)),
-        false => {
-            (format!("{} native nodes", arguments.nodes + arguments.spares), config(arguments.profile, arguments.nodes))
-        }
+        false => (
+            format!("{} native nodes", arguments.nodes() + arguments.spares),
+            config(arguments.profile, arguments.nodes()),
+        ),
     };
     HostSettings {
         name,
+        protocol: arguments.protocol,
         config,
         spares: arguments.spares,
         data: arguments.data.clone(),
@@ -275,7 +312,9 @@ fn config(profile: Profile, nodes: u32) -> Config<AllOn> {
     Config { snapshots: SNAPSHOTS, ..Config::of(profile, (1..=nodes).map(NodeId).collect(), AllOn) }
 }
 
-fn startup_message(nodes: u32, spares: u32, profile: Profile, data: Option<&Path>) -> String {
+fn startup_message(arguments: &Serve) -> String {
+    let Serve { protocol, spares, profile, data, .. } = arguments;
+    let nodes = arguments.nodes();
     let waiting = match spares {
         0 => String::new(),
         1 => " and 1 spare".into(),
@@ -286,7 +325,7 @@ fn startup_message(nodes: u32, spares: u32, profile: Profile, data: Option<&Path
         Some(data) => format!("on disk in {}", data.display()),
         None => "in memory: data is lost on exit unless you pass --data DIR".into(),
     };
-    format!("{nodes} native nodes{waiting}, profile {name}, {kept}.")
+    format!("{nodes} native nodes{waiting}, protocol {protocol}, profile {name}, {kept}.")
 }
 
 fn find_page(named: Option<&Path>) -> Result<Page, ServeError> {
@@ -338,10 +377,28 @@ mod tests {
         }
     }
 
+    fn parse(line: &str) -> Serve {
+        let command = <Serve as clap::Args>::augment_args(clap::Command::new("serve").no_binary_name(true));
+        clap::FromArgMatches::from_arg_matches(&command.get_matches_from(line.split_whitespace())).unwrap()
+    }
+
     #[test]
     fn startup_message_lists_nodes_and_profile() {
-        assert!(startup_message(3, 0, Profile::Lan, None).starts_with("3 native nodes, profile lan, in memory:"));
-        assert!(startup_message(3, 2, Profile::Wan, None).starts_with("3 native nodes and 2 spares, profile wan,"));
+        for (line, start) in [
+            ("", "3 native nodes, protocol raft, profile lan, in memory:"),
+            ("--spares 2 --profile wan", "3 native nodes and 2 spares, protocol raft, profile wan,"),
+            ("--protocol hotstuff", "4 native nodes, protocol hotstuff,"),
+        ] {
+            assert!(startup_message(&parse(line)).starts_with(start), "{line}");
+        }
+    }
+
+    #[test]
+    fn options_must_fit_the_protocol() {
+        for line in ["--protocol hybrid --spares 1", "--protocol paxos --class", "--protocol hotstuff --max-tabs 2"] {
+            assert_eq!(parse(line).check().unwrap_err().code(), 2, "{line}");
+        }
+        assert!(parse("--protocol paxos --spares 1").check().is_ok());
     }
 
     #[test]

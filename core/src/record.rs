@@ -295,6 +295,17 @@ pub enum Body {
         /// The last index included in the backup.
         index: LogIndex,
     },
+    /// The browser tabs of a live cluster have changed. Replaces the previous roster.
+    Roster(Roster),
+}
+
+/// The nodes and clients of a live cluster that run in browser tabs.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Roster {
+    /// The nodes that are tabs, each with the name that its user chose. A name may be empty.
+    pub tabs: Vec<(NodeId, String)>,
+    /// The tabs' most recently active clients, each with a display name.
+    pub clients: Vec<(ClientId, String)>,
 }
 
 impl Body {
@@ -323,6 +334,7 @@ impl Body {
             | Self::SnapshotTaken { .. }
             | Self::SnapshotAsked
             | Self::BackupBegan { .. }
+            | Self::Roster(_)
             | Self::Ended => true,
             Self::AppliedThrough { .. }
             | Self::Heard { .. }

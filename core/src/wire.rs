@@ -15,10 +15,13 @@
 //!    second or more.
 //! 3. A controller may send [`Frame::Command`] and receives one [`Frame::Done`] for each.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
+use crate::client::request::Bundle;
 use crate::entry::Proposal;
 use crate::protocol::{Outcome, ReadRequest};
 use crate::record::{Command, DropReason, Endpoint, Record};
@@ -26,7 +29,7 @@ use crate::types::{ClientId, NodeId, RecordId, RequestNumber, Time};
 
 /// The wire format version, sent as the first byte of every frame. Increment it when a wire type gains a variant or a
 /// field.
-pub const VERSION: u8 = 4;
+pub const VERSION: u8 = 5;
 
 /// The largest frame that a receiver accepts. It fits the state of a node with a full log.
 pub const MAX_FRAME_BYTES: usize = 4 << 20;
@@ -116,6 +119,8 @@ pub enum Frame {
     Problem(Problem),
     /// A client's read request that bypasses the log.
     Read(ClientRead),
+    /// A client's request to a Byzantine replica.
+    Signed(SignedRequest),
 }
 
 /// A connection's role, which determines its permissions.
@@ -235,6 +240,17 @@ pub struct ClientRead {
     pub id: RecordId,
     /// The query, including the client id and request number.
     pub request: ReadRequest,
+}
+
+/// A client's signed request to a Byzantine replica.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SignedRequest {
+    /// The receiving replica.
+    pub to: NodeId,
+    /// The id of the record that sent the request, which also identifies the request.
+    pub id: RecordId,
+    /// One proposal, with the client's signature.
+    pub bundle: Arc<Bundle>,
 }
 
 /// A node's response to a client.

@@ -17,6 +17,7 @@ use quorumscope_core::record::{DropReason, Endpoint};
 use quorumscope_core::types::{NodeId, RecordId};
 use quorumscope_core::wire::{
     ClientRead, ClientResponse, ClusterInfo, Envelope, ErrorCode, Frame, Hello, Problem, RELAY, Request, Role,
+    SignedRequest,
 };
 use tokio::sync::{mpsc, watch};
 
@@ -208,6 +209,7 @@ impl Room {
             (Role::Node(node), Frame::Answer(response)) if response.from == node => state.forward_response(response),
             (Role::Node(_) | Role::Host, Frame::Records(records)) => return state.publish(role, records),
             (Role::Host, Frame::Request(request)) => state.forward_request(request),
+            (Role::Host, Frame::Signed(request)) => state.forward_signed(request),
             (Role::Host, Frame::Read(read)) => state.forward_read(read),
             (Role::Host, Frame::Cluster(cluster)) => state.set_cluster(cluster),
             (Role::Host, Frame::Links { cut }) => state.cut = cut.into_iter().collect(),
@@ -349,6 +351,11 @@ impl State {
     fn forward_request(&mut self, request: Request) {
         let link = (Endpoint::Client(request.proposal.client), request.to);
         self.forward(Role::Host, link, request.id, &Frame::Request(request));
+    }
+
+    fn forward_signed(&mut self, request: SignedRequest) {
+        let link = (Endpoint::Client(request.bundle.client()), request.to);
+        self.forward(Role::Host, link, request.id, &Frame::Signed(request));
     }
 
     fn forward_read(&mut self, read: ClientRead) {

@@ -11,6 +11,7 @@ use super::{
     MAX_TEXT_BYTES, Problem, Records, VERSION, WireError,
 };
 use crate::edge::MAX_RANGES;
+use crate::entry::Proposal;
 use crate::record::{AnyMessage, Command, Record};
 use crate::types::Time;
 
@@ -54,10 +55,10 @@ impl Frame {
                 within("a token", token.len(), MAX_NAME_BYTES)
             }
             Self::Cluster(cluster) => check_cluster(cluster),
-            Self::Request(request) => {
-                // Allow for the session header around the operation.
-                within("a proposal", request.proposal.payload.len(), MAX_OPERATION_BYTES + 64)?;
-                within("a list of tags", request.proposal.tags.len(), MAX_MEMBERS)
+            Self::Request(request) => check_proposal(&request.proposal),
+            Self::Signed(request) => {
+                within("a bundle", request.bundle.proposals().len(), 1)?;
+                request.bundle.proposals().iter().try_for_each(check_proposal)
             }
             Self::Read(question) => within("a query", question.request.query.len(), MAX_OPERATION_BYTES),
             Self::Command { command, .. } => check_command(command),
@@ -83,6 +84,12 @@ fn within_bytes(bytes: &[u8], limit: usize) -> Result<(), WireError> {
 
 fn within(part: &'static str, length: usize, limit: usize) -> Result<(), WireError> {
     if length > limit { Err(WireError::PartTooLarge { part }) } else { Ok(()) }
+}
+
+fn check_proposal(proposal: &Proposal) -> Result<(), WireError> {
+    // Allow for the session header around the operation.
+    within("a proposal", proposal.payload.len(), MAX_OPERATION_BYTES + 64)?;
+    within("a list of tags", proposal.tags.len(), MAX_MEMBERS)
 }
 
 fn check_cluster(cluster: &ClusterInfo) -> Result<(), WireError> {

@@ -201,6 +201,7 @@ fn bodies() -> Vec<Body> {
         Body::SnapshotTaken { index: LogIndex(7), bytes: BIG },
         Body::SnapshotAsked,
         Body::BackupBegan { index: LogIndex(7) },
+        Body::Roster(quorumscope_core::record::Roster { tabs: vec![(NodeId(2), "Ada".into())], clients: Vec::new() }),
         Body::Lies { tricks: vec!["twins".into()], against: vec![Endpoint::Node(NODE)] },
     ];
     for message in messages() {

@@ -225,6 +225,7 @@ pub(super) fn describe(
             .set_sentence("{node} finished its snapshot through index {index}: {bytes} bytes.")
             .because(Rationale(SNAPSHOT, sections.snapshots)),
         Body::SnapshotAsked => out.set_sentence("{node} was asked for a snapshot."),
+        Body::Roster(_) => out.set_sentence("The host listed the browser tabs and their names."),
         Body::BackupBegan { index } => with!(out, index)
             .set_sentence("{node} began a backup of its state through index {index}.")
             .headline("{node} makes a backup through index {index}"),

@@ -5,35 +5,40 @@
 //!
 //! The host's own records (crashes, cut links and client operations) have the origin `NodeId(0)`.
 //!
-//! Read `commands` next, then `records` and `stores`. `tabs` lets browser tabs join as nodes.
+//! Read `commands` next, then `client`, `records` and `stores`. `protocol` has what differs between the protocols.
+//! `tabs` lets browser tabs join as nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use quorumscope_core::executor::NodeReport;
 use quorumscope_core::protocols::raft::{AllOn, Config, ConfigError};
-use quorumscope_core::record::{Body, DropReason, Endpoint, Record};
+use quorumscope_core::record::{Body, Endpoint, Record};
 use quorumscope_core::types::{ClientId, MonoTime, NodeId, RecordId, TimeDelta};
-use quorumscope_core::wire::{
-    Capability, ClientRead, ClientResponse, ClusterInfo, Frame, Hello, Records, Request, Role, StoreKind,
-};
-use quorumscope_live::client::{Client, ClientAction, RequestKind};
+use quorumscope_core::wire::{ClusterInfo, Frame, Hello, Records, Role, StoreKind};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
 use crate::kv::{self, Node};
 use quorumscope_node::net::link::{LinkEvent, RelayAddress, RelayLink};
 use quorumscope_node::os::clock::{Clock, unix_now_us};
-use quorumscope_node::os::entropy::{EntropyError, random_seed};
-use quorumscope_node::runtime::{NodeSettings, Options, StartError, start_relayed};
-use quorumscope_node::setup::config::NodeConfig;
+use quorumscope_node::os::entropy::{EntropyError, random_secret, random_seed};
+use quorumscope_node::runtime::hosted::HostedStore;
+use quorumscope_node::runtime::{NodeError, NodeSettings, Options};
+use quorumscope_node::setup::config::{NodeConfig, ProtocolKind};
 
+mod client;
 mod commands;
+mod keys;
+mod protocol;
 mod records;
 mod stores;
 mod tabs;
 
+use client::HostClient;
 use commands::CommandProgress;
+use keys::ClusterKeys;
+use stores::StoredCluster;
 pub use tabs::{Presenter, TabSettings, Tabs, qr_code};
 
 /// ID of the client that submits the controllers' proposals.
@@ -47,7 +52,10 @@ const DISCONNECT_TIMEOUT: TimeDelta = TimeDelta::from_secs(2);
 pub struct HostSettings {
     /// Display name of the cluster.
     pub name: String,
-    /// Raft configuration. The host starts a node for each voter.
+    /// The consensus protocol.
+    pub protocol: ProtocolKind,
+    /// The voters and the timeouts, as a Raft configuration. The host starts a node for each voter. Other protocols
+    /// derive their settings from it.
     pub config: Config<AllOn>,
     /// The number of spare nodes, numbered after the last voter. An operator can add them to the cluster.
     pub spares: u32,
@@ -71,7 +79,7 @@ pub enum HostError {
     Config(#[from] ConfigError),
     /// A node failed to start.
     #[error("{0} failed to start: {1}")]
-    Node(NodeId, StartError),
+    Node(NodeId, NodeError),
     /// The data directory or state file is unusable.
     #[error("{0}: {1}")]
     Data(PathBuf, String),
@@ -124,7 +132,8 @@ impl Host {
         cluster: ClusterInfo,
     ) -> Result<(Self, Presenter), HostError> {
         let config = quorumscope_node::runtime::settings::timed(daemon);
-        let mut owner = HostLoop::of(HostSettings { config, ..settings }, cluster, Vec::new())?;
+        let stored = StoredCluster { id: cluster.id, secret: random_secret()?, stores: Vec::new() };
+        let mut owner = HostLoop::of(HostSettings { config, ..settings }, cluster, stored)?;
         let keys = daemon.cluster.members.iter().map(|member| (member.id, member.key));
         let presenter = owner.admit_tabs(tabs, Some(keys.collect()))?;
         Ok((Self::run(owner)?, presenter))
@@ -134,6 +143,8 @@ impl Host {
         for node in owner.nodes.keys().copied().collect::<Vec<_>>() {
             owner.start(node)?;
         }
+        let starts = owner.nodes.values().next().map_or(0, |first| first.store.state().incarnation.0);
+        owner.client.skip_runs(starts.saturating_sub(1));
         let (report_requests, requests) = mpsc::channel(16);
         Ok(Self { report_requests, task: tokio::spawn(owner.run(requests)) })
     }
@@ -155,7 +166,7 @@ impl Host {
 
 /// A node that runs in this process.
 struct HostedNode {
-    store: stores::NodeStorage,
+    store: HostedStore,
     state: Lifecycle,
 }
 
@@ -179,7 +190,8 @@ struct HostLoop {
     clock: Clock,
     link: RelayLink,
     nodes: BTreeMap<NodeId, HostedNode>,
-    client: Client,
+    keys: ClusterKeys,
+    client: HostClient,
     cut: BTreeSet<(Endpoint, Endpoint)>,
     /// ID of the most recent `LinksCut` record.
     last_cut: Option<RecordId>,
@@ -195,41 +207,32 @@ impl HostLoop {
         let after = voters.last().map_or(0, |last| last.0);
         let spares = (1..=settings.spares).map(|number| NodeId(after.saturating_add(number)));
         let nodes: Vec<NodeId> = voters.iter().copied().chain(spares).collect();
-        let (id, stores) = stores::prepare(settings.data.as_deref(), &nodes, &voters)?;
+        let stored = stores::prepare(&settings, &nodes)?;
         let cluster = ClusterInfo {
-            id,
+            id: stored.id,
             name: settings.name.clone(),
-            protocol: "raft".into(),
+            protocol: settings.protocol.to_string(),
             nodes,
             voters,
             clients: vec![CLIENT],
             epoch_unix_us: unix_now_us(),
-            abilities: vec![
-                Capability::Propose,
-                Capability::Crash,
-                Capability::Pause,
-                Capability::Timeout,
-                Capability::Links,
-                Capability::Snapshot,
-                Capability::Transfer,
-                Capability::Members,
-                Capability::Read,
-            ],
+            abilities: protocol::capabilities(settings.protocol),
             store: if settings.data.is_some() { StoreKind::Disk } else { StoreKind::Memory },
         };
-        Self::of(settings, cluster, stores)
+        Self::of(settings, cluster, stored)
     }
 
-    fn of(settings: HostSettings, cluster: ClusterInfo, stores: Vec<stores::NodeStorage>) -> Result<Self, HostError> {
+    fn of(settings: HostSettings, cluster: ClusterInfo, stored: StoredCluster) -> Result<Self, HostError> {
         // The hello omits the cluster ID, because starting a new round changes it.
         let (room, token) = (settings.room.clone(), settings.host_token.clone());
         let hello = Hello { role: Role::Host, room, token, cluster: None };
-        let owned = stores.into_iter().map(|store| HostedNode { store, state: Lifecycle::Down });
+        let keys = ClusterKeys::new(stored.secret, &cluster.nodes);
         Ok(Self {
             clock: Clock::since_epoch(cluster.epoch_unix_us),
             link: RelayLink::spawn(RelayAddress { url: settings.url.clone(), hello }, random_seed()?),
-            nodes: cluster.nodes.iter().copied().zip(owned).collect(),
-            client: Client::new(CLIENT, cluster.nodes.clone()),
+            nodes: stopped_nodes(&cluster.nodes, stored.stores),
+            client: HostClient::new(settings.protocol, &cluster, &keys),
+            keys,
             cut: BTreeSet::new(),
             last_cut: None,
             sequence: 0,
@@ -275,6 +278,23 @@ impl HostLoop {
         }
     }
 
+    /// Replaces the cluster with an empty one that has a new ID and new keys. Its nodes are not started.
+    async fn replace_cluster(&mut self) -> Result<(), HostError> {
+        self.kill_all().await;
+        self.cluster.nodes.clone_from(&self.settings.config.voters);
+        let stored = stores::prepare(&self.settings, &self.cluster.nodes)?;
+        self.cluster.id = stored.id;
+        self.nodes = stopped_nodes(&self.cluster.nodes, stored.stores);
+        self.keys = ClusterKeys::new(stored.secret, &self.cluster.nodes);
+        self.client = HostClient::new(self.settings.protocol, &self.cluster, &self.keys);
+        self.last_cut = None;
+        self.cut.clear();
+        self.unpublished.clear();
+        self.link.send(&Frame::Cluster(self.cluster.clone()));
+        self.link.send(&Frame::Links { cut: Vec::new() });
+        Ok(())
+    }
+
     fn next_deadline(&self) -> Option<MonoTime> {
         let ending = self.nodes.values().filter_map(|owned| match owned.state {
             Lifecycle::Stopping { until, .. } => Some(until),
@@ -290,8 +310,7 @@ impl HostLoop {
         for node in gone {
             self.on_disconnect(node);
         }
-        let acts = self.client.on_wake(now);
-        self.run_client_actions(None, acts);
+        self.wake_client(now);
     }
 
     async fn on_link(&mut self, event: LinkEvent) {
@@ -335,53 +354,12 @@ impl HostLoop {
             | Frame::Peer(_)
             | Frame::Request(_)
             | Frame::Read(_)
+            | Frame::Signed(_)
             | Frame::Records(_)
             | Frame::Done { .. }
             | Frame::Links { .. }
             | Frame::Joined(_)
             | Frame::Problem(_) => {}
-        }
-    }
-
-    fn on_response(&mut self, response: ClientResponse) {
-        let first = self.record(None, Some(response.id), Body::Delivered { message: response.id });
-        let acts = self.client.on_response(self.clock.now().mono, response.number, response.outcome);
-        self.run_client_actions(Some(first), acts);
-    }
-
-    /// Executes the client's actions: sends its requests and records its results.
-    fn run_client_actions(&mut self, cause: Option<RecordId>, acts: Vec<ClientAction>) {
-        for act in acts {
-            match act {
-                ClientAction::Send { to, text, attempt, request } => {
-                    let (client, number) = match &request {
-                        RequestKind::Propose(proposal) => (proposal.client, proposal.number),
-                        RequestKind::Read(read) => (read.client, read.number),
-                    };
-                    let body = Body::Asked { client, number, to, operation: text, attempt };
-                    let id = self.record(None, cause, body);
-                    self.record(None, Some(id), Body::Departed { message: id, arrives: None, duplicate: false });
-                    // Publish the request record first, so that it precedes the node's response in the stream.
-                    self.publish();
-                    let is_cut = self.cut.contains(&(Endpoint::Client(client), Endpoint::Node(to)));
-                    let sent = match (self.host_of(to), request) {
-                        (Some(host), request) => !is_cut && host.send_request(to, id, request),
-                        (None, RequestKind::Propose(proposal)) => {
-                            self.link.send(&Frame::Request(Request { to, id, proposal }))
-                        }
-                        (None, RequestKind::Read(request)) => {
-                            self.link.send(&Frame::Read(ClientRead { to, id, request }))
-                        }
-                    };
-                    if !sent {
-                        let reason = if is_cut { DropReason::Cut } else { DropReason::ReceiverDown };
-                        self.record(None, Some(id), Body::Dropped { message: id, reason });
-                    }
-                }
-                ClientAction::Complete { number, verdict, result, .. } => {
-                    self.record(None, cause, Body::Told { client: CLIENT, number, verdict, result });
-                }
-            }
         }
     }
 
@@ -391,7 +369,7 @@ impl HostLoop {
         let Some(owned) = self.nodes.get_mut(&node) else { return };
         if let Lifecycle::Stopping { order, .. } = owned.state {
             owned.state = Lifecycle::Down;
-            let survived = owned.store.memory.last_write_id();
+            let survived = owned.store.last_write_id();
             let crashed = self.record(Some(node), None, Body::Crashed { survived });
             self.record_down(node, Some(crashed));
             self.done(order, None);
@@ -408,19 +386,22 @@ impl HostLoop {
         let settings = NodeSettings {
             node,
             cluster: self.cluster.id,
-            config: self.settings.config.clone(),
+            config: self.protocol_config(),
             relay: Some(RelayAddress { url: self.settings.url.clone(), hello }),
             seed: random_seed()?,
             clock: self.clock,
         };
         let tabs = self.tabs.as_ref().map(|tabs| tabs.connect(node)).transpose()?;
         if let Some(owned) = self.nodes.get_mut(&node) {
-            let store = owned.store.open().map_err(StartError::from);
-            let started =
-                store.and_then(|store| start_relayed(settings, Box::new(store), Options { tabs, ..kv::options() }));
+            let started = owned.store.start(settings, self.keys.of_node(node), Options { tabs, ..kv::options() });
             let started = started.map_err(|error| HostError::Node(node, error))?;
             owned.state = Lifecycle::Running { node: Node::of(started), paused: false };
         }
         Ok(())
     }
+}
+
+fn stopped_nodes(nodes: &[NodeId], stores: Vec<HostedStore>) -> BTreeMap<NodeId, HostedNode> {
+    let stopped = stores.into_iter().map(|store| HostedNode { store, state: Lifecycle::Down });
+    nodes.iter().copied().zip(stopped).collect()
 }

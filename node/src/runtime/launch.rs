@@ -142,9 +142,11 @@ where
             voters: config.cluster.with_role(Role::Voter),
             election_timeout: settings::max_election_timeout(&config),
             log_limit: settings::log_limit(&config),
-            byzantine: keys.map(|keys| (ByzantineState::new(&config, Arc::clone(&keys.members)), keys)),
+            byzantine: keys.map(|keys| (Some(ByzantineState::new(&config, Arc::clone(&keys.members))), keys)),
         };
         let mut replicas = Replicas::<P>::new(node, clock, Some((peers, packets)));
+        // Boxing lets daemons and hosted nodes share one copy of the writer's code.
+        let store: Box<dyn Store<P::Hard>> = Box::new(store);
         replicas.add(settings, (store, &image), options)?;
         Ok(replicas.spawn(None))
     };

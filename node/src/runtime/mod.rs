@@ -4,7 +4,8 @@
 //! store. Killing it drops the loop and all writes that have not started, leaving only the stores.
 //!
 //! Start reading at `event_loop`, then `replica`. `gateway` converts the requests of a [`Handle`](handle::Handle) into
-//! proposals, without I/O. `launch` starts a node with one group, and `groups` one with many.
+//! proposals, without I/O. `launch` starts a node with one group, and `groups` one with many. `hosted` starts
+//! the nodes of a cluster that runs in one process.
 
 pub mod byzantine;
 mod checkpoints;
@@ -16,6 +17,7 @@ pub mod gateway;
 pub mod groups;
 pub mod handle;
 pub mod hooks;
+pub mod hosted;
 mod launch;
 mod machine;
 mod monitor;

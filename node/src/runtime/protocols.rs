@@ -56,10 +56,8 @@ pub trait NativeProtocol:
         None
     }
 
-    /// Unwraps a message received through the relay. Only Raft nodes communicate that way.
-    fn unwrap_message(_message: AnyMessage) -> Option<Self::Message> {
-        None
-    }
+    /// Unwraps a message received through the relay. Returns `None` if it belongs to another protocol.
+    fn unwrap_message(message: AnyMessage) -> Option<Self::Message>;
 }
 
 impl NativeProtocol for Raft<AllOn> {
@@ -130,6 +128,10 @@ impl NativeProtocol for paxos::Paxos<AllOn> {
             _ => None,
         }
     }
+
+    fn unwrap_message(message: AnyMessage) -> Option<Self::Message> {
+        if let AnyMessage::Paxos(message) = message { Some(message) } else { None }
+    }
 }
 
 impl NativeProtocol for Epochs<pbft::Pbft<AllOn>> {
@@ -141,6 +143,10 @@ impl NativeProtocol for Epochs<pbft::Pbft<AllOn>> {
 
     fn epochs(&self) -> Option<(&[Arc<EpochProof>], &Membership)> {
         Some((self.proofs(), self.members()))
+    }
+
+    fn unwrap_message(message: AnyMessage) -> Option<Self::Message> {
+        if let AnyMessage::Pbft(message) = message { Some(message) } else { None }
     }
 }
 
@@ -154,6 +160,10 @@ impl NativeProtocol for Epochs<hybrid::Hybrid<AllOn>> {
     fn epochs(&self) -> Option<(&[Arc<EpochProof>], &Membership)> {
         Some((self.proofs(), self.members()))
     }
+
+    fn unwrap_message(message: AnyMessage) -> Option<Self::Message> {
+        if let AnyMessage::Hybrid(message) = message { Some(message) } else { None }
+    }
 }
 
 impl NativeProtocol for Epochs<hotstuff::HotStuff<AllOn>> {
@@ -166,5 +176,9 @@ impl NativeProtocol for Epochs<hotstuff::HotStuff<AllOn>> {
 
     fn epochs(&self) -> Option<(&[Arc<EpochProof>], &Membership)> {
         Some((self.proofs(), self.members()))
+    }
+
+    fn unwrap_message(message: AnyMessage) -> Option<Self::Message> {
+        if let AnyMessage::HotStuff(message) = message { Some(message) } else { None }
     }
 }

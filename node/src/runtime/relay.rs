@@ -76,6 +76,7 @@ impl<P: NativeProtocol> Replica<P> {
                 None => self.executor.on_undelivered(envelope.id, DropReason::Loss),
             },
             Frame::Request(request) => self.executor.on_request(request.id, request.proposal),
+            Frame::Signed(request) => self.executor.on_signed_request(request.id, request.bundle),
             Frame::Read(question) => self.executor.on_client_read(question.id, question.request),
             Frame::Returned { message, reason } => self.executor.on_undelivered(message, reason),
             Frame::Hello(_)

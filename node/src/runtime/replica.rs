@@ -59,8 +59,8 @@ pub(super) struct ReplicaSettings<C> {
     pub(super) election_timeout: Duration,
     /// The log size in bytes above which the replica requests a snapshot.
     pub(super) log_limit: Option<u64>,
-    /// Only set for Byzantine protocols.
-    pub(super) byzantine: Option<(ByzantineState, Keys)>,
+    /// Only set for Byzantine protocols. A hosted replica has keys, but no certificates and no backups.
+    pub(super) byzantine: Option<(Option<ByzantineState>, Keys)>,
 }
 
 impl ReplicaSettings<raft::Config> {
@@ -169,7 +169,7 @@ impl<P: NativeProtocol> Replica<P> {
             has_input: true,
             forwards: forwards && signer.is_none(),
             signer,
-            byzantine,
+            byzantine: byzantine.flatten(),
             relay: relay.map(|address| RelayLink::spawn(address, seed)),
             peers,
             tabs,

@@ -187,6 +187,7 @@ fn receive(frame: Frame, state: &RefCell<State>, respond: &Callback<Response>) {
         | Frame::Peer(_)
         | Frame::Request(_)
         | Frame::Read(_)
+        | Frame::Signed(_)
         | Frame::Answer(_)
         | Frame::Returned { .. }
         | Frame::Resync { .. }

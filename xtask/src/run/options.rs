@@ -17,6 +17,7 @@ Usage: ./run [OPTIONS]
 Options:
       --no-open                Do not open a browser
       --listen <ADDRESS:PORT>  Address to listen on; port 0 picks a free port [default: 127.0.0.1:8080]
+      --protocol <PROTOCOL>    The native nodes' protocol: raft, paxos, pbft, hotstuff or hybrid [default: raft]
       --class                  Let phones be the cluster. Serves only optimised modules, on all addresses
   -h, --help                   Print help
 

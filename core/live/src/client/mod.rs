@@ -2,6 +2,9 @@
 //!
 //! The client opens a session and numbers its requests. Retries reuse the number, so the cluster executes each request
 //! at most once. The client does no I/O: it takes the time and incoming responses, and returns a [`ClientAction`].
+//! `signing` adapts it to Byzantine protocols.
+
+pub mod signing;
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -61,6 +64,17 @@ pub enum RequestKind {
     Propose(Proposal),
     /// A read, which needs no log entry.
     Read(ReadRequest),
+}
+
+impl RequestKind {
+    /// The request number.
+    #[must_use]
+    pub fn number(&self) -> RequestNumber {
+        match self {
+            Self::Propose(proposal) => proposal.number,
+            Self::Read(read) => read.number,
+        }
+    }
 }
 
 /// A client with a session.
@@ -233,32 +247,10 @@ impl Client {
         }
         let said = SessionResponse::decode(result);
         let opened = if let Some(SessionResponse::Opened(entry)) = said { Some(entry) } else { None };
-        let answer = match &said {
-            Some(SessionResponse::Result(bytes) | SessionResponse::Bound { result: bytes, .. }) => {
-                CommandResult::decode(bytes)
-            }
-            Some(_) | None => None,
-        };
-        let (verdict, result) = match said {
-            Some(SessionResponse::Opened(_) | SessionResponse::Closed) => (Verdict::Ok, "done".into()),
-            Some(SessionResponse::Result(_) | SessionResponse::Bound { .. }) => match answer.clone() {
-                Some(CommandResult::Value(value)) => (Verdict::Ok, value.unwrap_or_else(|| "nothing".into()) + remark),
-                Some(CommandResult::Refused(rejection)) => (Verdict::Ok, format!("refused: {rejection}")),
-                Some(CommandResult::Written { written, .. }) => (Verdict::Ok, written.to_string()),
-                Some(CommandResult::Item(item)) => {
-                    (Verdict::Ok, item.map_or("nothing".into(), |item| item.to_string()) + remark)
-                }
-                Some(CommandResult::Malformed) | None => (Verdict::Unknown, "malformed response".into()),
-            },
-            Some(SessionResponse::NoSession) => {
-                self.session = Session::Closed; // Evicted; the next operation opens a new session.
-                (Verdict::Unknown, "no session".into())
-            }
-            Some(SessionResponse::Forgotten) => (Verdict::Unknown, "already acknowledged, result discarded".into()),
-            Some(SessionResponse::TooManyOutstanding) => (Verdict::Unknown, "too many outstanding requests".into()),
-            Some(SessionResponse::NotHere) => (Verdict::Failed, "key not stored on that node".into()),
-            Some(SessionResponse::Malformed) | None => (Verdict::Unknown, "malformed response".into()),
-        };
+        if said == Some(SessionResponse::NoSession) {
+            self.session = Session::Closed; // Evicted; the next operation opens a new session.
+        }
+        let (answer, verdict, result) = interpret(said, remark);
         if open.tag.is_none() && opened.is_none() {
             return self.fail(number, &open, verdict, result);
         }
@@ -392,6 +384,34 @@ impl Client {
         let later = self.nodes.iter().find(|other| **other > node);
         later.or(self.nodes.first()).copied().unwrap_or(node)
     }
+}
+
+/// Returns the store's result in a response, the verdict and a description. `remark` is appended to a value.
+fn interpret(said: Option<SessionResponse>, remark: &str) -> (Option<CommandResult>, Verdict, String) {
+    let answer = match &said {
+        Some(SessionResponse::Result(bytes) | SessionResponse::Bound { result: bytes, .. }) => {
+            CommandResult::decode(bytes)
+        }
+        Some(_) | None => None,
+    };
+    let (verdict, result) = match said {
+        Some(SessionResponse::Opened(_) | SessionResponse::Closed) => (Verdict::Ok, "done".into()),
+        Some(SessionResponse::Result(_) | SessionResponse::Bound { .. }) => match answer.clone() {
+            Some(CommandResult::Value(value)) => (Verdict::Ok, value.unwrap_or_else(|| "nothing".into()) + remark),
+            Some(CommandResult::Refused(rejection)) => (Verdict::Ok, format!("refused: {rejection}")),
+            Some(CommandResult::Written { written, .. }) => (Verdict::Ok, written.to_string()),
+            Some(CommandResult::Item(item)) => {
+                (Verdict::Ok, item.map_or("nothing".into(), |item| item.to_string()) + remark)
+            }
+            Some(CommandResult::Malformed) | None => (Verdict::Unknown, "malformed response".into()),
+        },
+        Some(SessionResponse::NoSession) => (Verdict::Unknown, "no session".into()),
+        Some(SessionResponse::Forgotten) => (Verdict::Unknown, "already acknowledged, result discarded".into()),
+        Some(SessionResponse::TooManyOutstanding) => (Verdict::Unknown, "too many outstanding requests".into()),
+        Some(SessionResponse::NotHere) => (Verdict::Failed, "key not stored on that node".into()),
+        Some(SessionResponse::Malformed) | None => (Verdict::Unknown, "malformed response".into()),
+    };
+    (answer, verdict, result)
 }
 
 #[cfg(test)]

@@ -228,6 +228,18 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
         self.propose(now, vec![proposal]);
     }
 
+    /// Handles a client's signed requests that arrived through the relay. `id` is the record that sent them. Requests
+    /// with an invalid signature are counted and dropped.
+    pub fn on_signed_request(&mut self, id: RecordId, bundle: Arc<Bundle>) {
+        let number = bundle.proposals().first().map_or(RequestNumber(0), |proposal| proposal.number);
+        let now = self.begin_relayed(id, bundle.client(), number);
+        if self.verify(|protocol, claims| protocol.request_claims(&bundle, claims)) {
+            self.step(now, Input::Requests(vec![bundle]));
+        } else {
+            self.forged += 1;
+        }
+    }
+
     /// Handles a client read that arrived through the relay. `id` is the record that sent it.
     pub fn on_client_read(&mut self, id: RecordId, request: ReadRequest) {
         let now = self.begin_relayed(id, request.client, request.number);

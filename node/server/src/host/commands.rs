@@ -22,6 +22,10 @@ impl HostLoop {
         if let Some(done) = self.execute_on_tab(&command) {
             return done.map(|()| CommandProgress::Done);
         }
+        let protocol = self.settings.protocol;
+        if let Some(feature) = super::protocol::missing_feature(protocol, &command) {
+            return Err(ErrorCode::NotSupported.with(format!("this {protocol} cluster does not support {feature}")));
+        }
         match command {
             Command::Propose { to, operation } => self.propose(to, &operation)?,
             Command::Crash(node) => return self.crash(node, order).await,
@@ -63,8 +67,7 @@ impl HostLoop {
             return Err(ErrorCode::Malformed.with("cannot decode the operation: encode it as a set, get or delete"));
         };
         self.check_request(to)?;
-        let acts = self.client.submit(self.clock.now().mono, to, operation, 0);
-        self.run_client_actions(None, acts);
+        self.submit(to, operation);
         Ok(())
     }
 
@@ -73,8 +76,7 @@ impl HostLoop {
             return Err(ErrorCode::Malformed.with("cannot decode the query: encode it as a get"));
         };
         self.check_request(to)?;
-        let act = self.client.read(self.clock.now().mono, to, &key, consistency, 0);
-        self.run_client_actions(None, vec![act]);
+        self.submit_read(to, key, consistency);
         Ok(())
     }
 

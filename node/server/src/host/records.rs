@@ -3,7 +3,7 @@
 //! They cover crashes, cut links, client operations and the state of crashed nodes. A record is sent before any frames
 //! that it causes. A bounded number of records is buffered while the relay is disconnected.
 
-use quorumscope_core::record::{Body, Endpoint, NodeState, NodeStatus, Record};
+use quorumscope_core::record::{Body, Endpoint, Record};
 use quorumscope_core::types::{NodeId, RecordId};
 use quorumscope_core::wire::{Frame, Problem};
 
@@ -40,17 +40,7 @@ impl HostLoop {
 
     /// Records the persistent state of a node that is down.
     pub(super) fn record_down(&mut self, node: NodeId, cause: Option<RecordId>) {
-        let Some(image) = self.nodes.get(&node).map(|owned| owned.store.memory.image()) else { return };
-        let state = NodeState {
-            incarnation: image.incarnation,
-            up: false,
-            status: NodeStatus::default(),
-            hard: image.hard.into(),
-            log: image.log,
-            base: image.base,
-            snapshot: image.snapshot.map(|snapshot| snapshot.meta.clone()),
-            new_disk: image.format.is_none(),
-        };
+        let Some(state) = self.nodes.get(&node).map(|owned| owned.store.state()) else { return };
         self.record(Some(node), cause, Body::NodeState(Box::new(state)));
     }
 

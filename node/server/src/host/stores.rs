@@ -1,132 +1,98 @@
-//! Storage for the host's nodes.
-//!
-//! Each store is held in memory, so that the web page can show the persistent state of a crashed node. If a data
-//! directory is configured, every write goes to disk first, and the cluster survives a process restart.
+//! Creates or finds the stores of the host's nodes.
 
+use std::io::{self, Write as _};
 use std::path::Path;
-use std::time::Duration;
 
-use quorumscope_core::membership::Membership;
-use quorumscope_core::protocols::raft::HardState;
-use quorumscope_core::storage::{DiskImage, Write};
 use quorumscope_core::types::NodeId;
+use quorumscope_node::os::entropy::{random_secret, random_seed};
+use quorumscope_node::runtime::hosted::HostedStore;
+use quorumscope_node::setup::config::ProtocolKind;
+use quorumscope_node::storage::disk::{DiskSettings, Identity};
 
-use super::HostError;
-use quorumscope_node::os::entropy::random_seed;
-use quorumscope_node::storage::disk::{Disk, DiskFaults, DiskSettings, DiskStore, Identity};
-use quorumscope_node::storage::store::{MemoryStore, Store, StoreError};
+use super::{HostError, HostSettings};
 
 /// Log segment size. It is small because the web page's cluster stores only a few megabytes.
 const SEGMENT_BYTES: u64 = 4 << 20;
 
-/// File in the data directory with the cluster ID and the numbers of voters and spares. It is written after the stores
-/// are formatted.
+/// File in the data directory with the cluster ID and the options that created the cluster. It is written last.
 const CLUSTER_FILE: &str = "cluster";
 
-/// A node's storage, which persists across its restarts.
-pub(super) struct NodeStorage {
-    pub(super) memory: MemoryStore<HardState>,
-    dir: Option<DiskSettings>,
-    /// The running node's disk. `delay` is the latency injected into each write.
-    disk: Disk,
-    delay: Duration,
+/// File in the data directory with the secret from which a Byzantine cluster's keys derive.
+const SECRET_FILE: &str = "secret";
+
+/// The persistent parts of a cluster.
+pub(super) struct StoredCluster {
+    pub(super) id: u64,
+    pub(super) secret: [u8; 32],
+    /// One store for each node, in order.
+    pub(super) stores: Vec<HostedStore>,
 }
 
-/// A store opened for one run of a node. The incarnation has already been incremented.
-pub(super) struct OpenStore {
-    memory: MemoryStore<HardState>,
-    disk: Option<DiskStore<HardState>>,
-}
-
-/// Loads or creates the cluster ID and the nodes' stores.
-pub(super) fn prepare(
-    data: Option<&Path>,
-    nodes: &[NodeId],
-    voters: &[NodeId],
-) -> Result<(u64, Vec<NodeStorage>), HostError> {
-    let shape = format!("--nodes {} --spares {}", voters.len(), nodes.len() - voters.len());
-    let file = data.map(|data| data.join(CLUSTER_FILE));
-    let unusable = |problem: String| HostError::Data(data.unwrap_or(Path::new("")).into(), problem);
-    let found = file.as_ref().and_then(|file| std::fs::read_to_string(file).ok());
-    let id = match found.as_ref().map(|text| text.trim().split_once(' ')) {
-        None if data.is_some_and(|data| data.read_dir().is_ok_and(|mut files| files.next().is_some())) => {
-            return Err(unusable("it contains other files; choose an empty directory".into()));
-        }
-        None => random_seed()?,
-        Some(Some((id, kept))) if kept == shape => u64::from_str_radix(id, 16).unwrap_or_default(),
-        Some(kept) => {
-            let kept = kept.unwrap_or_default().1;
-            return Err(unusable(format!(
-                "it contains another cluster; start that cluster with {kept}, or choose an empty directory"
-            )));
-        }
+/// Loads the cluster in the data directory, or creates a new one.
+pub(super) fn prepare(settings: &HostSettings, nodes: &[NodeId]) -> Result<StoredCluster, HostError> {
+    let cluster = |id, secret| {
+        let stores = nodes.iter().map(|node| store(settings, id, *node)).collect();
+        StoredCluster { id, secret, stores }
     };
-    let mut stores = Vec::new();
-    for node in nodes.iter().copied() {
-        let image = DiskImage::formatted(id, node, Membership::of(voters.to_vec()));
-        let identity = Identity { cluster: id, node, key: [0; 32], protocol: "raft".into() };
-        let settings = |data: &Path| DiskSettings::new(data.join(node.to_string()), identity);
-        let dir = data.map(settings).map(|usual| DiskSettings { segment_bytes: SEGMENT_BYTES, ..usual });
-        if let (Some(dir), None) = (&dir, &found) {
-            DiskStore::init(dir, &image).map_err(|error| unusable(error.to_string()))?;
-        }
-        stores.push(NodeStorage { memory: MemoryStore::new(image), dir, disk: Disk::default(), delay: Duration::ZERO });
-    }
-    if let (Some(file), None) = (&file, &found) {
-        let write = || std::fs::write(file, format!("{id:016x} {shape}\n"));
-        write().and_then(|()| std::fs::File::open(file)?.sync_all()).map_err(|error| unusable(error.to_string()))?;
-    }
-    Ok((id, stores))
-}
-
-impl NodeStorage {
-    /// Opens the store for a node start, loading it from disk if there is a data directory.
-    pub(super) fn open(&mut self) -> Result<OpenStore, StoreError> {
-        let mut disk = self.dir.clone().map(DiskStore::new);
-        match &mut disk {
-            Some(disk) => self.memory = MemoryStore::new(disk.open()?),
-            None => drop(self.memory.open()?),
-        }
-        let opened = OpenStore { memory: self.memory.clone(), disk };
-        self.disk = opened.disk();
-        self.set_delay(self.delay);
-        Ok(opened)
-    }
-
-    /// Injects a delay into each write; the setting survives node restarts. A delay of an hour or more hangs the disk.
-    pub(super) fn set_delay(&mut self, delay: Duration) {
-        self.delay = delay;
-        let hangs = delay >= Duration::from_secs(3_600);
-        self.disk.set_faults(DiskFaults { delay: if hangs { Duration::ZERO } else { delay }, hangs, full: false });
-    }
-
-    /// Clears injected disk faults, so that a blocked write completes and the node can shut down.
-    pub(super) fn clear_faults(&self) {
-        self.disk.set_faults(DiskFaults::default());
+    let new = cluster(random_seed()?, random_secret()?);
+    let Some(data) = &settings.data else { return Ok(new) };
+    let unusable = |problem: String| HostError::Data(data.clone(), problem);
+    match find(data, settings).map_err(unusable)? {
+        Some(id) if settings.protocol.is_byzantine() => Ok(cluster(id, read_secret(data).map_err(unusable)?)),
+        Some(id) => Ok(cluster(id, new.secret)),
+        None => format(data, settings, &new).map(|()| new).map_err(|error| unusable(error.to_string())),
     }
 }
 
-impl Drop for NodeStorage {
-    fn drop(&mut self) {
-        self.clear_faults();
-    }
+fn store(settings: &HostSettings, cluster: u64, node: NodeId) -> HostedStore {
+    let identity = Identity { cluster, node, key: [0; 32], protocol: settings.protocol.to_string() };
+    let dir = settings.data.as_ref().map(|data| DiskSettings::new(data.join(node.to_string()), identity));
+    let dir = dir.map(|usual| DiskSettings { segment_bytes: SEGMENT_BYTES, ..usual });
+    HostedStore::new(settings.protocol, cluster, node, &settings.config.voters, dir)
 }
 
-impl Store<HardState> for OpenStore {
-    fn open(&mut self) -> Result<DiskImage<HardState>, StoreError> {
-        Ok(self.memory.image())
-    }
+/// The options of `serve` that must not change during a cluster's life.
+fn shape(settings: &HostSettings) -> String {
+    let size = format!("--nodes {} --spares {}", settings.config.voters.len(), settings.spares);
+    if settings.protocol == ProtocolKind::Raft { size } else { format!("{size} --protocol {}", settings.protocol) }
+}
 
-    fn write(&mut self, batch: &[Write<HardState>]) -> Result<(), StoreError> {
-        self.disk.as_mut().map_or(Ok(()), |disk| disk.write(batch))?;
-        self.memory.write(batch)
+/// Returns the ID of the cluster in `data`, or `None` if the directory is empty or missing.
+fn find(data: &Path, settings: &HostSettings) -> Result<Option<u64>, String> {
+    let Ok(text) = std::fs::read_to_string(data.join(CLUSTER_FILE)) else {
+        let has_files = data.read_dir().is_ok_and(|mut files| files.next().is_some());
+        return if has_files { Err("it contains other files; choose an empty directory".into()) } else { Ok(None) };
+    };
+    let (id, stored) = text.trim().split_once(' ').unwrap_or_default();
+    if stored != shape(settings) {
+        return Err(format!(
+            "it contains another cluster; start that cluster with {stored}, or choose an empty directory"
+        ));
     }
+    Ok(Some(u64::from_str_radix(id, 16).unwrap_or_default()))
+}
 
-    fn idle(&mut self) -> Result<(), StoreError> {
-        self.disk.as_mut().map_or(Ok(()), Store::idle)
-    }
+fn read_secret(data: &Path) -> Result<[u8; 32], String> {
+    let secret = std::fs::read(data.join(SECRET_FILE)).ok().and_then(|bytes| bytes.try_into().ok());
+    secret.ok_or_else(|| {
+        format!("cannot read the keys in `{SECRET_FILE}`; restore that file, or choose an empty directory")
+    })
+}
 
-    fn disk(&self) -> Disk {
-        self.disk.as_ref().map_or_else(|| self.memory.disk(), Store::disk)
+fn format(data: &Path, settings: &HostSettings, cluster: &StoredCluster) -> io::Result<()> {
+    cluster.stores.iter().try_for_each(HostedStore::format).map_err(io::Error::other)?;
+    if settings.protocol.is_byzantine() {
+        write_private(&data.join(SECRET_FILE), &cluster.secret)?;
     }
+    write_private(&data.join(CLUSTER_FILE), format!("{:016x} {}\n", cluster.id, shape(settings)).as_bytes())
+}
+
+/// Writes and syncs a file that only its owner can read.
+pub(crate) fn write_private(file: &Path, bytes: &[u8]) -> io::Result<()> {
+    let mut options = std::fs::File::options();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    let mut written = options.write(true).create(true).truncate(true).open(file)?;
+    written.write_all(bytes)?;
+    written.sync_all()
 }

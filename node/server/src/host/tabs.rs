@@ -8,7 +8,7 @@ mod commands;
 mod presenter;
 
 use std::collections::BTreeMap;
-use std::io::{self, Write as _};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ use tokio::time::{Interval, MissedTickBehavior};
 
 pub use presenter::{Presenter, qr_code};
 
-use super::{HostError, HostLoop, Lifecycle};
+use super::{HostError, HostLoop};
 use quorumscope_node::net::socket::Socket;
 use quorumscope_node::os::entropy::{EntropyError, random_secret, random_seed};
 use quorumscope_node::runtime::tabs::TabRoom;
@@ -278,20 +278,11 @@ impl HostLoop {
 
     /// Starts a new round in class mode by replacing the cluster with a fresh one.
     async fn begin_round(&mut self) -> Result<(), HostError> {
-        self.kill_all().await;
+        self.replace_cluster().await?;
         let voters = self.cluster.voters.clone();
-        let (id, stores) = super::stores::prepare(None, &voters, &voters)?;
-        let owned = stores.into_iter().map(|store| super::HostedNode { store, state: Lifecycle::Down });
-        self.nodes = voters.iter().copied().zip(owned).collect();
-        self.client = quorumscope_live::client::Client::new(super::CLIENT, voters.clone());
-        (self.cluster.id, self.cluster.nodes, self.last_cut) = (id, voters.clone(), None);
-        self.cut.clear();
-        self.unpublished.clear();
-        self.link.send(&Frame::Cluster(self.cluster.clone()));
-        self.link.send(&Frame::Links { cut: Vec::new() });
         let keys = self.new_keys()?;
         if let Some(hosted) = &mut self.tabs {
-            hosted.host.begin_round(id, public(&keys));
+            hosted.host.begin_round(self.cluster.id, public(&keys));
             (hosted.keys, hosted.natives) = (keys, voters.clone());
         }
         voters.into_iter().try_for_each(|node| self.start(node))
@@ -310,12 +301,7 @@ fn public(keys: &BTreeMap<NodeId, Key>) -> Vec<(NodeId, PublicKey)> {
 /// host's secret key.
 fn replace(file: &Path, kept: &HostState) -> io::Result<()> {
     let draft = file.with_added_extension("new");
-    let mut options = std::fs::File::options();
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    let mut written = options.write(true).create(true).truncate(true).open(&draft)?;
-    written.write_all(&serde_json::to_vec(kept)?)?;
-    written.sync_all()?;
+    super::stores::write_private(&draft, &serde_json::to_vec(kept)?)?;
     std::fs::rename(draft, file)?;
     std::fs::File::open(file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new(".")))?.sync_all()
 }

@@ -15,6 +15,7 @@ use quorumscope_core::types::NodeId;
 use quorumscope_core::wire::{ClusterInfo, Frame, Hello, Problem, Role};
 use quorumscope_lab::view::{Liveness, View};
 use quorumscope_relay::{LIVE_PATH, PEER_PATH, Relay, RoomSettings, Settings, Tokens};
+use quorumscope_server::config::ProtocolKind;
 use quorumscope_server::{Host, HostSettings};
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
@@ -83,6 +84,7 @@ impl TestRelay {
     pub fn settings(&self, nodes: u32, spares: u32) -> HostSettings {
         HostSettings {
             name: "test".into(),
+            protocol: ProtocolKind::Raft,
             config: Config::new((1..=nodes).map(NodeId).collect(), AllOn),
             spares,
             data: None,

@@ -1,0 +1,90 @@
+//! The settings and the commands of each protocol in a hosted cluster.
+//!
+//! Timeouts derive from the Raft profile, as in a daemon. Sizes suit a cluster that people write to by hand.
+
+use quorumscope_core::protocols::{hotstuff, hybrid, paxos, pbft, raft};
+use quorumscope_core::record::Command;
+use quorumscope_core::types::TimeDelta;
+use quorumscope_core::wire::Capability;
+use quorumscope_node::runtime::hosted::ProtocolConfig;
+use quorumscope_node::setup::config::ProtocolKind;
+
+use super::HostLoop;
+
+/// Batches between checkpoints: few enough to reach one by hand.
+const CHECKPOINT_INTERVAL: u32 = 16;
+
+impl HostLoop {
+    pub(super) fn protocol_config(&self) -> ProtocolConfig {
+        let raft = &self.settings.config;
+        match self.settings.protocol {
+            ProtocolKind::Raft => ProtocolConfig::Raft(raft.clone()),
+            ProtocolKind::Paxos => ProtocolConfig::Paxos(paxos_settings(raft)),
+            ProtocolKind::Pbft => ProtocolConfig::Pbft(pbft_settings(self.cluster.id, raft)),
+            ProtocolKind::HotStuff => ProtocolConfig::HotStuff(hotstuff_settings(raft)),
+            ProtocolKind::Hybrid => {
+                let bft = pbft_settings(self.cluster.id, raft);
+                ProtocolConfig::Hybrid(hybrid::Settings { bft, threat: Default::default() })
+            }
+        }
+    }
+}
+
+/// The commands that the page may send, sorted.
+pub(super) fn capabilities(protocol: ProtocolKind) -> Vec<Capability> {
+    use Capability::{Crash, Links, Members, Pause, Propose, Read, Snapshot, Timeout, Transfer};
+    let own: &[Capability] = match protocol {
+        ProtocolKind::Raft => &[Snapshot, Transfer, Members, Read],
+        ProtocolKind::Paxos => &[Snapshot, Members, Read],
+        ProtocolKind::Pbft | ProtocolKind::HotStuff | ProtocolKind::Hybrid => &[],
+    };
+    [&[Propose, Crash, Pause, Timeout, Links], own].concat()
+}
+
+/// Returns the name of the feature that `command` needs, if a hosted cluster of `protocol` lacks it.
+pub(super) fn missing_feature(protocol: ProtocolKind, command: &Command) -> Option<&'static str> {
+    let (capability, name) = match command {
+        Command::Snapshot(_) => (Capability::Snapshot, "snapshots on request; it takes them at checkpoints"),
+        Command::Transfer { .. } => (Capability::Transfer, "leadership transfer; crash the leader instead"),
+        Command::Reconfigure { .. } => (Capability::Members, "membership changes; use `quorumscope cluster`"),
+        Command::Read { .. } => (Capability::Read, "reads without a log entry; propose a get instead"),
+        _ => return None,
+    };
+    (!capabilities(protocol).contains(&capability)).then_some(name)
+}
+
+fn paxos_settings(raft: &raft::Config) -> paxos::Settings {
+    paxos::Settings {
+        election_timeout: raft.election_timeout,
+        heartbeat: raft.heartbeat,
+        snapshot_threshold: raft.snapshots.threshold,
+        retained_entries: raft.snapshots.retained_entries,
+        ..paxos::Settings::default()
+    }
+}
+
+fn pbft_settings(cluster: u64, raft: &raft::Config) -> pbft::Settings {
+    let longest = raft.election_timeout.1;
+    pbft::Settings {
+        checkpoint_interval: CHECKPOINT_INTERVAL,
+        window: 4 * CHECKPOINT_INTERVAL,
+        request_timeout: (times(2, longest), times(16, longest)),
+        retransmit: times(2, raft.heartbeat),
+        ..pbft::Settings::new(cluster, raft.voters.clone())
+    }
+}
+
+fn hotstuff_settings(raft: &raft::Config) -> hotstuff::Settings {
+    let (shortest, longest) = raft.election_timeout;
+    hotstuff::Settings {
+        view_timeout: longest,
+        max_view_timeout: times(16, longest),
+        fetch_retry: shortest,
+        checkpoint_interval: CHECKPOINT_INTERVAL,
+        ..hotstuff::Settings::default()
+    }
+}
+
+fn times(factor: u64, span: TimeDelta) -> TimeDelta {
+    TimeDelta(span.0.saturating_mul(factor))
+}
