@@ -110,6 +110,9 @@ impl Archive {
                 | Body::AppliedThrough { .. }
                 | Body::ClockChanged { .. }
                 | Body::Told { .. }
+                | Body::Roster(_)
+                | Body::Lies { .. }
+                | Body::Violated { .. }
                 | Body::Gap { .. },
                 _,
             ) => Retention::StateChange,

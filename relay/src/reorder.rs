@@ -16,6 +16,9 @@ const MAX_HOLD: Duration = Duration::from_millis(200);
 /// A message is reported as lost if it has not been delivered within this time.
 const LOST_AFTER: Duration = Duration::from_secs(1);
 
+/// The longest announced flight time that is added to `LOST_AFTER`. A class in slow motion announces one.
+const MAX_FLIGHT: Duration = Duration::from_secs(2);
+
 /// Maximum number of buffered records per node, and of tracked in-flight messages.
 const MAX_BUFFERED: usize = 16_384;
 
@@ -86,8 +89,9 @@ fn is_ready(item: &Item, on_their_way: &BTreeMap<RecordId, Instant>) -> bool {
 
 fn track(item: &Item, on_their_way: &mut BTreeMap<RecordId, Instant>, now: Instant) {
     let Item::Record(record) = item else { return };
-    if let Body::Departed { message, .. } = record.body {
-        on_their_way.insert(message, now);
+    if let Body::Departed { message, arrives, .. } = record.body {
+        let flight = Duration::from_micros(arrives.map_or(0, |arrives| (arrives - record.at).0));
+        on_their_way.insert(message, now + flight.min(MAX_FLIGHT));
     } else if let Body::Delivered { message } | Body::Dropped { message, .. } = &record.body {
         on_their_way.remove(message);
     }

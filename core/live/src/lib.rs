@@ -47,6 +47,7 @@ pub mod host;
 mod journal;
 pub mod member;
 pub mod message;
+pub mod pace;
 pub mod policy;
 pub mod tab;
 #[cfg(test)]

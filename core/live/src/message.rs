@@ -9,11 +9,13 @@ use quorumscope_core::entry::Proposal;
 use quorumscope_core::membership::{Membership, MembershipChange};
 use quorumscope_core::protocol::{ReadRequest, Role};
 use quorumscope_core::protocols::raft::{self, AllOn, Config, SnapshotConfig};
-use quorumscope_core::types::{LogIndex, NodeId, RecordId, Term, Time, TimeDelta, WallTime};
+use quorumscope_core::record::Verdict;
+use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumber, Term, Time, TimeDelta, WallTime};
 use quorumscope_core::wire::ClientResponse;
 use serde::{Deserialize, Serialize};
 
 use crate::frame::{self, Lane};
+use crate::pace::Pace;
 use crate::trust::{self, Grant, Key, Room};
 
 /// A tab's snapshot settings, which keep its log small enough to fit easily in one state record.
@@ -71,6 +73,16 @@ pub(crate) enum Message {
     Propose(Option<RecordId>, Proposal),
     Read(Option<RecordId>, ReadRequest),
     Answer(ClientResponse),
+    /// The progress of a request of a tab's own client, for the live view.
+    Activity(ClientId, RequestNumber, Activity),
+}
+
+/// A step of a client's request. Each becomes the record of the same name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Activity {
+    Asked { to: NodeId, operation: String },
+    Heard { by: NodeId, result: String, equal: u32, needed: u32 },
+    Told { verdict: Verdict, result: String },
 }
 
 impl Message {
@@ -109,12 +121,21 @@ impl ClusterParams {
     ///
     /// A shorter election timeout than theirs would break their leases, and slower heartbeats would cost a tab its
     /// leadership.
+    ///
+    /// A class runs the Raft of the lessons, without Pre-Vote and CheckQuorum, so a cut-off leader keeps its role.
     #[must_use]
     pub fn config(&self) -> Config<AllOn> {
         let wan = Config::wan(self.first_voters.clone(), AllOn);
         let shortest = wan.election_timeout.0.max(self.election_timeout);
         let election_timeout = (shortest, TimeDelta(shortest.0.saturating_mul(2)));
-        Config { election_timeout, heartbeat: wan.heartbeat.min(self.heartbeat), snapshots: SNAPSHOTS, ..wan }
+        Config {
+            election_timeout,
+            heartbeat: wan.heartbeat.min(self.heartbeat),
+            snapshots: SNAPSHOTS,
+            pre_vote: !self.is_class,
+            check_quorum: !self.is_class,
+            ..wan
+        }
     }
 }
 
@@ -156,6 +177,7 @@ pub(crate) struct Notice {
     pub(crate) cut_from: Vec<NodeId>,
     /// The display names of this node and of the shown tabs.
     pub(crate) names: Vec<(NodeId, String)>,
+    pub(crate) pace: Pace,
 }
 
 /// A node's periodic status update to the host.
@@ -182,15 +204,20 @@ pub enum HostCommand {
 }
 
 /// The page of a lesson that the presenter shows.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Slide {
     /// The URL fragment that opens the page: `#learn=…`.
     pub link: String,
+    /// The question, which a phone shows until it has loaded the lesson.
+    #[serde(default)]
+    pub question: String,
     /// The possible answers to the slide's question.
     pub choices: Vec<String>,
     /// Whether the question is open for predictions. The run plays once it closes.
     pub asks: bool,
+    /// The index of the right choice, once the run has decided it.
+    pub answer: Option<u8>,
 }
 
 /// The host's broadcast to all participants. It is signed but not encrypted, so that a relay can fan it out cheaply.

@@ -11,6 +11,8 @@ export interface State {
   votedFor?: number | null;
   leader?: number | null;
   voters?: number[];
+  /** The lowest ID of a tab. Nodes with lower IDs are native. */
+  firstTab?: number;
   commit?: number;
   /** The election timeout's total and remaining duration, in milliseconds. */
   timer?: [length: number, left: number] | null;

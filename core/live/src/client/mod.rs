@@ -16,6 +16,8 @@ use quorumscope_core::protocol::{Outcome, ReadConsistency, ReadRequest};
 use quorumscope_core::record::Verdict;
 use quorumscope_core::types::{ClientId, LogIndex, MonoTime, NodeId, RequestNumber, TimeDelta};
 
+use crate::message::Activity;
+
 /// The response timeout, after which the request is retried on the next node.
 const TIMEOUT: TimeDelta = TimeDelta::from_millis(500);
 
@@ -57,6 +59,21 @@ pub enum ClientAction {
     },
 }
 
+impl ClientAction {
+    /// The step that the live view shows: a request's first attempt, or its outcome.
+    pub(crate) fn activity(&self) -> Option<(RequestNumber, Activity)> {
+        match self {
+            Self::Send { to, text, attempt: 1, request } => {
+                Some((request.number(), Activity::Asked { to: *to, operation: text.clone() }))
+            }
+            Self::Send { .. } => None,
+            Self::Complete { number, verdict, result, .. } => {
+                Some((*number, Activity::Told { verdict: *verdict, result: result.clone() }))
+            }
+        }
+    }
+}
+
 /// The kind and content of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RequestKind {
@@ -87,6 +104,8 @@ pub struct Client {
     last: RequestNumber,
     queued: VecDeque<(Option<NodeId>, Operation, u64)>,
     open: BTreeMap<RequestNumber, PendingRequest>,
+    /// If set, a command that may have reached a log is not sent again, and fails after this time.
+    single_attempt: Option<TimeDelta>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -128,6 +147,7 @@ impl Client {
             last: RequestNumber(0),
             queued: VecDeque::new(),
             open: BTreeMap::new(),
+            single_attempt: None,
         }
     }
 
@@ -140,6 +160,27 @@ impl Client {
     /// Replaces the nodes that the client tries round-robin. `nodes` must be sorted.
     pub fn set_nodes(&mut self, nodes: Vec<NodeId>) {
         self.nodes = nodes;
+    }
+
+    /// Retries a command only after a rejection, and otherwise gives up after `timeout`. A class can then follow one
+    /// entry for each write, and see it lost.
+    pub fn send_commands_once(&mut self, timeout: TimeDelta) {
+        self.single_attempt = Some(timeout);
+    }
+
+    /// Opens the session at `to` ahead of the first operation. Does nothing if the client has sent a request before.
+    pub fn open_early(&mut self, now: MonoTime, to: NodeId) -> Option<ClientAction> {
+        (self.last == RequestNumber(0)).then(|| self.open_session(now, to))
+    }
+
+    fn open_session(&mut self, now: MonoTime, to: NodeId) -> ClientAction {
+        self.session = Session::Opening;
+        self.begin(now, to, Payload::Open.encode(), "open a session".into(), None, None)
+    }
+
+    /// The timeout of a request that must not be repeated once a node may have accepted it.
+    fn single_attempt_of(&self, tag: Option<u64>, consistency: Option<ReadConsistency>) -> Option<TimeDelta> {
+        self.single_attempt.filter(|_| tag.is_some() && consistency.is_none())
     }
 
     /// Returns the tags of the pending operations.
@@ -162,10 +203,8 @@ impl Client {
                 Vec::new()
             }
             Session::Closed => {
-                self.session = Session::Opening;
                 self.queued.push_back((to, operation, tag));
-                let (payload, to) = (Payload::Open.encode(), to.unwrap_or(self.leader_hint));
-                vec![self.begin(now, to, payload, "open a session".into(), None, None)]
+                vec![self.open_session(now, to.unwrap_or(self.leader_hint))]
             }
         }
     }
@@ -289,7 +328,7 @@ impl Client {
         consistency: Option<ReadConsistency>,
     ) -> ClientAction {
         self.last = RequestNumber(self.last.0 + 1);
-        let due = now + TIMEOUT;
+        let due = now + self.single_attempt_of(tag, consistency).unwrap_or(TIMEOUT);
         let open = PendingRequest {
             tag,
             consistency,
@@ -342,13 +381,14 @@ impl Client {
             open.to = self.node_after(open.to);
             self.leader_hint = open.to;
         }
-        if open.attempt >= MAX_ATTEMPTS {
+        let single_attempt = self.single_attempt_of(open.tag, open.consistency);
+        if open.attempt >= MAX_ATTEMPTS || single_attempt.is_some() && !open.all_rejected {
             let verdict = if open.all_rejected { Verdict::Failed } else { Verdict::Unknown };
             return self.fail(number, &open, verdict, "gave up".into());
         }
         open.attempt += 1;
         open.in_flight = true;
-        open.due = now + TIMEOUT;
+        open.due = now + single_attempt.unwrap_or(TIMEOUT);
         let action = self.send(number, &open);
         self.open.insert(number, open);
         vec![action]

@@ -2,11 +2,12 @@
 //!
 //! The roster is kept outside the cluster's log, because the cluster may be unable to commit. The caller passes in
 //! frames and the time, and then collects an [`Output`]. `admit` handles applications, `presenter` the presenter, and
-//! `records` the live view.
+//! `records` and `roster` the live view.
 
 mod admit;
 mod presenter;
 mod records;
+mod roster;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +15,7 @@ use bytes::Bytes;
 use quorumscope_core::crypto::PublicKey;
 use quorumscope_core::membership::Membership;
 use quorumscope_core::protocol::Role;
-use quorumscope_core::record::{Body, NodeState, Record};
+use quorumscope_core::record::{Body, NodeState, Record, Roster};
 use quorumscope_core::types::{LogIndex, MonoTime, NodeId, Now, RecordId, Time, TimeDelta};
 use quorumscope_core::wire::ClientResponse;
 
@@ -67,6 +68,8 @@ pub struct Output {
     pub frames: Vec<Bytes>,
     /// The records of tabs, for the live view.
     pub records: Vec<Record>,
+    /// The tabs and their names, if they have changed.
+    pub roster: Option<Roster>,
     /// Records that the host creates on behalf of a tab.
     pub notes: Vec<(NodeId, Body)>,
     /// Responses from tabs to the host's client.
@@ -93,6 +96,7 @@ pub struct Host {
     next_notices: MonoTime,
     has_changed: bool,
     presenter: presenter::PresenterState,
+    roster: roster::RosterState,
     output: Output,
 }
 
@@ -168,6 +172,7 @@ impl Host {
             step: None,
             next_notices: now.mono,
             has_changed: true,
+            roster: roster::RosterState::default(),
             output: Output::default(),
         }
     }
@@ -244,6 +249,7 @@ impl Host {
         self.apply_policy();
         self.choose_shown();
         self.note_crashes();
+        self.publish_roster();
         if now >= self.next_notices {
             self.next_notices = now + NOTICE_INTERVAL;
             self.nodes.keys().copied().collect::<Vec<_>>().into_iter().for_each(|node| self.notify(node));
@@ -280,6 +286,7 @@ impl Host {
                 known.name = sanitize_name(&name);
                 self.notify(node);
             }
+            Message::Activity(client, number, activity) => self.on_activity(node, client, number, activity),
             Message::Leave if self.is_tab(node) => self.remove_tab(node),
             Message::Records { number, is_whole, records } => self.on_records(node, number, is_whole, &records),
             Message::Predict { ballot, question, choice, .. } => {
@@ -401,6 +408,7 @@ impl Host {
             cut_to: self.nodes.keys().copied().filter(|to| self.cut.contains(&(node, *to))).collect(),
             cut_from: self.nodes.keys().copied().filter(|from| self.cut.contains(&(*from, node))).collect(),
             names: named.map(|(node, known)| (*node, known.name.clone())).collect(),
+            pace: self.presenter.pace,
         };
         self.send(node, &Message::Notice(Box::new(notice)));
     }

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::{Host, NodeInfo};
 use crate::frame::FRAGMENT_BYTES;
 use crate::message::{Bulletin, Message, Slide};
+use crate::pace::Pace;
 use crate::policy::{Mode, max_voting_tabs};
 use crate::trust::{Address, Invitation};
 
@@ -38,6 +39,8 @@ pub enum PresenterCommand {
     Invite,
     /// Show this slide to the class. `None` hides the current slide.
     Show(Option<Slide>),
+    /// Set the speed of a class.
+    Pace(Pace),
     /// Partition the room into two sides. The caller implements this command, as well as `Heal` and `NewRound`.
     Cut,
     /// Heal the partition.
@@ -64,6 +67,8 @@ pub struct Overview {
     pub leader: Option<NodeId>,
     /// Whether a simulated partition is active.
     pub is_cut: bool,
+    /// The speed at which the tabs run.
+    pub pace: Pace,
     /// Whether the relay has admitted the host.
     pub has_relay: bool,
     /// The invitation's remaining validity in minutes, rounded up.
@@ -101,6 +106,7 @@ pub(super) struct PresenterState {
     pub(super) expires: WallTime,
     pub(super) starts_early: bool,
     pub(super) former: VecDeque<(NodeId, DepartureReason)>,
+    pub(super) pace: Pace,
     bulletin: Bulletin,
     signed: Option<Bytes>,
     predictions: BTreeMap<u64, u8>,
@@ -114,7 +120,7 @@ impl PresenterState {
 
     pub(super) fn new(secret: [u8; 16], expires: WallTime) -> Self {
         let (former, predictions, bulletin) = (VecDeque::new(), BTreeMap::new(), Bulletin { number: 0, slide: None });
-        Self { secret, expires, starts_early: false, former, bulletin, signed: None, predictions }
+        Self { secret, expires, starts_early: false, former, pace: Pace::Full, bulletin, signed: None, predictions }
     }
 }
 
@@ -151,6 +157,7 @@ impl Host {
                 self.presenter.expires = self.now.wall + self.settings.invitation_ttl;
             }
             PresenterCommand::Show(slide) => return self.show(slide),
+            PresenterCommand::Pace(pace) => return self.set_pace(pace),
             PresenterCommand::Cut | PresenterCommand::Heal | PresenterCommand::NewRound => {
                 return Err("This requires classroom mode. Start with --class.".into());
             }
@@ -177,6 +184,7 @@ impl Host {
         (self.settings.terms.cluster, self.settings.natives) = (cluster, natives);
         (self.members, self.step, self.presenter.starts_early, self.has_changed) = (None, None, false, true);
         self.presenter.expires = self.now.wall + self.settings.invitation_ttl;
+        self.presenter.pace = Pace::Full;
         self.cut.clear();
         self.shown.clear();
     }
@@ -207,6 +215,7 @@ impl Host {
             tabs: self.nodes.iter().filter(|(node, _)| self.is_tab(**node)).map(tab_overview).collect(),
             leader: self.leader().map(|(leader, _)| leader),
             is_cut: !self.cut.is_empty(),
+            pace: self.presenter.pace,
             has_relay: self.endpoint.is_registered(),
             minutes_left: (self.presenter.expires - self.now.wall).0.div_ceil(60_000_000),
             tally: (0..slide.as_ref().map_or(0, |slide| slide.choices.len())).map(count).collect(),
@@ -231,6 +240,18 @@ impl Host {
     /// Broadcasts the bulletin. It is repeated because the relay stores nothing for participants that join late.
     pub(super) fn broadcast(&mut self) {
         self.presenter.signed.clone().into_iter().for_each(|signed| self.endpoint.broadcast(signed));
+    }
+
+    /// Native nodes keep real time, so they would depose a slowed leader.
+    fn set_pace(&mut self, pace: Pace) -> Result<(), String> {
+        if self.members.is_none() || self.native_voters() > 0 {
+            return Err("Only phones can slow down. Wait until they hold all seats of a class.".into());
+        }
+        self.presenter.pace = pace;
+        self.next_notices = self.now.mono;
+        // The state of a tab includes the rate of its clock.
+        self.resync();
+        Ok(())
     }
 
     fn show(&mut self, slide: Option<Slide>) -> Result<(), String> {

@@ -3,7 +3,7 @@
 //! Shown tabs send their records to the host, which publishes them. If a batch is missing, the host requests the tab's
 //! full state. A tab cannot record its own crash, so the host does that for it.
 
-use quorumscope_core::record::{Body, NodeState, NodeStatus, Record};
+use quorumscope_core::record::{Body, NodeState, NodeStatus, Record, Roster};
 use quorumscope_core::storage::change_log;
 use quorumscope_core::types::{LogIndex, NodeId};
 
@@ -17,6 +17,7 @@ const MAX_STORED_ENTRIES: usize = 8_192;
 impl Host {
     /// Requests the full state from all shown tabs, and emits the last known state of those that are down.
     pub fn resync(&mut self) {
+        self.roster.published = Roster::default();
         for tab in self.shown.clone() {
             let Some(known) = self.nodes.get_mut(&tab) else { continue };
             known.resync += 1;
@@ -70,6 +71,7 @@ impl Host {
         for mut record in records.into_iter().flatten().filter(|record| is_own(record, tab)) {
             update_stored(&mut known.stored, &record.body);
             record.at = record.at.min(self.at);
+            self.presenter.pace.annotate(&mut record);
             self.output.records.push(record);
         }
     }
@@ -82,6 +84,8 @@ fn is_own(record: &Record, tab: NodeId) -> bool {
         Body::Began(_)
             | Body::Asked { .. }
             | Body::Told { .. }
+            | Body::Heard { .. }
+            | Body::Roster(_)
             | Body::LinksCut { .. }
             | Body::Decided { .. }
             | Body::Violated { .. }

@@ -36,6 +36,7 @@ use crate::journal::{Frame, Journal, SavedState};
 use crate::member::deliver::may_execute;
 use crate::member::{Member, RaftNode, client_of, tab_of};
 use crate::message::Message;
+use crate::pace::Pace;
 use crate::trust::{Address, Credential, Entropy, Invitation, Key};
 
 /// The maximum number of frames queued during a slow write. Further frames are dropped, and their senders retry.
@@ -43,6 +44,9 @@ const MAX_QUEUED: usize = 4_096;
 
 /// The maximum interval between turns, which drive the pings and the application to the host.
 const TURN_INTERVAL: TimeDelta = TimeDelta::from_millis(500);
+
+/// How long a write waits for its result in a class, on the node's clock.
+const CLASS_WRITE_TIMEOUT: TimeDelta = TimeDelta::from_secs(8);
 
 /// An input to a tab.
 #[derive(Clone, Debug)]
@@ -98,17 +102,32 @@ pub enum Failure {
 #[derive(Clone, Copy, Debug, Default)]
 struct Clock {
     mono: MonoTime,
+    /// The clock of the node and its client. It falls behind `mono` in slow motion.
+    paced: MonoTime,
+    pace: Pace,
     /// The offsets from `mono` to the host's wall clock and to the cluster's time, in microseconds.
     offsets: (i64, i64),
 }
 
-impl executor::Clock for Clock {
-    fn now(&self) -> Now {
-        Now { mono: self.mono, wall: WallTime(self.mono.0.saturating_add_signed(self.offsets.0)) }
+impl Clock {
+    fn advance(&mut self, now: MonoTime) {
+        self.paced = self.paced + self.pace.to_node(now - self.mono);
+        self.mono = self.mono.max(now);
     }
 
-    fn global(&self, mono: MonoTime) -> Time {
-        Time(mono.0.saturating_add_signed(self.offsets.1))
+    /// The reading of `mono` at which `paced` reaches `deadline`.
+    fn real(&self, deadline: MonoTime) -> MonoTime {
+        self.mono + self.pace.to_real(deadline - self.paced)
+    }
+}
+
+impl executor::Clock for Clock {
+    fn now(&self) -> Now {
+        Now { mono: self.paced, wall: WallTime(self.mono.0.saturating_add_signed(self.offsets.0)) }
+    }
+
+    fn global(&self, _: MonoTime) -> Time {
+        Time(self.mono.0.saturating_add_signed(self.offsets.1))
     }
 }
 
@@ -119,6 +138,8 @@ pub struct Tab {
     running: Option<Running>,
     clock: Clock,
     queue: VecDeque<Input>,
+    /// Messages from peers that slow motion holds back, with their arrival times.
+    delayed: VecDeque<(MonoTime, Credential, Message)>,
     /// A special frame that must be written next.
     due: Option<Due>,
     /// The last write contained in the frame that is being persisted.
@@ -161,8 +182,9 @@ impl Tab {
             journal,
             member,
             running: None,
-            clock: Clock { mono: now, offsets: (i64::MIN, i64::MIN) },
+            clock: Clock { mono: now, paced: now, pace: Pace::Full, offsets: (i64::MIN, i64::MIN) },
             queue: VecDeque::new(),
+            delayed: VecDeque::new(),
             due: None,
             writing: None,
             outcomes: Vec::new(),
@@ -191,12 +213,13 @@ impl Tab {
         if has_work || !self.queue.is_empty() {
             return MonoTime(0);
         }
-        [node.next_wake(), client.next_deadline()].into_iter().flatten().fold(latest, MonoTime::min)
+        let timers = [node.next_wake(), client.next_deadline()].into_iter().flatten();
+        timers.map(|deadline| self.clock.real(deadline)).chain(self.next_delivery()).fold(latest, MonoTime::min)
     }
 
     /// Handles the queued inputs, then the timers. Returns the frame to persist, or `None` if the tab is not a node.
     pub fn begin_turn(&mut self, now: MonoTime) -> Option<JournalWrite> {
-        self.clock.mono = now.max(self.clock.mono);
+        self.clock.advance(now);
         self.set_clock();
         self.member.endpoint.mark =
             crate::channel::JournalMark { frame: self.journal.last().frame + 1, ..self.journal.last() };
@@ -207,6 +230,7 @@ impl Tab {
         {
             self.on_input(input);
         }
+        self.deliver_delayed();
         self.on_wake();
         let writes = self.running.as_mut().map(|running| core::mem::take(&mut running.node.outbox().writes));
         self.writing = writes.as_ref().and_then(|writes| writes.last()).map(|write| write.ticket);
@@ -236,7 +260,7 @@ impl Tab {
             self.member.publish(
                 now,
                 node,
-                Body::Started { incarnation, mono: now, rate_ppm: TRUE_RATE_PPM, new_disk: false },
+                Body::Started { incarnation, mono: self.clock.paced, rate_ppm: TRUE_RATE_PPM, new_disk: false },
             );
         }
         Output {
@@ -262,7 +286,13 @@ impl Tab {
             None,
             false,
         );
-        self.running = Some(Running { node, client: Client::new(client_of(id, starts), vec![id]) });
+        let mut client = Client::new(client_of(id, starts), vec![id]);
+        if admission.terms.is_class {
+            client.send_commands_once(CLASS_WRITE_TIMEOUT);
+        }
+        self.running = Some(Running { node, client });
+        // These messages were meant for the tab's previous node.
+        self.delayed.clear();
         self.set_clock();
     }
 
@@ -292,6 +322,27 @@ impl Tab {
 
     fn on_event(&mut self, event: Event) {
         let Some((from, message)) = self.on_admission_event(event) else { return };
+        let is_slow = self.clock.pace != Pace::Full || !self.delayed.is_empty();
+        if !is_slow || !matches!(from, Credential::Node(_)) {
+            self.on_message(from, message);
+        } else if self.delayed.len() < MAX_QUEUED {
+            self.delayed.push_back((self.clock.mono, from, message));
+        }
+    }
+
+    fn next_delivery(&self) -> Option<MonoTime> {
+        self.delayed.front().map(|(arrived, ..)| *arrived + self.clock.pace.delay())
+    }
+
+    fn deliver_delayed(&mut self) {
+        while self.next_delivery().is_some_and(|due| due <= self.clock.mono)
+            && let Some((_, from, message)) = self.delayed.pop_front()
+        {
+            self.on_message(from, message);
+        }
+    }
+
+    fn on_message(&mut self, from: Credential, message: Message) {
         match (&from, &message) {
             // Notices can only be delayed, so the largest offset is the most accurate, even after the local clock was
             // paused.
@@ -300,6 +351,7 @@ impl Tab {
                 let is_new_host = self.member.notice.as_ref().is_some_and(|last| notice.at < last.at);
                 let at = if is_new_host { i64::MIN } else { at };
                 self.clock.offsets = (wall.max(signed(notice.wall.0) - mono), at.max(signed(notice.at.0) - mono));
+                self.clock.pace = notice.pace;
                 self.set_clock();
             }
             (Credential::Node(grant), Message::Raft(_, message)) => {
@@ -318,7 +370,13 @@ impl Tab {
         let Some(Running { node, client }) = &mut self.running else { return };
         node.on_wake();
         client.set_nodes(node.protocol().membership().voters.clone());
-        let acts = client.on_wake(now);
+        let mut acts = client.on_wake(self.clock.paced);
+        // A minority cannot open a session, so a write during a partition would otherwise enter no log.
+        if let Some(leader) = node.protocol().leader()
+            && self.member.admission.as_ref().is_some_and(|admission| admission.terms.is_class)
+        {
+            acts.extend(client.open_early(self.clock.paced, leader));
+        }
         self.act(acts);
         self.respond_to_own_client();
         let Some(Running { node, .. }) = &mut self.running else { return };
@@ -334,7 +392,7 @@ impl Tab {
         let (Some(Running { node, client }), Some(rights)) = (&mut self.running, self.member.rights()) else {
             return Err(Failure::NoNode);
         };
-        let now = self.clock.mono;
+        let now = self.clock.paced;
         let acts = match operation {
             _ if operation.encode().len() > MAX_OPERATION_BYTES => return Err(Failure::TooLarge),
             _ if !client.has_capacity() => return Err(Failure::Refused),
@@ -358,14 +416,18 @@ impl Tab {
 
     fn on_response(&mut self, response: ClientResponse) {
         if let Some(Running { client, .. }) = self.running.as_mut().filter(|it| it.client.id() == response.client) {
-            let acts = client.on_response(self.clock.mono, response.number, response.outcome);
+            let acts = client.on_response(self.clock.paced, response.number, response.outcome);
             self.act(acts);
         }
     }
 
     fn act(&mut self, acts: Vec<ClientAction>) {
-        let Some(Running { node, .. }) = &mut self.running else { return };
+        let Some(Running { node, client }) = &mut self.running else { return };
         for act in acts {
+            if let Some((number, activity)) = act.activity() {
+                let message = Message::Activity(client.id(), number, activity);
+                self.member.endpoint.send(self.clock.mono, Address::Host, &message);
+            }
             match act {
                 ClientAction::Send { to, request, .. } => match (request, to == node.protocol().id()) {
                     (RequestKind::Propose(proposal), true) => node.on_proposals(vec![proposal]),

@@ -80,6 +80,8 @@ pub struct Screen {
     pub leader: Option<NodeId>,
     /// The voters in the latest configuration, including both halves of a joint configuration.
     pub voters: Vec<NodeId>,
+    /// The lowest ID of a tab. Nodes with lower IDs are native.
+    pub first_tab: NodeId,
     /// The commit index.
     pub commit: u64,
     /// The election timeout's total and remaining duration, in milliseconds.
@@ -155,7 +157,7 @@ impl Tab {
         let (status, members, log) = (node.status(), node.protocol().membership(), node.log());
         let voters: Vec<NodeId> = members.members().filter(|node| members.is_voter(*node)).collect();
         let timer = status.timer.filter(|timer| timer.kind == TimerKind::Election && members.is_voter(rights.node));
-        let millis = |span: TimeDelta| span.0 / 1_000;
+        let millis = |span: TimeDelta| self.clock.pace.to_real(span).0 / 1_000;
         let last = log.last_index().0;
         let entries = (last.saturating_sub(LINES as u64 - 1)..=last).filter_map(|index| log.get(LogIndex(index)));
         let notice = self.member.notice.as_ref();
@@ -167,12 +169,13 @@ impl Tab {
             leader: status.leader,
             commit: status.commit.0,
             timer: timer
-                .map(|it| (millis(it.deadline - it.armed), millis(it.deadline - self.clock.mono.max(it.armed)))),
+                .map(|it| (millis(it.deadline - it.armed), millis(it.deadline - self.clock.paced.max(it.armed)))),
             log: entries.map(line).collect(),
             messages: self.traffic.iter().cloned().collect(),
             names: notice.map(|notice| notice.names.clone()).unwrap_or_default(),
             cut: voters.iter().copied().filter(|it| notice.is_some_and(|notice| notice.cut_to.contains(it))).collect(),
             voters,
+            first_tab: admission.terms.first_tab,
             may_write: rights.may_write,
             is_class: admission.terms.is_class,
             ..screen

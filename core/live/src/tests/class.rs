@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::message::Slide;
+use crate::pace::Pace;
 use crate::tab::Problem;
 
 /// Returns a class with three voter seats and `phones` phones.
@@ -95,11 +96,60 @@ fn partition_puts_leader_in_minority() {
     world.until("another leader", |world| world.host.overview().leader.is_some_and(|new| large.contains(&new)));
 }
 
+/// Cuts off the leader of a class of three, and returns its phone.
+fn cut_off_leader(world: &mut World) -> usize {
+    let [small, large] = world.host.sides();
+    let pairs = small.iter().flat_map(|a| large.iter().flat_map(move |b| [(*a, *b), (*b, *a)]));
+    world.host.set_cut(pairs.collect());
+    (0..3).find(|phone| small.contains(&world.id(*phone))).unwrap()
+}
+
+fn leaders(world: &World) -> usize {
+    (0..3).filter(|phone| world.screen(*phone).role == "leader").count()
+}
+
+#[test]
+fn cut_off_leader_appends_one_doomed_entry() {
+    let mut world = class(3);
+    world.pass(2);
+    let old = cut_off_leader(&mut world);
+    world.pass(10);
+    assert_eq!(leaders(&world), 2);
+    let copies = |world: &World| world.screen(old).log.iter().filter(|line| line.text.contains("doomed")).count();
+    assert_eq!(world.set(old, "doomed"), Err(Failure::Unknown));
+    assert_eq!(copies(&world), 1);
+    world.host.set_cut(Default::default());
+    world.until("the entry is replaced", |world| copies(world) == 0 && leaders(world) == 1);
+    assert_eq!(world.get(old), None);
+}
+
+#[test]
+fn pace_slows_messages_and_timers_together() {
+    let slow = PresenterCommand::Pace(Pace::Tenth);
+    assert!(World::beside(1).host.on_command(slow.clone()).is_err(), "native nodes keep real time");
+    let mut world = class(3);
+    world.pass(2);
+    let term = world.screen(0).term;
+    for command in [slow.clone(), PresenterCommand::Pace(Pace::Full), slow] {
+        world.host.on_command(command).unwrap();
+        world.pass(25);
+    }
+    let sent = world.now;
+    world.set(0, "1").unwrap();
+    assert!(world.now - sent >= TimeDelta::from_secs(2), "a commit takes a round trip");
+    assert_eq!(world.screen(0).term, term, "a change of pace causes no election");
+    cut_off_leader(&mut world);
+    world.pass(6);
+    assert!((0..3).all(|phone| world.screen(phone).term == term));
+    world.until("a second leader", |world| leaders(world) == 2);
+}
+
 #[test]
 fn unadmitted_phone_follows_and_predictions_count_once() {
     let mut world = class(4);
     let follower = world.open();
-    let slide = Slide { link: "#learn=votes".into(), choices: vec!["yes".into(), "no".into()], asks: true };
+    let slide =
+        Slide { link: "#learn=votes".into(), choices: vec!["yes".into(), "no".into()], asks: true, ..Slide::default() };
     world.host.on_command(PresenterCommand::Show(Some(slide.clone()))).unwrap();
     world.pass(2);
     assert_eq!(

@@ -10,17 +10,21 @@ use quorumscope_core::crypto::Identity;
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::protocol::ReadConsistency;
 use quorumscope_core::record::{Body, DropReason, Endpoint};
-use quorumscope_core::types::{MonoTime, NodeId, RecordId, RequestNumber};
+use quorumscope_core::types::{MonoTime, NodeId, RecordId, RequestNumber, TimeDelta};
 use quorumscope_core::wire::{ClientRead, ClientResponse, ClusterInfo, Frame, Request, SignedRequest};
 use quorumscope_live::client::signing::{Routing, SignedAction, SigningClient, Trust};
 use quorumscope_live::client::{Client, ClientAction, RequestKind};
 use quorumscope_node::setup::config::ProtocolKind;
 
 use super::keys::ClusterKeys;
+use super::tabs::TabHost;
 use super::{CLIENT, HostLoop};
 
 /// The request numbers reserved for each run of the host on one data directory.
 const REQUESTS_PER_RUN: u64 = 1_000_000_000;
+
+/// How long a write waits for its result in a class. A commit takes 2 s at the slowest pace.
+const CLASS_WRITE_TIMEOUT: TimeDelta = TimeDelta::from_secs(10);
 
 pub(super) enum HostClient {
     Trusting(Client),
@@ -77,6 +81,9 @@ impl HostLoop {
         let now = self.clock.now().mono;
         match &mut self.client {
             HostClient::Trusting(client) => {
+                if self.tabs.as_ref().is_some_and(TabHost::is_class) {
+                    client.send_commands_once(CLASS_WRITE_TIMEOUT);
+                }
                 let actions = client.submit(now, to, operation, 0);
                 self.run_client_actions(None, actions);
             }

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorumscope_core::crypto::PublicKey;
-use quorumscope_core::record::Endpoint;
+use quorumscope_core::record::{Body, Endpoint};
 use quorumscope_core::types::{NodeId, TimeDelta};
 use quorumscope_core::wire::Frame;
 use quorumscope_live::host::{Host, HostState, Settings};
@@ -135,6 +135,10 @@ pub(super) async fn next(hosted: Option<&mut TabHost>) -> Event {
 }
 
 impl TabHost {
+    pub(super) fn is_class(&self) -> bool {
+        self.settings.mode != Mode::Natives
+    }
+
     /// Connects one of the host's own nodes to the tabs through the relay.
     pub(super) fn connect(&self, node: NodeId) -> Result<Box<dyn TabRoom>, EntropyError> {
         let key = self.keys.get(&node).cloned().map_or_else(|| random_secret().map(Key::new), Ok)?;
@@ -227,6 +231,9 @@ impl HostLoop {
             self.link.send(&Frame::Cluster(self.cluster.clone()));
         }
         self.unpublished.extend(output.records);
+        if let Some(roster) = output.roster {
+            self.record(None, None, Body::Roster(roster));
+        }
         output.notes.into_iter().for_each(|(tab, body)| _ = self.record(Some(tab), None, body));
         output
             .responses

@@ -1,0 +1,66 @@
+//! Tells the live view which nodes are tabs, their users' names, and what their clients request.
+//!
+//! A tab reports its own client's requests. The host cannot check them, but a tab cannot report for another.
+
+use std::collections::VecDeque;
+
+use quorumscope_core::record::{Body, Roster};
+use quorumscope_core::types::{ClientId, NodeId, RequestNumber};
+
+use super::Host;
+use crate::member::tab_of;
+use crate::message::Activity;
+
+/// The number of clients whose requests the live view keeps.
+const MAX_CLIENTS: usize = 32;
+
+/// The maximum length of an operation or a result, in characters.
+const MAX_TEXT_CHARS: usize = 80;
+
+#[derive(Default)]
+pub(super) struct RosterState {
+    /// The clients that have sent a request, most recent first.
+    clients: VecDeque<ClientId>,
+    /// The roster that the live view has. Reset it to send the roster again.
+    pub(super) published: Roster,
+}
+
+impl Host {
+    pub(super) fn on_activity(&mut self, tab: NodeId, client: ClientId, number: RequestNumber, activity: Activity) {
+        if tab_of(client) != Some(tab) {
+            return;
+        }
+        let short = |text: String| text.chars().take(MAX_TEXT_CHARS).collect();
+        let body = match activity {
+            Activity::Asked { to, operation } => {
+                self.roster.clients.retain(|known| *known != client);
+                self.roster.clients.push_front(client);
+                self.roster.clients.truncate(MAX_CLIENTS);
+                Body::Asked { client, number, to, operation: short(operation), attempt: 1 }
+            }
+            Activity::Heard { by, result, equal, needed } => {
+                Body::Heard { client, number, by, result: short(result), equal, needed }
+            }
+            Activity::Told { verdict, result } => Body::Told { client, number, verdict, result: short(result) },
+        };
+        self.output.notes.push((tab, body));
+    }
+
+    /// Publishes the roster if it has changed.
+    pub(super) fn publish_roster(&mut self) {
+        let name = |tab: &NodeId| self.nodes.get(tab).map(|known| known.name.clone());
+        let named_client = |client: &ClientId| {
+            let tab = tab_of(*client)?;
+            name(&tab).map(|name| (*client, if name.is_empty() { tab.to_string() } else { name }))
+        };
+        let mut roster = Roster {
+            tabs: self.shown.iter().map(|tab| (*tab, name(tab).unwrap_or_default())).collect(),
+            clients: self.roster.clients.iter().filter_map(named_client).collect(),
+        };
+        roster.clients.sort_unstable();
+        if roster != self.roster.published {
+            self.roster.published = roster.clone();
+            self.output.roster = Some(roster);
+        }
+    }
+}

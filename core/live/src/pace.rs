@@ -1,0 +1,61 @@
+//! Slow motion for a class.
+//!
+//! Every tab slows its node's monotonic clock by the same factor, and delays each message from a peer. To the protocol
+//! this is a network with a latency of 100 ms. The wall clock and the connection to the host keep real time.
+
+use quorumscope_core::record::{Body, Record};
+use quorumscope_core::sim::TRUE_RATE_PPM;
+use quorumscope_core::types::TimeDelta;
+use serde::{Deserialize, Serialize};
+
+/// The one-way latency in slow motion, on a node's slowed clock. It is a tenth of the shortest election timeout.
+const LATENCY: TimeDelta = TimeDelta::from_millis(100);
+
+/// The speed at which the tabs of a class run their protocol.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Pace {
+    /// Real time, without added latency.
+    #[default]
+    Full,
+    /// A quarter of the speed. A message takes 0.4 s.
+    Quarter,
+    /// A tenth of the speed. A message takes 1 s.
+    Tenth,
+}
+
+impl Pace {
+    fn factor(self) -> u32 {
+        match self {
+            Self::Full => 1,
+            Self::Quarter => 4,
+            Self::Tenth => 10,
+        }
+    }
+
+    /// The real duration of `span` on a node's clock.
+    pub(crate) fn to_real(self, span: TimeDelta) -> TimeDelta {
+        TimeDelta(span.0.saturating_mul(self.factor().into()))
+    }
+
+    /// How far a node's clock advances during the real duration `span`.
+    pub(crate) fn to_node(self, span: TimeDelta) -> TimeDelta {
+        TimeDelta(span.0 / u64::from(self.factor()))
+    }
+
+    /// The real time for which a tab holds a message from a peer.
+    pub(crate) fn delay(self) -> TimeDelta {
+        if self == Self::Full { TimeDelta(0) } else { self.to_real(LATENCY) }
+    }
+
+    /// Adds what a tab's executor does not know to its record: the clock's rate, and when a message is due.
+    pub(crate) fn annotate(self, record: &mut Record) {
+        match &mut record.body {
+            Body::Started { rate_ppm, .. } | Body::ClockChanged { rate_ppm, .. } => {
+                *rate_ppm = TRUE_RATE_PPM / self.factor();
+            }
+            Body::Departed { arrives, .. } => *arrives = (self != Self::Full).then(|| record.at + self.delay()),
+            _ => {}
+        }
+    }
+}
