@@ -22,6 +22,7 @@ use quorumscope_relay::{
 use quorumscope_server::config::{ConfigError, NodeConfig, ProtocolKind};
 use quorumscope_server::{Daemon, EntropyError, Host, HostError, HostSettings, Presenter, ROOM, Tabs, random_token};
 
+use crate::failure::Failure;
 use crate::native::shutdown_signal;
 use crate::number::integer;
 use crate::page::{self, NO_PAGE_HINT};
@@ -155,6 +156,12 @@ impl ServeError {
             | Self::Entropy(_)
             | Self::Runtime(_) => 3,
         }
+    }
+}
+
+impl From<ServeError> for Failure {
+    fn from(error: ServeError) -> Self {
+        Self::with_code(error.code(), error.to_string())
     }
 }
 
@@ -328,7 +335,7 @@ fn startup_message(arguments: &Serve) -> String {
     format!("{nodes} native nodes{waiting}, protocol {protocol}, profile {name}, {kept}.")
 }
 
-fn find_page(named: Option<&Path>) -> Result<Page, ServeError> {
+pub fn find_page(named: Option<&Path>) -> Result<Page, ServeError> {
     let page = page::choose(named);
     match (page.text("index.html"), named) {
         (Some(_), _) => Ok(page),

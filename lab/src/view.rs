@@ -9,9 +9,9 @@ use std::sync::Arc;
 
 use quorumscope_core::entry::Entry;
 use quorumscope_core::protocol::Outcome;
-use quorumscope_core::record::{AnyHard, AnyMessage, EarlyAckOutcome, Endpoint, NodeStatus, Verdict};
+use quorumscope_core::record::{AnyHard, AnyMessage, EarlyAckOutcome, Endpoint, NodeStatus, Roster, Verdict};
 use quorumscope_core::replica::epoch::EpochProof;
-use quorumscope_core::replica::evidence::Conviction;
+use quorumscope_core::replica::evidence::{Conviction, Offence};
 use quorumscope_core::snapshot::{LogBase, SnapshotMeta};
 use quorumscope_core::storage::Write;
 use quorumscope_core::types::{
@@ -48,10 +48,51 @@ pub struct View {
     pub decided: LiteMap<LogIndex, Term>,
     /// The property violations so far.
     pub violations: Vec<Violation>,
+    /// The browser tabs of a live cluster.
+    pub tabs: TabsView,
     /// The number of records missing before the cursor. A gap of unknown size counts as one.
     pub gaps: u64,
     /// Whether the run has ended.
     pub ended: bool,
+}
+
+/// The browser tabs of a live cluster. It is empty for all other runs.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct TabsView {
+    /// The nodes and clients that run in tabs, and their names.
+    pub roster: Roster,
+    /// The tabs' clients. Unlike `View::clients` they are not drawn, because a class has too many.
+    pub clients: LiteMap<ClientId, ClientView>,
+    /// What honest nodes and their clients have rejected, latest last.
+    pub rejections: Vec<Rejection>,
+}
+
+/// The recent rejections of one node's messages for one reason.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Rejection {
+    /// The node whose messages were rejected.
+    pub from: NodeId,
+    /// Why they were rejected.
+    pub reason: RejectionReason,
+    /// The nodes and clients that rejected them, sorted.
+    pub by: Vec<Endpoint>,
+    /// The time of the latest rejection.
+    pub at: Time,
+}
+
+/// Why a PBFT replica or a client rejected a node's message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RejectionReason {
+    /// A signature in the message is invalid.
+    InvalidSignature,
+    /// The pre-prepare conflicts with one that the replica has accepted.
+    ConflictingPrePrepare,
+    /// The node's signed messages prove an offence.
+    Offence(Offence),
+    /// The node was the primary, and a request was not executed in time. The node may be honest.
+    RequestTimeout,
+    /// The reply differs from the result that the client accepted.
+    OutvotedReply,
 }
 
 /// The conviction of a Byzantine node.

@@ -3,7 +3,6 @@
 //! `App` owns the model, passes actions to its reducer and executes the resulting effects. It requests animation frames
 //! only during playback. `address` handles links, and `caption` renders the caption and notices.
 
-use quorumscope_core::types::NodeId;
 use web_sys::Element;
 use yew::prelude::*;
 
@@ -85,8 +84,6 @@ pub struct App {
     listed: Option<(String, usize)>,
     /// The element of the help dialog into which the symbol legend is rendered.
     help: Option<Element>,
-    /// The browser tabs that are nodes of a live cluster, with their display names, which may be empty.
-    names: Shared<Vec<(NodeId, String)>>,
     focus: js::focus::Focus,
     frames: Shared<FrameTimes>,
     ticking: bool,
@@ -174,7 +171,6 @@ impl Component for App {
             reveal_answer: false,
             listed: None,
             help: None,
-            names: Shared::default(),
             focus: js::focus::Focus::watch(),
             frames: Shared::default(),
             ticking: false,
@@ -256,13 +252,13 @@ impl Component for App {
         let viewport = self.viewport();
         let focus = self.focus.clone();
         html! {
-            <div class={classes!("app", viewport.names(), model.lecture.then_some("lecture"), model.playing.then_some("playing"), model.pair.as_ref().map(|_| "paired"), model.is_editing().then_some("editing"), model.debugger.list.as_ref().map(|_| "debugging"))} style={model.lecture.then(|| format!("zoom:{0:.3};--scale:{0:.3}", viewport.scale))} onclick={Callback::from(|event: MouseEvent| js::release(&event))} onchange={Callback::from(move |_: Event| focus.leave_list())}>
+            <div class={classes!("app", viewport.names(), model.lecture.then_some("lecture"), model.playing.then_some("playing"), model.is_projector().then_some("projector"), model.follows_stream().then_some("following"), model.pair.as_ref().map(|_| "paired"), model.is_editing().then_some("editing"), model.debugger.list.as_ref().map(|_| "debugging"))} style={model.lecture.then(|| format!("zoom:{0:.3};--scale:{0:.3}", viewport.scale))} onclick={Callback::from(|event: MouseEvent| js::release(&event))} onchange={Callback::from(move |_: Event| focus.leave_list())}>
                 { self.top(true) }
                 <aside class={classes!("panel", "lesson", sheet(Sheet::Lesson))} {inert} aria-label={regions::LESSON}>
                     { self.sheet_close() }
                     { self.scenario_tabs() }
                     if model.is_editing() { { self.editor() } } else {
-                        { part(lesson::Props { name, live, file: model.file.clone(), files: self.files.clone(), computing: model.computing(), scenario: model.scenario.clone(), steps: model.steps.clone(), reseed: self.reseed.clone(), on: self.on.clone() }, lesson::lesson) }
+                        { part(lesson::Props { name, live: live.then(|| model.live_suggestions()), file: model.file.clone(), files: self.files.clone(), computing: model.computing(), scenario: model.scenario.clone(), steps: model.steps.clone(), reseed: self.reseed.clone(), on: self.on.clone() }, lesson::lesson) }
                     }
                 </aside>
                 <main ref={self.stage.clone()} class={classes!("stage", views, model.computing().map(|_| "computing"))} {inert} aria-label={regions::STAGE}>
@@ -271,6 +267,7 @@ impl Component for App {
                             <div class="ring-box">
                                 <div class="picture" ref={self.ring.clone()}>{ self.picture_of(model, &self.on) }</div>
                                 { self.caption() }
+                                { self.tab_activity() }
                             </div>
                         }
                         if has_two || !shown.has_picture() { { self.table_of(model, &self.on) } }

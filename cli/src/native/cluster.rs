@@ -1,7 +1,10 @@
 //! `quorumscope cluster`: runs a local cluster with one `quorumscope node` process per node.
 //!
 //! Each node's standard input is a pipe from this process, and the node stops when the pipe closes. The kernel closes
-//! it even if this process is killed, so no node is orphaned. A node that exits is not restarted.
+//! it even if this process is killed, so no node is orphaned. A node that exits is not restarted, unless the
+//! page of `--web` requests that.
+
+mod web;
 
 use std::fs::OpenOptions;
 use std::io::{self, Write as _};
@@ -11,9 +14,10 @@ use std::process::{Child, Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
 use hyper::Request;
+use quorumscope_core::types::NodeId;
 use quorumscope_server::api::client::Connection;
 use quorumscope_server::config::NodeConfig;
-use quorumscope_server::keys;
+use quorumscope_server::{ProcessAction, ProcessRequest, keys};
 use rustix::process::{Signal, getpid, kill_process};
 use tokio::net::TcpStream;
 use tokio::time::sleep;
@@ -22,6 +26,7 @@ use super::keys::{ClusterOptions, failure, generate};
 use super::{preflight, roles, shutdown_signal};
 use crate::failure::Failure;
 use crate::runtime::block_on;
+use web::LiveView;
 
 /// The environment variable that marks a node as a child of this command.
 const SUPERVISED: &str = "QUORUMSCOPE_SUPERVISED";
@@ -35,6 +40,7 @@ const GRACE_PERIOD: Duration = Duration::from_secs(10);
 const EXAMPLES: &str = "Examples:
   quorumscope cluster --dir one --nodes 1
   quorumscope cluster --dir three
+  quorumscope cluster --dir four --protocol pbft --web
   quorumscope cluster --dir five --nodes 5 --zones a,b,c --latency 40ms
   quorumscope cluster --dir seven --nodes 5 --observers 2
   quorumscope cluster --dir sharded --shards 16
@@ -50,6 +56,8 @@ pub struct Arguments {
     dir: PathBuf,
     #[command(flatten)]
     shape: ClusterOptions,
+    #[command(flatten)]
+    web: web::Options,
 }
 
 struct Process {
@@ -74,6 +82,19 @@ pub fn follow_supervisor() {
 
 /// Runs the cluster, creating it first if the directory does not contain one.
 pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
+    let mut processes = Processes::default();
+    block_on(async {
+        tokio::select! {
+            // Install the signal handlers before the first node starts.
+            biased;
+            () = shutdown_signal() => Ok(ExitCode::SUCCESS),
+            failure = processes.supervise(arguments) => failure,
+        }
+    })
+}
+
+/// Returns the nodes' configuration files, and whether the cluster already existed.
+fn find_or_create(arguments: &Arguments) -> Result<(Vec<PathBuf>, bool), Failure> {
     let (dir, exists) = (&arguments.dir, arguments.dir.join("cluster.toml").exists());
     if exists {
         if arguments.shape.backup.is_some() {
@@ -100,22 +121,20 @@ pub fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     if files.is_empty() {
         return Err(Failure::input(format!("{} contains no node directories; choose a new --dir", dir.display())));
     }
-    let mut processes = Processes::default();
-    block_on(async {
-        tokio::select! {
-            // Install the signal handlers before the first node starts.
-            biased;
-            () = shutdown_signal() => Ok(ExitCode::SUCCESS),
-            failure = processes.supervise(dir, &files, exists) => failure,
-        }
-    })
+    Ok((files, exists))
 }
 
 impl Processes {
-    async fn supervise(&mut self, dir: &Path, files: &[PathBuf], has_run: bool) -> Result<ExitCode, Failure> {
+    async fn supervise(&mut self, arguments: &Arguments) -> Result<ExitCode, Failure> {
+        let dir = &arguments.dir;
+        // A busy port or a missing page is reported before any file is written.
+        let server = arguments.web.bind().await?;
+        let (files, has_run) = find_or_create(arguments)?;
         let configs = files.iter().map(|file| prepare(file)).collect::<Result<Vec<_>, _>>()?;
-        for (file, config) in files.iter().zip(configs) {
-            self.0.push(Process::spawn(file, config)?);
+        let view = server.map(|server| server.start(dir, &configs)).transpose()?;
+        let files: Vec<_> = configs.iter().map(|config| config.node.id).zip(files).collect();
+        for ((_, file), config) in files.iter().zip(configs) {
+            self.0.push(Process::spawn(file, config, view.as_ref())?);
         }
         // Keep going if a node fails to start: the operator needs the others to replace a node that lost its disk.
         for mut process in std::mem::take(&mut self.0) {
@@ -135,11 +154,53 @@ impl Processes {
         if !self.0.is_empty() {
             self.announce(dir, &current);
         }
+        if let Some(view) = view.filter(|_| !self.0.is_empty()) {
+            print_line(&format!("\nlive cluster  {}", view.link));
+            self.serve_page(view, &files).await;
+        }
         while !self.0.is_empty() {
             sleep(POLL_INTERVAL).await;
-            self.0.retain_mut(|process| process.exit_message().inspect(|message| print_line(message)).is_none());
+            self.reap();
         }
         Err(Failure::environment("all nodes have stopped; see their logs"))
+    }
+
+    /// Reports and forgets the processes that have exited.
+    fn reap(&mut self) {
+        self.0.retain_mut(|process| process.exit_message().inspect(|message| print_line(message)).is_none());
+    }
+
+    /// Kills and starts nodes for the page. It continues while all nodes are down, because the page can restart them.
+    async fn serve_page(&mut self, mut view: LiveView, files: &[(NodeId, PathBuf)]) {
+        loop {
+            let request = tokio::time::timeout(POLL_INTERVAL, view.requests.recv()).await;
+            self.reap();
+            let Ok(request) = request else { continue };
+            let Some(ProcessRequest { node, action, done }) = request else { return };
+            let result = match action {
+                ProcessAction::Kill => self.kill(node),
+                ProcessAction::Start => self.restart(node, files, &view),
+            };
+            drop(done.send(result.map_err(|failure| failure.to_string())));
+        }
+    }
+
+    fn kill(&mut self, node: NodeId) -> Result<(), Failure> {
+        let process = self.0.iter_mut().find(|process| process.config.node.id == node);
+        let Process { child, .. } = process.ok_or_else(|| Failure::input(format!("{node} is already down")))?;
+        child.kill().and_then(|()| child.wait()).map(drop).map_err(environment)
+    }
+
+    fn restart(&mut self, node: NodeId, files: &[(NodeId, PathBuf)], view: &LiveView) -> Result<(), Failure> {
+        if self.0.iter().any(|process| process.config.node.id == node) {
+            return Err(Failure::input(format!("{node} is already running")));
+        }
+        let found = files.iter().find(|(id, _)| *id == node);
+        let (_, file) = found.ok_or_else(|| Failure::input(format!("{node} has no directory in this cluster")))?;
+        let process = Process::spawn(file, prepare(file)?, Some(view))?;
+        print_line(&format!("{node} restarted  pid {}", process.child.id()));
+        self.0.push(process);
+        Ok(())
     }
 
     /// Prints the nodes and example commands. `current` holds each node's role, and is empty for a new cluster.
@@ -188,11 +249,12 @@ impl Drop for Processes {
 }
 
 impl Process {
-    fn spawn(file: &Path, config: NodeConfig) -> Result<Self, Failure> {
+    fn spawn(file: &Path, config: NodeConfig, view: Option<&LiveView>) -> Result<Self, Failure> {
         let log = file.with_file_name("node.log");
         let output = OpenOptions::new().create(true).append(true).open(&log);
         let output = output.map_err(|error| Failure::writing(&log, &error))?;
         let mut command = node(file)?;
+        command.envs(view.into_iter().flat_map(|view| view.environment.clone()));
         command.stdout(output.try_clone().map_err(environment)?).stderr(output);
         // Use a separate process group, so that the node is stopped once, through the pipe, and not also by Ctrl-C.
         let child = command.env(SUPERVISED, "1").stdin(Stdio::piped()).process_group(0).spawn().map_err(environment)?;

@@ -30,6 +30,7 @@ impl<P: SimProtocol> World<P> {
             convicted: self.convicted.clone(),
             decided: self.decided.as_ref().clone(),
             violations: self.violations.clone(),
+            tabs: Default::default(),
             gaps: 0,
             ended: false,
         }

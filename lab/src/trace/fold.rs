@@ -18,8 +18,8 @@ use quorumscope_core::types::{ClientId, LogIndex, NodeId, RecordId, RequestNumbe
 
 use crate::sim::{MAX_VIOLATIONS, TRUE_RATE_PPM, choose_copy, record_reply, record_request};
 use crate::view::{
-    ClockView, Content, ConvictedView, Liveness, MessageView, NodeView, OperationView, ReplyView, View, Violation,
-    WaitingMessage,
+    ClientView, ClockView, Content, ConvictedView, Liveness, MessageView, NodeView, OperationView, ReplyView, View,
+    Violation, WaitingMessage,
 };
 
 /// The maximum number of nodes, clients or messages in a view. No valid stream exceeds it.
@@ -48,7 +48,7 @@ impl View {
                 }
             }
             Body::Asked { client, number, to, operation, attempt } => {
-                if let Some(view) = self.clients.get_mut(client) {
+                if let Some(view) = self.client_mut(*client) {
                     let (number, to, attempts, operation) = (*number, *to, *attempt, operation.clone());
                     let (heard, told, early) = (Vec::new(), None, None);
                     let seen = OperationView {
@@ -64,7 +64,10 @@ impl View {
                     record_request(view, seen);
                 }
                 let content = Content::Request { number: *number, operation: operation.clone() };
-                self.send(record, Endpoint::Client(*client), Endpoint::Node(*to), content);
+                // A tab reports its own client's requests, but not their delivery.
+                if !self.tabs.clients.contains_key(client) {
+                    self.send(record, Endpoint::Client(*client), Endpoint::Node(*to), content);
+                }
             }
             Body::Told { client, number, verdict, result } => {
                 if let Some(seen) = self.operation(*client, *number) {
@@ -111,6 +114,7 @@ impl View {
                 // The gap may hide deliveries and drops, which would leave messages in flight forever.
                 self.messages.clear();
             }
+            Body::Roster(roster) => self.tabs.set_roster(roster),
             Body::Ended => self.ended = true,
             Body::Started { .. }
             | Body::ClockChanged { .. }
@@ -140,6 +144,13 @@ impl View {
             // All other records are informational and do not change the view.
             _ => {}
         }
+        if !self.tabs.roster.tabs.is_empty() {
+            self.fold_attacks(record);
+        }
+    }
+
+    fn client_mut(&mut self, client: ClientId) -> Option<&mut ClientView> {
+        self.clients.get_mut(&client).or_else(|| self.tabs.clients.get_mut(&client))
     }
 
     /// Records the convictions that an honest node reports: the first for each culprit.
@@ -162,8 +173,8 @@ impl View {
     }
 
     /// A client's operation, if the view still holds it.
-    fn operation(&mut self, client: ClientId, number: RequestNumber) -> Option<&mut OperationView> {
-        self.clients.get_mut(&client)?.operations.iter_mut().rfind(|seen| seen.number == number)
+    pub(super) fn operation(&mut self, client: ClientId, number: RequestNumber) -> Option<&mut OperationView> {
+        self.client_mut(client)?.operations.iter_mut().rfind(|seen| seen.number == number)
     }
 
     /// Adds a client request or response to the messages in flight, keyed by its record's ID.

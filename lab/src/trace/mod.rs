@@ -16,6 +16,7 @@ mod run_tests;
 pub mod search;
 mod stall;
 pub mod state;
+mod tabs;
 pub mod timeline;
 #[cfg(test)]
 mod timeline_tests;

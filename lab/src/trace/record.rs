@@ -201,6 +201,12 @@ pub(super) fn describe(
             .set_sentence("The clock of {node} was set; it now runs at {rate} parts per million of global time.")
             .detail("the clock of {node} was set"),
         Body::ConditionChanged { text } => with!(out, text).set_sentence("{text}").headline("{text}"),
+        Body::Lies { tricks, .. } if tricks.is_empty() => {
+            out.set_sentence("{node} stopped its attacks.").headline("{node} stopped its attacks")
+        }
+        Body::Lies { tricks, against } if against.is_empty() => with!(out, tricks = tricks.join(", "))
+            .set_sentence("{node} is now Byzantine: {tricks}.")
+            .headline("{node} is now Byzantine: {tricks}"),
         Body::Lies { tricks, against } => {
             let against: Vec<String> = against.iter().map(Value::text).collect();
             with!(out, tricks = tricks.join(", "), against = against.join(", "))

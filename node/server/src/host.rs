@@ -37,12 +37,13 @@ mod tabs;
 
 use client::HostClient;
 use commands::CommandProgress;
+pub(crate) use commands::links_between;
 use keys::ClusterKeys;
 use stores::StoredCluster;
 pub use tabs::{Presenter, TabSettings, Tabs, qr_code};
 
 /// ID of the client that submits the controllers' proposals.
-const CLIENT: ClientId = ClientId(1);
+pub(crate) const CLIENT: ClientId = ClientId(1);
 
 /// How long to wait for the relay to report that a killed node has disconnected.
 const DISCONNECT_TIMEOUT: TimeDelta = TimeDelta::from_secs(2);

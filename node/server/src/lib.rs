@@ -2,7 +2,7 @@
 //!
 //! - [`Daemon`] is a key-value server. [`GroupDaemon`] serves a [`federation`] or a sharded cluster.
 //! - [`Node`] is a key-value node without a REST API. A [`Handle`] sends it requests.
-//! - [`Host`] runs the web app's cluster in one process.
+//! - [`Host`] runs the web app's cluster in one process. [`DaemonHost`] lets the web app control daemons.
 //!
 //! # Time
 //!
@@ -40,6 +40,7 @@
 
 pub mod api;
 mod daemon;
+mod daemon_host;
 pub mod federation;
 mod group_backup;
 mod group_daemon;
@@ -51,6 +52,7 @@ mod tabs;
 pub mod telemetry;
 
 pub use daemon::{Daemon, RetiredState};
+pub use daemon_host::{DaemonHost, ProcessAction, ProcessRequest};
 pub use group_daemon::GroupDaemon;
 pub use host::{Host, HostError, HostSettings, Presenter, TabSettings, Tabs, qr_code};
 pub use kv::{Commit, Commits, Compacted, ExecuteResponse, GetResponse, Handle, ListResponse, Node, UpdateResponse};

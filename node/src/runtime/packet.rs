@@ -183,7 +183,7 @@ impl<P: NativeProtocol> Replica<P> {
     pub(super) fn send_messages(&mut self, outbound: &mut Outbound) {
         let mut messages = std::mem::take(&mut self.executor.outbox().messages);
         for outgoing in messages.drain(..) {
-            let id = outgoing.id;
+            let Outgoing { id, to, .. } = outgoing;
             let sent = match (&self.peers, outgoing) {
                 (Some(peers), Outgoing { to, message, .. }) if self.group.is_some() => {
                     outbound.push(peers, to, self.group, &Packet::Message(id.sequence, message))
@@ -195,7 +195,8 @@ impl<P: NativeProtocol> Replica<P> {
             };
             if !sent {
                 self.monitor.counters.messages_lost += 1;
-                self.executor.on_undelivered(id, DropReason::ReceiverDown);
+                let is_cut = self.peers.as_ref().is_some_and(|peers| peers.is_cut(to));
+                self.executor.on_undelivered(id, if is_cut { DropReason::Cut } else { DropReason::ReceiverDown });
             }
         }
         self.executor.outbox().messages = messages;

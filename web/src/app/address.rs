@@ -252,7 +252,8 @@ impl App {
         if let Some((other, side)) = pair {
             self.dispatch(context, Action::Pair(PairAction::Beside(other, side)));
         }
-        (self.model.views, self.model.lecture, self.model.note) = (views, lecture, note);
+        (self.model.views, self.model.note) = (views, note);
+        self.model.set_lecture_from_link(lecture);
         if other_engine {
             self.notify(notice::OTHER_ENGINE.into(), true);
         }

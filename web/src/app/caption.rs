@@ -5,7 +5,6 @@
 //! focused.
 
 use quorumscope_figure::glossary::literal;
-use quorumscope_lab::view::Liveness;
 use yew::prelude::*;
 
 use super::App;
@@ -15,12 +14,11 @@ use crate::model::Action;
 use crate::model::pair::{CompareWith, PairAction};
 use crate::model::selection::Tool;
 use crate::parts::connect::Door;
-use crate::parts::emits;
 use crate::parts::icons::{Icon, glyph};
 use crate::parts::part::part;
 use crate::parts::search::SearchField;
 use crate::parts::stage::{HintProps, hint_line};
-use crate::source::Capabilities;
+use crate::parts::{activity, emits};
 use crate::words::{self, act, hints, inspect, share};
 
 /// How long a notice stays, in milliseconds: long enough to read it twice.
@@ -40,7 +38,7 @@ impl App {
         let instead = match model.computing() {
             Some(computing) => Some(words::computing(&computing)),
             None if !choosing && let Some(age) = model.age() => Some(age),
-            None if choosing => None,
+            None if choosing || model.is_projector() && model.follows_stream() => None,
             None => {
                 let silence = || model.is_fast_forwarding().then(|| hints::SILENCE.into());
                 model
@@ -50,19 +48,25 @@ impl App {
                     .or_else(silence)
             }
         };
-        // Only its own browser can crash or restart a tab, so no hint may suggest that.
-        let view = &model.cursor.view;
-        let is_meant =
-            |tab| view.leader() == Some(tab) || view.nodes.get(&tab).is_some_and(|it| it.liveness != Liveness::Up);
-        let crash = model.offered().crash && !self.names.iter().any(|(tab, _)| is_meant(*tab));
         let props = HintProps {
             view: model.cursor.view.clone(),
             playing: model.playing,
             choosing,
-            offers: Capabilities { crash, ..model.offered() },
+            offers: model.offered(),
             instead,
         };
         html! { <div class="caption">{ self.note() }{ part(props, hint_line) }{ self.search() }{ self.notice() }</div> }
+    }
+
+    /// What the honest nodes have rejected and, on a projector, the students' requests.
+    pub(super) fn tab_activity(&self) -> Html {
+        let view = &self.model.cursor.view;
+        html! {
+            <>
+                if !view.tabs.rejections.is_empty() { { part(view.clone(), activity::rejections) } }
+                if self.model.is_projector() { { part(view.clone(), activity::requests) } }
+            </>
+        }
     }
 
     /// Renders the page that prompts for the link to a live cluster.

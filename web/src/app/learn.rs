@@ -49,7 +49,7 @@ impl App {
         let named = fragment.strip_prefix(link::PREFIX);
         let opened = named.map(|text| link::open(text.trim_end_matches(LESSON_LECTURE)));
         if let Some(Ok((lesson, page))) = opened {
-            self.model.lecture = fragment.ends_with(LESSON_LECTURE);
+            self.model.set_lecture_from_link(fragment.ends_with(LESSON_LECTURE));
             return self.dispatch(context, Action::Learn(LessonAction::Open(lesson, page)));
         }
         let was_open = self.model.learning.is_some();

@@ -22,6 +22,11 @@ const STAGE_MARGIN: f64 = 70.0;
 impl App {
     /// Returns the optional elements to show in the cluster picture.
     fn details(&self) -> Details {
+        if self.model.is_projector() {
+            // The writes are next to the nodes and in a list below them.
+            let plain = Details { legend: false, disks: false, clients: false, ..Details::default() };
+            return Details { entries: true, client_names: false, ..plain };
+        }
         let Some(show) = self.model.display() else {
             // A small picture needs all its space for the nodes.
             let roomy = self.model.has_two || self.model.pair.is_none() && self.model.shown_views() != Views::Both;
@@ -51,7 +56,7 @@ impl App {
             <Stage view={cursor.view.clone()} recent={cursor.recent.clone()} insight={run.insight.clone()}
                 {space} {details} weakened={scenario.parsed().is_some_and(is_weakened)}
                 time={cursor.time} linger={run.linger()} pace={run.pace} selection={run.selection} tool={run.tool.clone()}
-                offers={run.offered()} names={self.names.clone()} history={(run.can_undo(), run.can_redo())} on={on.clone()} />
+                offers={run.offered()} history={(run.can_undo(), run.can_redo())} on={on.clone()} />
         }
     }
 

@@ -13,7 +13,6 @@ use crate::model::cursor::instant;
 use crate::model::selection::Views;
 use crate::parts::part::part;
 use crate::parts::{bar, help};
-use crate::shared::Shared;
 use crate::words::regions;
 
 impl App {
@@ -71,12 +70,9 @@ impl App {
 
     /// Executes a command from a keyboard shortcut or a shell button.
     pub(super) fn run_command(&mut self, context: &Context<Self>, name: &str, value: &str) {
-        // `static/laboratory/presenter.js` sends a line for each tab: its id, a space, and its name.
-        if name == "names" {
-            let named = value.lines().filter_map(|line| line.split_once(' '));
-            let names = named.filter_map(|(node, name)| Some((node.parse().ok()?, name.into())));
-            self.names = Shared::new(names.filter(|_| !self.model.offers.past).collect());
-            return;
+        // `static/laboratory/presenter.js` sends this once it knows that the server hosts a class.
+        if name == "class" {
+            return self.dispatch(context, Action::PresentClass);
         }
         if self.is_home && name != "help" {
             return;

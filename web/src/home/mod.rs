@@ -7,7 +7,6 @@ mod narration;
 #[cfg(test)]
 mod tests;
 
-use quorumscope_core::types::NodeId;
 use quorumscope_figure::draw::cluster::Details;
 use quorumscope_lab::view::View;
 use web_sys::Element;
@@ -51,7 +50,6 @@ pub struct Home {
     on: Callback<Message>,
     on_stage: Callback<Action>,
     insight: Shared<Insight>,
-    names: Shared<Vec<(NodeId, String)>>,
 }
 
 /// An input of the first screen.
@@ -113,7 +111,6 @@ impl Component for Home {
             on,
             on_stage: Callback::from(move |action| _ = on_stage.emit(action)),
             insight: Shared::default(),
-            names: Shared::default(),
         }
     }
 
@@ -158,7 +155,7 @@ impl Component for Home {
                 <div class="picture" ref={self.picture.clone()}>
                     if let Some(size) = self.size {
                         <Stage key={demo.protocol} {view} recent={demo.recent.clone()} insight={self.insight.clone()} space={space(size)}
-                            details={details(pace)} weakened=false names={self.names.clone()} time={demo.time} linger={LINGER} {pace}
+                            details={details(pace)} weakened=false time={demo.time} linger={LINGER} {pace}
                             selection={None} tool={Tool::Select} offers={Capabilities::LIVE} history={(false, false)} on={self.on_stage.clone()} />
                     }
                 </div>

@@ -34,6 +34,8 @@ pub enum Action {
     PlayToMark,
     /// Turn lecture mode on or off.
     Lecture(bool),
+    /// Turn the page into the projector of a class.
+    PresentClass,
     /// Blank the screen, so that the audience looks at the speaker, or restore it.
     Blank(bool),
     /// Set the note attached to a share link.

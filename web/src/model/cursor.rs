@@ -320,7 +320,11 @@ impl Cursor {
         self.position = position;
         self.view = Shared::new(self.timeline.view_at(position).clone());
         self.recent = Shared::new(self.recent_at(position, linger));
-        self.lines = Shared::new(insight::lines(&self.timeline, position));
+        let mut lines = insight::lines(&self.timeline, position);
+        for line in lines.iter_mut().filter(|_| !self.view.tabs.roster.tabs.is_empty()) {
+            line.text = self.view.tabs.with_names(&line.text, str::to_owned);
+        }
+        self.lines = Shared::new(lines);
         self.shown += 1;
     }
 

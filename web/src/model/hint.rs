@@ -4,6 +4,7 @@
 
 use quorumscope_core::record::Role;
 use quorumscope_core::types::NodeId;
+use quorumscope_lab::protocols::ProtocolName;
 use quorumscope_lab::trace::members::MemberStatus;
 use quorumscope_lab::trace::view_model;
 use quorumscope_lab::view::{Liveness, NodeView, View};
@@ -43,10 +44,10 @@ pub fn next(view: &View, playing: bool, offers: Capabilities, device: Device) ->
         return words::WAITING.into();
     }
     if let Some(lacks) = view.explain_stall() {
-        return words::lacks(lacks, down.filter(|_| !only_looks), device);
+        return words::lacks(lacks, down.filter(|down| !only_looks && !view.tabs.contains(down.node)), device);
     }
     if offers.network && ring::groups(view).len() > 1 {
-        return words::PARTITIONED.into();
+        return partition_hint(view);
     }
     if let Some(liars) = view_model::byzantine_voters(view).filter(|liars| liars.too_many) {
         return liars.text;
@@ -54,8 +55,11 @@ pub fn next(view: &View, playing: bool, offers: Capabilities, device: Device) ->
     if let Some(leader) = leader.filter(|_| only_looks) {
         return words::leader_watched(leader);
     }
+    if let Some(hint) = leader.and_then(|leader| tab_hint(view, leader, down)) {
+        return hint;
+    }
     if view.is_bft() {
-        return byzantine_hint(view, down, asked_for, device);
+        return byzantine_hint(view, down, asked_for, offers, device);
     }
     if members.is_joint() {
         return words::joint(&members);
@@ -82,20 +86,39 @@ pub fn next(view: &View, playing: bool, offers: Capabilities, device: Device) ->
         }
         (Some(leader), Some(down)) => words::leader_and_stopped(leader, down, device),
         (Some(leader), None) if !asked_for => words::leader(leader, device),
-        (Some(leader), None) if offers.network => words::leader_and_clients(leader, device),
-        (Some(leader), None) => words::leader_live(leader, device),
+        (Some(leader), None) => words::leader_and_clients(leader, device),
+    }
+}
+
+fn partition_hint(view: &View) -> String {
+    let new = view.leader().filter(|_| view.protocol_name() == ProtocolName::Raft && !view.tabs.roster.tabs.is_empty());
+    let old = view.nodes.iter().find(|(id, node)| Some(**id) != new && view.leads(node));
+    old.zip(new).map_or_else(|| words::PARTITIONED.into(), |((old, _), new)| words::two_leaders(*old, new))
+}
+
+/// The hint if the next step concerns a browser tab, which the page can neither crash nor restart.
+fn tab_hint(view: &View, leader: NodeId, down: Option<Stopped>) -> Option<String> {
+    let is_honest = view.nodes.get(&leader).is_some_and(|node| !node.is_byzantine);
+    match down {
+        Some(down) => view.tabs.contains(down.node).then(|| words::tab_is_down(leader, down.node)),
+        None if !view.tabs.contains(leader) => None,
+        None if is_honest => Some(words::leader_in_tab(leader)),
+        None => Some(words::byzantine_leader(leader)),
     }
 }
 
 /// The hint for Byzantine protocols, which have view changes instead of elections.
-fn byzantine_hint(view: &View, down: Option<Stopped>, asked_for: bool, device: Device) -> String {
+fn byzantine_hint(view: &View, down: Option<Stopped>, asked_for: bool, offers: Capabilities, device: Device) -> String {
     let spare = view.nodes.iter().find(|(id, node)| {
         node.liveness == Liveness::Up
             && matches!(view.member_status(**id), MemberStatus::Standby | MemberStatus::Retired)
     });
+    let clients = view.clients.values().chain(view.tabs.clients.values());
+    let is_idle = clients.flat_map(|client| &client.operations).all(|operation| operation.completion.is_some());
     match (view.leader(), down) {
+        (None, Some(_)) if !offers.past && offers.propose && is_idle => words::idle_without_leader(device),
         (None, _) => without_a_leader(view),
-        (Some(_), Some(Stopped { node, paused: false })) if let Some((spare, _)) = spare => {
+        (Some(_), Some(Stopped { node, paused: false })) if let Some((spare, _)) = spare.filter(|_| offers.members) => {
             words::down_and_spare(node, *spare, device)
         }
         (Some(leader), Some(down)) => words::leader_and_stopped(leader, down, device),
@@ -103,6 +126,8 @@ fn byzantine_hint(view: &View, down: Option<Stopped>, asked_for: bool, device: D
         (Some(leader), None) if view.nodes.get(&leader).is_some_and(|node| node.is_byzantine) => {
             words::byzantine_leader(leader)
         }
+        // Only a simulated node can be made Byzantine from the page.
+        (Some(leader), None) if !offers.past => words::leader_live(leader, device),
         (Some(leader), None) => words::leader_and_byzantine(leader, device),
     }
 }
@@ -259,6 +284,12 @@ mod tests {
         });
         view.nodes.get_mut(&NodeId(1)).expect("n1 is there").status.role = Role::Leader;
         assert!(next(&view, true, Capabilities::SIMULATION, Device::Keyboard).contains("make it [[Byzantine]]"));
+        let live = Capabilities { past: false, ..Capabilities::SIMULATION };
+        assert_eq!(next(&view, true, live, Device::Touch), words::leader_live(NodeId(1), Device::Touch));
+        assert_eq!(next(&view, true, Capabilities::LIVE, Device::Touch), words::leader_watched(NodeId(1)));
+        let mut with_tab = view.clone();
+        with_tab.tabs.roster.tabs.push((NodeId(1), String::new()));
+        assert_eq!(next(&with_tab, true, live, Device::Touch), words::leader_in_tab(NodeId(1)));
         view.nodes.get_mut(&NodeId(1)).expect("n1 is there").is_byzantine = true;
         let said = next(&view, true, Capabilities::SIMULATION, Device::Keyboard);
         assert!(said.contains("n1 leads and is Byzantine") && !said.contains("make it"), "{said}");

@@ -96,6 +96,8 @@ pub struct Model {
     pub sheet: Option<Sheet>,
     /// Whether lecture mode is on, which enlarges the page and shows one view at a time.
     pub lecture: bool,
+    /// Whether the page presents a class. Following a link then does not end lecture mode.
+    pub has_class: bool,
     /// Whether the screen is blank, so that the audience looks at the speaker.
     pub blank: bool,
     /// Whether two views fit on the stage.
@@ -210,6 +212,7 @@ impl Model {
             views: Views::Both,
             sheet: None,
             lecture: false,
+            has_class: false,
             blank: false,
             has_two: true,
             note: String::new(),
@@ -315,6 +318,10 @@ impl Model {
             Action::Seek(time) => return self.seek(time),
             Action::PlayToMark => return self.play_to_mark(),
             Action::Lecture(lecture) => self.lecture = lecture,
+            Action::PresentClass => {
+                self.has_class = true;
+                self.lecture = true;
+            }
             Action::Blank(blank) => {
                 self.blank = blank;
                 self.playing &= !blank;

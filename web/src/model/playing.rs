@@ -46,6 +46,7 @@ impl Model {
         let elapsed = elapsed_ms.clamp(0.0, LONGEST_FRAME_MS);
         self.silent_ms += elapsed;
         let time = if self.following {
+            self.extrapolate(elapsed);
             // The stream sets the pace: a little behind its end, without jumping back.
             (self.cursor.known - LIVE_DELAY).max(self.cursor.time + elapsed * 1_000.0 * 0.25)
         } else {

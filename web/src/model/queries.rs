@@ -78,7 +78,10 @@ impl Model {
     pub fn name(&self) -> String {
         match &self.opening {
             Some((name, _)) if self.cursor.view.nodes.is_empty() => name.clone(),
-            Some(_) | None => self.cursor.view.name.clone(),
+            Some(_) | None if self.has_class => self.cursor.view.name.clone(),
+            Some(_) | None => {
+                crate::words::live::with_tabs(&self.cursor.view.name, self.cursor.view.tabs.roster.tabs.len())
+            }
         }
     }
 

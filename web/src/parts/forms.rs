@@ -6,7 +6,7 @@
 use quorumscope_core::machine::any::{AnyCommand, MachineKind};
 use quorumscope_core::machine::kv::Operation;
 use quorumscope_core::protocol::ReadConsistency;
-use quorumscope_core::record::{Command, EarlyAckOutcome, Verdict};
+use quorumscope_core::record::{Command, EarlyAckOutcome, Endpoint, Verdict};
 use quorumscope_core::small_sort;
 use quorumscope_core::types::{ClientId, NodeId, TimeDelta};
 use quorumscope_lab::check::property::{self, EDGE_STATE};
@@ -42,7 +42,7 @@ pub struct ClientsProps {
 const OPERATIONS: usize = 5;
 
 /// The operation with which a client opens its session. Sessions are folded away.
-const OPENS_SESSION: &str = "open a session";
+pub(super) const OPENS_SESSION: &str = "open a session";
 
 /// The properties that the papers state. The other checks are folded away while they hold.
 const MAIN_PROPERTIES: [&str; 8] = [
@@ -58,49 +58,59 @@ const MAIN_PROPERTIES: [&str; 8] = [
 
 /// The clients' operations, latest first, and the form for the next.
 pub fn clients(props: &ClientsProps) -> Html {
-    let mut operations: Vec<(ClientId, &OperationView)> = props
-        .view
-        .clients
-        .iter()
-        .flat_map(|(id, client)| client.operations.iter().rev().take(OPERATIONS).map(|operation| (*id, operation)))
-        .collect();
-    small_sort::sort(&mut operations, |a, b| a.1.invoked_at > b.1.invoked_at);
     let (sessions, mut operations): (Vec<_>, Vec<_>) =
-        operations.into_iter().partition(|(_, it)| it.operation == OPENS_SESSION);
+        latest_operations(&props.view).into_iter().partition(|(_, it)| it.operation == OPENS_SESSION);
     operations.truncate(OPERATIONS);
     let protocol = props.view.protocol_name();
     html! {
         <section class="clients">
             <h2>{ inspect::CLIENTS }</h2>
-            if operations.is_empty() && props.pending.is_empty() { <p class="quiet">{ inspect::NO_OPERATIONS }</p> }
+            if operations.is_empty() && props.pending.is_empty() { <p class="quiet">{ if props.offers.propose { inspect::NO_OPERATIONS } else { inspect::NONE_RECORDED } }</p> }
             <ul>{ for props.pending.iter().rev().map(|text| html! {
                 <li class="waits" data-testid="operation"><i aria-label={words::WAITS}>{ "…" }</i><b>{ text }</b><span>{ words::WAITS }</span></li>
-            }) }{ for operations.into_iter().map(|(id, operation)| line(id, operation, props.machine)) }</ul>
+            }) }{ for operations.into_iter().map(|(id, operation)| line(id, operation, props)) }</ul>
             if props.offers.propose {
                 if props.machine == MachineKind::Kv { <Propose to={props.to} {protocol} reads={props.offers.reads} on={props.on.clone()} /> }
                 else { <Order key={props.machine.name()} to={props.to} {protocol} machine={props.machine} reads={props.offers.reads} on={props.on.clone()} /> }
             }
             if !sessions.is_empty() {
                 <details><summary data-testid="sessions">{ words::SESSIONS }</summary>
-                    <ul>{ for sessions.into_iter().take(OPERATIONS).map(|(id, operation)| line(id, operation, props.machine)) }</ul>
+                    <ul>{ for sessions.into_iter().take(OPERATIONS).map(|(id, operation)| line(id, operation, props)) }</ul>
                 </details>
             }
         </section>
     }
 }
 
-fn line(client: ClientId, operation: &OperationView, machine: MachineKind) -> Html {
+/// The last operations of each client, including those of browser tabs, latest first.
+pub(super) fn latest_operations(view: &View) -> Vec<(ClientId, &OperationView)> {
+    let clients = view.clients.iter().chain(view.tabs.clients.iter());
+    let mut operations: Vec<_> = clients
+        .flat_map(|(id, client)| client.operations.iter().rev().take(OPERATIONS).map(|operation| (*id, operation)))
+        .collect();
+    small_sort::sort(&mut operations, |a, b| a.1.invoked_at > b.1.invoked_at);
+    operations
+}
+
+/// The CSS class and the symbol of an operation's outcome.
+pub(super) fn outcome_mark(sign: Option<Glyph>) -> (&'static str, &'static str) {
+    match sign {
+        Some(Glyph::Plus) => ("ok", "✓"),
+        Some(Glyph::Minus) => ("bad", "✕"),
+        Some(Glyph::Question) => ("unknown", "?"),
+        None => ("waits", "…"),
+    }
+}
+
+fn line(client: ClientId, operation: &OperationView, props: &ClientsProps) -> Html {
+    let machine = props.machine;
     let (mut sign, verdict) = view_model::operation(operation);
     let refused = operation.completion.as_ref().is_some_and(|(_, _, result)| view_model::is_rejection(result));
     if machine != MachineKind::Kv && refused {
         sign = Some(Glyph::Minus);
     }
-    let (class, mark) = match sign {
-        Some(Glyph::Plus) => ("ok", "✓"),
-        Some(Glyph::Minus) => ("bad", "✕"),
-        Some(Glyph::Question) => ("unknown", "?"),
-        None => ("waits", "…"),
-    };
+    let (class, mark) = outcome_mark(sign);
+    let sender = props.view.tabs.name(Endpoint::Client(client)).map(|name| format!("{name}: "));
     let told = operation.completion.as_ref().map_or_else(
         || match operation.replies.iter().max_by_key(|word| word.equal) {
             None => format!("{} · {}{}", words::WAITS, operation.to, words::attempts(operation.attempts)),
@@ -115,7 +125,7 @@ fn line(client: ClientId, operation: &OperationView, machine: MachineKind) -> Ht
     );
     html! {
         <li {class} key={format!("{client}/{}", operation.number.0)} data-testid="operation">
-            <i aria-label={verdict}>{ mark }</i><b>{ &operation.operation }</b><span>{ told }</span>
+            <i aria-label={verdict}>{ mark }</i><b>{ sender }{ &operation.operation }</b><span>{ told }</span>
         </li>
     }
 }

@@ -20,8 +20,8 @@ use crate::words::{self as all_words, bar, lesson as words};
 pub struct Props {
     /// The name of the run.
     pub name: String,
-    /// Whether the cluster is live.
-    pub live: bool,
+    /// What to try, if the cluster is live.
+    pub live: Option<Vec<&'static str>>,
     /// The name of the trace file, if the run comes from one.
     pub file: Option<String>,
     /// Callback for files that the user opens.
@@ -40,14 +40,14 @@ pub struct Props {
 
 /// The panel at the left.
 pub fn lesson(props: &Props) -> Html {
-    if props.live {
+    if let Some(suggestions) = &props.live {
         return html! {
             <>
                 <h2>{ words::LIVE }</h2><h3>{ &props.name }</h3>
                 <p>{ explained(words::LIVE_TEXT) }</p><p class="note">{ bar::LIVE_NOTE }</p>
                 // `static/laboratory/presenter.js` renders this element.
                 <tab-room />
-                { tries(&words::LIVE_TRIES, &props.on) }
+                { tries(suggestions, &props.on) }
             </>
         };
     }
@@ -107,7 +107,7 @@ fn about(props: &Props) -> Html {
     }
 }
 
-fn tries(tries: &'static [&'static str], on: &Callback<Action>) -> Html {
+fn tries(tries: &[&'static str], on: &Callback<Action>) -> Html {
     html! {
         <section class="tries"><h2>{ words::TRY }</h2><ol>{ for tries.iter().map(|text| html! { <li key={*text}><span>{ with_moments(text, on) }</span></li> }) }</ol></section>
     }

@@ -4,6 +4,7 @@
 //! `table` the logs, `inspector` the details and explanations, and `timeline` the cursor. `bar`, `picker` and `lesson`
 //! present the scenario, and `help` renders the symbol legend.
 
+pub mod activity;
 pub mod bar;
 pub mod board;
 pub mod canvas;

@@ -53,8 +53,6 @@ pub struct Props {
     pub details: Details,
     /// Whether the run's quorums are one vote too small.
     pub weakened: bool,
-    /// The display names of the nodes that are browser tabs.
-    pub names: Shared<Vec<(NodeId, String)>>,
     /// The cursor's time.
     pub time: Micros,
     /// How long a past event stays visible.
@@ -79,15 +77,9 @@ const WORDY: f64 = 720.0;
 /// The ring with everything on it.
 #[component]
 pub fn Stage(props: &Props) -> Html {
-    let Props { view, space, details, weakened, names, selection, tool, offers, .. } = props;
+    let Props { view, space, details, weakened, selection, tool, offers, .. } = props;
     let (lasso, glide, redraw) = (use_state(Vec::<Point>::new), use_mut_ref(Transition::default), use_force_update());
-    let wanted = LayoutInputs {
-        view: view.clone(),
-        space: *space,
-        details: *details,
-        weakened: *weakened,
-        names: names.clone(),
-    };
+    let wanted = LayoutInputs { view: view.clone(), space: *space, details: *details, weakened: *weakened };
     let cluster = glide.borrow_mut().cluster(wanted, props.pace, js::now_ms());
     let waiting = use_mut_ref(bool::default);
     if glide.borrow().is_moving() && !waiting.replace(true) {
@@ -286,6 +278,9 @@ fn legend_of(LegendProps { view, losing, ring }: &LegendProps, details: Details,
     if *ring && view.nodes.values().any(|node| view_model::threat(view, node).is_some()) {
         signs.push((Shape::placed(Point::default(), 1.5, node::meter(2)), words::THREAT));
     }
+    if *ring && !view.tabs.roster.tabs.is_empty() {
+        signs.push((Shape::group(node::browser_tab()), crate::words::live::TAB));
+    }
     signs.extend((!view.convicted.is_empty()).then(|| (Shape::group(node::seal()), words::CONVICTED)));
     signs.extend(losing.then(|| (Shape::path(cross(Point::default(), 7.5), stroke(BAD, 4.0)), words::LOST)));
     html! {
@@ -372,5 +367,6 @@ pub fn hint_line(props: &HintProps) -> Html {
         None if props.choosing => act::PARTITION_HINT.to_owned(),
         None => hint::next(&props.view, props.playing, props.offers, device),
     };
+    let text = props.view.tabs.with_names(&text, quorumscope_figure::glossary::literal);
     html! { <p class="hint" data-testid="hint">{ explained(&text) }</p> }
 }

@@ -3,7 +3,6 @@
 //! The nodes' final positions are a function of the view. When a partition changes, the nodes move there in real time,
 //! so the transition looks the same during playback, after a step, after a user command and on a live cluster.
 
-use quorumscope_core::types::NodeId;
 use quorumscope_figure::draw::cluster::{ClusterPicture, Details};
 use quorumscope_lab::view::View;
 
@@ -22,8 +21,6 @@ pub struct LayoutInputs {
     pub details: Details,
     /// Whether quorums are one vote too small.
     pub weakened: bool,
-    /// The display names of the nodes that are browser tabs.
-    pub names: Shared<Vec<(NodeId, String)>>,
 }
 
 /// The cached layout and the animation state from the last render.
@@ -59,13 +56,7 @@ impl Transition {
             Some((earlier, since)) => goal.coming_from(earlier, (now - since) / GLIDE_MS),
             None => goal.clone(),
         };
-        let cluster = Shared::new(ClusterPicture::with_names(
-            &wanted.view,
-            layout,
-            wanted.details,
-            wanted.weakened,
-            &wanted.names,
-        ));
+        let cluster = Shared::new(ClusterPicture::new(&wanted.view, layout, wanted.details, wanted.weakened));
         (self.shown, self.goal) = (Some((wanted, cluster.clone())), Some((cast, goal)));
         cluster
     }
@@ -80,6 +71,7 @@ impl Transition {
 #[cfg(test)]
 mod tests {
     use quorumscope_core::record::Endpoint;
+    use quorumscope_core::types::NodeId;
     use quorumscope_lab::view::NodeView;
 
     use super::*;
@@ -96,7 +88,6 @@ mod tests {
             space: Size::default().into(),
             details: Details::default(),
             weakened: false,
-            names: Shared::default(),
         }
     }
 

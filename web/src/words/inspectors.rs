@@ -52,6 +52,8 @@ pub mod inspect {
     pub const CHECKS: &str = "Checks, after every event";
     /// Shown before the first client operation.
     pub const NO_OPERATIONS: &str = "None yet. Send a request below.";
+    /// Shown if there are no operations, and the page cannot send one.
+    pub const NONE_RECORDED: &str = "None recorded.";
     /// Heading of the scenario's expectations.
     pub const EXPECTED: &str = "This scenario expects";
     /// Row label for a message's sender.

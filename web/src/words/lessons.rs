@@ -41,12 +41,6 @@ pub mod lesson {
     pub const COMPUTING: &str = "Not computed yet";
     /// Description of a live cluster.
     pub const LIVE_TEXT: &str = "These are real nodes running in real time. The page shows what they report.";
-    /// Suggestions for a live cluster.
-    pub const LIVE_TRIES: [&str; 3] = [
-        "Crash the [[leader]]. Once their [[timers|election timeout]] run out, the others elect a new one.",
-        "Press Space to pause, choose 1/40 and play it again slowly.",
-        "Set a key, then read it back through another node.",
-    ];
     /// Default description of a scenario from a link or a file.
     pub const OWN: &str = "This run was opened from a link or a file. Step through it, or change it at any point.";
     /// Suggestions for a scenario from a link or a file.

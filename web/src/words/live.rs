@@ -1,6 +1,8 @@
-//! Text for connecting to a live cluster, and for warnings about stale or missing records.
+//! Text for a live cluster: connecting, what to try, browser tabs, and warnings about stale or missing records.
 
+use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::Time;
+use quorumscope_lab::protocols::ProtocolName;
 
 use super::inspector::at;
 
@@ -50,4 +52,61 @@ pub fn disconnected(last: Time) -> String {
 #[must_use]
 pub fn gap((from, to): (Time, Time)) -> String {
     format!("Records from {} to {} are missing, so values may not have been updated since {0}.", at(from), at(to))
+}
+
+/// Suggestion for a cluster that accepts requests from the page.
+pub const TRY_WRITE: &str = "Set a key, then read it back through another node.";
+/// Suggestion for a cluster whose links the page can cut.
+pub const TRY_PARTITION: &str = "Draw a [[partition]], write again, and then heal it.";
+/// Suggestion for a cluster that the page only watches.
+pub const TRY_OUTSIDE: &str = "This page only watches. Write with “quorumscope kv”, or stop a node's process.";
+/// Suggestion for every live cluster.
+pub const TRY_REPLAY: &str = "Press Space to pause, choose 1/40 and play it again slowly.";
+
+/// Suggestion for a cluster whose nodes the page can crash.
+#[must_use]
+pub fn try_crash(protocol: ProtocolName) -> &'static str {
+    match protocol {
+        ProtocolName::Raft => {
+            "Crash the [[leader]]. Once their [[timers|election timeout]] run out, the others elect a new one."
+        }
+        ProtocolName::Paxos => "Crash the [[leader]]. Another node takes over with a higher [[ballot]].",
+        ProtocolName::Pbft => {
+            "Crash the primary, then write. The request times out, and the backups change the [[view]]."
+        }
+        ProtocolName::HotStuff => "Crash a replica, then write. The others skip each [[view]] that it would lead.",
+        ProtocolName::Hybrid => "Crash the [[leader]], then write. The others move on to the next leader.",
+    }
+}
+
+/// The legend of the badge on a node that runs in a browser.
+pub const TAB: &str = "browser tab";
+/// The name of the page's own client in a class.
+pub const PRESENTER: &str = "Presenter";
+/// The accessible name of the list of requests.
+pub const REQUESTS: &str = "Latest requests";
+/// The column headings of the table of rejections.
+pub const REJECTION_COLUMNS: [&str; 3] = ["Rejected", "by", "because"];
+
+/// Lists the nodes and clients that have rejected something.
+#[must_use]
+pub fn rejecters(by: &[Endpoint]) -> String {
+    /// The honest replicas of a class of seven all fit.
+    const LISTED: usize = 6;
+    let name = |end: &Endpoint| match end {
+        Endpoint::Node(node) => node.to_string(),
+        Endpoint::Client(client) => format!("client {client}"),
+    };
+    let listed = by.iter().take(LISTED).map(name).collect::<Vec<_>>().join(", ");
+    if by.len() > LISTED { format!("{listed} and {} more", by.len() - LISTED) } else { listed }
+}
+
+/// Adds the number of browser tabs to a cluster's name.
+#[must_use]
+pub fn with_tabs(name: &str, tabs: usize) -> String {
+    match tabs {
+        0 => name.into(),
+        1 => format!("{name} and 1 tab"),
+        _ => format!("{name} and {tabs} tabs"),
+    }
 }

@@ -218,11 +218,39 @@ pub mod hints {
         format!("A majority has promised the [[ballot]] of {node}. Time out another node{t} to start a higher one.")
     }
 
-    /// Hint for the leader of a live cluster.
+    /// Hint for the leader of a live Byzantine cluster, whose replicas suspect a leader only while a request waits.
     #[must_use]
     pub fn leader_live(node: NodeId, device: Device) -> String {
         let k = device.keys(" (K)");
-        format!("{node} leads. Crash it{k} and watch the others elect a new leader; pause to replay it slowly.")
+        let p = device.keys(" (P)");
+        format!("{node} leads. Select it and crash it{k}, then send a request{p}: the others move to the next leader.")
+    }
+
+    /// Hint for a leader that only its own browser can crash.
+    #[must_use]
+    pub fn leader_in_tab(node: NodeId) -> String {
+        format!("{node} leads. Write from any tab, or close {node}'s tab to crash the leader.")
+    }
+
+    /// Hint for a node that only its own browser can restart.
+    #[must_use]
+    pub fn tab_is_down(leader: NodeId, tab: NodeId) -> String {
+        format!("{leader} leads and {tab} is down. Once that tab is open again, its [[log]] catches up.")
+    }
+
+    /// Hint while a cut-off Raft leader has not heard of its successor.
+    #[must_use]
+    pub fn two_leaders(old: NodeId, new: NodeId) -> String {
+        format!(
+            "{old} and {new} both act as leader, in different [[terms|term]]. Write on each side: which write commits?"
+        )
+    }
+
+    /// Hint for a live Byzantine cluster that has lost its leader and has nothing to do.
+    #[must_use]
+    pub fn idle_without_leader(device: Device) -> String {
+        let p = device.keys(" (P)");
+        format!("No leader is active. Replicas move to the next leader only while a request waits, so send one{p}.")
     }
 
     /// Hint for the leader of a read-only run.

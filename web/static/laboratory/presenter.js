@@ -7,6 +7,8 @@
 const REJECTION_MS = 8_000;
 /** A QR code's quiet zone, in modules. */
 const MARGIN = 3;
+/** The speeds of a class, with their labels. */
+const PACES = { full: "Full", quarter: "1/4", tenth: "1/10" };
 
 const make = (tag, properties, ...children) => {
   const element = Object.assign(document.createElement(tag), properties);
@@ -19,6 +21,8 @@ const count = (number, thing) => `${number} ${thing}${number === 1 ? "" : "s"}`;
 /** @type {WebSocket} */
 let socket;
 let room, rejection, shownSlide;
+/** The sections that the presenter has opened or closed. */
+const toggled = new Set();
 
 const send = (request) => socket.readyState === WebSocket.OPEN && socket.send(JSON.stringify(request));
 
@@ -67,26 +71,48 @@ function status({ seats, voters, tabs, isFounding, leader, isCut }) {
   return leader === null ? "The host has not heard from a leader yet." : isCut ? "The room is partitioned." : "";
 }
 
-function seats({ tabs, isFounding, isCut }) {
+/** A section that is open if `isUsuallyOpen`, until the presenter toggles it. */
+function folded(name, title, isUsuallyOpen, parts) {
+  const key = `${name} ${isUsuallyOpen}`;
+  const open = toggled.has(key) !== isUsuallyOpen;
+  const summary = make("summary", { onclick: () => toggled.delete(key) || toggled.add(key) }, title);
+  summary.setAttribute("name", name);
+  return make("details", { open }, summary, make("div", {}, ...parts));
+}
+
+function paces({ pace }) {
+  const choice = ([value, text]) => button(text, { pace: value }, { ariaPressed: String(value === pace) });
+  return make("div", { className: "pace", role: "group", ariaLabel: "Speed" }, make("span", {}, "Speed"), ...Object.entries(PACES).map(choice));
+}
+
+function controls({ isFounding, isCut }) {
+  const first = isFounding ? button("Start with fewer", "start") : isCut ? button("Heal the partition", "heal") : button("Partition the room", "cut");
+  return [!isFounding && paces(room), make("div", { className: "wishes" }, first, button("New round", "new-round")), status(room) && make("p", { role: "status" }, status(room))];
+}
+
+function seats({ tabs }) {
   const [voters, learners] = [true, false].map((votes) => tabs.filter(({ part }) => (part === "voter") === votes));
   const learner = ({ node, name, isAwake }) => {
     const properties = { className: isAwake ? "" : "asleep", title: `Promote n${node} to voter. Shift-click to remove it.` };
     return button(name || `n${node}`, { seat: node }, { ...properties, onclick: ({ shiftKey }) => send(shiftKey ? { remove: node } : { seat: node }) });
   };
-  const first = isFounding ? button("Start with fewer", "start") : isCut ? button("Heal the partition", "heal") : button("Partition the room", "cut");
   return [
-    status(room) && make("p", { role: "status" }, status(room)),
     voters.length > 0 && make("ul", { ariaLabel: "Seats" }, ...voters.map((tab) => row(tab, button("Swap", { unseat: tab.node }, { ariaLabel: `Swap the seat of n${tab.node}` })))),
-    make("div", { className: "wishes" }, first, button("New round", "new-round")),
     learners.length > 0 && make("h2", {}, count(learners.length, "learner")),
     make("div", { className: "learners" }, ...learners.map(learner)),
   ];
 }
 
+/** While the question is open, only the number of predictions shows, so that nobody copies the majority. */
 function tally({ slide, tally }) {
   const all = tally.reduce((sum, each) => sum + each, 0);
-  const bar = (text, choice) => make("li", {}, make("span", {}, text), make("b", {}, `${tally[choice]}`), make("i", { style: `width:${(100 * tally[choice]) / (all || 1)}%` }));
-  return [make("h2", { role: "status" }, count(all, "prediction")), make("ol", { className: "tally" }, ...slide.choices.map(bar))];
+  const bar = (text, choice) => {
+    const isRight = choice === slide.answer;
+    const length = make("i", { style: `width:${(100 * tally[choice]) / (all || 1)}%` });
+    return make("li", { className: isRight ? "right" : "" }, make("span", {}, isRight ? `✓ ${text}` : text), make("b", {}, `${tally[choice]}`), length);
+  };
+  const result = slide.asks ? make("p", {}, "The tally appears when the run starts.") : make("ol", { className: "tally" }, ...slide.choices.map(bar));
+  return [make("h2", { className: "predictions", ariaLive: "polite" }, count(all, "prediction")), result];
 }
 
 function draw() {
@@ -94,20 +120,35 @@ function draw() {
     const problem = rejection ?? (socket.readyState !== WebSocket.OPEN ? "Disconnected from the host. Reload the page." : room.trouble && `Tabs cannot join: ${room.trouble}.`);
     const note = problem && make("p", { className: "trouble", role: "alert" }, problem);
     if (room.seats === null) return [...tabList(room), note];
-    return room.slide ? [note, ...tally(room), ...invitation(room)] : [...invitation(room), note, ...seats(room)];
+    const code = folded("invitation", "Invitation", room.isFounding, invitation(room));
+    if (room.slide) return [note, ...tally(room), code];
+    return [...controls(room), note, code, folded("seats", `Seats (${count(room.tabs.length, "phone")})`, false, seats(room))];
   };
   for (const element of room ? document.querySelectorAll("tab-room") : []) {
     const focused = element.contains(document.activeElement) && document.activeElement.getAttribute("name");
     element.replaceChildren(...parts().filter((part) => part));
-    [...element.querySelectorAll("button"), ...element.querySelectorAll("a")].find(({ name }) => name === focused)?.focus();
+    const named = /** @type {HTMLElement[]} */ ([...element.querySelectorAll("[name]")]);
+    named.find((control) => control.getAttribute("name") === focused)?.focus();
   }
+}
+
+/** @param {HTMLElement} page */
+function slideOf(page) {
+  const buttons = [...page.querySelectorAll(".choices button")];
+  const answer = buttons.findIndex((choice) => choice.classList.contains("ok"));
+  return {
+    link: page.dataset.link,
+    question: page.querySelector(".choices").getAttribute("aria-label"),
+    choices: buttons.map((choice) => choice.textContent),
+    asks: page.dataset.phase === "asked",
+    answer: answer < 0 ? null : answer,
+  };
 }
 
 /** Sends the current lesson page to the class. */
 function present() {
   const page = /** @type {HTMLElement} */ (document.querySelector(".page[data-link]"));
-  const choices = page && [...page.querySelectorAll(".choices button")].map((choice) => choice.textContent);
-  const slide = page && { link: page.dataset.link, choices, asks: page.dataset.phase === "asked" };
+  const slide = page && slideOf(page);
   if (JSON.stringify(slide) === shownSlide || socket.readyState !== WebSocket.OPEN || !document.querySelector(".app")) return;
   shownSlide = JSON.stringify(slide);
   send({ show: slide });
@@ -116,6 +157,8 @@ function present() {
 function openClass() {
   document.body.classList.add("class");
   document.body.append(make("tab-room", { role: "complementary", ariaLabel: "The class" }));
+  // A narrow window has no sidebar, and is not a projector.
+  if (matchMedia("(min-width: 1000px)").matches) command("class", "");
   new MutationObserver(present).observe(document.body, { subtree: true, childList: true, attributeFilter: ["data-link", "data-phase"] });
 }
 
@@ -132,7 +175,6 @@ function onMessage(message) {
     if (room && room.round !== message.round && location.hash.startsWith("#live")) return location.reload();
     if (!room && message.seats !== null) openClass();
     room = message;
-    command("names", room.tabs.map(({ node, name }) => `n${node} ${name}`).join("\n"));
     if (room.seats !== null) present();
   }
   draw();

@@ -4,7 +4,7 @@
 
 /** @typedef {import("../../../wasm/package/src/join").State & InternalState} State */
 /** @typedef {{ slide?: Slide, prediction?: [choice: number, counted: boolean], wasRolledBack?: boolean }} InternalState */
-/** @typedef {{ link: string, choices: string[], asks: boolean }} Slide */
+/** @typedef {{ link: string, choices: string[], asks: boolean, question: string, answer: number | null }} Slide */
 /** @typedef {[id: number, value: string | null, code: string, message: string]} Outcome */
 
 /** The user-facing message for each exit reason. */

@@ -1,5 +1,6 @@
 // Renders the node that runs in tab.html. Names and values are always set as text.
 import { Tab } from "./join.js";
+import { showRing } from "./ring.js";
 
 /** The number of term hues in style.css. */
 const HUES = 6;
@@ -52,7 +53,7 @@ function showNode(state) {
   const [title, text] = describe(state);
   setText("role", title);
   setText("doing", text);
-  setText("id", node === null ? "" : `n${node}`);
+  setText("id", node === null ? "" : `is n${node}`);
   setText("term", node === null ? "" : `term ${term}`);
   Object.assign(document.querySelector("main").dataset, { role: runs || node === null ? role : "down", hue: hue(term ?? 0), node: node ?? "" });
   $("member").hidden = node === null || !runs;
@@ -73,7 +74,7 @@ function showNode(state) {
 }
 
 /** Syncs the lesson with the presenter. It runs locally in an iframe, driven by shell commands. */
-function follow({ link, asks }, prediction) {
+function follow({ link, asks, question }, prediction) {
   if (!frame) {
     frame = make("iframe", { title: "The lesson", src: `./${link}` });
     $("lesson").prepend(frame);
@@ -82,6 +83,7 @@ function follow({ link, asks }, prediction) {
   inner?.documentElement?.classList.add("follows");
   const shown = /** @type {HTMLElement} */ (inner?.querySelector(".page"))?.dataset;
   const command = (name, value = "") => inner.dispatchEvent(new CustomEvent("shell-command", { detail: { name, value } }));
+  setText("question", shown?.link === link ? "" : question);
   if (!shown) return;
   if (shown.link !== link) {
     if (frame.dataset.wanted !== link) frame.contentWindow.location.replace(`./${link}`);
@@ -105,9 +107,12 @@ function showLesson({ slide, prediction }) {
   $("choices").querySelectorAll("button").forEach((button, choice) => {
     button.disabled = !slide.asks;
     button.setAttribute("aria-pressed", String(prediction?.[0] === choice));
+    const isWrong = slide.answer !== null && prediction?.[0] === choice;
+    button.className = slide.answer === choice ? "right" : isWrong ? "wrong" : "";
   });
   const open = prediction ? (prediction[1] ? "Counted. You can still change it." : "Sending…") : "What will happen? Choose one.";
-  setText("counted", slide.asks ? open : "Watch the run to find out.");
+  const verdict = prediction?.[0] === slide.answer ? "You were right." : `The answer: ${slide.choices[slide.answer]}`;
+  setText("counted", slide.asks ? open : slide.answer === null ? "Watch the run to find out." : verdict);
   follow(slide, prediction);
 }
 
@@ -122,6 +127,7 @@ function draw() {
     setText("problem", problem);
     $("problem").hidden = !problem;
     showNode(state);
+    showRing(state);
     showLesson(state);
   }
   const left = timer ? Math.max(0, timer[1] - (performance.now() - received.at)) / timer[0] : 0;

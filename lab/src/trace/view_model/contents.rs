@@ -177,20 +177,26 @@ impl LogSlot {
 /// The same range of log indexes on every node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogTails {
-    /// The index of each node's first slot.
-    pub first: LogIndex,
+    /// The index of each slot, in ascending order.
+    pub indexes: Vec<LogIndex>,
     /// The slots of each node.
     pub nodes: Vec<(NodeId, Vec<LogSlot>)>,
 }
 
 /// Returns the last `count` log indexes that any node has filled. If there are fewer, the range starts at 1.
+///
+/// Browser tabs fill a log with sessions and membership changes, so their cluster skips those indexes.
 #[must_use]
 pub fn log_tails(view: &View, count: u64) -> LogTails {
     let accepted: Vec<_> = view.nodes.values().map(view.presentation().accepted).collect();
     let logged = view.nodes.values().map(NodeView::last_index);
     let last =
         logged.chain(accepted.iter().flatten().map(|(index, _)| *index)).map(|index| index.0).fold(count, u64::max);
-    let first = LogIndex(last - count + 1);
+    let indexes: Vec<LogIndex> = if view.tabs.roster.tabs.is_empty() {
+        (last - count + 1..=last).map(LogIndex).collect()
+    } else {
+        indexes_of_writes(view, count, last)
+    };
     let tail = |((id, node), accepted): ((&NodeId, &NodeView), &Vec<(LogIndex, ShownValue)>)| {
         let slot = |index: LogIndex| match (node.entry(index), accepted.iter().rfind(|(at, _)| *at == index)) {
             (Some(entry), _) => {
@@ -207,9 +213,35 @@ pub fn log_tails(view: &View, count: u64) -> LogTails {
             (None, Some((_, value))) => LogSlot::Accepted(value.clone()),
             (None, None) => LogSlot::Empty,
         };
-        (*id, (first.0..=last).map(LogIndex).map(slot).collect())
+        (*id, indexes.iter().copied().map(slot).collect())
     };
-    LogTails { first, nodes: view.nodes.iter().zip(&accepted).map(tail).collect() }
+    LogTails { nodes: view.nodes.iter().zip(&accepted).map(tail).collect(), indexes }
+}
+
+/// Returns `count` indexes: the latest up to `last` that hold a client's command, and then unused ones. A no-op after a
+/// command counts too, because it may have replaced one.
+fn indexes_of_writes(view: &View, count: u64, last: u64) -> Vec<LogIndex> {
+    /// The number of indexes to search. A class of 100 phones adds about 200 entries while it joins.
+    const SEARCHED: u64 = 256;
+    let logged = view.nodes.values().map(NodeView::last_index).max().unwrap_or_default();
+    let mut indexes = Vec::new();
+    let mut through_command = 0;
+    for index in (last.saturating_sub(SEARCHED)..=last).rev().map(LogIndex) {
+        let mut entries: Vec<_> = view.nodes.values().filter_map(|node| node.entry(index)).collect();
+        entries.dedup_by_key(|entry| entry.term);
+        let class = entries.iter().map(|entry| super::entry(entry.borrowed()).class).min();
+        if class == Some(EntryClass::Command) || index > logged {
+            indexes.push(index);
+            through_command = indexes.len();
+        } else if class == Some(EntryClass::NoOp) {
+            indexes.push(index);
+        }
+        if through_command as u64 >= count {
+            break;
+        }
+    }
+    indexes.truncate(through_command.min(count as usize));
+    indexes.into_iter().rev().chain((last + 1..).map(LogIndex)).take(count as usize).collect()
 }
 
 /// A set of nodes that back the same value or the same leader. It may be smaller than a quorum.

@@ -170,6 +170,19 @@ impl Client {
         self.timeout
     }
 
+    /// The base URL that the next request tries first.
+    pub(crate) fn target(&self) -> &str {
+        &self.target
+    }
+
+    /// Makes the next request try `endpoint` first.
+    pub(crate) fn set_target(&mut self, endpoint: &str) {
+        if self.target != endpoint {
+            self.target = endpoint.into();
+            self.connection = None;
+        }
+    }
+
     /// The configured base URLs.
     #[must_use]
     pub fn endpoints(&self) -> &[String] {

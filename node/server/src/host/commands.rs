@@ -4,7 +4,7 @@
 //! proposals go through the host's client. Commands that require a simulation or are invalid in the node's current
 //! state are rejected with a reason.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorumscope_core::event::{ChangeRejection, TransferRejection};
@@ -198,14 +198,16 @@ impl HostLoop {
     }
 
     pub(super) fn cut_into(&mut self, groups: &[Vec<NodeId>], nodes: &[NodeId]) {
-        let group = |node: &NodeId| groups.iter().position(|group| group.contains(node));
-        let pairs = nodes.iter().flat_map(|a| nodes.iter().map(move |b| (a, b)));
-        self.cut = pairs
-            .filter(|(a, b)| group(a) != group(b))
-            .map(|(a, b)| (Endpoint::Node(*a), Endpoint::Node(*b)))
-            .collect();
+        self.cut = links_between(groups, nodes);
         self.record_cuts();
     }
+}
+
+/// Returns the directed links between `nodes` of different groups. Unlisted nodes form one additional group.
+pub(crate) fn links_between(groups: &[Vec<NodeId>], nodes: &[NodeId]) -> BTreeSet<(Endpoint, Endpoint)> {
+    let group = |node: &NodeId| groups.iter().position(|group| group.contains(node));
+    let pairs = nodes.iter().flat_map(|a| nodes.iter().map(move |b| (a, b)));
+    pairs.filter(|(a, b)| group(a) != group(b)).map(|(a, b)| (Endpoint::Node(*a), Endpoint::Node(*b))).collect()
 }
 
 /// Whether a command has completed, or will complete asynchronously.

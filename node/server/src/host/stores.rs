@@ -88,7 +88,7 @@ fn format(data: &Path, settings: &HostSettings, cluster: &StoredCluster) -> io::
 }
 
 /// Writes and syncs a file that only its owner can read.
-pub(crate) fn write_private(file: &Path, bytes: &[u8]) -> io::Result<()> {
+pub(super) fn write_private(file: &Path, bytes: &[u8]) -> io::Result<()> {
     let mut options = std::fs::File::options();
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);

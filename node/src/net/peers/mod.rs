@@ -176,6 +176,11 @@ impl Peers {
         self.shared.table().cut = to.to_vec();
     }
 
+    /// Whether an injected partition drops everything sent to this peer.
+    pub(crate) fn is_cut(&self, node: NodeId) -> bool {
+        self.shared.table().cut.contains(&node)
+    }
+
     /// Lists the other configured members and all authenticated nodes that have connected, in ascending ID order.
     #[must_use]
     pub fn list(&self) -> Vec<PeerInfo> {

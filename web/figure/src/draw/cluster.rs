@@ -4,6 +4,7 @@
 //! Moving shapes therefore never cover a name. A [`ClusterPicture`] holds the state that is constant between two
 //! events.
 
+use quorumscope_core::record::Endpoint;
 use quorumscope_core::types::{LogIndex, NodeId};
 use quorumscope_lab::trace::explanation::committed::CommitSupport;
 use quorumscope_lab::view::View;
@@ -64,18 +65,6 @@ impl ClusterPicture {
     /// Places the labels of `view`. `weakened` means that quorums are one vote too small.
     #[must_use]
     pub fn new(view: &View, layout: Layout, details: Details, weakened: bool) -> Self {
-        Self::with_names(view, layout, details, weakened, &[])
-    }
-
-    /// Like `new`, but also shows user-chosen node names.
-    #[must_use]
-    pub fn with_names(
-        view: &View,
-        layout: Layout,
-        details: Details,
-        weakened: bool,
-        names: &[(NodeId, String)],
-    ) -> Self {
         let (shapes, mut floor) = (ring::nodes(view, &layout), Occupancy::default());
         for (shape, goal) in shapes.iter().filter_map(|shape| Some((shape, layout.goal(shape.id)?))) {
             floor.discs.extend(node::discs(shape, layout.radius).map(|(at, radius)| (goal.moved(at.x, at.y), radius)));
@@ -89,7 +78,7 @@ impl ClusterPicture {
             let mut floor = floor.clone();
             let requests = if has_requests { client::requests(view, &layout, details, &mut floor) } else { Vec::new() };
             let label = |shape: &NodeShape| {
-                let name = names.iter().find(|(named, _)| *named == shape.id).map(|(_, name)| name.as_str());
+                let name = view.tabs.name(Endpoint::Node(shape.id));
                 labels::of_node(view, (shape, name), &layout, (details, notes, logs.as_ref()), &mut floor)
             };
             let labels: Vec<NodeLabel> = shapes.iter().map(label).collect();

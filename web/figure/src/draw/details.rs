@@ -88,7 +88,9 @@ impl Details {
             groups: ring::groups(view),
             clients: view.clients.keys().copied().filter(|_| self.clients).collect(),
             // A log is two lines high, and replaces the notes.
-            lines: if self.entries { 3 } else { 1 + notes } + usize::from(self.values),
+            lines: if self.entries { 3 } else { 1 + notes }
+                + usize::from(self.values)
+                + usize::from(!view.tabs.roster.tabs.is_empty()),
             has_banner: !view.violations.is_empty() && (self.commits || ring::find_conflict(view).is_some()),
         }
     }

@@ -67,8 +67,10 @@ fn node(view: &View, (id, node): (NodeId, &NodeView), frame: &LanesLayout, at: P
     let role = shrunk(&below, role, max_width);
     let below = role.fit(&below, max_width);
     let rise = if below.is_empty() { 0.0 } else { 6.0 };
+    let chosen = view.tabs.name(Endpoint::Node(id)).filter(|_| frame.gutter >= ROLES_MIN_SIZE.0);
+    let title = chosen.map_or_else(|| format!("{before}{id}"), |it| name.fit(&format!("{before}{it}"), max_width));
     let texts = vec![
-        label(at.moved(0.0, -rise), format!("{before}{id}"), name).class("name"),
+        label(at.moved(0.0, -rise), title, name).class("name"),
         label(at.moved(0.0, 7.0), below, role).class("role"),
     ];
     let back = back(frame, at, if selected { fill(SURFACE) } else { Paint::default() });

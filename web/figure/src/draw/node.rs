@@ -184,7 +184,12 @@ pub(super) fn disk_position(radius: f64) -> (Point, f64) {
 /// The circles that a node and its icons occupy, as centre and radius.
 pub(super) fn discs(shape: &NodeShape, radius: f64) -> impl Iterator<Item = (Point, f64)> {
     let has_badge = shape.is_byzantine || badge(shape.part).is_some();
-    let corners = [(DISK, true), (METER, shape.threat.is_some()), (BADGE, has_badge), (SEAL, shape.verdict.is_some())];
+    let corners = [
+        (DISK, true),
+        (METER, shape.threat.is_some() || shape.is_tab),
+        (BADGE, has_badge),
+        (SEAL, shape.verdict.is_some()),
+    ];
     let signs = corners.into_iter().filter(|(_, has)| *has).map(move |(which, _)| corner(which, radius));
     signs.map(|(at, scale)| (at, 13.0 * scale)).chain([(CENTER, radius + RIM)])
 }
@@ -200,6 +205,8 @@ fn icons(shape: &NodeShape, colour: Colour, radius: f64, details: Details) -> Ve
     }
     if let Some(threat) = &shape.threat {
         signs.push(sign(METER, meter(threat.step)).class("meter"));
+    } else if shape.is_tab {
+        signs.push(sign(METER, browser_tab()).test(format!("tab-{}", shape.id)));
     }
     // Byzantine protocols have no joining or leaving voters, so the mask can reuse the corner of the membership badge.
     if shape.is_byzantine {
@@ -244,6 +251,13 @@ fn disk(disk: DiskState) -> Vec<Shape> {
         DiskState::Down => (plain.dashed(1.0, 3.0), plain.dashed(1.0, 3.0)),
     };
     vec![Shape::path("M-9-3v6a9 3 0 0 0 18 0v-6", side), Shape::path("M-9-3a9 3 0 0 0 18 0a9 3 0 0 0-18 0", top)]
+}
+
+/// Draws the browser window, centred on the origin, that marks a node in a tab.
+#[must_use]
+pub fn browser_tab() -> Vec<Shape> {
+    let window = Shape::rect(Point::new(-12.0, -9.0), (24.0, 18.0), 3.0, fill(BACKGROUND).stroke(FOREGROUND, 1.6));
+    vec![window, Shape::path("M-12-3h24M-8-6h7", stroke(FOREGROUND, 1.6))]
 }
 
 /// Draws a threat level as ascending bars around the origin, of which `step` are filled.

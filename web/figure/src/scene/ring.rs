@@ -62,6 +62,8 @@ pub struct NodeShape {
     pub part: MemberStatus,
     /// Whether the node is Byzantine.
     pub is_byzantine: bool,
+    /// Whether the node runs in a browser tab.
+    pub is_tab: bool,
     /// A description of the node's proven misbehaviour, if any.
     pub verdict: Option<String>,
     /// If honest nodes have committed conflicting entries, a label for this node's entry at that index.
@@ -101,7 +103,7 @@ impl NodeShape {
     #[must_use]
     pub fn label(&self) -> String {
         let when = (self.role_display.ring != RingStyle::Crossed).then_some(&self.term_label);
-        let label = format!("{}, {}", self.id, self.status_label());
+        let label = format!("{}, {}{}", self.id, if self.is_tab { "browser tab, " } else { "" }, self.status_label());
         when.into_iter().chain(&self.differs).chain(&self.notes).fold(label, |label, more| format!("{label}, {more}"))
     }
 }
@@ -143,6 +145,7 @@ pub fn nodes(view: &View, layout: &Layout) -> Vec<NodeShape> {
             role_display: view.role_display(node),
             part: view.member_status_in(*id, &members),
             is_byzantine: node.is_byzantine,
+            is_tab: view.tabs.contains(*id),
             verdict: view_model::verdict(view, *id).map(|verdict| verdict.text),
             differs: conflict
                 .as_ref()

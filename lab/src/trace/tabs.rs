@@ -1,0 +1,206 @@
+//! Folds and describes the browser tabs of a live cluster: their names, and what the others reject.
+//!
+//! A Byzantine node can record anything, so its records never count as a rejection.
+
+use quorumscope_core::event::Event;
+use quorumscope_core::protocols::pbft::{self, PrePrepareRejection, ViewChangeReason};
+use quorumscope_core::record::{Body, Endpoint, Record, Roster, Verdict};
+use quorumscope_core::replica::evidence;
+use quorumscope_core::types::{ClientId, NodeId, RequestNumber, Time, TimeDelta};
+use quorumscope_core::wire::MAX_MEMBERS;
+
+use crate::protocols::replica::describe::offence;
+use crate::view::{NodeView, Rejection, RejectionReason, TabsView, View};
+
+/// The number of rejections that a view keeps.
+const MAX_REJECTIONS: usize = 8;
+
+/// After this pause, a rejection starts a new list of rejecting nodes.
+const SAME_INCIDENT: TimeDelta = TimeDelta::from_secs(20);
+
+impl TabsView {
+    /// Whether `node` runs in a browser tab.
+    #[must_use]
+    pub fn contains(&self, node: NodeId) -> bool {
+        self.roster.tabs.iter().any(|(tab, _)| *tab == node)
+    }
+
+    /// The name that the user of a tab has chosen, if any.
+    #[must_use]
+    pub fn name(&self, of: Endpoint) -> Option<&str> {
+        let name = match of {
+            Endpoint::Node(node) => &self.roster.tabs.iter().find(|(tab, _)| *tab == node)?.1,
+            Endpoint::Client(client) => &self.roster.clients.iter().find(|(id, _)| *id == client)?.1,
+        };
+        (!name.is_empty()).then_some(name)
+    }
+
+    /// Replaces each ID in `text`, such as `n5`, with its user's name. `quote` escapes a name.
+    #[must_use]
+    pub fn with_names(&self, text: &str, quote: fn(&str) -> String) -> String {
+        let is_separator = |letter: char| !letter.is_alphanumeric();
+        let name_of = |word: &str| match word.split_at_checked(1)? {
+            ("n", number) => self.name(Endpoint::Node(NodeId(number.parse().ok()?))),
+            ("c", number) => self.name(Endpoint::Client(ClientId(number.parse().ok()?))),
+            _ => None,
+        };
+        let mut named = String::new();
+        for piece in text.split_inclusive(is_separator) {
+            let word = piece.trim_end_matches(is_separator);
+            named.push_str(name_of(word).map(quote).as_deref().unwrap_or(word));
+            named.push_str(&piece[word.len()..]);
+        }
+        named
+    }
+
+    pub(super) fn set_roster(&mut self, roster: &Roster) {
+        self.roster.clone_from(roster);
+        self.roster.tabs.truncate(MAX_MEMBERS);
+        self.roster.clients.truncate(MAX_MEMBERS);
+        let mut known = core::mem::take(&mut self.clients);
+        for (client, _) in &self.roster.clients {
+            self.clients.insert(*client, known.remove(client).unwrap_or_default());
+        }
+    }
+
+    fn reject(&mut self, at: Time, rejecter: Endpoint, from: NodeId, reason: RejectionReason) {
+        let earlier = self.rejections.iter().position(|known| (known.from, known.reason) == (from, reason));
+        let earlier = earlier.map(|position| self.rejections.remove(position));
+        let mut by = earlier.filter(|it| at - it.at < SAME_INCIDENT).map(|it| it.by).unwrap_or_default();
+        if let Err(position) = by.binary_search(&rejecter) {
+            by.insert(position, rejecter);
+            by.truncate(MAX_MEMBERS);
+        }
+        if self.rejections.len() == MAX_REJECTIONS {
+            self.rejections.remove(0);
+        }
+        self.rejections.push(Rejection { from, reason, by, at });
+    }
+}
+
+impl Rejection {
+    /// Returns what was rejected, and why. Both texts refer to nodes by their IDs.
+    #[must_use]
+    pub fn describe(&self) -> (String, String) {
+        let from = self.from;
+        let (what, why) = match self.reason {
+            RejectionReason::InvalidSignature => ("A message from", "a signature in it is invalid".into()),
+            RejectionReason::ConflictingPrePrepare => {
+                ("A pre-prepare of", "another batch already has that sequence number".into())
+            }
+            RejectionReason::Offence(proven) => ("Signed messages of", format!("{from} {}", offence(proven).0)),
+            RejectionReason::RequestTimeout => ("The primary", "a request was not executed in time".into()),
+            RejectionReason::OutvotedReply => ("A reply from", "f+1 replicas signed a different result".into()),
+        };
+        (format!("{what} {from}"), why)
+    }
+}
+
+impl View {
+    /// Applies a record that may end an attack or reject a message.
+    pub(super) fn fold_attacks(&mut self, record: &Record) {
+        let node = record.node.and_then(|id| Some((id, self.nodes.get_mut(&id)?)));
+        match (&record.body, node) {
+            // A tab's attacks change only what it sends, so it is honest again once they end.
+            (Body::Lies { tricks, .. }, Some((_, node))) => node.is_byzantine = !tricks.is_empty(),
+            (_, Some((_, node))) if node.is_byzantine => {}
+            (Body::Noted(event), Some((id, node))) => {
+                if let Some((from, reason)) = rejection(event, node).filter(|(from, _)| *from != id) {
+                    self.tabs.reject(record.at, Endpoint::Node(id), from, reason);
+                }
+            }
+            (Body::Heard { client, number, .. } | Body::Told { client, number, .. }, _) => {
+                for from in self.outvoted(*client, *number).unwrap_or_default() {
+                    self.tabs.reject(record.at, Endpoint::Client(*client), from, RejectionReason::OutvotedReply);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// The replicas whose replies differ from a request's accepted result, or `None` if there is no such result.
+    fn outvoted(&mut self, client: ClientId, number: RequestNumber) -> Option<Vec<NodeId>> {
+        let operation = self.operation(client, number)?;
+        let (_, Verdict::Ok, accepted) = operation.completion.as_ref()? else { return None };
+        Some(operation.replies.iter().filter(|reply| reply.result != *accepted).map(|reply| reply.by).collect())
+    }
+}
+
+/// Returns whose message `node` has rejected in `event`. The node's status is still the one before the event.
+fn rejection(event: &Event, node: &NodeView) -> Option<(NodeId, RejectionReason)> {
+    let primary_of = |view| node.status.leader.filter(|_| node.status.term.within_instance() == view);
+    match *event {
+        Event::Pbft(pbft::Event::Forged { from }) => Some((from, RejectionReason::InvalidSignature)),
+        Event::Pbft(pbft::Event::PrePrepareRefused {
+            view, reason: PrePrepareRejection::OtherDigest { .. }, ..
+        }) => Some((primary_of(view.within_instance())?, RejectionReason::ConflictingPrePrepare)),
+        Event::Pbft(pbft::Event::ViewChangeBegan { from, reason: ViewChangeReason::RequestWaited(_), .. }) => {
+            Some((primary_of(from.within_instance())?, RejectionReason::RequestTimeout))
+        }
+        Event::Evidence(evidence::Event::Found(conviction) | evidence::Event::Heard { conviction, .. }) => {
+            Some((conviction.culprit, RejectionReason::Offence(conviction.offence)))
+        }
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorumscope_core::types::{MonoTime, RecordId};
+
+    use super::*;
+
+    const ADA: NodeId = NodeId(4);
+    const PHONE: ClientId = ClientId(5_000_001);
+
+    fn fold(view: &mut View, node: u32, body: Body) {
+        let node = Some(NodeId(node));
+        view.fold(&Record { id: RecordId::default(), cause: None, at: Time(0), node, mono: MonoTime(0), body });
+    }
+
+    fn class() -> View {
+        let mut view = View::default();
+        view.nodes.extend((1..=4).map(|id| (NodeId(id), NodeView::default())));
+        let tabs = vec![(NodeId(2), "n4".into()), (NodeId(3), String::new()), (ADA, "Ada".into())];
+        fold(&mut view, 0, Body::Roster(Roster { tabs, clients: vec![(PHONE, "Zoë".into())] }));
+        view
+    }
+
+    #[test]
+    fn names_replace_whole_ids_once() {
+        let named = class().tabs.with_names("n4's n2→n3, n41 on4 é c5000001", str::to_owned);
+        assert_eq!(named, "Ada's n4→n3, n41 on4 é Zoë");
+    }
+
+    #[test]
+    fn byzantine_node_cannot_report_a_rejection() {
+        let mut view = class();
+        let forged = |from| Body::Noted(pbft::Event::Forged { from }.into());
+        fold(&mut view, 4, Body::Lies { tricks: vec!["forge".into()], against: Vec::new() });
+        for (node, from) in [(4, NodeId(1)), (2, ADA), (1, ADA), (2, ADA)] {
+            fold(&mut view, node, forged(from));
+        }
+        let by = [1, 2].map(|id| Endpoint::Node(NodeId(id))).into();
+        let expected = Rejection { from: ADA, reason: RejectionReason::InvalidSignature, by, at: Time(0) };
+        assert_eq!(view.tabs.rejections, [expected]);
+        fold(&mut view, 4, Body::Lies { tricks: Vec::new(), against: Vec::new() });
+        assert!(!view.nodes[&ADA].is_byzantine);
+    }
+
+    #[test]
+    fn reply_is_rejected_once_another_is_accepted() {
+        let mut view = class();
+        let number = RequestNumber(2);
+        fold(&mut view, 5, Body::Asked { client: PHONE, number, to: ADA, operation: "get x".into(), attempt: 1 });
+        for (by, result, equal) in [(4, "false", 1), (1, "true", 1), (2, "true", 2)] {
+            let by = NodeId(by);
+            fold(&mut view, 5, Body::Heard { client: PHONE, number, by, result: result.into(), equal, needed: 2 });
+        }
+        assert!(view.tabs.rejections.is_empty() && view.messages.is_empty());
+        fold(&mut view, 5, Body::Told { client: PHONE, number, verdict: Verdict::Ok, result: "true".into() });
+        assert!(matches!(
+            view.tabs.rejections[..],
+            [Rejection { from: ADA, reason: RejectionReason::OutvotedReply, .. }]
+        ));
+    }
+}

@@ -1,0 +1,300 @@
+//! Executes the page's commands on daemons that run in other processes.
+//!
+//! A daemon only reports to the relay and takes no orders from it. So this host acts as an operator would: it sends
+//! requests and injects faults through the REST API, and asks the daemons' supervisor to kill and start processes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use hyper::Method;
+use quorumscope_core::machine::kv::Operation;
+use quorumscope_core::protocol::ReadConsistency;
+use quorumscope_core::record::{Body, Command, Direction, DropReason, Endpoint, Record, Verdict};
+use quorumscope_core::types::{NodeId, RecordId, RequestNumber};
+use quorumscope_core::wire::{Capability, ClusterInfo, ErrorCode, Frame, Problem, Records};
+use quorumscope_node::net::link::{LinkEvent, RelayAddress, RelayLink};
+use quorumscope_node::os::clock::Clock;
+use quorumscope_node::setup::config::{ClientConfig, NodeConfig};
+use serde_json::json;
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::JoinSet;
+
+use crate::Daemon;
+use crate::api::client::{Client, ClientError};
+use crate::host::{CLIENT, links_between};
+
+/// The number of REST clients, and so of concurrent operations.
+const CLIENTS: usize = 8;
+
+/// How long a client retries an operation.
+const OPERATION_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// How long an admin request may delay the next command.
+const ADMIN_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// What the page wants done to a daemon's process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProcessAction {
+    /// Send SIGKILL.
+    Kill,
+    /// Start the daemon again from its data directory.
+    Start,
+}
+
+/// A request to the supervisor of the daemons.
+#[derive(Debug)]
+pub struct ProcessRequest {
+    /// The daemon.
+    pub node: NodeId,
+    /// What to do.
+    pub action: ProcessAction,
+    /// Receives the result. An error is a sentence for the page.
+    pub done: oneshot::Sender<Result<(), String>>,
+}
+
+/// An operation that has ended, and the client that is free again.
+type Finished = (Client, RequestNumber, Result<Option<String>, ClientError>);
+
+/// The host of a relay room that shows daemons.
+pub struct DaemonHost {
+    cluster: ClusterInfo,
+    /// The base URL of each daemon's REST API.
+    endpoints: BTreeMap<NodeId, String>,
+    supervisor: mpsc::Sender<ProcessRequest>,
+    link: RelayLink,
+    clock: Clock,
+    /// The daemons that are connected to the relay.
+    running: BTreeSet<NodeId>,
+    cut: BTreeSet<(Endpoint, Endpoint)>,
+    /// ID of the most recent `LinksCut` record.
+    last_cut: Option<RecordId>,
+    admin: Client,
+    idle: Vec<Client>,
+    operations: JoinSet<Finished>,
+    last_request: RequestNumber,
+    sequence: u64,
+    unpublished: Vec<Record>,
+}
+
+impl DaemonHost {
+    /// Creates the host for the daemons with these configurations. `client` needs the `admin` permission, and each
+    /// daemon needs `node.allow_faults`.
+    ///
+    /// # Errors
+    /// Fails if `daemons` is empty or `client` is invalid.
+    pub fn new(
+        daemons: &[NodeConfig],
+        client: &ClientConfig,
+        relay: RelayAddress,
+        supervisor: mpsc::Sender<ProcessRequest>,
+    ) -> Result<Self, ClientError> {
+        let first = daemons.first().ok_or_else(|| ClientError::Config("the cluster has no nodes".into()))?;
+        let members = daemons.iter().flat_map(|daemon| &daemon.cluster.members);
+        let endpoints: BTreeMap<_, _> = members.map(|member| (member.id, member.api.clone())).collect();
+        let mut abilities = vec![Capability::Propose, Capability::Crash, Capability::Links];
+        abilities.extend((!first.cluster.protocol.is_byzantine()).then_some(Capability::Snapshot));
+        let nodes = endpoints.keys().copied().collect();
+        let cluster = ClusterInfo { nodes, clients: vec![CLIENT], abilities, ..Daemon::describe(first) };
+        Ok(Self {
+            admin: Client::new(client, ADMIN_TIMEOUT)?,
+            idle: (0..CLIENTS).map(|_| Client::new(client, OPERATION_TIMEOUT)).collect::<Result<_, _>>()?,
+            link: RelayLink::spawn(relay, cluster.epoch_unix_us),
+            clock: Clock::since_epoch(cluster.epoch_unix_us),
+            cluster,
+            endpoints,
+            supervisor,
+            running: BTreeSet::new(),
+            cut: BTreeSet::new(),
+            last_cut: None,
+            operations: JoinSet::new(),
+            last_request: RequestNumber(0),
+            sequence: 0,
+            unpublished: Vec::new(),
+        })
+    }
+
+    /// The cluster that the relay's room must watch.
+    #[must_use]
+    pub fn cluster(&self) -> &ClusterInfo {
+        &self.cluster
+    }
+
+    /// Executes commands until the future is dropped.
+    pub async fn run(mut self) {
+        loop {
+            self.publish();
+            tokio::select! {
+                event = self.link.socket.events.recv() => match event {
+                    Some(LinkEvent::Up) => {
+                        self.link.up = true;
+                        // The relay lists the connected daemons next.
+                        self.running.clear();
+                    }
+                    Some(LinkEvent::Down) => self.link.on_down(),
+                    Some(LinkEvent::Frame(frame)) => self.on_frame(frame).await,
+                    None => return,
+                },
+                Some(Ok(finished)) = self.operations.join_next() => self.on_finished(finished),
+            }
+        }
+    }
+
+    async fn on_frame(&mut self, frame: Frame) {
+        match frame {
+            Frame::Command { number, command } => {
+                let problem = self.execute(command).await.err();
+                self.publish();
+                self.link.send(&Frame::Done { number, problem });
+            }
+            Frame::Joined(node) => self.on_joined(node).await,
+            Frame::Left(node) => _ = self.running.remove(&node),
+            Frame::Resync { round } => {
+                // A cause marks the record as a repetition.
+                if self.last_cut.is_some() {
+                    self.record_cuts(self.last_cut);
+                }
+                let records = std::mem::take(&mut self.unpublished);
+                let at = self.clock.global(self.clock.now().mono);
+                self.link.send(&Frame::Records(Records { round: Some(round), at, records }));
+            }
+            // The daemons' messages do not pass through the relay.
+            _ => {}
+        }
+    }
+
+    /// A restarted daemon has forgotten its injected faults.
+    async fn on_joined(&mut self, node: NodeId) {
+        self.running.insert(node);
+        if !self.cut.is_empty()
+            && let Err(problem) = self.inject_cuts(node).await
+        {
+            self.record(Some(node), None, Body::ConditionChanged { text: problem.text });
+        }
+    }
+
+    async fn execute(&mut self, command: Command) -> Result<(), Problem> {
+        match command {
+            Command::Propose { to, operation } => return self.propose(to, &operation),
+            Command::Crash(node) => return self.supervise(node, ProcessAction::Kill).await,
+            Command::Restart(node) => return self.supervise(node, ProcessAction::Start).await,
+            Command::Snapshot(node) => {
+                return self.administer(node, Method::POST, "/raft/snapshot", String::new()).await;
+            }
+            Command::Cut(Direction { from: from @ Endpoint::Node(a), to: to @ Endpoint::Node(b) }) => {
+                self.endpoint(a).and(self.endpoint(b))?;
+                self.cut.insert((from, to));
+            }
+            Command::Mend(Direction { from, to }) => _ = self.cut.remove(&(from, to)),
+            Command::Partition(groups) => {
+                groups.iter().flatten().try_for_each(|node| self.endpoint(*node).map(drop))?;
+                self.cut = links_between(&groups, &self.cluster.nodes);
+            }
+            Command::Heal => self.cut.clear(),
+            _ => {
+                return Err(ErrorCode::NotSupported.with("the page cannot do this to daemons; use `quorumscope serve`"));
+            }
+        }
+        self.last_cut = Some(self.record_cuts(None));
+        self.publish();
+        let mut result = Ok(());
+        for node in self.running.clone() {
+            result = result.and(self.inject_cuts(node).await);
+        }
+        result
+    }
+
+    async fn supervise(&mut self, node: NodeId, action: ProcessAction) -> Result<(), Problem> {
+        let (done, result) = oneshot::channel();
+        // If the supervisor has stopped, `done` is dropped.
+        drop(self.supervisor.send(ProcessRequest { node, action, done }).await);
+        let result = result.await.map_err(|_| ErrorCode::ShuttingDown.with("the cluster is stopping"))?;
+        if action == ProcessAction::Kill && result.is_ok() {
+            self.running.remove(&node);
+        }
+        result.map_err(|reason| ErrorCode::WrongState.with(reason))
+    }
+
+    async fn inject_cuts(&mut self, node: NodeId) -> Result<(), Problem> {
+        let outgoing = self.cut.iter().filter(|(from, _)| *from == Endpoint::Node(node));
+        let cut: Vec<String> = outgoing.map(|(_, to)| to.to_string()).collect();
+        self.administer(node, Method::PUT, "/faults", json!({ "cut": cut }).to_string()).await
+    }
+
+    async fn administer(&mut self, node: NodeId, method: Method, path: &str, body: String) -> Result<(), Problem> {
+        let failed = |reason: String| ErrorCode::WrongState.with(format!("{path} failed on {node}: {reason}"));
+        let client = self.admin.with_endpoints(vec![self.endpoint(node)?]);
+        let mut client = client.ok_or_else(|| failed("its API does not use TLS".into()))?;
+        client.request(method, path, body).await.map(drop).map_err(|error| failed(error.to_string()))
+    }
+
+    /// Starts an operation. The records show its first attempt and its result, but not the client's retries.
+    fn propose(&mut self, to: Option<NodeId>, operation: &[u8]) -> Result<(), Problem> {
+        let operation = Operation::decode(operation).ok_or_else(|| ErrorCode::Malformed.with(UNSUPPORTED))?;
+        let last_used = self.idle.last().map(Client::target);
+        let is_last_used = |node: &&NodeId| self.endpoints.get(node).map(String::as_str) == last_used;
+        let to = to.or_else(|| self.running.iter().find(is_last_used).or(self.running.first()).copied());
+        let to = to.ok_or_else(|| ErrorCode::WrongState.with("all nodes are down; restart one"))?;
+        let endpoint = self.endpoint(to)?;
+        let busy = || ErrorCode::Busy.with("too many operations are pending; wait for one to complete");
+        let mut client = self.idle.pop().ok_or_else(busy)?;
+        client.set_target(&endpoint);
+
+        self.last_request.0 += 1;
+        let number = self.last_request;
+        let asked = Body::Asked { client: CLIENT, number, to, operation: operation.to_string(), attempt: 1 };
+        let message = self.record(None, None, asked);
+        if self.running.contains(&to) {
+            self.record(Some(to), Some(message), Body::Delivered { message });
+        } else {
+            self.record(None, Some(message), Body::Dropped { message, reason: DropReason::ReceiverDown });
+        }
+        self.operations.spawn(async move {
+            let result = send(&mut client, operation).await;
+            (client, number, result)
+        });
+        Ok(())
+    }
+
+    fn on_finished(&mut self, (client, number, result): Finished) {
+        self.idle.push(client);
+        let (verdict, result) = match result {
+            Ok(value) => (Verdict::Ok, value.unwrap_or_else(|| "nothing".into())),
+            Err(error @ ClientError::Unknown(_)) => (Verdict::Unknown, error.to_string()),
+            Err(error) => (Verdict::Failed, error.to_string()),
+        };
+        self.record(None, None, Body::Told { client: CLIENT, number, verdict, result });
+    }
+
+    fn endpoint(&self, node: NodeId) -> Result<String, Problem> {
+        let unknown = || ErrorCode::UnknownNode.with(format!("there is no {node} in this cluster"));
+        self.endpoints.get(&node).cloned().ok_or_else(unknown)
+    }
+
+    fn record_cuts(&mut self, cause: Option<RecordId>) -> RecordId {
+        self.record(None, cause, Body::LinksCut { cut: self.cut.iter().copied().collect() })
+    }
+
+    fn record(&mut self, node: Option<NodeId>, cause: Option<RecordId>, body: Body) -> RecordId {
+        self.sequence += 1;
+        let id = RecordId { origin: NodeId(0), sequence: self.sequence };
+        let mono = self.clock.now().mono;
+        self.unpublished.push(Record { id, cause, at: self.clock.global(mono), node, mono, body });
+        id
+    }
+
+    fn publish(&mut self) {
+        self.link.publish(&mut self.unpublished, self.clock.global(self.clock.now().mono));
+    }
+}
+
+const UNSUPPORTED: &str = "the operation must be a set, a get or a delete";
+
+/// Executes an operation, and returns its result as text.
+async fn send(client: &mut Client, operation: Operation) -> Result<Option<String>, ClientError> {
+    match operation {
+        Operation::Get { key } => client.get(&key, ReadConsistency::Index).await,
+        Operation::Set { key, value } => client.set(&key, &value, None).await.map(|_| Some("done".into())),
+        Operation::Delete { key } => client.delete(&key).await.map(|_| Some("done".into())),
+        _ => Err(ClientError::Config(UNSUPPORTED.into())),
+    }
+}

@@ -1,0 +1,62 @@
+//! The lists below the picture of a cluster with browser tabs: the latest requests, and who rejected what.
+
+use quorumscope_core::record::Endpoint;
+use quorumscope_core::types::{ClientId, TimeDelta};
+use quorumscope_lab::trace::view_model;
+use quorumscope_lab::view::{OperationView, Rejection, View};
+use yew::prelude::*;
+
+use super::forms::{OPENS_SESSION, latest_operations, outcome_mark};
+use crate::shared::Shared;
+use crate::words::live as words;
+
+/// The number of requests that fit into one row of a projector.
+const REQUESTS: usize = 4;
+
+/// The number of rejections that are listed.
+const REJECTIONS: usize = 3;
+
+/// A rejection stays on the stage for this long.
+const REJECTION_LIFETIME: TimeDelta = TimeDelta::from_secs(60);
+
+/// The latest requests, with their senders' names and their outcomes.
+pub fn requests(view: &Shared<View>) -> Html {
+    let card = |(client, operation): (ClientId, &OperationView)| {
+        let status = view_model::request_status(operation);
+        let (class, mark) = outcome_mark(status.glyph);
+        html! {
+            <li {class}>
+                <b>{ view.tabs.name(Endpoint::Client(client)).unwrap_or(words::PRESENTER) }</b>
+                <code>{ status.request }</code>
+                <span><i aria-hidden="true">{ mark }</i>{ status.state }</span>
+            </li>
+        }
+    };
+    let latest = latest_operations(view).into_iter().filter(|(_, it)| it.operation != OPENS_SESSION).take(REQUESTS);
+    html! { <ul class="requests" aria-label={words::REQUESTS} data-testid="requests">{ for latest.map(card) }</ul> }
+}
+
+/// The recent rejections, from the records of honest nodes and their clients.
+pub fn rejections(view: &Shared<View>) -> Html {
+    let named = |text: &str| view.tabs.with_names(text, str::to_owned);
+    let row = |rejection: &Rejection| {
+        let (what, why) = rejection.describe();
+        html! {
+            <tr>
+                <th scope="row">{ named(&what) }</th>
+                <td>{ named(&words::rejecters(&rejection.by)) }</td>
+                <td>{ named(&why) }</td>
+            </tr>
+        }
+    };
+    let recent = view.tabs.rejections.iter().rev().filter(|rejection| view.at - rejection.at < REJECTION_LIFETIME);
+    let rows: Vec<Html> = recent.take(REJECTIONS).map(row).collect();
+    html! {
+        if !rows.is_empty() {
+            <table class="rejections" data-testid="rejections">
+                <thead><tr>{ for words::REJECTION_COLUMNS.map(|title| html! { <th scope="col">{ title }</th> }) }</tr></thead>
+                <tbody>{ for rows }</tbody>
+            </table>
+        }
+    }
+}
