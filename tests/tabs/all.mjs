@@ -2,3 +2,4 @@
 import "./storage.mjs";
 import "./cluster.mjs";
 import "./class.mjs";
+import "./daemons.mjs";

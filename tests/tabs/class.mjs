@@ -17,7 +17,7 @@ test("five phones elect a leader, and the presenter replaces a voter, partitions
   const [host, browser] = [await site.serve(["--class", "--max-tabs", 6]), await site.browser("chromium")];
   const began = Date.now();
   await host.said(/(█▀▀▀▀▀█)/);
-  const projector = await site.open(browser, host.live, { viewport: { width: 1440, height: 900 }, prepare: theme("dark") });
+  const projector = await site.open(browser, host.live, { viewport: { width: 1280, height: 720 }, prepare: theme("dark") });
   await untilText(projector, "body > tab-room", /0 of 5 phones/);
   const phones = [];
   const scan = async (name) => {
@@ -41,6 +41,9 @@ test("five phones elect a leader, and the presenter replaces a voter, partitions
   const ids = await Promise.all(phones.map(async (phone) => (await stateOf(phone)).node));
   const leader = async () => phones[ids.indexOf(await until("a leader", () => host.room().leader))];
   await surely(phones[5], "set", "x", "1");
+  await untilText(projector, "[data-testid=requests] .ok", /^Diego.*x ?= ?1/);
+  const controls = await projector.$$eval("button, a, input, select, summary", (all) => all.filter((it) => it.checkVisibility({ visibilityProperty: true })).length);
+  assert.ok(controls <= 16, `the projector has ${controls} controls`);
   await screenshot(projector, "class");
   await screenshot(await leader(), "leader");
   await screenshot(phones[5], "learner");
@@ -58,16 +61,23 @@ test("five phones elect a leader, and the presenter replaces a voter, partitions
   await setHidden(phones[0], false);
   await untilState(phones[0], "a learner", ({ role }) => role === "learner");
 
-  await projector.setViewport({ width: 1280, height: 720 });
+  // The cut-off leader keeps its role. A write on its side enters two logs, and is replaced after the heal.
   await theme("light")(projector);
-  await projector.click('[data-command="lecture"]');
   await press(projector, "Partition the room");
-  const few = await until("the minority", async () => (await Promise.all(phones.slice(1).map(async (phone) => (await stateOf(phone)).cut.length === 3 && phone))).find(Boolean));
-  await untilState(few, "no leader on the small side", ({ leader }) => leader === null);
-  await until("a leader on the large side", async () => (await stateOf(await leader())).cut.length === 2);
-  await screenshot(projector, "class-cut-lecture");
+  const isOldLeader = ({ cut, role }) => cut.length === 3 && role === "leader";
+  const few = await until("the old leader", async () => (await Promise.all(phones.slice(1).map(async (phone) => isOldLeader(await stateOf(phone)) && phone))).find(Boolean));
+  await untilText(projector, "[data-testid=hint]", /^[A-Z][a-z]+ and [A-Z][a-z]+ both act as leader/);
+  await press(projector, "1/4");
+  await until("the slow pace", () => host.room().pace === "quarter");
+  const copies = () => projector.$$eval(".log-tail", (logs) => logs.filter((log) => log.textContent.includes("x=lost")).length);
+  await few.type("#value", "lost\n");
+  await until("the doomed entry", async () => (await copies()) === 2);
+  await surely(await leader(), "set", "x", "won");
+  await screenshot(projector, "class-cut");
   await screenshot(few, "cut-off");
   await press(projector, "Heal the partition");
+  await until("its replacement", async () => (await copies()) === 0);
+  await press(projector, "Full");
   await surely(few, "set", "x", "2");
 
   await press(projector, "New round");
@@ -79,19 +89,25 @@ test("five phones elect a leader, and the presenter replaces a voter, partitions
   await untilText(phones[6], "#problem", /room is full/);
   for (const phone of phones.splice(2, 4)) await phone.close();
   await projector.goto(host.live.replace(/#.*/, "#learn"));
-  await projector.waitForSelector(".page[data-phase=asked]");
+  await projector.waitForSelector(".lecture .page[data-phase=asked]");
   for (const [at, phone] of phones.entries()) {
     await (await phone.waitForSelector(`#choices button:nth-child(${at === 0 ? 2 : 1})`)).click();
     await untilText(phone, "#counted", /Counted/);
   }
   await untilText(projector, "body > tab-room h2", /^3 predictions$/);
   assert.deepEqual(host.room().tally.slice(0, 2), [2, 1]);
+  assert.equal(await projector.$(".tally"), null, "the tally is hidden while the class votes");
   const followed = (phase) => phones[2].waitForFunction((phase) => document.querySelector("iframe").contentDocument.querySelector(`.follows .page[data-phase=${phase}]`), {}, phase);
   await followed("asked");
   await screenshot(projector, "class-tally");
   await screenshot(phones[2], "prediction");
   await projector.keyboard.press("PageDown");
   await followed("answered");
+  const right = (await untilText(projector, ".tally .right span", /^✓ /)).slice(2);
+  for (const phone of phones) assert.equal(await untilText(phone, "#choices .right", /./), right);
+  const wrong = await Promise.all(phones.map((phone) => phone.$("#choices .wrong")));
+  assert.equal(wrong.filter(Boolean).length, 3 - host.room().tally[host.room().slide.answer]);
+  await screenshot(projector, "class-reveal");
   await screenshot(phones[2], "prediction-answered");
   assert.deepEqual(await axe(phones[2]), []);
   assert.deepEqual(site.complaints, []);

@@ -42,6 +42,9 @@ test("a tab helps replace a killed native leader and commit a write, and the liv
   await tab.type("#value", "Delft\n");
   await untilText(tab, "#answer", /^Committed: x = Delft/);
   await untilText(live, ".log", /x = Delft/);
+  await untilText(live, ".clients li.ok", /Ada.*x = Delft/);
+  assert.deepEqual(await live.$$eval(".ring [data-testid^=tab-]", (marks) => marks.map(({ dataset }) => dataset.testid)), ["tab-n3"]);
+  assert.equal(await tab.$eval("#ring", (ring) => ring.ariaLabel), "The cluster: you, n1 (native), n2 (native)");
   await until("a message at the tab", () => live.evaluate(() => window.hasFlown));
   await screenshot(live, "live");
   await screenshot(tab, "follower");

@@ -5,6 +5,7 @@ mod disks;
 mod harness;
 mod nodes;
 mod operator;
+mod protocols;
 mod relay;
 mod switch;
 
