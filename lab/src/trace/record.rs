@@ -201,6 +201,12 @@ pub(super) fn describe(
             .set_sentence("The clock of {node} was set; it now runs at {rate} parts per million of global time.")
             .detail("the clock of {node} was set"),
         Body::ConditionChanged { text } => with!(out, text).set_sentence("{text}").headline("{text}"),
+        Body::Lies { tricks, .. } if tricks.is_empty() => {
+            out.set_sentence("{node} stopped its attacks.").headline("{node} stopped its attacks")
+        }
+        Body::Lies { tricks, against } if against.is_empty() => with!(out, tricks = tricks.join(", "))
+            .set_sentence("{node} is now Byzantine: {tricks}.")
+            .headline("{node} is now Byzantine: {tricks}"),
         Body::Lies { tricks, against } => {
             let against: Vec<String> = against.iter().map(Value::text).collect();
             with!(out, tricks = tricks.join(", "), against = against.join(", "))
@@ -225,6 +231,7 @@ pub(super) fn describe(
             .set_sentence("{node} finished its snapshot through index {index}: {bytes} bytes.")
             .because(Rationale(SNAPSHOT, sections.snapshots)),
         Body::SnapshotAsked => out.set_sentence("{node} was asked for a snapshot."),
+        Body::Roster(_) => out.set_sentence("The host listed the browser tabs and their names."),
         Body::BackupBegan { index } => with!(out, index)
             .set_sentence("{node} began a backup of its state through index {index}.")
             .headline("{node} makes a backup through index {index}"),

@@ -8,13 +8,13 @@ mod commands;
 mod presenter;
 
 use std::collections::BTreeMap;
-use std::io::{self, Write as _};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::Bytes;
 use quorumscope_core::crypto::PublicKey;
-use quorumscope_core::record::Endpoint;
+use quorumscope_core::record::{Body, Endpoint};
 use quorumscope_core::types::{NodeId, TimeDelta};
 use quorumscope_core::wire::Frame;
 use quorumscope_live::host::{Host, HostState, Settings};
@@ -26,7 +26,7 @@ use tokio::time::{Interval, MissedTickBehavior};
 
 pub use presenter::{Presenter, qr_code};
 
-use super::{HostError, HostLoop, Lifecycle};
+use super::{HostError, HostLoop};
 use quorumscope_node::net::socket::Socket;
 use quorumscope_node::os::entropy::{EntropyError, random_secret, random_seed};
 use quorumscope_node::runtime::tabs::TabRoom;
@@ -135,6 +135,10 @@ pub(super) async fn next(hosted: Option<&mut TabHost>) -> Event {
 }
 
 impl TabHost {
+    pub(super) fn is_class(&self) -> bool {
+        self.settings.mode != Mode::Natives
+    }
+
     /// Connects one of the host's own nodes to the tabs through the relay.
     pub(super) fn connect(&self, node: NodeId) -> Result<Box<dyn TabRoom>, EntropyError> {
         let key = self.keys.get(&node).cloned().map_or_else(|| random_secret().map(Key::new), Ok)?;
@@ -227,6 +231,9 @@ impl HostLoop {
             self.link.send(&Frame::Cluster(self.cluster.clone()));
         }
         self.unpublished.extend(output.records);
+        if let Some(roster) = output.roster {
+            self.record(None, None, Body::Roster(roster));
+        }
         output.notes.into_iter().for_each(|(tab, body)| _ = self.record(Some(tab), None, body));
         output
             .responses
@@ -278,20 +285,11 @@ impl HostLoop {
 
     /// Starts a new round in class mode by replacing the cluster with a fresh one.
     async fn begin_round(&mut self) -> Result<(), HostError> {
-        self.kill_all().await;
+        self.replace_cluster().await?;
         let voters = self.cluster.voters.clone();
-        let (id, stores) = super::stores::prepare(None, &voters, &voters)?;
-        let owned = stores.into_iter().map(|store| super::HostedNode { store, state: Lifecycle::Down });
-        self.nodes = voters.iter().copied().zip(owned).collect();
-        self.client = quorumscope_live::client::Client::new(super::CLIENT, voters.clone());
-        (self.cluster.id, self.cluster.nodes, self.last_cut) = (id, voters.clone(), None);
-        self.cut.clear();
-        self.unpublished.clear();
-        self.link.send(&Frame::Cluster(self.cluster.clone()));
-        self.link.send(&Frame::Links { cut: Vec::new() });
         let keys = self.new_keys()?;
         if let Some(hosted) = &mut self.tabs {
-            hosted.host.begin_round(id, public(&keys));
+            hosted.host.begin_round(self.cluster.id, public(&keys));
             (hosted.keys, hosted.natives) = (keys, voters.clone());
         }
         voters.into_iter().try_for_each(|node| self.start(node))
@@ -310,12 +308,7 @@ fn public(keys: &BTreeMap<NodeId, Key>) -> Vec<(NodeId, PublicKey)> {
 /// host's secret key.
 fn replace(file: &Path, kept: &HostState) -> io::Result<()> {
     let draft = file.with_added_extension("new");
-    let mut options = std::fs::File::options();
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    let mut written = options.write(true).create(true).truncate(true).open(&draft)?;
-    written.write_all(&serde_json::to_vec(kept)?)?;
-    written.sync_all()?;
+    super::stores::write_private(&draft, &serde_json::to_vec(kept)?)?;
     std::fs::rename(draft, file)?;
     std::fs::File::open(file.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new(".")))?.sync_all()
 }
