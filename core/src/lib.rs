@@ -53,13 +53,14 @@
 //! 2. [`protocol`]: the interface between a node and its executor.
 //! 3. [`replica`]: code shared by the Byzantine protocols.
 //! 4. [`machine`]: state machines and client sessions.
-//! 5. [`protocols`]: one module for each protocol, and the protocol registry.
+//! 5. [`protocols`]: one module for each protocol, and the protocol registry. [`adversary`] forges their messages.
 //! 6. [`event`], [`record`], [`wire`]: protocol-independent types for observers.
 //! 7. [`executor`]: runs a node, in memory or on storage that the caller provides.
 
 // Tests may use `unwrap`. Protocol code must use `expect` and state why the value is present.
 #![warn(clippy::unwrap_used)]
 
+pub mod adversary;
 pub mod client;
 pub mod clocks;
 pub mod conviction;

@@ -25,6 +25,7 @@ mod twin;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use quorumscope_core::adversary::Forger;
 use quorumscope_core::crypto::{Signature, SignatureCheck, Signer, Statement};
 use quorumscope_core::protocol::Protocol;
 use quorumscope_core::quorum::ByzantineQuorum;
@@ -139,10 +140,12 @@ impl<M> MessageHistory<M> for VecDeque<(NodeId, M)> {
 impl<P: Protocol> Attacker<'_, P> {
     /// Signs `statement` as node `of` if a colluding node has that key. Otherwise returns random bytes.
     pub(crate) fn signature(&mut self, of: NodeId, statement: &Statement) -> Signature {
-        match self.plan.signers.iter().find(|(node, _)| *node == of) {
-            Some((_, signer)) => signer.sign(statement),
-            None => fake_signature(self.rng),
-        }
+        self.forger().signature(of, statement)
+    }
+
+    /// Returns a forger that has the keys of all colluding nodes.
+    pub(crate) fn forger(&mut self) -> Forger<'_> {
+        Forger { quorum: &self.plan.quorum, signers: &self.plan.signers, rng: self.rng }
     }
 
     /// Signs `statement` with the node's own key.
@@ -152,26 +155,13 @@ impl<P: Protocol> Attacker<'_, P> {
 
     /// Forges a quorum certificate. Only the colluding nodes' signatures in it are valid.
     pub(crate) fn certificate(&mut self, statement: impl Fn(NodeId) -> Statement) -> Certificate {
-        let quorum = self.plan.quorum.clone();
-        let mut signed = Vec::new();
-        for node in quorum.voters() {
-            signed.push((*node, self.signature(*node, &statement(*node))));
-        }
-        Certificate::of(signed.into_iter(), quorum.needed())
+        self.forger().certificate(&statement)
     }
 
     /// True with a probability of 1 in `many`.
     pub(crate) fn one_in(&mut self, many: u64) -> bool {
         self.rng.below(many) == 0
     }
-}
-
-fn fake_signature(rng: &mut Rng) -> Signature {
-    let mut bytes = [0; 64];
-    for chunk in bytes.chunks_mut(8) {
-        chunk.copy_from_slice(&rng.bits().to_le_bytes());
-    }
-    Signature(bytes)
 }
 
 /// A random index into a list of this length.

@@ -168,6 +168,11 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
         self.node.hook.clock = clock;
     }
 
+    /// Replaces the keys with which signatures are verified. `keys` must accept all signatures that the old ones did.
+    pub fn set_verifier(&mut self, keys: Arc<dyn Verifier>) {
+        self.keys = Some(keys);
+    }
+
     /// Starts or stops recording.
     pub fn set_recording(&mut self, watched: bool) {
         self.node.hook.recording = watched;
@@ -295,6 +300,17 @@ impl<P: Recordable, C: Clock, M: LogApplier> RecordingExecutor<P, C, M> {
     /// Changes a setting of the protocol that needs no step.
     pub fn configure(&mut self, change: impl FnOnce(&mut P)) {
         self.node.act(|protocol, _| change(protocol));
+    }
+
+    /// Records and queues a message that the protocol did not produce, on behalf of a Byzantine replica.
+    pub fn inject_message(&mut self, to: NodeId, message: P::Message) {
+        self.node.hook.read_clock();
+        self.node.act(|_, effects| effects.send(to, message, None));
+    }
+
+    /// Records and queues a response that the protocol did not produce, on behalf of a Byzantine replica.
+    pub fn inject_response(&mut self, client: ClientId, number: RequestNumber, outcome: Outcome) {
+        self.node.act(|_, effects| effects.respond(client, number, outcome));
     }
 
     /// Records an event that is not a protocol input.

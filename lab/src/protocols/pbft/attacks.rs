@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use quorumscope_core::crypto::{Domain, Signature};
 use quorumscope_core::protocols::pbft::{
-    Assigned, CommitCertificate, Committed, Message, NewView, Pbft, PrePrepare, Prepared, Relayed, Stable, Value,
+    Assigned, Message, NewView, Pbft, PrePrepare, Prepared, Relayed, Stable, Value,
     ViewChange, Vote, VoteTarget,
 };
 use quorumscope_core::replica::evidence::Attestation;
@@ -188,11 +188,8 @@ fn framed(message: &Message, attacker: &mut Attacker<'_, Replica>) -> Option<Mes
 
 /// Forges a proof that the null request is committed at this sequence number.
 fn forged_decision(subject: VoteTarget, attacker: &mut Attacker<'_, Replica>) -> Message {
-    let value = Arc::new(Value::null());
-    let subject = VoteTarget { hash: value.hash(), ..subject };
     let domain = domain(attacker);
-    let certificate = attacker.certificate(|_| subject.commit(&domain));
-    Message::Committed(Box::new(Committed { value, decided: Arc::new(CommitCertificate { subject, certificate }) }))
+    attacker.forger().pbft_decision(&domain, subject)
 }
 
 fn forged_checkpoint(mut checkpoint: Checkpoint, attacker: &mut Attacker<'_, Replica>) -> Message {
